@@ -11,6 +11,9 @@ import (
 // contact.
 const Trickle api.Rate = 64_000
 
+// TrickleOf returns Trickle, or less for a site whose cap a few members would exceed with it.
+func TrickleOf(total api.Rate) api.Rate { return min(Trickle, max(total/16, 1)) }
+
 // Budget divides the cap of each site among its active members. Each share is a
 // lease. The valid leases never exceed the cap in sum, and a lease that is not
 // renewed ends at a time that its holder knows too. So the cap holds although
@@ -29,7 +32,7 @@ type lease struct {
 func NewBudget() *Budget { return &Budget{sites: make(map[string]map[string]lease)} }
 
 // Lease returns a member's share of a site's cap, valid for d. It replaces the
-// member's earlier lease. A new member gets what is free, at least Trickle, until
+// member's earlier lease. A new member gets what is free, at least TrickleOf(total), until
 // the others renew their leases.
 func (b *Budget) Lease(site, member string, total api.Rate, d time.Duration, now time.Time) api.Rate {
 	if total == api.Unlimited {
@@ -52,7 +55,7 @@ func (b *Budget) Lease(site, member string, total api.Rate, d time.Duration, now
 			active++
 		}
 	}
-	share := max(min(total/active, free), Trickle)
+	share := max(min(total/active, free), TrickleOf(total))
 	members[member] = lease{share, now.Add(d)}
 	return share
 }

@@ -46,3 +46,14 @@ func TestBudgetIsDividedAndHolds(t *testing.T) {
 	b.Sweep(now.Add(ttl + time.Second))
 	require.Empty(t, b.sites)
 }
+
+func TestLowestCapOfASiteIsDivided(t *testing.T) {
+	b, now := NewBudget(), time.Unix(1_000_000, 0)
+	var shares [4]api.Rate
+	for range 3 {
+		for i := range shares {
+			shares[i] = b.Lease("site", fmt.Sprint(i), 64_000, time.Minute, now)
+		}
+	}
+	require.Equal(t, [4]api.Rate{16_000, 16_000, 16_000, 16_000}, shares)
+}

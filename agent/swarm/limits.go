@@ -134,7 +134,7 @@ func (l *Limits) siteShare(budget, share api.Rate, now time.Time) api.Rate {
 	case budget == api.Unlimited:
 		return api.Unlimited
 	case now.After(l.shareEnds) || share == api.Unlimited:
-		return ratelimit.Trickle
+		return ratelimit.TrickleOf(budget)
 	default:
 		return share
 	}
