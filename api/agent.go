@@ -215,7 +215,7 @@ func NewAgentSettings(s Settings) AgentSettings {
 	}
 	for k, v := range s.Values {
 		if spec, ok := Spec(k); ok && (spec.Scope == ScopeAgent || spec.Scope == ScopeEvery) {
-			out.Values[k] = v
+			out.Values[k] = spec.Portable(v)
 		}
 	}
 	return out

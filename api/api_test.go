@@ -49,7 +49,7 @@ func TestSelector(t *testing.T) {
 		{terms: []string{"label:role=till,gate"}},
 		{terms: []string{"label:role=till,kiosk", "label:site=berlin"}},
 		{terms: []string{"region:us-east,eu-west,label:role=kiosk"}, match: true},
-		{terms: []string{"label:role=till,site=berlin"}, bad: true},
+		{terms: []string{"label:role=till,site=berlin"}},
 		{terms: []string{"label:role=till,"}, bad: true},
 		{terms: []string{"label:role=" + strings.Repeat("a,", maxAlternatives)}, bad: true},
 		{terms: nil, bad: true},

@@ -116,6 +116,23 @@ type CreateTokenResponse struct {
 	// server.
 	Authority []byte `json:"authority"`
 	RootHash  []byte `json:"root_hash,omitempty"`
+	// Contact says where machines enrol, and Lines are the commands that enrol an agent there.
+	Contact EnrolContact `json:"contact,omitzero"`
+	Lines   EnrolLines   `json:"lines,omitzero"`
+}
+
+// EnrolContact is what a new machine needs besides a token.
+type EnrolContact struct {
+	Region      string   `json:"region"`      // of the token, or else of the answering node
+	Nodes       []string `json:"nodes"`       // mesh addresses, the nearest first
+	Certificate string   `json:"certificate"` // of the cluster's CA, in PEM
+}
+
+// EnrolLines are shell commands that enrol a Linux machine and start its agent. They contain the
+// token, and take further flags of "redflag agent enrol" at their end.
+type EnrolLines struct {
+	Package string `json:"package"` // for a machine that has the binary
+	Curl    string `json:"curl"`    // fetches the binary from a node first
 }
 
 // EnrolAgentRequest requests an agent's certificate. The private key never leaves

@@ -138,9 +138,11 @@ func (w Wave) String() string {
 // ParseWave parses "10", "25%" or "label:KEY=VALUE".
 func ParseWave(s string) (Wave, error) {
 	var w Wave
-	if strings.HasPrefix(s, "label:") {
+	if strings.Contains(s, "=") {
 		selector, err := ParseSelector(s)
-		return Wave{Labels: selector.Labels}, err
+		if !selector.All && len(selector.Regions)+len(selector.Agents) == 0 {
+			return Wave{Labels: selector.Labels}, err
+		}
 	}
 	into, digits := &w.Agents, s
 	if n := len(s); n > 0 && s[n-1] == '%' {
@@ -241,7 +243,7 @@ func ParseWaves(s string) ([]Wave, error) {
 	var parts []string
 	for part := range strings.SplitSeq(s, ",") {
 		last := len(parts) - 1
-		if last >= 0 && strings.HasPrefix(parts[last], "label:") && !strings.Contains(part, ":") && strings.Trim(part, "0123456789%") != "" {
+		if last >= 0 && strings.Contains(parts[last], "=") && !strings.ContainsAny(part, ":=") && strings.Trim(part, "0123456789%") != "" {
 			parts[last] += "," + part
 		} else {
 			parts = append(parts, part)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -41,10 +42,16 @@ func ParseSchedule(text string) (Schedule, error) {
 	return s, nil
 }
 
+// String returns the hours in the form that parseHours reads.
+func (h hours) String() string { return fmt.Sprintf("%s down=%s up=%s", h.window, h.down, h.up) }
+
+// spacedRate matches a rate with a space before its unit, as in "down=1 MB/s".
+var spacedRate = regexp.MustCompile(`(?i)(=[\d.]+) +([kmg]i?b)`)
+
 func parseHours(part string) (h hours, err error) {
 	var window []string
 	capped := false
-	for f := range strings.FieldsSeq(part) {
+	for f := range strings.FieldsSeq(spacedRate.ReplaceAllString(part, "$1$2")) {
 		key, value, named := strings.Cut(f, "=")
 		if !named {
 			window = append(window, f)

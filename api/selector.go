@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -20,11 +21,14 @@ type Selector struct {
 
 // ParseSelector parses terms of the forms "all", "region:NAME[,NAME…]",
 // "label:KEY=VALUE[,VALUE…]" and "agent:ID[,ID…]". Several values of one label are
-// alternatives, whether one term has them or several terms.
+// alternatives, whether one term has them or several terms. "KEY=VALUE" is short for a label.
 func ParseSelector(terms ...string) (Selector, error) {
 	var s Selector
 	for _, term := range SplitTerms(terms...) {
-		kind, value, _ := strings.Cut(strings.TrimSpace(term), ":")
+		kind, value, err := cutTerm(strings.TrimSpace(term))
+		if err != nil {
+			return Selector{}, Errorf(CodeInvalid, "%v", err)
+		}
 		switch kind {
 		case "all":
 			if value != "" {
@@ -52,14 +56,31 @@ func ParseSelector(terms ...string) (Selector, error) {
 	return s, s.Validate()
 }
 
-// SplitTerms splits texts such as "region:eu,us,label:role=kiosk" into terms. A comma separates
-// terms only before the next kind; otherwise it separates the names of one term.
+// cutTerm returns the kind of a term and the rest of it.
+func cutTerm(term string) (kind, value string, err error) {
+	if kind, value, named := strings.Cut(term, ":"); named || term == "all" {
+		return kind, value, nil
+	}
+	key, value, pair := strings.Cut(term, "=")
+	switch key = strings.TrimSpace(key); {
+	case pair && (key == "region" || key == "agent"):
+		return "", "", ambiguous("selector", term, key+":"+value, "label:"+term)
+	case ValidID(term):
+		return "", "", ambiguous("selector", term, "agent:"+term, "region:"+term)
+	}
+	return "label", term, nil
+}
+
+// termGap matches the space between two terms.
+var termGap = regexp.MustCompile(`([^\s,:=])\s+([^\s,:=]+[:=])`)
+
+// SplitTerms splits texts such as "region:eu,us,label:role=kiosk" into terms. A comma or a space
+// separates terms only before the next kind or label; other commas separate the names of one term.
 func SplitTerms(texts ...string) []string {
 	var terms []string
 	for _, text := range texts {
-		for i, part := range strings.Split(text, ",") {
-			kind, _, named := strings.Cut(strings.TrimSpace(part), ":")
-			if i == 0 || named || kind == "all" {
+		for i, part := range strings.Split(termGap.ReplaceAllString(text, "$1,$2"), ",") {
+			if i == 0 || strings.ContainsAny(part, ":=") || strings.TrimSpace(part) == "all" {
 				terms = append(terms, part)
 			} else {
 				terms[len(terms)-1] += "," + part

@@ -187,8 +187,8 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingNodeDownload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeNode, Description: "swarm download cap of each node, on the wire"},
 	{Key: SettingAgentSite, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm cap of each agent, in each direction, for traffic with agents of its own site (same label site, or else same /24 or /64); the other caps do not count that traffic"},
 	{Key: SettingAgentYield, Type: SettingBool, Default: "false", Scope: ScopeAgent, Description: "whether an agent's swarm yields to other traffic: it lowers its caps while round trips to its node are longer than usual or other traffic fills the network interface"},
-	{Key: SettingSiteDownload, Type: SettingRate, Default: "unlimited", Min: "1mbit", Scope: ScopeAgent, Description: "swarm download cap of each site (same label site, or else same /24 or /64), shared by its active agents"},
-	{Key: SettingSiteUpload, Type: SettingRate, Default: "unlimited", Min: "1mbit", Scope: ScopeAgent, Description: "swarm upload cap of each site (same label site, or else same /24 or /64), shared by its active agents"},
+	{Key: SettingSiteDownload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm download cap of each site (same label site, or else same /24 or /64), shared by its active agents"},
+	{Key: SettingSiteUpload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm upload cap of each site (same label site, or else same /24 or /64), shared by its active agents"},
 	{Key: SettingSiteSchedule, Type: SettingText, Unit: unitOfSchedule, Check: checkSchedule, Scope: ScopeAgent, Description: "swarm caps of each site by the hour, shared by its active agents; the stricter of these and the fixed caps applies"},
 	{Key: SettingAgentSchedule, Type: SettingText, Unit: unitOfSchedule, Check: checkSchedule, Scope: ScopeAgent, Description: "swarm caps of each agent by the hour; the stricter of these and the fixed caps applies"},
 	{Key: SettingNodeSchedule, Type: SettingText, Unit: unitOfSchedule, Check: checkSchedule, Scope: ScopeNode, Description: "swarm caps of each node by the hour; the stricter of these and the fixed caps applies"},
@@ -237,7 +237,7 @@ func checkSchedule(value string) error {
 
 var unitOfType = map[SettingType]string{
 	SettingBool:     "true or false",
-	SettingDuration: "a duration, such as 30s or 5m",
+	SettingDuration: "a duration, such as 30s, 5m or 3d",
 	SettingRate:     "bits per second, such as 8mbit, or unlimited",
 	SettingBytes:    "bytes, such as 512MiB",
 	SettingInt:      "a whole number",
@@ -337,8 +337,7 @@ func (s SettingSpec) number(value string) (int64, error) {
 		}
 		return 0, nil
 	case SettingDuration:
-		var d Duration
-		err := d.UnmarshalText([]byte(value))
+		d, err := ParseDuration(value)
 		return int64(d), err
 	case SettingRate:
 		r, err := ParseRate(value)

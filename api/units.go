@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Duration is a time.Duration with the text form "1m30s".
+// Duration is a time.Duration with the text form "1m30s". Nodes of all versions decode the same
+// signed requests, so that form is fixed; ParseDuration reads what people type.
 type Duration time.Duration
 
 // MarshalText implements encoding.TextMarshaler.
@@ -42,26 +43,63 @@ var rateUnits = []struct {
 	{"gbit", 1e9}, {"mbit", 1e6}, {"kbit", 1e3}, {"bit", 1},
 }
 
-// ParseRate reads "8mbit", "1.5gbit", "640kbit", "9600bit" or "unlimited".
-func ParseRate(s string) (Rate, error) {
-	t := strings.ToLower(strings.TrimSpace(s))
-	t = strings.TrimSuffix(strings.TrimSuffix(t, "/s"), "ps")
-	if t == "unlimited" || t == "0" {
-		return Unlimited, nil
-	}
-	for _, u := range rateUnits {
-		num, ok := strings.CutSuffix(t, u.suffix)
-		if !ok {
-			continue
-		}
-		v, err := strconv.ParseFloat(strings.TrimSpace(num), 64)
-		if err != nil || math.IsNaN(v) || v*u.factor < 1 || v*u.factor > 1e15 {
+// prefixes are the factors of the prefixes of units, in lower case.
+var prefixes = map[string]float64{
+	"": 1, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12, "ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40,
+}
+
+// quantity is a number with a unit: "1.5 MiB/s" has the prefix "mi" and the unit "B/s".
+type quantity struct {
+	number, prefix, unit string
+	value                float64 // number times prefix; negative if there is no valid number
+}
+
+func parseQuantity(s string) quantity {
+	end := strings.LastIndexAny(s, "0123456789.") + 1
+	q := quantity{number: strings.TrimSpace(s[:end]), unit: strings.TrimSpace(s[end:]), value: -1}
+	for n := min(2, len(q.unit)); n > 0; n-- {
+		if prefix := strings.ToLower(q.unit[:n]); prefixes[prefix] > 0 {
+			q.prefix, q.unit = prefix, q.unit[n:]
 			break
 		}
-		return Rate(math.Round(v * u.factor)), nil
 	}
-	return 0, fmt.Errorf("rate %q: want a number with kbit, mbit or gbit, such as 8mbit, or unlimited", s)
+	if v, err := strconv.ParseFloat(q.number, 64); err == nil {
+		q.value = v * prefixes[q.prefix]
+	}
+	return q
 }
+
+// ambiguous returns the error for a value with two readings.
+func ambiguous(what, value, one, other string) error {
+	return fmt.Errorf("%s %.40q has two readings: write %.200s, or %.200s", what, value, one, other)
+}
+
+// ParseRate reads bits ("8mbit", "8 Mbit/s", "8Mbps"), bytes ("1 MB/s", "512KiB/s") or
+// "unlimited". It refuses what can be either, such as "8M", or "8mbps", which is bytes for tc.
+func ParseRate(s string) (Rate, error) {
+	if t := cutPerSecond(strings.ToLower(strings.TrimSpace(s))); t == "unlimited" || t == "0" {
+		return Unlimited, nil
+	}
+	q := parseQuantity(s)
+	var bits float64
+	switch unit := cutPerSecond(strings.ToLower(q.unit)); {
+	case unit == "bit" || unit == "bits":
+		bits = q.value
+	case unit == "byte" || unit == "bytes" || q.unit == "B/s" || q.unit == "Bps":
+		bits = 8 * q.value
+	case q.unit == "bps" && !strings.ContainsAny(s, "mgt"), q.unit == "b/s" && !strings.ContainsAny(s, "kmgt"):
+		bits = q.value // the case of the prefix shows that the small b is meant
+	case (unit == "" || unit == "b") && q.prefix != "" && q.value > 0:
+		prefix := strings.ToUpper(q.prefix[:1]) + q.prefix[1:]
+		return 0, ambiguous("rate", s, q.number+q.prefix+"bit for bits", q.number+prefix+"B/s for bytes")
+	}
+	if bits < 1 || bits > 1e15 {
+		return 0, fmt.Errorf("rate %.40q: want a number with a unit, such as 8mbit or 1MB/s, or unlimited", s)
+	}
+	return Rate(math.Round(bits)), nil
+}
+
+func cutPerSecond(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "/s"), "ps") }
 
 // BytesPerSecond returns the rate in bytes per second, or +Inf if it is unlimited.
 func (r Rate) BytesPerSecond() float64 {
@@ -105,7 +143,7 @@ func (r Rate) Lower(o Rate) Rate {
 	return r
 }
 
-// Bytes is a size in bytes. It is read as a number or as text with a binary unit
+// Bytes is a size in bytes. It is read as a number or as text with a unit
 // ("512MiB"), and written as a number.
 type Bytes int64
 
@@ -116,21 +154,18 @@ var byteUnits = []struct {
 	{"tib", 1 << 40}, {"gib", 1 << 30}, {"mib", 1 << 20}, {"kib", 1 << 10}, {"b", 1},
 }
 
-// ParseBytes reads "512MiB", "10GiB", "64KiB" or a plain number of bytes.
+// ParseBytes reads "512MiB", "2GB" (a power of 1000) or a plain number of bytes. It refuses
+// "2G", which can be either.
 func ParseBytes(s string) (Bytes, error) {
-	t := strings.ToLower(strings.TrimSpace(s))
-	factor := 1.0
-	for _, u := range byteUnits {
-		if num, ok := strings.CutSuffix(t, u.suffix); ok {
-			t, factor = strings.TrimSpace(num), u.factor
-			break
-		}
+	q := parseQuantity(s)
+	if q.value < 0 || q.value > 1<<60 || (q.unit != "" && !strings.EqualFold(q.unit, "b")) {
+		return 0, fmt.Errorf("size %.40q: want a number with KiB, MiB or GiB, such as 512MiB", s)
 	}
-	v, err := strconv.ParseFloat(t, 64)
-	if err != nil || math.IsNaN(v) || v < 0 || v*factor > 1<<60 {
-		return 0, fmt.Errorf("size %q: want a number with KiB, MiB or GiB, such as 512MiB", s)
+	if len(q.prefix) == 1 && q.unit == "" {
+		size := q.number + strings.ToUpper(q.prefix)
+		return 0, ambiguous("size", s, size+"iB for powers of 1024", size+"B for powers of 1000")
 	}
-	return Bytes(math.Round(v * factor)), nil
+	return Bytes(math.Round(q.value)), nil
 }
 
 // UnmarshalJSON accepts a number, or text with a unit.

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,22 +24,21 @@ type Window struct {
 
 var dayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
-// ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin" or "sat,sun 00:00-24:00".
-// The default zone is UTC.
+// windowForm has the days, the start, the end and the zone of a window.
+var windowForm = regexp.MustCompile(`^(\D*)(\d+:\d+)\s*[-–]\s*(\d+:\d+)(?:\s+(\S+))?\s*$`)
+
+// ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin", "saturday 02:00-05:00" or
+// "22:00-06:00". The default is every day, in UTC.
 func ParseWindow(s string) (Window, error) {
-	fields := strings.Fields(s)
-	if len(fields) < 2 || len(fields) > 3 {
+	m := windowForm.FindStringSubmatch(s)
+	if m == nil {
 		return Window{}, badWindow(s)
 	}
-	w := Window{Zone: "UTC"}
-	if len(fields) == 3 {
-		w.Zone = fields[2]
-	}
+	w, from, to := Window{Zone: cmp.Or(m[4], "UTC")}, m[2], m[3]
 	var err error
-	if w.Days, err = parseDays(fields[0]); err != nil {
+	if w.Days, err = parseDays(m[1]); err != nil {
 		return Window{}, badWindow(s)
 	}
-	from, to, _ := strings.Cut(fields[1], "-")
 	if w.From, err = parseClock(from); err != nil {
 		return Window{}, badWindow(s)
 	}
@@ -67,20 +68,31 @@ func ParseWindows(s string) ([]Window, error) {
 
 func badWindow(s string) error {
 	return Errorf(CodeInvalid, "window %.100q is not understood", s).
-		WithHint(`write days, times and a zone, such as "mon-fri 22:00-04:00 Europe/Berlin"`)
+		WithHint(`write times, with days and a zone if needed: 22:00-06:00, or "mon-fri 22:00-04:00 Europe/Berlin"`)
+}
+
+// dayGroups are the names for several days.
+var dayGroups = map[string]string{"daily": "sun-sat", "weekdays": "mon-fri", "weekend": "sat-sun", "weekends": "sat-sun"}
+
+// dayOf returns the number of a day, such as "sat", "saturday" or "saturdays", or -1.
+func dayOf(name string) int {
+	name = strings.TrimSpace(name)
+	for d := range len(dayNames) {
+		if len(name) >= 3 && strings.HasPrefix(strings.ToLower(time.Weekday(d).String())+"s", name) {
+			return d
+		}
+	}
+	return -1
 }
 
 func parseDays(s string) ([]int, error) {
-	if s == "daily" {
-		return []int{0, 1, 2, 3, 4, 5, 6}, nil
-	}
 	var days []int
-	for part := range strings.SplitSeq(strings.ToLower(s), ",") {
-		first, last, span := strings.Cut(part, "-")
+	for part := range strings.SplitSeq(cmp.Or(strings.ToLower(strings.TrimSpace(s)), "daily"), ",") {
+		first, last, span := strings.Cut(cmp.Or(dayGroups[strings.TrimSpace(part)], part), "-")
 		if !span {
 			last = first
 		}
-		a, b := slices.Index(dayNames, first), slices.Index(dayNames, last)
+		a, b := dayOf(first), dayOf(last)
 		if a < 0 || b < 0 {
 			return nil, fmt.Errorf("day %q", part)
 		}

@@ -40,11 +40,14 @@ It listens on one port, for swarm peers only.`,
 			if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
 				return fmt.Errorf("find the data directory: %w", err)
 			}
-			if cfg.DownloadLimit, err = api.ParseRate(down); err != nil {
-				return usageError{fmt.Errorf("--download-limit: %w", err)}
+			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
+			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
+			warn := func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) }
+			if cfg.DownloadLimit, err = rateFlag("--download-limit", down, warn); err != nil {
+				return err
 			}
-			if cfg.UploadLimit, err = api.ParseRate(up); err != nil {
-				return usageError{fmt.Errorf("--upload-limit: %w", err)}
+			if cfg.UploadLimit, err = rateFlag("--upload-limit", up, warn); err != nil {
+				return err
 			}
 			cfg.VersionsBudget, err = keepBytes(budget)
 			if err != nil {
@@ -62,8 +65,6 @@ It listens on one port, for swarm peers only.`,
 			}
 			cfg.RebootCommand = strings.Fields(reboot)
 			cfg.Version = version
-			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
-			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
 			if err := agent.RunSuccessor(cfg.DataDir); err != nil {
 				return err
 			}

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -48,9 +47,9 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 	if own := ownLabels(a); own != "" {
 		line("own labels", own)
 	}
-	line("enrolled", a.EnrolledAt.Format(time.RFC3339))
+	line("enrolled", stamp(a.EnrolledAt))
 	if !a.RevokedAt.IsZero() {
-		line("revoked", a.RevokedAt.Format(time.RFC3339))
+		line("revoked", stamp(a.RevokedAt))
 	}
 	showPresence(a.Presence, line)
 	showInventory(a.ID, a.Inventory, line)

@@ -87,7 +87,7 @@ func newArtifactShowCommand() *cobra.Command {
 // downloadRow describes one download of a payload of length bytes.
 func downloadRow(from, how string, fetched, length int64, infoHash string) []string {
 	saved := max(0, length-fetched)
-	return []string{from, how, api.Bytes(fetched).String(), fmt.Sprintf("%s (%.1f %%)", api.Bytes(saved), 100*float64(saved)/float64(length)), infoHash}
+	return []string{from, how, api.Bytes(fetched).String(), fmt.Sprintf("%s (%s)", api.Bytes(saved), percent(saved, length)), infoHash}
 }
 
 func artifacts(cmd *cobra.Command) ([]api.Artifact, error) {

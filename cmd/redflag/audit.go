@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -57,7 +56,7 @@ correlation id.`,
 			}
 			var rows [][]string
 			for _, r := range kept {
-				rows = append(rows, []string{fmt.Sprint(r.Seq), r.At.Format(time.RFC3339), r.Who, clippedTo(200, r.Words()), orDash(r.From)})
+				rows = append(rows, []string{fmt.Sprint(r.Seq), stamp(r.At), r.Who, clippedTo(200, r.Words()), orDash(r.From)})
 			}
 			return printTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
 		},

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -97,7 +96,7 @@ func caDo(cmd *cobra.Command, method, path string, in any) error {
 		if i == 0 {
 			role = "signs"
 		}
-		rows = append(rows, []string{a.ID, role, a.NotAfter.Format(time.DateOnly)})
+		rows = append(rows, []string{a.ID, role, stamp(a.NotAfter)})
 	}
 	if err := printTable(cmd.OutOrStdout(), "", []string{"AUTHORITY", "ROLE", "EXPIRES"}, rows); err != nil {
 		return err

@@ -83,35 +83,6 @@ func (f *commandFilter) query() (url.Values, error) {
 	return q, nil
 }
 
-// parseAge reads a duration such as 12h, or a number of days such as 3d.
-func parseAge(s string) (time.Duration, error) {
-	if digits, ok := strings.CutSuffix(s, "d"); ok {
-		if days, err := strconv.Atoi(digits); err == nil && days >= 0 && days < 100_000 {
-			return time.Duration(days) * 24 * time.Hour, nil
-		}
-	}
-	d, err := time.ParseDuration(s)
-	if err != nil {
-		return 0, usageError{fmt.Errorf("%q is not a duration\n  next: write such as 3d or 12h", s)}
-	}
-	return d, nil
-}
-
-// moment converts a time, or a duration before now, to the format of the API.
-func moment(s string) (string, error) {
-	if s == "" {
-		return "", nil
-	}
-	if d, err := parseAge(s); err == nil {
-		return time.Now().Add(-d).UTC().Format(time.RFC3339), nil
-	}
-	at, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		return "", usageError{fmt.Errorf("%q is neither a duration nor a time\n  next: use 24h or 2026-03-01T12:00:00Z", s)}
-	}
-	return at.UTC().Format(time.RFC3339), nil
-}
-
 func (f *commandFilter) list(cmd *cobra.Command) error {
 	client, err := connect(cmd)
 	if err != nil {
@@ -259,10 +230,10 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 	}
 	line("not cancelled", c.CancelRefused)
 	if !c.Deadline.IsZero() && !c.State.Terminal() {
-		line("deadline", c.Deadline.Format(time.RFC3339))
+		line("deadline", stamp(c.Deadline))
 	}
 	for _, e := range c.Timeline {
-		fmt.Fprintf(out, "  %s  %s\n", e.At.Format("2006-01-02T15:04:05.000Z07:00"), plain(e.What))
+		fmt.Fprintf(out, "  %s  %s\n", fineStamp(e.At), plain(e.What))
 	}
 	printLog(cmd, c.Log)
 	if c.State.Failed() {

@@ -60,9 +60,11 @@ with --chaos, that the leader and an agent were killed.`,
 }
 
 func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
-	if _, err := api.ParseRate(o.Limit); err != nil {
+	limit, err := api.ParseRate(o.Limit)
+	if err != nil {
 		return usageError{fmt.Errorf("--limit: %w", err)}
 	}
+	o.Limit = limit.String()
 	if o.Exe, err = os.Executable(); err != nil {
 		return err
 	}

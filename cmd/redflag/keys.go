@@ -213,7 +213,7 @@ func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustSta
 			if slices.Contains(r.Here, id) {
 				where = "here"
 			}
-			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, until(r.Expires), orDash(fmt.Sprint(r.Cluster))})
+			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, stamp(r.Expires), orDash(fmt.Sprint(r.Cluster))})
 		}
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "root %s\n\n", report.Root)
@@ -240,14 +240,6 @@ func printDelegations(cmd *cobra.Command, roles []keysRole) error {
 	}
 	fmt.Fprintln(cmd.OutOrStdout())
 	return printTable(cmd.OutOrStdout(), "", []string{"DELEGATED", "MAY SIGN", "PROBLEM"}, rows)
-}
-
-// until renders an expiry. It is zero for the online roles, which nodes renew.
-func until(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.Format(time.DateOnly)
 }
 
 func printStandings(cmd *cobra.Command, standings []signing.Standing) error {

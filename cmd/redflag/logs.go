@@ -199,7 +199,7 @@ func printLine(out io.Writer, l api.LogLine) error {
 		}
 		fmt.Fprintf(&rest, " %s=%v", k, fields[k])
 	}
-	return printPlain(out, "%s %-5s %s %s: %s%s", l.At.Format("2006-01-02T15:04:05.000Z07:00"), level, l.Source, component, message, rest.String())
+	return printPlain(out, "%s %-5s %s %s: %s%s", fineStamp(l.At), level, l.Source, component, message, rest.String())
 }
 
 // printPlain prints one line that contains text from machines. It cleans the finished

@@ -75,8 +75,8 @@ func printUpdates(cmd *cobra.Command, m *api.UpdateMetrics) error {
 		for _, p := range s.Points {
 			failed := p.Counts[api.StateFailed] + p.Counts[api.StateTimedOut] + p.Counts[api.StateRolledBack]
 			lines = append(lines, line{p.At, []string{
-				p.At.Format("2006-01-02 15:04"), s.Name, fmt.Sprint(p.Counts[api.StateSucceeded]), fmt.Sprint(failed),
-				fmt.Sprint(p.Counts[api.StateCancelled]), fmt.Sprintf("%.1fs", p.MeanSeconds),
+				stamp(p.At), s.Name, fmt.Sprint(p.Counts[api.StateSucceeded]), fmt.Sprint(failed),
+				fmt.Sprint(p.Counts[api.StateCancelled]), span(time.Duration(p.MeanSeconds * float64(time.Second))),
 				api.Bytes(p.FromPeers).String(), api.Bytes(p.FromNodes).String(), api.Bytes(p.FromOtherRegions).String(),
 			}})
 		}

@@ -80,13 +80,6 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 // maxLargest is the number of contents to list.
 const maxLargest = 10
 
-func percent(part, all int64) string {
-	if all == 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%d %%", part*100/all)
-}
-
 func newMirrorOrigins() *cobra.Command {
 	var allow, remove []string
 	var region string

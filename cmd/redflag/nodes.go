@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -103,7 +102,7 @@ func roundTrip(n api.Node) string {
 	if n.RTT <= 0 {
 		return "-"
 	}
-	return time.Duration(n.RTT).Round(10 * time.Microsecond).String()
+	return span(n.RTT)
 }
 
 func aliveText(alive bool) string {

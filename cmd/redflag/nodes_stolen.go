@@ -62,7 +62,7 @@ func printTheft(cmd *cobra.Command, theft api.Theft) error {
 	for i, c := range theft.Changes {
 		rows[i] = []string{c.Kind, c.Name, ago(c.At), c.Reason, c.Revoke}
 	}
-	fmt.Fprintf(out, "\nKeep or revoke what the thief may have created, changed or read since %s:\n\n", theft.Since.Format(time.RFC3339))
+	fmt.Fprintf(out, "\nKeep or revoke what the thief may have created, changed or read since %s:\n\n", stamp(theft.Since))
 	if err := printTable(out, "Nothing.", []string{"KIND", "NAME", "WHEN", "WHY", "TO REVOKE"}, rows); err != nil {
 		return err
 	}
@@ -75,17 +75,15 @@ func printTheft(cmd *cobra.Command, theft api.Theft) error {
 	return nil
 }
 
-// parseSince reads a time in RFC 3339, or a duration before now.
+// parseSince reads a time in the past.
 func parseSince(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if d, err := time.ParseDuration(text); err == nil && d > 0 {
-		return time.Now().Add(-d), nil
+	now := time.Now()
+	at, err := api.ParseTime(text, now)
+	if err == nil && !at.Before(now) {
+		err = usageError{fmt.Errorf("--since %q is not in the past", text)}
 	}
-	t, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return t, usageError{fmt.Errorf("--since %q is neither a duration such as 48h nor a time such as 2026-01-31T08:00:00Z", text)}
-	}
-	return t, nil
+	return at, err
 }

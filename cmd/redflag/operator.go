@@ -143,12 +143,12 @@ func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req 
 		_ = os.Remove(out)
 		return err
 	case out != "":
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, made.ExpiresAt.Format(time.DateOnly))
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, stamp(made.ExpiresAt))
 		return err
 	case wantsJSON(cmd):
 		return printJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; whatever uses it then needs a new one (--ttl changes the time)\n", made.ExpiresAt.Format(time.DateOnly))
+	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; whatever uses it then needs a new one (--ttl changes the time)\n", stamp(made.ExpiresAt))
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), key.APIToken())
 	return err
 }
@@ -194,7 +194,7 @@ func operatorList(cmd *cobra.Command, _ []string) error {
 		if o.Scope != nil {
 			scope = o.Scope.String()
 		}
-		rows = append(rows, []string{o.ID, string(o.Role), state, scope, until(o.ExpiresAt), orDash(o.CreatedBy)})
+		rows = append(rows, []string{o.ID, string(o.Role), state, scope, stamp(o.ExpiresAt), orDash(o.CreatedBy)})
 	}
 	return printTable(cmd.OutOrStdout(), "There are no operators.",
 		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)

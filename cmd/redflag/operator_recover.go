@@ -109,7 +109,7 @@ func lostCredential(cmd *cobra.Command, ca string) (cred identity.Credential, er
 
 func printRecovered(cmd *cobra.Command, op api.Operator, err error) error {
 	if err == nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is an admin until %s\n  next: redflag operator list; revoke whom you do not know\n", op.ID, op.ExpiresAt.Format(time.DateOnly))
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is an admin until %s\n  next: redflag operator list; revoke whom you do not know\n", op.ID, stamp(op.ExpiresAt))
 	}
 	return err
 }

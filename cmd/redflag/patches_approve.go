@@ -166,8 +166,8 @@ func (a *approval) ceremony(client *api.Client, bar *bar) (*ceremony.Approval, e
 		of.Tested = &tested
 	}
 	if a.olderThan != "" {
-		if a.rule.OlderThan, err = parseAge(a.olderThan); err != nil {
-			return nil, err
+		if a.rule.OlderThan, err = api.ParseDuration(a.olderThan); err != nil {
+			return nil, usageError{err}
 		}
 	}
 	of.Rule = a.rule

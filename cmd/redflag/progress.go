@@ -39,7 +39,7 @@ func (b *bar) update(step string, done, total int64) {
 			fmt.Fprintf(b.out, "%s: started\n", step)
 		}
 		if complete {
-			fmt.Fprintf(b.out, "%s: done in %s\n", step, now.Sub(b.start).Round(time.Millisecond))
+			fmt.Fprintf(b.out, "%s: done in %s\n", step, span(now.Sub(b.start)))
 			b.step = ""
 		}
 		return
@@ -74,5 +74,5 @@ func share(done, total int64) string {
 	if total <= 1 {
 		return ""
 	}
-	return fmt.Sprintf("%3d%%  %s of %s", min(done, total)*100/total, api.Bytes(done), api.Bytes(total))
+	return fmt.Sprintf("%5s  %s of %s", percent(min(done, total), total), api.Bytes(done), api.Bytes(total))
 }

@@ -43,14 +43,9 @@ func (o *once) Set(text string) error {
 
 // noteRepeated makes the flags of all commands below c notice a second value.
 func noteRepeated(c *cobra.Command) {
-	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
-		flags.VisitAll(func(f *pflag.Flag) {
-			if _, done := f.Value.(*once); !done && (f.Value.Type() == "string" || f.Value.Type() == "stringToString") {
-				f.Value = &once{f.Value, f.Name, map[string]string{}}
-			}
-		})
-	}
-	for _, sub := range c.Commands() {
-		noteRepeated(sub)
-	}
+	eachFlag(c, func(f *pflag.Flag) {
+		if _, done := f.Value.(*once); !done && (f.Value.Type() == "string" || f.Value.Type() == "stringToString") {
+			f.Value = &once{f.Value, f.Name, map[string]string{}}
+		}
+	})
 }

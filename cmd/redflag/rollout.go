@@ -364,7 +364,7 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 		fmt.Fprintf(out, "retry of %s\n", r.RetryOf)
 	}
 	if !r.State.Ended() {
-		fmt.Fprintf(out, "expires %s\n", r.ExpiresAt.Format(time.RFC3339))
+		fmt.Fprintf(out, "expires %s\n", stamp(r.ExpiresAt))
 	}
 }
 

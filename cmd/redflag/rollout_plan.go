@@ -124,7 +124,9 @@ func (p *planFlags) addRetries(plan *api.Plan) error {
 		r := api.RetryRule{Tries: tries, Base: api.Duration(time.Minute), Limit: api.Duration(30 * time.Minute)}
 		for i, into := range []*api.Duration{&r.Base, &r.Limit} {
 			if err == nil && len(parts) > i+1 {
-				err = into.UnmarshalText([]byte(parts[i+1]))
+				var wait time.Duration
+				wait, err = api.ParseDuration(parts[i+1])
+				*into = api.Duration(wait)
 			}
 		}
 		if err != nil || len(parts) > 3 {

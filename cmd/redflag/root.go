@@ -65,6 +65,8 @@ func newRoot() *cobra.Command {
 	}
 	nameArguments(root)
 	noteRepeated(root)
+	readDurations(root)
+	root.AddCommand(newValuesHelp())
 	return root
 }
 

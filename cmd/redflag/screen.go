@@ -83,6 +83,6 @@ func regionLine(r api.RegionCounts) string {
 	if finished == agents {
 		done, total = 1, 1
 	}
-	return fmt.Sprintf("%-12s %s %d/%d  %s; from peers %s, from nodes %s", r.Region, cells(done, total), finished, agents,
+	return fmt.Sprintf("%-12s %s %d of %d  %s; from peers %s, from nodes %s", r.Region, cells(done, total), finished, agents,
 		strings.Join(parts, ", "), api.Bytes(r.Transfer.FromPeers), api.Bytes(r.Transfer.FromNodes))
 }

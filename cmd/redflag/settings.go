@@ -42,6 +42,7 @@ cluster < region < label < agent, and cluster < region < node.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &view); err != nil {
 				return err
 			}
+			warnAboutValues(cmd, view.Layers)
 			if layers && !wantsJSON(cmd) {
 				return printLayers(cmd, view.Layers)
 			}
@@ -55,6 +56,16 @@ cluster < region < label < agent, and cluster < region < node.`,
 	cmd.Flags().BoolVar(&layers, "layers", false, "show the values on every layer, with author and expiry")
 	cmd.AddCommand(newSettingsSet(), newSettingsUnset(), newSettingsExplain(), newSettingsHistory(), newSettingsUndo())
 	return cmd
+}
+
+// warnAboutValues names the stored values that are misleading.
+func warnAboutValues(cmd *cobra.Command, values []api.SettingValue) {
+	for _, v := range values {
+		spec, _ := api.Spec(v.Key)
+		if text := spec.Warning(v.Value); text != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s (set for %s)\n", text, v.Layer)
+		}
+	}
 }
 
 // memberQuery returns the query parameters that name an agent or a node.
@@ -117,7 +128,8 @@ func newSettingsSet() *cobra.Command {
 				if !ok || v == "" {
 					return usageError{fmt.Errorf("%q: use KEY=VALUE", a)}
 				}
-				change.Values[api.SettingKey(k)] = v
+				spec, _ := api.Spec(api.SettingKey(k))
+				change.Values[api.SettingKey(k)] = spec.Portable(v)
 			}
 			return changeSettings(cmd, change, on)
 		},
@@ -207,7 +219,7 @@ func printLayers(cmd *cobra.Command, values []api.SettingValue) error {
 func layerRow(v api.SettingValue) []string {
 	until := "never"
 	if !v.Expires.IsZero() {
-		until = v.Expires.Format(time.RFC3339)
+		until = stamp(v.Expires)
 	}
 	return []string{v.Layer.String(), string(v.Key), v.Value, orDash(v.By), ago(v.At), until}
 }

@@ -166,7 +166,7 @@ func printSnapshot(cmd *cobra.Command, path string, s *consensus.SnapshotFile) e
 		return printJSON(out, r)
 	}
 	fmt.Fprintf(out, "%s\n  cluster %s, written by %s at %s\n  log index %d, term %d, epoch %d\n  %s, checksum verified: sha256 %s\n\n",
-		r.File, r.ClusterID, r.NodeID, r.WrittenAt.Format(time.RFC3339), r.Index, r.Term, r.Epoch, api.Bytes(r.Size), r.SHA256)
+		r.File, r.ClusterID, r.NodeID, stamp(r.WrittenAt), r.Index, r.Term, r.Epoch, api.Bytes(r.Size), r.SHA256)
 	var rows [][]string
 	for _, k := range r.Kinds {
 		if k.Rows > 0 {

@@ -47,7 +47,7 @@ with empty data directories. The node's current state is moved aside, not delete
 func restoreSnapshot(cmd *cobra.Command, r *snapshots.Restoring, yes, force bool) error {
 	out := cmd.OutOrStdout()
 	h := r.Snapshot.Header
-	fmt.Fprintf(out, "snapshot   log index %d of cluster %s, written by %s at %s\n", h.Index, h.ClusterID, h.NodeID, h.WrittenAt.Format("2006-01-02 15:04:05 MST"))
+	fmt.Fprintf(out, "snapshot   log index %d of cluster %s, written by %s at %s\n", h.Index, h.ClusterID, h.NodeID, stamp(h.WrittenAt))
 	fmt.Fprintf(out, "node       %s at %s becomes the only voter, in a new epoch\n", r.Node.ID, r.Node.MeshAddr)
 	if r.Kept != "" {
 		fmt.Fprintf(out, "moved      the current state to %s\n", r.Kept)

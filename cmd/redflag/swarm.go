@@ -125,7 +125,7 @@ func printSwarm(out io.Writer, s *api.Swarm) error {
 	}, rows); err != nil || len(rows) == 0 {
 		return err
 	}
-	fmt.Fprintf(out, "\nreceived by agents: %s\nnodes sent %.2f copies of the payload; makespan %s%s\n", shares(s.Bytes), s.NodeCopies, seconds(s.Makespan), boundText(s))
+	fmt.Fprintf(out, "\nreceived by agents: %s\nnodes sent %.2f copies of the payload; makespan %s%s\n", shares(s.Bytes), s.NodeCopies, span(s.Makespan), boundText(s))
 	if f := s.Forecast; f != nil {
 		fmt.Fprintln(out, f.Summary)
 	}
@@ -151,7 +151,7 @@ func shares(b api.SwarmBytes) string {
 		{"duplicate", b.Wasted},
 		{"corrupt", b.Corrupt},
 	} {
-		parts = append(parts, fmt.Sprintf("%s %.1f %%", p.name, float64(p.n)/float64(sum)*100))
+		parts = append(parts, p.name+" "+percent(p.n, sum))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -160,24 +160,15 @@ func boundText(s *api.Swarm) string {
 	if s.Bound <= 0 {
 		return ", no bound without caps"
 	}
-	return fmt.Sprintf(", %.2[2]f times the bound of %[1]s", seconds(s.Bound), float64(s.Makespan)/float64(s.Bound))
+	return fmt.Sprintf(", %.2[2]f times the bound of %[1]s", span(s.Bound), float64(s.Makespan)/float64(s.Bound))
 }
-
-func seconds(d api.Duration) string { return time.Duration(d).Round(100 * time.Millisecond).String() }
 
 // rateText renders "1.2mbit, 60 % of 2mbit".
 func rateText(r api.SwarmRate) string {
 	if r.Cap == api.Unlimited {
 		return rateOf(r.Now)
 	}
-	return fmt.Sprintf("%s, %.0f %% of %s", rateOf(r.Now), float64(r.Now)/float64(r.Cap)*100, r.Cap)
-}
-
-func rateOf(r api.Rate) string {
-	if r <= 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%.1fmbit", float64(r)/1e6)
+	return fmt.Sprintf("%s, %s of %s", rateOf(r.Now), percent(int64(r.Now), int64(r.Cap)), r.Cap)
 }
 
 // maxTransfers is the number of transfers to list.

@@ -100,7 +100,7 @@ func printSwarms(cmd *cobra.Command, list []swarmRow) error {
 	for _, s := range list {
 		left := "-"
 		if s.Left > 0 {
-			left = seconds(s.Left)
+			left = span(s.Left)
 		}
 		rows = append(rows, []string{
 			s.Rollout, artifactText(s.Artifact, s.Version), s.State, cells(int64(s.Complete), int64(s.Agents)), fmt.Sprintf("%d of %d", s.Complete, s.Agents),

@@ -111,7 +111,7 @@ func newTokenList() *cobra.Command {
 			}
 			var rows [][]string
 			for _, t := range tokens {
-				rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d/%d", t.Used, t.Seats), tokenState(t), t.ExpiresAt.Format(time.RFC3339), orDash(labelText(t.Labels))})
+				rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d of %d", t.Used, t.Seats), tokenState(t), stamp(t.ExpiresAt), orDash(labelText(t.Labels))})
 			}
 			return printTable(cmd.OutOrStdout(), "No tokens. Create one with: redflag token create",
 				[]string{"TOKEN", "KIND", "SEATS", "STATE", "EXPIRES", "LABELS"}, rows)

@@ -39,6 +39,9 @@ const (
 	// request the old ones.
 	LevelNames = 9
 
+	// LevelForms is the level from which nodes read settings in forms such as 3d and 8Mbps.
+	LevelForms = 9
+
 	// LevelSources is the level from which inventories name the hosts of package sources.
 	LevelSources = 6
 )

@@ -53,9 +53,9 @@ func commandFilter(r *http.Request) (api.CommandList, error) {
 	}
 	for name, into := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if v := q.Get(name); v != "" {
-			at, err := time.Parse(time.RFC3339, v)
+			at, err := web.Moment(v)
 			if err != nil {
-				return f, api.Errorf(api.CodeInvalid, "%s %.64q is not a time", name, v).WithHint("write it as 2026-03-01T12:00:00Z")
+				return f, err
 			}
 			*into = at
 		}

@@ -64,7 +64,7 @@ func updatesQuery(r *http.Request) (m api.UpdateMetrics, err error) {
 	default:
 		return m, api.Errorf(api.CodeInvalid, "updates cannot be grouped by %.40q", string(m.By)).WithHint("use artifact, region, result or class")
 	}
-	step, err := time.ParseDuration(cmp.Or(v.Get("step"), "1h"))
+	step, err := api.ParseDuration(cmp.Or(v.Get("step"), "1h"))
 	if err != nil || (step != api.UpdatesShortStep && step != api.UpdatesLongStep) {
 		return m, api.Errorf(api.CodeInvalid, "the step %.40q is not available", v.Get("step")).
 			WithHint("use %s or %s", api.UpdatesShortStep, api.UpdatesLongStep)

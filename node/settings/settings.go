@@ -88,8 +88,13 @@ func (st *Settings) Change(r *http.Request) (any, error) {
 	if err := web.IfMatch(r, &req.IfVersion); err != nil {
 		return nil, err
 	}
+	warnings, err := checkForms(req, st.replica.State().Level())
+	if err != nil {
+		return nil, err
+	}
 	if st.unchanged(req) {
-		return st.Show(r)
+		view, err := st.Show(r)
+		return web.Warned{Value: view, Warnings: warnings}, err
 	}
 	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, state.EditSettings{
 		Layer: req.Layer.String(), Values: req.Values, For: time.Duration(req.For), IfVersion: req.IfVersion,
@@ -100,7 +105,22 @@ func (st *Settings) Change(r *http.Request) (any, error) {
 	}
 	telemetry.For(r.Context(), st.log).Info("settings changed", "layer", req.Layer.String(), "values", req.Values, "index", res.Index)
 	view, err := st.Show(r)
-	return web.Warned{Value: view, Warnings: st.unknown(req.Layer)}, err
+	return web.Warned{Value: view, Warnings: append(warnings, st.unknown(req.Layer)...)}, err
+}
+
+// checkForms refuses values that some nodes of a cluster at this level cannot read, and warns
+// about misleading ones.
+func checkForms(c api.SettingsChange, level int) (warnings []string, err error) {
+	for key, value := range c.Values {
+		spec, _ := api.Spec(key)
+		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
+			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version cannot read %q", key, value).WithHint("write %s", portable)
+		}
+		if text := spec.Warning(value); text != "" {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings, nil
 }
 
 // unknown says that a layer applies to nobody. The cluster refuses unknown agents and nodes.

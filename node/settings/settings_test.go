@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 )
@@ -109,4 +110,25 @@ func TestHistoryAndUndo(t *testing.T) {
 	require.NoError(t, undo())
 	require.Equal(t, "2s", r.State().Settings().Get(api.SettingPollIdle))
 	require.Equal(t, api.CodeConflict, api.CodeOf(undo()), "the value has changed since")
+}
+
+func TestZeroRateWarns(t *testing.T) {
+	r, client := serve(t)
+	var warnings []string
+	client.OnWarning = func(text string) { warnings = append(warnings, text) }
+	require.NoError(t, client.Do(t.Context(), http.MethodPatch, "/v1/settings", api.SettingsChange{Values: map[api.SettingKey]string{
+		api.SettingAgentDownload: "0", api.SettingAgentSchedule: "daily 08:00-18:00 up=0",
+		api.SettingAgentUpload: "0.5mbit", api.SettingNodeUpload: "unlimited", api.SettingSeedRatio: "0",
+	}}, nil))
+	require.Len(t, warnings, 2)
+	require.Contains(t, warnings[0], "write unlimited")
+	require.Equal(t, api.Unlimited, r.State().Settings().Rate(api.SettingAgentDownload))
+}
+
+func TestNewFormsWaitForOldNodes(t *testing.T) {
+	change := api.SettingsChange{Values: map[api.SettingKey]string{api.SettingHistoryAge: "30d"}}
+	_, err := checkForms(change, state.LevelForms-1)
+	require.Equal(t, api.CodeInvalid, api.CodeOf(err))
+	_, err = checkForms(change, state.LevelForms)
+	require.NoError(t, err)
 }

@@ -13,14 +13,7 @@ func Moment(s string) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
 	}
-	if d, err := time.ParseDuration(s); err == nil {
-		return time.Now().Add(-d), nil
-	}
-	t, err := time.Parse(time.RFC3339Nano, s)
-	if err != nil {
-		return t, api.Errorf(api.CodeInvalid, "%.40q is neither a time nor a duration", s).WithHint("write 1h or 2026-01-31T08:00:00Z")
-	}
-	return t, nil
+	return api.ParseTime(s, time.Now())
 }
 
 // The sizes of a page, in rows.

@@ -1,0 +1,78 @@
+package api
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The forms of values that every released version reads.
+var (
+	portableRate  = regexp.MustCompile(`(?i)^\s*(unlimited|0|[\d.e+-]+\s*[kmg]?bit)(ps)?(/s)?\s*$`)
+	portableBytes = regexp.MustCompile(`(?i)^\s*[\d.e+-]+\s*([kmgt]ib|b)?\s*$`)
+	portableHours = regexp.MustCompile(`^\s*(daily|(?i:[a-z]{3}([,-][a-z]{3})*))\s+\d+:\d\d-\d+:\d\d(\s+[^\s=]+)?` +
+		`(\s+(down|up)=(?i:unlimited|0|[\d.]+[kmg]?bit(/s)?))*\s*$`)
+	portableSelector = regexp.MustCompile(`^((^|\s+)(all|(region|agent):[^\s:=]+|label:[^\s:=]+=[^\s:=]+))+\s*$`)
+)
+
+// Portable returns a value of the setting in a form that nodes and agents of every version read:
+// "8mbit" for "1 MB/s". Earlier versions would use the default instead of a form that they do not
+// know. A value that has such a form, or is not valid, stays as it is.
+func (s SettingSpec) Portable(value string) string {
+	n, err := s.number(value)
+	switch {
+	case err != nil:
+	case s.Type == SettingRate && !portableRate.MatchString(value):
+		return Rate(n).String()
+	case s.Type == SettingBytes && !portableBytes.MatchString(value):
+		return strconv.FormatInt(n, 10) + "B"
+	case s.Type == SettingDuration:
+		if _, err := time.ParseDuration(value); err != nil {
+			return strings.Replace(Duration(n).String(), "h0m0s", "h", 1)
+		}
+	case s.Unit == unitOfWindows:
+		return portableParts(value, ParseWindow)
+	case s.Unit == unitOfSchedule:
+		return portableParts(value, parseHours)
+	case s.Key == SettingPoolMembers && !portableSelector.MatchString(value):
+		if selector, err := ParseSelector(value); err == nil {
+			return selector.String()
+		}
+	}
+	return value
+}
+
+// portableParts rewrites the parts of a schedule, or of a list of windows.
+func portableParts[T fmt.Stringer](value string, parse func(string) (T, error)) string {
+	parts := strings.Split(value, ";")
+	for i, part := range parts {
+		if portableHours.MatchString(part) {
+			continue
+		}
+		if parsed, err := parse(part); err == nil {
+			parts[i] = strings.Replace(part, strings.TrimSpace(part), strings.Replace(parsed.String(), strings.Join(dayNames, ","), "daily", 1), 1)
+		}
+	}
+	return strings.Join(parts, ";")
+}
+
+var zeroRate = regexp.MustCompile(`(^|=)\s*0(ps|/s)?(\s|;|$)`)
+
+// Warning says that a valid value of the setting may not mean what its author thinks, or is empty.
+func (s SettingSpec) Warning(value string) string {
+	if s.Type != SettingRate && s.Unit != unitOfSchedule {
+		return ""
+	}
+	return ZeroRateWarning(string(s.Key), value)
+}
+
+// ZeroRateWarning returns a warning if the setting or flag with this name has the rate 0, which
+// reads like "no traffic", and else "".
+func ZeroRateWarning(name, value string) string {
+	if !zeroRate.MatchString(value) {
+		return ""
+	}
+	return name + ": a rate of 0 means no limit, and does not stop transfers; write unlimited, or a rate such as 64kbit"
+}
