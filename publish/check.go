@@ -89,7 +89,7 @@ func (p *Publisher) checkOrder(ctx context.Context, name, version string) error 
 			newest = t.Custom.Version
 		}
 	}
-	if newest == version {
+	if newest == version || name == api.PatchesArtifact { // patch sets have no order
 		return nil
 	}
 	order, err := trust.CompareVersions(newest, version)

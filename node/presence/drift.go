@@ -16,9 +16,9 @@ func DriftOf(all []api.Drift, artifact string) api.Drift {
 }
 
 // IsNewer reports whether the agent has a newer version than the assigned one. Only a rollback
-// may replace that.
+// may replace that. Patch sets have no order: machines compare their packages.
 func IsNewer(d *api.Desired) bool {
-	if d.Installed == "" {
+	if d.Installed == "" || d.Artifact == api.PatchesArtifact {
 		return false
 	}
 	order, err := trust.CompareVersions(d.Installed, d.Version)
