@@ -198,7 +198,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 		Targets: identity.NewTargets(a.cfg.DataDir, client.Metadata, clk.Now),
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, NetworkTimeout: a.cfg.NetworkTimeout,
-		OnFinish: poller.RequestPoll, OnIncident: member.AddIncident,
+		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident,
 	})
 
 	a.log.Info("agent started", "version", a.cfg.Version)

@@ -124,7 +124,8 @@ type Progress struct {
 }
 
 // Report is one state change of a command, as its agent reports it. The report
-// stays in the agent's journal until a node acknowledges it.
+// stays in the agent's journal until a node acknowledges it. The report of a
+// scheduled scan has an Inventory and no CommandID.
 type Report struct {
 	// ID is unique per agent, so that a node counts a repeated report once.
 	ID        string    `json:"id" cbor:"1,keyasint"`

@@ -89,8 +89,8 @@ func (k Kind) CheckSubject(artifact, version string) error {
 		return err
 	}
 	if k == KindRehearsePatches {
-		if artifact != PatchesArtifact {
-			return Errorf(CodeInvalid, "only %s can be rehearsed", PatchesArtifact)
+		if artifact != ProposalArtifact {
+			return Errorf(CodeInvalid, "only a %s of a patch set can be rehearsed", ProposalArtifact)
 		}
 		_, err := ParseProposal(version)
 		return err

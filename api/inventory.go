@@ -60,7 +60,7 @@ type Inventory struct {
 	// security update. They include packages that Updates leaves out.
 	Pending  int `json:"pending" cbor:"7,keyasint"`
 	Security int `json:"security" cbor:"8,keyasint"`
-	// Problem says why the package manager could not be queried.
+	// Problem says why the package manager could not be queried, see Unknown.
 	Problem string `json:"problem,omitempty" cbor:"9,keyasint,omitempty"`
 	// Sources are the hosts from which the package manager fetches, as in Origins. Nodes
 	// of entry level 6 and higher keep them.
@@ -75,7 +75,19 @@ type Inventory struct {
 	// Images are the container images that the machine's engines have, if the agent may ask
 	// them. Nodes of entry level 8 and higher keep them.
 	Images []MachineImage `json:"images,omitempty" cbor:"14,keyasint,omitempty"`
+	// Failed is when the last scan failed, if it did. All other fields but Problem are then those
+	// of the last scan that had an answer, and At is zero if there was none. Nodes set it.
+	Failed time.Time `json:"failed,omitzero" cbor:"20,keyasint,omitzero"`
+	// SelfUpgrades names what installs updates on the machine without an approval, such as
+	// unattended-upgrades.
+	SelfUpgrades string `json:"self_upgrades,omitempty" cbor:"21,keyasint,omitempty"`
+	// Fingerprint is the same on machines that have the same packages in the same versions.
+	Fingerprint string `json:"fingerprint,omitempty" cbor:"22,keyasint,omitempty"`
 }
+
+// Unknown reports whether the machine may lack other updates than those in i, because its
+// package manager did not answer the last scan. Such a machine never counts as up to date.
+func (i *Inventory) Unknown() bool { return i.Problem != "" }
 
 // MachineImage is a container image on a machine.
 type MachineImage struct {
@@ -106,7 +118,7 @@ func (i *Inventory) Trim() *Inventory {
 		return nil
 	}
 	out := *i
-	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.Manager, &out.Problem, &out.Reboot} {
+	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.Manager, &out.Problem, &out.Reboot, &out.SelfUpgrades, &out.Fingerprint} {
 		*s = head(*s)
 	}
 	out.Artifacts, out.Updates, out.Indexes = nil, nil, nil

@@ -29,19 +29,22 @@ type PatchList struct {
 // PatchCounts says how many machines are up to date.
 type PatchCounts struct {
 	Agents   int `json:"agents"`   // selected
-	Scanned  int `json:"scanned"`  // of these, with a scan
+	Scanned  int `json:"scanned"`  // of these, with a scan that succeeded
+	Unknown  int `json:"unknown"`  // of the selected ones, those whose last scan failed
 	Outdated int `json:"outdated"` // of the scanned ones, with an update that they lack
 	Insecure int `json:"insecure"` // of these, with a security update that they lack
 	// InsecureSince is when a scan first found the oldest of these security updates.
 	InsecureSince time.Time `json:"insecure_since,omitzero"`
 	Reboot        int       `json:"reboot"` // agents whose machine should restart
+	// SelfUpgrading counts the machines that install updates without an approval.
+	SelfUpgrading int `json:"self_upgrading"`
 	// OldestScan and OldestLists say how old the facts are: a scan knows only what is in the
 	// package lists of its machine.
 	OldestScan  time.Time `json:"oldest_scan,omitzero"`
 	OldestLists time.Time `json:"oldest_lists,omitzero"`
 }
 
-// PatchAgent is a machine that lacks patches.
+// PatchAgent is a machine that lacks patches, or may lack some.
 type PatchAgent struct {
 	Agent    string    `json:"agent"`
 	Region   string    `json:"region"`
@@ -50,6 +53,8 @@ type PatchAgent struct {
 	Since    time.Time `json:"since,omitzero"`
 	Reboot   string    `json:"reboot,omitempty"`
 	Scanned  time.Time `json:"scanned"`
+	// Problem is why the last scan failed. The other fields are those of the last answer.
+	Problem string `json:"problem,omitempty"`
 	// Installed and Candidate are the versions of the package that the request names.
 	Installed string `json:"installed,omitempty"`
 	Candidate string `json:"candidate,omitempty"`

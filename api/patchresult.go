@@ -20,13 +20,15 @@ type PatchResult struct {
 	// Companions are packages outside of the set without which some in Kept cannot be installed:
 	// if the set had them, the machine would install those too. Only a rehearsal has them.
 	Companions []PackageChange `json:"companions,omitempty" cbor:"4,keyasint,omitempty"`
-	// Removals are installed packages that would have to go for some in Kept, or that were removed
-	// because the set allows it.
+	// Removals are installed packages that go because the set allows it. A rehearsal also has those
+	// that would have to go for some in Kept.
 	Removals []PackageChange `json:"removals,omitempty" cbor:"5,keyasint,omitempty"`
 	// Sources are package sources of the machine that were not used, with the reason.
 	Sources []SkippedSource `json:"sources,omitempty" cbor:"6,keyasint,omitempty"`
 	// Cut reports whether the lists are longer than MaxPatchNotes.
 	Cut bool `json:"cut,omitempty" cbor:"7,keyasint,omitempty"`
+	// Unused are old kernels and other packages that go because nothing needs them any more.
+	Unused []PackageChange `json:"unused,omitempty" cbor:"8,keyasint,omitempty"`
 }
 
 // KeptPackage is an update that a machine did not install.
@@ -50,6 +52,7 @@ const (
 	KeptNeeds   KeptCause = "needs"   // it needs packages that the set does not have, see Companions
 	KeptRemoves KeptCause = "removes" // it would remove packages, see Removals
 	KeptNewer   KeptCause = "newer"   // the machine has a newer version: something else upgrades it
+	KeptSource  KeptCause = "source"  // the machine cannot use the package source that has it
 	KeptOther   KeptCause = "other"
 )
 
@@ -88,9 +91,9 @@ func (p *PatchResult) Trim() *PatchResult {
 		return nil
 	}
 	out := *p
-	out.Cut = p.Cut || max(len(p.Kept), len(p.Failed), len(p.Companions), len(p.Removals), len(p.Sources)) > MaxPatchNotes
+	out.Cut = p.Cut || max(len(p.Kept), len(p.Failed), len(p.Companions), len(p.Removals), len(p.Unused), len(p.Sources)) > MaxPatchNotes
 	out.Kept, out.Failed = trimKept(p.Kept), trimKept(p.Failed)
-	out.Companions, out.Removals = trimChanges(p.Companions), trimChanges(p.Removals)
+	out.Companions, out.Removals, out.Unused = trimChanges(p.Companions), trimChanges(p.Removals), trimChanges(p.Unused)
 	out.Sources = nil
 	for _, s := range p.Sources[:min(len(p.Sources), MaxPatchNotes)] {
 		out.Sources = append(out.Sources, SkippedSource{URL: clean(s.URL, maxPatchText), Reason: clean(s.Reason, maxPatchText)})
@@ -120,6 +123,10 @@ func clean(s string, limit int) string {
 	s = strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r <= ' ' || r == 0x7F }), " ")
 	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
 }
+
+// ProposalArtifact is the artifact in a command of KindRehearsePatches. It is not
+// PatchesArtifact, so that the history of patch sets has no rehearsals.
+const ProposalArtifact = "proposal"
 
 // ProposalVersion is the version in a command of KindRehearsePatches. It names a PatchSet that
 // nobody has signed yet by its content, as JSON, which the nodes have.

@@ -26,7 +26,7 @@ func TestProposalsAreNamedByTheirContent(t *testing.T) {
 	got, err := ParseProposal(ProposalVersion(c))
 	require.NoError(t, err)
 	require.Equal(t, c, got)
-	require.NoError(t, KindRehearsePatches.CheckSubject(PatchesArtifact, ProposalVersion(c)))
+	require.NoError(t, KindRehearsePatches.CheckSubject(ProposalArtifact, ProposalVersion(c)))
 	require.Error(t, KindRehearsePatches.CheckSubject("web", ProposalVersion(c)))
 	for _, bad := range []string{"", "2026-12", c.SHA256, c.SHA256 + "-0", c.SHA256 + "-01234", c.SHA256 + "-99999999999"} {
 		_, err := ParseProposal(bad)

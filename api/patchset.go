@@ -19,8 +19,13 @@ type PatchSet struct {
 	Indexes  []FrozenIndex  `json:"indexes"`
 	Packages []PatchPackage `json:"packages"`
 	// Removals are the names of packages that machines may remove for the sake of Packages.
-	// Machines remove no others.
 	Removals []string `json:"removals,omitempty"`
+	// RemoveUnused lets machines remove old kernels, and automatically installed packages that
+	// only the replaced versions needed.
+	RemoveUnused bool `json:"remove_unused,omitempty"`
+	// Closed says that Packages has the new packages too that the updates need. Sets of earlier
+	// versions do not: with these, machines take new packages from Indexes.
+	Closed bool `json:"closed,omitempty"`
 	// Skipped are package sources of the machines that are not in Indexes.
 	Skipped []SkippedSource `json:"skipped,omitempty"`
 }
@@ -50,7 +55,7 @@ type PatchPackage struct {
 // Limits of a PatchSet.
 const (
 	MaxPatchSet      = 16 << 20 // bytes, as JSON
-	maxPatchIndexes  = 256
+	MaxPatchIndexes  = 256
 	maxPatchPackages = 20_000
 )
 
@@ -76,21 +81,20 @@ func (p *PatchSet) Validate() error {
 	if len(p.Removals) > maxPatchPackages || !allPackages(p.Removals) {
 		return Errorf(CodeInvalid, "a patch set can allow to remove packages by their names only")
 	}
-	if len(p.Indexes) == 0 || len(p.Indexes) > maxPatchIndexes || len(p.Packages) > maxPatchPackages {
-		return Errorf(CodeInvalid, "a patch set has 1 to %d indexes and at most %d packages", maxPatchIndexes, maxPatchPackages)
+	if len(p.Indexes) == 0 || len(p.Indexes) > MaxPatchIndexes || len(p.Packages) > maxPatchPackages {
+		return Errorf(CodeInvalid, "a patch set has 1 to %d indexes and at most %d packages", MaxPatchIndexes, maxPatchPackages)
 	}
 	var problems []error
 	for _, i := range p.Indexes {
 		if len(i.Origins) != 1 {
 			return Errorf(CodeInvalid, "index %s has %d addresses", i.SHA256, len(i.Origins))
 		}
-		problems = append(problems, i.Validate())
-		if i.Signature != nil {
-			problems = append(problems, i.Signature.Validate())
+	}
+	for _, c := range p.IndexFiles() {
+		if len(c.Origins) == 0 {
+			return Errorf(CodeInvalid, "file %.64q of a package source has no address", c.SHA256)
 		}
-		for _, l := range i.Lists {
-			problems = append(problems, l.Validate())
-		}
+		problems = append(problems, c.Validate())
 	}
 	for _, x := range p.Packages {
 		if !ValidPackage(x.Name) || (x.Arch != "" && !ValidPackage(x.Arch)) || !ValidPackageVersion(x.Version) {
@@ -164,6 +168,10 @@ type PatchDraft struct {
 	// Agents is the number of selected machines, and Unscanned of those without a scan.
 	Agents    int `json:"agents"`
 	Unscanned int `json:"unscanned"`
+	// Failed are some of the machines whose last scan failed, and SelfUpgrading some of those that
+	// install updates without an approval.
+	Failed        []string `json:"failed,omitempty"`
+	SelfUpgrading []string `json:"self_upgrading,omitempty"`
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.
 	Superseded []string `json:"superseded,omitempty"`
@@ -171,14 +179,16 @@ type PatchDraft struct {
 	Groups []PatchGroup `json:"groups,omitempty"`
 }
 
-// PatchGroup is a number of machines that lack the same updates and have the same package
-// sources. So a rehearsal on one of them speaks for all.
+// PatchGroup is a number of machines that have the same packages and package sources, and lack
+// the same updates. So a rehearsal on one of them speaks for all.
 type PatchGroup struct {
 	Agents int `json:"agents"`
 	// Online are some of the agents that poll at present.
 	Online []string `json:"online,omitempty"`
 	// Example is one of the agents.
 	Example string `json:"example"`
+	// Members are the first of the agents.
+	Members []string `json:"members"`
 	// System is the operating system, such as "Debian GNU/Linux 12 (bookworm) amd64".
 	System string `json:"system,omitempty"`
 }
@@ -188,6 +198,8 @@ type PatchPending struct {
 	Agents  int      `json:"agents"`
 	OnHold  int      `json:"on_hold,omitempty"` // of these, with the package on hold
 	Regions []string `json:"regions"`
+	// Installed has some of the versions that the machines have. It is empty for a new package.
+	Installed []string `json:"installed,omitempty"`
 	// Since is when the mesh first saw the version.
 	Since time.Time `json:"since,omitzero"`
 	// Untested says that one of the machines in PatchDraftRequest.Tested lacks it too.

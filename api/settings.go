@@ -75,6 +75,7 @@ const (
 	SettingNodeMirror      SettingKey = "node.mirror_quota"
 	SettingAgentMirror     SettingKey = "agent.mirror_quota"
 	SettingAgentPackages   SettingKey = "agent.packages"
+	SettingAgentScan       SettingKey = "agent.scan_interval"
 	SettingAgentTags       SettingKey = "agent.remembered_tags"
 )
 
@@ -217,6 +218,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingMirrorRegions, Type: SettingBool, Default: "false", Scope: ScopeRegion, Description: "whether a region's node looks for a package in the other regions before it uses the origin"},
 	{Key: SettingNodeMirror, Type: SettingBytes, Default: "20GiB", Min: "1MiB", Max: "1024TiB", Scope: ScopeNode, Description: "disk for packages on a node; beyond it the least recently used are deleted"},
 	{Key: SettingAgentPackages, Type: SettingText, Unit: "on or off", Check: checkPackages, Scope: ScopeAgent, Description: "whether apt and dnf on a machine fetch packages by the mesh, where the agent runs with --os-updates; empty to leave the machine as it is"},
+	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},
 	{Key: SettingAgentTags, Type: SettingBool, Default: "true", Scope: ScopeAgent, Description: "whether a machine pulls the image that a tag named last, while the registry cannot be reached"},
 	{Key: SettingAgentMirror, Type: SettingBytes, Default: "1GiB", Min: "0B", Max: "1024TiB", Scope: ScopeAgent, Description: "disk for packages that an agent keeps for its neighbours; beyond it the least recently used are deleted"},
 }, slices.Concat(healthSpecs(), poolSpecs, regionSpecs, otlpSpecs)...))

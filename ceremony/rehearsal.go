@@ -122,7 +122,7 @@ func (a *Approval) ask(ctx context.Context, d *api.PatchDraft, answers []Answer,
 		return err
 	}
 	req := api.CreateRolloutRequest{
-		ID: "rehearsal-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.PatchesArtifact, Version: api.ProposalVersion(proposal),
+		ID: "rehearsal-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact, Version: api.ProposalVersion(proposal),
 		Plan: api.Plan{Expiry: api.Duration(max(time.Until(until), time.Minute))},
 	}
 	waiting := map[int][]string{}

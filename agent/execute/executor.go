@@ -77,6 +77,8 @@ type Executor struct {
 	// allowReboot allows commands to restart the machine.
 	allowReboot bool
 	readiness   func() *api.Readiness
+	settings    func() api.Settings
+	scans       schedule
 
 	stopping <-chan struct{} // closed when the agent stops during the running command
 
@@ -91,7 +93,7 @@ type Executor struct {
 	cancel       context.CancelCauseFunc
 }
 
-// Config holds what an executor needs. Only Host is optional.
+// Config holds what an executor needs. Only Host and Settings are optional.
 type Config struct {
 	Journal  *journal.Journal
 	Versions *versions.Store
@@ -107,6 +109,8 @@ type Config struct {
 	// the machine can take a change now.
 	System    *packages.Machine
 	Readiness func() *api.Readiness
+	// Settings returns the settings of this agent. Without them it scans on command only.
+	Settings func() api.Settings
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
 	// NetworkTimeout is how long a command keeps trying without reaching a node or
@@ -124,7 +128,7 @@ func New(cfg Config) *Executor {
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images,
 		log: cfg.Logger, wake: make(chan struct{}, 1), onFinish: cfg.OnFinish, onIncident: cfg.OnIncident,
-		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness,
+		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		allowReboot:    cfg.AllowReboot,
 		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase,
 	}
@@ -139,10 +143,7 @@ func (e *Executor) Run(ctx context.Context) error {
 			return fmt.Errorf("read journal: %w", err)
 		}
 		if en == nil {
-			select {
-			case <-ctx.Done():
-			case <-e.wake:
-			}
+			e.idle(ctx)
 			continue
 		}
 		err = e.execute(ctx, en)
@@ -158,7 +159,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	return nil
 }
 
-// Wake tells Run that there may be a new command.
+// Wake tells Run that there may be a new command, or new settings.
 func (e *Executor) Wake() {
 	select {
 	case e.wake <- struct{}{}:

@@ -288,7 +288,6 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 			en.Log = &api.ExecutionLog{}
 		}
 		en.Log.Patches = en.Install.Patches
-		en.Inventory = e.inventory(ctx, log) // nobody has to scan the machine after a patch set
 	}
 	stopped := err != nil && ctx.Err() != nil
 	held := false // by the end of the agent, which ctx may hear of a moment later
@@ -299,6 +298,11 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 	}
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || held {
 		return err
+	}
+	if r.Install.Kind() == api.InstallPatches && en.Install.Begun() {
+		if inv := e.inventory(ctx, log); ctx.Err() == nil { // nobody has to scan after a patch set or its rollback
+			en.Inventory = inv
+		}
 	}
 	if err != nil && !stopped && (install.ClassOf(err) == api.ErrorVerify || errors.Is(err, p2p.ErrDisk)) {
 		// Do not serve a payload that differs from the signed one.

@@ -13,15 +13,24 @@ import (
 // scan collects the inventory of the machine, which is sent with the final report.
 func (e *Executor) scan(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
 	e.setPhase(api.PhaseChecking)
-	en.Inventory = e.inventory(ctx, log)
-	if p := en.Inventory.Problem; p != "" {
-		log.Warn("package manager query failed", telemetry.KeyError, p)
-		if len(en.Inventory.Updates) == 0 { // the last answer stays, because this one would look like a machine that is up to date
-			return api.Failf(api.ErrorInstall, "the package manager does not say what the machine lacks: %s", p)
-		}
+	inv := e.inventory(ctx, log)
+	if ctx.Err() != nil {
+		return ctx.Err()
 	}
-	log.Info("machine scanned", "manager", en.Inventory.Manager, "pending", en.Inventory.Pending, "security", en.Inventory.Security)
-	return ctx.Err()
+	en.Inventory = inv
+	logScan(log, inv)
+	if inv.Unknown() {
+		return api.Failf(api.ErrorInstall, "the package manager does not say what the machine lacks: %s", inv.Problem)
+	}
+	return nil
+}
+
+func logScan(log hclog.Logger, inv *api.Inventory) {
+	if inv.Unknown() {
+		log.Warn("package manager query failed", telemetry.KeyError, inv.Problem)
+		return
+	}
+	log.Info("machine scanned", "manager", inv.Manager, "pending", inv.Pending, "security", inv.Security)
 }
 
 func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Inventory {

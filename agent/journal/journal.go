@@ -192,7 +192,7 @@ func (j *Journal) Finish(e *Entry, state api.State, failure *api.Failure) error 
 		if err := retire(tx, e); err != nil {
 			return err
 		}
-		return enqueue(tx, report)
+		return enqueueScan(tx, report)
 	})
 }
 

@@ -361,6 +361,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 		p.settings = *resp.Settings
 		p.cfg.Limits.Apply(p.settings)
 		p.cfg.Logs.Apply(p.settings.Settings())
+		p.Executor.Wake()
 		changed = true
 	}
 	if !changed {

@@ -150,7 +150,14 @@ func showInventory(id string, inv *api.Inventory, line func(name, value string))
 	if inv.Pending > 0 {
 		text += "; see redflag patches --agent " + id
 	}
+	if inv.Unknown() {
+		text = "unknown, because the last scan failed; the last answer: " + text
+	}
+	if inv.At.IsZero() {
+		text = "unknown, because no scan has succeeded"
+	}
 	line("packages", text)
+	line("upgraded by", inv.SelfUpgrades)
 	line("problem", inv.Problem)
 	line("restart due", inv.Reboot)
 	line("old code in", strings.Join(inv.Services, ", "))

@@ -31,7 +31,8 @@ func newPatchesCommand() *cobra.Command {
 		Long: `Show which packages of the operating system machines lack.
 
 The list comes from the last scan of each machine, and a scan knows what is in the
-package lists of its machine. To scan again:
+package lists of its machine. Agents scan once a day (agent.scan_interval) and after each
+patch set. A machine whose last scan failed is "unknown". To scan now:
 
   redflag rollout create --kind scan --to all
 
@@ -129,10 +130,10 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		rows = append(rows, []string{p.Package, installed, p.Candidate, yesOrDash(p.Security), agents, agoOrDash(p.Since)})
 	}
 	empty := "No machine lacks such a package."
-	if list.Scanned == 0 {
+	if list.Scanned+list.Unknown == 0 {
 		empty = "No machine has been scanned.\n  next: redflag rollout create --kind scan --to all"
 	}
-	if err := printTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE"}, rows); err != nil || list.Scanned == 0 {
+	if err := printTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
 		return err
 	}
 	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated, list.Scanned, list.Insecure)
@@ -143,8 +144,14 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		text += fmt.Sprintf("; %d should restart", list.Reboot)
 	}
 	text += "."
-	if missing := list.Agents - list.Scanned; missing > 0 {
+	if missing := list.Agents - list.Scanned - list.Unknown; missing > 0 {
 		text += fmt.Sprintf(" %d more have no scan.", missing)
+	}
+	if list.Unknown > 0 {
+		text += fmt.Sprintf("\nunknown: %s whose last scan failed; redflag patches --by machine says why", machines(list.Unknown))
+	}
+	if list.SelfUpgrading > 0 {
+		text += fmt.Sprintf("\nautomatic updates are on, so patch sets do not decide the versions, on %s", machines(list.SelfUpgrading))
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, ago(list.OldestScan), ago(list.OldestLists))
 	return err
@@ -167,6 +174,10 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), yesOrDash(a.Reboot != ""), ago(a.Scanned)}
 		if flags.name != "" {
 			row = append(row, orDash(a.Installed), a.Candidate)
+		}
+		if a.Problem != "" {
+			row[2], row[3] = "unknown", "unknown"
+			warn(cmd, "the last scan of "+a.Agent+" failed: "+plain(a.Problem), "repair it, then: redflag rollout create --kind scan --to agent:"+a.Agent)
 		}
 		rows = append(rows, row)
 	}

@@ -59,6 +59,9 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 	if err := checkReport(r); err != nil {
 		return err
 	}
+	if r.CommandID == "" && r.Inventory != nil && t.uses(levelScans) {
+		return t.scheduledScan(agentID, r, known)
+	}
 	c, err := t.command(agentID, r.CommandID)
 	if err != nil {
 		return err
@@ -84,7 +87,7 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 	}
 	row := t.withReport(c, r)
 	t.putLog(c, r)
-	t.putInventory(agentID, r, known)
+	t.putScan(agentID, r, known)
 	t.putExecution(c, t.withRetry(c, row, r))
 	return nil
 }

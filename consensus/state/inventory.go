@@ -27,15 +27,12 @@ type inventoryRow struct {
 
 // putInventory stores the result of a successful scan, truncated to its limits. It replaces the
 // previous one.
-func (t *tx) putInventory(agentID string, r *api.Report, known *KnownParts) {
-	if r.Inventory == nil || r.State != api.StateSucceeded {
-		return
-	}
+func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts) {
 	key := idKey(keyInventory, agentID)
 	if !t.uses(levelShared) {
-		old := *r.Inventory
+		old := *inv
 		old.Indexes, old.Reboot, old.Services, old.Updates, old.Images = nil, "", nil, nil, nil
-		for _, u := range r.Inventory.Updates {
+		for _, u := range inv.Updates {
 			old.Updates = append(old.Updates, api.PackageUpdate{Name: u.Name, Installed: u.Installed, Candidate: u.Candidate, Security: u.Security, Held: u.Held})
 		}
 		old = *old.Trim()
@@ -45,7 +42,7 @@ func (t *tx) putInventory(agentID string, r *api.Report, known *KnownParts) {
 	}
 	var before inventoryRow
 	t.get(key, &before)
-	row := inventoryRow{Inventory: *r.Inventory.Trim()}
+	row := inventoryRow{Inventory: *inv.Trim()}
 	if known != nil {
 		row.System, row.Patches = known.System, slices.Clip(known.Patches)
 		row.numbers(func(number uint32) { t.machine.index.shared.values[number].uses++ })

@@ -29,6 +29,7 @@ const (
 	levelShared       = 7 // inventories share what they have in common, and keep the fields of api.Inventory that are newer than level 6
 	levelImages       = 8 // rollouts can prefetch images, which are not published, and inventories have images
 	levelPatches      = 9 // patch sets can be rehearsed, and execution logs say which packages were kept back
+	levelScans        = 9 // agents scan without a command, and a failed scan is recorded beside the last answer
 	levelRollbacks    = 9 // a rollback changes the assignment of each agent when that has returned
 	levelMoves        = 9 // agents can be moved to another region
 	levelAlternatives = 9 // selectors can name several values of a label

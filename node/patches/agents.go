@@ -8,7 +8,8 @@ import (
 	"redflag/node/web"
 )
 
-// ListAgents returns a page of the selected machines that lack patches, sorted by agent.
+// ListAgents returns a page of the selected machines that lack patches or whose last scan
+// failed, sorted by agent.
 func (p *Patches) ListAgents(r *http.Request) (any, error) {
 	selector, err := web.SelectorOf(r)
 	if err != nil {
@@ -28,8 +29,8 @@ func (p *Patches) ListAgents(r *http.Request) (any, error) {
 		if a.ID <= after || len(out) == limit {
 			return
 		}
-		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At}
-		found := false
+		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
+		found := inv.Unknown() // it may lack anything
 		for _, u := range lacks {
 			if !wanted.matches(inv, u) {
 				continue

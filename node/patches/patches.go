@@ -70,8 +70,8 @@ func (p *Patches) List(r *http.Request) (any, error) {
 				tallies[u] = t
 			}
 			t.machines++
-			if t.in != nil && t.in.last != out.Scanned {
-				t.in.last = out.Scanned
+			if t.in != nil && t.in.last != out.Scanned+out.Unknown {
+				t.in.last = out.Scanned + out.Unknown
 				t.in.Agents++
 				t.in.Held += web.Btoi(u.Held)
 			}
@@ -122,6 +122,11 @@ func missingOf(found map[[2]string]*missing, u *state.Patch) *missing {
 
 // count adds a machine to the counts.
 func count(c *api.PatchCounts, inv *api.Inventory) {
+	c.SelfUpgrading += web.Btoi(inv.SelfUpgrades != "")
+	if inv.Unknown() {
+		c.Unknown++
+		return
+	}
 	c.Scanned++
 	c.Outdated += web.Btoi(inv.Pending > 0)
 	c.Insecure += web.Btoi(inv.Security > 0)

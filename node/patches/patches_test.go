@@ -109,3 +109,15 @@ func TestPatches(t *testing.T) {
 		require.Equal(t, api.CodeInvalid, api.CodeOf(err), wrong)
 	}
 }
+
+func TestBrokenMachineIsNotUpToDate(t *testing.T) {
+	r, c := serve(t)
+	scan(t, r, "a1", api.Inventory{Manager: "apt"})
+	scan(t, r, "a2", api.Inventory{Manager: "apt"})
+	scan(t, r, "a2", api.Inventory{Manager: "apt", Problem: "E: Malformed entry"})
+	all := get[api.PatchList](t, c, "/v1/patches")
+	require.Equal(t, []int{2, 1, 1}, []int{all.Agents, all.Scanned, all.Unknown})
+	listed := get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents").Items
+	require.Len(t, listed, 1)
+	require.Equal(t, "E: Malformed entry", listed[0].Problem)
+}

@@ -1,0 +1,54 @@
+package state
+
+import (
+	"time"
+
+	"redflag/api"
+)
+
+// scheduledScan applies the report of a scan that no command has requested.
+func (t *tx) scheduledScan(agentID string, r *api.Report, known *KnownParts) *api.Error {
+	var row agentRow
+	if !t.get(idKey(keyAgent, agentID), &row) || !row.Agent.RevokedAt.IsZero() {
+		return api.Errorf(api.CodeNotFound, "agent %.128q is not known", agentID)
+	}
+	if err := t.checkKnown(known); err != nil {
+		return err
+	}
+	t.putScan(agentID, r, known)
+	return nil
+}
+
+// putScan stores the scan in the last report of a command, if it has one. A patch set that failed
+// has changed the machine too.
+func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
+	if r.Inventory == nil || !r.State.Terminal() || r.State == api.StateCancelled {
+		return
+	}
+	inv := *r.Inventory
+	inv.Failed = time.Time{}
+	switch {
+	case !t.uses(levelScans):
+		if inv.SelfUpgrades, inv.Fingerprint = "", ""; r.State == api.StateSucceeded {
+			t.putInventory(agentID, &inv, known)
+		}
+	case inv.Unknown() && inv.Pending == 0: // earlier agents report this as a success
+		t.putFailedScan(agentID, &inv, known)
+	default:
+		t.putInventory(agentID, &inv, known)
+	}
+}
+
+// putFailedScan notes that a scan had no answer. The last answer stays: an empty one would look
+// like a machine that is up to date.
+func (t *tx) putFailedScan(agentID string, inv *api.Inventory, known *KnownParts) {
+	var row inventoryRow
+	key := idKey(keyInventory, agentID)
+	if !t.get(key, &row) || row.At.IsZero() {
+		inv.At, inv.Failed = time.Time{}, t.now
+		t.putInventory(agentID, inv, known)
+		return
+	}
+	row.Problem, row.Failed = inv.Trim().Problem, t.now
+	t.put(key, row)
+}
