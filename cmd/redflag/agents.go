@@ -13,6 +13,7 @@ import (
 
 func newAgentsCommand() *cobra.Command {
 	var selectors []string
+	var search, order string
 	var differing, silent bool
 	cmd := &cobra.Command{
 		Use:     "agents [ID]",
@@ -20,6 +21,7 @@ func newAgentsCommand() *cobra.Command {
 		Short:   "List agents, or show one agent",
 		Example: `  redflag agents --select region:eu-west --select label:role=kiosk
   redflag agents --silent
+  redflag agents --search berlin --sort activity
   redflag agents kiosk-17 --json`,
 		Args: atMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -31,6 +33,12 @@ func newAgentsCommand() *cobra.Command {
 				return showAgent(cmd, client, args[0])
 			}
 			query := url.Values{"select": selectors}
+			if search != "" {
+				query.Set("search", search)
+			}
+			if order != "" {
+				query.Set("sort", order)
+			}
 			if differing {
 				query.Set("differing", "true")
 			}
@@ -49,7 +57,7 @@ func newAgentsCommand() *cobra.Command {
 				rows = append(rows, agentRow(a))
 			}
 			none := "No agents are enrolled. Create a token with redflag token create, then start redflag agent with it on a machine."
-			if differing || silent || len(selectors) > 0 {
+			if differing || silent || search != "" || len(selectors) > 0 {
 				none = "No agents match."
 			}
 			return printTable(cmd.OutOrStdout(), none, agentColumns, rows)
@@ -57,6 +65,8 @@ func newAgentsCommand() *cobra.Command {
 	}
 	withLimit(cmd)
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, selectHelp)
+	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this")
+	cmd.Flags().StringVar(&order, "sort", "", "order: id (the default), region, activity, system or updates; -updates is the reverse order")
 	cmd.Flags().BoolVar(&silent, "silent", false, "only agents that have missed their last polls")
 	cmd.Flags().BoolVar(&differing, "differing", false, "only agents that are online and do not have an assigned version; redflag desired --agent ID says why")
 	addClientFlags(cmd)

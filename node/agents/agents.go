@@ -38,40 +38,6 @@ func New(cfg Config) *Agents {
 	return &Agents{replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, metadata: cfg.Metadata, log: cfg.Logger}
 }
 
-// ListAgents returns a page of the agents that match a selector, with their last polls.
-func (ag *Agents) ListAgents(r *http.Request) (any, error) {
-	q := r.URL.Query()
-	limit, err := web.PageLimit(r)
-	if err != nil {
-		return nil, err
-	}
-	match := func(*api.Agent) bool { return true }
-	if terms := q["select"]; len(terms) > 0 {
-		selector, err := api.ParseSelector(terms...)
-		if err != nil {
-			return nil, err
-		}
-		match = selector.Matches
-	}
-	if q.Get("differing") == "true" {
-		differing, matches := map[string]bool{}, match
-		for _, id := range ag.desiredEverywhere(r.Context(), api.Selector{All: true}).Differing {
-			differing[id] = true
-		}
-		match = func(a *api.Agent) bool { return differing[a.ID] && matches(a) }
-	}
-	if q.Get("silent") == "true" {
-		online, matches := map[string]bool{}, match
-		for _, id := range ag.presence.OnlineIDs(r.Context()) {
-			online[id] = true
-		}
-		match = func(a *api.Agent) bool { return !online[a.ID] && matches(a) }
-	}
-	agents := ag.replica.State().Agents(q.Get("after"), limit, match)
-	ag.presence.AddTo(r.Context(), agents)
-	return web.NewPage(agents, limit, func(a api.Agent) string { return a.ID }), nil
-}
-
 // ShowAgent returns an agent with its last poll and its inventory.
 func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 	id := r.PathValue("id")

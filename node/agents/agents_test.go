@@ -18,24 +18,29 @@ import (
 	"redflag/regions/gossip"
 )
 
-// Agents that have missed their last polls can be listed, and are shown as silent.
-func TestSilentAgents(t *testing.T) {
+func serve(t *testing.T) (*replicatest.Replica, *presence.Registry, *api.Client) {
+	t.Helper()
 	r, log := replicatest.New(t), hclog.NewNullLogger()
 	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	g, err := gossip.Start(gossip.Config{Self: gossip.Member{ID: r.ID, Region: "eu", MeshAddr: ln.Addr().String(), Alive: true}, Listener: ln, Logger: log})
 	require.NoError(t, err)
-	defer func() { _ = g.Close() }()
+	t.Cleanup(func() { _ = g.Close() })
 	others := nodes.New(nodes.Config{Replica: r.Replica, Gossip: g, Logger: log})
 	seen := presence.New(r.Replica, others, log)
 	ag := New(Config{Replica: r.Replica, Nodes: others, Presence: seen, Logger: log})
+	return r, seen, replicatest.Serve(t, map[string]web.Handler{"GET /v1/agents": ag.ListAgents, "GET /v1/agents/{id}": ag.ShowAgent})
+}
+
+// Agents that have missed their last polls can be listed, and are shown as silent.
+func TestSilentAgents(t *testing.T) {
+	r, seen, client := serve(t)
 	for id, last := range map[string]time.Duration{"a1": time.Second, "a2": time.Hour, "a3": 0, "a4": 2 * time.Minute} {
 		r.Enrol(id)
 		if last > 0 {
 			seen.Put(&api.Presence{AgentID: id, Activity: api.ActivityIdle, LastPoll: time.Now().Add(-last)})
 		}
 	}
-	client := replicatest.Serve(t, map[string]web.Handler{"GET /v1/agents": ag.ListAgents, "GET /v1/agents/{id}": ag.ShowAgent})
 	list := func(query url.Values) (ids []string, activities []api.Activity) {
 		agents, err := api.List[api.Agent](t.Context(), client, "/v1/agents", query, 0)
 		require.NoError(t, err)

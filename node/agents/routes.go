@@ -10,10 +10,11 @@ func (ag *Agents) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST /v1/mesh/desired", web.Nodes, ag.MeshDesired),
 		web.On("POST /v1/mesh/readiness", web.Nodes, ag.MeshReadiness),
+		web.On("GET /v1/mesh/activities", web.Nodes, ag.MeshActivities),
 		web.On("POST /v1/mesh/outdated", web.Nodes, ag.MeshOutdated),
 		{Pattern: "GET /v1/agents", Caller: web.Operators, Handler: ag.ListAgents, Doc: web.Doc{
 			ID: "listAgents", Summary: "A page of agents",
-			Out: web.Page[api.Agent]{}, Query: web.Paged("select", "differing", "silent"),
+			Out: web.Page[api.Agent]{}, Query: web.Paged("select", "search", "differing", "silent", "sort", "scan"),
 		}},
 		{Pattern: "GET /v1/agent-counts", Caller: web.Operators, Handler: ag.SummarizeAgents, Doc: web.Doc{
 			ID: "countAgents", Summary: "The number of agents that match a selector, by region and activity",

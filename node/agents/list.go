@@ -1,0 +1,75 @@
+package agents
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/node/web"
+)
+
+// ListAgents returns a page of the agents that match a query, with their last polls.
+func (ag *Agents) ListAgents(r *http.Request) (any, error) {
+	limit, err := web.PageLimit(r)
+	if err != nil {
+		return nil, err
+	}
+	match, err := ag.filter(r)
+	if err != nil {
+		return nil, err
+	}
+	q := r.URL.Query()
+	var page web.Page[api.Agent]
+	if by := q.Get("sort"); by == "" || by == "id" { // the order of the store
+		page = web.NewPage(ag.replica.State().Agents(q.Get("after"), limit, match), limit, func(a api.Agent) string { return a.ID })
+	} else if page, err = ag.sorted(r.Context(), by, q.Get("after"), limit, match); err != nil {
+		return nil, err
+	}
+	ag.presence.AddTo(r.Context(), page.Items)
+	if q.Get("scan") == "true" {
+		ag.addScans(page.Items)
+	}
+	return page, nil
+}
+
+// filter returns a function that reports whether an agent meets all conditions of a query.
+func (ag *Agents) filter(r *http.Request) (func(*api.Agent) bool, error) {
+	selector, err := web.SelectorOf(r)
+	if err != nil {
+		return nil, err
+	}
+	q := r.URL.Query()
+	words := strings.Fields(strings.ToLower(q.Get("search")))
+	var differing, online map[string]bool
+	if q.Get("differing") == "true" {
+		differing = setOf(ag.desiredEverywhere(r.Context(), api.Selector{All: true}).Differing)
+	}
+	if q.Get("silent") == "true" {
+		online = setOf(ag.presence.OnlineIDs(r.Context()))
+	}
+	return func(a *api.Agent) bool {
+		lacks := func(word string) bool { return !strings.Contains(strings.ToLower(a.ID), word) }
+		return selector.Matches(a) && !slices.ContainsFunc(words, lacks) && !online[a.ID] && (differing == nil || differing[a.ID])
+	}, nil
+}
+
+func setOf(ids []string) map[string]bool {
+	set := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
+}
+
+// addScans adds their last scans to agents, without the lists, which can be long.
+func (ag *Agents) addScans(agents []api.Agent) {
+	for i := range agents {
+		if inv, ok := ag.replica.State().Inventory(agents[i].ID); ok {
+			agents[i].Inventory = &api.Inventory{
+				At: inv.At, OS: inv.OS, Manager: inv.Manager, Refreshed: inv.Refreshed,
+				Pending: inv.Pending, Security: inv.Security, Problem: inv.Problem, Reboot: inv.Reboot,
+			}
+		}
+	}
+}
