@@ -12,12 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/approvals"
 	"redflag/node/dashboard"
 	"redflag/node/web"
 )
 
 func newDashboardCommand() *cobra.Command {
-	var listen string
+	var listen, keys, role string
 	cmd := &cobra.Command{
 		Use:     "dashboard",
 		GroupID: "operate",
@@ -26,7 +27,11 @@ func newDashboardCommand() *cobra.Command {
 
 The pages come from this binary, so that a stolen node cannot change them. The command forwards
 their requests to a node that responds, and checks its certificate, which browsers do not accept.
-Sign in with your credential file. The command runs until you stop it with Ctrl-C.`,
+Sign in with your credential file. The command runs until you stop it with Ctrl-C.
+
+The page Patches can approve updates if this machine has the signing keys. This command then
+checks and signs the set, as redflag patches approve does. The page asks for the passphrase each
+time. The keys reach neither the browser nor a node.`,
 		Example: "  redflag dashboard\n  redflag dashboard --listen 127.0.0.1:8080",
 		Args:    exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,21 +57,24 @@ Sign in with your credential file. The command runs until you stop it with Ctrl-
 				return errors.Join(usageError{fmt.Errorf("--listen %s is not a loopback address: without TLS, others could read what you see", listen)}, l.Close())
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "open http://%s/ and sign in as %s with %s\n", l.Addr(), self.ID, cmd.Flag("credential").Value)
-			return serveDashboard(cmd.Context(), l, client)
+			return serveDashboard(cmd.Context(), l, client, pageApprover{client, keys, role}.prepare)
 		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser")
+	cmd.Flags().StringVar(&keys, "keys", defaultKeysDir(), "directory of the signing keys, for approving patches")
+	cmd.Flags().StringVar(&role, "role", "", "delegated role to sign patch sets as (default: targets)")
 	addClientFlags(cmd)
 	return cmd
 }
 
 // serveDashboard serves the pages on l until ctx ends, and forwards their requests to the API. The
 // browser signs them, so that other programs on this machine cannot use the address.
-func serveDashboard(ctx context.Context, l net.Listener, client *api.Client) error {
+func serveDashboard(ctx context.Context, l net.Listener, client *api.Client, prepare approvals.Prepare) error {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", nodeProxy{client})
 	mux.Handle("/", dashboard.Handler())
 	hosts := web.NewServer("", hclog.NewNullLogger(), func(string, int, time.Duration) {})
+	mux.Handle(approvals.Prefix, approvals.Handler(ctx, hosts, client.Key, prepare))
 	server := &http.Server{Handler: hosts.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()

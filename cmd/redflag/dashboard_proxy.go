@@ -17,7 +17,7 @@ type nodeProxy struct{ client *api.Client }
 // requestHeaders and answerHeaders are those that pass.
 var (
 	requestHeaders = []string{"Accept", "Authorization", "Content-Type", "Idempotency-Key", "If-Match", "Traceparent"}
-	answerHeaders  = []string{"Etag", "Retry-After", "Traceparent"}
+	answerHeaders  = []string{"Etag", "Retry-After", "Traceparent", api.HeaderWarning}
 )
 
 // ServeHTTP implements http.Handler.
@@ -45,8 +45,8 @@ func (p nodeProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer resp.Body.Close()
 	for _, name := range answerHeaders {
-		if v := resp.Header.Get(name); v != "" {
-			h.Set(name, v)
+		for _, v := range resp.Header.Values(name) {
+			h.Add(name, v)
 		}
 	}
 	w.WriteHeader(resp.StatusCode)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/approvals"
 )
 
 // A stolen node answers with pages, scripts and headers of its own. None of them gets effect in the
@@ -64,4 +65,16 @@ func TestDashboardProxyPassesOnlyData(t *testing.T) {
 		require.Equal(t, http.StatusForbidden, get("/v1/nodes", header).Code, name)
 	}
 	require.Zero(t, asked, "the node does not see them")
+}
+
+// The page can neither choose the keys nor skip the rehearsal.
+func TestDashboardApprovesWithKnownFlagsOnly(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]string{
+		"keys": "cannot approve with", "role": "cannot approve with", "rehearse-within": "cannot approve with", "only": "no signing keys",
+	} {
+		req := approvals.Request{Version: "2026-12", Flags: map[string][]string{flag: {"0"}}}
+		_, err := pageApprover{keys: t.TempDir()}.prepare(t.Context(), req, nil)
+		require.ErrorContains(t, err, want, flag)
+	}
 }

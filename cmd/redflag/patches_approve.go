@@ -30,8 +30,11 @@ type approval struct {
 	within                        time.Duration
 }
 
-func newPatchesApprove() *cobra.Command {
-	a := approval{how: installFlags{kind: string(api.InstallPatches)}}
+func newPatchesApprove() *cobra.Command { return new(approval).command() }
+
+// command returns the command whose flags set a.
+func (a *approval) command() *cobra.Command {
+	a.how.kind = string(api.InstallPatches)
 	cmd := &cobra.Command{
 		Use:   "approve VERSION",
 		Short: "Approve updates, so that a rollout can install them",
@@ -112,15 +115,12 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if err := confirm(cmd, a.yes, "Sign this patch set?", "nothing was signed"); err != nil {
 		return err
 	}
-	repo, err := signing.Open(a.keys, keyOptions(cmd))
+	p, err := a.publisher(client, keyOptions(cmd))
 	if err != nil {
 		return err
 	}
-	p := &publish.Publisher{
-		Client: client, Keys: repo, Dir: a.keys, Role: a.role, Level: patchSetLevel,
-		Warn:     func(message, next string) { warn(cmd, message, next) },
-		Progress: func(step publish.Step, done, total int64) { bar.update(string(step), done, total) },
-	}
+	p.Warn = func(message, next string) { warn(cmd, message, next) }
+	p.Progress = func(step publish.Step, done, total int64) { bar.update(string(step), done, total) }
 	published, err := p.PatchSet(ctx, &draft.Set, version, how)
 	bar.done()
 	if err != nil {
@@ -136,6 +136,15 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "approved %s: %d packages\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%%\n", version, len(draft.Set.Packages), version)
 	return err
+}
+
+// publisher opens the signing keys.
+func (a *approval) publisher(client *api.Client, opts signing.Options) (*publish.Publisher, error) {
+	repo, err := signing.Open(a.keys, opts)
+	if err != nil {
+		return nil, err
+	}
+	return &publish.Publisher{Client: client, Keys: repo, Dir: a.keys, Role: a.role, Level: patchSetLevel}, nil
 }
 
 // install returns how machines install the set.

@@ -26,7 +26,13 @@ func (p *preview) print(cmd *cobra.Command) error {
 	if err := p.printPackages(out); err != nil {
 		return err
 	}
-	p.printSources(out)
+	p.printNotes(cmd)
+	return nil
+}
+
+// printNotes shows all that an operator has to know besides the packages. The dashboard shows it too.
+func (p *preview) printNotes(cmd *cobra.Command) {
+	p.printSources(cmd.ErrOrStderr())
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
 	}
@@ -42,7 +48,6 @@ func (p *preview) print(cmd *cobra.Command) error {
 	if p.Unscanned > 0 {
 		warn(cmd, fmt.Sprintf("%d machines have never been scanned", p.Unscanned), "redflag rollout create --kind scan --to all")
 	}
-	return nil
 }
 
 // printPackages shows what an approval comes to.

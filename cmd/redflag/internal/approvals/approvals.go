@@ -1,0 +1,131 @@
+// Package approvals lets the dashboard approve patch sets with the signing keys on the operator's
+// machine. The browser names a rule, sees what it comes to, and confirms that. The package must
+// never take the content of a set from the browser, give out a key, or keep a passphrase.
+package approvals
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"time"
+
+	"redflag/api"
+)
+
+// previewLife is how long a preview can be signed. After that its rehearsal says too little
+// about the machines.
+const previewLife = time.Hour
+
+// Request describes an approval by the argument and the flags of "redflag patches approve".
+type Request struct {
+	Version string              `json:"version"`
+	Flags   map[string][]string `json:"flags"`
+}
+
+// Proposal is a patch set that has passed the checks of the ceremony, and waits for a signature.
+type Proposal struct {
+	Packages []api.PatchPackage `json:"packages"`
+	Pending  []api.PatchPending `json:"pending"` // in the order of Packages
+	// Notes is what the CLI prints below the packages: sources, rehearsal and warnings.
+	Notes string `json:"notes"`
+	// Sign signs and publishes exactly this set, and returns warnings.
+	Sign func(ctx context.Context, passphrase string) ([]string, error) `json:"-"`
+}
+
+// Prepare carries out the ceremony up to the signature.
+type Prepare func(ctx context.Context, req Request, progress func(step string, done, total int64)) (*Proposal, error)
+
+// approval is what the page sees. Without Proposal and Error it is still being prepared.
+type approval struct {
+	ID       string     `json:"id"`
+	Step     string     `json:"step"`
+	Done     int64      `json:"done"`
+	Total    int64      `json:"total"`
+	Proposal *Proposal  `json:"proposal,omitempty"`
+	Error    *api.Error `json:"error,omitempty"`
+	Request  Request    `json:"request"`
+
+	expires time.Time
+	cancel  context.CancelFunc
+}
+
+// server has one approval at a time. It is safe for concurrent use.
+type server struct {
+	prepare Prepare
+	signing sync.Mutex // held while the folder of the keys is in use
+
+	mu      sync.Mutex
+	current *approval
+}
+
+// start replaces the current approval by a new one, and prepares that until ctx ends.
+func (s *server) start(ctx context.Context, req Request) approval {
+	ctx, cancel := context.WithCancel(ctx)
+	// Round drops the monotonic clock, which stands still while a laptop sleeps.
+	a := &approval{ID: rand.Text(), Request: req, cancel: cancel, expires: time.Now().Add(previewLife).Round(0)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current != nil {
+		s.current.cancel()
+	}
+	s.current = a
+	go func() {
+		defer cancel()
+		proposal, err := s.prepare(ctx, req, func(step string, done, total int64) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			a.Step, a.Done, a.Total = step, done, total
+		})
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err != nil {
+			a.Error = explained(err)
+			return
+		}
+		a.Proposal = proposal
+	}()
+	return *a
+}
+
+// find returns a copy of the current approval, if it has this ID.
+func (s *server) find(id string) (approval, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == nil || s.current.ID != id || time.Now().After(s.current.expires) {
+		return approval{}, api.Errorf(api.CodeNotFound, "this preview is signed, has expired, or a newer one has replaced it").
+			WithHint("look at the approved patch sets, or make a new preview")
+	}
+	return *s.current, nil
+}
+
+// sign signs a proposal once. After a failure, such as a wrong passphrase, it can be repeated.
+func (s *server) sign(ctx context.Context, id, passphrase string) (warnings []string, err error) {
+	s.signing.Lock()
+	defer s.signing.Unlock()
+	a, err := s.find(id)
+	if err != nil {
+		return nil, err
+	}
+	if a.Proposal == nil || len(a.Proposal.Packages) == 0 {
+		return nil, api.Errorf(api.CodeConflict, "there is nothing to sign").WithHint("wait for the preview, or select other updates")
+	}
+	if warnings, err = a.Proposal.Sign(ctx, passphrase); err != nil {
+		return nil, explained(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current.ID == id {
+		s.current = nil
+	}
+	return warnings, nil
+}
+
+// explained returns an error with its text. Unlike a node, this process has nothing to hide from
+// its operator.
+func explained(err error) *api.Error {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return e
+	}
+	return api.Errorf(api.CodeInvalid, "%v", err)
+}

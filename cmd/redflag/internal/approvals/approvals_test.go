@@ -1,0 +1,87 @@
+package approvals
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/node/web"
+)
+
+func TestOnlyTheOperatorApproves(t *testing.T) {
+	t.Parallel()
+	own, other := api.NewOperatorKey("c", "admin"), api.NewOperatorKey("c", "admin")
+	srv := web.NewServer("", hclog.NewNullLogger(), func(string, int, time.Duration) {})
+	prepare := func(context.Context, Request, func(string, int64, int64)) (*Proposal, error) { return &Proposal{}, nil }
+	body := []byte("{}")
+	for route, admitted := range map[string]int{
+		"POST /local/approvals": http.StatusOK, "GET /local/approvals/x": http.StatusNotFound, "POST /local/approvals/x/sign": http.StatusNotFound,
+	} {
+		status := func(key *api.OperatorKey, sign func(*http.Request)) int {
+			method, path, _ := strings.Cut(route, " ")
+			r, w := httptest.NewRequest(method, path, strings.NewReader(string(body))), httptest.NewRecorder()
+			sign(r)
+			Handler(t.Context(), srv, key, prepare).ServeHTTP(w, r)
+			return w.Code
+		}
+		right := func(r *http.Request) { own.Authorize(r, body, time.Now()) }
+		require.Equal(t, admitted, status(&own, right), route)
+		require.Equal(t, http.StatusForbidden, status(nil, right), route)
+		for name, sign := range map[string]func(*http.Request){
+			"no signature": func(*http.Request) {},
+			"another key":  func(r *http.Request) { other.Authorize(r, body, time.Now()) },
+			"another body": func(r *http.Request) { own.Authorize(r, nil, time.Now()) },
+			"an hour ago":  func(r *http.Request) { own.Authorize(r, body, time.Now().Add(-time.Hour)) },
+			"for a node": func(r *http.Request) {
+				seen := httptest.NewRequest(r.Method, "/v1/rollouts", nil)
+				right(seen)
+				r.Header = seen.Header
+			},
+		} {
+			require.Equal(t, http.StatusForbidden, status(&own, sign), "%s: %s", route, name)
+		}
+	}
+}
+
+func TestOnlyThePreviewIsSigned(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var signed []string
+		s := &server{prepare: func(_ context.Context, req Request, _ func(string, int64, int64)) (*Proposal, error) {
+			time.Sleep(time.Second)
+			p := &Proposal{Packages: []api.PatchPackage{{Name: "bash"}}, Sign: func(context.Context, string) ([]string, error) {
+				signed = append(signed, req.Version)
+				return nil, nil
+			}}
+			if req.Version == "failed" {
+				return p, errors.New("a check failed")
+			}
+			return p, nil
+		}}
+		start := func(version string, wait time.Duration) string {
+			defer time.Sleep(wait)
+			return s.start(t.Context(), Request{Version: version}).ID
+		}
+		sign := func(id string) error {
+			_, err := s.sign(t.Context(), id, "")
+			return err
+		}
+		require.Error(t, sign(start("not ready", 0)))
+		require.Error(t, sign(start("failed", time.Minute)))
+		require.Error(t, sign(start("expired", 2*previewLife)))
+		replaced, good := start("replaced", time.Minute), start("good", time.Minute)
+		require.Error(t, sign(replaced))
+		require.NoError(t, sign(good))
+		require.Error(t, sign(good))
+		require.Equal(t, []string{"good"}, signed)
+	})
+}

@@ -1,0 +1,76 @@
+package approvals
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"redflag/api"
+	"redflag/node/web"
+)
+
+// Prefix begins the paths of Handler. Nodes have no such routes, so they never see a signature
+// that is valid for one.
+const Prefix = "/local/"
+
+// requestLife is how far the time of a signed request may be from this machine's.
+const requestLife = 5 * time.Minute
+
+// Handler serves approvals to the holder of an operator's key, and to nobody if key is nil. Work
+// that has begun continues when the page is closed, until ctx ends.
+func Handler(ctx context.Context, srv *web.Server, key *api.OperatorKey, prepare Prepare) http.Handler {
+	s := &server{prepare: prepare}
+	mux := http.NewServeMux()
+	// This tells the page that it was not opened at the address of a node.
+	mux.Handle("GET /local/approvals", srv.Serve(web.MaxSmallBody, func(*http.Request) (any, error) { return struct{}{}, nil }))
+	for pattern, h := range map[string]web.Handler{
+		"POST /local/approvals": func(r *http.Request) (any, error) {
+			var req Request
+			if err := web.Body(r, &req); err != nil {
+				return nil, err
+			}
+			return s.start(ctx, req), nil
+		},
+		"GET /local/approvals/{id}": func(r *http.Request) (any, error) { return s.find(r.PathValue("id")) },
+		"POST /local/approvals/{id}/sign": func(r *http.Request) (any, error) {
+			var req struct {
+				Passphrase string `json:"passphrase"`
+			}
+			if err := web.Body(r, &req); err != nil {
+				return nil, err
+			}
+			warnings, err := s.sign(ctx, r.PathValue("id"), req.Passphrase)
+			return web.Warned{Warnings: warnings}, err
+		},
+	} {
+		mux.Handle(pattern, srv.Serve(web.MaxSmallBody, signedBy(key, h)))
+	}
+	return mux
+}
+
+// signedBy admits requests that key has signed. Every user of this machine can reach the port.
+// No node is asked who the caller is, because a stolen one could vouch for anybody.
+func signedBy(key *api.OperatorKey, h web.Handler) web.Handler {
+	return func(r *http.Request) (any, error) {
+		if key == nil {
+			return nil, api.Errorf(api.CodeDenied, "an API token cannot approve patches in the dashboard").
+				WithHint("start redflag dashboard with a credential file that has a key, or use redflag patches approve")
+		}
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			return nil, err
+		}
+		signed, err := api.SignatureOf(r)
+		if err != nil || !signed.Verify(key.Cluster, key.Public()) || !signed.Covers(body) {
+			return nil, api.Errorf(api.CodeDenied, "only the operator who started redflag dashboard can use its signing keys").
+				WithHint("sign in with the credential file that the command has named")
+		}
+		if time.Since(time.Unix(signed.Time, 0)).Abs() > requestLife {
+			return nil, api.Errorf(api.CodeDenied, "the request was not signed just now").WithHint("check the clock of the machine with the browser")
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		return h(r)
+	}
+}
