@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -197,6 +198,19 @@ func (b *browser) see(text string) {
 func (b *browser) settled() {
 	b.t.Helper()
 	b.until("the page settles", `document.querySelector('main h1, form') && !document.querySelector('[aria-busy="true"], .mantine-Loader-root')`)
+}
+
+// steady fails if parts of a page have moved while it loaded, by the measure that browsers call
+// cumulative layout shift. After three seconds a page shows what it has, so later moves do not count.
+func (b *browser) steady(name string) {
+	b.t.Helper()
+	b.settled()
+	b.drawn()
+	shift, err := strconv.ParseFloat(b.eval(`(o => (o.observe({type: "layout-shift", buffered: true}), o.takeRecords()))(new PerformanceObserver(() => {}))
+		.filter(e => e.startTime < 3000).reduce((sum, e) => sum + e.value, 0)`), 64)
+	require.NoError(b.t, err)
+	b.t.Logf("layout shift of %s: %.4f", name, shift)
+	require.Less(b.t, shift, 0.02, "%s jumps while it loads", name)
 }
 
 const byName = `//*[self::a or self::button or @role="option" or @role="tab" or self::label][normalize-space(.)=%[1]q or @aria-label=%[1]q]`

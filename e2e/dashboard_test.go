@@ -217,6 +217,7 @@ func (b *browser) everyPage() {
 		{"agent-ready", "/agents/kiosk-2", "Latest log lines"},
 		{"swarm", "/swarm", "Transfers between regions"},
 		{"packages", "/packages", "Saved on the WAN"},
+		{"approve-at-node", "/patches/approve", "nodes have no signing keys"},
 		{"metrics", "/trends", "By artifact"},
 		{"logs", "/logs", "Logs"},
 		{"nodes", "/nodes", "caught up"},
@@ -231,6 +232,7 @@ func (b *browser) everyPage() {
 	} {
 		b.open(p.path)
 		b.see(p.says)
+		b.steady(p.name)
 		b.shoot(p.name)
 	}
 }

@@ -40,7 +40,7 @@ const under = { getParentRoute: () => root };
 
 const overview = createRoute({ ...under, path: '/', component: lazyRouteComponent(() => import('./pages/Overview'), 'Overview') });
 export const agentsRoute = createRoute({
-  ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
+  ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent', 'sort'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
 });
 export const agentRoute = createRoute({
   ...under, path: '/agents/$id', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Agent'), 'AgentPage'),
@@ -74,8 +74,12 @@ export const logsRoute = createRoute({
   component: lazyRouteComponent(() => import('./pages/Logs'), 'Logs'),
 });
 export const patchesRoute = createRoute({
-  ...under, path: '/patches', validateSearch: pick('select', 'security', 'package', 'by', 'after'),
+  ...under, path: '/patches', validateSearch: pick('tab', 'select', 'security', 'package', 'by', 'after'),
   component: lazyRouteComponent(() => import('./pages/Patches'), 'Patches'),
+});
+export const approveRoute = createRoute({
+  ...under, path: '/patches/approve', validateSearch: pick('select', 'security', 'package', 'preview'),
+  component: lazyRouteComponent(() => import('./pages/Approve'), 'Approve'),
 });
 const packages = createRoute({ ...under, path: '/packages', component: lazyRouteComponent(() => import('./pages/Packages'), 'Packages') });
 const nodes = createRoute({ ...under, path: '/nodes', component: lazyRouteComponent(() => import('./pages/Nodes'), 'Nodes') });
@@ -111,7 +115,7 @@ function Broken({ error, reset }: ErrorComponentProps) {
 export const router = createRouter({
   routeTree: root.addChildren([
     overview, agentsRoute, agentRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
-    swarmRoute, patchesRoute, packages, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
+    swarmRoute, patchesRoute, approveRoute, packages, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
   ]),
   defaultNotFoundComponent: Lost,
   defaultErrorComponent: Broken,

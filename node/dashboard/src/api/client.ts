@@ -1,7 +1,10 @@
+import { notifications } from '@mantine/notifications';
 import { session } from '../auth/session';
+import { sentence } from '../ui/format';
 import { Problem, problemOf } from './problem';
 
 const patience = 20_000; // ms, for one request
+const signing = 120_000; // ms, to open the signing keys and publish
 
 export const get = <T>(path: string, signal?: AbortSignal) => call<T>('GET', path, undefined, signal);
 
@@ -16,7 +19,7 @@ export async function call<T>(method: string, path: string, body?: unknown, sign
     res = await fetch(path, {
       method, headers, cache: 'no-store',
       body: text,
-      signal: AbortSignal.any([AbortSignal.timeout(patience), ...(signal ? [signal] : [])]),
+      signal: AbortSignal.any([AbortSignal.timeout(path.endsWith('/sign') ? signing : patience), ...(signal ? [signal] : [])]),
     });
   } catch (err) {
     if (signal?.aborted) throw err;
@@ -35,5 +38,7 @@ export async function call<T>(method: string, path: string, body?: unknown, sign
     if (problem.status === 401) session.refused(problem);
     throw problem;
   }
+  const warning = res.headers.get('Redflag-Warning');
+  if (warning && method !== 'GET') notifications.show({ color: 'yellow', title: 'Done, with a warning', message: sentence(warning), autoClose: false });
   return (answer === '' ? {} : JSON.parse(answer)) as T;
 }

@@ -59,7 +59,7 @@ export const anyFailure = 'any failure';
 
 const stateOf = ({ state, ...f }: CommandFilter) => ({ ...f, ...(state === anyFailure ? { failed: 'true' } : { state }) });
 
-export interface AgentFilter { differing?: string | undefined; silent?: string | undefined }
+export interface AgentFilter { search?: string; differing?: string; silent?: string; sort?: string; scan?: string }
 
 export const queries = {
   health: () => query<T.Health[]>('/v1/cluster/health'),
@@ -118,6 +118,17 @@ export const queries = {
   ca: () => query<T.CAStatus>('/v1/ca', 15_000),
   tokens: () => all<T.Token>('/v1/tokens', 10_000),
   tuf: (file: string) => ({ ...query<T.TufMetadata>(`/v1/tuf/${file}`, 60_000, !file.startsWith('0.')) }),
+  /** The targets of all roles, by path. */
+  targets: () => queryOptions({
+    queryKey: ['tuf', 'targets'],
+    queryFn: async ({ signal }) => {
+      const file = async (name: string, version?: number) => (await get<T.TufMetadata>(`/v1/tuf/${version}.${enc(name)}`, signal)).signed;
+      const snapshot = await file('snapshot.json', (await get<T.TrustStatus>('/v1/trust', signal)).versions?.snapshot);
+      const roles = await Promise.all(Object.entries(snapshot.meta ?? {}).map(([name, m]) => file(name, m.version)));
+      return Object.fromEntries(roles.flatMap((r) => Object.entries(r.targets ?? {})));
+    },
+    meta: { still: true },
+  }),
   tufRoot: (version: number) => query<T.TufRoot>(`/v1/tuf/${version}.root.json`, 60_000),
   logs: (q: { correlation?: string; grep?: string; since?: string; level?: string; agent?: string; node?: string; after?: string }, limit = 100) =>
     list<T.LogPage>(`/v1/logs${search({ ...q, limit, order: 'newest' })}`, 5000),

@@ -89,9 +89,10 @@ export interface Rollout {
 export interface WaveCounts { agents: number; succeeded: number; failed: number; offline?: number }
 export interface Wave { agents?: number; percent?: number; labels?: Record<string, string> }
 export interface Window { days: number[]; from: number; to: number; zone: string }
+export interface Gates { disk_free?: number; load_percent?: number; power?: boolean; battery?: number; package_lock?: boolean; unmetered?: boolean }
 export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
-  windows?: Window[]; timeout?: string; expiry?: string;
+  windows?: Window[]; gates?: Gates; timeout?: string; expiry?: string;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
@@ -110,7 +111,7 @@ export interface Command {
   log?: ExecutionLog; waiting?: string; repeated?: boolean; archived?: boolean; timeline?: { at: string; what: string }[];
 }
 export interface ExecutionLog {
-  exit_code?: number; stdout?: string; stderr?: string; cut?: boolean; steps?: { name: string; millis: number }[];
+  exit_code?: number; stdout?: string; stderr?: string; cut?: boolean; patches?: PatchResult; steps?: { name: string; millis: number }[];
 }
 
 export interface SettingSpec {
@@ -159,13 +160,22 @@ export interface PatchAgent {
   agent: string; region: string; outdated: number; security: number; since?: string; reboot?: string; scanned: string;
   installed?: string; candidate?: string;
 }
+export interface PatchPackage { name: string; arch: string; version: string; security?: boolean; size?: number }
+export interface PatchPending { agents: number; since?: string; for?: string }
+export interface KeptPackage { name: string; arch?: string; version: string; reason: string }
+export interface PatchResult { installed: number; kept?: KeptPackage[]; failed?: KeptPackage[]; cut?: boolean }
 export interface PatchSetStatus {
-  version: string; packages: number; bytes: number; approved: string;
+  version: string; packages: number; bytes: number; approved: string; by?: string;
   regions: { region: string; here: number; total: number; problem?: string }[];
 }
 
 /** The fields of a TUF metadata file that pages use. */
-export interface TufMetadata { signed: { version: number; expires: string } }
+export interface TufMetadata {
+  signed: {
+    version: number; expires: string; meta?: Record<string, { version: number }>;
+    targets?: Record<string, { custom?: { install?: { reboot?: string; checks?: { kind: string; target: string }[] } } }>;
+  };
+}
 export interface TufRoot {
   signed: {
     version: number; expires: string;

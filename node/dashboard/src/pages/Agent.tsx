@@ -6,7 +6,6 @@ import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Agent, Command, Desired, Installed } from '../api/types';
 import { useSilence } from '../api/useSettingOf';
-import { useMay } from '../auth/session';
 import { agentRoute } from '../router';
 import { agentState } from '../ui/agents';
 import { Ago } from '../ui/Ago';
@@ -17,10 +16,12 @@ import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, isTime, plural, utc, words } from '../ui/format';
+import { bytes, isTime, utc, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
+import { RollOut } from '../ui/RollOut';
 import { rolloutName } from '../ui/RolloutTable';
+import { Missing, ScanButton } from '../ui/Scan';
 import { Labels } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
@@ -44,6 +45,7 @@ export function AgentPage() {
           </SimpleGrid>
         )}
       </Settled>
+      {agent.data && <Scan agent={agent.data} />}
       <Differing id={id} />
       {agent.data && <InFlight agent={agent.data} />}
       {agent.data && (
@@ -52,7 +54,6 @@ export function AgentPage() {
           <Card title="Timeline"><Timeline agent={agent.data} commands={commands.data?.items ?? []} /></Card>
         </SimpleGrid>
       )}
-      {agent.data && <Scan agent={agent.data} />}
       <Card title="Commands" flush actions={<Link to="/commands" search={{ agent: id }} className="rf-link"><Text size="xs">All</Text></Link>}>
         <Settled query={commands} what="commands">
           {(page) => (page.items.length === 0
@@ -88,23 +89,17 @@ function Differing({ id }: { id: string }) {
 }
 
 /** Scan shows what the last scan of the machine has found. */
-function Scan({ agent: { id, inventory: i } }: { agent: Agent }) {
+function Scan({ agent }: { agent: Agent }) {
+  const i = agent.inventory;
   if (i === undefined) return null;
-  const outdated = i.manager === undefined ? 'no supported package manager' : (
-    <>
-      {i.pending === 0 ? <Status state="ok" label="up to date" /> : <Link to="/patches" search={{ select: `agent:${id}` }} className="rf-link">{plural(i.pending, 'package')} outdated</Link>}
-      {i.security > 0 && <>, <Status state="warn" label={plural(i.security, 'security update')} /></>}
-    </>
-  );
   return (
     <Card title="Operating system">
       <Facts rows={[
         ['System', `${i.os.name ?? 'unknown'}${i.os.kernel === undefined ? '' : `, kernel ${i.os.kernel}`}`],
-        ['Packages', outdated],
+        ['Updates', <span key="u"><Missing agent={agent} />{i.problem && `: ${i.problem}`}</span>],
         ...(i.reboot ? [['Should restart', i.reboot] as [string, ReactNode]] : []),
         ...(i.services?.length ? [['Services with replaced code', i.services.join(', ')] as [string, ReactNode]] : []),
-        ...(i.problem ? [['Problem', i.problem] as [string, ReactNode]] : []),
-        ['Scanned', <><Ago at={i.at} />, with package lists from <Ago at={i.refreshed} /></>],
+        ['Scanned', <><Ago at={i.at} />{isTime(i.refreshed) && <>, with package lists from <Ago at={i.refreshed} /></>}</>],
       ]}
       />
     </Card>
@@ -112,12 +107,12 @@ function Scan({ agent: { id, inventory: i } }: { agent: Agent }) {
 }
 
 function AgentActions({ id }: { id: string }) {
-  const may = useMay('operator', true);
   return (
     <>
       <CopyCli command={`redflag agents ${id}`} />
       <Button variant="default" component={Link} to={`/logs?agent=${encodeURIComponent(id)}`}>Logs</Button>
-      {may && <Button component={Link} data-changes to={`/rollouts/new?select=${encodeURIComponent(`agent:${id}`)}`}>Roll out…</Button>}
+      <ScanButton of={{ agents: [id] }} machines={1} />
+      <RollOut variant="filled" select={`agent:${id}`}>Roll out…</RollOut>
     </>
   );
 }

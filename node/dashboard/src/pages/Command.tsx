@@ -5,7 +5,7 @@ import { Link } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
-import type { Command, ExecutionLog } from '../api/types';
+import type { Command, ExecutionLog, PatchResult } from '../api/types';
 import { commandRoute } from '../router';
 import { Ago } from '../ui/Ago';
 import { PartBar } from '../ui/Bar';
@@ -45,6 +45,7 @@ function Detail({ command: c }: { command: Command }) {
           <pre className="rf-code">{c.failure.message}</pre>
         </Card>
       )}
+      {c.log?.patches && <NotInstalled result={c.log.patches} />}
       {c.waiting !== undefined && <Alert color="gray" variant="outline" icon={<IconHourglass size={18} />} title="The command is waiting"><Text size="sm">{sentence(c.waiting)}</Text></Alert>}
       {c.cancel_refused !== undefined && <Alert color="yellow" variant="outline" title="The agent could not stop"><Text size="sm">{sentence(c.cancel_refused)}</Text></Alert>}
       <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
@@ -81,6 +82,23 @@ function Detail({ command: c }: { command: Command }) {
         </Card>
       )}
     </Stack>
+  );
+}
+
+/** NotInstalled lists the packages of a patch set that have failed or were kept back. */
+function NotInstalled({ result: { failed = [], kept = [], cut } }: { result: PatchResult }) {
+  if (failed.length + kept.length === 0) return null;
+  return (
+    <Card title={cut ? 'Some of the packages that were not installed' : 'Packages that were not installed'} flush>
+      <Table
+        label="Packages" stack rows={[...failed, ...kept]} rowKey={(p) => `${p.name} ${p.arch} ${p.reason}`}
+        columns={[
+          { name: 'Package', cell: (p) => <><b>{p.name}</b> {p.version}</> },
+          { name: 'State', cell: (p) => <Status state={failed.includes(p) ? 'failed' : 'kept_back'} /> },
+          { name: 'Reason', fill: true, cell: (p) => <span className="rf-break">{p.reason}</span> },
+        ]}
+      />
+    </Card>
   );
 }
 

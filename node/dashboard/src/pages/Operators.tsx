@@ -13,6 +13,7 @@ import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { useNow } from '../ui/clock';
 import { ConfirmButton } from '../ui/Confirm';
+import { save } from '../ui/Download';
 import { isTime } from '../ui/format';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
@@ -76,12 +77,6 @@ async function serversOf(): Promise<{ servers: string[]; authorities?: string }>
 
 interface Created { operator: OperatorInfo; file: string }
 
-function save({ operator, file }: Created) {
-  const url = URL.createObjectURL(new Blob([file], { type: 'application/json' }));
-  Object.assign(document.createElement('a'), { href: url, download: `${operator.id}.json` }).click();
-  setTimeout(() => URL.revokeObjectURL(url), 60_000);
-}
-
 function NewOperator() {
   const [opened, { open, close }] = useDisclosure(false);
   const [id, setID] = useState('');
@@ -111,7 +106,7 @@ function NewOperator() {
             <Command>{`redflag nodes --credential ${create.data.operator.id}.json`}</Command>
             <Group justify="flex-end" gap="xs">
               <Button variant="default" onClick={close}>Done</Button>
-              <Button leftSection={<IconDownload size={15} aria-hidden />} onClick={() => save(create.data)}>Save credential file</Button>
+              <Button leftSection={<IconDownload size={15} aria-hidden />} onClick={() => save(`${create.data.operator.id}.json`, create.data.file)}>Save credential file</Button>
             </Group>
           </Stack>
         ) : (

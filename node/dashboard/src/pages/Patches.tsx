@@ -5,21 +5,22 @@ import { useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries, type PatchFilter } from '../api/queries';
-import type { Patch, PatchList, PatchSetStatus, Rollout } from '../api/types';
+import type { Patch, PatchList } from '../api/types';
+import { useMay } from '../auth/session';
 import { patchesRoute } from '../router';
 import { Ago } from '../ui/Ago';
-import { CountsBar } from '../ui/Bar';
 import { Card, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
 import { count, percent, plural } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
-import { finished } from '../ui/RolloutTable';
-import { flags, parseTerms } from '../ui/Selectors';
+import { ScanButton } from '../ui/Scan';
+import { flags, parseSelector, parseTerms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
+import { Sets } from './patches/Sets';
 
 const scan = 'redflag rollout create --kind scan --to all';
 
@@ -30,9 +31,19 @@ export function Patches() {
   const machines = by === 'machine' || name !== undefined;
   const filter: PatchFilter = { select: terms, security, package: name };
   const patches = useQuery(queries.patches(filter, machines ? undefined : after));
+  const may = useMay('operator');
   const cli = `redflag patches${flags('select', terms)}${security ? ' --security' : ''}${name ? flags('package', [name]) : ''}${machines ? ' --by machine' : ''}`;
   return (
-    <Page title="Patches" name="Patches" actions={<CopyCli command={cli} />}>
+    <Page
+      title="Patches" name="Patches"
+      actions={(
+        <>
+          <CopyCli command={cli} />
+          <ScanButton of={parseSelector(['all', ...terms])} machines={patches.data?.agents ?? 0} />
+          {may && <Button data-changes renderRoot={(props) => <Link to="/patches/approve" search={{ select, security, package: name }} {...props} />}>Approve…</Button>}
+        </>
+      )}
+    >
       {patches.data && <Figures list={patches.data} />}
       <Filters />
       {machines
@@ -42,7 +53,7 @@ export function Patches() {
             <Settled query={patches} what="patches">{(list) => <PatchTable list={list} after={after} />}</Settled>
           </Card>
         )}
-      <Sets />
+      <Sets select={select} />
     </Page>
   );
 }
@@ -160,48 +171,4 @@ function Machines({ filter, after }: { filter: PatchFilter; after: string | unde
       </Settled>
     </Card>
   );
-}
-
-/** Sets lists the approved patch sets, and how far the rollouts of each have come. */
-function Sets() {
-  const sets = useQuery(queries.patchSets());
-  const rollouts = useQuery(queries.rollouts());
-  const of = (set: PatchSetStatus) => (rollouts.data ?? []).filter((r) => r.artifact === 'patches' && r.version === set.version && r.kind === 'install');
-  return (
-    <Card title="Approved patch sets" flush>
-      <Settled query={sets} what="the patch sets">
-        {(list) => (list.length === 0
-          ? <Empty title="No patch set has been approved" command="redflag patches approve 2026-12 --security">Approve what machines may install:</Empty>
-          : (
-            <Table
-              label="Patch sets" rows={list} rowKey={(s) => s.version}
-              columns={[
-                { name: 'Set', cell: (s) => <b>{s.version}</b> },
-                { name: 'Packages', right: true, cell: (s) => count(s.packages) },
-                { name: 'Files in regions', cell: (s) => <Files set={s} /> },
-                { name: 'Installed', width: '30%', cell: (s) => <Progress rollouts={of(s)} /> },
-                { name: 'Approved', right: true, cell: (s) => <Ago at={s.approved} /> },
-              ]}
-            />
-          ))}
-      </Settled>
-    </Card>
-  );
-}
-
-function Files({ set }: { set: PatchSetStatus }) {
-  const missing = set.regions.filter((r) => r.here < r.total);
-  const problem = missing.find((r) => r.problem !== undefined)?.problem;
-  if (missing.length === 0) return <Status state="ok" label="complete" />;
-  return <span title={problem}><Status state={problem === undefined ? 'downloading' : 'warn'} label={`missing in ${missing.map((r) => r.region).join(', ')}`} /></span>;
-}
-
-function Progress({ rollouts }: { rollouts: Rollout[] }) {
-  if (rollouts.length === 0) return <span className="rf-calm">no rollout yet</span>;
-  return rollouts.map((r) => (
-    <Link key={r.id} to="/rollouts/$id" params={{ id: r.id }} className="rf-link">
-      <Text size="xs">{count(finished(r))} of {plural(r.agents, 'machine')}</Text>
-      <CountsBar counts={r.counts} total={r.agents} />
-    </Link>
-  ));
 }

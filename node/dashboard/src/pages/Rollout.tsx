@@ -18,8 +18,8 @@ import { Empty } from '../ui/Empty';
 import { bytes, count, isTime, percent, plural, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
-import { thresholds, WaveTable } from '../ui/Plan';
-import { failures, finished, goesOn, outcome, rolloutName } from '../ui/RolloutTable';
+import { gateTerms, thresholds, WaveTable } from '../ui/Plan';
+import { changed, failures, finished, goesOn, outcome, rolloutName } from '../ui/RolloutTable';
 import { Target } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
@@ -117,6 +117,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ['Plan', thresholds(r.plan)],
             ...(r.plan.region_order?.length ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
             ...(r.plan.windows?.length ? [['Windows', r.plan.windows.map(windowText).join('; ')] as [string, ReactNode]] : []),
+            ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
             ...(isTime(r.expires_at) ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
             ['Correlation', <Correlation key="o" id={r.correlation_id} />],
           ]}
@@ -196,11 +197,11 @@ function Actions({ rollout: r }: { rollout: Rollout }) {
         </ConfirmButton>
       )}
       {failures(r) > 0 && !goesOn(r) && <RetryFailed rollout={r} />}
-      {r.kind === 'install' && (r.counts.succeeded ?? 0) > 0 && (
+      {r.kind === 'install' && changed(r) > 0 && (
         <ConfirmButton
-          title={`Roll ${rolloutName(r)} back?`} action={`Roll back ${plural(r.counts.succeeded ?? 0, 'agent')}`} danger
+          title={`Roll ${rolloutName(r)} back?`} action={`Roll back ${plural(changed(r), 'agent')}`} danger
           cli={`redflag rollout rollback ${r.id}`} onConfirm={rollBack}
-          body={<Text size="sm">{goesOn(r) && 'The rollout is aborted first. '}<b>{plural(r.counts.succeeded ?? 0, 'agent')}</b> in {regions} {r.counts.succeeded === 1 ? 'returns' : 'return'} to the version before {r.version}. On agents without a previous version the rollback fails, and the current version stays.</Text>}
+          body={<Text size="sm">{goesOn(r) && 'The rollout is aborted first. '}<b>{plural(changed(r), 'agent')}</b> in {regions} {changed(r) === 1 ? 'returns' : 'return'} to the version before {r.version}. On agents without a previous version the rollback fails, and the current version stays.</Text>}
         >
           Roll back…
         </ConfirmButton>

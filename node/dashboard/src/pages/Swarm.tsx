@@ -7,7 +7,7 @@ import { swarmRoute } from '../router';
 import { Card, Fold, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { bytes, count, percent } from '../ui/format';
+import { bytes, count, percent, some } from '../ui/format';
 import { Page } from '../ui/Page';
 import { rolloutName } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
@@ -19,19 +19,25 @@ import { Rates } from './swarm/Rates';
 import { Sites } from './swarm/Sites';
 
 /** Flow has the bytes that one region of a rollout received, by source. */
-export interface Flow { region: string; agents: number; peers: number; nodes: number; other: number; wan: number; whole: boolean; origin: boolean }
+export interface Flow { region: string; agents: number; peers: number; nodes: number; other: number; wan: number; whole: boolean; origin: boolean; excess: boolean }
+
+/** One copy has to reach each region. tolerated allows for pieces that are sent twice. */
+const tolerated = 1.25;
 
 export function flowsOf(r: Rollout, artifact: Artifact | undefined, health: Health[]): Flow[] {
   const fetched = (h: Health) => (artifact ? (h.wan_bytes?.[artifact.info_hash] ?? 0) : 0);
+  // The packages of a patch set are not part of its artifact, so the size of a copy is not known.
+  const copy = artifact && artifact.name !== 'patches' ? (artifact.deltas ?? []).reduce((sum, d) => sum + d.length, artifact.length) : Infinity;
   // A region without agents in the rollout takes part if its node is the origin or has fetched a copy.
   const taking = health.filter((h) => fetched(h) > 0 || h.node === artifact?.origin_node).map((h) => h.region);
   return [...new Set([...(r.regions ?? []).map((g) => g.region), ...taking])].toSorted().map((region) => {
     const g = r.regions?.find((one) => one.region === region);
     const here = health.filter((h) => h.region === region);
+    const wan = here.reduce((sum, h) => sum + fetched(h), 0);
+    const other = g?.transfer.from_other_regions ?? 0;
     return {
       region, agents: Object.values(g?.counts ?? {}).reduce((a, b) => a + b, 0),
-      peers: g?.transfer.from_peers ?? 0, nodes: g?.transfer.from_nodes ?? 0, other: g?.transfer.from_other_regions ?? 0,
-      wan: here.reduce((sum, h) => sum + fetched(h), 0),
+      peers: g?.transfer.from_peers ?? 0, nodes: g?.transfer.from_nodes ?? 0, other, wan, excess: wan + other > tolerated * copy,
       whole: artifact !== undefined && here.some((h) => h.seeding?.includes(artifact.info_hash)),
       origin: here.some((h) => h.node === artifact?.origin_node),
     };
@@ -82,14 +88,15 @@ function One({ id }: { id: string }) {
 function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Artifact | undefined; flows: Flow[] }) {
   const t = r.transfer;
   const got = t.from_peers + t.from_nodes;
+  const excess = flows.filter((f) => f.excess).map((f) => f.region);
   const wan = flows.reduce((sum, f) => sum + f.wan, 0);
   return (
     <>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="From peers" value={percent(t.from_peers, got)} note={`${bytes(t.from_peers)} of ${bytes(got)}`} />
         <Stat label="From nodes" value={bytes(t.from_nodes)} note={artifact && `${(t.from_nodes / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
-        <Stat label="Over the WAN" value={bytes(wan)} note="node to node, since the nodes started" />
-        <Stat label="From other regions, by agents" value={<span className={t.from_other_regions > 0 ? 'rf-bad' : undefined}>{bytes(t.from_other_regions)}</span>} note={t.from_other_regions > 0 ? 'expected: none' : 'as expected'} />
+        <Stat label="Over the WAN" value={bytes(wan)} note={excess.length > 0 ? <span className="rf-warn">more than one copy for {some(excess)}</span> : 'one copy for each region is expected'} />
+        <Stat label="From other regions, by agents" value={bytes(t.from_other_regions)} note="where no node had the payload" />
       </SimpleGrid>
       <Card title="Transfers between regions, nodes and agents"><SwarmPicture flows={flows} /></Card>
       <Fold title="Regions" flush>
@@ -98,7 +105,7 @@ function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Ar
           columns={[
             { name: 'Region', cell: (f) => <b>{f.region}</b> },
             { name: 'Node', cell: (f) => <Status state={f.whole ? 'ok' : 'pending'} label={f.origin ? 'origin' : f.whole ? 'complete' : 'downloading'} /> },
-            { name: 'Over the WAN', right: true, cell: (f) => <span className={f.wan > 0 ? 'rf-bad' : undefined}>{bytes(f.wan)}</span> },
+            { name: 'Over the WAN', right: true, cell: (f) => (f.excess ? <Status state="warn" label={`${bytes(f.wan + f.other)}, more than one copy`} /> : bytes(f.wan + f.other)) },
             { name: 'Agents', right: true, cell: (f) => count(f.agents) },
             { name: 'From nodes', right: true, cell: (f) => bytes(f.nodes) },
             { name: 'From peers', right: true, cell: (f) => bytes(f.peers) },

@@ -14,8 +14,10 @@ import { ProblemNote } from './Settled';
  * new object, which stays the same while the dialog is open: repeating a request after a
  * lost answer creates nothing twice.
  */
-export function ConfirmButton({ children, title, body, action, onConfirm, cli, danger = false, needs = 'operator', bounded = false, ...button }: {
+export function ConfirmButton({ children, title, body, action, onConfirm, cli, danger = false, needs = 'operator', bounded = false, ready = true, ...button }: {
   children: ReactNode; title: string; body: ReactNode; action: string; cli?: string; danger?: boolean; needs?: Role; bounded?: boolean;
+  /** False while a field in the dialog is not valid. */
+  ready?: boolean;
   onConfirm: (id: string) => Promise<unknown>;
 } & Omit<ButtonProps, 'children'>) {
   const [opened, { open, close }] = useDisclosure(false);
@@ -40,7 +42,7 @@ export function ConfirmButton({ children, title, body, action, onConfirm, cli, d
           {run.isError && <ProblemNote error={run.error} />}
           <Group justify="flex-end" gap="xs">
             <Button variant="default" onClick={close} data-autofocus>Close</Button>
-            <Button color={danger ? 'red' : undefined} loading={run.isPending} onClick={() => run.mutate()}>{action}</Button>
+            <Button color={danger ? 'red' : undefined} disabled={!ready} loading={run.isPending} onClick={() => run.mutate()}>{action}</Button>
           </Group>
         </Stack>
       </Modal>

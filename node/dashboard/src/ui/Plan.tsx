@@ -1,6 +1,6 @@
-import type { Plan, Rollout, Wave } from '../api/types';
+import type { Gates, Plan, Rollout, Wave } from '../api/types';
 import { GaugeBar } from './Bar';
-import { count } from './format';
+import { bytes, count } from './format';
 import { Status } from './Status';
 import { Table } from './Table';
 
@@ -51,6 +51,15 @@ export function thresholds(p: Plan): string {
   const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
   if ((p.waves ?? p.region_order ?? []).length === 0) return failed ? `all agents at once, halts when ${failed}` : 'all agents at once';
   return `the next wave opens when ${p.success_percent || 100} % have succeeded; the rollout halts when ${failed && `${failed}, or when `}a wave finishes with less`;
+}
+
+export const GiB = 2 ** 30;
+
+/** gateTerms renders gates as the command line reads them. */
+export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates = {}): string[] {
+  return [
+    disk && `disk=${bytes(disk).replace(/(\.0)? /, '')}`, load && `load=${load}`, g.power && (g.battery ? `battery=${g.battery}` : 'power'), g.package_lock && 'lock', g.unmetered && 'unmetered',
+  ].filter((t) => typeof t === 'string');
 }
 
 /** WaveTable shows which agents are released, wave by wave. */

@@ -21,10 +21,13 @@ export const goesOn = (r: Pick<Rollout, 'state'>) => ['running', 'paused', 'halt
 
 export const failures = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?? 0) + (r.counts.timed_out ?? 0) + (r.counts.rolled_back ?? 0);
 
+/** changed counts the agents that have installed all or a part. */
+export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0);
+
 /** outcome is the state of a rollout, or how it failed if it is done. */
 export function outcome(r: Pick<Rollout, 'state' | 'counts'>): string {
   if (r.state !== 'done' || failures(r) === 0) return r.state;
-  return (r.counts.succeeded ?? 0) === 0 ? 'failed' : 'partly_failed';
+  return changed(r) === 0 ? 'failed' : 'partly_failed';
 }
 
 export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rollout[] }) {

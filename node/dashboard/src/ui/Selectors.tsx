@@ -17,7 +17,31 @@ export function parseTerms(text: string): string[] {
   return text.split(/\s+/).filter((t) => t !== '').map((t) => (t === 'all' || t.includes(':') ? t : t.includes('=') ? `label:${t}` : `agent:${t}`));
 }
 
-export const flags = (name: string, values: string[]) => values.map((v) => ` --${name} ${shellQuote(v)}`).join('');
+/** isTerm reports whether a word of a filter is a term of a selector, and not a part of a name. */
+export const isTerm = (word: string) => /[:=]/.test(word);
+
+/** parseSelector is the inverse of terms. Several values of one label are alternatives, and other terms narrow "all". */
+export function parseSelector(list: string[]): Selector {
+  const s: Selector = {};
+  for (const term of list.flatMap((t) => t.split(/,(?=\w+:)/))) {
+    const [, kind, value = ''] = /^(\w+):(.*)$/.exec(term) ?? [];
+    if (kind === 'region') s.regions = [...s.regions ?? [], ...value.split(',')];
+    if (kind === 'agent') s.agents = [...s.agents ?? [], ...value.split(',')];
+    if (kind !== 'label') continue;
+    for (const label of value.split(/,(?=[^,]*=)/)) {
+      const [key = '', values] = label.split('=');
+      s.labels = { ...s.labels, [key]: [s.labels?.[key], values].filter(Boolean).join(',') };
+    }
+  }
+  return list.length > 0 && list.every((t) => t === 'all') ? { all: true } : s;
+}
+
+/** withinScope adds what a selector leaves open from the scope of an operator. */
+export const withinScope = (s: Selector, scope: Selector | undefined): Selector =>
+  (scope === undefined ? s : { ...scope, ...s, all: scope.all, labels: { ...scope.labels, ...s.labels } });
+
+/** flags renders a flag of the command line once for each value that is set. */
+export const flags = (name: string, values: (string | undefined)[]) => values.map((v) => (v === undefined ? '' : ` --${name} ${shellQuote(v)}`)).join('');
 
 /** Target shows a selector. */
 export function Target({ selector }: { selector: Selector }) {

@@ -1,3 +1,5 @@
+import { UnstyledButton } from '@mantine/core';
+import { IconArrowDown, IconArrowUp, IconSelector } from '@tabler/icons-react';
 import type { ReactNode } from 'react';
 
 export interface Column<T> {
@@ -11,26 +13,34 @@ export interface Column<T> {
   /** Takes the space that the other columns leave. They do not wrap then. */
   fill?: boolean;
   width?: number | string;
+  /** Replaces the name in the heading. */
+  head?: ReactNode;
+  /** The order that the first click on the heading selects. */
+  sort?: string;
 }
+
+/** Order is the sort key of a table, with a leading "-" if it descends. */
+export interface Order { by: string; set: (by: string) => void }
 
 /** most is the number of columns that fit on a phone. */
 const most = 4;
 
 /**
  * Table is a dense table. The first column links to the subject of the row. On a phone,
- * tables with many columns show each row as a block.
+ * tables with many columns show each row as a block. With lines, each row is one line on every
+ * screen, and the width of the columns does not depend on the rows.
  */
-export function Table<T>({ label, columns, rows, rowKey, faded, stack = columns.length > most }: {
-  label: string; columns: Column<T>[]; rows: T[]; rowKey: (row: T) => string; faded?: (row: T) => boolean; stack?: boolean;
+export function Table<T>({ label, columns, rows, rowKey, faded, order, lines = false, stack = !lines && columns.length > most }: {
+  label: string; columns: Column<T>[]; rows: T[]; rowKey: (row: T) => string; faded?: (row: T) => boolean; order?: Order; lines?: boolean; stack?: boolean;
 }) {
   const classOf = (c: Column<T>) => [c.wide && 'rf-wide', c.extra && 'rf-extra', c.fill && 'rf-fill', c.right && 'rf-right'].filter(Boolean).join(' ') || undefined;
   return (
     // A region that scrolls must be reachable with the keyboard.
     // oxlint-disable-next-line jsx-a11y/no-noninteractive-tabindex
-    <section className={stack ? 'rf-table rf-stack' : 'rf-table'} aria-label={label} tabIndex={0}>
+    <section className={`rf-table${stack ? ' rf-stack' : ''}${lines ? ' rf-fixed' : ''}`} aria-label={label} tabIndex={0}>
       <table>
         <thead>
-          <tr>{columns.map((c) => <th scope="col" key={c.name} className={classOf(c)} style={{ width: c.width }}>{c.name}</th>)}</tr>
+          <tr>{columns.map((c) => <Heading key={c.name} column={c} order={order} className={classOf(c)} />)}</tr>
         </thead>
         <tbody>
           {rows.map((row) => (
@@ -41,5 +51,19 @@ export function Table<T>({ label, columns, rows, rowKey, faded, stack = columns.
         </tbody>
       </table>
     </section>
+  );
+}
+
+const reversed = (by: string) => (by.startsWith('-') ? by.slice(1) : `-${by}`);
+
+function Heading<T>({ column: { name, head = name, sort, width }, order, className }: { column: Column<T>; order?: Order; className?: string }) {
+  if (sort === undefined || order === undefined) return <th scope="col" className={className} style={{ width }}>{head}</th>;
+  const active = order.by === sort || order.by === reversed(sort);
+  const [direction, Arrow] = order.by.startsWith('-') ? ['descending' as const, IconArrowDown] : ['ascending' as const, IconArrowUp];
+  const Shape = active ? Arrow : IconSelector;
+  return (
+    <th scope="col" className={className} style={{ width }} aria-sort={active ? direction : undefined}>
+      <UnstyledButton className="rf-sort" onClick={() => order.set(active ? reversed(order.by) : sort)}>{head}<Shape size={13} aria-hidden /></UnstyledButton>
+    </th>
   );
 }

@@ -19,7 +19,7 @@ export function agentState(a: Agent, now: number, silence: number): string {
 }
 
 /** conditions lists what can prevent an update of a machine, by the same rules as the cluster. */
-export function conditions(r: Readiness): string[] {
+function conditions(r: Readiness): string[] {
   return Object.entries({
     degraded: (r.degraded ?? '') !== '',
     'low disk': r.disk_free !== undefined && r.disk_total !== undefined && r.disk_free < r.disk_total / 20,
@@ -31,3 +31,6 @@ export function conditions(r: Readiness): string[] {
     busy: (r.load_percent ?? 0) > 100,
   }).filter(([, is]) => is === true).map(([name]) => name);
 }
+
+/** obstacles lists the gates that block a machine, and then its conditions. */
+export const obstacles = (r: Readiness) => [...(r.blocked ?? []).map((b) => b.gate), ...conditions(r)];

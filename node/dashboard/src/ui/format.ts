@@ -58,3 +58,9 @@ export function sentence(s: string): string {
   const t = s.charAt(0).toUpperCase() + s.slice(1);
   return /[.:!?…]$/.test(t) || t === '' ? t : `${t}.`;
 }
+
+/** some names the first of total things: "a, b, c and 4 more". */
+export function some(names: string[], total = names.length, most = 3): string {
+  const shown = names.slice(0, most);
+  return shown.join(', ') + (total > shown.length ? ` and ${count(total - shown.length)} more` : '');
+}

@@ -11,7 +11,7 @@ const width = (n: number, most: number) => (n <= 0 ? 0 : 1.5 + 8.5 * (n / Math.m
 
 /**
  * SwarmPicture draws one column per region, with its node above its agents.
- * Transfers over the WAN are red and at the top, because they are the expensive ones. On a
+ * Transfers over the WAN are at the top, and in the colour of a warning only beyond one copy. On a
  * phone the columns are narrow, so that three regions fit, and labels stand above one another.
  */
 export function SwarmPicture({ flows }: { flows: Flow[] }) {
@@ -26,16 +26,16 @@ export function SwarmPicture({ flows }: { flows: Flow[] }) {
     <section className="rf-table" aria-label="Picture of the swarm">
       <svg viewBox={`0 0 ${column * Math.max(1, flows.length)} ${height}`} style={{ minWidth: flows.length * (phone ? 100 : 180), width: '100%', maxHeight: 340, display: 'block' }} role="img" aria-label={words}>
         <defs>
-          <marker id="wan-end" markerWidth="8" markerHeight="8" refX="6" refY="4" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="var(--rf-bad)" /></marker>
+          <marker id="wan-end" markerWidth="8" markerHeight="8" refX="6" refY="4" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="var(--rf-calm)" /></marker>
           <marker id="down-end" markerWidth="8" markerHeight="8" refX="6" refY="4" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="var(--rf-busy)" /></marker>
         </defs>
         {flows.map((f, i) => (i !== origin && f.wan > 0 ? (
           <g key={`wan-${f.region}`}>
             <path
-              d={`M${x(origin)} ${nodeY - 20} C${x(origin)} ${10} ${x(i)} ${10} ${x(i)} ${nodeY - 22}`} fill="none" stroke="var(--rf-bad)"
+              d={`M${x(origin)} ${nodeY - 20} C${x(origin)} ${10} ${x(i)} ${10} ${x(i)} ${nodeY - 22}`} fill="none" stroke={f.excess ? 'var(--rf-warn)' : 'var(--rf-calm)'}
               strokeWidth={width(f.wan, most)} strokeDasharray={f.whole ? undefined : '7 5'} markerEnd="url(#wan-end)"
             />
-            <Label x={phone ? x(i) : (x(origin) + x(i)) / 2 + (i - origin - Math.sign(i - origin)) * 60} y={phone ? 12 : 14} tone="bad">{`WAN ${bytes(f.wan)}`}</Label>
+            <Label x={phone ? x(i) : (x(origin) + x(i)) / 2 + (i - origin - Math.sign(i - origin)) * 60} y={phone ? 12 : 14} tone={f.excess ? 'warn' : 'calm'}>{`WAN ${bytes(f.wan)}`}</Label>
           </g>
         ) : null))}
         {flows.map((f, i) => (

@@ -71,12 +71,12 @@ export function Rates({ rollout }: { rollout: string }) {
               <text x={left - 6} y={y(n) + 4} textAnchor="end" className="rf-chart-axis">{rate(n)}</text>
             </g>
           ))}
-          <polyline points={line((s) => s.cap)} fill="none" stroke="var(--rf-bad)" strokeWidth={1.5} strokeDasharray="6 4" />
+          <polyline points={line((s) => s.cap)} fill="none" stroke="var(--rf-calm)" strokeWidth={1.5} strokeDasharray="6 4" />
           <polyline points={line((s) => s.nodes)} fill="none" stroke="var(--rf-warn)" strokeWidth={2} />
           <polyline points={line((s) => s.agents)} fill="none" stroke="var(--rf-busy)" strokeWidth={2} />
         </svg>
       </section>
-      <Text size="xs" c="dimmed"><b className="rf-busy">—</b> downloads of agents <b className="rf-warn">—</b> uploads of nodes <b className="rf-bad">- -</b> sum of the caps of all downloading agents. Now: {words}.</Text>
+      <Text size="xs" c="dimmed"><b className="rf-busy">—</b> downloads of agents <b className="rf-warn">—</b> uploads of nodes <b className="rf-calm">- -</b> sum of the caps of all downloading agents. Now: {words}.</Text>
     </Fold>
   );
 }

@@ -1,0 +1,97 @@
+import { Alert, Button, Checkbox, Group, Select, SimpleGrid, Stack, TagsInput, Text, TextInput } from '@mantine/core';
+import { useMutation, useQuery } from '@tanstack/react-query';
+import { useNavigate } from '@tanstack/react-router';
+import { useState } from 'react';
+import { approvals, type ApprovalRequest } from '../api/approvals';
+import { queries } from '../api/queries';
+import { useMay } from '../auth/session';
+import { approveRoute } from '../router';
+import { Card } from '../ui/Card';
+import { Command } from '../ui/Cli';
+import { Denied } from '../ui/Denied';
+import { Page } from '../ui/Page';
+import { parseTerms } from '../ui/Selectors';
+import { ProblemNote } from '../ui/Settled';
+import { approveCommand, Preview } from './patches/Preview';
+
+/** nextVersion names a set by the month: 2026-12, then 2026-12.1. */
+function nextVersion(taken: string[]): string {
+  const month = new Date().toISOString().slice(0, 7);
+  const numbers = taken.filter((v) => v === month || v.startsWith(`${month}.`)).map((v) => Number.parseInt(v.slice(month.length + 1), 10) || 0);
+  return numbers.length === 0 ? month : `${month}.${Math.max(...numbers) + 1}`;
+}
+
+const split = (text: string) => text.split(/[\s,]+/).filter((t) => t !== '');
+
+/** Approve selects updates by a rule, and has "redflag dashboard" rehearse and sign them. */
+export function Approve() {
+  const given = approveRoute.useSearch();
+  const navigate = useNavigate({ from: '/patches/approve' });
+  const offered = useQuery(approvals.offered()).data;
+  const taken = useQuery(queries.patchSets()).data?.map((s) => s.version) ?? [];
+  const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: given.package ?? '', except: '', older: '', remove: '' });
+  const [security, setSecurity] = useState(given.security !== undefined);
+  const [reboot, setReboot] = useState('if-needed');
+  const [checks, setChecks] = useState<string[]>([]);
+  const request: ApprovalRequest = {
+    version: text.version.trim() || nextVersion(taken),
+    flags: {
+      security: security ? ['true'] : [], to: parseTerms(text.to), from: parseTerms(text.from), only: split(text.only), except: split(text.except),
+      'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': split(text.remove), reboot: [reboot], check: checks,
+    },
+  };
+  const show = (preview?: string) => navigate({ search: (s) => ({ ...s, preview }) });
+  const start = useMutation({ mutationFn: () => approvals.start(request), onSuccess: (a) => show(a.id) });
+  const field = (name: keyof typeof text, label: string, placeholder: string, error?: string | false) => (
+    <TextInput label={label} placeholder={placeholder} error={error} value={text[name]} spellCheck={false} autoCapitalize="none" onChange={(e) => setText({ ...text, [name]: e.currentTarget.value })} />
+  );
+  const exists = taken.includes(request.version);
+  if (!useMay('operator')) return <Denied what="Approve updates" needs="operator" />;
+  return (
+    <Page title="Approve updates" name="Approve updates">
+      {offered === false && <KeysElsewhere />}
+      {offered && given.preview !== undefined ? <Preview id={given.preview} back={() => void show()} /> : (
+        <>
+          <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
+            <Card title="Updates">
+              <Stack gap="sm">
+                <Checkbox label="Security updates only" checked={security} onChange={() => setSecurity(!security)} />
+                {field('to', 'Missing on these machines', 'All; or region:eu-west role=kiosk')}
+                {field('only', 'Only these packages', 'All; or openssl libssl*')}
+                {field('except', 'Except these packages', 'None; or linux-image*')}
+                {field('older', 'Known for at least', 'Any time; or 3d')}
+                {field('from', 'Already installed on these machines', 'Not required; or ring=canary')}
+              </Stack>
+            </Card>
+            <Card title="Patch set">
+              <Stack gap="sm">
+                {field('version', 'Name', nextVersion(taken), exists && 'A set with this name exists')}
+                <Select label="Reboot after the install" data={['if-needed', 'never', 'always']} value={reboot} onChange={(v) => setReboot(v ?? reboot)} allowDeselect={false} />
+                <TagsInput
+                  label="Health checks" description="unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
+                  value={checks} onChange={setChecks} splitChars={[]}
+                />
+                {field('remove', 'Packages that may be removed', 'None')}
+              </Stack>
+            </Card>
+          </SimpleGrid>
+          <Command>{approveCommand(request)}</Command>
+          {start.isError && <ProblemNote error={start.error} />}
+          <Group justify="flex-end">
+            <Text size="sm" c="dimmed">A preview signs and installs nothing.</Text>
+            <Button data-changes disabled={!offered || exists} loading={start.isPending} onClick={() => start.mutate()}>Preview</Button>
+          </Group>
+        </>
+      )}
+    </Page>
+  );
+}
+
+function KeysElsewhere() {
+  return (
+    <Alert color="yellow" variant="outline" title="This page comes from a node, and nodes have no signing keys">
+      <Text size="sm" mb={6}>On the machine with the keys, run the command at the end of this form, or open the dashboard there:</Text>
+      <Command>redflag dashboard</Command>
+    </Alert>
+  );
+}

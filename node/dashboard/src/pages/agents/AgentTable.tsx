@@ -1,0 +1,59 @@
+import { Checkbox } from '@mantine/core';
+import { Link } from '@tanstack/react-router';
+import type { Agent } from '../../api/types';
+import { useSettingOf, useSilence } from '../../api/useSettingOf';
+import { useMay } from '../../auth/session';
+import { agentState, obstacles } from '../../ui/agents';
+import { Ago } from '../../ui/Ago';
+import { useNow } from '../../ui/clock';
+import { Missing } from '../../ui/Scan';
+import { Status } from '../../ui/Status';
+import { Table, type Column, type Order } from '../../ui/Table';
+
+/** AgentTable has one line for each machine. chosen can have agents of other pages. */
+export function AgentTable({ agents, order, chosen, choose }: { agents: Agent[]; order: Order; chosen: string[]; choose: (ids: string[]) => void }) {
+  const may = useMay('operator', true);
+  const box = (label: string, ids: string[]) => {
+    const others = chosen.filter((id) => !ids.includes(id));
+    const checked = chosen.length - others.length;
+    return (
+      <Checkbox
+        size="xs" aria-label={label} data-changes checked={checked === ids.length} indeterminate={checked > 0 && checked < ids.length}
+        onChange={() => choose(checked === ids.length ? others : [...others, ...ids])}
+      />
+    );
+  };
+  const select: Column<Agent> = { name: 'Select', width: 36, head: box('Select all on this page', agents.map((a) => a.id)), cell: (a) => box(`Select ${a.id}`, [a.id]) };
+  return <Table label="Agents" lines rows={agents} rowKey={(a) => a.id} order={order} columns={may ? [select, ...columns] : columns} />;
+}
+
+/** whole shows a text that its cell can cut, with all of it in a tooltip. */
+const whole = (text: string | undefined) => <span title={text}>{text}</span>;
+
+const columns: Column<Agent>[] = [
+  { name: 'Agent', sort: 'id', cell: (a) => <Link to="/agents/$id" params={{ id: a.id }} className="rf-link" title={a.id}><b>{a.id}</b></Link> },
+  { name: 'State', sort: 'activity', width: 'min(9.5rem, 20vw)', cell: (a) => <State agent={a} /> },
+  { name: 'Updates', sort: '-updates', width: 'min(9.5rem, 28vw)', cell: (a) => <Missing agent={a} /> },
+  { name: 'System', sort: 'system', wide: true, width: '12%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
+  { name: 'Region', sort: 'region', wide: true, width: '8%', cell: (a) => whole(a.region) },
+  { name: 'Labels', wide: true, cell: (a) => whole(Object.entries(a.labels ?? {}).map(([k, v]) => `${k}=${v}`).join(' ')) },
+  { name: 'Installed', extra: true, width: '12%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.version}`).join(', ')) },
+  { name: 'Cap', extra: true, width: '6%', cell: (a) => <Cap agent={a} /> },
+  { name: 'Last poll', wide: true, right: true, width: 100, cell: (a) => <Ago at={a.presence?.last_poll} /> },
+];
+
+/** State shows what an agent does. For an idle one it shows what could prevent an update. */
+function State({ agent: a }: { agent: Agent }) {
+  const state = agentState(a, useNow(), useSilence()(a));
+  if (a.presence?.copies) return <Status state="warn" label="copied identity" />;
+  const all = obstacles(a.presence?.readiness ?? {});
+  return <span title={[state, ...all].join(', ')}>{state === 'idle' && all.length > 0 ? <Status state="warn" label={all[0]} /> : <Status state={state} />}</span>;
+}
+
+/** Cap shows the download cap that the cluster sets for an agent; the machine's own caps can be stricter. */
+function Cap({ agent }: { agent: Agent }) {
+  const of = useSettingOf();
+  const [down = '', up, schedule] = ['agent.download_limit', 'agent.upload_limit', 'agent.schedule'].map((key) => of(key, agent));
+  if (schedule) return <span title={schedule}>hourly</span>;
+  return <span title={`${down} down, ${up} up`}>{down === 'unlimited' ? <span className="rf-calm">none</span> : down}</span>;
+}

@@ -1,0 +1,76 @@
+import { Alert, Stack, Text } from '@mantine/core';
+import { IconAlertTriangle } from '@tabler/icons-react';
+import { useQuery } from '@tanstack/react-query';
+import { queries } from '../../api/queries';
+import type { AgentSummary, Artifact, Plan } from '../../api/types';
+import { Ago } from '../../ui/Ago';
+import { Facts } from '../../ui/Card';
+import { useNow } from '../../ui/clock';
+import { bytes, count, plural } from '../../ui/format';
+import { waveRows } from '../../ui/Plan';
+import { Table } from '../../ui/Table';
+import { opens, windowText } from '../../ui/window';
+
+export const inRegion = (hit: AgentSummary | undefined) => (region: string) => hit?.regions.find((r) => r.region === region)?.agents ?? 0;
+
+/** Affected shows the agents that a selection affects, when, and how much data they will download. */
+export function Affected({ hit, artifact, plan }: { hit: AgentSummary; artifact: Artifact | undefined; plan: Plan }) {
+  const health = useQuery(queries.health());
+  if (hit.agents === 0) {
+    return <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />} title="No agent matches"><Text size="sm">The rollout would have no effect. Check the selection.</Text></Alert>;
+  }
+  const silent = hit.agents - hit.online;
+  const have = new Set((health.data ?? []).filter((h) => artifact && h.seeding?.includes(artifact.info_hash)).map((h) => h.region));
+  const fetching = hit.regions.filter((r) => !have.has(r.region));
+  const order = (region: string) => (plan.region_order?.indexOf(region) ?? -1) >>> 0; // those not named come last
+  const waves = waveRows(plan, hit.agents, inRegion(hit));
+  return (
+    <Stack gap="sm">
+      <Table
+        label="Affected agents by region" rows={hit.regions.toSorted((a, b) => order(a.region) - order(b.region))} rowKey={(r) => r.region}
+        columns={[
+          { name: 'Region', cell: (r) => <b>{r.region}</b> },
+          { name: 'Agents', right: true, cell: (r) => count(r.agents) },
+          { name: 'Online', right: true, cell: (r) => count(r.online) },
+          ...(artifact ? [{ name: 'Over the WAN', right: true, cell: (r: { region: string }) => (have.has(r.region) ? <span className="rf-calm">has it</span> : bytes(artifact.length)) }] : []),
+        ]}
+      />
+      {waves.length > 1 && (
+        <Table
+          label="Waves" rows={waves} rowKey={(w) => String(w.n)}
+          columns={[
+            { name: 'Wave', cell: (w) => <b>{w.n}</b> },
+            { name: 'Up to', cell: (w) => w.text },
+            { name: 'Agents', right: true, cell: (w) => count(w.agents) },
+            { name: 'Total', right: true, cell: (w) => count(w.upTo) },
+          ]}
+        />
+      )}
+      <Facts rows={[
+        ['Total', <b key="a">{plural(hit.agents, 'agent')} in {plural(hit.regions.length, 'region')}</b>],
+        ...(silent > 0 ? [['Silent', `${plural(silent, 'agent')} will get the command when polling again`] as [string, string]] : []),
+        ['When', <When key="w" plan={plan} />],
+        ...(artifact ? [
+          ['Over the WAN', fetching.length === 0 ? 'nothing: every region has the payload' : `about ${bytes(artifact.length * fetching.length)}: one copy for each of ${plural(fetching.length, 'region')}`] as [string, string],
+          ['To machines', `about ${bytes(artifact.length * hit.agents)} inside the regions, mostly between peers${(artifact.deltas ?? []).length > 0 ? ', less if a delta fits' : ''}`] as [string, string],
+        ] : []),
+      ]}
+      />
+    </Stack>
+  );
+}
+
+/** When shows the windows of a rollout, and the maintenance windows in the settings. */
+function When({ plan }: { plan: Plan }) {
+  const now = useNow();
+  const settings = useQuery(queries.settings()).data;
+  const windows = plan.windows ?? [];
+  const next = opens(windows, now);
+  const own = (settings?.layers ?? []).filter((v) => v.key === 'maintenance.windows' && v.value !== '');
+  return (
+    <>
+      {windows.length === 0 ? 'at any time' : <>within {windows.map(windowText).join(' or ')}: {next !== undefined && (next <= now ? 'open now' : <>opens <Ago at={next} /></>)}</>}
+      {own.length > 0 && `; maintenance windows in the settings: ${own.map((v) => `${v.layer} ${v.value}`).join('; ')}`}
+    </>
+  );
+}

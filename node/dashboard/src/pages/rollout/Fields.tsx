@@ -1,0 +1,70 @@
+import { Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
+import { Card } from '../../ui/Card';
+import { parseWaves } from '../../ui/Plan';
+import { badWindows, inWaves, planOf, type Fields } from './draft';
+
+const zone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC';
+
+/** AgentFields chooses the machines. */
+export function AgentFields({ draft, set, regions }: Fields & { regions: string[] }) {
+  return (
+    <Card title="Agents">
+      <Stack gap="sm">
+        <SegmentedControl
+          aria-label="Which agents" value={draft.everyone ? 'all' : 'some'} onChange={(v) => set({ everyone: v === 'all' })}
+          data={[{ value: 'some', label: 'Some agents' }, { value: 'all', label: 'Every agent' }]}
+        />
+        {!draft.everyone && (
+          <>
+            <MultiSelect
+              label="Regions" placeholder={draft.regions.length > 0 ? '' : 'Any'} data={regions}
+              value={draft.regions} onChange={(regions) => set({ regions })} searchable clearable clearButtonProps={{ 'aria-label': 'Clear regions' }}
+            />
+            <TagsInput
+              label="Sites" description="Values of the label site, one of which must match" placeholder={draft.sites.length > 0 ? '' : 'Any'} value={draft.sites}
+              onChange={(sites) => set({ sites })} splitChars={[',', ' ']} clearable clearButtonProps={{ 'aria-label': 'Clear sites' }}
+            />
+            <TagsInput
+              label="Labels" description="KEY=VALUE. Every key must match; several values of a key are alternatives." placeholder={draft.labels.length > 0 ? '' : 'role=kiosk'} value={draft.labels}
+              onChange={(labels) => set({ labels: labels.filter((l) => l.indexOf('=') > 0) })} splitChars={[' ']} clearable clearButtonProps={{ 'aria-label': 'Clear labels' }}
+            />
+            <TagsInput
+              label="Agents" description="Full IDs" placeholder={draft.agents.length > 0 ? '' : 'kiosk-17'} value={draft.agents}
+              onChange={(agents) => set({ agents })} splitChars={[',', ' ']} clearable clearButtonProps={{ 'aria-label': 'Clear agents' }}
+            />
+          </>
+        )}
+      </Stack>
+    </Card>
+  );
+}
+
+/** PlanFields chooses the order and the time. */
+export function PlanFields({ draft, set, regions }: Fields & { regions: string[] }) {
+  return (
+    <Card title="Plan">
+      <Stack gap="sm">
+        <TextInput
+          label="Waves" description="Total number or share of agents that each wave releases. Empty: all agents at once." placeholder="1, 10%, 50%"
+          value={draft.waves} onChange={(e) => set({ waves: e.currentTarget.value })} error={parseWaves(draft.waves) === undefined && 'Use numbers of agents or percentages, such as 1, 10%, 50%'}
+        />
+        <MultiSelect
+          label="Order of regions" description="Regions to update first, in this order. Without waves, each region is a wave." placeholder={draft.order.length > 0 ? '' : 'Any order'}
+          data={regions} value={draft.order} onChange={(order) => set({ order })}
+          searchable clearable clearButtonProps={{ 'aria-label': 'Clear the order' }} comboboxProps={{ keepMounted: false }}
+        />
+        <TagsInput
+          label="Maintenance windows" description="When agents can be updated, in addition to their own maintenance windows. Empty: at any time." placeholder={draft.windows.length > 0 ? '' : `mon-fri 22:00-04:00 ${zone}`}
+          data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`]} value={draft.windows} error={badWindows(draft.windows)}
+          onChange={(windows) => set({ windows })} splitChars={[';']} clearable clearButtonProps={{ 'aria-label': 'Clear windows' }} comboboxProps={{ keepMounted: false }}
+        />
+        {inWaves(planOf(draft)) && (
+          <Group grow align="flex-end">
+            <NumberInput label="Open the next wave at" suffix=" %" min={1} max={100} value={draft.success} onChange={(v) => set({ success: Number(v) || 100 })} hideControls />
+            <NumberInput label="Halt if more fail than" description="0: no limit" suffix=" %" min={0} max={100} value={draft.halt} onChange={(v) => set({ halt: v === '' ? '' : Number(v) })} error={draft.halt === '' && 'Enter a number'} hideControls />
+          </Group>
+        )}
+      </Stack>
+    </Card>
+  );
+}

@@ -1,0 +1,86 @@
+import type { CreateRollout, Gates, Plan, Selector } from '../../api/types';
+import { shellQuote } from '../../ui/format';
+import { gateTerms, parseWaves, waveText } from '../../ui/Plan';
+import { flags, parseSelector, parseTerms, terms, withinScope } from '../../ui/Selectors';
+import { maxWindows, parseWindow, windowText } from '../../ui/window';
+
+/** Draft is the content of the form of a new rollout. */
+export interface Draft {
+  kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
+  waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; gates: Gates;
+}
+
+/** Fields are the properties of a part of the form. */
+export interface Fields { draft: Draft; set: (change: Partial<Draft>) => void }
+
+export const kinds = [{ value: 'install', label: 'Install' }, { value: 'rollback', label: 'Roll back' }, { value: 'scan', label: 'Scan' }, { value: 'reboot', label: 'Reboot' }];
+
+export const needsArtifact = (d: Draft) => d.kind === 'install' || d.kind === 'rollback';
+
+/** start returns the draft for the parameters of a link. */
+export function start(given: { kind?: string; artifact?: string; version?: string; select?: string }): Draft {
+  const { all = false, regions = [], agents = [], labels: { site, ...labels } = {} } = parseSelector(parseTerms(given.select ?? ''));
+  return {
+    kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
+    everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
+    waves: '', order: [], windows: [], success: 100, halt: 10, gates: {},
+  };
+}
+
+/** selectorOf returns the selector of a draft, which is empty until the operator has chosen agents. */
+function selectorOf(d: Draft, scope: Selector | undefined): Selector {
+  const chosen = d.everyone ? ['all'] : [
+    ...d.regions.map((r) => `region:${r}`), ...d.sites.map((s) => `label:site=${s}`), ...d.labels.map((l) => `label:${l}`), ...d.agents.map((a) => `agent:${a}`),
+  ];
+  return chosen.length === 0 ? {} : withinScope(parseSelector(chosen), scope);
+}
+
+/** planOf returns the plan of a draft. */
+export function planOf(d: Draft): Plan {
+  const waves = parseWaves(d.waves) ?? [];
+  const windows = d.windows.map(parseWindow).filter((w) => w !== undefined);
+  return {
+    ...(waves.length > 0 && { waves }),
+    ...(d.order.length > 0 && { region_order: d.order }),
+    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt) }),
+    ...(windows.length > 0 && { windows }),
+    gates: { ...d.gates, battery: d.gates.power ? d.gates.battery : undefined },
+  };
+}
+
+export const inWaves = (p: Plan) => (p.waves ?? p.region_order) !== undefined;
+
+function planFlags(p: Plan): string {
+  return [
+    flags('wave', (p.waves ?? []).map(waveText)),
+    flags('region-order', p.region_order ? [p.region_order.join(',')] : []),
+    inWaves(p) ? ` --success-threshold ${p.success_percent} --max-failure-ratio ${p.max_failure_percent}` : '',
+    flags('window', (p.windows ?? []).map(windowText)),
+    flags('gate', gateTerms(p.gates)),
+  ].join('');
+}
+
+/** badWindows returns an error message for invalid windows. */
+export function badWindows(windows: string[]): string | undefined {
+  const bad = windows.find((w) => parseWindow(w) === undefined);
+  if (bad !== undefined) return `“${bad}” is not a window: use days, times and a time zone, such as mon-fri 22:00-04:00 Europe/Berlin`;
+  return windows.length > maxWindows ? `At most ${maxWindows} windows are allowed` : undefined;
+}
+
+/** requestOf returns the request that creates the rollout. */
+export function requestOf(d: Draft, id: string, scope: Selector | undefined): CreateRollout & { plan: Plan } {
+  return {
+    id, kind: d.kind, selector: selectorOf(d, scope), plan: planOf(d),
+    ...(needsArtifact(d) && { artifact: d.artifact ?? 'ARTIFACT' }), ...(d.kind === 'install' && { version: d.version ?? 'VERSION' }),
+  };
+}
+
+/** commandOf returns the command line that does the same as a request. */
+export function commandOf(r: CreateRollout & { plan: Plan }): string {
+  const what = r.artifact === undefined ? `--kind ${r.kind}` : `${shellQuote(r.artifact)}${flags('version', [r.version]) || ' --rollback'}`;
+  return `redflag rollout create ${what}${flags('to', terms(r.selector))}${planFlags(r.plan)} --watch`;
+}
+
+/** isComplete reports whether all fields of a draft are filled in and valid. */
+export const isComplete = (d: Draft) => (d.artifact !== null || !needsArtifact(d))
+  && parseWaves(d.waves) !== undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && d.halt === '');

@@ -1,0 +1,42 @@
+import { Text } from '@mantine/core';
+import { notifications } from '@mantine/notifications';
+import { Link } from '@tanstack/react-router';
+import { call } from '../api/client';
+import type { Agent, Selector } from '../api/types';
+import { useOperator } from '../auth/session';
+import { ConfirmButton } from './Confirm';
+import { count, plural } from './format';
+import { flags, terms, withinScope } from './Selectors';
+import { Status } from './Status';
+
+/** ScanButton has machines look for missing updates. */
+export function ScanButton({ of, machines }: { of: Selector; machines: number }) {
+  const scope = useOperator()?.scope;
+  const selector = withinScope(of, scope);
+  const some = `${scope ? 'up to ' : ''}${plural(machines, 'machine')}`;
+  return (
+    <ConfirmButton
+      bounded disabled={machines === 0} title={`Scan ${some}?`} action={`Scan ${some}`} cli={`redflag rollout create --kind scan${flags('to', terms(selector))}`}
+      body={<Text size="sm">Each machine asks its package manager for missing updates. A scan installs nothing.</Text>}
+      onConfirm={async (id) => {
+        await call('POST', '/v1/rollouts', { id, kind: 'scan', selector });
+        notifications.show({ message: 'The scan has started. This page shows the results as they arrive.' });
+      }}
+    >
+      Scan…
+    </ConfirmButton>
+  );
+}
+
+/** Missing says which updates a machine lacks. Only a scan without a problem can say "up to date". */
+export function Missing({ agent: { id, inventory: i } }: { agent: Agent }) {
+  if (i === undefined) return <span className="rf-calm">not scanned</span>;
+  if (i.problem) return <span title={i.problem}><Status state="critical" label="scan failed" /></span>;
+  if (i.manager === undefined) return <span className="rf-calm" title="The machine has no supported package manager">not supported</span>;
+  if (i.pending === 0) return <Status state="ok" label="up to date" />;
+  return (
+    <Link to="/patches" search={{ select: `agent:${id}` }} className="rf-link">
+      {i.security > 0 ? <><Status state="warn" label={`${count(i.security)} security`} />{i.pending > i.security && ` + ${count(i.pending - i.security)}`}</> : plural(i.pending, 'update')}
+    </Link>
+  );
+}
