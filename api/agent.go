@@ -60,6 +60,9 @@ type Process struct {
 	Instance string    `json:"instance"`
 	Addr     string    `json:"addr"`
 	Since    time.Time `json:"since"` // its first poll at this node
+	// Restarts counts the processes before this one that each ran for a few minutes at most. It is
+	// 0 again once this one has run for longer.
+	Restarts int `json:"restarts,omitempty"`
 }
 
 // Machine is what a machine reports about itself. Agents compare it with the signed

@@ -130,6 +130,9 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/operators/recover":      about("recovered an operator with the root keys"),
 	"operator recovered":              about("recovered the operator {}"),
 
+	"POST /v1/events/{id}/acknowledge": about("acknowledged the event {}"),
+	"POST /v1/events/{id}/resolve":     about("resolved the event {}"),
+
 	"PUT /v1/trust":               about("sent newly signed metadata"),
 	"POST /v1/trust/online-key":   about("replaced the online key"),
 	"POST /v1/sealing-key/rotate": about("replaced the sealing key"),

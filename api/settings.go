@@ -127,7 +127,7 @@ var logSpecs = []SettingSpec{
 
 // HealthChecks lists the health checks of a node in display order. HealthSwitch is
 // the setting that turns one off.
-var HealthChecks = []string{"raft", "gossip", "disk", "files", "clock", "certificates", "version", "config", "swarm", "queue", "regions", "logs", "address", "origins"}
+var HealthChecks = []string{"raft", "gossip", "disk", "files", "clock", "certificates", "version", "config", "swarm", "queue", "rollouts", "agents", "patches", "regions", "logs", "address", "origins"}
 
 // HealthSwitch returns the setting that turns a health check on or off.
 func HealthSwitch(check string) SettingKey { return SettingKey("health." + check + ".enabled") }
@@ -221,7 +221,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},
 	{Key: SettingAgentTags, Type: SettingBool, Default: "true", Scope: ScopeAgent, Description: "whether a machine pulls the image that a tag named last, while the registry cannot be reached"},
 	{Key: SettingAgentMirror, Type: SettingBytes, Default: "1GiB", Min: "0B", Max: "1024TiB", Scope: ScopeAgent, Description: "disk for packages that an agent keeps for its neighbours; beyond it the least recently used are deleted"},
-}, slices.Concat(healthSpecs(), poolSpecs, regionSpecs, otlpSpecs)...))
+}, slices.Concat(healthSpecs(), eventSpecs, poolSpecs, regionSpecs, otlpSpecs)...))
 
 const unitOfSchedule = "hours, such as mon-fri 08:00-18:00 Europe/Berlin down=2mbit up=1mbit"
 

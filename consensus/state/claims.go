@@ -32,6 +32,7 @@ var claims = map[EntryType]claim{
 	// The leader makes these, and accepts them from no other node.
 	TypeInitCluster:        {leader: true},
 	TypeTick:               {leader: true},
+	TypeRecordEvent:        {leader: true},
 	TypeSetOffline:         {leader: true},
 	TypeAssignCoordinators: {leader: true},
 	TypeRemoveNode: {leader: true, allows: func(t *tx, e body) bool { // a dead one

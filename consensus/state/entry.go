@@ -76,6 +76,9 @@ const (
 	TypeFollowUp         EntryType = 100
 	TypeUnassign         EntryType = 101
 	TypeSetOffline       EntryType = 102
+
+	TypeRecordEvent EntryType = 110
+	TypeHandleEvent EntryType = 111
 )
 
 // body is the content of an entry. apply validates each record before it changes
@@ -125,6 +128,9 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeFollowUp:         decodeAs[FollowUp],
 	TypeUnassign:         decodeAs[Unassign],
 	TypeSetOffline:       decodeAs[SetOffline],
+
+	TypeRecordEvent: decodeAs[RecordEvent],
+	TypeHandleEvent: decodeAs[HandleEvent],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies

@@ -92,6 +92,11 @@ func samples() []body {
 		UpgradeOperator{ID: "bob", PublicKey: bob.Public()},
 		signedBy(bob),
 		MoveAgent{"a2", "eu"},
+		RecordEvent{Step: StepOpen, Finding: Finding{
+			EventKey: EventKey{api.EventRolloutFailed, "r5"}, Severity: api.SeverityWarning, Agents: bitmapOf(1), Count: 1, Of: 2, Time: epoch,
+			Action: api.KindInstall, Artifact: "app", Version: "1.0.0", Wave: 1, Part: "r5.1",
+		}},
+		HandleEvent{ID: 1, By: "bob", Resolve: true},
 	}
 }
 

@@ -49,6 +49,7 @@ var kindNames = []struct {
 	{"revoked keys", keyRevoked},
 	{"operators", keyOperator},
 	{"audit records", keyAudit},
+	{"events", keyEvent},
 }
 
 // InspectSnapshot reads a whole snapshot stream, verifies its hash and counts its

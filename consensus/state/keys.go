@@ -32,6 +32,9 @@ const (
 	keyUpdates         = 0x64 // number of the step, Unix seconds: counts of finished commands
 	keyAssignment      = 0x65 // artifact, log index of the rollout
 	keyOffline         = 0x66 // rollout id: bitmap of the members that are offline
+	keyEvent           = 0x6E // position in the feed
+	keyUnresolved      = 0x6F // event id: its position
+	keyLastEvent       = 0x70 // kind, subject: the position of its newest event
 	keyRevoked         = 0x40 // key id
 	keyAudit           = 0x41 // sequence number
 	keyOperator        = 0x42 // operator id
@@ -48,6 +51,7 @@ var (
 	keyRevocations = metaKey("revocations")
 	keyAuditHead   = metaKey("audit_head")
 	keyCluster     = metaKey("cluster")
+	keyEventHead   = metaKey("event_head")
 	keyLevels      = metaKey("levels")
 	keyOrdinal     = metaKey("next_ordinal")
 	keyNextShared  = metaKey("next_shared")

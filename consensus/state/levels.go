@@ -33,6 +33,7 @@ const (
 	levelRollbacks    = 9 // a rollback changes the assignment of each agent when that has returned
 	levelMoves        = 9 // agents can be moved to another region
 	levelAlternatives = 9 // selectors can name several values of a label
+	levelEvents       = 9 // the leader records events
 	levelCodes        = 9 // the state has codes for why something halted or timed out, and no sentences
 	levelDerived      = 9 // every field of a change follows from the operator's request, see requests
 
@@ -52,6 +53,7 @@ var levels = map[EntryType]int{
 	TypeBatch: 2, TypeLabelAgent: 4, TypeAssignCoordinators: 4, TypeWithdrawAgent: 5, TypeRotateSealingKey: 6,
 	TypeSigned: levelSigned, TypeUpgradeOperator: levelSigned, TypeRecoverOperator: levelSigned,
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
+	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
 }
 
 // uses reports whether the cluster uses a level: whether all of its nodes know it.

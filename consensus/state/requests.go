@@ -80,6 +80,8 @@ var requests = []request{
 			Kind: r.body.Kind, Artifact: r.body.Artifact, Version: r.body.Version, Selector: got.Selector,
 		}, api.Plan{}), r.tx.inPool(got)
 	})),
+	operators("POST /v1/events/{id}/acknowledge", handlesEvent(false)),
+	operators("POST /v1/events/{id}/resolve", handlesEvent(true)),
 	operators("PUT /v1/uploads/{sha256}"),
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/check"),

@@ -1,0 +1,146 @@
+package api
+
+import (
+	"slices"
+	"time"
+)
+
+// FleetEvent is something that a person may need to know. One event stands for all agents of a region
+// or a rollout that have the same problem.
+type FleetEvent struct {
+	ID uint64 `json:"id"`
+	// Seq is the position of the event in the feed. The event moves to the end when it opens,
+	// when more agents are affected, and when it is resolved.
+	Seq  uint64    `json:"seq"`
+	Kind EventKind `json:"kind"`
+	// Subject is what the event is about. Of each kind and subject, one event at most is unresolved.
+	Subject  string     `json:"subject"`
+	Severity Severity   `json:"severity"` // never changes
+	State    EventState `json:"state"`
+	Summary  string     `json:"summary"` // one sentence
+	Advice   string     `json:"advice,omitempty"`
+
+	Rollout string `json:"rollout,omitempty"`
+	Region  string `json:"region,omitempty"`
+	Node    string `json:"node,omitempty"`
+	// Count is the number of affected agents. In listings, Agents has only the first of them.
+	Count  int      `json:"count,omitempty"`
+	Agents []string `json:"agents,omitempty"`
+
+	OpenedAt       time.Time `json:"opened_at"`
+	ChangedAt      time.Time `json:"changed_at"` // when Seq last changed
+	AcknowledgedAt time.Time `json:"acknowledged_at,omitzero"`
+	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
+	ResolvedAt     time.Time `json:"resolved_at,omitzero"`
+	ResolvedBy     string    `json:"resolved_by,omitempty"` // empty if the cause has gone
+}
+
+// Title returns the summary behind the severity, or behind the state of a problem that is no
+// longer open.
+func (e *FleetEvent) Title() string {
+	if e.State == EventOpen || e.Severity == SeverityInfo {
+		return string(e.Severity) + ": " + e.Summary
+	}
+	return string(e.State) + ": " + e.Summary
+}
+
+// Urgency orders events for people: open ones are above all others, and then the severity counts.
+func (e *FleetEvent) Urgency() int {
+	if e.State == EventOpen {
+		return len(Severities) + e.Severity.Rank()
+	}
+	return e.Severity.Rank()
+}
+
+// EventList is a page of events.
+type EventList struct {
+	Items   []FleetEvent `json:"items"`
+	Next    string       `json:"next,omitempty"`
+	Cluster string       `json:"cluster"`
+	// Seq is a position of the feed up to which the answering node knew all events. It also grows
+	// while nothing happens.
+	Seq uint64 `json:"seq"`
+}
+
+// EventState says whether an event needs attention.
+type EventState string
+
+// The states of an event.
+const (
+	EventOpen         EventState = "open"
+	EventAcknowledged EventState = "acknowledged" // an operator knows of it
+	EventResolved     EventState = "resolved"
+	// EventUnresolved selects open and acknowledged events in a listing. No event has this state.
+	EventUnresolved EventState = "unresolved"
+)
+
+// Severity says how urgent an event is.
+type Severity string
+
+// The severities.
+const (
+	SeverityInfo     Severity = "info" // nothing is to be done: the event is resolved from the start
+	SeverityWarning  Severity = "warning"
+	SeverityCritical Severity = "critical"
+)
+
+// Severities lists the severities, the lowest first.
+var Severities = []Severity{SeverityInfo, SeverityWarning, SeverityCritical}
+
+// Rank returns the position of s in Severities, or -1.
+func (s Severity) Rank() int { return slices.Index(Severities, s) }
+
+// Validate returns a CodeInvalid error for an unknown severity.
+func (s Severity) Validate() error {
+	if s.Rank() < 0 {
+		return Errorf(CodeInvalid, "%.40q is not a severity", string(s)).WithHint("use info, warning or critical")
+	}
+	return nil
+}
+
+// EventKind says what has happened. Later versions may add kinds.
+type EventKind string
+
+// The kinds of event. docs/operations/events.md says when each opens and is resolved.
+const (
+	EventRolloutHalted   EventKind = "rollout_halted"
+	EventRolloutFailing  EventKind = "rollout_failing"
+	EventRolloutWaiting  EventKind = "rollout_waiting"
+	EventRolloutFailed   EventKind = "rollout_failed"
+	EventRolloutFinished EventKind = "rollout_finished"
+
+	EventRegionSilent     EventKind = "region_silent"
+	EventAgentsSilent     EventKind = "agents_silent"
+	EventAgentsDegraded   EventKind = "agents_degraded"
+	EventAgentsRestarting EventKind = "agents_restarting"
+	EventAgentsCloned     EventKind = "agents_cloned"
+	EventAgentsWithdrawn  EventKind = "agents_withdrawn"
+	EventSecurityOverdue  EventKind = "security_overdue"
+
+	EventNodeLost      EventKind = "node_lost"
+	EventNodeUnhealthy EventKind = "node_unhealthy"
+	EventExpiryNear    EventKind = "expiry_near"
+	EventExpiryDue     EventKind = "expiry_due"
+)
+
+// EventKinds lists the kinds that nodes of this version record.
+var EventKinds = []EventKind{
+	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished,
+	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
+	EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
+}
+
+// The settings of events.
+const (
+	SettingSilentAfter   SettingKey = "events.silent_after"
+	SettingNodeLostAfter SettingKey = "events.node_after"
+	SettingSecurityAfter SettingKey = "events.security_after"
+	SettingEventsQuiet   SettingKey = "events.quiet_time"
+)
+
+var eventSpecs = []SettingSpec{
+	{Key: SettingSilentAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8784h", Scope: ScopeAgent, Description: "how long an agent may be silent before that is an event; 0s for three polls"},
+	{Key: SettingNodeLostAfter, Type: SettingDuration, Default: "1m", Min: "0s", Max: "24h", Scope: ScopeCluster, Description: "how long a node may be unreachable, or one of its health checks critical, before that is an event"},
+	{Key: SettingSecurityAfter, Type: SettingDuration, Default: "168h", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how long a machine may lack a security update before that is an event"},
+	{Key: SettingEventsQuiet, Type: SettingDuration, Default: "1h", Min: "0s", Max: "168h", Scope: ScopeCluster, Description: "minimum time before an open event is announced again because it affects more agents; an event that comes and goes stays open for as long"},
+}

@@ -1,0 +1,218 @@
+package state
+
+import (
+	"encoding/binary"
+	"time"
+
+	"redflag/api"
+)
+
+const (
+	// keptEvents is the number of events in the state. Beyond it the oldest resolved one is deleted.
+	keptEvents = 20_000
+	// maxUnresolved limits the events that are not resolved, which are never deleted.
+	maxUnresolved = 5000
+	maxEventValue = 512 // bytes
+)
+
+// EventKey identifies a problem. One event at most with the same key is unresolved.
+type EventKey struct {
+	Kind    api.EventKind `cbor:"1,keyasint"`
+	Subject string        `cbor:"2,keyasint"`
+}
+
+// Finding is what the leader has observed, as codes and values. Package node/events has the words.
+type Finding struct {
+	EventKey
+	Severity api.Severity `cbor:"3,keyasint"`
+	Agents   []byte       `cbor:"4,keyasint,omitempty"` // bitmap of the affected agents
+	Count    int          `cbor:"5,keyasint,omitempty"` // of agents
+	Of       int          `cbor:"6,keyasint,omitempty"` // the agents with which Count is compared
+	Time     time.Time    `cbor:"7,keyasint,omitzero"`  // of an expiry, or since when something is missing
+
+	// These describe a rollout, which may be deleted before its event.
+	Action   api.Kind `cbor:"8,keyasint,omitempty"`
+	Artifact string   `cbor:"9,keyasint,omitempty"`
+	Version  string   `cbor:"10,keyasint,omitempty"`
+	Wave     int      `cbor:"11,keyasint,omitempty"`
+	Part     string   `cbor:"12,keyasint,omitempty"` // the rollout, or its retry or follow-up, that failed last
+}
+
+// Equal reports whether two findings say the same.
+func (f *Finding) Equal(other *Finding) bool { return equal(f, other) }
+
+func (f *Finding) check() error {
+	for _, s := range []string{f.Subject, string(f.Action), f.Artifact, f.Version, f.Part} {
+		if len(s) > maxEventValue {
+			return outOfRange("the length of a value of the event")
+		}
+	}
+	if _, err := DecodeAgents(f.Agents); err != nil {
+		return err
+	}
+	if err := checkID("kind of event", string(f.Kind)); err != nil {
+		return err
+	}
+	return f.Severity.Validate()
+}
+
+// Event is the row of an event. See api.FleetEvent for its fields.
+type Event struct {
+	Finding
+	ID             uint64    `cbor:"30,keyasint"`
+	Seq            uint64    `cbor:"31,keyasint"`
+	OpenedAt       time.Time `cbor:"32,keyasint"`
+	ChangedAt      time.Time `cbor:"33,keyasint"`
+	AcknowledgedAt time.Time `cbor:"34,keyasint,omitzero"`
+	AcknowledgedBy string    `cbor:"35,keyasint,omitempty"`
+	ResolvedAt     time.Time `cbor:"36,keyasint,omitzero"`
+	ResolvedBy     string    `cbor:"37,keyasint,omitempty"`
+	// Known is a bitmap of the agents that were affected when the event was last announced or
+	// acknowledged. Any other agent is news.
+	Known []byte `cbor:"38,keyasint,omitempty"`
+}
+
+// State returns the state of the event.
+func (e *Event) State() api.EventState {
+	switch {
+	case !e.ResolvedAt.IsZero():
+		return api.EventResolved
+	case !e.AcknowledgedAt.IsZero():
+		return api.EventAcknowledged
+	}
+	return api.EventOpen
+}
+
+// eventHead counts the events.
+type eventHead struct {
+	ID         uint64 `cbor:"1,keyasint"` // the last one
+	Unresolved int    `cbor:"2,keyasint"`
+}
+
+// EventStep is what a RecordEvent does. A number is never reused.
+type EventStep int
+
+// The steps.
+const (
+	StepOpen     EventStep = 1
+	StepUpdate   EventStep = 2 // replaces the finding, which readers of the feed do not notice
+	StepAnnounce EventStep = 3 // also moves the event to the end of the feed, and ends an acknowledgement
+	StepResolve  EventStep = 4 // keeps the last finding
+)
+
+// RecordEvent opens or changes an event. Only the leader makes it.
+type RecordEvent struct {
+	Step    EventStep `cbor:"1,keyasint"`
+	Finding Finding   `cbor:"2,keyasint"`
+	// After is the Seq of the last event with the finding's key, or 0 if there was none. So a
+	// proposal that is repeated, or that an operator has overtaken, is refused.
+	After uint64 `cbor:"3,keyasint,omitempty"`
+}
+
+func (RecordEvent) entryType() EntryType { return TypeRecordEvent }
+
+func (r RecordEvent) apply(t *tx) []*api.Error { return single(r.record(t)) }
+
+func (r RecordEvent) record(t *tx) *api.Error {
+	e, found := eventAt(t.get, r.Finding.key())
+	if unresolved := found && e.ResolvedAt.IsZero(); e.Seq != r.After || unresolved == (r.Step == StepOpen) {
+		return api.Errorf(api.CodeStale, "the event has changed")
+	}
+	if r.Step == StepResolve {
+		t.resolveEvent(&e, "")
+		return nil
+	}
+	if err := r.Finding.check(); err != nil {
+		return refusal(err)
+	}
+	if r.Step == StepOpen {
+		return t.openEvent(&r.Finding)
+	}
+	r.Finding.Severity = e.Severity
+	e.Finding = r.Finding
+	switch r.Step {
+	case StepUpdate:
+		t.put(eventKey(e.Seq), e)
+	case StepAnnounce:
+		e.Known, e.AcknowledgedAt, e.AcknowledgedBy = e.Agents, time.Time{}, ""
+		t.announceEvent(&e)
+	default:
+		return refusal(outOfRange("the step of the event"))
+	}
+	return nil
+}
+
+func (t *tx) openEvent(f *Finding) *api.Error {
+	var head eventHead
+	t.get(keyEventHead, &head)
+	if head.Unresolved >= maxUnresolved {
+		return api.Errorf(api.CodeConflict, "%d events are unresolved", maxUnresolved).WithHint("list them: redflag events")
+	}
+	head.ID++
+	head.Unresolved++
+	t.put(keyEventHead, head)
+	if head.ID > keptEvents {
+		t.trimEvent()
+	}
+	e := Event{Finding: *f, ID: head.ID, OpenedAt: t.now, Known: f.Agents}
+	if f.Severity == api.SeverityInfo {
+		t.resolveEvent(&e, "")
+	} else {
+		t.announceEvent(&e)
+	}
+	return nil
+}
+
+func (t *tx) resolveEvent(e *Event, by string) {
+	var head eventHead
+	t.get(keyEventHead, &head)
+	head.Unresolved--
+	t.put(keyEventHead, head)
+	e.ResolvedAt, e.ResolvedBy, e.Known = t.now, by, nil
+	t.announceEvent(e)
+}
+
+// announceEvent writes an event at the end of the feed. Its position is the log index, which also
+// grows when a backup is restored, so that no reader is ever ahead of the feed.
+func (t *tx) announceEvent(e *Event) {
+	t.delete(eventKey(e.Seq))
+	e.Seq, e.ChangedAt = t.index, t.now
+	if e.ResolvedAt.IsZero() {
+		t.put(unresolvedKey(e.ID), e.Seq)
+	} else {
+		t.delete(unresolvedKey(e.ID))
+	}
+	t.put(eventKey(e.Seq), e)
+	t.put(e.key(), e.Seq)
+}
+
+// trimEvent deletes the event that was resolved first.
+func (t *tx) trimEvent() {
+	var oldest Event
+	from, to := kindSpan(keyEvent)
+	t.fail(scanRows(t.batch, from, to, func(_, value []byte) (bool, error) {
+		oldest = Event{}
+		err := unmarshal(value, &oldest)
+		return oldest.ResolvedAt.IsZero(), err
+	}))
+	if last, _ := eventAt(t.get, oldest.key()); last.ID == oldest.ID {
+		t.delete(oldest.key())
+	}
+	t.delete(eventKey(oldest.Seq))
+}
+
+// eventAt returns the event to which the row of an index refers.
+func eventAt(get func(key []byte, v any) bool, indexKey []byte) (Event, bool) {
+	var e Event
+	var seq uint64
+	found := get(indexKey, &seq) && get(eventKey(seq), &e)
+	return e, found
+}
+
+func eventKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{keyEvent}, seq) }
+
+func unresolvedKey(id uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{keyUnresolved}, id)
+}
+
+func (k EventKey) key() []byte { return idKey(keyLastEvent, string(k.Kind)+"\x00"+k.Subject) }

@@ -1,0 +1,81 @@
+package state
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+)
+
+// EncodeAgents encodes a set of agents' ordinals.
+func EncodeAgents(set *roaring.Bitmap) ([]byte, error) { return encodeBitmap(set) }
+
+// DecodeAgents is the inverse of EncodeAgents and AgentSet. No bytes are an empty set.
+func DecodeAgents(b []byte) (*roaring.Bitmap, error) {
+	if len(b) == 0 {
+		return roaring.New(), nil
+	}
+	return decodeBitmap(b)
+}
+
+// Enrolled returns the ordinals of all agents that are not revoked.
+func (m *Machine) Enrolled() *roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.index.all.Clone()
+}
+
+// EnrolledByRegion is Enrolled for each region.
+func (m *Machine) EnrolledByRegion() map[string]*roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	out := make(map[string]*roaring.Bitmap, len(m.index.byRegion))
+	for region, set := range m.index.byRegion {
+		out[region] = roaring.And(set, m.index.all)
+	}
+	return out
+}
+
+// AgentsOf returns the agents of a set with their ordinals, from memory. The caller must not
+// change them.
+func (m *Machine) AgentsOf(set *roaring.Bitmap) iter.Seq2[uint32, *api.Agent] {
+	return func(yield func(uint32, *api.Agent) bool) {
+		set.Iterate(func(ordinal uint32) bool {
+			row := m.rowOf(ordinal)
+			return row != nil && yield(ordinal, &row.Agent)
+		})
+	}
+}
+
+func (m *Machine) rowOf(ordinal uint32) *agentRow {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if int64(ordinal) >= int64(len(m.index.rows)) {
+		return nil
+	}
+	return m.index.rows[ordinal]
+}
+
+// Withdrawn reports whether an agent has a version that an operator has rolled back there, and
+// whether a running rollback is about to replace it. It reads memory only.
+func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn, returning bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok := m.index.ordinals[agentID]
+	if !ok {
+		return false, false
+	}
+	agent := &m.index.rows[ordinal].Agent
+	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool { // the newest one decides
+		return a.row.Artifact == installed.Name && a.row.Version == installed.Version && a.reaches(ordinal, agent)
+	})
+	if i < 0 || !slices.ContainsFunc(m.index.assignments[i].row.Without, func(s api.Selector) bool { return s.Matches(agent) }) {
+		return false, false
+	}
+	return true, slices.ContainsFunc(m.index.active, func(r *activeRollout) bool {
+		return r.row.Kind == api.KindRollback && r.row.Artifact == installed.Name && r.state == api.RolloutRunning &&
+			(r.waiting.Contains(ordinal) || r.pending.Contains(ordinal) || r.retries.Contains(ordinal) || r.open.Contains(ordinal))
+	})
+}
