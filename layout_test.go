@@ -30,7 +30,7 @@ var layers = [][]string{
 	{"consensus", "p2p", "regions", "registry", "repomd"},
 	{"mirror", "sources"},
 	{"agent", "node"},
-	{"publish"},
+	{"notify", "publish"},
 	{"ceremony"},
 	{"cmd"},
 }
@@ -56,7 +56,7 @@ var rooms = map[string][][]string{
 		{"access", "metadata", "patches"},
 		{"nodes", "settings"},
 		{"identity", "logs", "payloads", "presence"},
-		{"mirror"},
+		{"events", "mirror"},
 		{"patchsets"},
 		{"agents", "health", "members", "snapshots", "swarms"},
 		{"metrics", "polls", "rollouts"},

@@ -14,9 +14,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/consensus/state"
 	"redflag/node/access"
 	"redflag/node/agents"
 	"redflag/node/archive"
+	"redflag/node/events"
 	"redflag/node/health"
 	"redflag/node/identity"
 	"redflag/node/leader"
@@ -230,8 +232,11 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 		Replica: n.replica, Nodes: n.nodes, Gate: n.gate, Presence: n.presence, Archive: history, Logger: n.log,
 	})
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
+	n.events = events.New(events.Config{
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Own: func() []state.Finding { return n.health.Findings() }, Clock: n.cfg.Clock, Logger: n.log,
+	})
 	n.health = health.New(health.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Gate: n.gate, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Gate: n.gate, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
 		Credentials: n.identity.Credentials(), RaftTimeout: n.cfg.RaftTimeout, StartedAt: n.startedAt, Clock: n.cfg.Clock, Unreachable: n.mirror.Unreachable,
 		SaveVotingTerms: func() {
 			others := n.nodes.KnownAddresses(func(id string) bool { return id != n.cfg.ID })
@@ -241,7 +246,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 	})
 	n.settings, n.snapshots = settings.New(n.replica, n.log), snapshots.New(n.replica, n.audit)
 	n.leader = leader.New(leader.Config{
-		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Events: n.events, Logger: n.log,
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"redflag/durable"
 	"redflag/node/access"
 	"redflag/node/agents"
+	"redflag/node/events"
 	"redflag/node/health"
 	"redflag/node/identity"
 	"redflag/node/leader"
@@ -80,6 +81,7 @@ type Node struct {
 	polls     *polls.Polls
 	rollouts  *rollouts.Rollouts
 	logs      *logs.Logs
+	events    *events.Events
 	health    *health.Monitor
 	settings  *settings.Settings
 	snapshots *snapshots.Snapshots

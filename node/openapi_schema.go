@@ -50,7 +50,9 @@ var parameters = map[string]string{
 	"sha256":      "SHA-256 of a payload, in hex",
 	"hash":        "info hash of a payload, in hex",
 	"since":       "only items since this time",
-	"state":       "state of commands",
+	"state":       "state of commands; for events: open, acknowledged, unresolved or resolved",
+	"severity":    "lowest severity: info, warning or critical",
+	"oldest":      "true for the oldest events first",
 	"step":        "interval of the counts: 5m or 1h",
 	"stolen":      "true to remove a node that is still running",
 	"to":          "end, in the format of from; now if missing",
@@ -156,6 +158,8 @@ var values = map[reflect.Type]struct {
 	reflect.TypeFor[api.OperatorRole](): {of: []any{api.OperatorViewer, api.OperatorRuns, api.OperatorAdmin}},
 	reflect.TypeFor[api.InstallType]():  {of: anys(api.InstallTypes)},
 	reflect.TypeFor[api.CheckKind]():    {of: []any{api.CheckCommand, api.CheckHTTP, api.CheckTCP, api.CheckUnit}},
+	reflect.TypeFor[api.EventState]():   {of: []any{api.EventOpen, api.EventAcknowledged, api.EventResolved}},
+	reflect.TypeFor[api.Severity]():     {of: anys(api.Severities)},
 }
 
 func anys[T any](list []T) []any {

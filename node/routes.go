@@ -13,7 +13,7 @@ import (
 // routes returns the routes of all parts. It needs no running node.
 func (n *Node) routes() []web.Route {
 	all := slices.Concat(
-		n.health.Routes(), n.logs.Routes(), n.metrics.Routes(), n.nodes.Routes(), n.leader.Routes(), n.presence.Routes(),
+		n.health.Routes(), n.events.Routes(), n.logs.Routes(), n.metrics.Routes(), n.nodes.Routes(), n.leader.Routes(), n.presence.Routes(),
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
 		n.metadata.Routes(), n.members.Routes(), n.gate.Routes(), n.audit.Routes(), n.snapshots.Routes(),
 		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(),

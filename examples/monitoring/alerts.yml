@@ -40,6 +40,50 @@ groups:
         annotations:
           summary: "A rollout has halted, fails, or makes no progress"
           description: "redflag health names the rollout and the next step."
+      # These end when the event is acknowledged. Leave them out if redflag notify sends the
+      # events to Alertmanager.
+      - alert: RedFlagRolloutFailed
+        expr: max(redflag_event_agents{kind="rollout_failed",state="open"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A rollout has failed on {{ $value }} agents"
+          description: "redflag events names them and the next step."
+      - alert: RedFlagAgentsSilent
+        expr: max(redflag_event_agents{kind="agents_silent",state="open"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} agents are silent"
+          description: "redflag events names them and the next step."
+      - alert: RedFlagAgentsRestarting
+        expr: max(redflag_event_agents{kind="agents_restarting",state="open"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} agents restart in a loop"
+          description: "redflag events names them and the next step."
+      - alert: RedFlagAgentsDegraded
+        expr: max(redflag_event_agents{kind="agents_degraded",state="open"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} agents cannot install anything"
+          description: "redflag events names them and the next step."
+      - alert: RedFlagAgentsCloned
+        expr: max(redflag_event_agents{kind="agents_cloned",state="open"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} agents have been cloned"
+          description: "redflag events names them and the next step."
+      - alert: RedFlagWithdrawnVersion
+        expr: max(redflag_event_agents{kind="agents_withdrawn",state="open"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} agents still have a version that was rolled back"
+          description: "redflag events names them and the next step."
+      - alert: RedFlagSecurityOverdue
+        expr: max(redflag_event_agents{kind="security_overdue",state="open"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} agents have overdue security updates"
+          description: "redflag events names them and the next step."
       - alert: RedFlagCapSaturated
         expr: rate(redflag_wire_bytes_total[10m]) / redflag_cap_bytes_per_second > 0.95
         for: 30m

@@ -55,3 +55,53 @@ tests:
             exp_annotations:
               summary: "A rollout has halted, fails, or makes no progress"
               description: "redflag health names the rollout and the next step."
+
+  - interval: 1m
+    input_series:
+      - {series: 'redflag_event_agents{instance="n1",kind="rollout_failed",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="agents_silent",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="agents_restarting",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="agents_degraded",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="agents_cloned",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="agents_withdrawn",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="security_overdue",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n2",kind="agents_silent",state="open"}', values: '3 0'}
+      - {series: 'redflag_event_agents{instance="n1",kind="agents_silent",state="acknowledged"}', values: '0 3'}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: RedFlagRolloutFailed
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "A rollout has failed on 3 agents", description: "redflag events names them and the next step."}
+      - eval_time: 0m
+        alertname: RedFlagAgentsSilent
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "3 agents are silent", description: "redflag events names them and the next step."}
+      - eval_time: 0m
+        alertname: RedFlagAgentsRestarting
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "3 agents restart in a loop", description: "redflag events names them and the next step."}
+      - eval_time: 0m
+        alertname: RedFlagAgentsDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "3 agents cannot install anything", description: "redflag events names them and the next step."}
+      - eval_time: 0m
+        alertname: RedFlagAgentsCloned
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "3 agents have been cloned", description: "redflag events names them and the next step."}
+      - eval_time: 0m
+        alertname: RedFlagWithdrawnVersion
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "3 agents still have a version that was rolled back", description: "redflag events names them and the next step."}
+      - eval_time: 0m
+        alertname: RedFlagSecurityOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "3 agents have overdue security updates", description: "redflag events names them and the next step."}
+      - eval_time: 1m
+        alertname: RedFlagAgentsSilent

@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/events"
 	"redflag/trust/pki"
 )
 
@@ -18,6 +19,15 @@ import (
 type expiry struct {
 	what, advice string
 	at           time.Time
+	// kind and name identify it in events.
+	kind events.Expiring
+	name string
+}
+
+// urgent reports whether an operator must act now.
+func (e expiry) urgent(now time.Time) bool {
+	left := e.at.Sub(now)
+	return left <= 0 || left < alarms[len(alarms)-1] && !e.harmless()
 }
 
 // harmless reports whether the end leaves the cluster itself working.
@@ -61,7 +71,6 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	}
 	first := ends[0]
 	_, lacking := mon.replica.State().SignedOnly(v.now)
-	left := first.at.Sub(v.now)
 	detail := strings.Join(due, "; ")
 	switch {
 	case len(due) == 0 && len(mon.cfg.Presence.Copied()) > 0:
@@ -73,7 +82,7 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 			"redflag operator upgrade --credential FILE, with the file of each; or revoke them: redflag operator revoke "+lacking[0])
 	case len(due) == 0:
 		return OK(fmt.Sprintf("%s expires first, on %s", first.what, first.at.Format(time.DateOnly)))
-	case left <= 0, left < alarms[len(alarms)-1] && !first.harmless():
+	case first.urgent(v.now):
 		return Critical(detail, first.advice)
 	default:
 		return Warn(detail, first.advice)
@@ -156,7 +165,7 @@ func (mon *Monitor) expiries() ([]expiry, error) {
 	now := mon.cfg.Clock()
 	var ends []expiry
 	if at.Sub(now) <= mon.replica.CertificateLife()/6 {
-		ends = append(ends, expiry{ownCertificate, "its automatic renewal is late; read why in the log of the node, and check that there is a leader: redflag nodes", at})
+		ends = append(ends, expiry{ownCertificate, "its automatic renewal is late; read why in the log of the node, and check that there is a leader: redflag nodes", at, events.ExpiringNode, mon.replica.ID})
 	}
 	authorities, err := pki.Bundle(mon.creds.Authorities())
 	if err != nil {
@@ -167,7 +176,7 @@ func (mon *Monitor) expiries() ([]expiry, error) {
 		if i > 0 {
 			what = "the CA " + a.ID[:8]
 		}
-		ends = append(ends, expiry{what, "redflag ca rotate", a.NotAfter})
+		ends = append(ends, expiry{what, "redflag ca rotate", a.NotAfter, events.ExpiringCA, a.ID[:8]})
 	}
 	ends = append(ends, mon.operatorEnds(now)...)
 	return append(ends, mon.metadataEnds(now)...), nil
@@ -180,7 +189,7 @@ func (mon *Monitor) expiries() ([]expiry, error) {
 func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 	last, soon := mon.lastAdmin(now)
 	if soon {
-		e := expiry{"the last admin's key (" + last.ID + ")", last.RenewCommand(), last.ExpiresAt}
+		e := expiry{"the last admin's key (" + last.ID + ")", last.RenewCommand(), last.ExpiresAt, events.ExpiringOperator, last.ID}
 		if !last.Live(now) {
 			e.advice = adviceFor(StateNoAdmin)
 		}
@@ -195,7 +204,7 @@ func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 		if op.Token {
 			what = tokenOf
 		}
-		ends = append(ends, expiry{what + op.ID, op.RenewCommand() + ", and replace the old one wherever it is used", op.ExpiresAt})
+		ends = append(ends, expiry{what + op.ID, op.RenewCommand() + ", and replace the old one wherever it is used", op.ExpiresAt, events.ExpiringOperator, op.ID})
 	}
 	return ends
 }
@@ -235,7 +244,7 @@ func (mon *Monitor) metadataEnds(now time.Time) (ends []expiry) {
 		}
 		online := role == state.RoleSnapshot || role == state.RoleTimestamp
 		if at, found := mon.metadata.Expiry(role); found && (!online || at.Before(now)) {
-			ends = append(ends, expiry{"the signed " + role + " metadata", advice, at})
+			ends = append(ends, expiry{"the signed " + role + " metadata", advice, at, events.ExpiringMetadata, role})
 		}
 	}
 	return ends

@@ -13,6 +13,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/node/access"
+	"redflag/node/events"
 	"redflag/node/logs"
 	"redflag/node/metadata"
 	"redflag/node/mirror"
@@ -40,6 +41,8 @@ type healthView struct {
 	nodes    []api.Node
 	probes   map[string]probe // by node ID; nodes that do not answer are missing
 	disk     diskView
+	rollouts []api.Rollout
+	events   []api.FleetEvent // the unresolved ones
 }
 
 type diskView struct {
@@ -87,6 +90,9 @@ var healthChecks = []healthCheck{
 	{"config", false, checkConfig},
 	{"swarm", false, checkSwarm},
 	{"queue", false, checkQueue},
+	{"rollouts", false, checkRollouts},
+	{"agents", false, checkAgents},
+	{"patches", false, checkPatches},
 	{"regions", false, checkRegions},
 	{"logs", false, checkLogs},
 	{"address", false, checkAddress},
@@ -130,6 +136,7 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Payloads *payloads.Store
 	Logs     *logs.Logs
+	Events   *events.Events
 	// Credentials are the key and certificate of this node.
 	Credentials *pki.Credentials
 	// RaftTimeout is the Raft timeout with which this node was started.
@@ -182,12 +189,13 @@ func (mon *Monitor) Run(ctx context.Context) error {
 // view collects the data for a round of checks.
 func (mon *Monitor) view() *healthView {
 	free, total, err := replica.DiskSpace(mon.replica.DataDir)
+	rollouts, unresolved := mon.replica.State().Rollouts(), events.Unresolved(mon.replica.State())
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
 	disk := diskView{free: free, total: total, fsync: mon.fsync, err: cmp.Or(err, mon.fsErr)}
 	return &healthView{
 		now: mon.cfg.Clock(), settings: mon.replica.Settings(), raft: mon.replica.Cluster.Status(), stale: mon.replica.Cluster.Stale(),
-		nodes: mon.nodes.All(), probes: mon.probes, disk: disk,
+		nodes: mon.nodes.All(), probes: mon.probes, disk: disk, rollouts: rollouts, events: unresolved,
 	}
 }
 

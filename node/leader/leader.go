@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
+	"redflag/node/events"
 	"redflag/node/members"
 	"redflag/node/metadata"
 	"redflag/node/nodes"
@@ -28,6 +29,7 @@ type Leader struct {
 	metadata *metadata.Metadata
 	rollouts *rollouts.Rollouts
 	presence *presence.Registry
+	events   *events.Events
 	log      hclog.Logger
 }
 
@@ -39,12 +41,13 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Rollouts *rollouts.Rollouts
 	Presence *presence.Registry
+	Events   *events.Events
 	Logger   hclog.Logger
 }
 
 // New returns a Leader.
 func New(cfg Config) *Leader {
-	return &Leader{replica: cfg.Replica, nodes: cfg.Nodes, members: cfg.Members, metadata: cfg.Metadata, rollouts: cfg.Rollouts, presence: cfg.Presence, log: cfg.Logger}
+	return &Leader{replica: cfg.Replica, nodes: cfg.Nodes, members: cfg.Members, metadata: cfg.Metadata, rollouts: cfg.Rollouts, presence: cfg.Presence, events: cfg.Events, log: cfg.Logger}
 }
 
 // Lead runs all tasks of the leader until ctx ends. The caller must cancel ctx when this
@@ -56,6 +59,7 @@ func (l *Leader) Lead(ctx context.Context) error {
 	supervision.Go(func() { l.rollouts.KeepPool(ctx) })
 	supervision.Go(func() { l.nodes.KeepCoordinators(ctx) })
 	supervision.Go(func() { l.presence.TellOffline(ctx) })
+	supervision.Go(func() { l.events.Watch(ctx) })
 	defer supervision.Wait()
 	ticker := time.NewTicker(500 * time.Millisecond)
 	defer ticker.Stop()

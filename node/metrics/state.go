@@ -100,6 +100,7 @@ var stateDescs = []*prometheus.Desc{
 	descQueued, descCommands, descOldest, descAgents, descPolling, descReadiness, descCap, descWire, descWAN,
 	descPlainSent, descPlainPeers, descPlainAnnounces, descPlainRefused, descSiteBytes, descSites, descSeeding, descMissing, descChecked, descPayloads,
 	descQuota, descOver, descEvicted, descMirrorBytes, descMirrorRequests, descMirrorReceived, descMirrorAgents, descMirrorRefused, descDiskFree, descFsync, descLogsLost, descLogStore,
+	descEvents, descEventAgents,
 }
 
 // Describe implements prometheus.Collector.
@@ -130,6 +131,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	c.collectSwarm(g)
 	c.collectMirror(g)
 	c.collectHealth(g)
+	c.collectEvents(g)
 }
 
 func (c stateCollector) collectRaft(g gauges) {

@@ -16,6 +16,8 @@ const (
 	// copyMemory is how long an agent counts as copied after two processes were last
 	// seen to take turns.
 	copyMemory = 10 * time.Minute
+	// stableAfter is how long a process must run so that its end is not part of a restart loop.
+	stableAfter = 10 * time.Minute
 	// maxInstance bounds the name that a process gives itself, in bytes.
 	maxInstance = 64
 )
@@ -35,6 +37,7 @@ type callers struct {
 	began           time.Time // when latest first polled
 	since           time.Time // when an earlier process last came back
 	polled          time.Time
+	restarts        int // see api.Process
 }
 
 type caller struct{ instance, addr string }
@@ -71,14 +74,18 @@ func (c *copies) note(agent string, from caller, now time.Time) (api.Process, []
 		k = &callers{latest: from, began: now}
 		c.by[agent] = k
 	}
+	if now.Sub(k.began) > stableAfter {
+		k.restarts = 0
+	}
 	if from.instance != k.latest.instance {
+		k.restarts++
 		if from.instance == k.earlier.instance {
-			k.since = now
+			k.since, k.restarts = now, 0
 		}
 		k.earlier, k.began = k.latest, now
 	}
 	k.latest, k.polled = from, now
-	process := api.Process{Instance: from.instance, Addr: from.addr, Since: k.began}
+	process := api.Process{Instance: from.instance, Addr: from.addr, Since: k.began, Restarts: k.restarts}
 	if k.since.IsZero() || now.Sub(k.since) > copyMemory {
 		return process, nil
 	}

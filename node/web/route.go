@@ -16,6 +16,9 @@ type Route struct {
 	MaxBody int64
 	// Streams says that the body has no limit here, because the handler has one of its own.
 	Streams bool
+	// Basic accepts an API token as the password of basic authentication, for feed readers. It is
+	// only for routes that change nothing, because browsers repeat such a password by themselves.
+	Basic bool
 }
 
 // Caller says who may call a route, and at which port. Which operators may request a change is in
@@ -60,7 +63,20 @@ func On(pattern string, c Caller, h Handler) Route {
 }
 
 // Route returns the handler of a route that admits its callers with h.
-func (srv *Server) Route(r Route, h Handler) http.Handler { return srv.Serve(r.limit(), h) }
+func (srv *Server) Route(r Route, h Handler) http.Handler {
+	next := srv.Serve(r.limit(), h)
+	if !r.Basic {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		w.Header().Set("WWW-Authenticate", `Basic realm="RedFlag"`)
+		if _, token, ok := req.BasicAuth(); ok {
+			req = req.Clone(req.Context())
+			req.Header.Set("Authorization", "Bearer "+token)
+		}
+		next.ServeHTTP(w, req)
+	})
+}
 
 // limit returns the size of the largest body that the route accepts, in bytes.
 func (r *Route) limit() int64 {

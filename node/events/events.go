@@ -1,0 +1,182 @@
+package events
+
+import (
+	"cmp"
+	"iter"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/access"
+	"redflag/node/nodes"
+	"redflag/node/presence"
+	"redflag/node/replica"
+	"redflag/node/web"
+)
+
+// The number of agents that an event names in a listing, and on its own.
+const (
+	listedAgents = 5
+	shownAgents  = 10_000
+)
+
+// Events serves the events, and records them while this node is the leader. It is safe for
+// concurrent use.
+type Events struct {
+	cfg     Config
+	results results
+}
+
+// Config configures Events. Every field is required.
+type Config struct {
+	Replica  *replica.Replica
+	Nodes    *nodes.Nodes
+	Presence *presence.Registry
+	// Own returns what the health checks of this node have found, see Expiry and Unhealthy.
+	Own func() []state.Finding
+	// Clock returns the present time.
+	Clock  func() time.Time
+	Logger hclog.Logger
+}
+
+// New returns Events.
+func New(cfg Config) *Events { return &Events{cfg: cfg} }
+
+// Recorded reports whether the cluster records events: once all of its nodes know them.
+func Recorded(st *state.Machine) bool { return st.Level() >= state.LevelOf(state.TypeRecordEvent) }
+
+// Unresolved returns the open and the acknowledged events.
+func Unresolved(st *state.Machine) []api.FleetEvent {
+	var out []api.FleetEvent
+	for _, e := range st.UnresolvedEvents() {
+		out = append(out, describe(st, e, listedAgents))
+	}
+	return out
+}
+
+// query selects a page of events.
+type query struct {
+	state    api.EventState // empty for all
+	severity api.Severity   // the lowest
+	since    time.Time
+	oldest   bool
+	after    uint64
+	limit    int
+}
+
+func parseQuery(r *http.Request) (q query, err error) {
+	v := r.URL.Query()
+	q.state, q.severity = api.EventState(v.Get("state")), cmp.Or(api.Severity(v.Get("severity")), api.SeverityInfo)
+	q.oldest = v.Get("oldest") == "true"
+	if !slices.Contains([]api.EventState{"", api.EventOpen, api.EventAcknowledged, api.EventUnresolved, api.EventResolved}, q.state) {
+		return q, api.Errorf(api.CodeInvalid, "%.40q is not a state of events", v.Get("state")).WithHint("use open, acknowledged, unresolved or resolved")
+	}
+	if q.after, err = strconv.ParseUint(cmp.Or(v.Get("after"), "0"), 10, 64); err != nil {
+		return q, web.NotACursor(v.Get("after"))
+	}
+	if q.since, err = web.Moment(v.Get("since")); err != nil {
+		return q, err
+	}
+	if q.limit, err = web.PageLimit(r); err != nil {
+		return q, err
+	}
+	return q, q.severity.Validate()
+}
+
+// candidates returns the events after the cursor, in order. Unresolved events have an index of
+// their own, because they are few and are requested all the time.
+func (q *query) candidates(st *state.Machine) iter.Seq[*state.Event] {
+	if q.state == "" || q.state == api.EventResolved {
+		return st.Events(q.after, !q.oldest)
+	}
+	all := slices.DeleteFunc(st.UnresolvedEvents(), func(e *state.Event) bool {
+		return q.oldest && e.Seq <= q.after || !q.oldest && q.after > 0 && e.Seq >= q.after
+	})
+	if !q.oldest {
+		slices.Reverse(all)
+	}
+	return slices.Values(all)
+}
+
+func (q *query) matches(e *state.Event) bool {
+	return (q.state == "" || q.state == api.EventUnresolved || q.state == e.State()) &&
+		e.Severity.Rank() >= q.severity.Rank() && !e.ChangedAt.Before(q.since)
+}
+
+// List returns a page of events.
+func (ev *Events) List(r *http.Request) (any, error) {
+	if strings.HasPrefix(r.Header.Get("Accept"), mediaAtom) {
+		return ev.Feed(r)
+	}
+	list, err := ev.list(r)
+	if err == nil && !Recorded(ev.cfg.Replica.State()) {
+		return web.Warned{Value: list, Warnings: []string{"no events are recorded until all nodes run this version: see redflag nodes"}}, nil
+	}
+	return list, err
+}
+
+func (ev *Events) list(r *http.Request) (api.EventList, error) {
+	q, err := parseQuery(r)
+	if err != nil {
+		return api.EventList{}, err
+	}
+	rp := ev.cfg.Replica
+	if stale := rp.Cluster.Stale(); stale > replica.MaxStale && !rp.Cluster.IsLeader() { // an empty list would read as good news
+		return api.EventList{}, api.Errorf(api.CodeUnavailable, "node %s %s, so its events are out of date", rp.ID, replica.Silence(stale)).
+			WithHint("use another node, or see why: redflag health")
+	}
+	st := rp.State()
+	cluster, _ := st.Cluster()
+	list := api.EventList{Items: []api.FleetEvent{}, Cluster: cluster.ID, Seq: st.Applied()}
+	for e := range q.candidates(st) {
+		if q.matches(e) {
+			list.Items = append(list.Items, describe(st, e, listedAgents))
+		}
+		if len(list.Items) == q.limit {
+			list.Next = strconv.FormatUint(e.Seq, 10)
+			break
+		}
+	}
+	return list, nil
+}
+
+// Show returns one event with its agents.
+func (ev *Events) Show(r *http.Request) (any, error) {
+	e, err := ev.find(r.PathValue("id"))
+	if err != nil {
+		return nil, err
+	}
+	return describe(ev.cfg.Replica.State(), e, shownAgents), nil
+}
+
+func (ev *Events) find(id string) (*state.Event, error) {
+	for e := range ev.cfg.Replica.State().Events(0, true) {
+		if strconv.FormatUint(e.ID, 10) == id {
+			return e, nil
+		}
+	}
+	return nil, api.Errorf(api.CodeNotFound, "there is no event %.40q", id).WithHint("list the events: redflag events --all")
+}
+
+// Acknowledge records that an operator knows of an event.
+func (ev *Events) Acknowledge(r *http.Request) (any, error) { return ev.handle(r, false) }
+
+// Resolve closes the event of a failed rollout.
+func (ev *Events) Resolve(r *http.Request) (any, error) { return ev.handle(r, true) }
+
+func (ev *Events) handle(r *http.Request, resolve bool) (any, error) {
+	e, err := ev.find(r.PathValue("id"))
+	if err == nil && e.State() != api.EventResolved {
+		_, err = ev.cfg.Replica.Propose(r.Context(), state.TypeHandleEvent, state.HandleEvent{ID: e.ID, By: access.OperatorID(r), Resolve: resolve})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ev.Show(r)
+}

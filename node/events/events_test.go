@@ -1,0 +1,181 @@
+package events
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/replica/replicatest"
+	"redflag/trust/pki"
+)
+
+// fleet is a real replicated state, whose leader sees the polls and the time that the test chooses.
+type fleet struct {
+	*replicatest.Replica
+	t        *testing.T
+	now      time.Time
+	polls    map[string]*api.Presence // of the agents that are on
+	agents   agentWatch
+	rollouts rolloutWatch
+	rec      *recorder
+	seq      uint64
+}
+
+func newFleet(t *testing.T, agents int) *fleet {
+	t.Helper()
+	t.Parallel()
+	f := &fleet{Replica: replicatest.New(t), t: t, now: time.Now(), polls: map[string]*api.Presence{}}
+	f.newLeader()
+	secret := pki.HashSecret("t")
+	f.Must(state.TypeCreateToken, state.CreateToken{Token: api.Token{ID: "t", Kind: api.TokenAgent, Seats: agents}, SecretHash: secret, TTL: time.Hour})
+	var group errgroup.Group
+	group.SetLimit(200)
+	for i := range agents {
+		id := fmt.Sprint("a", i)
+		f.on(id)
+		group.Go(func() error {
+			agent := api.Agent{ID: id, Region: "eu", KeyID: fmt.Sprintf("%x", sha256.Sum256([]byte(id)))}
+			_, err := f.Propose(t.Context(), state.TypeEnrolAgent, state.EnrolAgent{Agent: agent, TokenID: "t", TokenSecretHash: secret})
+			return err
+		})
+	}
+	require.NoError(t, group.Wait())
+	return f
+}
+
+func (f *fleet) on(id string) { f.polls[id] = &api.Presence{AgentID: id} }
+
+func (f *fleet) newLeader() {
+	f.agents, f.rollouts, f.rec = agentWatch{}, rolloutWatch{results: &results{}}, newRecorder(f.Replica.Replica, hclog.NewNullLogger())
+}
+
+// after runs a round of the leader now and after some time. It returns what a reader of the feed gets.
+func (f *fleet) after(d time.Duration) []string {
+	f.t.Helper()
+	return slices.Concat(f.round(0), f.round(d))
+}
+
+func (f *fleet) round(d time.Duration) (titles []string) {
+	f.t.Helper()
+	f.now = f.now.Add(d)
+	for _, p := range f.polls {
+		p.LastPoll = f.now
+	}
+	st, ctx := f.State(), f.t.Context()
+	seen := observations{f.ID: observe(st, f.polls, f.now)}
+	f.rec.record(ctx, f.now, AgentKinds, f.agents.find(st, seen, roaring.New(), f.now))
+	f.rec.record(ctx, f.now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, f.now))
+	f.rollouts.noteDownloads(st, seen, f.now)
+	found, err := f.rollouts.find(st, f.now)
+	require.NoError(f.t, err)
+	f.rec.record(ctx, f.now, rolloutKinds, found)
+	for e := range st.Events(f.seq, false) {
+		described := describe(st, e, listedAgents)
+		titles, f.seq = append(titles, described.Title()), e.Seq
+	}
+	return titles
+}
+
+// tells requires that exactly these events come within some time.
+func (f *fleet) tells(d time.Duration, titles ...string) {
+	f.t.Helper()
+	require.ElementsMatch(f.t, titles, f.after(d))
+}
+
+const threePolls = 3 * time.Minute
+
+func TestSilentRegionIsTwoEvents(t *testing.T) {
+	f := newFleet(t, 10_000)
+	var told []string
+	for i := range 10_000 { // one site after the other
+		delete(f.polls, fmt.Sprint("a", i))
+		if i%1000 == 0 {
+			told = append(told, f.round(time.Minute)...)
+		}
+	}
+	told = append(told, f.after(threePolls)...)
+	require.Equal(t, []string{"warning: 1 agent in eu is silent: a0", "critical: region eu has lost contact with 5001 of 10000 agents"}, told)
+	require.Equal(t, 10_000, Unresolved(f.State())[0].Count)
+	require.Less(t, len(f.State().UnresolvedEvents()[0].Agents), 100, "bytes")
+
+	f.newLeader()
+	f.tells(threePolls)
+	told = f.round(time.Hour)
+	require.Len(t, told, 1, "the agents that were not announced yet")
+	require.Regexp(t, "10000 agents in eu are silent: .* and 9995 more", told[0])
+	f.tells(time.Hour)
+	for i := range 10_000 {
+		f.on(fmt.Sprint("a", i))
+	}
+	require.Len(t, f.round(time.Minute), 2)
+	require.Empty(t, Unresolved(f.State()))
+}
+
+func TestAcknowledgementHidesNoOtherAgent(t *testing.T) {
+	f := newFleet(t, 3)
+	delete(f.polls, "a0")
+	f.tells(time.Minute) // as long as an agent takes to find another node
+	f.tells(threePolls, "warning: 1 agent in eu is silent: a0")
+	f.Must(state.TypeHandleEvent, state.HandleEvent{ID: 1, By: "ops"})
+	f.tells(threePolls)
+	delete(f.polls, "a1")
+	f.tells(threePolls, "warning: 2 agents in eu are silent: a0, a1")
+	f.Must(state.TypeEditSettings, state.EditSettings{Layer: "cluster", Values: map[api.SettingKey]string{api.SettingSilentAfter: "72h"}})
+	f.tells(0, "resolved: 2 agents in eu are silent: a0, a1")
+}
+
+func TestFlappingAgentStaysOneEvent(t *testing.T) {
+	f := newFleet(t, 1)
+	told := 0
+	for range 10 {
+		delete(f.polls, "a0")
+		told += len(f.after(threePolls))
+		f.on("a0")
+		told += len(f.after(time.Minute))
+	}
+	require.Equal(t, 2*flapping+1, told)
+	require.Len(t, f.after(time.Hour), 1)
+	require.Empty(t, Unresolved(f.State()))
+}
+
+func TestBrokenAgents(t *testing.T) {
+	f := newFleet(t, 4)
+	f.polls["a0"].Readiness = &api.Readiness{Degraded: "disk full"}
+	f.polls["a1"].Process.Restarts = loopRestarts
+	f.polls["a2"].Copies = []string{"192.0.2.1", "192.0.2.2"}
+	f.polls["a3"].Process.Restarts = 1
+	f.tells(0, "warning: 1 agent in eu is degraded and cannot install anything: a0",
+		"warning: 1 agent in eu is restarting in a loop: a1", "warning: 1 agent in eu has been cloned: a2")
+	clear(f.polls) // the node has restarted
+	f.tells(time.Minute)
+}
+
+func TestNodeSpeaksOnlyOfItself(t *testing.T) {
+	f := newFleet(t, 1)
+	own := append(Expiry(ExpiringMetadata, "root", f.now, true), Unhealthy(f.ID, "disk"))
+	claims := append(slices.Clone(own), Unhealthy("other", "disk"), finding(api.EventNodeLost, "other", api.SeverityCritical))
+	require.Equal(t, own, findOwn(f.State(), observations{f.ID: {Own: claims}}))
+	f.rec.record(t.Context(), f.now, ownKinds, own)
+	require.Equal(t, own[2:], findOwn(f.State(), observations{"other": {}}), "a node that does not answer is not healthy")
+}
+
+func TestEveryKindHasWordsAndIsDocumented(t *testing.T) {
+	f := newFleet(t, 1)
+	page, err := os.ReadFile("../../docs/operations/events.md")
+	require.NoError(t, err)
+	for _, kind := range api.EventKinds {
+		e := describe(f.State(), &state.Event{Finding: about(finding(kind, "ca/x\n\x1b", api.SeverityWarning), roaring.BitmapOf(0, 7))}, listedAgents)
+		require.NotRegexp(t, `[{}_\n\x1b]`, e.Summary+e.Advice)
+		require.Contains(t, string(page), "`"+string(kind)+"`")
+	}
+}

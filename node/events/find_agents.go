@@ -1,0 +1,140 @@
+package events
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// AgentKinds lists the events that follow from the polls of agents.
+var AgentKinds = []api.EventKind{
+	api.EventRegionSilent, api.EventAgentsSilent, api.EventAgentsDegraded, api.EventAgentsRestarting, api.EventAgentsCloned, api.EventAgentsWithdrawn,
+}
+
+// minOutage is the number of silent agents from which most of a region being silent is an outage.
+const minOutage = 5
+
+// agentWatch finds the agents that have a problem.
+type agentWatch struct{ overdue, withdrawn stopwatch }
+
+// find returns one finding for each region and problem. cloned has the clones that no single node
+// can notice.
+func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.Bitmap, now time.Time) []state.Finding {
+	recorded := recordedAgents(st)
+	absent := roaring.AndNot(st.Enrolled(), seen.union(func(o *Observation) *roaring.Bitmap { return decode(o.Punctual) }))
+	// An agent's present node knows best. An absent agent keeps the problems that it had.
+	with := func(kind api.EventKind) *roaring.Bitmap {
+		return roaring.Or(roaring.And(recorded[kind], absent), seen.union(func(o *Observation) *roaring.Bitmap {
+			return roaring.And(decode(o.Problems[kind]), roaring.Or(decode(o.Punctual), absent))
+		}))
+	}
+	withdrawn, returning := with(api.EventAgentsWithdrawn), seen.union(func(o *Observation) *roaring.Bitmap { return decode(o.Returning) })
+	withdrawn.And(roaring.Or(recorded[api.EventAgentsWithdrawn], w.withdrawn.exceeded(st, roaring.AndNot(withdrawn, returning), now, twoPolls)))
+	if w.overdue == nil { // a new leader: the time of these agents is over already
+		w.overdue.keep(recorded[api.EventAgentsSilent], time.Time{})
+	}
+	silent := w.overdue.exceeded(st, absent, now, silentAfter)
+
+	regions := st.EnrolledByRegion()
+	return slices.Concat(
+		outages(st, regions, silent),
+		byRegion(regions, api.EventAgentsSilent, silent),
+		byRegion(regions, api.EventAgentsDegraded, with(api.EventAgentsDegraded)),
+		byRegion(regions, api.EventAgentsRestarting, roaring.AndNot(with(api.EventAgentsRestarting), silent)),
+		byRegion(regions, api.EventAgentsCloned, roaring.AndNot(roaring.Or(with(api.EventAgentsCloned), cloned), silent)),
+		byRegion(regions, api.EventAgentsWithdrawn, withdrawn),
+	)
+}
+
+// recordedAgents returns the agents of the unresolved events, for each of AgentKinds.
+func recordedAgents(st *state.Machine) map[api.EventKind]*roaring.Bitmap {
+	out := map[api.EventKind]*roaring.Bitmap{}
+	for _, kind := range AgentKinds {
+		out[kind] = roaring.New()
+	}
+	for _, e := range st.UnresolvedEvents() {
+		if set, ok := out[e.Kind]; ok {
+			set.Or(decode(e.Agents))
+		}
+	}
+	return out
+}
+
+// exceeded returns the agents that have been in set for longer than their settings allow.
+func (s *stopwatch) exceeded(st *state.Machine, set *roaring.Bitmap, now time.Time, limit func(api.Settings) time.Duration) *roaring.Bitmap {
+	s.keep(set, now)
+	out := roaring.New()
+	for ordinal, a := range st.AgentsOf(set) {
+		if now.Sub((*s)[ordinal]) >= limit(st.SettingsFor(a.Target())) {
+			out.Add(ordinal)
+		}
+	}
+	return out
+}
+
+// twoPolls is enough for an agent to poll a node that has restarted, or to find another one.
+func twoPolls(s api.Settings) time.Duration { return 2*s.Duration(api.SettingPollIdle) + pollGrace }
+
+func silentAfter(s api.Settings) time.Duration {
+	return max(twoPolls(s), s.Duration(api.SettingSilentAfter))
+}
+
+func byRegion(regions map[string]*roaring.Bitmap, kind api.EventKind, agents *roaring.Bitmap) []state.Finding {
+	var out []state.Finding
+	for _, region := range slices.Sorted(maps.Keys(regions)) {
+		if here := roaring.And(agents, regions[region]); !here.IsEmpty() {
+			out = append(out, about(finding(kind, region, api.SeverityWarning), here))
+		}
+	}
+	return out
+}
+
+// outages finds the regions in which more than half of the agents are silent. An outage lasts
+// until a quarter at most is, so that one agent cannot open and resolve it again and again.
+func outages(st *state.Machine, regions map[string]*roaring.Bitmap, silent *roaring.Bitmap) []state.Finding {
+	var out []state.Finding
+	for region, agents := range regions {
+		f := finding(api.EventRegionSilent, region, api.SeverityCritical)
+		f.Count, f.Of = int(silent.AndCardinality(agents)), int(agents.GetCardinality())
+		if f.Count >= minOutage && 2*f.Count > f.Of || 4*f.Count > f.Of && IsUnresolved(st, f.Kind, region) {
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// findOverdue finds the machines that have lacked a security update for too long, according to
+// their last scans.
+func findOverdue(st *state.Machine, now time.Time) []state.Finding {
+	limit := now.Add(-st.Settings().Duration(api.SettingSecurityAfter))
+	var ids []string
+	oldest := map[string]time.Time{} // by region
+	st.EachScan(func(id string, _ *api.Inventory, lacks []*state.Patch) {
+		since := now
+		for _, p := range lacks {
+			if p.Security && !p.Since.IsZero() && p.Since.Before(since) {
+				since = p.Since
+			}
+		}
+		a, _ := st.Agent(id)
+		if since = latest(since, a.EnrolledAt); !since.Before(limit) {
+			return
+		}
+		ids = append(ids, id)
+		if first, ok := oldest[a.Region]; !ok || since.Before(first) {
+			oldest[a.Region] = since
+		}
+	})
+	found := byRegion(st.EnrolledByRegion(), api.EventSecurityOverdue, decode(encode(st, ids)))
+	for i := range found {
+		found[i].Time = oldest[found[i].Subject]
+	}
+	return found
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

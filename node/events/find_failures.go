@@ -1,0 +1,162 @@
+package events
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// results remembers on which agents rollouts have failed and succeeded, because that is read from
+// a row for each agent. The zero value is ready, and safe for concurrent use.
+type results struct {
+	mu         sync.Mutex
+	last, this map[string]result // by rollout: those that the last round and this one have used
+}
+
+type result struct {
+	finished          int
+	failed, succeeded *roaring.Bitmap
+}
+
+func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
+	res := cmp.Or(rs.this[r.ID], rs.last[r.ID])
+	if res.failed == nil || res.finished != Finished(r) {
+		failed, _, err := st.FailedOf(r.ID)
+		if err != nil {
+			return res, err
+		}
+		good, _, err := st.SucceededOf(r.ID)
+		if err != nil {
+			return res, err
+		}
+		res = result{Finished(r), decode(failed), decode(good)}
+	}
+	rs.this[r.ID] = res
+	return res, nil
+}
+
+// Failures returns the failed rollouts that nobody has dealt with, whether the leader has recorded
+// them yet or not. So health agrees with a rollout from the moment that it ends.
+func (ev *Events) Failures(rollouts []api.Rollout) ([]api.FleetEvent, error) {
+	st := ev.cfg.Replica.State()
+	found, err := ev.results.findFailed(st, rollouts, ev.cfg.Clock())
+	out := make([]api.FleetEvent, len(found))
+	for i, f := range found {
+		e, _ := st.LastEvent(f.EventKey)
+		if e.State() == api.EventResolved {
+			e = state.Event{}
+		}
+		e.Finding = f
+		out[i] = describe(st, &e, listedAgents)
+	}
+	return out, err
+}
+
+// findFailed returns one finding for each rollout with failures that are not fixed. Its follow-ups
+// and retries count as part of it. all is sorted, the newest first.
+func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Time) ([]state.Finding, error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.last, rs.this = rs.this, map[string]result{}
+	found, origins := map[string]state.Finding{}, map[string]string{}
+	for i := range slices.Backward(all) {
+		r := &all[i]
+		origin := originOf(r, origins)
+		if !needsAttention(st, r, origin, now) {
+			continue
+		}
+		left, err := rs.unfixed(st, r, origin, all[:i])
+		if err != nil {
+			return nil, err
+		}
+		if left.IsEmpty() || dismissed(st, origin, r, left) {
+			continue
+		}
+		f, ok := found[origin]
+		if !ok {
+			f = failureOf(r, origin)
+		}
+		f = about(f, roaring.Or(left, decode(f.Agents)))
+		f.Of, f.Part = max(f.Of, f.Count), r.ID
+		found[origin] = f
+	}
+	return slices.SortedFunc(maps.Values(found), func(a, b state.Finding) int { return cmp.Compare(a.Subject, b.Subject) }), nil
+}
+
+// originOf returns the rollout that r follows up or repeats, or else r itself. It adds that to
+// origins, which has the same for older rollouts.
+func originOf(r *api.Rollout, origins map[string]string) string {
+	parent := cmp.Or(r.FollowUpOf, r.RetryOf)
+	if rollout, _, ok := api.SplitCommandID(parent); ok {
+		parent = rollout
+	}
+	origins[r.ID] = cmp.Or(origins[parent], parent, r.ID)
+	return origins[r.ID]
+}
+
+// needsAttention reports whether a rollout has failures that no resolved event has covered. An
+// operator who aborts a rollout knows of them, and so does one who waits for a rehearsal.
+func needsAttention(st *state.Machine, r *api.Rollout, origin string, now time.Time) bool {
+	if r.Failures() == 0 || r.State == api.RolloutCancelled || r.Kind == api.KindRehearsePatches {
+		return false
+	}
+	last, ok := st.LastEvent(state.EventKey{Kind: api.EventRolloutFailed, Subject: origin})
+	if ok && last.State() != api.EventResolved {
+		return true
+	}
+	return settled(r) && now.Sub(r.MovedAt) <= recent && r.MovedAt.After(last.ResolvedAt)
+}
+
+// dismissed reports whether an operator has resolved the event about these very failures. The
+// rollout may have moved since, because an agent that was offline has followed.
+func dismissed(st *state.Machine, origin string, r *api.Rollout, failed *roaring.Bitmap) bool {
+	last, _ := st.LastEvent(state.EventKey{Kind: api.EventRolloutFailed, Subject: origin})
+	return last.ResolvedBy != "" && r.CreatedAt.Before(last.ResolvedAt) && roaring.AndNot(failed, decode(last.Agents)).IsEmpty()
+}
+
+// unfixed returns the agents on which r has failed and no later rollout of the same thing has
+// succeeded. A rollback of r fixes all of them.
+func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, later []api.Rollout) (*roaring.Bitmap, error) {
+	res, err := rs.of(st, r)
+	if err != nil {
+		return nil, err
+	}
+	left := roaring.And(res.failed, st.Enrolled())
+	for i := 0; i < len(later) && !left.IsEmpty(); i++ {
+		next := &later[i]
+		if next.RollbackOf == origin {
+			return roaring.New(), nil
+		}
+		same := next.Artifact == r.Artifact && (next.Kind == r.Kind || next.Kind == api.KindInstall || next.Kind == api.KindRollback)
+		if !same || next.State == api.RolloutRunning && next.Working() > maxWorking {
+			continue
+		}
+		if res, err = rs.of(st, next); err != nil {
+			return nil, err
+		}
+		left.AndNot(res.succeeded)
+	}
+	return left, nil
+}
+
+// maxWorking is the number of working agents above which a rollout's results are not read yet:
+// they would have to be read again in every round.
+const maxWorking = 100
+
+// failureOf returns the finding for a failed rollout. It is critical if a change that an operator
+// has started has succeeded nowhere.
+func failureOf(r *api.Rollout, origin string) state.Finding {
+	f := ofRollout(api.EventRolloutFailed, api.SeverityWarning, r, 0, r.Agents)
+	f.Subject = origin
+	if succeeded(r) == 0 && r.ID == origin && !r.Kind.OnlyReads() {
+		f.Severity = api.SeverityCritical
+	}
+	return f
+}

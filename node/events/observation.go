@@ -1,0 +1,149 @@
+package events
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/nodes"
+	"redflag/node/presence"
+)
+
+const (
+	pathObservation = "/v1/mesh/observation"
+	// pollGrace is how late a poll may be beyond a quarter of its interval.
+	pollGrace = 5 * time.Second
+	// rebootGrace is how long a machine may take for a reboot that a command has asked for.
+	rebootGrace = 15 * time.Minute
+	// loopRestarts is the number of restarts in quick succession that count as a loop.
+	loopRestarts = 4
+	// maxCompared limits the agents whose polls at different nodes are compared in one round.
+	maxCompared = 500
+)
+
+// Observation is what one node knows and the replicated state does not. Sets of agents are
+// bitmaps, so that its size hardly depends on the size of the fleet.
+type Observation struct {
+	// Punctual has the agents whose next poll is not overdue.
+	Punctual []byte `json:"punctual"`
+	// Problems has the agents that had a problem at their last poll.
+	Problems map[api.EventKind][]byte `json:"problems"`
+	// Returning has the punctual agents whose withdrawn version a rollback is about to replace.
+	Returning []byte `json:"returning"`
+	// Downloaded has the bytes that running commands have downloaded, by rollout.
+	Downloaded map[string]int64 `json:"downloaded"`
+	// Own is what the node's health checks have found.
+	Own []state.Finding `json:"own"`
+}
+
+// MeshObservation returns the observation of this node to the leader.
+func (ev *Events) MeshObservation(*http.Request) (any, error) { return ev.observation(), nil }
+
+func (ev *Events) observation() Observation {
+	o := observe(ev.cfg.Replica.State(), ev.cfg.Presence.Here(), time.Now())
+	o.Own = ev.cfg.Own()
+	return o
+}
+
+// observe sums up the last polls of agents.
+func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) Observation {
+	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}}
+	idle := st.Settings().Duration(api.SettingPollIdle)
+	var punctual, returning []string
+	problems := map[api.EventKind][]string{}
+	for id, p := range polls {
+		kinds, returns := problemsOf(st, p)
+		for _, kind := range kinds {
+			problems[kind] = append(problems[kind], id)
+		}
+		if now.Sub(p.LastPoll) > dueWithin(p, idle) {
+			continue
+		}
+		punctual = append(punctual, id)
+		if returns {
+			returning = append(returning, id)
+		}
+		for _, progress := range p.Progress {
+			if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can name anything
+				o.Downloaded[rollout] += progress.Transfer.Done
+			}
+		}
+	}
+	o.Punctual, o.Returning = encode(st, punctual), encode(st, returning)
+	for kind, ids := range problems {
+		o.Problems[kind] = encode(st, ids)
+	}
+	return o
+}
+
+// dueWithin returns the time after a poll within which the next one must come.
+func dueWithin(p *api.Presence, idle time.Duration) time.Duration {
+	next := cmp.Or(time.Duration(p.NextPoll), idle)
+	for _, progress := range p.Progress {
+		if progress.Phase == api.PhaseRebooting {
+			return next + rebootGrace
+		}
+	}
+	return next + next/4 + pollGrace
+}
+
+func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, returning bool) {
+	if p.Readiness != nil && p.Readiness.Degraded != "" {
+		kinds = append(kinds, api.EventAgentsDegraded)
+	}
+	if len(p.Copies) > 0 {
+		kinds = append(kinds, api.EventAgentsCloned)
+	} else if p.Process.Restarts >= loopRestarts {
+		kinds = append(kinds, api.EventAgentsRestarting)
+	}
+	for _, installed := range p.Installed {
+		if withdrawn, returns := st.Withdrawn(p.AgentID, installed); withdrawn {
+			return append(kinds, api.EventAgentsWithdrawn), returns
+		}
+	}
+	return kinds, false
+}
+
+// observations has the observation of each node that has answered, by node ID.
+type observations map[string]Observation
+
+// gather returns the observations of all nodes.
+func (ev *Events) gather(ctx context.Context) observations {
+	all := observations{ev.cfg.Replica.ID: ev.observation()}
+	for _, a := range nodes.Ask[Observation](ctx, ev.cfg.Nodes, nodes.Request{Path: pathObservation}) {
+		all[a.ID] = a.Value
+	}
+	return all
+}
+
+// union joins one set of each node.
+func (all observations) union(of func(*Observation) *roaring.Bitmap) *roaring.Bitmap {
+	sum := roaring.New()
+	for _, o := range all {
+		sum.Or(of(&o))
+	}
+	return sum
+}
+
+// clonesAcross returns the agents of which different processes poll different nodes.
+func (ev *Events) clonesAcross(ctx context.Context, all observations) *roaring.Bitmap {
+	once, twice := roaring.New(), roaring.New()
+	for _, o := range all {
+		here := decode(o.Punctual)
+		twice.Or(roaring.And(once, here))
+		once.Or(here)
+	}
+	st := ev.cfg.Replica.State()
+	var cloned []string
+	for id, p := range ev.cfg.Presence.Everywhere(ctx, presence.Query{Agents: agentIDs(st, twice, maxCompared)}) {
+		if len(p.Copies) > 0 {
+			cloned = append(cloned, id)
+		}
+	}
+	return decode(encode(st, cloned))
+}

@@ -1,0 +1,133 @@
+package events
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// start creates a rollout, by default a reboot of all agents.
+func (f *fleet) start(r state.CreateRollout, agents ...string) {
+	f.t.Helper()
+	if r.Kind == "" {
+		r.Kind = api.KindReboot
+	}
+	r.Selector, r.CorrelationID = api.Selector{All: len(agents) == 0, Agents: agents}, strings.Repeat("a", 32)
+	f.Must(state.TypeCreateRollout, r)
+}
+
+func (f *fleet) reports(rollout, agent string, r api.Report) {
+	f.t.Helper()
+	r.ID, r.CommandID, r.At = rollout, api.CommandID(rollout, agent), time.Now()
+	f.Must(state.TypeLease, state.Lease{AgentID: agent, CommandIDs: []string{r.CommandID}, NodeID: f.ID, Duration: time.Minute})
+	f.Must(state.TypeReports, state.Reports{Agents: []state.AgentReports{{AgentID: agent, Reports: []api.Report{r}}}})
+}
+
+var (
+	success = api.Report{State: api.StateSucceeded}
+	failure = api.Report{State: api.StateFailed, Failure: &api.Failure{Class: api.ErrorHealth, Message: "exit 3"}}
+)
+
+func TestFailedRolloutIsOpenUntilFixed(t *testing.T) {
+	f := newFleet(t, 2)
+	f.start(state.CreateRollout{ID: "r1"})
+	f.reports("r1", "a0", failure)
+	f.tells(0)
+	f.reports("r1", "a1", failure)
+	f.tells(0, "critical: rollout r1 (reboot) failed on 2 of 2 agents: a0, a1")
+
+	f.start(state.CreateRollout{ID: "r2", RetryOf: "r1"})
+	f.reports("r2", "a0", success)
+	f.reports("r2", "a1", failure)
+	f.newLeader()
+	f.tells(0)
+	require.Equal(t, "rollout r1 (reboot) failed on 1 of 2 agents: a1", Unresolved(f.State())[0].Summary)
+	require.Contains(t, Unresolved(f.State())[0].Advice, "rollout retry r2")
+
+	f.start(state.CreateRollout{ID: "r3"}, "a1")
+	f.reports("r3", "a1", success)
+	f.tells(0, "resolved: rollout r1 (reboot) failed on 1 of 2 agents: a1", "info: rollout r3 (reboot) has finished on 1 of 1 agent")
+	f.newLeader()
+	f.tells(time.Minute)
+}
+
+// A rollout does not end while a machine is off, which must not hide its failures.
+func TestFailureBesideAnOfflineAgent(t *testing.T) {
+	f := newFleet(t, 2)
+	f.start(state.CreateRollout{ID: "r1"})
+	f.reports("r1", "a0", failure)
+	f.Must(state.TypeSetOffline, state.SetOffline{Rollout: "r1", Agents: encode(f.State(), []string{"a1"})})
+	f.tells(0, "critical: rollout r1 (reboot) failed on 1 of 2 agents: a0")
+	f.Must(state.TypeHandleEvent, state.HandleEvent{ID: 1, By: "ops", Resolve: true})
+	f.reports("r1", "a1", success)
+	f.tells(time.Minute, "resolved: rollout r1 (reboot) failed on 1 of 2 agents: a0")
+}
+
+func TestHaltedAndFailingRollouts(t *testing.T) {
+	f := newFleet(t, 3)
+	f.start(state.CreateRollout{ID: "r1", Plan: &api.Plan{MaxFailurePercent: 10}})
+	f.start(state.CreateRollout{ID: "r2"})
+	f.reports("r1", "a0", failure)
+	f.reports("r2", "a0", failure)
+	f.tells(2*failingAfter, "critical: rollout r1 (reboot) has halted in wave 1: it failed on 1 of 1 agent",
+		"warning: rollout r2 (reboot) has failed on 1 of 1 agent so far, and continues")
+	f.Must(state.TypeCancelRollout, state.CancelRollout{ID: "r1"})
+	f.tells(0, "resolved: rollout r1 (reboot) has halted in wave 1: it failed on 1 of 1 agent")
+}
+
+func TestSlowDownloadIsNoEvent(t *testing.T) {
+	f := newFleet(t, 1)
+	f.start(state.CreateRollout{ID: "r1"})
+	for done := range int64(6) {
+		f.polls["a0"].Progress = []api.Progress{{CommandID: "r1:a0", Transfer: api.Transfer{Done: done + 1}}}
+		f.tells(30 * time.Minute)
+	}
+	require.Regexp(t, `^\[warning: rollout r1 \(reboot\) has been waiting in wave 1 since .* UTC\]$`, f.after(time.Hour))
+	f.newLeader()
+	f.tells(time.Minute)
+}
+
+func TestOverdueSecurityUpdate(t *testing.T) {
+	f := newFleet(t, 2)
+	scan := func(rollout, agent string, security bool) {
+		f.start(state.CreateRollout{ID: rollout, Kind: api.KindScan}, agent)
+		f.reports(rollout, agent, api.Report{State: api.StateSucceeded, Inventory: &api.Inventory{
+			Manager: "apt", Pending: 1, Updates: []api.PackageUpdate{{Name: "libssl3", Installed: "1", Candidate: "2", Security: security}},
+		}})
+	}
+	scan("s1", "a0", true)
+	scan("s2", "a1", false)
+	f.tells(6 * 24 * time.Hour)
+	require.Regexp(t, `^\[warning: 1 agent in eu has overdue security updates, .*: a0\]$`, f.after(2*24*time.Hour))
+	scan("s3", "a0", false)
+	require.Regexp(t, `^\[resolved: `, f.after(0))
+}
+
+func TestWithdrawnVersion(t *testing.T) {
+	f := newFleet(t, 2)
+	meta := state.Metadata{Version: 1, Bytes: []byte("{}")}
+	f.Must(state.TypePublishArtifact, state.PublishArtifact{Targets: meta, Snapshot: meta, Timestamp: meta, Artifact: api.Artifact{
+		Name: "app", Version: "2", Length: 1, SHA256: strings.Repeat("a", 64), InfoHash: strings.Repeat("b", 40), PieceLength: 1 << 18, OriginNode: f.ID,
+	}})
+	f.start(state.CreateRollout{ID: "r1", Kind: api.KindInstall, Artifact: "app", Version: "2"})
+	for id, p := range f.polls {
+		f.reports("r1", id, success)
+		p.Installed = []api.Installed{{Name: "app", Version: "2"}}
+	}
+	f.tells(threePolls, "info: rollout r1 (install app 2) has finished on 2 of 2 agents")
+
+	f.start(state.CreateRollout{ID: "r2", Kind: api.KindRollback, Artifact: "app", RollbackOf: "r1", Members: encode(f.State(), []string{"a0", "a1"})})
+	f.reports("r2", "a0", success)
+	f.on("a0")
+	f.tells(threePolls) // the rollback is on its way
+	f.reports("r2", "a1", failure)
+	f.tells(threePolls, "warning: rollout r2 (rollback app 2) failed on 1 of 2 agents: a1",
+		"warning: 1 agent in eu still has a version that was withdrawn by a rollback: a1")
+	f.on("a1")
+	f.tells(0, "resolved: 1 agent in eu still has a version that was withdrawn by a rollback: a1")
+}

@@ -1,0 +1,152 @@
+package events
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/backoff"
+	"redflag/consensus/state"
+	"redflag/node/replica"
+	"redflag/telemetry"
+)
+
+const (
+	// round is the time between two looks at rollouts and nodes.
+	round = 2 * time.Second
+	// maxFleetRound is the longest time between two requests for the nodes' observations.
+	maxFleetRound = 20 * time.Second
+	// scanPause is the time between two looks at the scans, for each agent: they are read from disk.
+	scanPause = 10 * time.Millisecond
+	// flapping is the number of times that an event is resolved within the quiet time before it
+	// stays open instead.
+	flapping = 2
+)
+
+// Watch records events until ctx ends. Only the leader may run it. A new leader continues with the
+// unresolved events; only the timers of problems that are no event yet start again.
+func (ev *Events) Watch(ctx context.Context) {
+	var (
+		rec                 = newRecorder(ev.cfg.Replica, ev.cfg.Logger)
+		rollouts            = rolloutWatch{results: &ev.results}
+		agents              agentWatch
+		lost                nodeWatch
+		nextFleet, nextScan time.Time
+	)
+	for backoff.Sleep(ctx, round) {
+		st, now := ev.cfg.Replica.State(), time.Now()
+		if !Recorded(st) {
+			continue
+		}
+		if now.After(nextFleet) {
+			nextFleet = now.Add(min(st.Settings().Duration(api.SettingPollIdle)/3, maxFleetRound))
+			seen := ev.gather(ctx)
+			rollouts.noteDownloads(st, seen, ev.cfg.Clock())
+			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
+			rec.record(ctx, now, ownKinds, findOwn(st, seen))
+		}
+		if now.After(nextScan) {
+			nextScan = now.Add(scanPause * time.Duration(st.Enrolled().GetCardinality()))
+			rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, ev.cfg.Clock()))
+		}
+		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), now))
+		if found, err := rollouts.find(st, ev.cfg.Clock()); err != nil {
+			ev.cfg.Logger.Warn("rollouts not checked for events", telemetry.KeyError, err)
+		} else {
+			rec.record(ctx, now, rolloutKinds, found)
+		}
+	}
+}
+
+// recorder turns findings into events. It decides how often people hear of a problem.
+type recorder struct {
+	replica *replica.Replica
+	log     hclog.Logger
+	recent  map[state.EventKey]history // of the problems that were found within the quiet time
+}
+
+type history struct {
+	found    time.Time // the last time
+	resolved int
+}
+
+func newRecorder(rp *replica.Replica, log hclog.Logger) *recorder {
+	return &recorder{replica: rp, log: log, recent: map[state.EventKey]history{}}
+}
+
+// record makes the unresolved events of some kinds agree with all findings of these kinds. The
+// next round repeats a change that fails.
+func (r *recorder) record(ctx context.Context, now time.Time, kinds []api.EventKind, findings []state.Finding) {
+	st := r.replica.State()
+	quiet := st.Settings().Duration(api.SettingEventsQuiet)
+	maps.DeleteFunc(r.recent, func(_ state.EventKey, h history) bool { return now.Sub(h.found) >= quiet })
+	found := map[state.EventKey]bool{}
+	for _, f := range findings {
+		if found[f.EventKey] { // by several nodes
+			continue
+		}
+		found[f.EventKey] = true
+		r.recent[f.EventKey] = history{found: now, resolved: r.recent[f.EventKey].resolved}
+		last, _ := st.LastEvent(f.EventKey)
+		if step, ok := stepFor(&last, f, now.Add(-quiet)); ok {
+			r.propose(ctx, step, f, &last)
+		}
+	}
+	for _, e := range st.UnresolvedEvents() {
+		if slices.Contains(kinds, e.Kind) && !found[e.EventKey] {
+			r.resolve(ctx, e)
+		}
+	}
+}
+
+// stepFor returns the step from the last event of a key to a finding, if one is needed. More agents
+// are announced if the last announcement was before calm, or if an operator has acknowledged it.
+func stepFor(last *state.Event, f state.Finding, calm time.Time) (state.EventStep, bool) {
+	if last.ID == 0 || last.State() == api.EventResolved {
+		return state.StepOpen, true
+	}
+	news := !roaring.AndNot(decode(f.Agents), decode(last.Known)).IsEmpty()
+	if news && (last.State() == api.EventAcknowledged || last.ChangedAt.Before(calm)) {
+		return state.StepAnnounce, true
+	}
+	f.Severity = last.Severity
+	return state.StepUpdate, !f.Equal(&last.Finding)
+}
+
+// resolve resolves an event whose cause has gone. If it is about agents that come and go, it stays
+// open without agents for the quiet time.
+func (r *recorder) resolve(ctx context.Context, e *state.Event) {
+	h, bare := r.recent[e.EventKey], state.Finding{EventKey: e.EventKey, Severity: e.Severity}
+	switch {
+	case h.resolved < flapping || !slices.Contains(AgentKinds, e.Kind):
+		if r.propose(ctx, state.StepResolve, bare, e) {
+			h.resolved++
+			r.recent[e.EventKey] = h
+		}
+	case e.Count > 0:
+		r.propose(ctx, state.StepUpdate, bare, e)
+	}
+}
+
+func (r *recorder) propose(ctx context.Context, step state.EventStep, f state.Finding, last *state.Event) bool {
+	_, err := r.replica.Propose(ctx, state.TypeRecordEvent, state.RecordEvent{Step: step, Finding: f, After: last.Seq})
+	if err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeStale {
+		r.log.Warn("event not recorded", "kind", string(f.Kind), "subject", f.Subject, telemetry.KeyError, err)
+	}
+	return err == nil
+}
+
+func finding(kind api.EventKind, subject string, severity api.Severity) state.Finding {
+	return state.Finding{EventKey: state.EventKey{Kind: kind, Subject: subject}, Severity: severity}
+}
+
+// IsUnresolved reports whether an event of a kind and a subject is open or acknowledged.
+func IsUnresolved(st *state.Machine, kind api.EventKind, subject string) bool {
+	e, ok := st.LastEvent(state.EventKey{Kind: kind, Subject: subject})
+	return ok && e.State() != api.EventResolved
+}

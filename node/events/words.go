@@ -1,0 +1,124 @@
+package events
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// wording has the sentence for a kind of event, and what to do next. See placeholders.
+type wording struct{ summary, advice string }
+
+const whyFailed = "see why: redflag commands --failed --rollout {part}"
+
+var rolloutWords = map[api.EventKind]wording{
+	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}: it failed on {share}", whyFailed + "; then resume, abort or roll back the rollout"},
+	api.EventRolloutFailing:  {"{rollout} has failed on {share} so far, and continues", whyFailed + "; to stop it: redflag rollout pause {subject}"},
+	api.EventRolloutWaiting:  {"{rollout} has been waiting in wave {wave} since {time}", "see for what: redflag rollout show {subject}"},
+	api.EventRolloutFailed:   {"{rollout} failed on {share}{names}", whyFailed + "; then: redflag rollout retry {part}"},
+	api.EventRolloutFinished: {"{rollout} has finished on {share}", ""},
+}
+
+var regionWords = map[api.EventKind]wording{
+	api.EventRegionSilent:     {"region {subject} has lost contact with {share}", "check the region's network and its nodes: redflag regions"},
+	api.EventAgentsSilent:     {"{agents} {is} silent{names}", "redflag agents --silent --select region:{subject}"},
+	api.EventAgentsDegraded:   {"{agents} {is} degraded and cannot install anything{names}", "see why: redflag agents show {first}"},
+	api.EventAgentsRestarting: {"{agents} {is} restarting in a loop{names}", "see why: redflag logs --agent {first}"},
+	api.EventAgentsCloned:     {"{agents} {has} been cloned{names}", "on the copy: stop the agent, run redflag agent reset-identity, and enrol it with another ID"},
+	api.EventAgentsWithdrawn:  {"{agents} still {has} a version that was withdrawn by a rollback{names}", "see why: redflag commands --agent {first}"},
+	api.EventSecurityOverdue:  {"{agents} {has} overdue security updates, the oldest missing since {day}{names}", "redflag patches --security --select region:{subject}"},
+}
+
+var nodeWords = map[api.EventKind]wording{
+	api.EventNodeLost:      {"node {subject} does not answer", "start it again, or remove it: redflag nodes remove {subject}"},
+	api.EventNodeUnhealthy: {"the health check {name} is critical on node {subject}", "see why: redflag health"},
+}
+
+var expiryWords = map[Expiring]wording{
+	ExpiringCA:       {"the cluster's CA {name} is valid only until {time}", "redflag ca rotate"},
+	ExpiringNode:     {"the certificate of node {name} was not renewed, and is valid only until {time}", "see why: redflag logs --node {name}"},
+	ExpiringOperator: {"the key or API token of {name} is valid only until {time}", "redflag health has the command that renews it"},
+	ExpiringMetadata: {"the signed {name} metadata is valid only until {time}", "redflag health has the command that renews it"},
+}
+
+// describe returns an event in words, with up to limit of its agents.
+func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
+	out := api.FleetEvent{
+		ID: e.ID, Seq: e.Seq, Kind: e.Kind, Subject: e.Subject, Severity: e.Severity, State: e.State(), Count: e.Count,
+		OpenedAt: e.OpenedAt, ChangedAt: e.ChangedAt, AcknowledgedAt: e.AcknowledgedAt, AcknowledgedBy: e.AcknowledgedBy,
+		ResolvedAt: e.ResolvedAt, ResolvedBy: e.ResolvedBy, Agents: agentIDs(st, decode(e.Agents), limit),
+	}
+	words := wordsFor(&out)
+	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
+	out.Summary = printable(fill.Replace(words.summary))
+	if out.State != api.EventResolved {
+		out.Advice = printable(fill.Replace(words.advice))
+	}
+	slices.Sort(out.Agents)
+	return out
+}
+
+// wordsFor returns the wording of an event, and sets the rollout, region or node that it is about.
+func wordsFor(e *api.FleetEvent) wording {
+	subject, _, _ := strings.Cut(e.Subject, "/")
+	if words, ok := rolloutWords[e.Kind]; ok {
+		e.Rollout = subject
+		return words
+	}
+	if words, ok := regionWords[e.Kind]; ok {
+		e.Region = subject
+		if e.Count == 0 {
+			return wording{"a problem in {subject} comes and goes ({kind}), and affects no agent at the moment", "redflag events --since 2h"}
+		}
+		return words
+	}
+	if words, ok := nodeWords[e.Kind]; ok {
+		e.Node = subject
+		return words
+	}
+	if words, ok := expiryWords[Expiring(subject)]; ok && (e.Kind == api.EventExpiryNear || e.Kind == api.EventExpiryDue) {
+		return words
+	}
+	return wording{"{kind}: {subject}", "a node of a newer version has recorded this event: ask that node"}
+}
+
+func placeholders(f *state.Finding, agents []string) *strings.Replacer {
+	subject, name, _ := strings.Cut(f.Subject, "/")
+	is, has := "are", "have"
+	if f.Count == 1 {
+		is, has = "is", "has"
+	}
+	first, names := "AGENT", ""
+	if len(agents) > 0 {
+		first, names = agents[0], ": "+strings.Join(agents, ", ")
+		if more := f.Count - len(agents); more > 0 {
+			names += fmt.Sprintf(" and %d more", more)
+		}
+	}
+	what := strings.TrimSpace(string(f.Action) + " " + f.Artifact + " " + f.Version)
+	return strings.NewReplacer(
+		"{kind}", string(f.Kind), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
+		"{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
+		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(f.Part, subject), "{wave}", strconv.Itoa(f.Wave),
+		"{day}", f.Time.UTC().Format(time.DateOnly), "{time}", f.Time.UTC().Format("2006-01-02 15:04 MST"),
+	)
+}
+
+func countAgents(n int) string {
+	if n == 1 {
+		return "1 agent"
+	}
+	return strconv.Itoa(n) + " agents"
+}
+
+// printable replaces control characters: the values of an event are claims of the leader.
+func printable(s string) string {
+	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+}

@@ -1,0 +1,100 @@
+package node
+
+import (
+	"encoding/xml"
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/node/replica"
+)
+
+// event waits for an event of a kind in a state.
+func (r *running) event(kind api.EventKind, state api.EventState) api.FleetEvent {
+	r.t.Helper()
+	var list api.EventList
+	i := -1
+	require.True(r.t, eventually(func() bool {
+		list = api.EventList{}
+		require.NoError(r.t, r.operator.Do(r.t.Context(), http.MethodGet, "/v1/events?state="+string(state), nil, &list))
+		i = slices.IndexFunc(list.Items, func(e api.FleetEvent) bool { return e.Kind == kind })
+		return i >= 0
+	}), "no %s is %s", kind, state)
+	return list.Items[i]
+}
+
+// fails makes the agent's command of a rollout fail.
+func (m *member) fails(rollout string) {
+	m.t.Helper()
+	require.True(m.t, eventually(func() bool { return len(m.poll(api.PollRequest{}).Commands) > 0 }))
+	require.Nil(m.t, m.sends(api.Report{
+		ID: rollout, CommandID: api.CommandID(rollout, m.id), State: api.StateRolledBack, At: time.Now(),
+		Failure: &api.Failure{Class: api.ErrorHealth, Message: "exit 3"},
+	}))
+}
+
+func TestHealthAgreesWithRollouts(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	m, other := r.member("a1"), r.member("a2")
+	r.order("failed", api.Plan{}, m.id)
+	require.Equal(t, api.StatusOK, r.check("rollouts").Status)
+	m.fails("failed")
+	require.Equal(t, "rollout failed (scan) failed on 1 of 1 agent: a1", r.check("rollouts").Detail, "without a delay")
+	r.becomes("rollouts", api.StatusWarn)
+	e := r.event(api.EventRolloutFailed, api.EventOpen)
+	_, metrics := r.ask(http.MethodGet, "/metrics", nil)
+	require.Contains(t, string(metrics), `redflag_events{kind="rollout_failed",state="open"} 1`)
+	r.do(fmt.Sprintf("/v1/events/%d/acknowledge", e.ID), nil, &e)
+	require.Equal(t, api.Founder, e.AcknowledgedBy)
+	require.Contains(t, r.becomes("rollouts", api.StatusOK).Detail, "acknowledged: rollout failed")
+
+	r.order("halted", api.Plan{MaxFailurePercent: 10}, m.id, other.id)
+	m.fails("halted")
+	r.order("running", api.Plan{}, m.id, other.id)
+	m.fails("running")
+	require.Regexp(t, "^rollout halted has halted: .*; rollout running fails", r.check("queue").Detail)
+}
+
+func TestRestartLoopIsInHealthAndFeeds(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.set(map[api.SettingKey]string{api.SettingPollIdle: "6s", api.SettingSilentAfter: "1h"})
+	m := r.member("a1")
+	for i := range 5 {
+		m.client.Instance = fmt.Sprint("process-", i)
+		m.poll(api.PollRequest{})
+	}
+	const summary = "1 agent in eu is restarting in a loop: a1"
+	require.Equal(t, summary, r.becomes("agents", api.StatusWarn).Detail)
+
+	_, b := r.ask(http.MethodGet, "/v1/events", nil)
+	r.document().allows("get", "/v1/events", "200", "application/json", b)
+	var feed struct {
+		XMLName xml.Name `xml:"http://www.w3.org/2005/Atom feed"`
+		Titles  []string `xml:"entry>title"`
+	}
+	_, b = r.ask(http.MethodGet, "/v1/events.atom", nil)
+	require.NoError(t, xml.Unmarshal(b, &feed))
+	require.Equal(t, []string{"warning: " + summary}, feed.Titles)
+	for _, query := range []string{"state=closed", "severity=loud", "after=-1", "since=soon", "limit=0"} {
+		resp, _ := r.ask(http.MethodGet, "/v1/events?"+query, nil)
+		require.Equal(t, http.StatusBadRequest, resp.StatusCode, query)
+	}
+}
+
+func TestExpiryIsAnEvent(t *testing.T) {
+	t.Parallel()
+	clock := &skewedClock{}
+	r := startWith(t, func(c *Config) { c.Clock = clock.now })
+	r.set(map[api.SettingKey]string{api.SettingPollIdle: "1s"})
+	clock.by.Store(int64(replica.CertificateLife(api.Settings{}) + time.Hour))
+	require.Contains(t, r.event(api.EventExpiryDue, api.EventOpen).Summary, "the certificate of node n1 was not renewed")
+	clock.by.Store(0)
+	r.event(api.EventExpiryNear, api.EventResolved)
+}

@@ -1,0 +1,122 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/events"
+)
+
+// maxNamed is the number of problems that one check describes.
+const maxNamed = 4
+
+// summarize returns a warning that names several problems, with the advice for the first one.
+// Problems of the fleet are never critical, because the node itself works.
+func summarize(problems []Finding, fine string) Finding {
+	if len(problems) == 0 {
+		return OK(fine)
+	}
+	var details []string
+	for _, p := range problems[:min(len(problems), maxNamed)] {
+		details = append(details, p.Detail)
+	}
+	if more := len(problems) - maxNamed; more > 0 {
+		details = append(details, fmt.Sprintf("%d more in redflag events", more))
+	}
+	return Warn(strings.Join(details, "; "), problems[0].Advice)
+}
+
+// checkQueue warns about rollouts that have halted, whose commands fail, or that make no progress.
+func checkQueue(mon *Monitor, v *healthView) Finding {
+	st, running := mon.replica.State(), 0
+	var halted, others []Finding
+	for i := range v.rollouts {
+		switch r := &v.rollouts[i]; {
+		case r.State == api.RolloutHalted:
+			halted = append(halted, Warn(fmt.Sprintf("rollout %s has halted: %s", r.ID, r.Reason),
+				fmt.Sprintf("see why: redflag commands --failed --rollout %s; then resume, abort or roll back the rollout", r.ID)))
+		case events.Failing(st, r):
+			others = append(others, Warn(fmt.Sprintf("rollout %s fails: %d of %d finished commands", r.ID, r.Failures(), events.Finished(r)),
+				"see why, and cancel it if necessary: redflag commands --failed --rollout "+r.ID))
+		// Only the leader knows whether agents are still downloading.
+		case events.Stalled(st, r, v.now) && (!events.Recorded(st) || events.IsUnresolved(st, api.EventRolloutWaiting, r.ID)):
+			still := min(v.now.Sub(r.CreatedAt), v.now.Sub(r.MovedAt)).Round(time.Minute)
+			others = append(others, Warn(fmt.Sprintf("rollout %s has made no progress for %s: it is waiting for %s", r.ID, still, r.WaitingFor(v.now)),
+				"see redflag rollout show "+r.ID+", or abort it: redflag rollout abort "+r.ID))
+		case r.State == api.RolloutRunning:
+			running++
+		}
+	}
+	return summarize(append(halted, others...), fmt.Sprintf("%d rollouts are running", running))
+}
+
+func checkRollouts(mon *Monitor, v *healthView) Finding {
+	failed, err := mon.cfg.Events.Failures(v.rollouts)
+	if err != nil {
+		return Warn("the results of rollouts cannot be read: "+err.Error(), "check the data directory and its file system")
+	}
+	return checkEvents(failed, "no failed rollout needs attention", api.EventRolloutFailed)
+}
+
+func checkAgents(mon *Monitor, v *healthView) Finding {
+	return checkEvents(v.events, mon.ifRecorded("no agent needs attention"), events.AgentKinds...)
+}
+
+func checkPatches(mon *Monitor, v *healthView) Finding {
+	return checkEvents(v.events, mon.ifRecorded("no scanned machine has overdue security updates"), api.EventSecurityOverdue)
+}
+
+func (mon *Monitor) ifRecorded(fine string) string {
+	if !events.Recorded(mon.replica.State()) {
+		return "not checked until all nodes run this version"
+	}
+	return fine
+}
+
+// checkEvents warns about the open events of some kinds. The first event of each kind comes before
+// all others, so that one problem in many regions does not hide another.
+func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Finding {
+	var first, rest, known []Finding
+	for _, kind := range kinds {
+		into := &first
+		for _, e := range all {
+			switch problem := Warn(e.Summary, e.Advice); {
+			case e.Kind != kind || e.Count == 0:
+			case e.State == api.EventAcknowledged:
+				known = append(known, problem)
+			default:
+				*into, into = append(*into, problem), &rest
+			}
+		}
+	}
+	if len(known) > 0 {
+		fine = "acknowledged: " + summarize(known, "").Detail
+	}
+	return summarize(slices.Concat(first, rest), fine)
+}
+
+// Findings returns what the checks of this node have found that should be an event.
+func (mon *Monitor) Findings() []state.Finding {
+	var out []state.Finding
+	now, settings := mon.cfg.Clock(), mon.replica.Settings()
+	ends, _ := mon.expiries() // an error makes the check critical
+	for _, e := range ends {
+		if e.at.Sub(now) < settings.Duration(api.SettingHealthExpiry) {
+			out = append(out, events.Expiry(e.kind, e.name, e.at, e.urgent(now))...)
+		}
+	}
+	checks, _ := mon.Last()
+	for _, c := range checks {
+		f := events.Unhealthy(mon.replica.ID, c.Name)
+		explained := c.Name == "certificates" && slices.ContainsFunc(ends, func(e expiry) bool { return e.urgent(now) })
+		if c.Status == api.StatusCritical && !explained &&
+			(now.Sub(c.Since) >= settings.Duration(api.SettingNodeLostAfter) || events.IsUnresolved(mon.replica.State(), f.Kind, f.Subject)) {
+			out = append(out, f)
+		}
+	}
+	return out
+}
