@@ -39,7 +39,7 @@ func TestOperationsDocs(t *testing.T) {
 		}
 	}
 	add("quickstart.md", quick[:last])
-	for _, name := range []string{"deployment.md", "sizing.md", "network.md", "bandwidth.md", "troubleshooting.md", "upgrade.md", "backup.md"} {
+	for _, name := range []string{"morning.md", "deployment.md", "sizing.md", "network.md", "bandwidth.md", "troubleshooting.md", "upgrade.md", "backup.md"} {
 		add(name, page(name))
 	}
 	add("quickstart.md, the end", quick[last:])

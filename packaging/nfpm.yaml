@@ -25,6 +25,8 @@ contents:
     dst: /usr/lib/systemd/system/redflag-agent.service
   - src: packaging/redflag-node.service
     dst: /usr/lib/systemd/system/redflag-node.service
+  - src: packaging/redflag-notify.service
+    dst: /usr/lib/systemd/system/redflag-notify.service
   - src: doc/*
     dst: /usr/share/doc/redflag/
     packager: deb

@@ -18,6 +18,7 @@ var files embed.FS
 const (
 	AgentUnit   = "redflag-agent.service"
 	NodeUnit    = "redflag-node.service"
+	NotifyUnit  = "redflag-notify.service"
 	AgentSystem = "redflag-agent-system.conf"
 
 	packagedBinary = "/usr/bin/redflag"

@@ -16,7 +16,7 @@ func TestUnitsVerify(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("systemd-analyze is not on this machine")
 	}
-	for _, name := range []string{AgentUnit, NodeUnit} {
+	for _, name := range []string{AgentUnit, NodeUnit, NotifyUnit} {
 		unit, err := Unit(name, "/bin/true")
 		require.NoError(t, err)
 		require.NotContains(t, unit, packagedBinary)

@@ -56,6 +56,7 @@ func newRoot() *cobra.Command {
 	root.AddCommand(
 		newNodeCommand(), newAgentCommand(), newDemoCommand(),
 		newPublishCommand(), newRolloutCommand(), newDesiredCommand(), newSwarmCommand(), newCommandsCommand(), newAgentsCommand(), newPoolsCommand(), newRegionsCommand(), newMirrorCommand(), newImagesCommand(), newPatchesCommand(),
+		newEventsCommand(), newNotifyCommand(),
 		newNodesCommand(), newSnapshotCommand(), newSettingsCommand(), newHealthCommand(), newDashboardCommand(), newLogsCommand(), newMetricsCommand(), newArtifactsCommand(),
 		newKeysCommand(), newBundleCommand(), newTokenCommand(), newCACommand(), newOperatorCommand(), newAuditCommand(), newVersionCommand(), newTUFClientCommand(), newAptMethod(), newDnfFetch(), newZypperCommit(),
 	)

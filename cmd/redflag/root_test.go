@@ -49,7 +49,7 @@ func TestGroupsList(t *testing.T) {
 // TestListingsShareTheirFlags: every command that lists objects has --json and --limit.
 func TestListingsShareTheirFlags(t *testing.T) {
 	for _, path := range []string{
-		"agents", "agents outdated", "artifacts", "artifacts list", "audit", "commands", "commands list", "desired", "images", "logs",
+		"agents", "agents outdated", "artifacts", "artifacts list", "audit", "commands", "commands list", "desired", "events", "images", "logs",
 		"mirror origins", "nodes", "operator list", "patches", "patches sets", "pools", "pools tasks", "regions", "rollout list",
 		"settings history", "swarm list", "token list",
 	} {

@@ -1,0 +1,42 @@
+package notify
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"redflag/api"
+)
+
+// Read returns the events after a position of the feed that have at least a severity, the oldest
+// first. An empty state selects all states.
+func Read(ctx context.Context, c *api.Client, after uint64, state api.EventState, least api.Severity) (api.EventList, error) {
+	q := url.Values{
+		"oldest": {"true"}, "limit": {"1000"}, "after": {strconv.FormatUint(after, 10)}, "state": {string(state)}, "severity": {string(least)},
+	}
+	var all []api.FleetEvent
+	for range maxPages {
+		var page api.EventList
+		if err := c.Do(ctx, http.MethodGet, "/v1/events?"+q.Encode(), nil, &page); err != nil {
+			return page, Explain(err)
+		}
+		if all = append(all, page.Items...); page.Next == "" {
+			page.Items = all
+			return page, nil
+		}
+		q.Set("after", page.Next)
+	}
+	return api.EventList{}, api.Errorf(api.CodeTooLarge, "the list of events at %s does not end", c.Server())
+}
+
+// maxPages is several times what a cluster keeps.
+const maxPages = 100
+
+// Explain replaces the error of a node that has no list of events.
+func Explain(err error) error {
+	if api.CodeOf(err) == api.CodeNotFound {
+		return api.Errorf(api.CodeUnavailable, "the node runs a version without events").WithHint("upgrade all nodes: see redflag nodes")
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package notify
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/quotedprintable"
+	"net/mail"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+// Mail sends the events of each poll as one mail, with a program that works like sendmail.
+type Mail struct {
+	program []string
+	from    *mail.Address // nil leaves it to the program
+	to      []string
+}
+
+// NewMail returns a Mail. sendmail is a program, which may be followed by options. from may be
+// empty.
+func NewMail(sendmail, from string, to []string) (*Mail, error) {
+	m := &Mail{program: strings.Fields(cmp.Or(strings.TrimSpace(sendmail), "sendmail"))}
+	for _, s := range to {
+		a, err := parseAddress(s)
+		if err != nil {
+			return nil, err
+		}
+		m.to = append(m.to, a.Address)
+	}
+	slices.Sort(m.to)
+	if from != "" {
+		var err error
+		if m.from, err = parseAddress(from); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := exec.LookPath(m.program[0]); err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "cannot send mail: %v", err).
+			WithHint("install a mail transfer agent such as msmtp-mta or postfix, or name the program with --sendmail")
+	}
+	return m, nil
+}
+
+// parseAddress also accepts the name of a local user, such as root.
+func parseAddress(s string) (*mail.Address, error) {
+	a, err := mail.ParseAddress(s)
+	if api.ValidID(s) {
+		a, err = &mail.Address{Address: s}, nil
+	}
+	if err != nil || strings.HasPrefix(a.Address, "-") {
+		return nil, api.Errorf(api.CodeInvalid, "%.80q is not a mail address", s).WithHint("write ops@example.org, or the name of a local user")
+	}
+	return a, nil
+}
+
+// Name implements Destination.
+func (m *Mail) Name() string { return "mail to " + strings.Join(m.to, ", ") }
+
+// Batch implements Destination.
+func (*Mail) Batch() int { return 500 }
+
+// Deliver implements Destination.
+func (m *Mail) Deliver(ctx context.Context, notices []Notice) error {
+	message, err := m.compose(notices)
+	if err != nil {
+		return err
+	}
+	args := append(slices.Clone(m.program[1:]), "-i")
+	if m.from != nil {
+		args = append(args, "-f", m.from.Address)
+	}
+	return run(exec.CommandContext(ctx, m.program[0], append(args, m.to...)...), message)
+}
+
+// compose returns the message, with the most urgent event first and as its subject. Its lines end
+// as those of local files do, which is what sendmail reads.
+func (m *Mail) compose(notices []Notice) ([]byte, error) {
+	notices = slices.SortedStableFunc(slices.Values(notices), func(a, b Notice) int { return b.Urgency() - a.Urgency() })
+	subject := fmt.Sprintf("[RedFlag] %.160s", oneLine(notices[0].Title()))
+	if len(notices) > 1 {
+		subject += fmt.Sprintf(" (+%d more)", len(notices)-1)
+	}
+	var b bytes.Buffer
+	if m.from != nil && m.from.Name != "" {
+		fmt.Fprintf(&b, "From: %s\n", m.from)
+	} else if m.from != nil {
+		fmt.Fprintf(&b, "From: %s\n", m.from.Address)
+	}
+	fmt.Fprintf(&b, "To: %s\nSubject: %s\nDate: %s\n", strings.Join(m.to, ",\n "),
+		strings.ReplaceAll(mime.QEncoding.Encode("utf-8", subject), "?= =?", "?=\n =?"), time.Now().Format(time.RFC1123Z))
+	b.WriteString("Auto-Submitted: auto-generated\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: quoted-printable\n\n")
+	body := quotedprintable.NewWriter(&b)
+	for i := range notices {
+		writeNotice(body, &notices[i])
+	}
+	_, err := fmt.Fprintf(body, "Sent by redflag notify for the cluster %s.\n", oneLine(notices[0].Cluster))
+	err = errors.Join(err, body.Close())
+	return bytes.ReplaceAll(b.Bytes(), []byte("\r\n"), []byte("\n")), err
+}
+
+func writeNotice(w io.Writer, n *Notice) {
+	fmt.Fprintf(w, "%s\n  since:    %s\n", oneLine(n.Title()), n.OpenedAt.Format(time.RFC3339))
+	if n.State == api.EventResolved && n.Severity != api.SeverityInfo {
+		fmt.Fprintf(w, "  resolved: %s\n", n.ResolvedAt.Format(time.RFC3339))
+	}
+	if n.Advice != "" {
+		fmt.Fprintf(w, "  next:     %s\n", oneLine(n.Advice))
+	}
+	if n.ID != 0 {
+		fmt.Fprintf(w, "  details:  redflag events show %d\n", n.ID)
+	}
+	fmt.Fprintln(w)
+}

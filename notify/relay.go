@@ -1,0 +1,148 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"redflag/api"
+)
+
+// relay passes events on to one destination.
+type relay struct {
+	cfg    *Config
+	to     Destination
+	record *record
+}
+
+func (r *relay) poll(ctx context.Context, c *api.Client) error {
+	rec := r.record
+	unresolved, err := Read(ctx, c, 0, api.EventUnresolved, api.SeverityInfo)
+	if err != nil {
+		return r.unreachable(ctx, err)
+	}
+	if unresolved.Cluster != rec.Cluster {
+		if err := r.endExcept(ctx, nil); err != nil {
+			return err
+		}
+		rec.Cluster, rec.Start, rec.Seq = unresolved.Cluster, unresolved.Seq, 0
+	}
+	news, err := Read(ctx, c, rec.Seq, "", api.SeverityInfo)
+	if err != nil {
+		return r.unreachable(ctx, err)
+	}
+	rec.FailingSince = time.Time{}
+	// If the record cannot be written, nothing is sent: each run would send it again.
+	if err := rec.save(); err != nil {
+		return err
+	}
+	// The unresolved events can be compared with the record if no node was behind and nothing is new.
+	if len(news.Items) == 0 && rec.Seq <= unresolved.Seq && unresolved.Seq <= news.Seq {
+		return r.endExcept(ctx, unresolved.Items)
+	}
+	if len(news.Items) == 0 {
+		return nil
+	}
+	last := news.Items[len(news.Items)-1].Seq
+	if err := r.deliver(ctx, slices.DeleteFunc(news.Items, r.unwanted)); err != nil {
+		return err
+	}
+	rec.Seq = last
+	return nil
+}
+
+// unwanted reports whether an event is not severe enough, or was over before the first poll.
+func (r *relay) unwanted(e api.FleetEvent) bool {
+	_, delivered := r.record.Unresolved[keyOf(&e)]
+	return !delivered && (e.Severity.Rank() < r.cfg.Severity.Rank() || e.State == api.EventResolved && e.Seq <= r.record.Start)
+}
+
+// deliver sends events, and writes the record after each batch.
+func (r *relay) deliver(ctx context.Context, events []api.FleetEvent) error {
+	for batch := range slices.Chunk(events, r.to.Batch()) {
+		if err := send(ctx, r.to, r.notices(batch)); err != nil {
+			return err
+		}
+		for i := range batch {
+			r.record.note(&batch[i])
+		}
+		if err := r.record.save(); err != nil {
+			return err
+		}
+		for _, e := range batch {
+			r.cfg.Logger.Info("event passed on", "to", r.to.Name(), "event", e.ID, "kind", string(e.Kind), "state", string(e.State))
+		}
+	}
+	return nil
+}
+
+func (r *relay) notices(events []api.FleetEvent) []Notice {
+	out := make([]Notice, len(events))
+	for i, e := range events {
+		_, delivered := r.record.Unresolved[keyOf(&e)]
+		out[i] = Notice{FleetEvent: e, Cluster: r.record.Cluster, Update: delivered}
+	}
+	return out
+}
+
+// endExcept takes the present words of the cluster's unresolved events, and resolves all other
+// delivered events: KindUnreachable, and those that a restored backup does not have.
+func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) error {
+	gone := maps.Clone(r.record.Unresolved)
+	var due []api.FleetEvent
+	for _, e := range unresolved {
+		if _, delivered := gone[keyOf(&e)]; delivered {
+			r.record.note(&e)
+			delete(gone, keyOf(&e))
+		} else if !r.unwanted(e) { // it is open again in the backup, or the severity was lowered
+			due = append(due, e)
+		}
+	}
+	for _, e := range gone {
+		due = append(due, resolved(e))
+	}
+	return r.deliver(ctx, due)
+}
+
+// unreachable tells the destination when polls have failed for too long: a cluster without a
+// majority cannot record that itself. It returns cause.
+func (r *relay) unreachable(ctx context.Context, cause error) error {
+	rec := r.record
+	if ctx.Err() != nil {
+		return cause
+	}
+	if rec.FailingSince.IsZero() {
+		rec.FailingSince = time.Now().UTC()
+	}
+	e := ownEvent(KindUnreachable, api.SeverityCritical, rec.FailingSince, fmt.Sprintf("the events of the cluster cannot be read: %.300s", cause.Error()))
+	e.Advice = "check the nodes, and the credential of redflag notify: redflag health"
+	if _, told := rec.Unresolved[keyOf(&e)]; told || r.cfg.UnreachableAfter <= 0 || time.Since(rec.FailingSince) < r.cfg.UnreachableAfter {
+		return cause
+	}
+	return errors.Join(cause, r.deliver(ctx, []api.FleetEvent{e}))
+}
+
+// remind sends the unresolved events again to a destination that may have forgotten them.
+func (r *relay) remind(ctx context.Context) error {
+	to, ok := r.to.(forgetful)
+	if !ok || len(r.record.Unresolved) == 0 {
+		return nil
+	}
+	if err := to.Remind(ctx, r.notices(slices.Collect(maps.Values(r.record.Unresolved)))); err != nil {
+		return fmt.Errorf("%s: %w", r.to.Name(), err)
+	}
+	return nil
+}
+
+func ownEvent(kind api.EventKind, severity api.Severity, since time.Time, summary string) api.FleetEvent {
+	return api.FleetEvent{Kind: kind, Severity: severity, State: api.EventOpen, Summary: summary, OpenedAt: since.UTC(), ChangedAt: time.Now().UTC()}
+}
+
+func resolved(e api.FleetEvent) api.FleetEvent {
+	e.State, e.Advice, e.ResolvedAt = api.EventResolved, "", time.Now().UTC()
+	e.ChangedAt = e.ResolvedAt
+	return e
+}
