@@ -107,9 +107,10 @@ func (o Origins) AllowsAddress(ip netip.Addr) bool {
 
 // OpensAddress reports whether a host is an IP address that no network in the list contains. To
 // allow it as a host would also allow connections to that address, also if it is a private one.
+// Any text that is not a single host counts too: it could be a list, or a network.
 func (o Origins) OpensAddress(host string) bool {
 	u, err := url.Parse("//" + host)
-	if err != nil {
+	if err != nil || u.Host != host || !isHost(u.Hostname()) || strings.HasSuffix(host, ":") || strings.ContainsAny(host, ", ") {
 		return true
 	}
 	ip, err := netip.ParseAddr(u.Hostname())

@@ -54,6 +54,7 @@ func TestAddressesThatOpenANetwork(t *testing.T) {
 	for host, want := range map[string]bool{
 		"deb.example.org": false, "mirror.corp:8080": false, "10.20.0.9:8080": false,
 		"10.21.0.9": true, "169.254.169.254": true, "127.0.0.1:7421": true, "[::1]:80": true, "[fd00::1]": true,
+		"deb.example.org,127.0.0.1": true, "http://127.0.0.1": true, "10.20.0.0/1": true,
 	} {
 		if o.OpensAddress(host) != want {
 			t.Errorf("%s: %t", host, !want)
