@@ -97,7 +97,8 @@ func (s *Store) countPartial(names ...string) {
 	}
 	for _, name := range names {
 		size := int64(0)
-		if info, err := os.Stat(s.Partial(name)); err == nil {
+		content, _, created := strings.Cut(name, ".") // by CreatePartial: its reservation counts
+		if info, err := os.Stat(s.Partial(name)); err == nil && (!created || !s.isReserved(content)) {
 			size = info.Size()
 		}
 		s.mu.Lock()
@@ -135,7 +136,7 @@ func (s *Store) change(sha256 string, f func()) {
 		if item := s.items[sha256]; item != nil {
 			return item.Size // also while it is being fetched
 		}
-		return cmp.Or(s.reserved[sha256], s.partial[sha256])
+		return max(s.reserved[sha256], s.partial[sha256])
 	}
 	before := bytes()
 	f()

@@ -307,5 +307,8 @@ func (s *Store) Remove(sha256 string) error {
 	return nil
 }
 
-// Dir returns the folder of the store, in which Run removes files that end with .partial.
-func (s *Store) Dir() string { return s.cfg.Dir }
+// CreatePartial creates a file for content that the caller has reserved. Unlike that of Partial, no
+// other fetch uses it, and nobody continues it after a crash.
+func (s *Store) CreatePartial(sha256 string) (*os.File, error) {
+	return os.CreateTemp(s.cfg.Dir, sha256+".*"+partialSuffix)
+}

@@ -151,6 +151,19 @@ func TestQuotaCountsPartialFiles(t *testing.T) {
 	require.EqualValues(t, 40, used)
 }
 
+func TestFileThatIsBeingWrittenCountsOnce(t *testing.T) {
+	s := open(t, t.TempDir(), 100, nil)
+	release, err := s.Reserve("layer", 90)
+	require.NoError(t, err)
+	defer release()
+	file, err := s.CreatePartial("layer")
+	require.NoError(t, err)
+	defer file.Close()
+	require.NoError(t, file.Truncate(80))
+	s.trim()
+	require.FileExists(t, file.Name())
+}
+
 func age(s *Store, sum string, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

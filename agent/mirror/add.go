@@ -24,7 +24,7 @@ func (m *Mirror) Add(ctx context.Context, c api.Content, from io.Reader) error {
 		return err
 	}
 	defer release()
-	file, err := os.CreateTemp(m.store.Dir(), "added-*.partial") // a fetch by the mesh may have the usual one
+	file, err := m.store.CreatePartial(c.SHA256)
 	if err != nil {
 		return fmt.Errorf("create content: %w", err)
 	}
