@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net/http"
 	"time"
@@ -64,13 +65,27 @@ func (m *Mirror) Request(r *http.Request) (any, error) {
 				WithHint("the machine fetches it by itself; to raise the share, raise the setting %s", api.SettingNodeMirror)
 		}
 	}
-	return m.fetches.Obtain(ctx, c, requestWait) //nolint:contextcheck // it is the request's
+	return m.obtain(ctx, c) //nolint:contextcheck // it is the request's
 }
 
-// Has tells another node whether this one has all of a content.
+// obtain fetches content for a caller, who may join the fetch of another one. Only afterwards
+// the store knows whether that was for an image.
+func (m *Mirror) obtain(ctx context.Context, c api.Content) (any, error) {
+	state, err := m.fetches.Obtain(ctx, c, requestWait)
+	if err == nil && state.Ready && !c.Restricted() {
+		err = m.checkGrant(ctx, c.SHA256, c.Origins)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return state, nil
+}
+
+// Has tells another node whether this one has all of a content. It does not name the torrent,
+// with which that node could get a private layer from the swarm.
 func (m *Mirror) Has(r *http.Request) (any, error) {
 	item, ok := m.store.Get(r.PathValue("sha256"))
-	return api.ContentState{Ready: ok && m.store.Ready(item), InfoHash: item.InfoHash, PieceLength: item.PieceLength}, nil
+	return api.ContentState{Ready: ok && m.store.Ready(item)}, nil
 }
 
 // Data serves small content to an agent or another node, within the node's caps.

@@ -22,7 +22,16 @@ import (
 // node and under the address of another allowed file.
 func privateLayer(t *testing.T, n *realNode) {
 	t.Helper()
-	layer := strings.Repeat("secret", 100)
+	machine, err := n.enrol(n.token(1), "puller", nil)
+	require.NoError(t, err)
+	courier := n.enrolNode("courier")
+	for _, size := range []int{600, api.SmallContent + 1} { // by HTTP, and by the swarm
+		requestPrivateLayer(t, n, machine, courier, strings.Repeat("s", size))
+	}
+}
+
+func requestPrivateLayer(t *testing.T, n *realNode, machine, courier *api.Client, layer string) {
+	t.Helper()
 	sum := sha256.Sum256([]byte(layer))
 	digest := hex.EncodeToString(sum[:])
 	var private atomic.Bool
@@ -38,8 +47,6 @@ func privateLayer(t *testing.T, n *realNode) {
 	defer registry.Close()
 	host := strings.TrimPrefix(registry.URL, "http://")
 	n.set(api.SettingMirrorOrigins, host)
-	machine, err := n.enrol(n.token(1), "puller", nil)
-	require.NoError(t, err)
 	request := func(c *api.Client, origin string) (state api.ContentState, err error) {
 		err = c.Do(t.Context(), http.MethodPost, mirror.PathContents, api.Content{SHA256: digest, Size: int64(len(layer)), Origins: []string{origin}}, &state)
 		return state, err
@@ -50,7 +57,10 @@ func privateLayer(t *testing.T, n *realNode) {
 	}, time.Minute, 50*time.Millisecond)
 
 	private.Store(true)
-	for name, caller := range map[string]*api.Client{"a machine": machine, "a node": n.enrolNode("courier")} {
+	var has api.ContentState
+	require.NoError(t, courier.Do(t.Context(), http.MethodGet, "/v1/mesh/contents/"+digest, nil, &has))
+	require.Empty(t, has.InfoHash, "the swarm serves a layer to every member that knows its torrent")
+	for name, caller := range map[string]*api.Client{"a machine": machine, "a node": courier} {
 		_, err := request(caller, "http://"+host+"/pool/bash.deb")
 		require.Equal(t, api.CodeNotFound, api.CodeOf(err), name)
 		_, err = caller.Raw(t.Context(), mirror.PathContents+"/"+digest, api.SmallContent)
