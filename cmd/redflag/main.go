@@ -82,7 +82,9 @@ func report(err error) {
 		}
 		return
 	}
-	fmt.Fprintln(os.Stderr, "redflag:", err)
+	for line := range strings.SplitSeq("redflag: "+err.Error(), "\n") {
+		fmt.Fprintln(os.Stderr, plain(line))
+	}
 }
 
 func exitCode(err error) int {
