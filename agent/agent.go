@@ -189,7 +189,8 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 		return err
 	}
 	engines := images.New(images.Config{
-		Mirror: contents, Origins: peers.OriginTransport(), Plain: registry.PlainOn("/"), Credentials: images.CredentialsOf(a.cfg.DataDir), DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
+		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn("/"),
+		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
 	})
 	// The two need each other: installers test a new binary with a poll, and a poll
 	// reports what the executor does.

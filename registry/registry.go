@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"golang.org/x/sync/singleflight"
@@ -33,16 +32,17 @@ const (
 	sessionTTL = 30 * time.Minute
 	// maxRemembered bounds the grants, and the sessions.
 	maxRemembered = 8192
-	// headTimeout bounds a question to a registry, with that for a token.
-	headTimeout  = 15 * time.Second
+	// headTimeout bounds a question to a registry, with that for a token: ten round trips,
+	// which may go by satellite.
+	headTimeout  = 30 * time.Second
 	maxRedirects = 5
 	// A registry that is busy is asked again busyTries times, if it wants at most busyWait each time.
 	busyTries = 3
 	busyWait  = 5 * time.Second
 )
 
-// MaxManifest is the maximum size of a manifest in bytes, which is the limit of the usual registries.
-const MaxManifest = 4 << 20
+// ErrRefused means that a registry demands credentials, or other ones.
+var ErrRefused = errors.New("access denied")
 
 // manifestTypes are the forms of manifests that all current clients know.
 var manifestTypes = strings.Join([]string{
@@ -54,14 +54,17 @@ type Client struct {
 	// Credentials are used where they are found; nil for none. Set it before the first request.
 	Credentials Credentials
 
+	// SharesPasswords reports whether Token may return a password; nil for never.
+	SharesPasswords func() bool
+
 	base    http.RoundTripper
 	plain   func(host string) bool
 	flights singleflight.Group
 
 	mu       sync.Mutex
-	sessions map[string]expiring[http.RoundTripper]   // by registry and repository
+	sessions map[string]expiring[http.RoundTripper]   // by loginKey
 	grants   map[string]expiring[api.ImageDescriptor] // by URL
-	tokens   map[string]expiring[string]              // by registry and repository
+	tokens   map[string]expiring[string]              // by loginKey
 }
 
 type expiring[T any] struct {
@@ -72,7 +75,7 @@ type expiring[T any] struct {
 // New returns a Client that sends its requests with base. plain reports whether a registry may be
 // used without TLS if it has none; nil for those on private addresses.
 func New(base http.RoundTripper, plain func(host string) bool) *Client {
-	return &Client{base: base, plain: plain, sessions: map[string]expiring[http.RoundTripper]{}, grants: map[string]expiring[api.ImageDescriptor]{}, tokens: map[string]expiring[string]{}}
+	return &Client{base: privateRealms{base}, plain: plain, sessions: map[string]expiring[http.RoundTripper]{}, grants: map[string]expiring[api.ImageDescriptor]{}, tokens: map[string]expiring[string]{}}
 }
 
 // Head describes an object. It returns an error with CodeNotFound if the registry does not
@@ -90,8 +93,7 @@ func (c *Client) Head(ctx context.Context, o api.ImageObject) (api.ImageDescript
 		defer cancel()
 		d, err := c.head(ctx, o)
 		if err == nil {
-			o.Reference = "sha256:" + d.SHA256
-			remember(c, c.grants, scoped(ctx, o.URL()), d, grantTTL)
+			remember(c, c.grants, scoped(ctx, d.Origins[0]), d, grantTTL)
 		}
 		return d, err
 	})
@@ -196,116 +198,12 @@ func (c *Client) Pass(ctx context.Context, method string, o api.ImageObject, par
 	return c.do(ctx, method, o, part)
 }
 
-// do sends a request and returns the response if it was successful.
-func (c *Client) do(ctx context.Context, method string, o api.ImageObject, part string) (*http.Response, error) {
-	resp, err := c.send(ctx, method, o, part)
-	if err != nil {
-		return nil, explain(o, err)
-	}
-	return resp, nil
-}
-
-// send is do with the errors of the transport.
-func (c *Client) send(ctx context.Context, method string, o api.ImageObject, part string) (*http.Response, error) {
-	session, scheme, err := c.session(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	host, _ := name.NewRegistry(o.Registry) // session has checked it
-	req, err := http.NewRequestWithContext(ctx, method, scheme+"://"+host.RegistryStr()+"/v2/"+o.Repository+"/"+o.Kind+"/"+o.Reference, nil)
-	if err != nil {
-		return nil, err
-	}
-	if o.Kind == api.ImageManifests {
-		req.Header.Set("Accept", manifestTypes)
-	}
-	if part != "" {
-		req.Header.Set("Range", part)
-	}
-	resp, err := patiently(&http.Client{Transport: session, CheckRedirect: checkRedirect}, req)
-	if err != nil {
-		return nil, err
-	}
-	if err := transport.CheckError(resp, http.StatusOK, http.StatusPartialContent); err != nil {
-		_ = resp.Body.Close()
-		return nil, err
-	}
-	return resp, nil
-}
-
-// patiently sends a request, and repeats it while the registry is busy.
-func patiently(client *http.Client, req *http.Request) (*http.Response, error) {
-	for try := 0; ; try++ {
-		resp, err := client.Do(req)
-		if err != nil || resp.StatusCode != http.StatusTooManyRequests || try == busyTries {
-			return resp, err
-		}
-		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
-		wait := max(time.Duration(seconds)*time.Second, time.Second)
-		if wait > busyWait {
-			return resp, nil
-		}
-		_ = resp.Body.Close()
-		select {
-		case <-req.Context().Done():
-			return nil, req.Context().Err()
-		case <-time.After(wait):
-		}
-	}
-}
-
-// checkRedirect lets registries send clients to the hosts that store their blobs.
-func checkRedirect(r *http.Request, via []*http.Request) error {
-	if len(via) > maxRedirects {
-		return api.Errorf(api.CodeUnavailable, "the registry redirects more than %d times", maxRedirects)
-	}
-	if via[0].URL.Scheme == "https" && r.URL.Scheme != "https" {
-		return api.Errorf(api.CodeDenied, "the registry redirects from https to http")
-	}
-	return nil
-}
-
-// session returns the transport for a repository, which has an anonymous token if the
-// registry wants one.
-func (c *Client) session(ctx context.Context, o api.ImageObject) (http.RoundTripper, string, error) {
-	host, err := name.NewRegistry(o.Registry, c.options(o)...)
-	if err != nil {
-		return nil, "", err
-	}
-	key := scoped(ctx, o.Registry+"/"+o.Repository)
-	if s, ok := recall(c, c.sessions, key); ok {
-		return s, host.Scheme(), nil
-	}
-	s, err := transport.NewWithContext(ctx, host, c.authenticator(ctx, o), c.base, []string{host.Repo(o.Repository).Scope(transport.PullScope)})
-	if err != nil {
-		return nil, "", err
-	}
-	remember(c, c.sessions, key, s, sessionTTL)
-	return s, host.Scheme(), nil
-}
-
-// options let the client use a registry without TLS, if it has none: where that is allowed, and for
-// names of a local network (RFC 6762), for which there are no public certificates.
-func (c *Client) options(o api.ImageObject) []name.Option {
-	host, _, _ := strings.Cut(o.Registry, ":")
-	if strings.HasSuffix(host, ".local") || c.plain != nil && c.plain(o.Registry) {
-		return []name.Option{name.Insecure}
-	}
-	return nil
-}
-
-// explain converts an error of a registry.
-func explain(o api.ImageObject, err error) error {
-	if e, ok := errors.AsType[*api.Error](err); ok {
-		return e
-	}
-	if e, ok := errors.AsType[*transport.Error](err); ok {
-		switch e.StatusCode {
-		case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
-			return api.Errorf(api.CodeNotFound, "registry %s does not give %s of %s to everybody", o.Registry, o.Reference, o.Repository)
-		}
-	}
-	return api.Errorf(api.CodeUnavailable, "registry %s: %v", o.Registry, err)
+// CanRead reports whether the registry lists the tags of an object's repository. Some registries
+// answer 404 for what the caller must not see, so only this tells that an object was deleted.
+func (c *Client) CanRead(ctx context.Context, o api.ImageObject) bool {
+	o.Kind, o.Reference = "tags", "list?n=1"
+	resp, err := c.send(ctx, http.MethodGet, o, "")
+	return err == nil && resp.Body.Close() == nil
 }
 
 // recall returns what remember has stored, until it expires.

@@ -1,119 +1,138 @@
 package images
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
-	"redflag/api"
+	"redflag/registry"
 )
 
 const (
-	containerdCerts  = "etc/containerd/certs.d"
-	containerdConfig = "etc/containerd/config.toml"
-	dockerCerts      = "etc/docker/certs.d"
-	hostsFile        = "hosts.toml"
+	containerdCerts  = "/etc/containerd/certs.d"
+	containerdConfig = "/etc/containerd/config.toml"
+	dockerCerts      = "/etc/docker/certs.d"
 )
 
-var (
-	configPathPattern = regexp.MustCompile(`(?m)^\s*config_path\s*=\s*["']([^"']*)["']`)
-	// mirrorsPattern finds the older way to configure mirrors.
-	mirrorsPattern = regexp.MustCompile(`(?m)^\s*\[.*\.registry\.(mirrors|configs)`)
-)
-
-// hosts returns the file with which containerd reads a registry by the agent.
-func hosts(addr string) string {
-	return fmt.Sprintf("[host.%q]\n  capabilities = [\"pull\", \"resolve\"]\n", "http://"+addr)
+// criRegistry is the section of containerd's configuration by which Kubernetes pulls images.
+type criRegistry struct {
+	ConfigPath string `toml:"config_path"`
+	Mirrors    map[string]any
+	Configs    map[string]struct{ TLS map[string]any }
 }
 
-func enableContainerd(root, addr string, registries []string) (Plan, error) {
-	p, err := write(filepath.Join(root, containerdFile), hosts(addr))
-	if err != nil {
-		return p, err
-	}
-	config, err := read(filepath.Join(root, containerdConfig))
-	if err != nil {
-		return p, err
-	}
-	var folders []byte
-	for _, m := range configPathPattern.FindAllSubmatch(config, -1) {
-		folders = append(folders, m[1]...)
-	}
-	const advice = "for Kubernetes, set config_path = \"/etc/containerd/certs.d\" in the registry section of /etc/containerd/config.toml"
-	switch {
-	case bytes.ContainsRune(folders, ':'): // of several folders, containerd reads no _default
-		more, err := perRegistry(filepath.Join(root, containerdCerts), filepath.Join(root, dockerCerts), addr, registries)
-		p.add(more)
-		if err != nil {
-			return p, err
+// excludesConfigPath reports whether the section has settings with which containerd refuses a
+// config_path.
+func (r criRegistry) excludesConfigPath() bool {
+	for _, c := range r.Configs {
+		if c.TLS != nil {
+			return true
 		}
-		p.Notes = append(p.Notes, "containerd uses the agent for "+strings.Join(registries, ", ")+" only, because its config_path has several folders; --registry adds others")
-	case bytes.Contains(folders, []byte("/etc/containerd/certs.d")):
-	case mirrorsPattern.Match(config):
-		p.Notes = append(p.Notes, "/etc/containerd/config.toml has registry.mirrors or registry.configs, so Kubernetes does not use the agent. First move the mirrors into /etc/containerd/certs.d/HOST/hosts.toml and remove these sections, then set config_path: with both, containerd starts without its CRI plugin")
-	default:
-		p.Notes = append(p.Notes, advice+"; containerd 2.2 and later, nerdctl and ctr --hosts-dir need nothing")
 	}
-	if _, err := os.Stat(filepath.Join(root, "etc/rancher/k3s")); err == nil {
-		p.Notes = append(p.Notes, fmt.Sprintf("k3s writes the configuration of its own containerd: add the mirror to /etc/rancher/k3s/registries.yaml, with the endpoint http://%s for each registry, and restart k3s", addr))
+	return len(r.Mirrors) > 0
+}
+
+type containerdSettings struct {
+	Imports []string
+	Plugins map[string]struct{ Registry criRegistry }
+}
+
+// readCRI reads the section from config.toml and the files that it imports.
+func readCRI(root string) (section criRegistry, err error) {
+	files := []string{filepath.Join(root, containerdConfig)}
+	for i := 0; i < len(files); i++ {
+		var settings containerdSettings
+		if err := registry.ReadTOML(files[i], &settings); err != nil {
+			return section, err
+		}
+		for _, plugin := range []string{"cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images"} { // by version of the format
+			if r := settings.Plugins[plugin].Registry; r.ConfigPath != "" || r.excludesConfigPath() {
+				section = r
+			}
+		}
+		for _, pattern := range settings.Imports {
+			base := filepath.Dir(files[i])
+			if filepath.IsAbs(pattern) {
+				base = root
+			}
+			more, _ := filepath.Glob(filepath.Join(base, pattern)) // a wrong pattern imports nothing
+			files = append(files, slices.DeleteFunc(more, func(f string) bool { return slices.Contains(files, f) })...)
+		}
 	}
-	return p, nil
+	return section, nil
+}
+
+// folders returns those in which containerd looks for a registry, below root. Without a
+// config_path they are the defaults of nerdctl and of containerd 2.2.
+func (r criRegistry) folders(root string) []string {
+	folders := []string{containerdCerts, dockerCerts}
+	if r.ConfigPath != "" {
+		folders = strings.Split(r.ConfigPath, ":")
+	}
+	for i := range folders {
+		folders[i] = filepath.Join(root, folders[i])
+	}
+	return folders
+}
+
+// advice says what the administrator must change before Kubernetes uses the agent, or "".
+func (r criRegistry) advice() string {
+	first, _, several := strings.Cut(r.ConfigPath, ":")
+	switch {
+	case r.excludesConfigPath():
+		return containerdConfig + " has registry.mirrors or TLS in registry.configs, so Kubernetes does not use the agent. First move the mirrors into " + containerdCerts +
+			"/HOST/hosts.toml and remove these sections, then set config_path: with both, containerd starts without its CRI plugin"
+	case several:
+		return fmt.Sprintf("config_path in %s has several folders, with which containerd 2.2 may use no mirror: copy what you need of the others to %s, set config_path = %[2]q, restart containerd, and repeat this command", containerdConfig, first)
+	case first == "":
+		return fmt.Sprintf("for Kubernetes, set config_path = %q in the registry section of %s and restart containerd; nerdctl and ctr --hosts-dir need nothing", containerdCerts, containerdConfig)
+	}
+	return ""
+}
+
+func enableContainerd(root, addr string, registries []string) (p Plan, err error) {
+	cri, err := readCRI(root)
+	if err != nil {
+		return p, err
+	}
+	folders := cri.folders(root)
+	everything := filepath.Join(folders[0], "_default", hostsFile)
+	// containerd takes the first folder that matches, so _default hides the CAs in later ones.
+	if strings.Contains(cri.ConfigPath, ":") || ownersFile(folders[1:], "*") != "" {
+		if p, err = perRegistry(folders, addr, registries); err == nil {
+			err = p.add(remove(everything))
+		}
+		p.Notes = append(p.Notes, "containerd is configured for a list of registries, so that "+folders[1]+" stays in effect; --registry adds others")
+	} else {
+		p, err = write(everything, hosts(addr))
+	}
+	if advice := cri.advice(); advice != "" {
+		p.Notes, p.Incomplete = append(p.Notes, advice), true
+	}
+	return p, err
 }
 
 func disableContainerd(root string) (Plan, error) {
-	return removeHosts(filepath.Join(root, containerdCerts))
+	cri, _ := readCRI(root) // a damaged file must not keep the agent in use
+	return removeHosts(slices.Compact([]string{filepath.Join(root, containerdCerts), cri.folders(root)[0]})...)
 }
 
-// perRegistry writes a folder for each registry below certs, unless that or other has one: it may
-// have the registry's certificates.
-func perRegistry(certs, other, addr string, registries []string) (p Plan, err error) {
+// k3sFile is the file from which k3s writes the configuration of its own containerd.
+const k3sFile = "etc/rancher/k3s/registries.yaml"
+
+func enableK3s(root, addr string, registries []string) (Plan, error) {
+	path := filepath.Join(root, k3sFile)
+	if old, _ := read(path); !isOurs(old) && strings.Contains(string(old), "http://"+addr) { // write reports the error
+		return Plan{}, nil // by hand
+	}
+	text := []byte("mirrors:\n")
 	for _, r := range registries {
-		file := filepath.Join(certs, r, hostsFile)
-		for _, dir := range []string{filepath.Join(certs, r), filepath.Join(other, r)} {
-			entries, err := os.ReadDir(dir)
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return p, err
-			}
-			if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != hostsFile }) {
-				file = ""
-				p.Notes = append(p.Notes, fmt.Sprintf("%s is left as it is, because %s configures it", r, dir))
-				break
-			}
-		}
-		if file == "" {
-			continue
-		}
-		one, err := write(file, hosts(addr))
-		if api.CodeOf(err) == api.CodeConflict {
-			p.Notes = append(p.Notes, fmt.Sprintf("%s is left as it is, because %s configures it", r, file))
-			continue
-		}
-		if err != nil {
-			return p, err
-		}
-		p.add(one)
+		text = fmt.Appendf(text, "  %q:\n    endpoint: [%q]\n", r, "http://"+addr)
 	}
-	return p, nil
-}
-
-// removeHosts removes the files of this package below certs.
-func removeHosts(certs string) (p Plan, err error) {
-	files, err := filepath.Glob(filepath.Join(certs, "*", hostsFile))
-	if err != nil {
-		return p, err
+	p, err := write(path, string(text))
+	if len(p.Changes) > 0 {
+		p.Notes, p.Incomplete = append(p.Notes, "restart k3s, which reads /"+k3sFile+" when it starts"), true
 	}
-	for _, file := range files {
-		one, err := remove(file)
-		if err != nil {
-			return p, err
-		}
-		p.add(one)
-	}
-	return p, nil
+	return p, err
 }

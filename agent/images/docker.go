@@ -34,8 +34,7 @@ func enableDocker(root, addr string, registries []string) (Plan, error) {
 		return p, err
 	}
 	others := slices.DeleteFunc(slices.Clone(registries), func(r string) bool { return r == api.DockerHub })
-	more, err := perRegistry(filepath.Join(root, dockerCerts), filepath.Join(root, dockerCerts), addr, others)
-	p.add(more)
+	err = p.add(perRegistry([]string{filepath.Join(root, dockerCerts)}, addr, others))
 	return p, err
 }
 
@@ -46,8 +45,7 @@ func disableDocker(root, addr string) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	more, err := removeHosts(filepath.Join(root, dockerCerts))
-	p.add(more)
+	err = p.add(removeHosts(filepath.Join(root, dockerCerts)))
 	return p, err
 }
 
@@ -88,7 +86,7 @@ func changeDocker(path string, change func([]string) []string) (Plan, error) {
 	default:
 		members = append(members, member{mirrorsKey, value})
 	}
-	if len(members) == 0 {
+	if target, _ := os.Readlink(path); len(members) == 0 && target == "" { // a link keeps its file
 		return Plan{Changes: []Change{{Path: path}}}, nil
 	}
 	return Plan{Changes: []Change{{Path: path, Text: formatObject(members)}}}, nil

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"redflag/api"
@@ -21,10 +22,11 @@ const (
 	Docker     Engine = "docker"
 	Podman     Engine = "podman"
 	Containerd Engine = "containerd"
+	K3s        Engine = "k3s"
 )
 
 // Engines lists all engines.
-var Engines = []Engine{Docker, Podman, Containerd}
+var Engines = []Engine{Docker, Podman, Containerd, K3s}
 
 // DefaultRegistries are those that Podman fetches from by the agent, unless it is told others:
 // it needs a list.
@@ -33,9 +35,8 @@ var DefaultRegistries = []string{api.DockerHub, "ghcr.io", "quay.io", "registry.
 // Files of the engines below the root of a machine. The directory of each exists if the engine
 // is installed.
 const (
-	dockerFile     = "etc/docker/daemon.json"
-	podmanFile     = "etc/containers/registries.conf.d/95-redflag.conf"
-	containerdFile = "etc/containerd/certs.d/_default/hosts.toml"
+	dockerFile = "etc/docker/daemon.json"
+	podmanFile = "etc/containers/registries.conf.d/95-redflag.conf"
 )
 
 // maxConfig bounds a configuration file, in bytes.
@@ -52,35 +53,47 @@ type Change struct {
 type Plan struct {
 	Changes []Change
 	Notes   []string
+	// Incomplete says that the engine uses the agent only after the owner has followed the notes.
+	Incomplete bool
 }
 
 // Installed returns the engines of the machine below root.
 func Installed(root string) []Engine {
-	var found []Engine
-	for engine, dirs := range map[Engine][]string{
+	signs := map[Engine][]string{
 		Docker: {"etc/docker", "usr/bin/dockerd"}, Podman: {"etc/containers"}, Containerd: {"etc/containerd", "usr/bin/containerd"},
-	} {
-		for _, dir := range dirs {
-			if _, err := os.Stat(filepath.Join(root, dir)); err == nil {
-				found = append(found, engine)
-				break
-			}
-		}
+		K3s: {"etc/rancher/k3s", "var/lib/rancher/k3s"},
 	}
-	return found
+	exists := func(path string) bool {
+		_, err := os.Stat(filepath.Join(root, path))
+		return err == nil
+	}
+	return slices.DeleteFunc(slices.Clone(Engines), func(e Engine) bool { return !slices.ContainsFunc(signs[e], exists) })
+}
+
+// OthersMayPull reports whether the machine below root has further engines than these.
+func OthersMayPull(root string, engines []Engine) bool {
+	return slices.ContainsFunc(Installed(root), func(e Engine) bool { return !slices.Contains(engines, e) })
 }
 
 // Enable returns the changes that make an engine of the machine below root pull images by the
 // agent at addr. registries are those for engines that need a list. What the owner has written stays:
-// Enable returns an error with CodeConflict if that is impossible.
+// Enable returns an error with CodeConflict if that is impossible, and notes that say what to do.
 func Enable(root string, engine Engine, addr string, registries []string) (Plan, error) {
+	for _, r := range registries {
+		o := api.ImageObject{Registry: r, Repository: "any", Kind: api.ImageManifests, Reference: "any"}
+		if err := o.Validate(); err != nil {
+			return Plan{}, err
+		}
+	}
 	switch engine {
 	case Docker:
 		return enableDocker(root, addr, registries)
 	case Podman:
-		return enablePodman(filepath.Join(root, podmanFile), addr, registries)
+		return enablePodman(root, addr, registries)
 	case Containerd:
 		return enableContainerd(root, addr, registries)
+	case K3s:
+		return enableK3s(root, addr, registries)
 	}
 	return Plan{}, api.Errorf(api.CodeInvalid, "unknown engine %.20q", engine)
 }
@@ -94,6 +107,8 @@ func Disable(root string, engine Engine, addr string) (Plan, error) {
 		return remove(filepath.Join(root, podmanFile))
 	case Containerd:
 		return disableContainerd(root)
+	case K3s:
+		return remove(filepath.Join(root, k3sFile))
 	}
 	return Plan{}, api.Errorf(api.CodeInvalid, "unknown engine %.20q", engine)
 }
@@ -107,6 +122,9 @@ func (p Plan) Apply() error {
 		if c.Text == nil {
 			if err := os.Remove(c.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
+			}
+			if filepath.Base(c.Path) == hostsFile {
+				_ = os.Remove(filepath.Dir(c.Path)) // if it is empty: it would still hide other folders from containerd
 			}
 			continue
 		}
@@ -127,6 +145,8 @@ func (p Plan) Apply() error {
 // mark begins each file that belongs to this package.
 const mark = "# Written by \"redflag agent images enable\"; \"redflag agent images disable\" removes it.\n"
 
+func isOurs(file []byte) bool { return bytes.HasPrefix(file, []byte(mark)) }
+
 // read returns a file, or nil if it does not exist.
 func read(path string) ([]byte, error) {
 	b, err := durable.ReadFile(path, maxConfig)
@@ -142,12 +162,12 @@ func write(path, text string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	if old != nil && !bytes.HasPrefix(old, []byte(mark)) {
+	if old != nil && !isOurs(old) {
 		if containsLines(old, text) {
 			return Plan{}, nil // by hand
 		}
-		return Plan{}, api.Errorf(api.CodeConflict, "%s exists and was written by somebody else", path).
-			WithHint("add these lines to it by hand:\n%s", text)
+		return Plan{Notes: []string{"add these lines to " + path + ":\n" + strings.TrimSpace(text)}},
+			api.Errorf(api.CodeConflict, "%s exists and was written by somebody else", path).WithHint("add the lines of the note to it by hand, and repeat this command")
 	}
 	if string(old) == mark+text {
 		return Plan{}, nil
@@ -157,7 +177,7 @@ func write(path, text string) (Plan, error) {
 
 func remove(path string) (Plan, error) {
 	old, err := read(path)
-	if err != nil || !bytes.HasPrefix(old, []byte(mark)) {
+	if err != nil || !isOurs(old) {
 		return Plan{}, err
 	}
 	return Plan{Changes: []Change{{Path: path}}}, nil
@@ -177,7 +197,13 @@ func containsLines(file []byte, text string) bool {
 	return true
 }
 
-// add adds the changes and notes of another plan.
-func (p *Plan) add(other Plan) {
+// add adds the changes and notes of another plan, and returns its error.
+func (p *Plan) add(other Plan, err error) error {
 	p.Changes, p.Notes = append(p.Changes, other.Changes...), append(p.Notes, other.Notes...)
+	return err
+}
+
+// leave notes that an engine keeps pulling from a registry by itself.
+func (p *Plan) leave(registry, reason string) {
+	p.Notes = append(p.Notes, registry+" is left as it is, because "+reason)
 }

@@ -12,7 +12,11 @@ import (
 	"redflag/api"
 )
 
-const addr = "127.0.0.1:7428"
+const (
+	addr           = "127.0.0.1:7428"
+	containerdFile = "etc/containerd/certs.d/_default/hosts.toml"
+	criSection     = "[plugins.'io.containerd.grpc.v1.cri'.registry]\n"
+)
 
 // machine writes files below a new root.
 func machine(t *testing.T, files map[string]string) string {
@@ -141,15 +145,46 @@ func TestEachEngineIsRead(t *testing.T) {
 				"etc/docker/certs.d/quay.io/ca.crt": "a private CA",
 			},
 			"quay.io is left as it is",
-			[]string{containerdFile, "etc/containerd/certs.d/docker.io/hosts.toml", "etc/containerd/certs.d/ghcr.io/hosts.toml"},
+			[]string{"etc/containerd/certs.d/docker.io/hosts.toml", "etc/containerd/certs.d/ghcr.io/hosts.toml"},
 		},
 		"containerd with the lines of this package, written by hand": {
 			Containerd,
 			map[string]string{
-				"etc/containerd/config.toml": "config_path = \"/etc/containerd/certs.d\"\n",
+				"etc/containerd/config.toml": criSection + "config_path = \"/etc/containerd/certs.d\"\n",
 				containerdFile:               "server = \"https://registry.example.org\"\n" + hosts(addr),
 			},
 			"", nil,
+		},
+		"containerd with the empty tables of its default configuration": {
+			Containerd,
+			map[string]string{"etc/containerd/config.toml": criSection + "config_path = ''\n[plugins.'io.containerd.grpc.v1.cri'.registry.mirrors]\n"},
+			"for Kubernetes, set config_path",
+			[]string{containerdFile},
+		},
+		"containerd with another folder in an imported file": {
+			Containerd,
+			map[string]string{"etc/containerd/config.toml": "imports = ['/etc/containerd/*.toml']\n", "etc/containerd/cri.toml": criSection + "config_path = '/etc/cri/hosts'\n"},
+			"",
+			[]string{"etc/cri/hosts/_default/hosts.toml"},
+		},
+		"containerd beside a private CA of Docker": {
+			Containerd,
+			map[string]string{"etc/docker/certs.d/registry.example.org/ca.crt": "a private CA", "etc/docker/certs.d/ghcr.io/hosts.toml": "# a mirror"},
+			"ghcr.io is left as it is",
+			[]string{"etc/containerd/certs.d/docker.io/hosts.toml", "etc/containerd/certs.d/quay.io/hosts.toml"},
+		},
+		"k3s": {K3s, nil, "restart k3s", []string{k3sFile}},
+		"podman with a blocked domain": {
+			Podman,
+			map[string]string{"etc/containers/registries.conf": "[[registry]]\nprefix = '*.io'\nblocked = true\n"},
+			"quay.io is left as it is",
+			[]string{podmanFile},
+		},
+		"podman with a policy for a domain": {
+			Podman,
+			map[string]string{"etc/containers/policy.json": `{"transports":{"docker":{"*.io":[{"type":"signedBy"}]}}}`},
+			"quay.io is left as it is, because policy.json",
+			[]string{podmanFile},
 		},
 		"podman with a policy": {
 			Podman,
@@ -177,6 +212,7 @@ func TestEachEngineIsRead(t *testing.T) {
 			p, err = Disable(root, c.engine, addr)
 			apply(t, p, err)
 			require.Len(t, p.Changes, len(paths))
+			require.NoDirExists(t, filepath.Join(root, containerdCerts, "docker.io"), "an empty folder hides others")
 		})
 	}
 }
@@ -193,4 +229,7 @@ func TestLinkOfTheOwnerStays(t *testing.T) {
 	b, err := os.ReadFile(link)
 	require.NoError(t, err)
 	require.Contains(t, string(b), addr)
+	p, err = Disable(root, Docker, addr)
+	apply(t, p, err)
+	require.FileExists(t, filepath.Join(root, "srv/daemon.json"))
 }

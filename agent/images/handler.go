@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -47,31 +46,16 @@ type Mesh interface {
 
 var _ Mesh = (*mirror.Mirror)(nil)
 
-// CredentialsFile returns the file that names the file with the credentials for private images.
-func CredentialsFile(dataDir string) string { return filepath.Join(dataDir, "images", "credentials") }
-
-// CredentialsOf returns the credentials that the administrator has named for the agent with this data
-// directory.
-func CredentialsOf(dataDir string) registry.Credentials {
-	return registry.CredentialsIn(func() string {
-		b, _ := os.ReadFile(CredentialsFile(dataDir)) // none is the usual case
-		return strings.TrimSpace(string(b))
-	})
-}
-
 // Config configures a Handler. Every field is required.
 type Config struct {
 	Mirror Mesh
 	// Origins sends requests to registries.
 	Origins http.RoundTripper
 	// Plain reports whether the machine's administrator allows a registry without TLS.
-	Plain func(host string) bool
-	// Credentials are those with which the machine's administrator lets the agent pull private
-	// images for everybody on the machine.
-	Credentials registry.Credentials
-	DataDir     string
-	Settings    func() api.Settings
-	Logger      hclog.Logger
+	Plain    func(host string) bool
+	DataDir  string
+	Settings func() api.Settings
+	Logger   hclog.Logger
 }
 
 // Handler is a registry for the engines of this machine.
@@ -91,7 +75,8 @@ type Handler struct {
 func New(cfg Config) *Handler {
 	log := cfg.Logger.Named("images")
 	registries := registry.New(cfg.Origins, cfg.Plain)
-	registries.Credentials = cfg.Credentials
+	logins := &logins{dataDir: cfg.DataDir, log: log}
+	registries.Credentials, registries.SharesPasswords = logins.find, logins.shared
 	return &Handler{cfg: cfg, log: log, registries: registries, memory: openMemory(cfg.DataDir, log), promises: map[string]time.Time{}}
 }
 
@@ -134,12 +119,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// authorized returns a context in which nodes may read a repository in the name of this machine, for
-// some minutes, if its administrator has named credentials for that.
-func (h *Handler) authorized(ctx context.Context, o api.ImageObject) context.Context {
-	return registry.WithToken(ctx, h.registries.Token(ctx, o))
-}
-
 // fromProgram reports whether a request is for the address of this registry, and not from a browser:
 // a web site could make one read images, under a name of its own for this address.
 func fromProgram(r *http.Request) bool {
@@ -161,7 +140,7 @@ func (h *Handler) serveManifest(ctx context.Context, w http.ResponseWriter, r *h
 		return err
 	}
 	h.promise(o)
-	describe(w, m.object, string(m.mediaType))
+	describe(w, m.object, string(m.MediaType))
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(m.text))
 	return nil
 }

@@ -2,6 +2,7 @@ package images
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -40,6 +41,8 @@ type memoryState struct {
 type seenTag struct {
 	api.ImageDescriptor
 	At time.Time `json:"at"`
+	// Took is how long the registry has taken to answer.
+	Took time.Duration `json:"took,omitempty"`
 }
 
 // part is a manifest or blob that a manifest has named.
@@ -77,11 +80,20 @@ func (m *memory) part(url string) (part, bool) {
 	return p, ok
 }
 
-func (m *memory) putTag(url string, d api.ImageDescriptor) {
+func (m *memory) putTag(url string, d api.ImageDescriptor, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	put(m.state.Tags, url, seenTag{d, time.Now().UTC()})
+	put(m.state.Tags, url, seenTag{d, time.Now().UTC(), took})
 	m.save()
+}
+
+func (m *memory) forgetTag(url string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, ok := m.state.Tags[url]; ok {
+		delete(m.state.Tags, url)
+		m.save()
+	}
 }
 
 // putPart remembers a part. Once it is granted it stays so.
@@ -98,6 +110,7 @@ func (m *memory) putPart(url string, p part) {
 }
 
 func put[T any](in map[string]T, key string, value T) {
+	delete(in, key)
 	for k := range in {
 		if len(in) < maxRemembered {
 			break
@@ -119,6 +132,7 @@ func (m *memory) save() {
 		b, err := json.Marshal(m.state)
 		m.mu.Unlock()
 		if err == nil {
+			_ = os.Mkdir(filepath.Dir(m.path), 0o700) // a prefetch can come before the engines are configured
 			err = durable.WriteFile(m.path, b, 0o600)
 		}
 		if err != nil {

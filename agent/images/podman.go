@@ -4,68 +4,51 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 
 	"redflag/api"
+	"redflag/registry"
 )
 
-func enablePodman(path, addr string, registries []string) (Plan, error) {
-	var text strings.Builder
-	var notes []string
-	signed, err := signaturesRequired(filepath.Join(filepath.Dir(path), "../policy.json"))
+func enablePodman(root, addr string, registries []string) (p Plan, err error) {
+	path := filepath.Join(root, podmanFile)
+	signed, err := signaturesRequired(filepath.Join(root, "etc/containers/policy.json"))
 	if err != nil {
-		return Plan{}, err
+		return p, err
 	}
+	entries, err := registry.PodmanEntries(root)
+	if err != nil {
+		return p, err
+	}
+	entries = slices.DeleteFunc(entries, func(e registry.PodmanEntry) bool { return e.File == path })
+	var text strings.Builder
 	for _, r := range registries {
-		o := api.ImageObject{Registry: r, Repository: "any", Kind: api.ImageManifests, Reference: "any"}
-		if err := o.Validate(); err != nil {
-			return Plan{}, err
+		mirror := addr + "/" + strings.ReplaceAll(r, ":", "_")
+		// An entry of this file would replace the owner's, which may block the registry.
+		switch i := slices.IndexFunc(entries, func(e registry.PodmanEntry) bool { return e.Covers(r) }); {
+		case signed(r):
+			p.leave(r, "policy.json requires signatures, which Podman would look for under the name of the agent")
+		case i < 0:
+			fmt.Fprintf(&text, "\n[[registry]]\nprefix = %q\nlocation = %q\n%s\n", r, r, mirrorTable(mirror))
+		case entries[i].Blocked:
+			p.leave(r, entries[i].File+" blocks it")
+		case !slices.Contains(entries[i].Mirror, registry.PodmanMirror{Location: mirror}):
+			p.leave(r, entries[i].File+" configures it. To pull it by the agent, add below its [[registry]]:\n"+mirrorTable(mirror))
 		}
-		if signed(r) {
-			notes = append(notes, r+" is left as it is, because policy.json requires signatures, which Podman would look for under the name of the agent")
-			continue
-		}
-		if file, err := configuredIn(path, r); err != nil {
-			return Plan{}, err
-		} else if file != "" {
-			notes = append(notes, fmt.Sprintf("%s is left as it is, because %s configures it", r, file))
-			continue
-		}
-		fmt.Fprintf(&text, "\n[[registry]]\nprefix = %q\nlocation = %q\n[[registry.mirror]]\nlocation = %q\ninsecure = true # on this machine\n",
-			r, r, addr+"/"+strings.ReplaceAll(r, ":", "_"))
 	}
-	p, err := write(path, text.String())
-	p.Notes = notes
+	p.Incomplete = len(p.Notes) == len(registries)
+	err = p.add(write(path, text.String()))
 	return p, err
 }
 
-// configuredIn returns the file in which the owner of the machine configures a registry for
-// Podman. A second entry would replace that, which may block the registry.
-func configuredIn(own, registry string) (string, error) {
-	files, err := filepath.Glob(filepath.Join(filepath.Dir(own), "*.conf"))
-	if err != nil {
-		return "", err
-	}
-	entry := regexp.MustCompile(`(?m)^\s*(prefix|location)\s*=\s*["']` + regexp.QuoteMeta(registry) + `["']`)
-	for _, file := range append(files, filepath.Join(filepath.Dir(filepath.Dir(own)), "registries.conf")) {
-		if file == own {
-			continue
-		}
-		b, err := read(file)
-		if err != nil {
-			return "", err
-		}
-		if entry.Match(b) {
-			return file, nil
-		}
-	}
-	return "", nil
+func mirrorTable(location string) string {
+	return fmt.Sprintf("[[registry.mirror]]\nlocation = %q\ninsecure = true # on this machine", location)
 }
 
 // signaturesRequired returns a function that reports whether a policy of Podman requires signatures for
 // images of a registry.
-func signaturesRequired(path string) (func(registry string) bool, error) {
+func signaturesRequired(path string) (func(host string) bool, error) {
 	type requirements []struct {
 		Type string `json:"type"`
 	}
@@ -88,14 +71,14 @@ func signaturesRequired(path string) (func(registry string) bool, error) {
 		}
 		return false
 	}
-	return func(registry string) bool {
+	return func(host string) bool {
 		scopes := policy.Transports["docker"]
 		for scope, all := range scopes {
-			if (scope == registry || strings.HasPrefix(scope, registry+"/")) && signed(all) {
+			if (registry.Covers(scope, host) || strings.HasPrefix(scope, host+"/")) && signed(all) {
 				return true
 			}
 		}
-		if _, ok := scopes[registry]; ok {
+		if _, ok := scopes[host]; ok {
 			return false
 		}
 		if all, ok := scopes[""]; ok {

@@ -9,18 +9,15 @@ import (
 
 	"redflag/api"
 	"redflag/mirror"
+	"redflag/registry"
 	"redflag/telemetry"
 )
-
-// maxParts bounds the parts of an image.
-const maxParts = 1024
 
 // Prefetch gets the image of a manifest or, for an index, the images that this machine can run.
 // It succeeds if all of it is in the mirror of the agent afterwards, which keeps it until it needs
 // the room. progress is called after each part.
 func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress func(api.Transfer)) error {
-	ctx = h.authorized(ctx, image)
-	blobs, size, err := h.blobs(ctx, image)
+	blobs, size, err := h.blobs(h.authorized(ctx, image), image)
 	if err != nil {
 		return err
 	}
@@ -29,86 +26,82 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 	}
 	done := api.Transfer{Total: size}
 	for _, b := range blobs {
-		if err := h.fetch(ctx, b); err != nil {
-			return fmt.Errorf("get %s: %w", b.object.URL(), classified(err))
+		if err := h.fetch(h.authorized(ctx, image), b); err != nil { // a token lasts minutes
+			return fmt.Errorf("get %s: %w", b.Object.URL(), classified(err))
 		}
-		done.Done += b.size
+		done.Done += b.Size
 		progress(done)
 	}
 	for _, b := range blobs {
-		if !h.cfg.Mirror.Has(b.content()) {
-			return api.Failf(api.ErrorDisk, "%s was deleted again, because other contents needed the room; raise the setting %s", b.object.URL(), api.SettingAgentMirror)
+		if !h.cfg.Mirror.Has(b.Content()) {
+			return api.Failf(api.ErrorDisk, "%s was deleted again, because other contents needed the room; raise the setting %s", b.Object.URL(), api.SettingAgentMirror)
 		}
 	}
 	return nil
 }
 
 // blobs returns the blobs of an image that this machine can run, and their size in bytes.
-func (h *Handler) blobs(ctx context.Context, image api.ImageObject) (blobs []named, size int64, err error) {
+func (h *Handler) blobs(ctx context.Context, image api.ImageObject) (blobs []registry.Part, size int64, err error) {
 	manifests := []api.ImageObject{image}
 	for i := 0; i < len(manifests); i++ {
 		m, err := h.manifest(ctx, manifests[i])
 		if err != nil {
 			return nil, 0, fmt.Errorf("get %s: %w", manifests[i].URL(), classified(err))
 		}
-		parts, _ := m.parts() // manifest has parsed it
-		if m.mediaType.IsIndex() {
+		parts := m.Parts
+		if m.MediaType.IsIndex() {
 			if parts = runnable(parts); len(parts) == 0 {
 				return nil, 0, api.Failf(api.ErrorVerify, "image %s is not for linux/%s", image.URL(), runtime.GOARCH)
 			}
 		}
 		for _, p := range parts {
 			switch {
-			case p.object.Kind == api.ImageManifests:
-				manifests = append(manifests, p.object)
-			case p.size > 0 && !slices.ContainsFunc(blobs, func(b named) bool { return b.object == p.object }):
-				blobs, size = append(blobs, p), size+p.size
+			case p.Object.Kind == api.ImageManifests:
+				manifests = append(manifests, p.Object)
+			case p.Size > 0 && !slices.ContainsFunc(blobs, func(b registry.Part) bool { return b.Object == p.Object }):
+				blobs, size = append(blobs, p), size+p.Size
 			}
 		}
-		if len(manifests)+len(blobs) > maxParts {
-			return nil, 0, api.Failf(api.ErrorVerify, "image %s has more than %d parts", image.URL(), maxParts)
+		if len(manifests)+len(blobs) > registry.MaxParts {
+			return nil, 0, api.Failf(api.ErrorVerify, "image %s has more than %d parts", image.URL(), registry.MaxParts)
 		}
 	}
 	return blobs, size, nil
 }
 
 // runnable returns the manifests of an index for this machine, or else those for no machine in particular.
-func runnable(all []named) (parts []named) {
+func runnable(all []registry.Part) (parts []registry.Part) {
 	for _, p := range all {
-		if p.platform != nil && p.platform.OS == "linux" && p.platform.Architecture == runtime.GOARCH {
+		if p.RunsOn(runtime.GOARCH) {
 			parts = append(parts, p)
 		}
 	}
 	if len(parts) > 0 {
 		return parts
 	}
-	return slices.DeleteFunc(all, func(p named) bool { return p.platform != nil })
-}
-
-func (p *named) content() api.Content {
-	return api.Content{SHA256: p.object.SHA256(), Size: p.size, Origins: []string{p.object.URL()}}
+	return slices.DeleteFunc(all, func(p registry.Part) bool { return p.Platform != nil })
 }
 
 // fetch gets a blob by the mesh, or else from its registry.
-func (h *Handler) fetch(ctx context.Context, b named) error {
-	if _, err := h.describe(ctx, b.object); err != nil {
+func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
+	if _, err := h.describe(ctx, b.Object); err != nil {
 		return err
 	}
-	file, err := h.cfg.Mirror.Open(ctx, b.content())
+	file, err := h.cfg.Mirror.Open(ctx, b.Content())
 	if err == nil {
-		h.memory.putPart(b.object.URL(), part{Size: b.size, Granted: true})
+		h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
 		return file.Close()
 	}
-	if errors.Is(err, mirror.ErrNoRoom) || ctx.Err() != nil || b.object.SHA256() == "" {
+	if errors.Is(err, mirror.ErrNoRoom) || ctx.Err() != nil || b.Object.SHA256() == "" {
 		return err
 	}
-	telemetry.For(ctx, h.log).Info("fetching from the registry, because the mesh fails", "object", b.object.URL(), telemetry.KeyError, err)
-	body := h.registries.Read(ctx, b.object, 0, b.size)
+	telemetry.For(ctx, h.log).Info("fetching from the registry, because the mesh fails", "object", b.Object.URL(), telemetry.KeyError, err)
+	body := h.registries.Read(ctx, b.Object, 0, b.Size)
 	defer body.Close() //nolint:errcheck // it has nothing to lose
-	if err := h.cfg.Mirror.Add(ctx, b.content(), body); err != nil {
+	if err := h.cfg.Mirror.Add(ctx, b.Content(), body); err != nil {
 		return err
 	}
-	h.memory.putPart(b.object.URL(), part{Size: b.size, Granted: true})
+	h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
 	return nil
 }
 

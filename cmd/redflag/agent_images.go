@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,7 +13,6 @@ import (
 	"redflag/agent/images"
 	"redflag/agent/loopback"
 	"redflag/api"
-	"redflag/durable"
 )
 
 func newAgentImages() *cobra.Command {
@@ -26,8 +23,7 @@ func newAgentImages() *cobra.Command {
 
 The names of images stay as they are. The engines ask the agent of this machine
 first, which gets layers from peers or from a node of the region. What the agent
-cannot provide, such as private images and registries that are not in the setting
-mirror.origins, the engines pull from the registry, with their own credentials.`,
+cannot provide, the engines pull from the registry, with their own credentials.`,
 		Example: "  redflag agent images enable --dry-run\n  redflag agent images enable\n  redflag agent images disable",
 	}
 	cmd.AddCommand(newAgentImagesEnable(), newAgentImagesDisable())
@@ -63,6 +59,7 @@ func newAgentImagesEnable() *cobra.Command {
 	var f imagesFlags
 	var addr, credentials string
 	var registries []string
+	var share bool
 	cmd := &cobra.Command{
 		Use:   "enable",
 		Short: "Make the container engines pull images by the agent",
@@ -72,9 +69,14 @@ The command adds to the configuration of the engines, and changes nothing that
 somebody else has written. If an engine cannot be configured, the others still are.
 Docker uses the agent for images of Docker Hub, and for other registries if it has the
 image store of containerd. Podman, with Skopeo and Buildah, needs a list of registries:
---registry adds to it. At the end the command sends a request to the agent.`,
+--registry adds to it. At the end the command asks Docker and Podman whether they have
+the mirror, and sends a request to the agent.
+
+With --credentials, private images come from the mesh too. Nodes get a token that reads one
+repository for some minutes. A registry that issues none needs --share-passwords.`,
 		Example: `  redflag agent images enable
   redflag agent images enable --podman --registry registry.example.org:5000
+  redflag agent images enable --credentials /etc/redflag/docker/config.json
   redflag agent images enable --containerd --dry-run`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -84,58 +86,76 @@ image store of containerd. Podman, with Skopeo and Buildah, needs a list of regi
 			}
 			all := append(slices.Clone(images.DefaultRegistries), registries...)
 			slices.Sort(all)
-			var plans []images.Plan
-			var enabled []images.Engine
-			var problems []error
-			for _, engine := range engines { // one that cannot be configured does not hold up the others
-				p, err := images.Enable("/", engine, addr, slices.Compact(all))
+			if share && credentials == "" {
+				return usageError{errors.New("--share-passwords needs --credentials FILE")}
+			}
+			if credentials != "" && !f.dryRun {
+				note, err := images.NameCredentials(f.dataDir, credentials, share)
 				if err != nil {
-					problems = append(problems, err)
-					continue
+					return err
 				}
-				plans, enabled = append(plans, p), append(enabled, engine)
+				if note != "" {
+					fmt.Fprintln(cmd.OutOrStdout(), "note:", note)
+				}
 			}
-			if err := f.apply(cmd.OutOrStdout(), plans, func(file string) error {
-				return errors.Join(nameCredentials(images.CredentialsFile(f.dataDir), credentials), loopback.Enable(file, addr))
-			}); err != nil || f.dryRun {
-				return errors.Join(append(problems, err)...)
-			}
-			if len(enabled) > 0 {
-				fmt.Fprintf(cmd.OutOrStdout(), "%s pulls images by the agent\n  next: redflag mirror origins --allow docker.io, where an operator allows the registries\n", joined(enabled))
-			}
-			if err := images.Probe(cmd.Context(), addr); err != nil {
-				warn(cmd, fmt.Sprintf("the agent does not answer at %s yet, so the engines use the registries: %v", addr, err), "is the agent running with the data directory "+f.dataDir+"?")
-			}
-			if len(problems) == 1 {
-				return problems[0] // with its hint
-			}
-			return errors.Join(problems...)
+			return f.enable(cmd, engines, addr, slices.Compact(all))
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&addr, "listen", images.DefaultAddress, "address of the agent for the engines, on this machine only")
 	cmd.Flags().StringVar(&credentials, "credentials", "", "file of docker login or podman login with which the agent pulls private images, for everybody on this machine")
+	cmd.Flags().BoolVar(&share, "share-passwords", false, "send nodes the password for registries that issue no tokens; use an account that can only read")
 	cmd.Flags().StringSliceVar(&registries, "registry", nil, "further registries, for engines that need a list; may be repeated")
 	return cmd
 }
 
-// nameCredentials writes the name of the file with the credentials for private images, unless that is
-// empty.
-func nameCredentials(file, credentials string) error {
-	if credentials == "" {
-		return nil
+// enable configures each engine by itself, and checks the effect.
+func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr string, registries []string) error {
+	if !f.dryRun {
+		if err := loopback.Enable(images.AddressFile(f.dataDir), addr); err != nil {
+			return err
+		}
 	}
-	path, err := filepath.Abs(credentials)
-	if err != nil {
+	out, configured := cmd.OutOrStdout(), false
+	err := eachEngine(engines, func(engine images.Engine) error {
+		p, err := images.Enable("/", engine, addr, registries)
+		for _, note := range p.Notes {
+			fmt.Fprintln(out, "note:", note)
+		}
+		if err == nil {
+			err = f.apply(out, engine, p)
+		}
+		if err != nil || f.dryRun {
+			return err
+		}
+		if configured = true; p.Incomplete {
+			fmt.Fprintf(out, "%s is prepared; the notes say what is left to do\n", engine)
+		} else if err = images.Confirm(cmd.Context(), engine, addr); err == nil {
+			fmt.Fprintf(out, "%s pulls images by the agent\n", engine)
+		}
 		return err
+	})
+	if configured {
+		fmt.Fprintln(out, "  next: redflag mirror origins --allow docker.io, where an operator allows the registries")
+		if err := images.Probe(cmd.Context(), addr); err != nil {
+			warn(cmd, fmt.Sprintf("the agent does not answer at %s yet, so the engines use the registries: %v", addr, err), "is the agent running with the data directory "+f.dataDir+"?")
+		}
 	}
-	if _, err := os.Stat(path); err != nil {
-		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("log in first: docker login HOST")
+	return err
+}
+
+// eachEngine calls change for all engines, also if it fails for some. It returns the last error,
+// and prints the others.
+func eachEngine(engines []images.Engine, change func(images.Engine) error) (last error) {
+	for _, engine := range engines {
+		if err := change(engine); err != nil {
+			if last != nil {
+				report(last)
+			}
+			last = err
+		}
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return err
-	}
-	return durable.WriteFile(file, []byte(path+"\n"), 0o600)
+	return last
 }
 
 func newAgentImagesDisable() *cobra.Command {
@@ -151,22 +171,20 @@ func newAgentImagesDisable() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var plans []images.Plan
-			for _, engine := range engines {
+			err = eachEngine(engines, func(engine images.Engine) error {
 				p, err := images.Disable("/", engine, cmp.Or(addr, images.DefaultAddress))
 				if err != nil {
 					return err
 				}
-				plans = append(plans, p)
-			}
-			listener := func(file string) error {
-				return errors.Join(loopback.Disable(file), loopback.Disable(images.CredentialsFile(f.dataDir)))
-			}
-			if len(engines) < len(images.Engines) { // the others still use it
-				listener = func(string) error { return nil }
-			}
-			if err := f.apply(cmd.OutOrStdout(), plans, listener); err != nil || f.dryRun {
+				return f.apply(cmd.OutOrStdout(), engine, p)
+			})
+			if err != nil || f.dryRun {
 				return err
+			}
+			if !images.OthersMayPull("/", engines) {
+				if err := errors.Join(loopback.Disable(images.AddressFile(f.dataDir)), loopback.Disable(images.CredentialsFile(f.dataDir))); err != nil {
+					return err
+				}
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s pulls images from the registries\n", joined(engines))
 			return err
@@ -176,41 +194,20 @@ func newAgentImagesDisable() *cobra.Command {
 	return cmd
 }
 
-// apply makes the changes, or prints them. switchAgent turns the agent's side on or off.
-func (f *imagesFlags) apply(out io.Writer, plans []images.Plan, switchAgent func(file string) error) error {
-	docker := false
-	for _, p := range plans {
-		for _, note := range p.Notes {
-			fmt.Fprintln(out, "note:", note)
-		}
+// apply makes the changes for an engine, or prints them.
+func (f *imagesFlags) apply(out io.Writer, engine images.Engine, p images.Plan) error {
+	if f.dryRun {
 		for _, c := range p.Changes {
-			docker = docker || strings.HasSuffix(c.Path, "daemon.json")
-			if !f.dryRun {
-				continue
-			}
 			if c.Text == nil {
 				fmt.Fprintf(out, "delete %s\n", c.Path)
 			} else {
 				fmt.Fprintf(out, "write %s:\n%s\n", c.Path, c.Text)
 			}
 		}
-	}
-	if f.dryRun {
 		return nil
 	}
-	dir, err := filepath.Abs(f.dataDir)
-	if err != nil {
-		return err
-	}
-	if err := switchAgent(images.AddressFile(dir)); err != nil {
-		return err
-	}
-	for _, p := range plans {
-		if err := p.Apply(); err != nil {
-			return err
-		}
-	}
-	if docker {
+	err := p.Apply()
+	if err == nil && engine == images.Docker && len(p.Changes) > 0 {
 		_, err = images.ReloadDocker()
 	}
 	return err

@@ -1,0 +1,99 @@
+package images
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/durable"
+	"redflag/registry"
+	"redflag/telemetry"
+)
+
+// CredentialsFile returns the file whose first line names the file with the credentials for private
+// images. Its second line may be sharePasswords.
+func CredentialsFile(dataDir string) string { return filepath.Join(dataDir, "images", "credentials") }
+
+const sharePasswords = "share-passwords"
+
+// homePattern matches the paths that ProtectHome of systemd hides.
+var homePattern = regexp.MustCompile(`^/(root|home|run/user)/`)
+
+// NameCredentials makes the agent with this data directory pull private images with the logins in a
+// file. With share it also sends nodes the passwords of registries that issue no tokens. The note
+// is for the machine's administrator, and may be empty.
+func NameCredentials(dataDir, file string, share bool) (note string, err error) {
+	if file, err = filepath.Abs(file); err != nil {
+		return "", err
+	}
+	const hint = "write one: docker --config /etc/redflag/docker login HOST, or podman login --authfile FILE HOST"
+	found, err := registry.ReadLogins(file)
+	if err != nil {
+		return "", api.Errorf(api.CodeInvalid, "%v", err).WithHint(hint)
+	}
+	if len(found) == 0 {
+		return "", api.Errorf(api.CodeInvalid, "%s has no password, and the agent does not run credential helpers", file).WithHint(hint)
+	}
+	if homePattern.MatchString(file) {
+		note = "the agent's service reads home directories only with the drop-in redflag-agent-system.conf; without it, name a file below /etc"
+	}
+	text := file + "\n"
+	if share {
+		text += sharePasswords + "\n"
+	}
+	if err := os.MkdirAll(filepath.Dir(CredentialsFile(dataDir)), 0o700); err != nil {
+		return "", err
+	}
+	return note, durable.WriteFile(CredentialsFile(dataDir), []byte(text), 0o600)
+}
+
+// logins reads the named credentials each time that they are needed: passwords change.
+type logins struct {
+	dataDir string
+	log     hclog.Logger
+	failing atomic.Bool
+}
+
+func (l *logins) named() (file, option string) {
+	b, _ := os.ReadFile(CredentialsFile(l.dataDir)) // none is the usual case
+	file, option, _ = strings.Cut(strings.TrimSpace(string(b)), "\n")
+	return file, option
+}
+
+func (l *logins) shared() bool {
+	_, option := l.named()
+	return option == sharePasswords
+}
+
+func (l *logins) find(host, repository string) registry.Login {
+	file, _ := l.named()
+	if file == "" {
+		return registry.Login{}
+	}
+	all, err := registry.ReadLogins(file)
+	if logged := l.failing.Swap(err != nil); err != nil && !logged {
+		l.log.Warn("private images do not come from the mesh", telemetry.KeyError, err)
+	}
+	return all.Find(host, repository)
+}
+
+// authorized returns a context in which nodes may read a repository in the name of this machine, for
+// some minutes, if its administrator has named credentials for that. What the machine has already
+// does not wait for a registry that cannot be reached.
+func (h *Handler) authorized(ctx context.Context, o api.ImageObject) context.Context {
+	if p, _ := h.memory.part(o.URL()); p.Granted && h.cfg.Mirror.Has(api.Content{SHA256: o.SHA256(), Size: p.Size}) {
+		return ctx
+	}
+	ask, cancel := ctx, func() {}
+	if _, known := h.memory.tag(o.URL()); known {
+		ask, cancel = context.WithTimeout(ctx, registryWait)
+	}
+	defer cancel()
+	return registry.WithToken(ctx, h.registries.Token(ask, o))
+}

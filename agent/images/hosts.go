@@ -1,0 +1,59 @@
+package images
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+)
+
+// hostsFile configures one registry for containerd, and for Docker with containerd's image store.
+const hostsFile = "hosts.toml"
+
+// hosts returns the file with which containerd reads a registry by the agent.
+func hosts(addr string) string {
+	return fmt.Sprintf("[host.%q]\n  capabilities = [\"pull\", \"resolve\"]\n", "http://"+addr)
+}
+
+// ownersFile returns a file that the machine's owner has written for a registry in one of the
+// folders, or "". registry may be a pattern.
+func ownersFile(folders []string, registry string) string {
+	for _, folder := range folders {
+		files, _ := filepath.Glob(filepath.Join(folder, registry, "*")) // a wrong pattern finds nothing
+		for _, file := range files {
+			if text, err := read(file); err != nil || !isOurs(text) {
+				return file
+			}
+		}
+	}
+	return ""
+}
+
+// perRegistry writes a file for each registry into the first folder, unless that would hide
+// certificates or mirrors of the machine's owner in any of the folders.
+func perRegistry(folders []string, addr string, registries []string) (p Plan, err error) {
+	for _, r := range registries {
+		file := cmp.Or(ownersFile(folders, r), ownersFile(folders, "_default"))
+		if file != "" {
+			p.leave(r, file+" configures it")
+		} else if err := p.add(write(filepath.Join(folders[0], r, hostsFile), hosts(addr))); err != nil {
+			return p, err
+		}
+	}
+	return p, nil
+}
+
+// removeHosts removes the files of this package below some folders.
+func removeHosts(folders ...string) (p Plan, err error) {
+	for _, folder := range folders {
+		files, err := filepath.Glob(filepath.Join(folder, "*", hostsFile))
+		if err != nil {
+			return p, err
+		}
+		for _, file := range files {
+			if err := p.add(remove(file)); err != nil {
+				return p, err
+			}
+		}
+	}
+	return p, nil
+}

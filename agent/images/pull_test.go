@@ -1,0 +1,183 @@
+package images
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	server "github.com/google/go-containerregistry/pkg/registry"
+	"github.com/google/go-containerregistry/pkg/v1/random"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/validate"
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// alone is the mirror of a machine that reaches no node.
+type alone struct{ contents sync.Map }
+
+var errNoNode = errors.New("no node responds")
+
+type file struct{ *bytes.Reader }
+
+func (file) Close() error { return nil }
+
+func (*alone) Quota() int64 { return 100_000 }
+
+func (*alone) Image(context.Context, api.ImageObject) (api.ImageDescriptor, error) {
+	return api.ImageDescriptor{}, errNoNode
+}
+
+func (m *alone) Has(c api.Content) bool {
+	_, ok := m.contents.Load(c.SHA256)
+	return ok
+}
+
+func (m *alone) Open(_ context.Context, c api.Content) (io.ReadSeekCloser, error) {
+	if b, ok := m.contents.Load(c.SHA256); ok {
+		return file{bytes.NewReader(b.([]byte))}, nil
+	}
+	return nil, errNoNode
+}
+
+func (m *alone) Add(_ context.Context, c api.Content, from io.Reader) error {
+	b, err := io.ReadAll(from)
+	m.contents.Store(c.SHA256, b)
+	return err
+}
+
+// site is a registry, and an agent that serves its image app:1.
+type site struct {
+	*testing.T
+	*Handler
+	tag   api.ImageObject
+	agent string
+	// status returns the answer of the registry to a request; 0 for the usual one.
+	status atomic.Pointer[func(*http.Request) int]
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s, next := &site{T: t}, server.New(server.Logger(log.New(io.Discard, "", 0)))
+	s.answer(func(*http.Request) int { return 0 })
+	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if status := (*s.status.Load())(r); status != 0 {
+			w.WriteHeader(status)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}))
+	t.Cleanup(origin.Close)
+	s.Handler = New(Config{
+		Mirror: &alone{}, Origins: &http.Transport{}, Logger: hclog.NewNullLogger(), Settings: func() api.Settings { return api.Settings{} },
+		DataDir: t.TempDir() + "/missing", // so that nothing is written while the test cleans up
+	})
+	agent := httptest.NewServer(s.Handler)
+	t.Cleanup(agent.Close)
+	s.tag = api.ImageObject{Registry: origin.Listener.Addr().String(), Repository: "app", Kind: api.ImageManifests, Reference: "1"}
+	s.agent = agent.Listener.Addr().String() + "/" + strings.ReplaceAll(s.tag.Registry, ":", "_")
+	return s
+}
+
+func (s *site) answer(status func(*http.Request) int) { s.status.Store(&status) }
+
+func (s *site) at(host string) name.Reference {
+	ref, err := name.ParseReference(host + "/app:1")
+	require.NoError(s, err)
+	return ref
+}
+
+// push moves the tag to a new image with three layers, and returns its SHA-256.
+func (s *site) push(layerSize int64) string {
+	img, err := random.Image(layerSize, 3)
+	require.NoError(s, err)
+	require.NoError(s, remote.Write(s.at(s.tag.Registry), img))
+	digest, err := img.Digest()
+	require.NoError(s, err)
+	return digest.Hex
+}
+
+// pull reads the whole image from the agent alone, and returns its SHA-256, or "" without a manifest.
+func (s *site) pull() string {
+	img, err := remote.Image(s.at(s.agent))
+	if err != nil {
+		return ""
+	}
+	require.NoError(s, validate.Image(img))
+	digest, err := img.Digest()
+	require.NoError(s, err)
+	return digest.Hex
+}
+
+func TestEachPartFollowsItsManifest(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	want := s.push(1000)
+	var limited atomic.Bool
+	s.answer(func(r *http.Request) int {
+		switch {
+		case r.Method == http.MethodHead:
+			return http.StatusForbidden
+		case strings.Contains(r.URL.Path, "/blobs/") && !limited.Swap(true):
+			return http.StatusTooManyRequests
+		}
+		return 0
+	})
+	require.Equal(t, want, s.pull())
+}
+
+func TestPullSurvivesAnOutage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	want := s.push(1000)
+	require.NoError(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}))
+	down := func(*http.Request) int { return http.StatusBadGateway }
+	s.answer(down)
+	require.Equal(t, want, s.pull())
+	s.answer(func(*http.Request) int { return http.StatusNotFound })
+	require.Empty(t, s.pull())
+	s.answer(down)
+	require.Empty(t, s.pull(), "a deleted tag does not come back")
+}
+
+func TestTagMovesBehindASlowLink(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	old := s.push(1000)
+	require.Equal(t, old, s.pull())
+	moved, arrives := s.push(1000), make(chan struct{})
+	s.answer(func(*http.Request) int { <-arrives; return 0 })
+	d, err := s.resolve(t.Context(), s.tag)
+	close(arrives)
+	require.NoError(t, err)
+	require.Equal(t, old, d.SHA256)
+	require.Eventually(t, func() bool {
+		seen, _ := s.memory.tag(s.tag.URL())
+		return seen.SHA256 == moved && seen.Took > registryWait/2
+	}, time.Minute, 10*time.Millisecond, "the late answer counts, and the next pull waits longer")
+}
+
+func TestImageBeyondTheQuotaFailsBeforeItsFirstByte(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.push(40_000)
+	s.answer(func(r *http.Request) int {
+		if strings.Contains(r.URL.Path, "/blobs/") {
+			t.Errorf("%s is requested", r.URL)
+		}
+		return 0
+	})
+	require.ErrorContains(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}), string(api.SettingAgentMirror))
+}

@@ -1,0 +1,87 @@
+package registry
+
+import (
+	"encoding/json"
+	"errors"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+
+	"redflag/api"
+)
+
+const (
+	// MaxManifest is the maximum size of a manifest in bytes, which is the limit of the usual registries.
+	MaxManifest = 4 << 20
+	// MaxParts bounds the manifests and blobs of an image.
+	MaxParts = 1024
+)
+
+// Manifest is an image, or an index of images.
+type Manifest struct {
+	// MediaType follows from the text: a digest does not cover the headers of an answer.
+	MediaType types.MediaType
+	Parts     []Part
+}
+
+// Part is a manifest or a blob that a manifest names.
+type Part struct {
+	Object   api.ImageObject
+	Size     int64
+	Platform *v1.Platform // nil for any
+}
+
+// Content returns the part as the mesh carries it. SHA256 is empty for another kind of digest.
+func (p Part) Content() api.Content {
+	return api.Content{SHA256: p.Object.SHA256(), Size: p.Size, Origins: []string{p.Object.URL()}}
+}
+
+// RunsOn reports whether the part is an image for Linux on an architecture, as GOARCH names it.
+func (p Part) RunsOn(arch string) bool {
+	return p.Platform != nil && p.Platform.OS == "linux" && p.Platform.Architecture == arch
+}
+
+// descriptor is v1.Descriptor with any kind of digest.
+type descriptor struct {
+	Digest   string       `json:"digest"`
+	Size     int64        `json:"size"`
+	URLs     []string     `json:"urls"`
+	Platform *v1.Platform `json:"platform"`
+}
+
+// ParseManifest parses the text of the manifest o. It leaves out layers that engines download from
+// other addresses than the registry's.
+func ParseManifest(o api.ImageObject, text []byte) (m Manifest, err error) {
+	var fields struct {
+		MediaType types.MediaType `json:"mediaType"`
+		Config    *descriptor     `json:"config"`
+		Layers    []descriptor    `json:"layers"`
+		Manifests []descriptor    `json:"manifests"`
+	}
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return m, err
+	}
+	switch {
+	case fields.MediaType != "":
+		m.MediaType = fields.MediaType
+	case fields.Manifests != nil && fields.Config == nil:
+		m.MediaType = types.OCIImageIndex
+	case fields.Config != nil && fields.Manifests == nil:
+		m.MediaType = types.OCIManifestSchema1
+	default:
+		return m, errors.New("it is neither an image nor an index")
+	}
+	kind, named := api.ImageBlobs, fields.Layers
+	if m.MediaType.IsIndex() {
+		kind, named = api.ImageManifests, fields.Manifests
+	} else if fields.Config != nil {
+		named = append([]descriptor{*fields.Config}, named...)
+	}
+	for _, d := range named {
+		o.Kind, o.Reference = kind, d.Digest
+		if !o.IsTag() && o.Validate() == nil && d.Size >= 0 && len(d.URLs) == 0 {
+			m.Parts = append(m.Parts, Part{o, d.Size, d.Platform})
+		}
+	}
+	return m, nil
+}

@@ -1,0 +1,125 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
+
+	"redflag/api"
+)
+
+type tokenKey struct{}
+
+// HeaderToken is the header with which an agent passes a token on to a node.
+const HeaderToken = "Redflag-Registry-Token"
+
+// WithToken returns a context in which requests have a registry's token: a permission to read one
+// repository for some minutes.
+func WithToken(ctx context.Context, token string) context.Context {
+	if token == "" {
+		return ctx
+	}
+	return context.WithValue(ctx, tokenKey{}, token)
+}
+
+// TokenOf returns the token of a context, or "".
+func TokenOf(ctx context.Context) string {
+	token, _ := ctx.Value(tokenKey{}).(string)
+	return token
+}
+
+// scoped returns a key for what a registry has answered to the holder of the context's token.
+func scoped(ctx context.Context, key string) string {
+	if token := TokenOf(ctx); token != "" {
+		sum := sha256.Sum256([]byte(token))
+		return key + " " + hex.EncodeToString(sum[:])
+	}
+	return key
+}
+
+const (
+	minTokenTTL = 60 * time.Second // if the registry names none
+	tokenMargin = 20 * time.Second // for the request that uses it
+	// noTokenTTL is how long a registry that has issued no token is not asked for one.
+	noTokenTTL = 15 * time.Second
+	// basicPrefix begins a token that has a user and a password, as in HTTP.
+	basicPrefix = "Basic "
+)
+
+// Token returns a token that lets others read the repository of an object, or "" if the client has no
+// credentials for it, or the registry issues no tokens. When ctx ends, the request continues for
+// the next caller.
+func (c *Client) Token(ctx context.Context, o api.ImageObject) string {
+	login := c.credentials(o)
+	if login == (Login{}) {
+		return ""
+	}
+	key := loginKey(o, login)
+	token, ok := recall(c, c.tokens, key)
+	if !ok {
+		select {
+		case r := <-c.flights.DoChan(key, func() (any, error) {
+			token, ttl := c.exchange(context.WithoutCancel(ctx), o, login)
+			remember(c, c.tokens, key, token, ttl)
+			return token, nil
+		}):
+			token, _ = r.Val.(string)
+		case <-ctx.Done():
+		}
+	}
+	if reveals(token, login.Password) && (c.SharesPasswords == nil || !c.SharesPasswords()) {
+		return ""
+	}
+	return token
+}
+
+// exchange asks a registry for a token.
+func (c *Client) exchange(ctx context.Context, o api.ImageObject, login Login) (token string, ttl time.Duration) {
+	host, err := name.NewRegistry(o.Registry, c.options(o)...)
+	if err != nil {
+		return "", noTokenTTL
+	}
+	ctx, cancel := context.WithTimeout(ctx, headTimeout)
+	defer cancel()
+	challenge, err := transport.Ping(ctx, host, c.base)
+	if err != nil {
+		return "", noTokenTTL
+	}
+	if strings.EqualFold(challenge.Scheme, "basic") {
+		return basicPrefix + base64.StdEncoding.EncodeToString([]byte(login.Username+":"+login.Password)), sessionTTL
+	}
+	issued, err := transport.Exchange(ctx, host, authenticator(login), c.base, []string{host.Repo(o.Repository).Scope(transport.PullScope)}, challenge)
+	if err != nil {
+		return "", noTokenTTL
+	}
+	return cmp.Or(issued.Token, issued.AccessToken), max(time.Duration(issued.ExpiresIn)*time.Second, minTokenTTL) - tokenMargin
+}
+
+// reveals reports whether a token is a password in another form, and so neither expires nor is
+// limited to one repository.
+func reveals(token, password string) bool {
+	decoded, _ := base64.StdEncoding.DecodeString(token) // most tokens are something else
+	return strings.HasPrefix(token, basicPrefix) || password != "" && (token == password || strings.HasSuffix(string(decoded), password))
+}
+
+// Authorize adds the token of a request's context to a request for a node.
+func Authorize(r *http.Request) *http.Request {
+	if token := TokenOf(r.Context()); token != "" {
+		r = r.Clone(r.Context())
+		r.Header.Set(HeaderToken, token)
+	}
+	return r
+}
+
+// Authorized returns the context of a request from another member, with the token that it has passed on.
+func Authorized(r *http.Request) context.Context {
+	return WithToken(r.Context(), r.Header.Get(HeaderToken))
+}
