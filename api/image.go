@@ -80,6 +80,15 @@ func ImageManifest(image, reference string) (ImageObject, error) {
 	return o, o.Validate()
 }
 
+// PinnedImage returns the manifest of REGISTRY/REPOSITORY@sha256:HEX.
+func PinnedImage(text string) (ImageObject, error) {
+	image, digest, _ := strings.Cut(text, "@")
+	if !strings.HasPrefix(digest, "sha256:") {
+		return ImageObject{}, Errorf(CodeInvalid, "image %.200q has no digest", text).WithHint("write REGISTRY/REPOSITORY@sha256: and 64 hex digits")
+	}
+	return ImageManifest(image, digest)
+}
+
 // URL returns the object as an origin of Content.
 func (o *ImageObject) URL() string {
 	return "https://" + o.Registry + "/v2/" + o.Repository + "/" + o.Kind + "/" + o.Reference

@@ -71,6 +71,9 @@ type Install struct {
 	// Reboot says whether the machine restarts after an InstallPatches. The default is
 	// RebootNever.
 	Reboot RebootPolicy `json:"reboot,omitempty"`
+	// Images are the container images that the version runs, as PinnedImage reads them. Nodes
+	// keep them for as long as machines may need the version.
+	Images []string `json:"images,omitempty"`
 }
 
 // Kind returns the install type. A nil Install is a plain file.
@@ -209,6 +212,11 @@ func (i *Install) validateBounds() error {
 		}
 		if len(v) > maxParam || strings.ContainsRune(v, 0) {
 			return Errorf(CodeInvalid, "parameter %s is too long or contains a NUL byte", k)
+		}
+	}
+	for _, image := range i.Images {
+		if _, err := PinnedImage(image); err != nil {
+			return err
 		}
 	}
 	for _, c := range i.Checks {

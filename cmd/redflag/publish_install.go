@@ -28,6 +28,7 @@ type installFlags struct {
 	within, stepTimeout time.Duration
 	unpack, preserve    bool
 	noRollback          bool
+	composed            string // directory of the bundle, for a Compose project
 }
 
 func (i *installFlags) add(f *pflag.FlagSet) {
@@ -39,7 +40,7 @@ func (i *installFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
 	f.StringArrayVar(&i.checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT or unit:NAME; may be repeated")
 	f.DurationVar(&i.within, "check-within", 0, "time within which every check must pass (default 1m)")
-	f.DurationVar(&i.stepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager (default 10m)")
+	f.DurationVar(&i.stepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
 }
 
@@ -65,7 +66,7 @@ func (i *installFlags) bundle(ctx context.Context, artifact, source string) (dir
 		clean()
 		return "", nil, err
 	}
-	i.kind = string(api.InstallExec)
+	i.kind, i.composed = string(api.InstallExec), dir
 	return dir, clean, nil
 }
 
@@ -91,6 +92,9 @@ func (i *installFlags) install() (*api.Install, error) {
 			return nil, usageError{err}
 		}
 		how.Checks = append(how.Checks, c)
+	}
+	if i.composed != "" {
+		return how, compose.Complete(how, i.composed)
 	}
 	if reflect.DeepEqual(how, &api.Install{Type: api.InstallFile}) {
 		return nil, nil //nolint:nilnil // documented: a plain file

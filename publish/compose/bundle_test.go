@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
@@ -35,6 +36,7 @@ func byDigest(_ context.Context, image string) (string, error) {
 // TestBundleHasTheServicesOfDockerCompose publishes projects as people write them.
 func TestBundleHasTheServicesOfDockerCompose(t *testing.T) {
 	t.Setenv("TAG", "7")
+	t.Setenv("WHOLE_IMAGE", "db:1")
 	for name, c := range map[string]struct {
 		files    map[string]string
 		file     string // what is published; empty for the directory
@@ -62,6 +64,19 @@ func TestBundleHasTheServicesOfDockerCompose(t *testing.T) {
 			},
 			images:   map[string]string{"web": "app@sha256:1", "dump": "dump@sha256:1", "debug": "debug@sha256:1"},
 			services: "project='shop'\nfiles='a.yaml|prod/b.yaml'\nservices='dump web'\nvolumes=''\nprofiles='backup'",
+		},
+		"ports and volumes of each machine, and an image of the shell": {
+			files: map[string]string{"compose.yaml": `services:
+  web: {image: 'web:${TAG:?}', ports: ['${PORT_OF_SHOP:?}:80'], volumes: ['${REDFLAG_LABEL_disk}:/a', '${DISK:?name one}:/b'], depends_on: {db: {condition: service_completed_successfully}}}
+  db: {image: '${WHOLE_IMAGE}'}
+  seed: {image: 'db:1', restart: 'no'}
+`},
+			images:   map[string]string{"web": "web@sha256:1", "db": "db@sha256:1", "seed": "db@sha256:1"},
+			services: "pinned='TAG'\nkinds='db=job seed=once web=server'",
+		},
+		"an included file that uses a folder beside its own": {
+			files:  map[string]string{"compose.yaml": "include: [db/compose.yaml]\n", "db/compose.yaml": "services: {db: {image: 'db:1', volumes: ['../data:/data', '${PWD}/x:/x', '~/y:/y']}}\n"},
+			images: map[string]string{"db": "db@sha256:1"},
 		},
 		"one file, built elsewhere, with a value of each machine": {
 			files:    map[string]string{"shop.yaml": "services: {web: {build: ., image: 'web:1', environment: ['SITE=${REDFLAG_LABEL_site}', 'KEY=${KEY:?}']}}\nvolumes: {a: {}, b: {name: c}, d: {external: true}}\n"},
@@ -107,6 +122,9 @@ func TestBundleRefusesWhatMachinesWouldLack(t *testing.T) {
 		"services: {web: {image: '${NO_SUCH_IMAGE}'}}":                             "neither an image",
 		"services: {web: {image: 'web:1', environment: ['PASSWORD=${PASSWORD}']}}": "only your shell or an unpublished .env sets: PASSWORD",
 		"services: {web: {image: 'web:1', environment: [PASSWORD]}}":               "only your shell or an unpublished .env sets: PASSWORD",
+		"services: {web: {image: 'web:1', volumes: ['../../../x:/data']}}":         "needs ../../../x",
+		"services: {web: {image: 'web:${REDFLAG_LABEL_ring:-1}'}}":                 "cannot be pinned",
+		"services: {web: {image: 'web:1${NO_SUCH_SUFFIX:?}'}}":                     "cannot be pinned",
 		"include: [../common.yaml]\nservices: {web: {image: 'web:1'}}":             "../common.yaml",
 		"services: {web: {image: 'web:1', configs: [c]}}\nconfigs: {c: {file: c}}": "service web needs c",
 	} {
@@ -143,4 +161,31 @@ func TestPublishedFilesKeepTheirPermissions(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 0o600, info.Mode().Perm(), "nobody else can read it")
 	require.NoDirExists(t, filepath.Join(dir, dirProject, ".git"))
+}
+
+func TestFilesBesideTheProject(t *testing.T) {
+	source := write(t, map[string]string{
+		"shop/compose.yaml": "services: {web: {image: 'web:1', volumes: ['./nginx.conf:/etc/nginx.conf']}}\n", "shop/nginx.conf": "1", "common.env": "",
+	})
+	bundle := func(path string) error {
+		return Bundle(t.Context(), "shop", filepath.Join(source, path), t.TempDir(), byDigest)
+	}
+	require.ErrorContains(t, bundle("shop/compose.yaml"), "needs nginx.conf", "machines would mount an empty directory")
+	require.NoError(t, os.Symlink("shop", filepath.Join(source, "current")))
+	require.NoError(t, bundle("current"))
+	require.NoError(t, os.Symlink("../common.env", filepath.Join(source, "shop/.env")))
+	require.ErrorContains(t, bundle("shop"), ".env is a link to ../common.env")
+}
+
+func TestParametersAndImagesAreSigned(t *testing.T) {
+	digest := "@sha256:" + strings.Repeat("a", 64)
+	dir := t.TempDir()
+	require.NoError(t, Bundle(t.Context(), "shop", write(t, map[string]string{"compose.yaml": "services: {db: {image: 'postgres:16" + digest + "'}}"}), dir, Digest))
+	how := &api.Install{Params: map[string]string{"wait": "3600"}}
+	require.NoError(t, Complete(how, dir))
+	require.Equal(t, []string{"docker.io/library/postgres" + digest}, how.Images)
+	require.Equal(t, api.Duration(2*time.Hour), how.StepTimeout)
+	for name, value := range map[string]string{"remove": "false", "takeover": "0", "wait": "5m"} {
+		require.ErrorContains(t, Complete(&api.Install{Params: map[string]string{name: value}}, dir), name)
+	}
 }

@@ -48,7 +48,7 @@ func Bundle(ctx context.Context, artifact, source, dir string, pin Pin) error {
 	if source, err = filepath.Abs(source); err != nil {
 		return err
 	}
-	l := loader{artifact: artifact, source: source, root: filepath.Join(dir, dirProject)}
+	l := loader{artifact: artifact, source: source, root: filepath.Join(dir, dirProject), perMachine: map[string]bool{}, required: map[string]bool{}}
 	if !info.IsDir() {
 		l.source, l.file = filepath.Split(source)
 	}
@@ -129,6 +129,8 @@ func planOf(l *loader, p *types.Project) (string, error) {
 		{"services", strings.Join(services, " ")},
 		{"volumes", strings.Join(volumes, " ")},
 		{"profiles", strings.Join(p.Profiles, ",")},
+		{"pinned", strings.Join(l.pinnedVariables, " ")},
+		{"kinds", strings.Join(kindsOf(p), " ")},
 	} {
 		if strings.ContainsAny(v.value, "'\n") {
 			return "", api.Errorf(api.CodeInvalid, "%s: %.200q cannot be published", v.name, v.value)
@@ -136,4 +138,29 @@ func planOf(l *loader, p *types.Project) (string, error) {
 		fmt.Fprintf(&plan, "%s='%s'\n", v.name, v.value)
 	}
 	return plan.String(), nil
+}
+
+// kindsOf returns SERVICE=KIND for the services whose files say whether they end:
+//
+//	job     another service waits for its end, so it must end with 0
+//	server  it has ports, so it must run
+//	once    it has restart: "no", so the install waits for its end, as long as it may
+func kindsOf(p *types.Project) (kinds []string) {
+	awaited := map[string]bool{}
+	for _, s := range p.Services {
+		for name, d := range s.DependsOn {
+			awaited[name] = awaited[name] || d.Condition == types.ServiceConditionCompletedSuccessfully
+		}
+	}
+	for _, name := range p.ServiceNames() {
+		switch s := p.Services[name]; {
+		case awaited[name]:
+			kinds = append(kinds, name+"=job")
+		case len(s.Ports) > 0:
+			kinds = append(kinds, name+"=server")
+		case s.Restart == types.RestartPolicyNo && s.HealthCheck == nil:
+			kinds = append(kinds, name+"=once")
+		}
+	}
+	return kinds
 }

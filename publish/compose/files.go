@@ -31,8 +31,11 @@ func publishFiles(source, file, root string) (entries []entry, err error) {
 	if err := os.Mkdir(root, 0o755); err != nil {
 		return nil, err
 	}
+	if source, err = filepath.EvalSymlinks(filepath.Join(source, file)); err != nil {
+		return nil, err
+	}
 	if file != "" {
-		e, err := publishFile(filepath.Join(source, file), filepath.Join(root, file), file)
+		e, err := publishFile(source, filepath.Join(root, file), file)
 		return []entry{e}, err
 	}
 	err = filepath.WalkDir(source, func(path string, d fs.DirEntry, err error) error {
@@ -72,6 +75,9 @@ func publishFile(from, to, rel string) (entry, error) {
 		target, err := os.Readlink(from)
 		if err != nil {
 			return e, unreadable(from, err)
+		}
+		if !filepath.IsAbs(target) && !filepath.IsLocal(filepath.Join(filepath.Dir(rel), target)) {
+			return e, api.Errorf(api.CodeInvalid, "%s is a link to %s, which is not published", rel, target).WithHint("replace the link with a copy")
 		}
 		e.sum = hashOf(target + "\n")
 		return e, os.Symlink(target, to)

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -35,6 +34,12 @@ type loader struct {
 	source   string // the publisher's directory
 	file     string // the only published file of source; empty for all
 	root     string // the copy that is published
+	// perMachine has the values that depend on variables which only machines have.
+	perMachine map[string]bool
+	// pinnedVariables are required by names of images, and only the publisher's shell has them.
+	// Machines give them any value: the pins replace these names.
+	pinnedVariables []string
+	required        map[string]bool // variables that were required and missing in some reading
 }
 
 // load returns the project with the variables of the publisher's shell, so that CI can set the tag
@@ -42,6 +47,7 @@ type loader struct {
 func (l *loader) load(ctx context.Context) (*types.Project, error) {
 	logrus.SetOutput(io.Discard) // compose-go warns there
 	all := utils.GetAsEqualsMap(os.Environ())
+	all["PWD"] = l.root // machines run Compose in the project
 	machine := map[string]string{}
 	for _, name := range machineVariables {
 		if v, ok := all[name]; ok {
@@ -59,10 +65,19 @@ func (l *loader) load(ctx context.Context) (*types.Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	there, err := l.read(ctx, machine, used)
+	written, err := l.read(ctx, all, used, cli.WithResolvedPaths(false))
 	if err != nil {
 		return nil, err
 	}
+	if err := l.checkWithin(written); err != nil {
+		return nil, err
+	}
+	// The pins give machines the images, also where only the publisher's shell names them.
+	there, err := l.read(ctx, machine, used, cli.WithConsistency(false))
+	if err != nil {
+		return nil, err
+	}
+	l.pinnedVariables = slices.DeleteFunc(slices.Sorted(maps.Keys(l.required)), func(name string) bool { return all[name] == "" || machine[name] != "" })
 	if sameButImages(p, there) {
 		return p, nil
 	}
@@ -74,7 +89,7 @@ func (l *loader) load(ctx context.Context) (*types.Project, error) {
 		}
 		with := maps.Clone(machine)
 		with[name] = here
-		if changed, err := l.read(ctx, with, map[string]bool{}); err != nil || !sameButImages(changed, there) {
+		if changed, err := l.read(ctx, with, map[string]bool{}, cli.WithConsistency(false)); err != nil || !sameButImages(changed, there) {
 			missing = append(missing, name)
 		}
 	}
@@ -105,14 +120,17 @@ func (l *loader) addDotEnv(env map[string]string, dir string) error {
 }
 
 // read reads the project with some variables, and adds to used those that it names.
-func (l *loader) read(ctx context.Context, env map[string]string, used map[string]bool) (*types.Project, error) {
-	o, err := cli.NewProjectOptions(l.chosen(env), cli.WithEnv(pairs(env)), l.defaultFiles, cli.WithDefaultProfiles(), cli.WithResolvedPaths(true),
+func (l *loader) read(ctx context.Context, env map[string]string, used map[string]bool, more ...cli.ProjectOptionsFn) (*types.Project, error) {
+	options := []cli.ProjectOptionsFn{
+		cli.WithEnv(pairs(env)), l.defaultFiles, cli.WithDefaultProfiles(), cli.WithResolvedPaths(true),
 		cli.WithoutEnvironmentResolution, cli.WithoutLabelsResolution, // such files may be on the machines only
 		cli.WithLoadOptions(func(o *composeloader.Options) {
 			if o.Interpolate != nil {
-				o.Interpolate.Substitute = func(text string, env template.Mapping) (string, error) { return substitute(text, env, used) }
+				o.Interpolate.Substitute = func(text string, env template.Mapping) (string, error) { return l.substitute(text, env, used) }
 			}
-		}))
+		}),
+	}
+	o, err := cli.NewProjectOptions(l.chosen(env), append(options, more...)...)
 	if err != nil {
 		return nil, l.explain(err)
 	}
@@ -166,19 +184,6 @@ func (l *loader) defaultFiles(o *cli.ProjectOptions) error {
 	return api.Errorf(api.CodeInvalid, "%s has no Compose file", l.source).WithHint("name it compose.yaml, or name your files in COMPOSE_FILE")
 }
 
-// substitute replaces the variables of a text. One that is required may be set on the machines
-// only.
-func substitute(text string, env template.Mapping, used map[string]bool) (string, error) {
-	out, err := template.Substitute(text, func(name string) (string, bool) {
-		used[name] = true
-		return env(name)
-	})
-	if _, ok := errors.AsType[*template.MissingRequiredError](err); ok {
-		return "", nil
-	}
-	return out, err
-}
-
 // namesProject reports whether one of the files names the project.
 func namesProject(files []string) bool {
 	return slices.ContainsFunc(files, func(file string) bool {
@@ -186,32 +191,6 @@ func namesProject(files []string) bool {
 		b, err := os.ReadFile(file)
 		return err == nil && yaml.Unmarshal(b, &top) == nil && top.Name != ""
 	})
-}
-
-// sameButImages reports whether two readings of a project differ in the names of images at most.
-func sameButImages(a, b *types.Project) bool {
-	without := func(services types.Services) types.Services {
-		out := types.Services{}
-		for name, s := range services {
-			s.Image, s.Build = "", nil
-			out[name] = s
-		}
-		return out
-	}
-	return a.Name == b.Name && reflect.DeepEqual(without(a.Services), without(b.Services)) && reflect.DeepEqual(without(a.DisabledServices), without(b.DisabledServices)) &&
-		reflect.DeepEqual(a.Volumes, b.Volumes) && reflect.DeepEqual(a.Networks, b.Networks) && reflect.DeepEqual(a.Configs, b.Configs) && reflect.DeepEqual(a.Secrets, b.Secrets)
-}
-
-// addPassedOn adds the variables that services get from the shell under the same name.
-func addPassedOn(used map[string]bool, p *types.Project) {
-	for _, s := range p.AllServices() {
-		for name := range s.Environment {
-			used[name] = true
-		}
-	}
-	for _, s := range p.Secrets {
-		used[s.Environment] = true
-	}
 }
 
 // published returns the path of a file or directory within the project, and whether it is in there.

@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
@@ -47,6 +46,10 @@ const (
 func pinned(ctx context.Context, l *loader, p *types.Project, pin Pin) (override []byte, images []string, err error) {
 	digests, enabled, services := map[string]string{}, map[string]bool{}, map[string]pinnedService{}
 	digest := func(service, image string, on bool) (string, error) {
+		if l.perMachine[image] {
+			return "", api.Errorf(api.CodeInvalid, "the image of service %s depends on a label or on a variable that is not set, so it cannot be pinned", service).
+				WithHint("set the variable here; machines with different images need different versions")
+		}
 		if digests[image] == "" {
 			d, err := pin(ctx, image)
 			if err != nil {
@@ -118,47 +121,9 @@ func publishable(s *types.ServiceConfig) error {
 // uses returns a digest of the published files that a service uses, so that Compose replaces its
 // container when one of them changes. It returns an error if machines would lack a file.
 func (l *loader) uses(p *types.Project, s *types.ServiceConfig) (string, error) {
-	var paths []string
-	add := func(path string, required bool) error {
-		rel, ok := l.published(path)
-		_, err := os.Stat(path)
-		switch {
-		case path == "":
-		case ok && err == nil:
-			paths = append(paths, path)
-		case ok && required:
-			return api.Errorf(api.CodeInvalid, "service %s needs %s, which is not published", s.Name, rel).WithHint("publish a directory that has it")
-		case !ok && strings.HasPrefix(path, filepath.Dir(l.root)): // a relative path out of the project
-			return api.Errorf(api.CodeInvalid, "service %s needs %s, which is not published", s.Name, rel).
-				WithHint("move it into %s, or name its absolute path on the machines", l.source)
-		}
-		return nil // a directory that the engine creates, or a file of the machine
-	}
-	var errs []error
-	for _, v := range s.Volumes {
-		if v.Type == types.VolumeTypeBind {
-			errs = append(errs, add(v.Source, false))
-		}
-	}
-	for _, f := range s.EnvFiles {
-		errs = append(errs, add(f.Path, bool(f.Required)))
-	}
-	for _, f := range s.LabelFiles {
-		errs = append(errs, add(f, true))
-	}
-	for _, r := range s.Secrets {
-		errs = append(errs, add(p.Secrets[r.Source].File, true))
-	}
-	for _, r := range s.Configs {
-		errs = append(errs, add(p.Configs[r.Source].File, true))
-	}
-	for _, err := range errs {
-		if err != nil {
-			return "", err
-		}
-	}
-	if len(paths) == 0 {
-		return "", nil
+	paths, err := l.publishedFor(p, s)
+	if err != nil || len(paths) == 0 {
+		return "", err
 	}
 	slices.Sort(paths)
 	return l.digest(slices.Compact(paths))
@@ -167,7 +132,16 @@ func (l *loader) uses(p *types.Project, s *types.ServiceConfig) (string, error) 
 // digest returns a short digest of files, and of all files in directories.
 func (l *loader) digest(paths []string) (string, error) {
 	sum := sha256.New()
+	root, err := filepath.EvalSymlinks(l.root)
+	if err != nil {
+		return "", err
+	}
 	for _, path := range paths {
+		if target, err := filepath.EvalSymlinks(path); err == nil { // the engine mounts that
+			if rel, err := filepath.Rel(root, target); err == nil && filepath.IsLocal(rel) {
+				path = filepath.Join(l.root, rel)
+			}
+		}
 		err := filepath.WalkDir(path, func(name string, d fs.DirEntry, err error) error {
 			if err != nil || !d.Type().IsRegular() {
 				return err
@@ -190,16 +164,4 @@ func (l *loader) digest(paths []string) (string, error) {
 		}
 	}
 	return hex.EncodeToString(sum.Sum(nil))[:16], nil
-}
-
-// writable returns the published paths that services can write to: they may have data.
-func writable(l *loader, p *types.Project) (paths []string) {
-	for _, s := range p.AllServices() {
-		for _, v := range s.Volumes {
-			if rel, ok := l.published(v.Source); ok && v.Type == types.VolumeTypeBind && !v.ReadOnly {
-				paths = append(paths, rel)
-			}
-		}
-	}
-	return paths
 }

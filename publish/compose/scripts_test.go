@@ -33,6 +33,7 @@ func TestScripts(t *testing.T) {
 	image := e.Image("tool")
 	for name, test := range map[string]func(*machine){
 		"the example keeps its data": exampleKeepsItsData, "a stack of an earlier version": stackOfAnEarlierVersion, "a stack of somebody else": stackOfSomebodyElse,
+		"services come and go": servicesComeAndGo,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -70,6 +71,7 @@ services:
     image: ` + image + `
     pull_policy: never
     network_mode: none
+    stop_signal: SIGKILL
     command: [` + command + `]
     volumes: ["./data:/data", "files:/files"]
 volumes: {files: {}}
@@ -105,7 +107,7 @@ func (m *machine) apply(version, dir string, params map[string]string) error {
 	require.NoError(m, w.AddFS(os.DirFS(dir)))
 	require.NoError(m, w.Close())
 	sum := sha256.Sum256(payload.Bytes())
-	with := map[string]string{"wait": "10"}
+	with := map[string]string{"wait": "60"}
 	maps.Copy(with, params)
 	store, err := versions.Open(filepath.Join(m.dir, "artifacts"))
 	require.NoError(m, err)
@@ -219,4 +221,45 @@ func stackOfSomebodyElse(m *machine) {
 	require.Equal(m, "handorders", m.Podman("exec", "theirs-db-1", "cat", "/name", "/data/orders"))
 	require.NoError(m, m.install("3", good, takeover))
 	require.Equal(m, "toolorders", m.Podman("exec", "theirs-db-1", "cat", "/name", "/data/orders"))
+}
+
+// services writes a project whose services may merge *tool.
+func (m *machine) services(text string) string {
+	return write(m.T, map[string]string{"compose.yaml": "x-tool: &tool {image: 'tool:1', network_mode: none, stop_signal: SIGKILL, command: [sleep, '1000000']}\n" + text})
+}
+
+// servicesComeAndGo replaces a service with an anonymous volume by a migration that fails late, and
+// adds a volume that somebody else has created.
+func servicesComeAndGo(m *machine) {
+	m.name = "till"
+	require.NoError(m, m.install("1", m.services("services: {db: {<<: *tool, container_name: till, volumes: [/data]}}"), nil))
+	m.Podman("exec", "till", "sh", "-c", "echo orders > /data/orders")
+	slow := m.services("services: {migrate: {<<: *tool, container_name: till, restart: 'no', command: [sh, -c, 'sleep 4; exit 3']}}")
+	m.rolledBack(m.install("2", slow, nil), "service migrate: exited with code 3")
+	require.Equal(m, "orders", m.Podman("exec", "till", "cat", "/data/orders"))
+
+	m.Podman("volume", "create", "wages")
+	m.rolledBack(m.install("3", m.services("services: {db: {<<: *tool, volumes: ['v:/v']}}\nvolumes: {v: {name: wages}}"), nil), "volume wages exists")
+	require.NoError(m, m.install("4", m.services("services: {web: {<<: *tool}}"), nil))
+	require.Equal(m, "till-web-1", m.Podman("ps", "--all", "--format", "{{.Names}}", "--filter", "label=redflag.artifact=till"))
+}
+
+// TestPodmanCompose installs with podman-compose, which neither replaces containers nor reports
+// failures.
+func TestPodmanCompose(t *testing.T) {
+	if _, err := exec.LookPath("podman-compose"); err != nil {
+		t.Skip(err)
+	}
+	e := composetest.Start(t, "")
+	e.WithoutDocker()
+	m := &machine{t, e, t.TempDir(), "shop", e.Image("tool"), ""}
+	version := func(command string) string {
+		return m.services("services: {db: {<<: *tool, network_mode: host, volumes: ['./data:/data'], command: [sh, -c, '" + command + "']}, debug: {<<: *tool, network_mode: host, profiles: [debug]}}")
+	}
+	require.NoError(t, m.install("1", version("trap exit TERM; echo start >>/data/log; sleep 1000000 & wait"), nil))
+	err := m.install("2", version("PASSWORD=secret; exit 3"), nil)
+	m.rolledBack(err, "service db: exited with code 3")
+	require.NotContains(t, err.Error(), "secret")
+	require.Equal(t, "shop_db_1", m.running("shop"))
+	require.Equal(t, "start\nstart", m.Podman("exec", "shop_db_1", "cat", "/data/log"))
 }

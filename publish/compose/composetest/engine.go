@@ -50,6 +50,7 @@ func Start(t *testing.T, registriesConf string) *Engine {
 	// As root podman raises the limits of a container above its own, which a machine may forbid,
 	// and crun refuses machines with both versions of control groups.
 	conf := "[containers]\ndefault_ulimits = [\"nofile=1024:1024\", \"nproc=1024:1024\"]\n"
+	conf += fmt.Sprintf("[network]\nnetwork_config_dir = %q\n", e.path("networks"))
 	if _, err := exec.LookPath("runc"); err == nil {
 		conf += "[engine]\nruntime = \"runc\"\n"
 	}
@@ -69,6 +70,26 @@ func Start(t *testing.T, registriesConf string) *Engine {
 	require.NoError(t, os.WriteFile(e.path("bin", "docker"), []byte(docker), 0o700))
 	t.Setenv("PATH", e.path("bin")+":"+os.Getenv("PATH"))
 	return e
+}
+
+// podmanScript runs podman without the project's network: podman-compose 1.0.3 adds that whatever
+// network_mode says, and a test must not create a bridge on the machine.
+const podmanScript = `#!/bin/sh
+case $1 in compose) exit 1 ;; network) exit 0 ;; esac
+for arg; do
+  shift
+  case "$last $arg " in *"--net "* | *"--network-alias "*) ;; *) set -- "$@" "$arg" ;; esac
+  last=$arg
+done
+CONTAINERS_CONF=%s exec %s "$@"
+`
+
+// WithoutDocker makes the engine that of a machine which has only podman.
+func (e *Engine) WithoutDocker() {
+	e.tb.Helper()
+	podman := fmt.Sprintf(podmanScript, e.path("containers.conf"), strings.Join(e.command().Args, " "))
+	require.NoError(e.tb, os.WriteFile(e.path("bin", "podman"), []byte(podman), 0o700))
+	require.NoError(e.tb, os.WriteFile(e.path("bin", "docker"), []byte("#!/bin/sh\nexit 1\n"), 0o700))
 }
 
 func (e *Engine) path(elem ...string) string {
