@@ -57,7 +57,7 @@ var rooms = map[string][][]string{
 		{"nodes", "settings"},
 		{"identity", "logs", "payloads", "presence"},
 		{"events", "mirror"},
-		{"patchsets"},
+		{"images", "patchsets"},
 		{"agents", "health", "members", "snapshots", "swarms"},
 		{"metrics", "polls", "rollouts"},
 		{"leader"},

@@ -49,7 +49,7 @@ func newImageRegistry(t *testing.T, on *netlab.Host, addr, upstream string) *ima
 		}
 	}
 	dir := t.TempDir()
-	config := fmt.Sprintf("version: 0.1\nlog: {level: info}\nstorage:\n  filesystem: {rootdirectory: %s}\nhttp: {addr: %q}\n", filepath.Join(dir, "data"), addr)
+	config := fmt.Sprintf("version: 0.1\nlog: {level: info}\nstorage:\n  delete: {enabled: true}\n  filesystem: {rootdirectory: %s}\nhttp: {addr: %q}\n", filepath.Join(dir, "data"), addr)
 	if upstream != "" {
 		config += fmt.Sprintf("proxy: {remoteurl: %q}\n", upstream)
 	}

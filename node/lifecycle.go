@@ -21,6 +21,7 @@ import (
 	"redflag/node/events"
 	"redflag/node/health"
 	"redflag/node/identity"
+	"redflag/node/images"
 	"redflag/node/leader"
 	"redflag/node/logs"
 	"redflag/node/members"
@@ -217,8 +218,10 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker,
 		Dial:   func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
 		Upload: n.upload, Download: n.download, Logger: n.log,
-		Pinned: func(sha256 string) bool { return n.patchsets.Pinned(sha256) },
+		Pinned:    func(sha256 string) bool { return n.patchsets.Pinned(sha256) || n.images.Pinned(sha256) },
+		Published: func(o api.ImageObject) (mirror.PublishedPart, bool) { return n.images.Published(o) },
 	})
+	n.images = images.New(images.Config{Replica: n.replica, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
 	n.patchsets = patchsets.New(patchsets.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Logger: n.log})
 	n.swarms = swarms.New(swarms.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Upload: n.upload, Download: n.download, Logger: n.log,
@@ -297,7 +300,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	g.Go(func() error { return n.serveAPI(ctx, apiLn) })
 	for _, part := range []func(context.Context) error{
 		n.followSettings, n.sweep,
-		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run,
+		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run,
 		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },
 		n.health.Run, n.rollouts.KeepHistory,

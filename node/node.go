@@ -20,6 +20,7 @@ import (
 	"redflag/node/events"
 	"redflag/node/health"
 	"redflag/node/identity"
+	"redflag/node/images"
 	"redflag/node/leader"
 	"redflag/node/logs"
 	"redflag/node/members"
@@ -74,6 +75,7 @@ type Node struct {
 	metadata  *metadata.Metadata
 	payloads  *payloads.Store
 	mirror    *mirror.Mirror
+	images    *images.Keeper
 	patches   *patches.Patches
 	patchsets *patchsets.PatchSets
 	swarms    *swarms.Tracker

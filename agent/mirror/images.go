@@ -26,7 +26,7 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 		}
 		client := &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}
 		err = client.Do(ctx, http.MethodPost, mirror.PathImages, o, &d)
-		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound || code == api.CodeInvalid {
+		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
 		}
 	}

@@ -129,7 +129,8 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return n.ID, nil
 		}
-		if code := api.CodeOf(err); ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound || code == api.CodeTooLarge {
+		// Another node may keep an image that its registry has deleted.
+		if code := api.CodeOf(err); ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound && !c.Restricted() || code == api.CodeTooLarge {
 			break // another node cannot help
 		}
 	}

@@ -119,3 +119,16 @@ func (x *index) explain(d *api.Desired, a *assignment, ordinal uint32) {
 		d.Due = true
 	}
 }
+
+// AssignedVersions returns the versions of an artifact that are assigned, and those that rollbacks
+// would return to. That of the newest assignment comes first.
+func (m *Machine) AssignedVersions(artifact string) (versions []string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, a := range m.index.assignments {
+		if a.row.Artifact == artifact && !slices.Contains(versions, a.row.Version) {
+			versions = append(versions, a.row.Version)
+		}
+	}
+	return versions
+}

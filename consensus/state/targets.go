@@ -58,6 +58,19 @@ func SignedArtifact(file []byte, name, version string) (api.Artifact, Metadata, 
 	return a, Metadata{Version: all.Signed.Version, Bytes: file}, nil
 }
 
+// SignedVersions returns the versions in targets metadata of the state, in no order and without
+// deltas.
+func SignedVersions(file []byte) (versions []api.TargetCustom) {
+	var all signedTargets
+	_ = json.Unmarshal(file, &all) // a role without a file has none
+	for path, t := range all.Signed.Targets {
+		if t.Custom != nil && path == api.TargetPath(t.Custom.Name, t.Custom.Version) {
+			versions = append(versions, *t.Custom)
+		}
+	}
+	return versions
+}
+
 // signedFile returns a file that an operator has signed, with the version in it, or nil if there is
 // none. With another version, the operator's next file could not follow.
 func signedFile(file []byte) *Metadata {

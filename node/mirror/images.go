@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -25,22 +26,56 @@ func (m *Mirror) Image(r *http.Request) (any, error) {
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
 		return nil, api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
 	}
-	return m.describe(registry.Authorized(r), o) //nolint:contextcheck // it is the request's
+	return m.grant(registry.Authorized(r), o) //nolint:contextcheck // it is the request's
 }
 
-func (m *Mirror) describe(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
-	if !m.allowed().AllowsHost(o.Registry) {
+// PublishedPart is a manifest or a blob of an image that a published version runs.
+type PublishedPart struct {
+	api.Content
+	// Public says that the registry has given it to everybody.
+	Public bool
+}
+
+// grant describes an object if the caller may have it. The registry decides. A part of a published
+// version that the registry has deleted is for those who can read its repository; if it was public,
+// it is for everybody unless the registry demands credentials now.
+func (m *Mirror) grant(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+	kept, published := m.published(o)
+	wait := describeWait
+	if published && kept.Public {
+		wait = publishedWait
+	}
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, registryKey{}, o.Registry), wait)
+	defer cancel()
+	d, err := m.Describe(ctx, o)
+	if err == nil || !published || errors.Is(err, registry.ErrRefused) {
+		return d, err
+	}
+	if kept.Public || api.CodeOf(err) == api.CodeNotFound && m.registries.CanRead(ctx, o) {
+		return api.ImageDescriptor{Content: kept.Content}, nil
+	}
+	return d, err
+}
+
+// Allows reports whether this node may fetch from a registry.
+func (m *Mirror) Allows(host string) bool { return m.allowed().AllowsHost(host) }
+
+// Describe asks an allowed registry about an object.
+func (m *Mirror) Describe(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+	if !m.Allows(o.Registry) {
 		return api.ImageDescriptor{}, api.Errorf(api.CodeDenied, "nodes may not fetch from %s", o.Registry).
 			WithHint("allow it: redflag mirror origins --allow %s", o.Registry)
 	}
-	ctx, cancel := context.WithTimeout(ctx, describeWait)
-	defer cancel()
 	return m.registries.Head(context.WithValue(ctx, registryKey{}, o.Registry), o)
 }
 
-// describeWait is how long an agent waits for a registry's answer. Agents take a node for
-// silent that needs longer.
-const describeWait = 6 * time.Second
+const (
+	// describeWait is how long an agent waits for a registry's answer. Agents take a node for
+	// silent that needs longer.
+	describeWait = 6 * time.Second
+	// publishedWait replaces it where the node can do without the answer.
+	publishedWait = 1500 * time.Millisecond
+)
 
 // checkGrant returns an error if a member requests content from a registry that does not give
 // it to everybody under the name that the member knows. Otherwise a machine could read private
@@ -61,7 +96,7 @@ func (m *Mirror) checkGrant(ctx context.Context, sha256 string, origins []string
 		if o.SHA256() != sha256 {
 			continue
 		}
-		if _, err = m.describe(ctx, o); err == nil {
+		if _, err = m.grant(ctx, o); err == nil {
 			return nil
 		}
 	}

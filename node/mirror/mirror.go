@@ -33,6 +33,7 @@ type Mirror struct {
 	upload     *ratelimit.Bucket
 	download   *ratelimit.Bucket
 	pinned     func(sha256 string) bool
+	published  func(api.ImageObject) (PublishedPart, bool)
 	log        hclog.Logger
 
 	store   *mirror.Store
@@ -63,7 +64,9 @@ type Config struct {
 	Upload, Download *ratelimit.Bucket
 	// Pinned reports whether content must not be evicted.
 	Pinned func(sha256 string) bool
-	Logger hclog.Logger
+	// Published finds a part of an image that the nodes keep for a published version.
+	Published func(api.ImageObject) (PublishedPart, bool)
+	Logger    hclog.Logger
 }
 
 // maxTransfers is the number of contents that a node receives from origins and other
@@ -74,7 +77,7 @@ const maxTransfers = 8
 func New(cfg Config) *Mirror {
 	m := &Mirror{
 		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, members: cfg.Members, upload: cfg.Upload, download: cfg.Download, pinned: cfg.Pinned, log: cfg.Logger.Named("mirror"),
-		slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
+		published: cfg.Published, slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.reach = newReach(m.ctx, &m.work)

@@ -1,0 +1,168 @@
+// Package images keeps the container images of published versions in each region, for as long as
+// a machine may install such a version or roll back to it: registries delete old images.
+//
+// It must never hold credentials for a registry: a private image is kept once a machine has
+// pulled it.
+package images
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/backoff"
+	"redflag/durable"
+	"redflag/node/metadata"
+	"redflag/node/mirror"
+	"redflag/node/replica"
+	"redflag/telemetry"
+)
+
+const (
+	// lookInterval is the time between two looks for new versions and missing parts.
+	lookInterval = 2 * time.Second
+	// A part that could not be fetched is tried again after retryInterval, or after
+	// refusedInterval if its registry does not give it to everybody.
+	retryInterval   = time.Minute
+	refusedInterval = 30 * time.Minute
+	publicFile      = "public-images.json"
+	maxPublicFile   = 64 << 20 // bytes
+)
+
+// Config configures a Keeper. Every field is required.
+type Config struct {
+	Replica  *replica.Replica
+	Metadata *metadata.Metadata
+	Mirror   *mirror.Mirror
+	Logger   hclog.Logger
+}
+
+// Keeper is the part of a node that keeps images. It is safe for concurrent use.
+type Keeper struct {
+	cfg Config
+
+	mu   sync.Mutex
+	plan plan // replaced, never changed
+	// public has the parts that their registry has given to everybody, by URL. It is on the
+	// disk too, because the registry cannot be asked after it has deleted them.
+	public map[string]api.Content
+}
+
+// New returns a Keeper. The caller must call Run.
+func New(cfg Config) *Keeper {
+	cfg.Logger = cfg.Logger.Named("images")
+	k := &Keeper{cfg: cfg}
+	b, err := durable.ReadFile(cfg.Replica.Path(publicFile), maxPublicFile)
+	if err != nil || json.Unmarshal(b, &k.public) != nil || k.public == nil {
+		k.public = map[string]api.Content{} // registries are asked again
+	}
+	return k
+}
+
+// Pinned reports whether a published version needs a content.
+func (k *Keeper) Pinned(sha256 string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.plan.pinned[sha256]
+}
+
+// Published returns a part of an image that is kept, under the name that the version has for it.
+func (k *Keeper) Published(o api.ImageObject) (mirror.PublishedPart, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p, ok := k.plan.parts[o]
+	if c, public := k.public[o.URL()]; public {
+		return mirror.PublishedPart{Content: c, Public: true}, ok
+	}
+	return mirror.PublishedPart{Content: p.Content()}, ok && p.Size > 0
+}
+
+// Run follows the published versions and fetches their images, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	var work sync.WaitGroup
+	defer work.Wait()
+	planned := make(chan plan, 1)
+	defer close(planned)
+	work.Go(func() { // a layer can take hours, and new versions must be pinned meanwhile
+		retry := map[api.ImageObject]time.Time{}
+		for p := range planned {
+			k.fetchAll(ctx, p, retry)
+		}
+	})
+	planner := planner{cfg: k.cfg}
+	for ctx.Err() == nil {
+		p := planner.next()
+		k.mu.Lock()
+		k.plan = p
+		k.mu.Unlock()
+		select {
+		case planned <- p:
+		default:
+		}
+		backoff.Sleep(ctx, lookInterval)
+	}
+	return nil
+}
+
+// fetchAll gets the missing parts of a plan. retry has the time of the next try for those that
+// have failed.
+func (k *Keeper) fetchAll(ctx context.Context, p plan, retry map[api.ImageObject]time.Time) {
+	maps.DeleteFunc(retry, func(_ api.ImageObject, at time.Time) bool { return time.Now().After(at) })
+	for o, part := range p.parts {
+		if _, waits := retry[o]; waits || ctx.Err() != nil {
+			continue
+		}
+		switch err := k.fetch(ctx, part); {
+		case err == nil, ctx.Err() != nil:
+		case api.CodeOf(err) == api.CodeNotFound:
+			retry[o] = time.Now().Add(refusedInterval)
+		default:
+			retry[o] = time.Now().Add(retryInterval)
+			k.cfg.Logger.Warn("part of a published image not fetched", "object", o.URL(), telemetry.KeyError, err)
+		}
+	}
+}
+
+// fetch finds out whether a part is public, and gets it if this node has to.
+func (k *Keeper) fetch(ctx context.Context, p part) error {
+	known, _ := k.Published(p.Object)
+	if !known.Public {
+		d, err := k.cfg.Mirror.Describe(ctx, p.Object)
+		if err != nil {
+			return err
+		}
+		known.Content = d.Content
+		if err := k.notePublic(p.Object, d.Content); err != nil {
+			return err
+		}
+	}
+	if !p.local {
+		return nil
+	}
+	return k.cfg.Mirror.Keep(ctx, known.Content)
+}
+
+// notePublic records a public part, and forgets those that are neither needed nor here.
+func (k *Keeper) notePublic(o api.ImageObject, c api.Content) error {
+	k.mu.Lock()
+	public, pinned := maps.Clone(k.public), k.plan.pinned
+	k.mu.Unlock()
+	maps.DeleteFunc(public, func(_ string, c api.Content) bool { return !pinned[c.SHA256] && !k.cfg.Mirror.Complete(c) })
+	public[o.URL()] = c
+	b, err := json.Marshal(public)
+	if err != nil {
+		return err
+	}
+	if err := durable.WriteFile(k.cfg.Replica.Path(publicFile), b, 0o600); err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.public = public
+	return nil
+}

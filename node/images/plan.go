@@ -1,0 +1,140 @@
+package images
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/registry"
+)
+
+const (
+	// Images of published versions may take one in quotaShare bytes of a node's mirror. The rest
+	// is for packages and for other images.
+	quotaShare = 2
+	// archInterval is how long the architectures of the region's machines are remembered.
+	archInterval = time.Minute
+)
+
+// plan has the parts of the images that are kept.
+type plan struct {
+	parts  map[api.ImageObject]part
+	pinned map[string]bool // by SHA-256
+}
+
+// part is a manifest or a blob. The size of an image's first manifest is 0 until it is here.
+type part struct {
+	registry.Part
+	local bool // this node has it or must fetch it; otherwise another node of the region must
+}
+
+// planner makes plans from the replicated state and the manifests on this node. It sends no
+// requests, and is not safe for concurrent use.
+type planner struct {
+	cfg       Config
+	signed    catalog
+	manifests map[api.ImageObject]manifest
+	archs     []string
+	archsAt   time.Time
+	leftOut   int // number of images that did not fit into the last plan
+}
+
+type manifest struct {
+	size  int64
+	parts []registry.Part
+}
+
+// next returns the current plan. It grows as manifests arrive, which name further parts.
+func (p *planner) next() plan {
+	out := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}}
+	room := p.cfg.Replica.Settings().Bytes(api.SettingNodeMirror) / quotaShare
+	read, leftOut := map[api.ImageObject]manifest{}, 0
+	for _, image := range p.images() {
+		if !p.cfg.Mirror.Allows(image.Registry) {
+			continue
+		}
+		if !out.add(p.partsOf(image, read), &room) {
+			leftOut++
+		}
+	}
+	if leftOut > p.leftOut {
+		p.cfg.Logger.Warn("images of published versions are not kept: raise the quota", "images", leftOut, "setting", api.SettingNodeMirror)
+	}
+	p.manifests, p.leftOut = read, leftOut
+	return out
+}
+
+// add adds an image if it fits into room, and subtracts its bytes from that. Parts that it shares
+// with other images count once.
+func (p plan) add(image []part, room *int64) bool {
+	left := *room
+	for _, one := range image {
+		if one.local && !p.pinned[one.Object.SHA256()] {
+			if left -= one.Size; left < 0 {
+				return false
+			}
+		}
+	}
+	for _, one := range image {
+		p.parts[one.Object], p.pinned[one.Object.SHA256()] = one, true
+	}
+	*room = left
+	return true
+}
+
+// partsOf returns the known parts of an image that machines of this region can run or have
+// pulled. It adds the manifests to read.
+func (p *planner) partsOf(image api.ImageObject, read map[api.ImageObject]manifest) []part {
+	parts := []part{{Part: registry.Part{Object: image}, local: true}}
+	for i := 0; i < len(parts) && len(parts) <= registry.MaxParts; i++ {
+		m, ok := p.manifest(parts[i].Part)
+		if !ok {
+			continue
+		}
+		read[parts[i].Object], parts[i].Size = m, m.size
+		for _, named := range m.parts {
+			c := named.Content()
+			if c.SHA256 == "" || c.Size == 0 {
+				continue // the mesh does not carry these
+			}
+			if here := p.cfg.Mirror.Complete(c); here || named.Platform == nil || slices.ContainsFunc(p.architectures(), named.RunsOn) {
+				parts = append(parts, part{named, here || named.Object.Kind == api.ImageManifests || p.cfg.Mirror.Responsible(c)})
+			}
+		}
+	}
+	return parts
+}
+
+// manifest reads a part if it is a manifest, and on this node.
+func (p *planner) manifest(of registry.Part) (manifest, bool) {
+	if m, ok := p.manifests[of.Object]; ok || of.Object.Kind != api.ImageManifests || !p.cfg.Mirror.Complete(of.Content()) {
+		return m, ok
+	}
+	file, err := p.cfg.Mirror.Content(of.Content())
+	if err != nil {
+		return manifest{}, false
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, registry.MaxManifest))
+	if err != nil {
+		return manifest{}, false
+	}
+	parsed, _ := registry.ParseManifest(of.Object, text) // in an unknown format it has no parts
+	return manifest{int64(len(text)), parsed.Parts}, true
+}
+
+// architectures returns those of the machines in this region.
+func (p *planner) architectures() []string {
+	if time.Since(p.archsAt) > archInterval {
+		found := map[string]bool{}
+		p.cfg.Replica.State().EachAgent(func(a *api.Agent) {
+			if a.Region == p.cfg.Replica.Region && a.RevokedAt.IsZero() {
+				found[a.Labels[api.LabelArch]] = true
+			}
+		})
+		p.archs, p.archsAt = slices.Collect(maps.Keys(found)), time.Now()
+	}
+	return p.archs
+}

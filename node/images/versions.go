@@ -1,0 +1,67 @@
+package images
+
+import (
+	"maps"
+	"slices"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/trust"
+)
+
+// catalog has the images that operators have signed.
+type catalog struct {
+	metadata map[string]int64               // the versions of the files that it was read from
+	images   map[string]map[string][]string // by artifact and version
+}
+
+// images returns the images to keep, the most important first.
+func (p *planner) images() []api.ImageObject {
+	if now := p.cfg.Replica.State().TrustVersions(); !maps.Equal(now, p.signed.metadata) {
+		p.signed = catalog{metadata: now, images: map[string]map[string][]string{}}
+		for _, role := range append(p.cfg.Metadata.Delegated(), state.RoleTargets) {
+			file, _ := p.cfg.Metadata.Current(role)
+			for _, target := range state.SignedVersions(file) {
+				p.signed.add(target)
+			}
+		}
+	}
+	return p.signed.needed(p.cfg.Replica.State().AssignedVersions)
+}
+
+func (c *catalog) add(target api.TargetCustom) {
+	if target.Install == nil || len(target.Install.Images) == 0 {
+		return
+	}
+	if c.images[target.Name] == nil {
+		c.images[target.Name] = map[string][]string{}
+	}
+	c.images[target.Name][target.Version] = target.Install.Images
+}
+
+// needed returns the images of each artifact's newest version and of its assigned versions. Each
+// artifact's first version comes before any second one, so that the oldest lose if room is short.
+func (c *catalog) needed(assigned func(artifact string) []string) []api.ImageObject {
+	var byRank [][]api.ImageObject
+	for _, artifact := range slices.Sorted(maps.Keys(c.images)) {
+		newest := slices.MaxFunc(slices.Collect(maps.Keys(c.images[artifact])), func(a, b string) int {
+			order, _ := trust.CompareVersions(a, b) // signed versions are valid
+			return order
+		})
+		versions := assigned(artifact)
+		if !slices.Contains(versions, newest) { // what machines run now comes first
+			versions = slices.Insert(versions, min(1, len(versions)), newest)
+		}
+		for rank, version := range versions {
+			if rank == len(byRank) {
+				byRank = append(byRank, nil)
+			}
+			for _, image := range c.images[artifact][version] {
+				if o, err := api.PinnedImage(image); err == nil {
+					byRank[rank] = append(byRank[rank], o)
+				}
+			}
+		}
+	}
+	return slices.Concat(byRank...)
+}
