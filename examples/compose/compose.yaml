@@ -6,6 +6,7 @@ services:
     image: busybox:1.37
     network_mode: host
     command: [httpd, -f, -p, "${LISTEN}", -h, /www]
+    stop_grace_period: 1s # httpd ignores the request to stop
     volumes:
       - ./www:/www:ro
       - ./data:/data
