@@ -15,12 +15,18 @@ type Patch struct {
 	Held      int      `json:"held"`   // of these, those whose administrator keeps the old version
 	// Since is when a scan first found this version; zero if that is not known.
 	Since time.Time `json:"since,omitzero"`
+	// Fixes is what the update fixes on any of these machines.
+	Fixes
 }
 
 // PatchList is a page of patches. The counts are those of all selected agents, whatever the
 // page and the filter by package.
 type PatchList struct {
 	PatchCounts
+	// Unsure counts the updates that may fix more than is known, whatever the filter by CVE.
+	// Unread are those of them whose changelog the nodes have yet to read.
+	Unsure int `json:"unsure,omitempty"`
+	Unread int `json:"unread,omitempty"`
 	// Items is sorted: security updates first, then those that most agents lack.
 	Items []Patch `json:"items"`
 	Next  string  `json:"next,omitempty"`
@@ -58,4 +64,6 @@ type PatchAgent struct {
 	// Installed and Candidate are the versions of the package that the request names.
 	Installed string `json:"installed,omitempty"`
 	Candidate string `json:"candidate,omitempty"`
+	// Fixing names the packages whose updates fix a CVE that the request names.
+	Fixing string `json:"fixing,omitempty"`
 }

@@ -72,6 +72,7 @@ const (
 	SettingCertificateLife SettingKey = "trust.certificate_life"
 	SettingMirrorOrigins   SettingKey = "mirror.origins"
 	SettingMirrorRegions   SettingKey = "mirror.other_regions"
+	SettingChangelogs      SettingKey = "mirror.changelogs"
 	SettingNodeMirror      SettingKey = "node.mirror_quota"
 	SettingAgentMirror     SettingKey = "agent.mirror_quota"
 	SettingAgentPackages   SettingKey = "agent.packages"
@@ -216,6 +217,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingCertificateLife, Type: SettingDuration, Default: "168h", Min: "10s", Max: "8784h", Scope: ScopeCluster, Description: "validity of a node's or an agent's certificate; it is renewed after two thirds of it"},
 	{Key: SettingMirrorOrigins, Type: SettingText, Unit: "hosts, such as deb.example.org, packages.example.org:8080 or 10.20.0.0/16", Check: checkOrigins, Scope: ScopeRegion, Description: "hosts from which nodes fetch packages for their region, and private networks in which these hosts may be; empty for none"},
 	{Key: SettingMirrorRegions, Type: SettingBool, Default: "false", Scope: ScopeRegion, Description: "whether a region's node looks for a package in the other regions before it uses the origin"},
+	{Key: SettingChangelogs, Type: SettingBool, Default: "true", Scope: ScopeRegion, Description: "whether a region's nodes fetch updates before they are approved, to read which CVEs they fix"},
 	{Key: SettingNodeMirror, Type: SettingBytes, Default: "20GiB", Min: "1MiB", Max: "1024TiB", Scope: ScopeNode, Description: "disk for packages on a node; beyond it the least recently used are deleted"},
 	{Key: SettingAgentPackages, Type: SettingText, Unit: "on or off", Check: checkPackages, Scope: ScopeAgent, Description: "whether apt and dnf on a machine fetch packages by the mesh, where the agent runs with --os-updates; empty to leave the machine as it is"},
 	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},

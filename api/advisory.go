@@ -1,0 +1,64 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// FixSeverity is how the distribution rates an update: the urgency in a Debian changelog, or the
+// severity of an advisory. It is empty if the distribution does not say.
+type FixSeverity string
+
+// The severities of updates.
+const (
+	FixLow      FixSeverity = "low"
+	FixMedium   FixSeverity = "medium"
+	FixHigh     FixSeverity = "high"
+	FixCritical FixSeverity = "critical"
+)
+
+// Max returns the higher of two severities.
+func (s FixSeverity) Max(other FixSeverity) FixSeverity {
+	order := []FixSeverity{FixLow, FixMedium, FixHigh, FixCritical}
+	if slices.Index(order, other) > slices.Index(order, s) {
+		return other
+	}
+	return s
+}
+
+// Fixes says what an update fixes, according to its changelog and advisories. It does not say that a
+// machine is vulnerable without the update, nor that it is safe with it.
+type Fixes struct {
+	// CVEs are named for the versions after the installed one, the newest first. Listings may
+	// shorten the list; CVECount is its whole length.
+	CVEs     []string    `json:"cves,omitempty"`
+	CVECount int         `json:"cve_count,omitempty"`
+	Severity FixSeverity `json:"severity,omitempty"`
+	// Incomplete says why the update may fix more, such as a changelog that is cut.
+	Incomplete string `json:"incomplete,omitempty"`
+	// Reading says that the nodes have yet to read the changelog.
+	Reading bool `json:"reading,omitempty"`
+}
+
+// Add adds what another update fixes.
+func (f *Fixes) Add(other Fixes) {
+	all := slices.Concat(f.CVEs, other.CVEs)
+	slices.SortFunc(all, func(a, b string) int {
+		const year = len("CVE-2026")
+		return cmp.Or(cmp.Compare(b[:min(year, len(b))], a[:min(year, len(a))]), cmp.Compare(len(b), len(a)), cmp.Compare(b, a))
+	})
+	f.CVEs = slices.Compact(all)
+	f.CVECount, f.Severity = len(f.CVEs), f.Severity.Max(other.Severity)
+	f.Incomplete, f.Reading = cmp.Or(f.Incomplete, other.Incomplete), f.Reading || other.Reading
+}
+
+// ParseCVE returns the ID of a CVE in upper case, or a CodeInvalid error.
+func ParseCVE(s string) (string, error) {
+	id := strings.ToUpper(strings.TrimSpace(s))
+	f := strings.Split(id, "-")
+	if len(f) != 3 || f[0] != "CVE" || len(f[1]) != 4 || len(f[2]) < 4 || strings.Trim(f[1]+f[2], "0123456789") != "" {
+		return "", Errorf(CodeInvalid, "%.40q is not the ID of a CVE", s).WithHint("write such as CVE-2024-3094")
+	}
+	return id, nil
+}
