@@ -143,6 +143,7 @@ fuzz: ## Run each fuzz target for FUZZTIME (default 10s)
 # Go 1.27).
 FUZZ_CI := repomd:FuzzParseIndex:100000 repomd:FuzzPackages:20000 sources:FuzzRelease:100000 sources:FuzzPackages:50000 api:FuzzPatchSet:100000 api:FuzzStrangersBody:100000 api:FuzzContent:100000 api:FuzzImageObject:100000 api:FuzzCorrelation:100000 \
   api:FuzzSignatureOf:100000 registry:FuzzManifest:20000 api:FuzzOperatorKey:100000 api:FuzzValues:20000 \
+  api:FuzzPackageReport:20000 repomd:FuzzAdvisories:20000 sources/changelog:FuzzDeb:10000 sources/changelog:FuzzRPM:20000 \
   trust/pki:FuzzParseRegistrationToken:100000 trust/pki:FuzzSign:100000 \
   trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 notify:FuzzMail:5000 \
   agent/swarm:FuzzDiscovery:100000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \

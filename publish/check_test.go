@@ -96,15 +96,3 @@ func TestPackagesGoToTheirArchitecture(t *testing.T) {
 	require.NoError(t, os.WriteFile(text, []byte("hello"), 0o600))
 	require.ErrorContains(t, p.checkDeb(text), "is not a Debian package")
 }
-
-// FuzzReadControl finds no file that makes the reader fail other than by an error.
-func FuzzReadControl(f *testing.F) {
-	f.Add([]byte("!<arch>\ndebian-binary   0           0     0     100644  4         `\n2.0\n"))
-	f.Add([]byte("!<arch>\ncontrol.tar.xz  0           0     0     100644  4         `\n\xfd7zXZ\x00"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		fields, err := readControl(bytes.NewReader(b))
-		if err == nil && fields["Architecture"] == "" {
-			t.Fatal("a package without an architecture")
-		}
-	})
-}

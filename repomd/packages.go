@@ -44,9 +44,18 @@ func Spec(name, version, arch string) string { return name + "-" + version + "."
 // Packages calls each with the packages in a list of the kind KindPrimary, which may be
 // compressed. It leaves out packages without a SHA-256, and those in other repositories.
 func Packages(r io.Reader, each func(Package)) error {
+	return elements(r, "package", func(e *element) {
+		if p, ok := e.read(); ok {
+			each(p)
+		}
+	})
+}
+
+// elements calls each with the XML elements of a name in a list, which may be compressed.
+func elements[E any](r io.Reader, name string, each func(*E)) error {
 	plain, done, err := Unpack(r)
 	if err != nil {
-		return fmt.Errorf("unpack the list of packages: %w", err)
+		return fmt.Errorf("unpack the list of %ss: %w", name, err)
 	}
 	defer done()
 	in := &meter{in: plain, total: maxList, part: maxPackage}
@@ -56,19 +65,17 @@ func Packages(r io.Reader, each func(Package)) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("read the list of packages: %w", err)
+			return fmt.Errorf("read the list of %ss: %w", name, err)
 		}
 		start, ok := token.(xml.StartElement)
-		if !ok || start.Name.Local != "package" {
+		if !ok || start.Name.Local != name {
 			continue
 		}
-		var e element
+		var e E
 		if err := dec.DecodeElement(&e, &start); err != nil {
-			return fmt.Errorf("read the list of packages: %w", err)
+			return fmt.Errorf("read the list of %ss: %w", name, err)
 		}
-		if p, ok := e.read(); ok {
-			each(p)
-		}
+		each(&e)
 		in.part = maxPackage
 	}
 }
@@ -89,11 +96,16 @@ type element struct {
 	Location location `xml:"location"`
 }
 
-func (e *element) read() (Package, bool) {
-	version := e.Version.Version + "-" + e.Version.Release
-	if e.Version.Epoch != "" && e.Version.Epoch != "0" {
-		version = e.Version.Epoch + ":" + version
+// fullVersion returns a version as dnf prints it.
+func fullVersion(epoch, version, release string) string {
+	if epoch != "" && epoch != "0" {
+		version = epoch + ":" + version
 	}
+	return version + "-" + release
+}
+
+func (e *element) read() (Package, bool) {
+	version := fullVersion(e.Version.Epoch, e.Version.Version, e.Version.Release)
 	p := Package{Name: e.Name, Arch: e.Arch, Version: version, File: File{Path: e.Location.Href, SHA256: e.Checksum.Value, Size: e.Size.Package}}
 	ok := api.ValidPackage(p.Name) && api.ValidPackage(p.Arch) && api.ValidPackageVersion(p.Version) &&
 		e.Checksum.Type == "sha256" && api.ValidSHA256(p.SHA256) && p.Size > 0 &&

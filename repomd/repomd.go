@@ -33,7 +33,7 @@ const (
 const KindPrimary = "primary"
 
 // used are the kinds of files with which dnf works, unless a plugin needs others.
-var used = []string{KindPrimary, "filelists", "updateinfo", "modules", "group", "group_gz", "prestodelta"}
+var used = []string{KindPrimary, "filelists", KindUpdateinfo, "modules", "group", "group_gz", "prestodelta"}
 
 // ErrIndex says that an index cannot be used.
 var ErrIndex = errors.New("unusable " + IndexName)

@@ -1,0 +1,68 @@
+// Package pkgversion compares the versions of packages as their package managers do, and with
+// versions as people write them.
+//
+// It must never run a package manager.
+package pkgversion
+
+import (
+	"strings"
+
+	debian "github.com/knqyf263/go-deb-version"
+	rpm "github.com/knqyf263/go-rpm-version"
+
+	"redflag/api"
+)
+
+// KindOf returns the kind of the packages that a package manager installs.
+func KindOf(manager string) api.PackageKind {
+	if manager == "" || manager == "apt" {
+		return api.PackageDeb
+	}
+	return api.PackageRPM
+}
+
+// Check returns a CodeInvalid error for a version that cannot be compared.
+func Check(version string) error {
+	if _, err := debian.NewVersion(version); err != nil || !api.ValidPackageVersion(version) {
+		return api.Errorf(api.CodeInvalid, "%.130q is not the version of a package", version)
+	}
+	return nil
+}
+
+// Older reports whether version a sorts before version b. Debian's order applies to all kinds but
+// RPM, and a malformed version is neither older nor newer in it.
+func Older(kind api.PackageKind, a, b string) bool {
+	if kind == api.PackageRPM {
+		return rpm.NewVersion(a).LessThan(rpm.NewVersion(b))
+	}
+	first, err := debian.NewVersion(a)
+	second, err2 := debian.NewVersion(b)
+	return err == nil && err2 == nil && first.LessThan(second)
+}
+
+// Below reports whether an installed version is older than one that a person has written. Few
+// people know the epoch of a package, the number before a colon: without one in limit, it does not
+// count.
+func Below(kind api.PackageKind, installed, limit string) bool {
+	return Older(kind, epochLike(installed, limit), limit)
+}
+
+// Matches reports whether an installed version begins with all parts of wanted: 5.6.1 matches
+// 1:5.6.1-2, but not 5.6.10. Debian names a return to an older release like 5.6.1+really5.4.5-1,
+// which matches 5.4.5 and not 5.6.1.
+func Matches(installed, wanted string) bool {
+	installed = epochLike(installed, wanted)
+	if _, actual, ok := strings.Cut(installed, "really"); ok && !strings.Contains(wanted, "really") {
+		installed = strings.TrimLeft(actual, ".-+")
+	}
+	rest, ok := strings.CutPrefix(installed, wanted)
+	return ok && (rest == "" || rest[0] < '0' || rest[0] > '9')
+}
+
+// epochLike removes the epoch from version if other has none.
+func epochLike(version, other string) string {
+	if _, rest, ok := strings.Cut(version, ":"); ok && !strings.Contains(other, ":") {
+		return rest
+	}
+	return version
+}
