@@ -18,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/node/observed"
 	"redflag/node/replica"
 	"redflag/node/web"
 	"redflag/trust/pki"
@@ -51,6 +52,15 @@ func New(tb testing.TB) *Replica {
 	require.Eventually(tb, func() bool { return r.State().Level() == state.Level }, 20*time.Second, 5*time.Millisecond,
 		"the cluster does not accept all entries of this version")
 	return r
+}
+
+// Observed opens the node's store of observations, which is closed when the test ends.
+func (r *Replica) Observed() *observed.Store {
+	r.t.Helper()
+	store, err := observed.Open(r.t.Context(), r.Path("observed.db"), hclog.NewNullLogger())
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { _ = store.Close() })
+	return store
 }
 
 // keyID returns the ID of a key that nobody has.

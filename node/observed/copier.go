@@ -1,0 +1,157 @@
+package observed
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/backoff"
+	"redflag/telemetry"
+)
+
+const (
+	// gather is the pause after a node had no further change, so that changes travel in batches.
+	gather = 250 * time.Millisecond
+	// retryAfter is the pause after a failure.
+	retryAfter = 5 * time.Second
+	// lastTime bounds Record.At, so that a later record is always possible.
+	lastTime = 1 << 60
+)
+
+// Copier fetches the records of all other nodes, and serves those of this node. Nodes pass on
+// what they have fetched, so a record outlives the node that wrote it.
+type Copier struct {
+	store   *Store
+	others  func() map[string]*api.Client
+	log     hclog.Logger
+	stopped chan struct{}
+
+	mu      sync.Mutex
+	copied  int64           // position up to which another node has this node's changes
+	busy    map[string]bool // nodes from which a goroutine fetches
+	current map[string]bool // nodes whose changes this node has fetched to their end
+}
+
+// NewCopier returns a Copier that Run starts. others returns the other living nodes by ID.
+func NewCopier(store *Store, others func() map[string]*api.Client, log hclog.Logger) *Copier {
+	return &Copier{store: store, others: others, log: log, stopped: make(chan struct{}), busy: map[string]bool{}, current: map[string]bool{}}
+}
+
+// Copied reports whether another node has the record with this Seq.
+func (c *Copier) Copied(seq int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return seq <= c.copied
+}
+
+func (c *Copier) noteCopied(seq int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.copied = max(c.copied, seq)
+}
+
+// CaughtUp returns the number of other nodes whose records this node has fetched to their end since
+// it started.
+func (c *Copier) CaughtUp() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.current)
+}
+
+// Run follows every other living node until ctx ends.
+func (c *Copier) Run(ctx context.Context) error {
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	defer close(c.stopped)
+	for wait := time.Duration(0); backoff.Sleep(ctx, wait); wait = time.Second {
+		for id, client := range c.others() {
+			if c.setBusy(id, true) {
+				continue
+			}
+			followers.Go(func() {
+				defer c.setBusy(id, false)
+				err := c.follow(ctx, id, client)
+				c.log.Debug("observations not fetched", "other", id, telemetry.KeyError, err)
+				if api.CodeOf(err) == api.CodeNotFound { // a node of an earlier version has none
+					c.noteCurrent(id)
+				}
+				backoff.Sleep(ctx, retryAfter)
+			})
+		}
+	}
+	return nil
+}
+
+func (c *Copier) setBusy(node string, busy bool) (before bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before, c.busy[node] = c.busy[node], busy
+	return before
+}
+
+func (c *Copier) noteCurrent(node string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current[node] = true
+}
+
+// follow fetches the changes of one node until a request fails.
+func (c *Copier) follow(ctx context.Context, node string, client *api.Client) error {
+	var at position
+	if err := c.store.db.QueryRowContext(ctx, `SELECT coalesce(max(seq), 0) FROM cursors WHERE node = ?`, node).Scan(&at.Seq); err != nil {
+		return err
+	}
+	for {
+		var page changes
+		if err := client.Do(ctx, http.MethodPost, pathChanges, at, &page); err != nil {
+			return err
+		}
+		if err := c.fetch(ctx, client, page.Records); err != nil {
+			return err
+		}
+		if len(page.Records) > 0 {
+			if err := c.store.exec(ctx, `REPLACE INTO cursors VALUES (?, ?)`, node, page.Next); err != nil {
+				return err
+			}
+		}
+		if at = (position{Seq: page.Next, Wait: len(page.Records) < pageChanges}); at.Wait {
+			c.noteCurrent(node)
+			backoff.Sleep(ctx, gather)
+		}
+	}
+}
+
+// fetch stores those of the listed records that are later than this node's.
+func (c *Copier) fetch(ctx context.Context, client *api.Client, listed []Record) error {
+	var keys []string
+	for _, r := range listed {
+		have, err := c.store.Get(ctx, r.Key)
+		if err != nil {
+			return err
+		}
+		if r.At > have.At {
+			keys = append(keys, r.Key)
+		}
+	}
+	for len(keys) > 0 {
+		var records []Record
+		if err := client.Do(ctx, http.MethodPost, pathRecords, keys, &records); err != nil {
+			return err
+		}
+		if len(records) == 0 || len(records) > len(keys) {
+			return errors.New("the node does not send the records that it has listed")
+		}
+		keys = keys[len(records):]
+		records = slices.DeleteFunc(records, func(r Record) bool { return len(r.Value) == 0 || len(r.Value) > maxValue || r.At > lastTime })
+		if err := c.store.merge(ctx, records); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package observed
+
+import (
+	"net/http"
+	"time"
+
+	"redflag/node/web"
+)
+
+const (
+	pathChanges = "/v1/mesh/observed/changes"
+	pathRecords = "/v1/mesh/observed/records"
+	// pageChanges is the number of changes in one response, and pageBytes the size of values from
+	// which a response is full. Both cross a thin link before a request times out.
+	pageChanges = 500
+	pageBytes   = 64 << 10
+	// holdFor is how long a request waits for a change.
+	holdFor = 5 * time.Second
+)
+
+// position is a place among the changes of a node.
+type position struct {
+	Seq int64 `json:"seq"`
+	// Wait holds the response back until there is a later change.
+	Wait bool `json:"wait,omitempty"`
+}
+
+// changes lists records without their values: most of them the caller has from a third node.
+type changes struct {
+	Records []Record `json:"records,omitempty"`
+	Next    int64    `json:"next"`
+}
+
+// Routes returns the routes of this package.
+func (c *Copier) Routes() []web.Route {
+	return []web.Route{
+		web.On("POST "+pathChanges, web.Nodes, c.listChanges),
+		web.On("POST "+pathRecords, web.Nodes, c.listRecords),
+	}
+}
+
+// listChanges returns the changes after a position. The caller has stored those up to it.
+func (c *Copier) listChanges(r *http.Request) (any, error) {
+	var after position
+	if err := web.Body(r, &after); err != nil {
+		return nil, err
+	}
+	head, changed := c.store.head()
+	if after.Seq > head { // of a file that this node has lost
+		after.Seq = 0
+	}
+	c.noteCopied(after.Seq)
+	if after.Seq == head && after.Wait {
+		select {
+		case <-changed:
+		case <-time.After(holdFor):
+		case <-c.stopped:
+		case <-r.Context().Done():
+		}
+		head, _ = c.store.head()
+	}
+	out := changes{Next: head}
+	err := c.store.query(r.Context(), func(rec Record) { out.Records = append(out.Records, rec) },
+		`SELECT seq, key, at, NULL FROM records WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?`, after.Seq, head, pageChanges)
+	if len(out.Records) == pageChanges {
+		out.Next = out.Records[pageChanges-1].Seq
+	}
+	return out, err
+}
+
+// listRecords returns a record for each of the first keys, an empty one if it has expired.
+func (c *Copier) listRecords(r *http.Request) (any, error) {
+	var keys []string
+	if err := web.Body(r, &keys); err != nil {
+		return nil, err
+	}
+	var out []Record
+	for size := 0; len(out) < min(len(keys), pageChanges) && size < pageBytes; {
+		rec, err := c.store.Get(r.Context(), keys[len(out)])
+		if err != nil {
+			return nil, err
+		}
+		out, size = append(out, rec), size+len(rec.Value)
+	}
+	return out, nil
+}

@@ -1,0 +1,33 @@
+package replica
+
+import (
+	"context"
+	"time"
+
+	"redflag/backoff"
+)
+
+const (
+	// A survey pauses surveyRest times as long as it has read, within these bounds.
+	surveyRest     = 100
+	minSurveyPause = time.Second
+	maxSurveyPause = 5 * time.Minute
+)
+
+// Survey calls read and then act, again and again until ctx ends. read may go through the whole
+// fleet: the pauses keep it at a hundredth of a core, so small fleets are followed within a second,
+// and large ones within minutes.
+func (rp *Replica) Survey(ctx context.Context, read, act func()) {
+	var before time.Duration
+	for pause := minSurveyPause; backoff.Sleep(ctx, pause); {
+		if rp.behind() {
+			continue
+		}
+		began := time.Now()
+		read()
+		took := time.Since(began)
+		act()
+		// One slow reading says more about the machine's load than about the fleet.
+		pause, before = min(max(minSurveyPause, surveyRest*min(took, before)), maxSurveyPause), took
+	}
+}
