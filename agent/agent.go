@@ -15,6 +15,7 @@ import (
 	"redflag/agent/identity"
 	"redflag/agent/images"
 	"redflag/agent/install"
+	"redflag/agent/inventory"
 	"redflag/agent/journal"
 	"redflag/agent/loopback"
 	"redflag/agent/mirror"
@@ -192,6 +193,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn("/"),
 		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
 	})
+	installed := inventory.New(inventory.Config{DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log})
 	// The two need each other: installers test a new binary with a poll, and a poll
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{
@@ -199,7 +201,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 		Targets: identity.NewTargets(a.cfg.DataDir, client.Metadata, clk.Now),
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, NetworkTimeout: a.cfg.NetworkTimeout,
-		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident,
+		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
 	})
 
 	a.log.Info("agent started", "version", a.cfg.Version)
@@ -211,6 +213,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	group.Go(func() error { return limits.Run(ctx) })
 	group.Go(func() error { return peers.RunSeeding(ctx) })
 	group.Go(func() error { return contents.Run(ctx) })
+	group.Go(func() error { return installed.Run(ctx) })
 	group.Go(func() error { return a.followPackages(ctx, machine, limits) })
 	group.Go(func() error {
 		return (&loopback.Listener{

@@ -72,6 +72,7 @@ type Executor struct {
 	wake       chan struct{} // signalled when there may be a new command
 	onFinish   func()        // called when a command has finished
 	onIncident func(api.Incident)
+	onScan     func(context.Context, *api.Inventory)
 	machine    func() (api.Machine, error)
 	system     *packages.Machine
 	// allowReboot allows commands to restart the machine.
@@ -120,13 +121,15 @@ type Config struct {
 	// the audit log.
 	OnFinish   func()
 	OnIncident func(api.Incident)
+	// OnScan is called with each scan before it is reported. It may be nil.
+	OnScan func(context.Context, *api.Inventory)
 }
 
 // New returns an executor. Run starts it.
 func New(cfg Config) *Executor {
 	return &Executor{
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
-		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images,
+		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan,
 		log: cfg.Logger, wake: make(chan struct{}, 1), onFinish: cfg.OnFinish, onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		allowReboot:    cfg.AllowReboot,

@@ -40,5 +40,8 @@ func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Invento
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)
 	}
 	inv.Artifacts = installed
+	if e.onScan != nil {
+		e.onScan(ctx, inv)
+	}
 	return inv
 }

@@ -39,6 +39,7 @@ type Manager interface {
 	// Locked reports whether another program changes packages, nil if that is not known.
 	Locked() *bool
 
+	Lister
 	Scanner
 	Fetcher
 	Patcher

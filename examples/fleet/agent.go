@@ -77,7 +77,7 @@ func (a *agent) enrol(ctx context.Context, token pki.RegistrationToken, stranger
 	}
 	a.certificate, a.roots = block.Bytes, a.p.believed.pool(resp.Authorities)
 	a.link.conf = a.tls
-	return nil
+	return a.reportPackages(ctx)
 }
 
 // tls is made for each connection, and the key only where one asks for it: kept,

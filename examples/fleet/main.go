@@ -34,6 +34,7 @@ func main() {
 type profile struct {
 	node, token string
 	agents      int
+	packages    int // of each agent
 	prefix      string
 	region      string
 	workers     int
@@ -62,6 +63,7 @@ func (p *profile) parse(args []string) error {
 	f.StringVar(&p.node, "node", "", "mesh address of the node that all agents poll")
 	f.StringVar(&p.token, "token", os.Getenv("REDFLAG_TOKEN"), "registration token with a seat for each agent")
 	f.IntVar(&p.agents, "agents", 1000, "number of agents")
+	f.IntVar(&p.packages, "packages", 0, "number of installed packages that each agent reports after its enrolment")
 	f.StringVar(&p.prefix, "prefix", "fleet", "prefix of the agent IDs: PREFIX-1, PREFIX-2, …")
 	f.StringVar(&p.region, "region", "eu", "region of the agents")
 	f.IntVar(&p.workers, "workers", 256, "number of concurrent requests")

@@ -18,11 +18,12 @@ import (
 // Manager is dnf on one machine.
 type Manager struct {
 	*system.System
+	rpm.Lister
 	rpm.Patcher
 }
 
 // New returns the dnf of a machine.
-func New(s *system.System) *Manager { return &Manager{System: s} }
+func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
 
 // folders are those of dnf.
 var folders = rpm.Folders{

@@ -16,11 +16,12 @@ import (
 // Manager is zypper on one machine.
 type Manager struct {
 	*system.System
+	rpm.Lister
 	rpm.Patcher
 }
 
 // New returns the zypper of a machine.
-func New(s *system.System) *Manager { return &Manager{System: s} }
+func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
 
 // folders are those of zypper.
 var folders = rpm.Folders{Repos: []string{"etc/zypp/repos.d"}, Vars: []string{"etc/zypp/vars.d"}}

@@ -1,0 +1,75 @@
+package inventory
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/packages/apt"
+	"redflag/agent/system"
+	"redflag/api"
+)
+
+// TestOnlyChangesCrossTheLink follows a machine with dpkg through a day.
+func TestOnlyChangesCrossTheLink(t *testing.T) {
+	if _, err := exec.LookPath("dpkg-query"); err != nil {
+		t.Skip(err)
+	}
+	root, now := t.TempDir(), time.Now()
+	setLast := func(status string) {
+		var b strings.Builder
+		for i := range 600 {
+			fmt.Fprintf(&b, "Package: lib%d\nStatus: install ok installed\nVersion: 1.%[1]d\nArchitecture: all\n\n", i)
+		}
+		file := filepath.Join(root, "var/lib/dpkg/status")
+		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
+		require.NoError(t, os.WriteFile(file, []byte(b.String()+"Package: last\nVersion: 1\nArchitecture: all\nStatus: "+status+"\n"), 0o644))
+		require.NoError(t, os.Chtimes(file, now, now))
+	}
+	var (
+		atNode api.PackageLines
+		sent   []int // bytes of changes
+		copied bool
+	)
+	cfg := Config{DataDir: root, Machine: apt.New(&system.System{Root: root}), Logger: hclog.NewNullLogger()}
+	cfg.Payloads = func() ([]api.Installed, error) { return nil, nil }
+	cfg.Send = func(_ context.Context, r api.PackageReport) (api.PackageReceipt, error) {
+		sent = append(sent, len(r.Changes))
+		if lines, err := r.Apply(atNode); err == nil {
+			atNode = lines
+		}
+		return api.PackageReceipt{Stored: atNode.Digest() == r.Digest, Copied: copied}, nil
+	}
+	r := New(cfg)
+	after := func(d time.Duration) []int {
+		sent, now = nil, now.Add(d)
+		r.look(t.Context(), now)
+		return sent
+	}
+
+	setLast("install ok installed")
+	r.Scanned(t.Context(), &api.Inventory{Images: []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: "sha256:1"}}})
+	require.Len(t, atNode, 602)
+	copied = true
+	require.Equal(t, []int{0}, after(time.Hour), "the digest, until a second node has the list")
+	require.Empty(t, after(2*time.Hour))
+
+	setLast("deinstall ok config-files")
+	require.Len(t, after(time.Minute), 1)
+	require.Less(t, sent[0], 100)
+	require.Len(t, atNode, 601)
+
+	r = New(cfg)
+	require.Equal(t, []int{0}, after(time.Minute), "a restart keeps the list and its images")
+	atNode = nil // the cluster was restored from a snapshot
+	after(confirmEvery)
+	require.Len(t, atNode, 601)
+}

@@ -1,0 +1,111 @@
+package inventory
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/node/web"
+)
+
+const (
+	maxExamples = 3
+	// fullPage is the number of packages from which a page of machines is full.
+	fullPage = 5000
+)
+
+// Routes returns the routes of this package.
+func (inv *Inventory) Routes() []web.Route {
+	filters := web.Paged("select", "name", "version", "below", "source", "kind")
+	return []web.Route{
+		web.On("POST /v1/inventory", web.Agents, inv.Receive),
+		{Pattern: "GET /v1/packages", Caller: web.Operators, Handler: inv.List, Doc: web.Doc{
+			ID: "listPackages", Summary: "A page of the packages, images and payloads that machines have installed. name and source may contain *, and version 5.6.1 matches 1:5.6.1-2.",
+			Out: api.PackageList{}, Query: filters,
+		}},
+		{Pattern: "GET /v1/packages/agents", Caller: web.Operators, Handler: inv.ListAgents, Doc: web.Doc{
+			ID: "listPackageAgents", Summary: "A page of the agents whose machines have these packages",
+			Out: web.Page[api.PackageAgent]{}, Query: filters,
+		}},
+	}
+}
+
+// List returns a page of the selected packages, with the number of machines that have each.
+func (inv *Inventory) List(r *http.Request) (any, error) {
+	q, err := queryOf(r)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := api.ParsePackage(q.after); !ok && q.after != "" {
+		return nil, web.NotACursor(q.after)
+	}
+	out := inv.count(q)
+	byLine := map[string]*api.PackageUse{}
+	for p, use := range q.found {
+		if line := p.Line(); use.Agents > 0 && line > q.after {
+			byLine[line] = use
+		}
+	}
+	lines := slices.Sorted(maps.Keys(byLine))
+	if len(lines) > q.limit {
+		lines, out.Next = lines[:q.limit], lines[q.limit-1]
+	}
+	for _, line := range lines {
+		out.Items = append(out.Items, *byLine[line])
+	}
+	return out, nil
+}
+
+// count adds the selected machines to q.found, and returns a list with their totals.
+func (inv *Inventory) count(q *query) api.PackageList {
+	out := api.PackageList{Items: []api.PackageUse{}}
+	inv.replica.State().EachAgent(func(a *api.Agent) {
+		if !q.selector.Matches(a) {
+			return
+		}
+		out.Agents++
+		l, dictionary := inv.listOf(a.ID)
+		if l == nil {
+			return
+		}
+		has := false
+		q.each(l, dictionary, func(use *api.PackageUse) {
+			has = true
+			if use.Agents++; use.Agents <= maxExamples {
+				use.Examples = append(use.Examples, a.ID)
+			}
+		})
+		out.Reported++
+		out.Matching += web.Btoi(has)
+	})
+	return out
+}
+
+// ListAgents returns a page of the machines that have a selected package, sorted by agent.
+func (inv *Inventory) ListAgents(r *http.Request) (any, error) {
+	q, err := queryOf(r)
+	if err != nil {
+		return nil, err
+	}
+	out, packages := web.Page[api.PackageAgent]{Items: []api.PackageAgent{}}, 0
+	for a := range inv.replica.AgentsAfter(q.after) {
+		l, dictionary := inv.listOf(a.ID)
+		if l == nil || !a.RevokedAt.IsZero() || !q.selector.Matches(a) {
+			continue
+		}
+		m := api.PackageAgent{Agent: a.ID, Region: a.Region, Changed: l.changed}
+		q.each(l, dictionary, func(use *api.PackageUse) { m.Packages = append(m.Packages, use.Package) })
+		if len(m.Packages) == 0 {
+			continue
+		}
+		slices.SortStableFunc(m.Packages, func(a, b api.Package) int { return strings.Compare(a.Name, b.Name) })
+		out.Items, packages = append(out.Items, m), packages+len(m.Packages)
+		if len(out.Items) == q.limit || packages >= fullPage {
+			out.Next = a.ID
+			break
+		}
+	}
+	return out, nil
+}
