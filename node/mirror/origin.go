@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -294,7 +295,7 @@ func (m *Mirror) fromURL(ctx context.Context, address string, progress func(size
 	if size <= 0 {
 		return c, api.Errorf(api.CodeUnavailable, "the origin does not tell the size of %.200s", address)
 	}
-	sumOfURL := sha256.Sum256([]byte(address)) // until the content is known
+	sumOfURL := sha256.Sum256([]byte(address + rand.Text())) // until the content is known; callers may fetch one URL at once
 	key := hex.EncodeToString(sumOfURL[:])
 	release, err := m.reserve(key, size)
 	if err != nil {
