@@ -30,7 +30,6 @@ import (
 	"redflag/node/metrics"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
-	"redflag/node/patches"
 	"redflag/node/patchsets"
 	"redflag/node/payloads"
 	"redflag/node/polls"
@@ -101,6 +100,11 @@ func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *id
 	}
 	defer n.closing(ctx, "gossip", func(context.Context) error { return errors.Join(g.Leave(leaveTimeout), g.Close()) })
 	n.compose(g, lines, history)
+	observed, err := n.openObservations(ctx)
+	if err != nil {
+		return err
+	}
+	defer n.closing(ctx, "observations", func(context.Context) error { return observed.Close() })
 	if err := n.openSwarm(); err != nil {
 		return err
 	}
@@ -213,7 +217,6 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,
 		Upload: n.upload, Download: n.download, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
 	})
-	n.patches = patches.New(n.replica)
 	n.mirror = mirror.New(mirror.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker,
 		Dial:   func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
@@ -301,6 +304,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	for _, part := range []func(context.Context) error{
 		n.followSettings, n.sweep,
 		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run,
+		n.copier.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
 		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },
 		n.health.Run, n.rollouts.KeepHistory,

@@ -88,6 +88,8 @@ type Node struct {
 	settings  *settings.Settings
 	snapshots *snapshots.Snapshots
 	leader    *leader.Leader
+
+	observations
 }
 
 // New returns a Node that Run starts.

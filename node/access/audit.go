@@ -254,9 +254,18 @@ func (a *Audit) List(r *http.Request) (any, error) {
 	if r.URL.Query().Get("newest") == "true" {
 		read = a.replica.State().AuditLogBefore
 	}
-	records := read(after, limit)
-	for i := range records {
-		records[i].Summary = records[i].Words()
+	filter := api.AuditFilter{Who: r.URL.Query().Get("who"), Action: r.URL.Query().Get("action")}
+	if filter.Since, err = web.Moment(r.URL.Query().Get("since")); err != nil {
+		return nil, err
+	}
+	var records []api.AuditRecord
+	for page := read(after, limit); len(page) > 0 && len(records) < limit; page = read(page[len(page)-1].Seq, limit) {
+		for _, record := range page {
+			if len(records) < limit && filter.Matches(&record) {
+				record.Summary = record.Words()
+				records = append(records, record)
+			}
+		}
 	}
 	return web.NewPage(records, limit, func(r api.AuditRecord) string { return strconv.FormatUint(r.Seq, 10) }), nil
 }

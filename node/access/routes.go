@@ -39,7 +39,7 @@ func (a *Audit) Routes() []web.Route {
 	return []web.Route{
 		{Pattern: "GET /v1/audit", Caller: web.Operators, Handler: a.List, Doc: web.Doc{
 			ID: "listAuditRecords", Summary: "A page of the audit log, oldest first, or newest first with newest=true",
-			Out: web.Page[api.AuditRecord]{}, Query: web.Paged("newest"),
+			Out: web.Page[api.AuditRecord]{}, Query: web.Paged("newest", "who", "action", "since"),
 		}},
 	}
 }

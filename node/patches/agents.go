@@ -2,6 +2,8 @@ package patches
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -19,7 +21,7 @@ func (p *Patches) ListAgents(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := filterOf(r.URL.Query())
+	wanted, err := p.filterOf(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -31,16 +33,22 @@ func (p *Patches) ListAgents(r *http.Request) (any, error) {
 		}
 		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
 		found := inv.Unknown() // it may lack anything
+		var fixing []string
 		for _, u := range lacks {
-			if !wanted.matches(inv, u) {
+			if !wanted.judge(r.Context(), inv, u).matches {
 				continue
 			}
 			m.Since, found = earlier(m.Since, u.Since), true
+			if len(wanted.cves) > 0 {
+				fixing = append(fixing, u.Name)
+			}
 			if wanted.name != "" {
 				m.Installed, m.Candidate = u.Installed, u.Candidate
 			}
 		}
 		if found {
+			slices.Sort(fixing)
+			m.Fixing = strings.Join(slices.Compact(fixing), ", ")
 			out = append(out, m)
 		}
 	})

@@ -10,15 +10,19 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/advisories"
 	"redflag/node/replica"
 	"redflag/node/web"
 )
 
 // Patches serves the listings. It is safe for concurrent use.
-type Patches struct{ replica *replica.Replica }
+type Patches struct {
+	replica    *replica.Replica
+	advisories *advisories.Advisories
+}
 
 // New returns Patches of a node.
-func New(rp *replica.Replica) *Patches { return &Patches{rp} }
+func New(rp *replica.Replica, a *advisories.Advisories) *Patches { return &Patches{rp, a} }
 
 // missing is a patch that some machines lack, whatever version they have installed.
 type missing struct {
@@ -44,7 +48,7 @@ func (p *Patches) List(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := filterOf(r.URL.Query())
+	wanted, err := p.filterOf(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +68,9 @@ func (p *Patches) List(r *http.Request) (any, error) {
 			t := tallies[u]
 			if t == nil {
 				t = &tally{Patch: u}
-				if wanted.matches(inv, u) {
+				if v := wanted.judge(r.Context(), inv, u); v.matches {
 					t.in = missingOf(found, u)
+					t.in.Add(v.fixes)
 				}
 				tallies[u] = t
 			}
@@ -85,7 +90,11 @@ func (p *Patches) List(r *http.Request) (any, error) {
 			t.in.installed[t.Installed] += t.machines
 		}
 	}
+	out.Unsure, out.Unread = wanted.doubts()
 	for _, m := range found {
+		if wanted.name == "" {
+			m.CVEs = m.CVEs[:min(len(m.CVEs), maxCVEs)]
+		}
 		m.Installed = mostFrequent(m.installed)
 		if after == nil || compare(*after, m.Patch) < 0 {
 			out.Items = append(out.Items, m.Patch)
@@ -141,6 +150,9 @@ func earlier(a, b time.Time) time.Time {
 	}
 	return a
 }
+
+// maxCVEs is the number of CVEs that a patch lists, unless the request names its package.
+const maxCVEs = 100
 
 // maxInstalled is the number of installed versions that a patch lists.
 const maxInstalled = 5

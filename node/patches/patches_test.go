@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/advisories"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 )
@@ -18,7 +19,7 @@ import (
 func serve(tb testing.TB) (*replicatest.Replica, *api.Client) {
 	tb.Helper()
 	r := replicatest.New(tb)
-	p := New(r.Replica)
+	p := New(r.Replica, advisories.New(r.Replica, r.Observed()))
 	return r, replicatest.Serve(tb, map[string]web.Handler{"GET /v1/patches": p.List, "GET /v1/patches/agents": p.ListAgents})
 }
 

@@ -1,0 +1,137 @@
+package compliance
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"io"
+	"iter"
+	"net/http"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/node/web"
+)
+
+// report has the facts of a period, for both formats.
+type report struct {
+	query
+	machines  []machine
+	fixes     map[fix]api.Fixes
+	approvals []approval
+	failures  []failure
+}
+
+// failure is an install of a patch set that has failed on a machine.
+type failure struct {
+	Agent, Region, Set, Command, Reason string
+	State                               api.State
+	At                                  int64
+}
+
+// finding is an update that a machine has installed in the period, or lacks at its end.
+type finding struct {
+	fix
+	agent        *api.Agent
+	since, until int64 // until is 0 for a missing update
+}
+
+// Report returns the report of a period as a file.
+func (c *Compliance) Report(r *http.Request) (any, error) {
+	q, err := c.queryOf(r, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	format := cmp.Or(r.URL.Query().Get("format"), "html")
+	write := map[string]func(*report, io.Writer) error{"html": (*report).writeHTML, "csv": (*report).writeCSV}[format]
+	if write == nil {
+		return nil, api.Errorf(api.CodeInvalid, "%.40q is not a format of the report", format).WithHint("use html or csv")
+	}
+	rep, err := c.report(r.Context(), q)
+	if err != nil {
+		return nil, err
+	}
+	var size counter // a large report is written twice instead of being kept in memory
+	if err := write(rep, &size); err != nil {
+		return nil, err
+	}
+	return web.Stream{
+		Name: "redflag-report-" + utc(q.to).Format("2006-01") + "." + format, Size: int64(size), Close: func() error { return nil },
+		Write: func(w io.Writer) error {
+			buffered := bufio.NewWriter(w)
+			return cmp.Or(write(rep, buffered), buffered.Flush())
+		},
+	}, nil
+}
+
+// counter counts the bytes that are written to it.
+type counter int64
+
+func (c *counter) Write(b []byte) (int, error) {
+	*c += counter(len(b))
+	return len(b), nil
+}
+
+func (c *Compliance) report(ctx context.Context, q query) (rep *report, err error) {
+	rep = &report{query: q, fixes: map[fix]api.Fixes{}}
+	if rep.machines, err = c.machines(ctx, q); err != nil {
+		return nil, err
+	}
+	for f := range rep.findings() {
+		if _, ok := rep.fixes[f.fix]; !ok {
+			rep.fixes[f.fix] = c.Advisories.Fixes(ctx, f.ID, f.Installed)
+		}
+	}
+	if rep.approvals, err = c.approvals(ctx, q.period); err != nil {
+		return nil, err
+	}
+	rep.failures, err = c.failures(ctx, q)
+	return rep, err
+}
+
+// findings yields the findings by machine.
+func (rep *report) findings() iter.Seq[finding] {
+	return func(yield func(finding) bool) {
+		for _, m := range rep.machines {
+			s, _, _ := m.at(rep.to, rep.limitDays)
+			for _, g := range m.gaps {
+				missing := s != absent && g.covers(rep.to)
+				if !missing && !rep.has(g.Until) {
+					continue
+				}
+				for _, f := range g.fixes {
+					found := finding{f, m.Agent, g.Since, g.Until}
+					if missing {
+						found.until, found.Version = 0, cmp.Or(f.Version, f.Needed)
+					}
+					if !yield(found) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// failures returns the failed installs of a period, oldest first, including those that were retried.
+func (c *Compliance) failures(ctx context.Context, q query) (all []failure, err error) {
+	add := func(cmd *api.Command) {
+		a, _, _ := c.Replica.State().Member(cmd.AgentID)
+		if !q.has(cmd.EndedAt.Unix()) || !q.selector.Matches(&a) || cmd.Kind != api.KindInstall {
+			return
+		}
+		f := failure{Agent: cmd.AgentID, Region: a.Region, Set: cmd.Version, Command: cmd.ID, State: cmd.State, At: cmd.EndedAt.Unix()}
+		if cmd.Failure != nil {
+			f.Reason = cmd.Failure.Message
+		}
+		all = append(all, f)
+	}
+	for _, state := range api.States {
+		if state.Failed() && err == nil {
+			err = c.Commands(ctx, api.CommandList{Artifact: api.PatchesArtifact, State: state}, add)
+		}
+	}
+	slices.SortFunc(all, func(a, b failure) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Command, b.Command)) })
+	return slices.Compact(all), err
+}

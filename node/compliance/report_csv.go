@@ -1,0 +1,80 @@
+package compliance
+
+import (
+	"cmp"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+// maxCellCVEs is the number of CVEs in a cell. An update of the kernel can fix thousands.
+const maxCellCVEs = 50
+
+// row is a line of the CSV file. All kinds of records share the columns, so that the file is one
+// table, which a spreadsheet can filter.
+type row struct {
+	record, agent, region, status                      string
+	name, arch, from, to, severity, cves               string
+	since, at, days, patchSet, operator, command, note string
+}
+
+// writeCSV writes a row for each machine, finding, approval and failure.
+func (rep *report) writeCSV(w io.Writer) error {
+	out := csv.NewWriter(w)
+	write := func(r row) { // out.Error reports a failure
+		_ = out.Write(api.TextCells(r.record, r.agent, r.region, r.status, r.name, r.arch, r.from, r.to, r.severity, r.cves,
+			r.since, r.at, r.days, r.patchSet, r.operator, r.command, r.note))
+	}
+	write(row{
+		"record", "agent", "region", "status", "package", "arch", "from_version", "to_version", "severity", "fixes_cves",
+		"missing_since", "at", "days", "patch_set", "operator", "command", "note",
+	})
+	for _, m := range rep.machines {
+		if s, _, since := m.at(rep.to, rep.limitDays); s != absent {
+			write(row{record: "machine", agent: m.ID, region: m.Region, status: string(s), since: stamp(since), at: stamp(rep.to)})
+		}
+	}
+	for f := range rep.findings() {
+		write(rep.rowOf(f))
+	}
+	for _, a := range rep.approvals {
+		write(row{record: "approved", patchSet: a.Set, operator: a.Who, at: stamp(a.At)})
+	}
+	for _, f := range rep.failures {
+		write(row{record: "failed", agent: f.Agent, region: f.Region, status: string(f.State), at: stamp(f.At), patchSet: f.Set, command: f.Command, note: f.Reason})
+	}
+	out.Flush()
+	return out.Error()
+}
+
+func (rep *report) rowOf(f finding) row {
+	fixes, end := rep.fixes[f.fix], cmp.Or(f.until, rep.to)
+	r := row{
+		record: "patched", agent: f.agent.ID, region: f.agent.Region, name: f.Name, arch: f.Arch, from: f.Installed, to: f.Version,
+		severity: string(fixes.Severity), cves: strings.Join(fixes.CVEs[:min(len(fixes.CVEs), maxCellCVEs)], " "),
+		since: stamp(f.since), at: stamp(end), days: days(end - f.since), note: fixes.Incomplete,
+	}
+	if more := len(fixes.CVEs) - maxCellCVEs; more > 0 {
+		r.cves += fmt.Sprintf(" and %d more", more)
+	}
+	if f.until == 0 {
+		r.record = "missing"
+	}
+	if end-f.since > int64(rep.limitDays)*day {
+		r.status = string(overdue)
+	}
+	return r
+}
+
+func stamp(at int64) string {
+	if at == 0 {
+		return ""
+	}
+	return utc(at).Format(time.RFC3339)
+}
+
+func days(seconds int64) string { return fmt.Sprintf("%.1f", float64(seconds)/day) }

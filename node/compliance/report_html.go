@@ -1,0 +1,81 @@
+package compliance
+
+import (
+	"cmp"
+	_ "embed" // the template
+	"html/template"
+	"io"
+	"maps"
+	"slices"
+
+	"redflag/api"
+)
+
+//go:embed report.html
+var pageText string
+
+// updateRow is an update with all machines that lack it, or have installed it.
+type updateRow struct {
+	Fix fix
+	api.Fixes
+	Machines int
+	Since    int64 // the earliest of these machines
+	Longest  int64 // seconds
+}
+
+// machineRow is a machine at the end of the period.
+type machineRow struct {
+	Agent, Group     string
+	Status           status
+	Missing, Patched int
+	Since            int64
+}
+
+// writeHTML writes a page that needs no other file and no script.
+func (rep *report) writeHTML(w io.Writer) error {
+	minute := func(at int64) string { return utc(at).Format("2006-01-02 15:04") }
+	page, err := template.New("report").Funcs(template.FuncMap{"days": days, "time": minute}).Parse(pageText)
+	if err != nil {
+		return err
+	}
+	return page.Execute(w, map[string]any{
+		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
+		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
+		"Missing": rep.updateRows(false), "Patched": rep.updateRows(true), "Machines": rep.machineRows(),
+		"Approvals": rep.approvals, "Failures": rep.failures,
+	})
+}
+
+// updateRows returns the missing or the installed updates, the oldest first.
+func (rep *report) updateRows(patched bool) []*updateRow {
+	rows := map[fix]*updateRow{}
+	for f := range rep.findings() {
+		if patched != (f.until != 0) {
+			continue
+		}
+		key := f.fix
+		if key.Needed = ""; rows[key] == nil {
+			rows[key] = &updateRow{Fix: key, Fixes: rep.fixes[f.fix], Since: f.since}
+		}
+		r := rows[key]
+		r.Machines, r.Since, r.Longest = r.Machines+1, min(r.Since, f.since), max(r.Longest, cmp.Or(f.until, rep.to)-f.since)
+	}
+	return slices.SortedFunc(maps.Values(rows), func(a, b *updateRow) int {
+		return cmp.Or(cmp.Compare(a.Since, b.Since), compareFixes(a.Fix, b.Fix))
+	})
+}
+
+// machineRows returns the machines, those that need attention first.
+func (rep *report) machineRows() (rows []machineRow) {
+	for _, m := range rep.machines {
+		r := machineRow{Agent: m.ID, Group: rep.groupOf(m.Agent), Patched: fixTimes(rep.period, []machine{m}).Count}
+		if r.Status, r.Missing, r.Since = m.at(rep.to, rep.limitDays); r.Status != absent {
+			rows = append(rows, r)
+		}
+	}
+	order := []status{overdue, lacking, unknown, compliant}
+	slices.SortStableFunc(rows, func(a, b machineRow) int {
+		return cmp.Or(cmp.Compare(slices.Index(order, a.Status), slices.Index(order, b.Status)), cmp.Compare(a.Since, b.Since))
+	})
+	return rows
+}

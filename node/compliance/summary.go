@@ -1,0 +1,157 @@
+package compliance
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/node/web"
+)
+
+// Limits that keep a response below api.MaxBody.
+const (
+	maxOverdue   = 1000
+	maxGroupDays = 25_000 // of all groups together
+)
+
+// status is how a machine stands at one time.
+type status string
+
+const (
+	absent    status = "" // not enrolled yet, or revoked
+	compliant status = "compliant"
+	lacking   status = "lacking"
+	overdue   status = "overdue"
+	unknown   status = "unknown"
+)
+
+// machine is an agent with its history.
+type machine struct {
+	*api.Agent
+	known [][2]int64
+	gaps  []gap
+}
+
+func (h *history) machine(a *api.Agent) machine {
+	s := h.standings[a.ID]
+	return machine{a, s.Known, slices.Concat(h.closed[a.ID], s.Open)}
+}
+
+// machines returns the selected machines, sorted by agent. It includes the scans that the leader has
+// not recorded yet.
+func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err error) {
+	h, err := c.load(ctx, utc(q.from))
+	if err != nil {
+		return nil, err
+	}
+	c.catchUp(h, q.now)
+	for a := range c.Replica.AgentsAfter("") {
+		if q.selector.Matches(a) {
+			all = append(all, h.machine(a))
+		}
+	}
+	return all, nil
+}
+
+// at returns the status at a time, the number of missing updates, and since when the oldest is missing.
+func (m *machine) at(at int64, limitDays int) (s status, packages int, since int64) {
+	if at < m.EnrolledAt.Unix() || (!m.RevokedAt.IsZero() && at >= m.RevokedAt.Unix()) {
+		return absent, 0, 0
+	}
+	for i := range m.gaps {
+		if g := &m.gaps[i]; g.covers(at) {
+			packages, since = packages+len(g.fixes), min(cmp.Or(since, g.Since), g.Since)
+		}
+	}
+	switch {
+	case since != 0 && at-since > int64(limitDays)*day:
+		return overdue, packages, since
+	case since != 0:
+		return lacking, packages, since
+	case slices.ContainsFunc(m.known, func(k [2]int64) bool { return k[0] <= at && at < k[1] }):
+		return compliant, 0, 0
+	}
+	return unknown, 0, 0
+}
+
+func (q query) groupOf(a *api.Agent) string {
+	if q.label != "" {
+		return a.Labels[q.label]
+	}
+	return a.Region
+}
+
+func summarize(q query, machines []machine) api.Compliance {
+	out := api.Compliance{
+		From: utc(q.from), To: utc(q.to), LimitDays: q.limitDays, Total: tally(q, "", machines),
+		Groups: []api.ComplianceGroup{}, Overdue: []api.OverdueAgent{},
+	}
+	groups := map[string][]machine{}
+	for _, m := range machines {
+		groups[q.groupOf(m.Agent)] = append(groups[q.groupOf(m.Agent)], m)
+		if s, packages, since := m.at(q.to, q.limitDays); s == overdue {
+			out.Overdue = append(out.Overdue, api.OverdueAgent{Agent: m.ID, Region: m.Region, Since: utc(since), Packages: packages})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		g := tally(q, name, groups[name])
+		if len(g.Days) == 0 {
+			continue
+		}
+		if len(groups)*len(out.Total.Days) > maxGroupDays {
+			g.Days = []api.ComplianceDay{}
+		}
+		out.Groups = append(out.Groups, g)
+	}
+	slices.SortStableFunc(out.Overdue, func(a, b api.OverdueAgent) int { return a.Since.Compare(b.Since) })
+	out.Overdue = out.Overdue[:min(len(out.Overdue), maxOverdue)]
+	return out
+}
+
+// tally counts machines at the end of each day.
+func tally(q query, name string, machines []machine) api.ComplianceGroup {
+	g := api.ComplianceGroup{Name: name, Fixed: fixTimes(q.period, machines), Days: []api.ComplianceDay{}}
+	for start := q.from; start <= q.to; start += day {
+		var c api.ComplianceCounts
+		for i := range machines {
+			s, _, _ := machines[i].at(min(start+day-1, q.to), q.limitDays)
+			c.Agents += web.Btoi(s != absent)
+			c.Compliant += web.Btoi(s == compliant)
+			c.Lacking += web.Btoi(s == lacking || s == overdue)
+			c.Overdue += web.Btoi(s == overdue)
+			c.Unknown += web.Btoi(s == unknown)
+		}
+		if c.Agents > 0 || len(g.Days) > 0 {
+			g.ComplianceCounts = c
+			g.Days = append(g.Days, api.ComplianceDay{Day: utc(start).Format(time.DateOnly), ComplianceCounts: c})
+		}
+	}
+	return g
+}
+
+// fixTimes returns the percentiles, by nearest rank, of the gaps that have ended in a period.
+func fixTimes(p period, machines []machine) (out api.FixTimes) {
+	took := map[int64]int{}
+	for _, m := range machines {
+		for _, g := range m.gaps {
+			if p.has(g.Until) {
+				took[g.Until-g.Since] += len(g.fixes)
+				out.Count += len(g.fixes)
+			}
+		}
+	}
+	faster := 0
+	for _, seconds := range slices.Sorted(maps.Keys(took)) {
+		if 2*faster < out.Count {
+			out.MedianSeconds = seconds
+		}
+		if 100*faster < 95*out.Count {
+			out.P95Seconds = seconds
+		}
+		faster += took[seconds]
+	}
+	return out
+}

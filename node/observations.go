@@ -1,0 +1,78 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"redflag/api"
+	"redflag/backoff"
+	"redflag/node/advisories"
+	"redflag/node/compliance"
+	"redflag/node/inventory"
+	"redflag/node/observed"
+	"redflag/node/patches"
+	"redflag/telemetry"
+)
+
+// observations are the parts whose data is outside of the replicated log.
+type observations struct {
+	copier     *observed.Copier
+	inventory  *inventory.Inventory
+	changelogs *advisories.Reader
+	compliance *compliance.Compliance
+}
+
+// openObservations creates these parts after compose. The caller closes the store.
+func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
+	store, err := observed.Open(ctx, n.self.Path("observed.db"), n.log)
+	if err != nil {
+		return nil, err
+	}
+	fixes := advisories.New(n.replica, store)
+	n.copier = observed.NewCopier(store, n.otherNodes, n.log)
+	n.inventory = inventory.New(n.replica, store, n.copier.Copied)
+	n.patches = patches.New(n.replica, fixes)
+	n.changelogs = &advisories.Reader{Advisories: fixes, Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Logger: n.log}
+	n.compliance = &compliance.Compliance{
+		Replica: n.replica, Store: store, Inventory: n.inventory, Advisories: fixes, Commands: n.rollouts.EachCommand, Logger: n.log,
+		Current: n.hasObservations,
+	}
+	if err := n.inventory.Load(ctx); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
+}
+
+// hasObservations reports whether this node has caught up with as many nodes as a majority needs.
+func (n *Node) hasObservations() bool {
+	voters := 0
+	for _, other := range n.nodes.All() {
+		if other.Voter {
+			voters++
+		}
+	}
+	return n.copier.CaughtUp() >= voters/2
+}
+
+func (n *Node) otherNodes() map[string]*api.Client {
+	others := map[string]*api.Client{}
+	for _, m := range n.nodes.AliveByID() {
+		if m.ID != n.self.ID {
+			others[m.ID] = n.nodes.Client(m.MeshAddr)
+		}
+	}
+	return others
+}
+
+// expireObservations deletes old records once a day until ctx ends.
+func (n *Node) expireObservations(ctx context.Context) error {
+	for wait := time.Hour; backoff.Sleep(ctx, wait); wait = 24 * time.Hour {
+		now := n.replica.State().LastTick() // a node that is cut off, or whose clock jumps, deletes nothing more
+		err := errors.Join(n.inventory.Expire(ctx, now), n.changelogs.Advisories.Expire(ctx, now), n.compliance.Expire(ctx, now))
+		if err != nil && ctx.Err() == nil {
+			n.log.Warn("old observations not deleted", telemetry.KeyError, err)
+		}
+	}
+	return nil
+}
