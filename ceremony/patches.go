@@ -15,6 +15,10 @@ type Approval struct {
 	Machines api.Selector  // whose updates are approved
 	Tested   *api.Selector // leaves out what these machines still lack; may be nil
 	Rule     publish.PatchRule
+	// CVEs limits the rule to the updates that fix one of these.
+	CVEs []string
+	// Unsure is set by Draft to the number of updates that may fix them without the nodes knowing.
+	Unsure int
 	// Remove are the names of packages that machines may remove for the updates.
 	Remove []string
 	// Within is how long machines may take to rehearse.
@@ -42,6 +46,9 @@ type Draft struct {
 // versions and files from the sources: what nodes and machines say is only a hint where to look.
 func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if err := a.Rule.Validate(); err != nil {
+		return nil, err
+	}
+	if err := a.findFixes(ctx); err != nil {
 		return nil, err
 	}
 	d, err := publish.DraftPatchSet(ctx, a.Client, a.Machines, a.Tested, func(done, total int64) { a.Progress("indexes", done, total) })

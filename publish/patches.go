@@ -28,6 +28,8 @@ type PatchRule struct {
 	// Only and Except are patterns of package names, as in path.Match. Without Only, all
 	// packages match.
 	Only, Except []string
+	// Updates selects updates by name and version. Without it, all match.
+	Updates [][2]string
 }
 
 // Validate returns a CodeInvalid error for a malformed pattern.
@@ -48,6 +50,7 @@ func (r PatchRule) allows(x api.PatchPackage, p api.PatchPending, now time.Time)
 		})
 	}
 	return (!r.Security || x.Security) && (len(r.Only) == 0 || matches(r.Only)) && !matches(r.Except) &&
+		(len(r.Updates) == 0 || slices.Contains(r.Updates, [2]string{x.Name, x.Version})) &&
 		!p.Untested && (r.OlderThan == 0 || now.Sub(p.Since) >= r.OlderThan)
 }
 

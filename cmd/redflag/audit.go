@@ -1,9 +1,12 @@
 package main
 
 import (
+	"encoding/csv"
 	"fmt"
+	"io"
 	"net/url"
-	"strings"
+	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +14,9 @@ import (
 )
 
 func newAuditCommand() *cobra.Command {
-	var who, action string
-	var verify bool
+	var filter api.AuditFilter
+	var since string
+	var verify, asCSV bool
 	var limit int
 	cmd := &cobra.Command{
 		Use:     "audit",
@@ -23,12 +27,18 @@ func newAuditCommand() *cobra.Command {
 --json prints the requests themselves, with the node that received them and their
 correlation id.`,
 		Example: `  redflag audit --who alice
+  redflag audit --since 30d --csv
   redflag audit --verify`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := connect(cmd)
 			if err != nil {
 				return err
+			}
+			if since != "" {
+				if filter.Since, err = api.ParseTime(since, time.Now()); err != nil {
+					return usageError{err}
+				}
 			}
 			records, err := api.List[api.AuditRecord](cmd.Context(), client, "/v1/audit", url.Values{}, 0)
 			if err != nil {
@@ -42,9 +52,12 @@ correlation id.`,
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the hash chain of %d records is intact\n", len(records))
 				return err
 			}
+			if since != "" && len(records) > 0 && records[0].Seq > 1 && records[0].At.After(filter.Since) {
+				warn(cmd, "the audit log has dropped the records before "+stamp(records[0].At), "export it regularly with --csv")
+			}
 			kept := []api.AuditRecord{}
 			for _, r := range records {
-				if strings.Contains(r.Who, who) && (strings.Contains(r.Action, action) || strings.Contains(r.Words(), action)) {
+				if filter.Matches(&r) {
 					kept = append(kept, r)
 				}
 			}
@@ -54,6 +67,9 @@ correlation id.`,
 			if wantsJSON(cmd) {
 				return printJSON(cmd.OutOrStdout(), kept)
 			}
+			if asCSV {
+				return printAuditCSV(cmd.OutOrStdout(), kept)
+			}
 			var rows [][]string
 			for _, r := range kept {
 				rows = append(rows, []string{fmt.Sprint(r.Seq), stamp(r.At), r.Who, clippedTo(200, r.Words()), orDash(r.From)})
@@ -61,11 +77,23 @@ correlation id.`,
 			return printTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
 		},
 	}
-	cmd.Flags().StringVar(&who, "who", "", "only records of callers whose name contains this")
-	cmd.Flags().StringVar(&action, "action", "", "only records whose action (see --json) or description contains this")
+	cmd.Flags().StringVar(&filter.Who, "who", "", "only records of callers whose name contains this")
+	cmd.Flags().StringVar(&filter.Action, "action", "", "only records whose action (see --json) or description contains this")
+	cmd.Flags().StringVar(&since, "since", "", "only records since this time or for this long, such as 2026-12-01 or 30d")
+	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV instead of a table")
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of records, the newest; 0 for all")
 	cmd.Flags().BoolVar(&verify, "verify", false, "only verify that no record was changed or removed")
 	addClientFlags(cmd)
 	addJSONFlag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	return cmd
+}
+
+func printAuditCSV(w io.Writer, records []api.AuditRecord) error {
+	rows := [][]string{{"seq", "at", "who", "what", "from", "node", "signed", "action", "target", "correlation_id", "hash"}}
+	for _, r := range records {
+		rows = append(rows, api.TextCells(strconv.FormatUint(r.Seq, 10), stamp(r.At), r.Who, r.Words(), r.From, r.Node,
+			strconv.FormatBool(r.Signed), r.Action, r.Target, r.CorrelationID, r.Hash))
+	}
+	return csv.NewWriter(w).WriteAll(rows)
 }

@@ -16,6 +16,7 @@ import (
 // patchesFlags select patches and machines.
 type patchesFlags struct {
 	selectors   []string
+	cves        []string
 	security    bool
 	name, below string
 	agent, by   string
@@ -39,9 +40,14 @@ patch set. A machine whose last scan failed is "unknown". To scan now:
 SINCE is when a scan first found this version. INSTALLED is the version that most of
 these machines have, "-" if an update of another package needs a new one.
 
+FIXES and SEVERITY are what the changelog and the advisories of an update say about the
+versions after the installed one. --package lists all CVEs of an update, and --cve the
+machines that lack a fix. Neither says whether a machine is vulnerable.
+
 --below compares versions as the package manager does. To find the machines that lack
 openssl 3.0.17, see the examples.`,
 		Example: `  redflag patches --security
+  redflag patches --cve CVE-2024-3094
   redflag patches --package openssl --below 3.0.17 --by machine
   redflag patches --by machine --select region:eu-west
   redflag patches --agent kiosk-17`,
@@ -51,19 +57,28 @@ openssl 3.0.17, see the examples.`,
 			if err != nil {
 				return err
 			}
+			if len(flags.cves) > 0 && !cmd.Flags().Changed("by") {
+				flags.by = "machine"
+			}
 			switch flags.by {
 			case "package":
-				return listPatches(cmd, client, flags)
+				err = listPatches(cmd, client, flags)
 			case "machine":
-				return listPatchAgents(cmd, client, flags)
+				err = listPatchAgents(cmd, client, flags)
+			default:
+				err = usageError{fmt.Errorf("--by %s is not known\n  next: use --by package or --by machine", flags.by)}
 			}
-			return usageError{fmt.Errorf("--by %s is not known\n  next: use --by package or --by machine", flags.by)}
+			if err != nil || len(flags.cves) == 0 {
+				return err
+			}
+			return explainCVEs(cmd, client, flags)
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVar(&flags.security, "security", false, "only security updates")
 	f.StringVar(&flags.name, "package", "", "only this package")
 	f.StringVar(&flags.below, "below", "", "only machines that have a lower version of --package than this")
+	f.StringSliceVar(&flags.cves, "cve", nil, "only updates that fix this CVE, by machine unless --by is given; may be repeated")
 	f.StringVar(&flags.by, "by", "package", "list by package or by machine")
 	f.StringVar(&flags.agent, "agent", "", "only the machine of this agent")
 	f.StringArrayVar(&flags.selectors, "select", nil, selectHelp)
@@ -75,7 +90,7 @@ openssl 3.0.17, see the examples.`,
 }
 
 func (f patchesFlags) query() url.Values {
-	q := url.Values{"select": f.selectors, "limit": {"1000"}}
+	q := url.Values{"select": f.selectors, "cve": f.cves, "limit": {"1000"}}
 	if f.agent != "" {
 		q.Add("select", "agent:"+f.agent)
 	}
@@ -127,15 +142,16 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		if p.Held > 0 {
 			agents += fmt.Sprintf(" (%d on hold)", p.Held)
 		}
-		rows = append(rows, []string{p.Package, installed, p.Candidate, yesOrDash(p.Security), agents, agoOrDash(p.Since)})
+		rows = append(rows, []string{p.Package, installed, p.Candidate, yesOrDash(p.Security), agents, agoOrDash(p.Since), orDash(string(p.Severity)), fixesCell(p.Fixes)})
 	}
 	empty := "No machine lacks such a package."
 	if list.Scanned+list.Unknown == 0 {
 		empty = "No machine has been scanned.\n  next: redflag rollout create --kind scan --to all"
 	}
-	if err := printTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
+	if err := printTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE", "SEVERITY", "FIXES"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
 		return err
 	}
+	printFixes(cmd.OutOrStdout(), list.Items)
 	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated, list.Scanned, list.Insecure)
 	if !list.InsecureSince.IsZero() {
 		text += ", the oldest known for " + strings.TrimSuffix(ago(list.InsecureSince), " ago")
@@ -169,11 +185,17 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	if flags.name != "" {
 		header = append(header, "INSTALLED", "CANDIDATE")
 	}
+	if len(flags.cves) > 0 {
+		header = append(header, "FIXED BY")
+	}
 	rows := make([][]string, 0, len(agents))
 	for _, a := range agents {
 		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), yesOrDash(a.Reboot != ""), ago(a.Scanned)}
 		if flags.name != "" {
 			row = append(row, orDash(a.Installed), a.Candidate)
+		}
+		if len(flags.cves) > 0 {
+			row = append(row, orDash(a.Fixing))
 		}
 		if a.Problem != "" {
 			row[2], row[3] = "unknown", "unknown"

@@ -23,7 +23,7 @@ import (
 // approval holds the flags of "patches approve".
 type approval struct {
 	rule                          publish.PatchRule
-	to, from, remove              []string
+	to, from, remove, cves        []string
 	olderThan, reboot, keys, role string
 	how                           installFlags
 	yes, dryRun, noWait           bool
@@ -63,6 +63,7 @@ first saw a version. Packages on hold stay as they are.`,
 	f.BoolVar(&a.rule.Security, "security", false, "only security updates")
 	f.StringVar(&a.olderThan, "older-than", "", "only versions that the mesh has known for this long, such as 3d or 12h")
 	f.StringArrayVar(&a.rule.Only, "only", nil, "only packages with such a name, such as 'libssl*'; may be repeated")
+	f.StringSliceVar(&a.cves, "cve", nil, "only updates that fix this CVE; may be repeated")
 	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with such a name, such as 'linux-image*'; may be repeated")
 	f.StringArrayVar(&a.from, "from", nil, "leave out what these machines still lack, such as label:ring=canary: you approve what they have installed")
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
@@ -101,6 +102,7 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if err != nil {
 		return err
 	}
+	warnUnsure(cmd, of.Unsure)
 	draft := shown.Draft
 	if a.dryRun && wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), shown)
@@ -179,7 +181,7 @@ func (a *approval) ceremony(client *api.Client, bar *bar) (*ceremony.Approval, e
 			return nil, usageError{err}
 		}
 	}
-	of.Rule = a.rule
+	of.Rule, of.CVEs = a.rule, a.cves
 	return of, nil
 }
 

@@ -57,6 +57,7 @@ func newRoot() *cobra.Command {
 		newNodeCommand(), newAgentCommand(), newDemoCommand(),
 		newPublishCommand(), newRolloutCommand(), newDesiredCommand(), newSwarmCommand(), newCommandsCommand(), newAgentsCommand(), newPoolsCommand(), newRegionsCommand(), newMirrorCommand(), newImagesCommand(), newPatchesCommand(),
 		newEventsCommand(), newNotifyCommand(),
+		newInventoryCommand(), newComplianceCommand(), newReportCommand(),
 		newNodesCommand(), newSnapshotCommand(), newSettingsCommand(), newHealthCommand(), newDashboardCommand(), newLogsCommand(), newMetricsCommand(), newArtifactsCommand(),
 		newKeysCommand(), newBundleCommand(), newTokenCommand(), newCACommand(), newOperatorCommand(), newAuditCommand(), newVersionCommand(), newTUFClientCommand(), newAptMethod(), newDnfFetch(), newZypperCommit(),
 	)
