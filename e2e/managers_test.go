@@ -108,6 +108,7 @@ func TestPackageManagers(t *testing.T) {
 			done := m.rollOut("patches", m.set)
 			m.wantState("kept_back", done)
 			require.Equal(t, "added-2.0 later-1.0 locked-1.0 shop-2.0 tool-1.0", versions())
+			require.Regexp(t, `(?m)^shop +2\.0`, m.run("packages", "--agent", m.agent), "the inventory follows")
 			require.Equal(t, 2, done.Log.Patches.Installed)
 			require.Len(t, done.Log.Patches.Kept, 1)
 			kept := done.Log.Patches.Kept[0]

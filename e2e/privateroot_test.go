@@ -272,6 +272,8 @@ type deb struct {
 	name, version string
 	arch          string // all, if empty
 	depends       string
+	source        string // name of its source package
+	docsIn        string // package to which /usr/share/doc/NAME is a link
 	// The lines of its maintainer scripts; none if empty.
 	preinst, postinst, prerm, postrm string
 	conffile                         string            // content of /etc/NAME.conf
@@ -294,6 +296,13 @@ func (r *privateRoot) pack(d deb) string {
 	control := fmt.Sprintf("Package: %s\nVersion: %s\nArchitecture: %s\nMaintainer: nobody <nobody@example.invalid>\nDescription: a test\n", d.name, d.version, d.arch)
 	if d.depends != "" {
 		control += "Depends: " + d.depends + "\n"
+	}
+	if d.source != "" {
+		control += "Source: " + d.source + "\n"
+	}
+	if docs := filepath.Join(dir, "pkg/usr/share/doc"); d.docsIn != "" {
+		require.NoError(r.t, os.MkdirAll(docs, 0o755))
+		require.NoError(r.t, os.Symlink(d.docsIn, filepath.Join(docs, d.name)))
 	}
 	write("DEBIAN/control", control, 0o644)
 	for name, lines := range map[string]string{"preinst": d.preinst, "postinst": d.postinst, "prerm": d.prerm, "postrm": d.postrm} {

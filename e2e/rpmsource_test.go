@@ -29,6 +29,8 @@ type rpmSource struct {
 	gpg  string // home of gpg with the key that signs
 	// requires has what new versions of packages need, by their names.
 	requires map[string]string
+	// changelog is that of new packages.
+	changelog string
 
 	mu     sync.Mutex
 	agents map[string][]string // user agents of the requests for each path
@@ -107,7 +109,7 @@ func (s *rpmSource) publish(version string, sizes map[string]int) {
 		}
 		spec := fmt.Sprintf("Name: %[1]s\nVersion: %[2]s\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\n%[4]s%%description\n"+
 			"%%install\ninstall -D %[3]s/data %%{buildroot}/usr/share/%[1]s/data\n%%files\n/usr/share/%[1]s\n", name, version, s.dir, needs)
-		require.NoError(s.t, os.WriteFile(filepath.Join(s.dir, "spec"), []byte(spec), 0o644))
+		require.NoError(s.t, os.WriteFile(filepath.Join(s.dir, "spec"), []byte(spec+"%changelog\n"+s.changelog), 0o644))
 		s.sh(`rpmbuild -bb --quiet --define "_topdir $PWD/build" --define "_rpmdir $PWD/www" --define "_binary_payload w0.gzdio" \
   --define '_build_name_fmt %%{NAME}-%%{VERSION}.rpm' spec`)
 		s.sh(`rpmsign --addsign --define "__gpg $(command -v gpg)" --define "_gpg_path $gpg" --define "_gpg_name test@example.invalid" www/` + filepath.Base(s.rpm(name, version)))
