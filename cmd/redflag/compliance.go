@@ -59,7 +59,7 @@ installed in the period, and MEDIAN and 95% say how long these had been missing.
 
 func addComplianceFlags(cmd *cobra.Command, selectors *[]string) {
 	cmd.Flags().String("by", "region", "group machines by region or by label:KEY")
-	cmd.Flags().Int("limit-days", 0, "days after which a missing security update is overdue (default 14)")
+	cmd.Flags().Int("limit-days", 0, "days after which a missing security update is overdue (default: the setting events.security_after)")
 	cmd.Flags().StringArrayVar(selectors, "select", nil, selectHelp)
 	addClientFlags(cmd)
 	addJSONFlag(cmd)

@@ -7,6 +7,7 @@ package compliance
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -24,9 +25,8 @@ import (
 )
 
 const (
-	defaultDays  = 90
-	defaultLimit = 14
-	maxDays      = int(observed.Retention / (day * time.Second))
+	defaultDays = 90
+	maxDays     = int(observed.Retention / (day * time.Second))
 )
 
 // Compliance records and serves the history. Every exported field is required. It is safe for
@@ -95,7 +95,8 @@ func (c *Compliance) queryOf(r *http.Request, now time.Time) (q query, err error
 			return q, api.Errorf(api.CodeInvalid, "machines cannot be grouped by %.40q", by).WithHint("use region or label:KEY")
 		}
 	}
-	if q.limitDays, err = daysOf(r, "limit_days", defaultLimit); err != nil {
+	limit := c.Replica.Settings().Duration(api.SettingSecurityAfter)
+	if q.limitDays, err = daysOf(r, "limit_days", int(math.Ceil(limit.Seconds()/day))); err != nil {
 		return q, err
 	}
 	if month := r.URL.Query().Get("month"); month != "" {
