@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"redflag/api"
@@ -10,10 +11,14 @@ import (
 	"redflag/node/advisories"
 	"redflag/node/compliance"
 	"redflag/node/inventory"
+	"redflag/node/nodes"
 	"redflag/node/observed"
 	"redflag/node/patches"
 	"redflag/telemetry"
 )
+
+// copyTimeout bounds a request for records. A kernel's changelog needs a minute at 64 kbit/s.
+const copyTimeout = 2 * time.Minute
 
 // observations are the parts whose data is outside of the replicated log.
 type observations struct {
@@ -57,9 +62,10 @@ func (n *Node) hasObservations() bool {
 
 func (n *Node) otherNodes() map[string]*api.Client {
 	others := map[string]*api.Client{}
+	patient := &http.Client{Transport: n.http.Transport, Timeout: copyTimeout}
 	for _, m := range n.nodes.AliveByID() {
-		if m.ID != n.self.ID {
-			others[m.ID] = n.nodes.Client(m.MeshAddr)
+		if _, member := n.replica.State().Node(m.ID); member && m.ID != n.self.ID {
+			others[m.ID] = nodes.Client(patient, m.MeshAddr)
 		}
 	}
 	return others

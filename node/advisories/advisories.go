@@ -69,7 +69,7 @@ func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes 
 		return api.Fixes{}
 	}
 	if id == "" {
-		return api.Fixes{Incomplete: "the scan names no file that a node could fetch"}
+		return api.Fixes{Incomplete: "the nodes know no file of this version"}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

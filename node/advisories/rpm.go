@@ -41,10 +41,11 @@ func (p *pass) readRPM(ctx context.Context, u *update) (*changelog.Log, error) {
 		for _, a := range repo.advisories[[2]string{u.Name, u.Arch}] {
 			log.Advise(a.version, a.advisory)
 		}
-		if err := p.open(ctx, file, u.Security, log.ReadRPM); err != nil && len(log.Advisories) == 0 {
-			return nil, err
+		err := p.open(ctx, file, u.Security, log.ReadRPM)
+		if len(log.Advisories) > 0 {
+			return log, nil // they are an answer without the changelog too
 		}
-		return log, nil
+		return log, err
 	}
 	return nil, cmp.Or(problem, errNotOffered)
 }

@@ -112,6 +112,9 @@ func (c *Copier) follow(ctx context.Context, node string, client *api.Client) er
 		if err := client.Do(ctx, http.MethodPost, pathChanges, at, &page); err != nil {
 			return err
 		}
+		if c.others()[node] == nil {
+			return errors.New("the node has left the cluster")
+		}
 		if err := c.fetch(ctx, client, page.Records); err != nil {
 			return err
 		}

@@ -94,6 +94,9 @@ func (s *Store) Watch(f func(Record)) {
 	s.watchers = append(s.watchers, f)
 }
 
+// upsert begins the statements for write.
+const upsert = `INSERT INTO records VALUES (?, ?, ?, ?) ON CONFLICT (key) DO UPDATE SET seq = excluded.seq, value = excluded.value, `
+
 // Put stores all entries or none. Other nodes receive them in this order.
 func (s *Store) Put(ctx context.Context, entries ...Entry) error {
 	records := make([]Record, len(entries))
@@ -107,16 +110,16 @@ func (s *Store) Put(ctx context.Context, entries ...Entry) error {
 		}
 		records[i] = Record{Key: e.Key, At: time.Now().UnixMicro(), Value: b}
 	}
-	return s.write(ctx, records, `at = max(excluded.at, at + 1)`)
+	return s.write(ctx, records, upsert+`at = max(excluded.at, at + 1) RETURNING at`)
 }
 
 // merge stores those records of another node that are later than this node's.
 func (s *Store) merge(ctx context.Context, records []Record) error {
-	return s.write(ctx, records, `at = excluded.at WHERE excluded.at > at`)
+	return s.write(ctx, records, upsert+`at = excluded.at WHERE excluded.at > at RETURNING at`)
 }
 
-// write stores records in one transaction. replace ends the statement for a key that exists.
-func (s *Store) write(ctx context.Context, records []Record, replace string) error {
+// write stores records in one transaction. The statement returns no row for one that it leaves out.
+func (s *Store) write(ctx context.Context, records []Record, statement string) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -128,12 +131,11 @@ func (s *Store) write(ctx context.Context, records []Record, replace string) err
 		return fmt.Errorf("store observations: %w", err)
 	}
 	defer func() { _ = tx.Rollback() }()
-	const upsert = `INSERT INTO records VALUES (?, ?, ?, ?) ON CONFLICT (key) DO UPDATE SET seq = excluded.seq, value = excluded.value, `
 	var written []Record
 	for _, r := range records {
 		s.seq++
 		r.Seq = s.seq
-		err := tx.QueryRowContext(ctx, upsert+replace+` RETURNING at`, r.Seq, r.Key, r.At, r.Value).Scan(&r.At)
+		err := tx.QueryRowContext(ctx, statement, r.Seq, r.Key, r.At, r.Value).Scan(&r.At)
 		if err == nil {
 			written = append(written, r)
 		} else if !errors.Is(err, sql.ErrNoRows) {
