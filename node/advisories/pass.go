@@ -128,7 +128,7 @@ func (p *pass) mayUse(urls ...string) error {
 	if !p.Replica.Settings().Bool(api.SettingChangelogs) {
 		return errOff
 	}
-	return p.Mirror.Allows(urls)
+	return p.Mirror.CheckURLs(urls)
 }
 
 // interruptible ends the unpacking of a large file when the node stops.

@@ -64,8 +64,8 @@ func (m *Mirror) Put(b []byte) (api.Content, error) {
 	return c, m.keep(c, path, torrent)
 }
 
-// Allows returns an error if nodes may fetch from none of the URLs.
-func (m *Mirror) Allows(urls []string) error { return m.checkOrigins(api.Content{Origins: urls}) }
+// CheckURLs returns an error if nodes may fetch from none of the URLs.
+func (m *Mirror) CheckURLs(urls []string) error { return m.checkOrigins(api.Content{Origins: urls}) }
 
 // Complete reports whether all of a content is on this node.
 func (m *Mirror) Complete(c api.Content) bool { return m.has(c.SHA256) }
