@@ -184,6 +184,10 @@ test-upgrade: build ## Upgrade clusters of all released versions node by node (b
 	  (cd "$$src" && go build -ldflags '-s -w -X main.version='"$$v" -o $(CURDIR)/bin/releases/redflag-$$v ./cmd/redflag); rm -rf "$$src"; done
 	REDFLAG_RELEASES=$(CURDIR)/bin/releases REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 20m ./e2e -run '^TestUpgradeNodeByNode$$'
 
+.PHONY: module-path
+module-path: ## Give the Go module the path under which it is published (MODULE=example.org/owner/redflag)
+	@packaging/module-path.sh '$(MODULE)'
+
 cross: ## Check that the binary compiles for the other platforms of agents
 	go run ./packaging/platforms windows/amd64 darwin/arm64 linux/arm64
 

@@ -1,0 +1,63 @@
+package packaging
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// publishAndImport gives a copy of this checkout a module path, and builds a program of another
+// module against it. git finds the copy in place of the host, and may use no network.
+const publishAndImport = `
+module=example.invalid/owner/redflag.git
+export GIT_CONFIG_GLOBAL=$1/gitconfig
+git config --global user.name test
+git config --global user.email test@example.invalid
+git config --global core.compression 0
+git config --global protocol.allow never
+git config --global protocol.file.allow always
+git config --global "url.file://$1/.insteadOf" https://example.invalid/owner/
+
+mkdir "$1/redflag.git" "$1/user"
+git -c safe.directory='*' -C .. ls-files -z --cached --others --exclude-standard |
+  tar -C .. --null --ignore-failed-read -T - -c | tar -C "$1/redflag.git" -x
+cd "$1/redflag.git"
+git init --quiet
+git add .
+git commit --quiet --message before
+make module-path MODULE=no-host 2>/dev/null && exit 1
+make module-path MODULE=$module
+go list -deps -test ./... >/dev/null # every import has a package
+grep -q "pkg: $module/node" .golangci.yml
+git commit --quiet --all --message after
+git tag v1.0.0
+
+cd "$1/user"
+export GOPROXY="file://$(go env GOMODCACHE)/cache/download" GOPRIVATE=$module GONOPROXY=$module GOSUMDB=off
+export GOMODCACHE=$1/modules GOFLAGS="${GOFLAGS:-} -modcacherw" CGO_ENABLED=0
+go mod init example.invalid/user
+cat >main.go <<END
+package main
+
+import "$module/api"
+
+func main() { println("the rate is", api.Rate(8e6).String()) }
+END
+go get $module/api@v1.0.0
+go run .
+`
+
+func TestOtherModulesImportTheAPI(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat("../.git"); err != nil {
+		t.Skip("this is no checkout of git")
+	}
+	if _, err := exec.LookPath("make"); err != nil {
+		t.Skip(err)
+	}
+	output, err := exec.CommandContext(t.Context(), "bash", "-ec", publishAndImport, "bash", t.TempDir()).CombinedOutput()
+	require.NoError(t, err, string(output))
+	require.Contains(t, string(output), "the rate is 8mbit")
+}
