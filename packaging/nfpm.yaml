@@ -17,6 +17,9 @@ rpm:
   group: System Environment/Daemons
   summary: Signed updates for machines in many regions, from peer to peer
   buildhost: localhost # the same on every machine
+scripts:
+  postinstall: packaging/postinstall.sh
+  preremove: packaging/preremove.sh
 contents:
   - src: bin/redflag
     dst: /usr/bin/redflag
@@ -27,18 +30,18 @@ contents:
     dst: /usr/lib/systemd/system/redflag-node.service
   - src: packaging/redflag-notify.service
     dst: /usr/lib/systemd/system/redflag-notify.service
-  - src: doc/*
-    dst: /usr/share/doc/redflag/
-    packager: deb
-  # rpm has a type for documentation, which does not allow a pattern.
-  - {src: doc/THIRD_PARTY_NOTICES, dst: /usr/share/doc/redflag/THIRD_PARTY_NOTICES, packager: rpm, type: doc}
-  - {src: doc/changelog.gz, dst: /usr/share/doc/redflag/changelog.gz, packager: rpm, type: doc}
-  - {src: doc/copyright, dst: /usr/share/doc/redflag/copyright, packager: rpm, type: doc}
-  - {src: doc/modules.md, dst: /usr/share/doc/redflag/modules.md, packager: rpm, type: doc}
-  - {src: doc/redflag-agent-system.conf, dst: /usr/share/doc/redflag/redflag-agent-system.conf, packager: rpm, type: doc}
+  # Not agent.yaml and node.yaml themselves: a unit starts as soon as its file exists.
+  - {dst: /etc/redflag, type: dir}
+  - {src: packaging/agent.yaml.example, dst: /etc/redflag/agent.yaml.example, type: config|noreplace}
+  - {src: packaging/node.yaml.example, dst: /etc/redflag/node.yaml.example, type: config|noreplace}
+  - {src: help/bash, dst: /usr/share/bash-completion/completions/redflag}
+  - {src: help/fish, dst: /usr/share/fish/vendor_completions.d/redflag.fish}
+  - {src: help/zsh, dst: /usr/share/zsh/vendor-completions/_redflag, packager: deb}
+  - {src: help/zsh, dst: /usr/share/zsh/site-functions/_redflag, packager: rpm}
+  - {src: help/redflag.1.gz, dst: /usr/share/man/man1/redflag.1.gz, packager: deb}
+  - {src: help/redflag.1.gz, dst: /usr/share/man/man1/redflag.1.gz, packager: rpm, type: doc}
+  - {src: doc, dst: /usr/share/doc/redflag, type: tree, packager: deb}
   - src: packaging/lintian-overrides
     dst: /usr/share/lintian/overrides/redflag
     packager: deb
-scripts:
-  postinstall: packaging/postinstall.sh
-  preremove: packaging/preremove.sh
+  # rpm's type for documentation allows no pattern: release.sh appends a line for each file.

@@ -16,6 +16,14 @@ import (
 // rpmArchitectures has the names of architectures that rpm does not share with Go.
 var rpmArchitectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 
+// brought lists files that the packages of both formats have.
+var brought = []string{
+	"/usr/bin/redflag", "/usr/lib/systemd/system/redflag-agent.service", "/usr/lib/systemd/system/redflag-node.service",
+	"/usr/share/man/man1/redflag.1.gz", "/usr/share/bash-completion/completions/redflag",
+	"/etc/redflag/agent.yaml.example", "/etc/redflag/node.yaml.example",
+	"/usr/share/doc/redflag/modules.md", "/usr/share/doc/redflag/operations/patching.md",
+}
+
 // built returns the package of a format for this machine, which make package and make release
 // build. They empty dist/ first.
 func built(t *testing.T, format string) string {
@@ -68,8 +76,12 @@ func TestPackageInstallsAndLeaves(t *testing.T) {
 		}
 	}
 	script := `
-dpkg --install /mnt/` + filepath.Base(deb) + ` >/dev/null
+rm -f /var/lib/man-db/auto-update
+dpkg --path-include='*' --install /mnt/` + filepath.Base(deb) + ` >/dev/null
 /usr/bin/redflag version
+ls ` + strings.Join(brought, " ") + `
+zgrep -q '^.SS redflag token create' /usr/share/man/man1/redflag.1.gz
+bash -ec '. /usr/share/bash-completion/completions/redflag; complete -p redflag'
 test "$(dpkg-query --show --showformat='${db:Status-Status}' redflag)" = installed
 mkdir -p /etc/systemd/system/redflag-agent.service.d
 for drop in none system; do
@@ -98,6 +110,7 @@ test ! -e /usr/bin/redflag
 		case path == "./var/lib/redflag-agent/state":
 			state = true
 		case strings.HasPrefix(path, "./var/lib/dpkg/"), strings.HasPrefix(path, "./var/log/"): // dpkg's own database
+		case path == "./var/lib/man-db/auto-update": // the script has removed it, to spare the index of all pages
 		default:
 			t.Errorf("the package leaves %s behind", path)
 		}
@@ -120,7 +133,7 @@ func TestPackageForRPMIsBuilt(t *testing.T) {
 	}
 	files, err := exec.Command("rpm", "--query", "--list", "--package", rpm).Output()
 	require.NoError(t, err)
-	for _, want := range []string{"/usr/bin/redflag", "/usr/lib/systemd/system/redflag-agent.service", "/usr/lib/systemd/system/redflag-node.service"} {
+	for _, want := range brought {
 		require.Contains(t, string(files), want)
 	}
 }

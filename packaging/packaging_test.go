@@ -28,7 +28,7 @@ func TestUnitsVerify(t *testing.T) {
 			require.NoError(t, os.Mkdir(path+".d", 0o755))
 			require.NoError(t, os.WriteFile(filepath.Join(path+".d", "system.conf"), []byte(drop), 0o644))
 		}
-		output, err := exec.Command("systemd-analyze", "verify", path).CombinedOutput()
+		output, err := exec.Command("systemd-analyze", "verify", "--man=no", path).CombinedOutput()
 		require.NoError(t, err, string(output))
 		require.Empty(t, string(output))
 	}

@@ -19,6 +19,14 @@ trap 'rm -rf "$stage"' EXIT
 
 go run ./packaging/components -version "$version" -out "$out" "$@"
 
+# The man page and the completions come from the commands, and are the same on all platforms.
+go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$version" -o "$stage/redflag" ./cmd/redflag
+mkdir "$stage/help"
+"$stage/redflag" manual | gzip --no-name --best >"$stage/help/redflag.1.gz"
+for shell in bash zsh fish; do
+  "$stage/redflag" completion $shell >"$stage/help/$shell"
+done
+
 for platform in "$@"; do
   os=${platform%/*} arch=${platform#*/}
   root=$stage/redflag-$version
@@ -39,9 +47,10 @@ for platform in "$@"; do
   [ "$os" = linux ] || continue
 
   # The packages hold the files of the archive, and what their formats want.
-  cp packaging/{postinstall.sh,preremove.sh,lintian-overrides} "$root/packaging"
-  mkdir "$root/doc"
-  cp packaging/{copyright,redflag-agent-system.conf} docs/modules.md "$out/THIRD_PARTY_NOTICES" "$root/doc"
+  cp packaging/{postinstall.sh,preremove.sh,lintian-overrides,*.example} "$root/packaging"
+  cp -r "$stage/help" "$root/help"
+  cp -r docs "$root/doc"
+  cp packaging/{copyright,redflag-agent-system.conf} "$out/THIRD_PARTY_NOTICES" "$root/doc"
   gzip --no-name --best <CHANGELOG.md >"$root/doc/changelog.gz"
   cat >"$root/changelog.yaml" <<EOF
 - semver: $version-1
@@ -50,9 +59,12 @@ for platform in "$@"; do
   deb: {urgency: medium, distributions: [stable]}
   changes: [{note: "Version $version. See changelog.gz for what is new."}]
 EOF
+  find "$root/doc" -type d -printf '  - {dst: /usr/share/doc/redflag/%P, packager: rpm, type: dir}\n' -o \
+    -printf '  - {src: doc/%P, dst: /usr/share/doc/redflag/%P, packager: rpm, type: doc}\n' |
+    sort | cat "$repo/packaging/nfpm.yaml" - >"$root/nfpm.yaml"
   for format in deb rpm; do
     (cd "$root" && ARCH=$arch PACKAGE_VERSION=$version "$NFPM" package \
-      --config "$repo/packaging/nfpm.yaml" --packager $format --target "$out/")
+      --config nfpm.yaml --packager $format --target "$out/")
   done
 done
 

@@ -68,7 +68,7 @@ func newRoot() *cobra.Command {
 	nameArguments(root)
 	noteRepeated(root)
 	readDurations(root)
-	root.AddCommand(newValuesHelp())
+	root.AddCommand(newValuesHelp(), newManualCommand())
 	return root
 }
 
