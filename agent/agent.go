@@ -27,7 +27,6 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/backoff"
-	"redflag/durable"
 	"redflag/registry"
 	"redflag/telemetry"
 	"redflag/trust/pki"
@@ -77,13 +76,7 @@ func (a *Agent) Run(ctx context.Context) error {
 const fullPause = 10 * time.Second
 
 func (a *Agent) enrolAndWork(ctx context.Context) error {
-	if err := durable.UseFormat(a.cfg.DataDir, "data directory", dataFormat); err != nil {
-		return err
-	}
-	creds, err := identity.Open(ctx, identity.Config{
-		DataDir: a.cfg.DataDir, ID: a.cfg.ID, Region: a.cfg.Region, Labels: a.cfg.Labels,
-		Nodes: a.cfg.Nodes, Token: a.cfg.Token, RootFile: a.cfg.RootFile, Logger: a.log,
-	})
+	creds, err := a.openIdentity(ctx)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the agent was stopped
 	}

@@ -94,6 +94,16 @@ func commandOn(ctx context.Context, on runner, name string, args ...string) *exe
 	return on.Command(ctx, name, args...)
 }
 
+// needTools skips the test unless these programs are installed.
+func needTools(t *testing.T, tools ...string) {
+	t.Helper()
+	for _, tool := range tools {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip(tool + " is not on this machine")
+		}
+	}
+}
+
 func newMesh(t *testing.T) *mesh {
 	t.Helper()
 	bin, err := buildOnce()

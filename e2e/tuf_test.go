@@ -13,6 +13,7 @@ import (
 // commands of docs/tuf.md.
 func TestStandardTUFClient(t *testing.T) {
 	t.Parallel()
+	needTools(t, "curl")
 	m := newMesh(t)
 	n1 := m.found()
 	m.publish("1.4.0", []byte("one payload for every client"))

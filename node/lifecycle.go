@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -211,6 +212,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 	})
 	n.members = members.New(members.Config{
 		Replica: n.replica, Nodes: n.nodes, Gate: n.gate, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
+		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Download: n.download, Upload: n.upload},
 	})
 	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.log)
 	n.payloads = payloads.New(payloads.Config{

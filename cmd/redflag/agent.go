@@ -100,6 +100,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
+	cmd.AddCommand(newAgentEnrol())
 	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
 }

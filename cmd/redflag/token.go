@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/publish"
+	"redflag/trust/enrol"
 )
 
 func newTokenCommand() *cobra.Command {
@@ -42,12 +44,16 @@ func newTokenCommand() *cobra.Command {
 
 func newTokenCreate() *cobra.Command {
 	var keys string
+	var quiet bool
 	var ttl time.Duration
 	var req api.CreateTokenRequest
 	cmd := &cobra.Command{
 		Use:   "create",
 		Short: "Create a token that agents or nodes enrol with; it is shown only once",
 		Long: `Create a token that agents or nodes enrol with; it is shown only once.
+
+The token goes to standard output. For agents, standard error has two lines that enrol a
+machine: one for machines with the package, and one that fetches the binary from a node.
 
 The token contains the public key of the cluster's CA and, for agents, the hash of the
 operator's root metadata. With these an agent or node verifies the cluster when it
@@ -57,7 +63,7 @@ A machine gets the labels of its token, and cannot choose others, since selector
 and pools go by them. With --allow-label KEY it can choose the value of KEY itself
 (redflag agent --label KEY=VALUE). --region and --id-prefix limit where, and under which
 names, machines can enrol.`,
-		Example: `  redflag token create --seats 100 --ttl 72h --label site=berlin
+		Example: `  redflag token create --seats 100 --ttl 3d --label site=berlin
   redflag token create --seats 40 --region eu --id-prefix kiosk- --allow-label hardware
   redflag token create --kind node`,
 		Args: exactArgs(),
@@ -71,11 +77,7 @@ names, machines can enrol.`,
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt})
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n", token)
-			return err
+			return printToken(cmd, token, resp, quiet)
 		},
 	}
 	f := cmd.Flags()
@@ -87,9 +89,49 @@ names, machines can enrol.`,
 	f.StringVar(&req.Region, "region", "", "the only region in which members can enrol (default any)")
 	f.StringVar(&req.IDPrefix, "id-prefix", "", "text with which their ids must start (default any)")
 	f.StringVar(&keys, "keys", defaultKeysDir(), "directory of the signing keys whose root the agents will trust")
+	f.BoolVar(&quiet, "quiet", false, "print only the token, without the lines that contain it: for scripts whose errors are logged")
 	addJSONFlag(cmd)
 	return cmd
 }
+
+// printToken prints a new token. It writes the enrolment lines itself, instead of passing on a
+// node's text to a root shell.
+func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool) error {
+	lines, noLines := enrol.Lines(token, resp.Contact)
+	if wantsJSON(cmd) {
+		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
+		if noLines == nil {
+			out["lines"] = lines
+		}
+		return printJSON(cmd.OutOrStdout(), out)
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)
+	switch out := cmd.ErrOrStderr(); {
+	case quiet || resp.Token.Kind != api.TokenAgent:
+	case noLines != nil:
+		fmt.Fprintln(out, "warning: there is no enrolment line:", plain(noLines.Error()))
+	default:
+		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Package, lines.Curl, resp.Token.Seats, stamp(resp.Token.ExpiresAt))
+		if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
+			fmt.Fprintf(out, "Other machines cannot reach %s: for them, start the node with --mesh-listen.\n", addr)
+		}
+	}
+	return err
+}
+
+const enrolmentHelp = `
+To enrol a machine in region %s, paste one line there, as root or after sudo.
+If it has the package:
+
+  %s
+
+If it has only curl:
+
+  %s
+
+Append --system to allow patches and scripts, or --id NAME for another name than the host's.
+Seats: %d. Valid until %s.
+`
 
 func newTokenList() *cobra.Command {
 	cmd := &cobra.Command{

@@ -33,6 +33,7 @@ type Members struct {
 	sealing *identity.SealingKeys
 	log     hclog.Logger
 
+	binaries    Binaries
 	enrolments  web.LiveRate // of all
 	shares      web.Sources  // by token, or by agent for renewals
 	confirmed   confirmations
@@ -48,6 +49,7 @@ type Config struct {
 	Guesses  *web.Guesses
 	Port     *mesh.Port
 	Identity *identity.Identity
+	Binaries Binaries
 	Logger   hclog.Logger
 }
 
@@ -55,7 +57,7 @@ type Config struct {
 func New(cfg Config) *Members {
 	return &Members{
 		replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, audit: cfg.Audit, guesses: cfg.Guesses, port: cfg.Port,
-		creds: cfg.Identity.Credentials(), sealing: cfg.Identity.SealingKeys(), log: cfg.Logger,
+		creds: cfg.Identity.Credentials(), sealing: cfg.Identity.SealingKeys(), binaries: cfg.Binaries, log: cfg.Logger,
 	}
 }
 
@@ -318,11 +320,11 @@ func (m *Members) CreateToken(r *http.Request) (any, error) {
 		sum := sha256.Sum256(root)
 		resp.RootHash = sum[:]
 	}
-	out := web.Warned{Value: resp}
-	if req.Kind == api.TokenAgent {
-		out.Warnings = m.replica.State().UnknownRegion(req.Region, "")
+	if req.Kind != api.TokenAgent {
+		return resp, nil
 	}
-	return out, nil
+	m.addLines(&resp)
+	return web.Warned{Value: resp, Warnings: m.replica.State().UnknownRegion(req.Region, "")}, nil
 }
 
 // RevokeToken makes a registration token invalid.

@@ -11,6 +11,10 @@ func (m *Members) Routes() []web.Route {
 		web.On("POST /v1/enrol/agent", web.Strangers, m.Recorded(m.EnrolAgent)),
 		web.On("POST /v1/enrol/node", web.Strangers, m.Recorded(m.EnrolNode)),
 		web.On("POST /v1/enrol/renew", web.Strangers, m.Recorded(m.RenewExpired)),
+		web.On("GET /v1/enrol/ca", web.Strangers, m.serveAuthority),
+		web.On("GET /v1/enrol/install.sh", web.Strangers, serveScript),
+		web.On("GET /v1/enrol/binaries/{platform}", web.Strangers, m.withSeat(m.serveBinary)),
+		web.On("GET /v1/enrol/binaries/{platform}/sha256", web.Strangers, m.withSeat(m.serveBinaryHash)),
 		web.On("GET /v1/mesh/sealing-key/{id}", web.Nodes, m.GiveSealingKey),
 		web.On("POST /v1/mesh/sealing-key", web.Nodes, m.TakeSealingKey),
 		{Pattern: "GET /v1/nodes/{id}/theft", Caller: web.Operators, Handler: m.ShowTheft, Doc: web.Doc{

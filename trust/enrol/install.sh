@@ -1,0 +1,73 @@
+#!/bin/sh
+# Installs the binary of a node on this machine, and enrols the machine:
+# install.sh NODE FLAG..., with the flags of `redflag agent enrol` and REDFLAG_TOKEN.
+# It runs in a temporary directory with the file ca, whose hash the caller has checked.
+set -eu
+node=$1
+shift
+binary=/usr/local/bin/redflag
+work=$PWD
+trap 'cd "$work" && rm -f ca install.sh answer && cd / && rmdir "$work"' EXIT
+
+fail() {
+  printf 'redflag: %s\n  next: %s\n' "$1" "$2" >&2
+  exit 1
+}
+
+# get PATH OPTION... requests a path. Other users can read arguments, so the token is not one.
+get() {
+  path=$1
+  shift
+  curl --config - --cacert ca --capath . --connect-to "::$node" --connect-timeout 30 \
+    --speed-limit 100 --speed-time 60 "$@" "https://node.redflag.internal/v1/enrol/$path" <<END
+header = "Authorization: Bearer $REDFLAG_TOKEN"
+END
+}
+
+# field NAME prints a field of the node's answer.
+field() { sed -n 's/.*"'"$1"'":"\([^"]*\)".*/\1/p' answer; }
+
+architecture() {
+  case $(uname -m) in
+    x86_64) echo amd64 ;;
+    aarch64) echo arm64 ;;
+    armv*) echo arm ;;
+    i?86) echo 386 ;;
+    *) uname -m ;;
+  esac
+}
+
+complete() { echo "$sum  $part" | sha256sum -c >/dev/null 2>&1; }
+
+# download continues where an earlier attempt has stopped: on a thin link it can take an hour.
+download() {
+  from=binaries/linux-$(architecture)
+  status=$(get "$from/sha256" --silent --show-error --output answer --write-out '%{http_code}')
+  test "$status" = 200 || fail "$(field message)" "$(field hint)"
+  sum=$(cat answer)
+  part=$binary.$sum.part
+  (umask 022 && mkdir -p "${binary%/*}")
+  echo "Fetching $binary from $node." >&2
+  tries=0
+  until complete || get "$from" --fail --progress-bar --continue-at - --output "$part"; do
+    tries=$((tries + 1))
+    test $tries -lt 10 || fail "the download has failed $tries times" "paste the line again to continue it"
+    sleep $tries
+  done
+  complete || { rm -f "$part"; fail "the download is damaged" "paste the line again"; }
+  chmod 755 "$part"
+  sync "$part" 2>/dev/null || sync
+  mv "$part" "$binary"
+  rm -f "$binary".*.part
+}
+
+test "$(uname -s)" = Linux || fail "this line is for Linux" "install the release for $(uname -s)"
+test "$(id -u)" = 0 || fail "only root can install the agent" "put sudo in front of the line"
+if installed=$(command -v redflag || command -v $binary); then
+  binary=$installed
+  "$binary" agent enrol --help | grep -q 'agent enrol ' ||
+    fail "$binary is an earlier version" "upgrade or remove it, and paste the line again"
+else
+  download
+fi
+"$binary" agent enrol "$@"
