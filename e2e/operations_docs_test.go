@@ -40,8 +40,14 @@ func TestOperationsDocs(t *testing.T) {
 	}
 	add("quickstart.md", quick[:last])
 	for _, name := range []string{"morning.md", "deployment.md", "sizing.md", "network.md", "bandwidth.md", "troubleshooting.md", "upgrade.md", "backup.md"} {
+		if _, err := exec.LookPath("curl"); err != nil && strings.Contains(strings.Join(page(name), ""), "curl ") {
+			t.Run(name, func(t *testing.T) { t.Skip("curl is not on this machine") })
+			continue
+		}
 		add(name, page(name))
 	}
+	add("ci.md", page("ci.md"))
+	add("ci.md, the next run", []string{strings.ReplaceAll(page("ci.md")[1], "1.0.0", "1.1.0")})
 	add("quickstart.md, the end", quick[last:])
 
 	bin := m.path("bin")

@@ -119,7 +119,7 @@ func redflagOf(command []string) ([]string, bool) {
 			break
 		}
 		prefix := strings.HasSuffix(w, "$") || strings.Contains(w, "=") ||
-			strings.Contains(" sudo export until while do then if exec docker compose eu1 -f packaging/compose.yaml ", " "+w+" ")
+			strings.Contains(" sudo -u daemon export until while do then if exec docker compose eu1 -f packaging/compose.yaml ", " "+w+" ")
 		if !prefix {
 			break
 		}

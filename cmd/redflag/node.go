@@ -32,9 +32,9 @@ Agents and other nodes connect to --mesh-listen (mutual TLS 1.3). Operators conn
 With --plain-listen and the setting swarm.plain on, standard BitTorrent clients can
 download payloads too. That port has no TLS and no authentication: anyone who reaches it
 can download. redflag artifacts torrent writes the .torrent file that clients need.`,
-		Example: `  redflag node --region eu-west --data-dir /var/lib/redflag --mesh-listen 10.0.0.5:7420
-  REDFLAG_TOKEN=rf1.… redflag node --region us-east --data-dir /var/lib/redflag --mesh-listen 10.1.0.5:7420 --join 10.0.0.5:7420
-  REDFLAG_TOKEN=rf1.… redflag node --region ap-south --data-dir /var/lib/redflag --mesh-listen 10.2.0.5:7420 --join 10.0.0.5:7420 --non-voter`,
+		Example: `  redflag node --region eu-west --data-dir /var/lib/redflag-node --mesh-listen 10.0.0.5:7420
+  REDFLAG_TOKEN=rf1.… redflag node --region us-east --data-dir /var/lib/redflag-node --mesh-listen 10.1.0.5:7420 --join 10.0.0.5:7420
+  REDFLAG_TOKEN=rf1.… redflag node --region ap-south --data-dir /var/lib/redflag-node --mesh-listen 10.2.0.5:7420 --join 10.0.0.5:7420 --non-voter`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Version = version

@@ -27,7 +27,7 @@ and asks for confirmation. It keeps a copy of the node's present state.
 Changes that only the lost nodes had are lost. Never start those nodes with their old
 data again: remove them once this node runs, and let them join with empty data
 directories and new tokens.`,
-		Example: "  redflag node recover --data-dir /var/lib/redflag",
+		Example: "  redflag node recover --data-dir /var/lib/redflag-node",
 		Args:    exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := snapshots.PrepareRecovery(cmd.Context(), dataDir)

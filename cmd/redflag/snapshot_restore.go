@@ -23,8 +23,8 @@ snapshot, lists the consequences and asks for confirmation. All changes made aft
 snapshot are lost. The cluster starts a new epoch, so that agents discard state from
 after the snapshot. All other nodes are removed and their keys revoked: they join again,
 with empty data directories. The node's current state is moved aside, not deleted.`,
-		Example: `  redflag snapshot restore /backup/redflag.snapshot --data-dir /var/lib/redflag
-  redflag snapshot restore /backup/redflag.snapshot --data-dir /var/lib/redflag --yes`,
+		Example: `  redflag snapshot restore /backup/redflag.snapshot --data-dir /var/lib/redflag-node
+  redflag snapshot restore /backup/redflag.snapshot --data-dir /var/lib/redflag-node --yes`,
 		Args: exactArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			bar := newBar(cmd.ErrOrStderr())
