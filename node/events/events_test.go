@@ -26,7 +26,7 @@ type fleet struct {
 	now      time.Time
 	polls    map[string]*api.Presence // of the agents that are on
 	agents   agentWatch
-	rollouts rolloutWatch
+	rollouts *rolloutWatch
 	rec      *recorder
 	seq      uint64
 }
@@ -56,7 +56,7 @@ func newFleet(t *testing.T, agents int) *fleet {
 func (f *fleet) on(id string) { f.polls[id] = &api.Presence{AgentID: id} }
 
 func (f *fleet) newLeader() {
-	f.agents, f.rollouts, f.rec = agentWatch{}, rolloutWatch{results: &results{}}, newRecorder(f.Replica.Replica, hclog.NewNullLogger())
+	f.agents, f.rollouts, f.rec = agentWatch{}, newRolloutWatch(&results{}), newRecorder(f.Replica.Replica, hclog.NewNullLogger())
 }
 
 // after runs a round of the leader now and after some time. It returns what a reader of the feed gets.
@@ -75,7 +75,7 @@ func (f *fleet) round(d time.Duration) (titles []string) {
 	seen := observations{f.ID: observe(st, f.polls, f.now)}
 	f.rec.record(ctx, f.now, AgentKinds, f.agents.find(st, seen, roaring.New(), f.now))
 	f.rec.record(ctx, f.now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, f.now))
-	f.rollouts.noteDownloads(st, seen, f.now)
+	f.rollouts.noteActivity(st, seen, f.now)
 	found, err := f.rollouts.find(st, f.now)
 	require.NoError(f.t, err)
 	f.rec.record(ctx, f.now, rolloutKinds, found)

@@ -2,6 +2,7 @@ package events
 
 import (
 	"cmp"
+	"maps"
 	"time"
 
 	"redflag/api"
@@ -23,30 +24,42 @@ const (
 
 // rolloutWatch finds the rollouts that people should know of.
 type rolloutWatch struct {
-	downloads map[string]download // by rollout
-	results   *results
+	activities map[string]activity // by rollout
+	results    *results
 }
 
-// download is the progress of a rollout's running commands, which the replicated state lacks.
-type download struct {
+func newRolloutWatch(rs *results) *rolloutWatch {
+	return &rolloutWatch{activities: map[string]activity{}, results: rs}
+}
+
+// activity is the progress of a rollout that only polls show: its agents download, or wait for
+// their maintenance windows.
+type activity struct {
 	bytes int64
 	moved time.Time
 }
 
-func (w *rolloutWatch) noteDownloads(st *state.Machine, seen observations, now time.Time) {
-	next := map[string]download{}
+func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now time.Time) {
+	downloaded := map[string]int64{}
 	for _, o := range seen {
 		for id, n := range o.Downloaded {
-			next[id] = download{bytes: next[id].bytes + n, moved: now}
+			downloaded[id] += n
+		}
+		for id := range o.Scheduled {
+			w.activities[id] = activity{bytes: w.activities[id].bytes, moved: now}
 		}
 	}
-	for id, d := range next {
-		before, ok := w.downloads[id]
-		if d.bytes <= before.bytes || !ok && IsUnresolved(st, api.EventRolloutWaiting, id) {
-			next[id] = download{bytes: d.bytes, moved: before.moved}
+	for id, n := range downloaded {
+		a, known := w.activities[id] // a new leader has nothing to compare with
+		if n > a.bytes && (known || !IsUnresolved(st, api.EventRolloutWaiting, id)) {
+			a.moved = now
 		}
+		w.activities[id] = activity{bytes: n, moved: a.moved}
 	}
-	w.downloads = next
+	maps.DeleteFunc(w.activities, func(id string, _ activity) bool {
+		r, ok := st.Rollout(id)
+		return !ok || r.State.Ended()
+	})
 }
 
 func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, error) {
@@ -59,9 +72,9 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 			out = append(out, ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, r.Failures(), Finished(r)))
 		case Failing(st, r) && now.Sub(r.CreatedAt) >= failingAfter:
 			out = append(out, ofRollout(api.EventRolloutFailing, api.SeverityWarning, r, r.Failures(), Finished(r)))
-		case Stalled(st, r, now) && now.Sub(w.downloads[r.ID].moved) > patience(st):
+		case Stalled(st, r, now) && now.Sub(w.activities[r.ID].moved) > patience(st):
 			f := ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, 0, 0)
-			f.Time = latest(r.CreatedAt, r.MovedAt, w.downloads[r.ID].moved)
+			f.Time = latest(r.CreatedAt, r.MovedAt, w.activities[r.ID].moved)
 			out = append(out, f)
 		case newlyFinished(st, r, now):
 			out = append(out, ofRollout(api.EventRolloutFinished, api.SeverityInfo, r, succeeded(r), r.Agents))
@@ -107,18 +120,18 @@ func Failing(st *state.Machine, r *api.Rollout) bool {
 }
 
 // Stalled reports whether no command of a rollout has started or finished for too long, although
-// its maintenance window is open. Its agents may still be downloading.
+// its maintenance window is open. Its agents may still be active, see activity.
 func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
 	return underway(r) && now.Sub(latest(r.CreatedAt, r.MovedAt)) > patience(st) &&
 		api.WindowsOpen(r.Plan.Windows, now) && api.WindowsOpen(r.Plan.Windows, now.Add(-windowGrace))
 }
 
-// patience returns how long a rollout may make no progress. Machines with maintenance windows
-// are often closed for most of a day.
+// patience returns how long a rollout may make no progress. Without events nobody knows whether
+// its agents wait for their maintenance windows, which are often closed for most of a day.
 func patience(st *state.Machine) time.Duration {
 	most := st.Settings().Duration(api.SettingHealthPending)
 	for _, layer := range st.SettingsLayers() {
-		if layer.Key == api.SettingWindows {
+		if layer.Key == api.SettingWindows && !Recorded(st) {
 			return max(most, 24*time.Hour)
 		}
 	}

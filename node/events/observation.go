@@ -37,6 +37,8 @@ type Observation struct {
 	Returning []byte `json:"returning"`
 	// Downloaded has the bytes that running commands have downloaded, by rollout.
 	Downloaded map[string]int64 `json:"downloaded"`
+	// Scheduled has the rollouts of which a command waits for the maintenance window of its agent.
+	Scheduled map[string]bool `json:"scheduled"`
 	// Own is what the node's health checks have found.
 	Own []state.Finding `json:"own"`
 }
@@ -52,7 +54,7 @@ func (ev *Events) observation() Observation {
 
 // observe sums up the last polls of agents.
 func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) Observation {
-	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}}
+	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}, Scheduled: map[string]bool{}}
 	idle := st.Settings().Duration(api.SettingPollIdle)
 	var punctual, returning []string
 	problems := map[api.EventKind][]string{}
@@ -68,17 +70,37 @@ func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) O
 		if returns {
 			returning = append(returning, id)
 		}
-		for _, progress := range p.Progress {
-			if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can name anything
-				o.Downloaded[rollout] += progress.Transfer.Done
-			}
-		}
+		o.noteCommands(st, p, now)
 	}
 	o.Punctual, o.Returning = encode(st, punctual), encode(st, returning)
 	for kind, ids := range problems {
 		o.Problems[kind] = encode(st, ids)
 	}
 	return o
+}
+
+func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, now time.Time) {
+	for _, progress := range p.Progress {
+		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can name anything
+			o.Downloaded[rollout] += progress.Transfer.Done
+		}
+	}
+	for _, w := range p.Waiting {
+		if rollout, _, _ := api.SplitCommandID(w.CommandID); !o.Scheduled[rollout] && windowClosed(st, p, now) {
+			o.Scheduled[rollout] = true
+		}
+	}
+}
+
+// windowClosed reports whether an agent is outside of its maintenance windows: those of its
+// settings, or the machine's own.
+func windowClosed(st *state.Machine, p *api.Presence, now time.Time) bool {
+	if r := p.Readiness; r != nil && r.WindowOpen != nil && !*r.WindowOpen {
+		return true
+	}
+	agent, _ := st.Agent(p.AgentID)
+	windows, _ := st.SettingsFor(agent.Target()).Windows(api.SettingWindows)
+	return !api.WindowsOpen(windows, now)
 }
 
 // dueWithin returns the time after a poll within which the next one must come.

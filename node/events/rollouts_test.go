@@ -92,6 +92,16 @@ func TestSlowDownloadIsNoEvent(t *testing.T) {
 	f.tells(time.Minute)
 }
 
+func TestWaitingForAWindowIsNoEvent(t *testing.T) {
+	f := newFleet(t, 1)
+	day := f.now.UTC().Add(72 * time.Hour).Format("Mon")
+	f.Must(state.TypeEditSettings, state.EditSettings{Layer: "cluster", Values: map[api.SettingKey]string{api.SettingWindows: strings.ToLower(day) + " 00:00-24:00"}})
+	f.start(state.CreateRollout{ID: "r1"})
+	f.polls["a0"].Waiting = []api.Waiting{{CommandID: "r1:a0"}}
+	f.tells(48 * time.Hour)
+	require.Len(t, f.after(24*time.Hour), 1, "the window is open, and the command still waits")
+}
+
 func TestOverdueSecurityUpdate(t *testing.T) {
 	f := newFleet(t, 2)
 	scan := func(rollout, agent string, security bool) {

@@ -33,7 +33,7 @@ const (
 func (ev *Events) Watch(ctx context.Context) {
 	var (
 		rec                 = newRecorder(ev.cfg.Replica, ev.cfg.Logger)
-		rollouts            = rolloutWatch{results: &ev.results}
+		rollouts            = newRolloutWatch(&ev.results)
 		agents              agentWatch
 		lost                nodeWatch
 		nextFleet, nextScan time.Time
@@ -46,7 +46,7 @@ func (ev *Events) Watch(ctx context.Context) {
 		if now.After(nextFleet) {
 			nextFleet = now.Add(min(st.Settings().Duration(api.SettingPollIdle)/3, maxFleetRound))
 			seen := ev.gather(ctx)
-			rollouts.noteDownloads(st, seen, ev.cfg.Clock())
+			rollouts.noteActivity(st, seen, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
 		}

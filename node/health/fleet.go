@@ -42,7 +42,7 @@ func checkQueue(mon *Monitor, v *healthView) Finding {
 		case events.Failing(st, r):
 			others = append(others, Warn(fmt.Sprintf("rollout %s fails: %d of %d finished commands", r.ID, r.Failures(), events.Finished(r)),
 				"see why, and cancel it if necessary: redflag commands --failed --rollout "+r.ID))
-		// Only the leader knows whether agents are still downloading.
+		// Only the leader knows whether agents are downloading, or waiting for their windows.
 		case events.Stalled(st, r, v.now) && (!events.Recorded(st) || events.IsUnresolved(st, api.EventRolloutWaiting, r.ID)):
 			still := min(v.now.Sub(r.CreatedAt), v.now.Sub(r.MovedAt)).Round(time.Minute)
 			others = append(others, Warn(fmt.Sprintf("rollout %s has made no progress for %s: it is waiting for %s", r.ID, still, r.WaitingFor(v.now)),
