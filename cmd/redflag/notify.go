@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"redflag/api"
@@ -53,6 +54,9 @@ func newNotifyCommand() *cobra.Command {
 			}
 			cfg.Connect = func() (*api.Client, error) { return reconnect(cmd) }
 			cfg.Logger = telemetry.NewLogger("notify", cmd.ErrOrStderr(), false)
+			if once { // cron mails all output
+				cfg.Logger = hclog.NewNullLogger()
+			}
 			if !test {
 				return runNotify(cmd, cfg, once)
 			}
@@ -72,7 +76,7 @@ func newNotifyCommand() *cobra.Command {
 	f.DurationVar(&cfg.Interval, "interval", 30*time.Second, "time between two polls")
 	f.DurationVar(&cfg.UnreachableAfter, "unreachable-after", 5*time.Minute, "how long polls may fail before that is passed on as a critical event; 0 for never")
 	f.StringVar(&cfg.Dir, "state-dir", filepath.Join(configDir(), "notify"), "directory that records what has been passed on; one for each cluster")
-	f.BoolVar(&once, "once", false, "poll once and exit, for cron")
+	f.BoolVar(&once, "once", false, "poll once and exit, for cron; prints only errors")
 	f.BoolVar(&test, "test", false, "send a test event to each destination and exit")
 	addClientFlags(cmd)
 	return cmd
