@@ -98,3 +98,22 @@ func TestExpiryIsAnEvent(t *testing.T) {
 	clock.by.Store(0)
 	r.event(api.EventExpiryNear, api.EventResolved)
 }
+
+func TestOverdueSecurityUpdate(t *testing.T) {
+	t.Parallel()
+	clock := &skewedClock{}
+	r := startWith(t, func(c *Config) { c.Clock = clock.now })
+	m := r.member("a1")
+	scans := func(id string, updates ...api.PackageUpdate) {
+		r.order(id, api.Plan{}, m.id)
+		require.True(t, eventually(func() bool { return len(m.poll(api.PollRequest{}).Commands) > 0 }))
+		require.Nil(t, m.sends(api.Report{ID: id, CommandID: api.CommandID(id, m.id), State: api.StateSucceeded, At: time.Now(), Inventory: &api.Inventory{
+			At: time.Now(), Manager: "apt", Pending: len(updates), Security: len(updates), Updates: updates,
+		}}))
+	}
+	scans("s1", api.PackageUpdate{Name: "libssl3", Installed: "1", Candidate: "2", Security: true})
+	clock.by.Store(int64(8 * day))
+	require.Regexp(t, "^1 agent in eu has overdue security updates, .*: a1$", r.becomes("patches", api.StatusWarn).Detail)
+	scans("s2")
+	r.event(api.EventSecurityOverdue, api.EventResolved)
+}

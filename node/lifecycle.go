@@ -241,7 +241,9 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 	})
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
 	n.events = events.New(events.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Own: func() []state.Finding { return n.health.Findings() }, Clock: n.cfg.Clock, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Clock: n.cfg.Clock, Logger: n.log,
+		Own:     func() []state.Finding { return n.health.Findings() },
+		Lacking: func(ctx context.Context) (map[string]time.Time, error) { return n.compliance.Lacking(ctx) },
 	})
 	n.health = health.New(health.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Gate: n.gate, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,

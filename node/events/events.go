@@ -2,6 +2,7 @@ package events
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"net/http"
 	"slices"
@@ -40,6 +41,8 @@ type Config struct {
 	Presence *presence.Registry
 	// Own returns what the health checks of this node have found, see Expiry and Unhealthy.
 	Own func() []state.Finding
+	// Lacking returns since when machines have lacked a security update, by agent.
+	Lacking func(context.Context) (map[string]time.Time, error)
 	// Clock returns the present time.
 	Clock  func() time.Time
 	Logger hclog.Logger

@@ -74,7 +74,6 @@ func (f *fleet) round(d time.Duration) (titles []string) {
 	st, ctx := f.State(), f.t.Context()
 	seen := observations{f.ID: observe(st, f.polls, f.now)}
 	f.rec.record(ctx, f.now, AgentKinds, f.agents.find(st, seen, roaring.New(), f.now))
-	f.rec.record(ctx, f.now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, f.now))
 	f.rollouts.noteActivity(st, seen, f.now)
 	found, err := f.rollouts.find(st, f.now)
 	require.NoError(f.t, err)

@@ -108,28 +108,21 @@ func outages(st *state.Machine, regions map[string]*roaring.Bitmap, silent *roar
 	return out
 }
 
-// findOverdue finds the machines that have lacked a security update for too long, according to
-// their last scans.
-func findOverdue(st *state.Machine, now time.Time) []state.Finding {
+// findOverdue finds the machines that have lacked a security update for too long. See Config.Lacking.
+func findOverdue(st *state.Machine, lacking map[string]time.Time, now time.Time) []state.Finding {
 	limit := now.Add(-st.Settings().Duration(api.SettingSecurityAfter))
 	var ids []string
 	oldest := map[string]time.Time{} // by region
-	st.EachScan(func(id string, _ *api.Inventory, lacks []*state.Patch) {
-		since := now
-		for _, p := range lacks {
-			if p.Security && !p.Since.IsZero() && p.Since.Before(since) {
-				since = p.Since
-			}
-		}
-		a, _ := st.Agent(id)
-		if since = latest(since, a.EnrolledAt); !since.Before(limit) {
-			return
+	for id, since := range lacking {
+		a, ok := st.Agent(id)
+		if !ok || !a.RevokedAt.IsZero() || !since.Before(limit) {
+			continue
 		}
 		ids = append(ids, id)
 		if first, ok := oldest[a.Region]; !ok || since.Before(first) {
 			oldest[a.Region] = since
 		}
-	})
+	}
 	found := byRegion(st.EnrolledByRegion(), api.EventSecurityOverdue, decode(encode(st, ids)))
 	for i := range found {
 		found[i].Time = oldest[found[i].Subject]

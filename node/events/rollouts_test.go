@@ -102,20 +102,13 @@ func TestWaitingForAWindowIsNoEvent(t *testing.T) {
 	require.Len(t, f.after(24*time.Hour), 1, "the window is open, and the command still waits")
 }
 
-func TestOverdueSecurityUpdate(t *testing.T) {
+func TestOnlyOldSecurityUpdatesAreOverdue(t *testing.T) {
 	f := newFleet(t, 2)
-	scan := func(rollout, agent string, security bool) {
-		f.start(state.CreateRollout{ID: rollout, Kind: api.KindScan}, agent)
-		f.reports(rollout, agent, api.Report{State: api.StateSucceeded, Inventory: &api.Inventory{
-			Manager: "apt", Pending: 1, Updates: []api.PackageUpdate{{Name: "libssl3", Installed: "1", Candidate: "2", Security: security}},
-		}})
-	}
-	scan("s1", "a0", true)
-	scan("s2", "a1", false)
-	f.tells(6 * 24 * time.Hour)
-	require.Regexp(t, `^\[warning: 1 agent in eu has overdue security updates, .*: a0\]$`, f.after(2*24*time.Hour))
-	scan("s3", "a0", false)
-	require.Regexp(t, `^\[resolved: `, f.after(0))
+	old := f.now.AddDate(0, 0, -8)
+	found := findOverdue(f.State(), map[string]time.Time{"a0": old, "a1": f.now.AddDate(0, 0, -6), "gone": old}, f.now)
+	require.Len(t, found, 1)
+	require.Equal(t, []string{"a0"}, agentIDs(f.State(), decode(found[0].Agents), listedAgents))
+	require.Equal(t, old, found[0].Time)
 }
 
 func TestWithdrawnVersion(t *testing.T) {

@@ -21,7 +21,7 @@ const (
 	round = 2 * time.Second
 	// maxFleetRound is the longest time between two requests for the nodes' observations.
 	maxFleetRound = 20 * time.Second
-	// scanPause is the time between two looks at the scans, for each agent: they are read from disk.
+	// scanPause is the time between two looks at missing updates, for each agent: they are read from disk.
 	scanPause = 10 * time.Millisecond
 	// flapping is the number of times that an event is resolved within the quiet time before it
 	// stays open instead.
@@ -52,15 +52,23 @@ func (ev *Events) Watch(ctx context.Context) {
 		}
 		if now.After(nextScan) {
 			nextScan = now.Add(scanPause * time.Duration(st.Enrolled().GetCardinality()))
-			rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, ev.cfg.Clock()))
+			if lacking, err := ev.cfg.Lacking(ctx); ev.checked(ctx, err) {
+				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
+			}
 		}
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), now))
-		if found, err := rollouts.find(st, ev.cfg.Clock()); err != nil {
-			ev.cfg.Logger.Warn("rollouts not checked for events", telemetry.KeyError, err)
-		} else {
+		if found, err := rollouts.find(st, ev.cfg.Clock()); ev.checked(ctx, err) {
 			rec.record(ctx, now, rolloutKinds, found)
 		}
 	}
+}
+
+// checked reports whether a search for findings has succeeded. Otherwise its events stay as they are.
+func (ev *Events) checked(ctx context.Context, err error) bool {
+	if err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeBehind {
+		ev.cfg.Logger.Warn("looking for events failed", telemetry.KeyError, err)
+	}
+	return err == nil
 }
 
 // recorder turns findings into events. It decides how often people hear of a problem.
