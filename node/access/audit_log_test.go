@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -87,4 +88,18 @@ func TestAuditListsNewestFirst(t *testing.T) {
 	}
 	require.Equal(t, all[len(all)-1].Seq, seqs[0])
 	require.True(t, slices.IsSortedFunc(seqs, func(a, b uint64) int { return cmp.Compare(b, a) }), seqs)
+}
+
+func TestAuditFilters(t *testing.T) {
+	s := serve(t)
+	for _, body := range []string{"red", "blue", "blue", "red"} {
+		s.put(strings.NewReader(body))
+	}
+	require.NotEmpty(t, s.records())
+	for query, want := range map[string]int{"since=1h": 2, "newest=true&who=found": 2, "who=nobody": 0, "since=2200-01-01T00:00:00Z": 0} {
+		q, _ := url.ParseQuery("limit=1&action=echo+red&" + query)
+		found, err := api.List[api.AuditRecord](t.Context(), s.operator, "/v1/audit", q, 0)
+		require.NoError(t, err)
+		require.Len(t, found, want, query)
+	}
 }
