@@ -40,6 +40,18 @@ func unpackReleased(t *testing.T, version string) released {
 	return released{m, version}
 }
 
+// returnToRecording makes all processes run an hour after the data was recorded, and returns how far
+// their clock is ahead of this machine's.
+func (r released) returnToRecording() time.Duration {
+	var agent api.Agent
+	require.NoError(r.t, readJSON(r.path("dump", "agent-kiosk-1.json"), &agent))
+	shift := time.Until(agent.EnrolledAt.Add(time.Hour))
+	var err error
+	r.bin, err = compat.BuildShifted(r.t.Context(), r.t.TempDir(), shift)
+	require.NoError(r.t, err)
+	return shift
+}
+
 // releasedNodes are the nodes with their region and the addresses of the mesh and of the API.
 var releasedNodes = [][4]string{
 	{"eu1", "eu-west", "127.0.0.1:28010", "127.0.0.1:28011"},
@@ -75,6 +87,10 @@ func (r released) open() {
 		out, _, err := r.try("regions", "--json")
 		return err == nil && strings.Count(out, `"coordinator"`) == len(releasedNodes)
 	})
+	r.eventually("the nodes reach each other", func() bool {
+		out, _, _ := r.try("health", "--json") // warnings cause an exit code
+		return strings.Count(out, `"serving": true`) == len(releasedNodes) && !strings.Contains(out, `"alive": false`)
+	})
 }
 
 // Everything that users have stored with released versions opens, and programs that were written
@@ -84,11 +100,12 @@ func TestReleasedVersions(t *testing.T) {
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
 			r := unpackReleased(t, version)
+			shift := r.returnToRecording()
 			r.open()
 			r.checkListings()
 			r.checkMetrics()
 			r.checkFiles()
-			r.replayRequests()
+			r.replayRequests(shift)
 			r.checkExitCodes()
 			r.checkTokens()
 			r.checkInstall()
@@ -203,7 +220,7 @@ func (r released) checkFiles() {
 
 // replayRequests repeats what the CLI of the released version has sent. A node of today answers
 // with the same status, and no field has another type. TestReleasedAPI looks for missing ones.
-func (r released) replayRequests() {
+func (r released) replayRequests(shift time.Duration) {
 	requests, err := compat.Requests(filepath.Join("compat", "versions", r.version, "requests.jsonl"))
 	require.NoError(r.t, err)
 	require.Greater(r.t, len(requests), 50)
@@ -221,7 +238,7 @@ func (r released) replayRequests() {
 			if api.IsStream(req) {
 				signed = nil
 			}
-			credential.Key.Authorize(req, signed, time.Now())
+			credential.Key.Authorize(req, signed, time.Now().Add(shift))
 		}
 		resp, err := http.DefaultClient.Do(req)
 		require.NoError(r.t, err)
@@ -277,7 +294,6 @@ func (r released) checkTokens() {
 
 // checkInstall publishes a version with the old keys, and installs it on the old agents.
 func (r released) checkInstall() {
-	_, _, _ = r.try("keys", "renew", "root") // its signature is valid for a year
 	payload := []byte("released " + r.version)
 	require.NoError(r.t, os.WriteFile(r.path("note.txt"), payload, 0o600))
 	r.run("publish", r.path("note.txt"), "--name", "note", "--version", "1.0.0")
