@@ -46,3 +46,19 @@ type CreateOperatorResponse struct {
 	Operator Operator `json:"operator"`
 	Token    string   `json:"token"`
 }
+
+// LoginRequest opened a browser session with an API token.
+//
+// Deprecated: nodes have no sessions. OperatorKey.Authorize signs each request.
+type LoginRequest struct {
+	Token string `json:"token"`
+}
+
+// Session was the answer to a LoginRequest.
+//
+// Deprecated: nodes have no sessions. OperatorKey.Authorize signs each request.
+type Session struct {
+	Operator  Operator  `json:"operator"`
+	CSRF      string    `json:"csrf"`
+	ExpiresAt time.Time `json:"expires_at"`
+}

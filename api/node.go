@@ -41,6 +41,8 @@ type NodeAddr struct {
 	// round trip from the node that made the list, 0 if unknown.
 	Load int      `json:"load,omitempty"`
 	RTT  Duration `json:"rtt,omitempty"`
+	// Deprecated: nodes never set NonVoter. Use Node.NonVoter.
+	NonVoter bool `json:"non_voter,omitempty"`
 }
 
 // Health is a node's full report on itself.

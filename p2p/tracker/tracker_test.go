@@ -45,25 +45,25 @@ func TestRegionWithANodeCrossesOnlyWhenNothingComes(t *testing.T) {
 			tr.Announce("hash", Member{ID: id, Region: "us", Addr: id + ":1", Left: left[id]}, start.Add(at))
 		}
 	}
-	crosser := func(withNodes bool) string { return tr.WANFetcher("hash", "us", withNodes, wait, start.Add(at)) }
+	fetcher := func(withNodes bool) string { return tr.WANFetcher("hash", "us", withNodes, wait, start.Add(at)) }
 	for range 10 {
 		step(5)
-		require.Empty(t, crosser(true), "their node serves them, however slowly")
+		require.Empty(t, fetcher(true), "their node serves them, however slowly")
 	}
 	step(0)
-	require.Empty(t, crosser(true))
+	require.Empty(t, fetcher(true))
 	for range 3 {
 		step(0)
 	}
-	require.Equal(t, "a", crosser(true), "nothing has come for a while")
+	require.Equal(t, "a", fetcher(true), "nothing has come for a while")
 	step(5)
-	require.Equal(t, "a", crosser(true), "what it fetches itself is no reason to stop")
-	require.Equal(t, "a", crosser(false))
+	require.Equal(t, "a", fetcher(true), "what it fetches itself is no reason to stop")
+	require.Equal(t, "a", fetcher(false))
 
 	tr.swarms["hash"].fetchers["us"] = wanFetcher{"a", true}
-	require.Equal(t, "a", crosser(false))
+	require.Equal(t, "a", fetcher(false))
 	step(5)
-	require.Empty(t, crosser(true), "the region's node is back")
+	require.Empty(t, fetcher(true), "the region's node is back")
 }
 
 func TestTracker(t *testing.T) {

@@ -3,6 +3,8 @@ package pki
 import (
 	"crypto/tls"
 	"time"
+
+	"redflag/api"
 )
 
 // Programs that were written for earlier versions use these identifiers.
@@ -21,3 +23,11 @@ func (c *Credentials) Expires() time.Time { return c.ValidUntil() }
 //
 // Deprecated: use AnonymousTLS.
 func (c *Credentials) StrangerTLS(protos ...string) *tls.Config { return c.AnonymousTLS(protos...) }
+
+// OperatorToken returns the API token of an operator without a key. The text is a secret.
+func OperatorToken(id, secret string) string { return "rfo." + id + "." + secret }
+
+// SplitOperatorToken is api.SplitToken.
+//
+// Deprecated: use api.SplitToken.
+func SplitOperatorToken(token string) (id, secret string, ok bool) { return api.SplitToken(token) }
