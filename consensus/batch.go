@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// batchDelay is how long a record waits for others to fill its batch while
-	// earlier batches are in flight. If none is, the record is sent immediately.
+	// batchDelay is how long a record waits for others to fill its batch, if others
+	// are to be expected. Otherwise the record is sent immediately.
 	batchDelay = 5 * time.Millisecond
 	// batchesInFlight hides the round trip to the majority. More of them would only
 	// add to the uncommitted part of the log.
@@ -111,6 +111,7 @@ func (b *batcher) run(ctx context.Context) {
 		}
 	}()
 	var first *pending
+	shared := false // the previous batch had several records
 	for {
 		if first == nil {
 			if first = b.next(ctx); first == nil {
@@ -118,12 +119,12 @@ func (b *batcher) run(ctx context.Context) {
 			}
 		}
 		f := growingBatch{batch: []*pending{first}, size: len(first.record.Body)}
-		b.fill(ctx, &f)
+		b.fill(ctx, &f, shared)
 		if !b.waitForSlot(ctx, &f) {
 			finishAll(f.all(), errNotSent)
 			return
 		}
-		first = f.rest
+		first, shared = f.rest, len(f.batch) > 1
 		go func() {
 			release := sync.OnceFunc(func() { <-b.slots })
 			defer release()
@@ -179,9 +180,10 @@ func (b *batcher) take(p *pending) bool {
 	return p.phase.CompareAndSwap(recordWaiting, recordTaken)
 }
 
-// fill adds queued records to the batch. While other batches are in flight it also
-// waits batchDelay for more.
-func (b *batcher) fill(ctx context.Context, f *growingBatch) {
+// fill adds queued records to the batch. It also waits batchDelay for more while other
+// batches are in flight, or if the previous one was shared: with a fast disk, nearly every
+// record of a rollout would otherwise cost a log entry and an fsync of its own.
+func (b *batcher) fill(ctx context.Context, f *growingBatch, shared bool) {
 	var patience <-chan time.Time
 	for !f.full() {
 		select {
@@ -192,7 +194,7 @@ func (b *batcher) fill(ctx context.Context, f *growingBatch) {
 			continue
 		default:
 		}
-		if len(b.slots) == 0 {
+		if len(b.slots) == 0 && !shared {
 			return
 		}
 		if patience == nil {

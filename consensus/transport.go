@@ -45,7 +45,7 @@ func (s *stream) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	for {
 		conn, err := s.cluster.dialOnce(ctx, string(id))
 		if err == nil {
-			return conn, nil
+			return &progressConn{Conn: conn, timeout: rpcTimeout}, nil
 		}
 		if backoff.Sleep(ctx, dialPause); ctx.Err() != nil {
 			return nil, err
