@@ -99,3 +99,20 @@ func TestWorkingAgentsKeepTheirConnection(t *testing.T) {
 	poll(api.PollRequest{})
 	require.Len(t, *conns, 4, "it holds no command any more")
 }
+
+// A ticket proves no key, so nodes cannot use one.
+func TestNodesDoNotResumeSessions(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	conf := r.node.identity.Credentials().PollingTLS(r.mesh, pki.ALPNHTTP)
+	get := func() error {
+		c, err := (&tls.Dialer{Config: conf}).DialContext(t.Context(), "tcp", r.mesh)
+		require.NoError(t, err)
+		defer c.Close()
+		_, _ = fmt.Fprint(c, "GET /v1/health HTTP/1.0\r\n\r\n")
+		_, err = c.Read(make([]byte, 1))
+		return err
+	}
+	require.NoError(t, get())
+	require.Error(t, get())
+}

@@ -101,6 +101,7 @@ func (m *Port) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = m.ln.Close() })
 	defer stop()
 	conf := m.creds.ServerTLS(pki.ALPNHTTP, pki.ALPNRaft, pki.ALPNGossip, pki.ALPNSwarm)
+	conf.SetSessionTicketKeys([][32]byte{m.creds.TicketKey()})
 	for {
 		raw, err := m.ln.Accept()
 		if err != nil {
@@ -189,6 +190,9 @@ func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config) {
 // use Raft and gossip. A node must also be enrolled, because a thief of the CA's key
 // could sign a certificate.
 func (m *Port) mayspeak(ctx context.Context, conn *tls.Conn, proto string) error {
+	if err := checkResumed(conn.ConnectionState()); err != nil {
+		return err
+	}
 	if proto == pki.ALPNHTTP || proto == "" {
 		return nil
 	}
@@ -210,6 +214,18 @@ func (m *Port) mayspeak(ctx context.Context, conn *tls.Conn, proto string) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// checkResumed refuses a resumed session of a node. A ticket proves no key, and a copy of this
+// node's disk is enough to make one: that must not be enough to speak as the leader.
+func checkResumed(s tls.ConnectionState) error {
+	if !s.DidResume {
+		return nil
+	}
+	if id, err := pki.IdentityOf(s); err == nil && id.Role == pki.RoleNode {
+		return fmt.Errorf("node %s may not resume a session", id.ID)
+	}
+	return nil
 }
 
 // keyIDOf returns the ID of the peer's key, or "" without a certificate.

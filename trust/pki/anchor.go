@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math/big"
 	"time"
 )
 
@@ -14,7 +15,7 @@ import (
 //
 // A trust anchor consists of a name and a key (RFC 5280, section 6.1.1), and a
 // certificate is only its container. So this function creates a certificate with
-// the subject that follows from the key, and signs it with a temporary key: nobody
+// the subject that follows from the key, and signs it with an arbitrary key: nobody
 // verifies the signature of a root certificate. crypto/tls then verifies the
 // server's chain as usual.
 func TrustAnchor(clusterCA ed25519.PublicKey) (*x509.CertPool, error) {
@@ -31,18 +32,16 @@ func TrustAnchor(clusterCA ed25519.PublicKey) (*x509.CertPool, error) {
 }
 
 // anchor returns a certificate for the key of an authority that is valid from the beginning
-// of time.
+// of time. Its bytes are the same each time, because a TLS session is only resumed while the
+// root certificate in its ticket is still trusted.
 func anchor(pub ed25519.PublicKey, until time.Time) (*x509.Certificate, error) {
 	tmpl, err := authorityTemplate(pub)
 	if err != nil {
 		return nil, err
 	}
-	tmpl.NotBefore, tmpl.NotAfter = time.Unix(0, 0), until
-	_, throwaway, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("build trust anchor: %w", err)
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, pub, throwaway)
+	tmpl.SerialNumber, tmpl.NotBefore, tmpl.NotAfter = big.NewInt(1), time.Unix(0, 0), until
+	anyKey := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, pub, anyKey)
 	if err != nil {
 		return nil, fmt.Errorf("build trust anchor: %w", err)
 	}

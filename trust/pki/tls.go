@@ -1,6 +1,9 @@
 package pki
 
 import (
+	"crypto/ed25519"
+	"crypto/hmac"
+	"crypto/sha256"
 	"crypto/tls"
 	"time"
 )
@@ -20,6 +23,15 @@ func (c *Credentials) ServerTLS(protos ...string) *tls.Config {
 	conf := c.server(tls.VerifyClientCertIfGiven, protos)
 	conf.SessionTicketsDisabled = false // only clients with PollingTLS request a ticket
 	return conf
+}
+
+// TicketKey returns a key for TLS session tickets that stays the same after a restart, so that agents
+// need no full handshakes then. Each node has its own: whoever knows the key can make a ticket in any
+// agent's name, and a stolen node must not be able to do that at other nodes.
+func (c *Credentials) TicketKey() [32]byte {
+	mac := hmac.New(sha256.New, c.current.Load().certificate.PrivateKey.(ed25519.PrivateKey).Seed())
+	mac.Write([]byte("redflag-session-tickets/1"))
+	return [32]byte(mac.Sum(nil))
 }
 
 // PeerServerTLS is ServerTLS with a mandatory client certificate.
