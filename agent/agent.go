@@ -164,7 +164,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	pollCfg := poll.Config{
 		Membership: member, Clock: clk, Credentials: creds,
 		ID: id.ID, Version: a.cfg.Version, Client: client, Journal: commands, Versions: store,
-		Limits: limits, Logs: logs, Logger: a.log, Settings: last.Settings,
+		Limits: limits, Logs: logs, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread,
 		Save:    func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
 		Swarms:  swarm.NewReporter(peers).Report,
 		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },

@@ -185,6 +185,9 @@ type PollResponse struct {
 	// answers each with a report: cancelled, or the reason why it continues.
 	Cancel   []string `json:"cancel,omitempty"`
 	NextPoll Duration `json:"next_poll"`
+	// StartSpread is the time over which the agents of this node spread their first polls when
+	// they start again, because all may do so at once. It is 0 in small fleets.
+	StartSpread Duration `json:"start_spread,omitempty"`
 	// Now is the node's clock. Deadlines of commands refer to it.
 	Now   time.Time  `json:"now,omitzero"`
 	Nodes []NodeAddr `json:"nodes"`

@@ -28,6 +28,8 @@ const (
 type LastPoll struct {
 	Nodes    []api.NodeAddr    `json:"nodes"`
 	Settings api.AgentSettings `json:"settings"`
+	// StartSpread is that of api.PollResponse.
+	StartSpread api.Duration `json:"start_spread,omitempty"`
 }
 
 // LoadLastPoll reads the file from the data directory. The file may be missing. The

@@ -1,6 +1,7 @@
 package poll
 
 import (
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/journal"
+	"redflag/api"
 	"redflag/backoff"
 )
 
@@ -49,4 +52,24 @@ func TestNoThunderingHerd(t *testing.T) {
 			})
 		})
 	}
+}
+
+// After a power cut, agents spread their first polls as their node has asked. One that has restarted
+// for a command reports at once.
+func TestFirstPollsAreSpread(t *testing.T) {
+	j, err := journal.Open(filepath.Join(t.TempDir(), "journal.db"))
+	require.NoError(t, err)
+	defer j.Close()
+	require.Zero(t, New(Config{Journal: j}).startDelay())
+	require.Less(t, New(Config{Journal: j, StartSpread: api.Duration(1000 * time.Hour)}).startDelay(), spreadLimit)
+
+	p, seconds := New(Config{Journal: j, StartSpread: api.Duration(10 * time.Second)}), map[time.Duration]bool{}
+	for range 1000 {
+		seconds[p.startDelay().Truncate(time.Second)] = true
+	}
+	require.Len(t, seconds, 10)
+
+	_, err = j.Accept([]api.Command{{ID: "r1:a1", AgentID: "a1", Kind: api.KindReboot}})
+	require.NoError(t, err)
+	require.Zero(t, p.startDelay())
 }

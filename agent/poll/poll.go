@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync"
@@ -32,6 +33,8 @@ const (
 	pollLimit      = 24 * time.Hour
 	pollRetryBase  = time.Second
 	pollRetryLimit = time.Minute
+	// spreadLimit bounds the time for which a node can delay the first poll.
+	spreadLimit = 5 * time.Minute
 	// doubtAfter is the number of network timeouts without an answer from any node after
 	// which the agent doubts what it knows about the cluster. doubtInterval is how often it
 	// looks for a second opinion while nodes answer.
@@ -49,6 +52,8 @@ type Config struct {
 	Limits   *swarm.Limits
 	Logs     *Logs // nil if the log stays on this machine
 	Settings api.AgentSettings
+	// StartSpread is that of the last poll before this start.
+	StartSpread api.Duration
 	// Save writes what the agent needs from the last poll at its next start.
 	Save func(nodes.LastPoll) error
 	// OnFirstPoll is called after the first successful poll.
@@ -82,6 +87,7 @@ type Poller struct {
 	mu        sync.Mutex // for the fields of a request, which the test of a new binary also builds
 	lastIndex uint64
 	settings  api.AgentSettings
+	spread    api.Duration
 	renewedAt time.Time // last renewal of a certificate that was not valid yet
 
 	// Only Run and what it calls use these.
@@ -94,7 +100,7 @@ type Poller struct {
 func New(cfg Config) *Poller {
 	return &Poller{
 		cfg: cfg, client: cfg.Client, journal: cfg.Journal, membership: cfg.Membership, log: cfg.Logger, settings: cfg.Settings,
-		pollNow: make(chan struct{}, 1), polled: make(chan struct{}),
+		spread: cfg.StartSpread, pollNow: make(chan struct{}, 1), polled: make(chan struct{}),
 	}
 }
 
@@ -123,6 +129,12 @@ func (p *Poller) RequestPoll() {
 func (p *Poller) Run(ctx context.Context) error {
 	region := p.cfg.Credentials.Identity().Region
 	retry := backoff.Backoff{Base: pollRetryBase, Limit: pollRetryLimit}
+	if wait := p.startDelay(); wait > 0 {
+		p.log.Info("first poll waits, because many agents may have started at once", "wait", wait.Round(time.Millisecond).String())
+		if !p.waitForNext(ctx, wait, p.pollNow) {
+			return nil
+		}
+	}
 	p.answeredAt, p.doubtedAt = time.Now(), time.Now()
 	for {
 		wait, err := p.poll(ctx)
@@ -144,6 +156,16 @@ func (p *Poller) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// startDelay returns the time until the first poll. When the power comes back in a region, all its
+// agents start in the same second. An agent with a command does not wait: it has restarted for an
+// update, and an operator waits for the result.
+func (p *Poller) startDelay() time.Duration {
+	if held, err := p.journal.Held(); err != nil || len(held) > 0 || p.cfg.StartSpread <= 0 {
+		return 0
+	}
+	return rand.N(min(time.Duration(p.cfg.StartSpread), spreadLimit))
 }
 
 // ErrMoved says that the agent has a certificate for another region, and must start all its parts
@@ -356,7 +378,8 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 	// A node answers with a lower index only if the leader does not know the higher one
 	// either: then another node has lied.
 	p.lastIndex = resp.Index
-	changed := p.client.Nodes.Update(resp.Nodes)
+	changed := p.client.Nodes.Update(resp.Nodes) || resp.StartSpread != p.spread
+	p.spread = resp.StartSpread
 	if resp.Settings != nil && resp.Settings.Version != p.settings.Version {
 		p.settings = *resp.Settings
 		p.cfg.Limits.Apply(p.settings)
@@ -367,7 +390,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 	if !changed {
 		return nil
 	}
-	if err := p.cfg.Save(nodes.LastPoll{Nodes: p.client.Nodes.FromPolls(), Settings: p.settings}); err != nil {
+	if err := p.cfg.Save(nodes.LastPoll{Nodes: p.client.Nodes.FromPolls(), Settings: p.settings, StartSpread: p.spread}); err != nil {
 		p.log.Warn("writing the last poll failed", telemetry.KeyError, err)
 	}
 	return nil

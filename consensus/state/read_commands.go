@@ -91,6 +91,19 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 	return due, waiting
 }
 
+// RolloutSize returns the number of agents of a rollout that has not finished, or 0. It only reads
+// memory.
+func (m *Machine) RolloutSize(id string) int {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, r := range m.index.active {
+		if r.row.ID == id {
+			return r.row.Agents
+		}
+	}
+	return 0
+}
+
 // payloadLocked returns the size of the download for a command, in bytes.
 func (m *Machine) payloadLocked(c *api.Command) int64 {
 	var a api.Artifact

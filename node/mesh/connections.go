@@ -7,6 +7,10 @@ import (
 	"redflag/api"
 )
 
+// workingRoom is about the number of agents that a node starts within the first seconds of a
+// command, in which each reports twice.
+const workingRoom = 4000
+
 // CountConnection counts the open HTTP connections of the mesh port.
 func (m *Port) CountConnection(_ net.Conn, s http.ConnState) {
 	if s == http.StateNew {
@@ -42,11 +46,11 @@ func (m *Port) Spare() bool { return m.connections.Load() <= m.mostWorking.Load(
 // KeepConnections sets how many connections can stay open between polls: as many as the
 // setting says, but at most three quarters of the open files that the system allows. The
 // rest is for other nodes, payloads and files. Agents that are working on a command can use
-// a quarter more.
+// four times as many in addition, up to workingRoom or a quarter more.
 func (m *Port) KeepConnections(setting int64) {
 	bearable := OpenFiles() / 4 * 3
 	most := min(setting, bearable)
-	m.mostWorking.Store(min(most+most/4, bearable))
+	m.mostWorking.Store(min(most+max(most/4, min(4*most, workingRoom)), bearable))
 	if m.mostConnections.Swap(most) != most && most < setting {
 		m.log.Warn("the system allows fewer open files than the kept connections need: raise LimitNOFILE",
 			"setting", api.SettingPollConnections, "wanted", setting, "kept", most, "open_files", OpenFiles())

@@ -1,6 +1,8 @@
 package polls
 
 import (
+	"cmp"
+	"math/bits"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -24,6 +26,9 @@ const (
 	paceMemory = 3
 	// waitingInterval is the poll interval of an agent with a command that must wait.
 	waitingInterval = 15 * time.Second
+	// firstPolls is the number of first polls per second that a node plans for. Each needs a full
+	// TLS handshake.
+	firstPolls = 500
 )
 
 // pace chooses the time of each agent's next poll, so that the polls stay within the node's
@@ -64,6 +69,31 @@ func (p *pace) admit(agentID string, budget int) error {
 	}
 	err.RetryAfter = api.Duration(time.Second + rand.N(4*time.Second))
 	return err
+}
+
+// pressure says how close the node is to refusing polls. At 1, half of the burst is used up.
+func (p *pace) pressure(budget int) float64 {
+	limit := p.limit.Of(overload * budget)
+	return 2 * (1 - limit.Tokens()/float64(limit.Burst()))
+}
+
+// startSpread returns the time that the first polls of all agents need, at most idle. It grows in
+// steps, because agents write each change to their disks.
+func (p *pace) startSpread(idle time.Duration) api.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	seconds := uint(len(p.agents) / firstPolls)
+	if seconds == 0 {
+		return 0
+	}
+	return api.Duration(min(time.Second<<bits.Len(seconds), idle))
+}
+
+// usual returns the interval, without stretching, after which an agent has come this time.
+func (p *pace) usual(agentID string, idle time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.agents[agentID].base, idle)
 }
 
 // next returns the time until the agent's next poll. sent says that the agent got a command, and

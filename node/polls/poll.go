@@ -53,6 +53,8 @@ type Polls struct {
 	spare    func() bool
 	log      hclog.Logger
 	pace     *pace
+	gauge    gauge
+	starts   starts
 }
 
 // Config configures Polls. Every field is required.
@@ -81,7 +83,10 @@ func New(cfg Config) *Polls {
 func (pl *Polls) Sweep(now time.Time) { pl.pace.sweep(now) }
 
 // Load returns the share of this node's poll budget that its agents need, in percent.
-func (pl *Polls) Load() int { return pl.pace.load(pl.replica.PollBudget()) }
+func (pl *Polls) Load() int { return pl.pace.load(pl.budget()) }
+
+// budget returns the number of polls per second that this node plans for.
+func (pl *Polls) budget() int { return pl.gauge.budget(pl.replica.PollBudget()) }
 
 // Poll answers a poll: it takes the agent's reports, and returns its commands, settings and
 // trust metadata, and the time of the next poll. Reports are acknowledged and commands sent
@@ -91,10 +96,10 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if r.PathValue("id") != id.ID {
 		return nil, api.Errorf(api.CodeDenied, "agent %s may not poll for %s", id.ID, r.PathValue("id"))
 	}
-	budget := pl.replica.PollBudget()
-	if err := pl.pace.admit(id.ID, budget); err != nil {
+	if err := pl.pace.admit(id.ID, pl.replica.PollBudget()); err != nil {
 		return nil, err
 	}
+	pl.gauge.observe()
 	var req api.PollRequest
 	if err := web.Body(r, &req); err != nil {
 		return nil, err
@@ -126,7 +131,8 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	pl.converge(ctx, seen)
 	settings := pl.replica.State().SettingsFor(self.Target())
 	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, pl.gate(&req, settings, seen.LastPoll), maxCommands)
-	seen.Waiting = waiting
+	due, heldBack := pl.holdBack(due, seen.LastPoll)
+	seen.Waiting = slices.Concat(waiting, heldBack)
 	if err := pl.lease(ctx, id.ID, due, &resp); err != nil {
 		return nil, err
 	}
@@ -138,8 +144,7 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 		mine := api.NewAgentSettings(settings)
 		resp.Settings = &mine
 	}
-	resp.NextPoll = pl.pace.next(id.ID, settings, budget, req.Activity, len(resp.Commands) > 0, len(waiting) > 0, seen.LastPoll)
-	seen.NextPoll = resp.NextPoll
+	pl.schedule(seen, settings, len(heldBack), &resp)
 	resp.Index = pl.replica.State().Applied()
 	if working := len(resp.Commands) > 0 || len(req.Held) > 0; working && pl.spare() {
 		return web.Kept{Value: resp}, nil

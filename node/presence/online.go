@@ -19,9 +19,10 @@ const (
 	onlineGrace = 10 * time.Second
 )
 
-// isOnline reports whether an agent with this last poll and idle interval is online.
+// isOnline reports whether an agent with this last poll and idle interval is online. A busy node may
+// have told it to come later than that.
 func isOnline(p *api.Presence, idle time.Duration) bool {
-	return time.Since(p.LastPoll) <= missedPolls*idle+onlineGrace
+	return time.Since(p.LastPoll) <= max(missedPolls*idle, time.Duration(p.NextPoll))+onlineGrace
 }
 
 // withSilence returns p with the activity silent if the agent is not online.

@@ -1,0 +1,99 @@
+package polls
+
+import (
+	"runtime"
+	"sync"
+	"time"
+)
+
+const (
+	// busyDelay is the wait for a processor from which a node is busy. A poll waits for one about
+	// five times.
+	busyDelay = 12 * time.Millisecond
+	// sampleEvery is the time between two measurements of that wait, and sampleWeight the divisor
+	// of a new one in the moving average.
+	sampleEvery  = 10 * time.Millisecond
+	sampleWeight = 8
+	// leastCapacity is the number of polls per second that any node can answer. If it is busy with
+	// fewer, polls are not the reason, and longer intervals would not help.
+	leastCapacity = 500
+	// headroom is the part of what a saturated node answers that it can answer without a queue.
+	headroom = 0.8
+	// recovery is the factor by which the capacity grows in each second without saturation. It
+	// doubles in about one idle interval, which is how long a change takes to reach all agents.
+	recovery = 1.012
+)
+
+// gauge measures whether polls queue up, and how many the node can answer. It looks at waiting and
+// not at processor time, so that it also notices other programs on the machine and the limits of a
+// container. The zero value is ready, and safe for concurrent use.
+type gauge struct {
+	mu      sync.Mutex
+	sampled time.Time
+	delay   time.Duration // moving average of the wait for a processor
+
+	second      time.Time // when the counts below began
+	polls, busy int       // all polls, and those that found the node busy
+	capacity    float64   // polls per second; 0 until the node has been saturated
+}
+
+// observe counts a poll. Now and then it lets the poll queue for a processor once more, behind all
+// other work, and measures how long that takes.
+func (g *gauge) observe() {
+	if now := time.Now(); g.count(now) {
+		runtime.Gosched()
+		g.waited(time.Since(now))
+	}
+}
+
+// count counts a poll, and reports whether a measurement is due.
+func (g *gauge) count(now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if span := now.Sub(g.second); span >= time.Second {
+		g.estimateLocked(span)
+		g.second, g.polls, g.busy = now, 0, 0
+	}
+	g.polls++
+	if g.delay >= busyDelay {
+		g.busy++
+	}
+	if now.Sub(g.sampled) < sampleEvery {
+		return false
+	}
+	g.sampled = now
+	return true
+}
+
+// estimateLocked derives the capacity from the polls of the last span. If all of them found the node
+// busy, it has answered as many as it can.
+func (g *gauge) estimateLocked(span time.Duration) {
+	if rate := headroom * float64(g.polls) / span.Seconds(); g.busy == g.polls && rate >= leastCapacity {
+		g.capacity = rate
+		return
+	}
+	g.capacity *= recovery
+}
+
+func (g *gauge) waited(d time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.delay += (d - g.delay) / sampleWeight
+}
+
+// pressure returns how long polls wait for a processor. From 1 on the node is busy.
+func (g *gauge) pressure() float64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return float64(g.delay) / float64(busyDelay)
+}
+
+// budget returns the number of polls per second to plan with: the capacity, up to limit.
+func (g *gauge) budget(limit int) int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.capacity == 0 {
+		return limit
+	}
+	return int(min(g.capacity, float64(limit)))
+}

@@ -1,0 +1,136 @@
+package polls
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+const (
+	// leastStarts is the number of agents per second that get their commands however busy the node
+	// is. Small fleets therefore never wait, and every rollout ends.
+	leastStarts = 100
+	// urgentPressure is the pressure up to which urgent commands start; others start up to 1.
+	urgentPressure = 4
+	// smallRollout is the number of agents up to which a rollout is urgent.
+	smallRollout = 1000
+	// startCost is what the start of a command costs with its reports, in polls with a handshake.
+	startCost = 2
+	// crowdedLoad is the load, in percent, above which idle agents stay away while others wait for
+	// their turns. Their polls would leave too little for the rollout.
+	crowdedLoad = 60
+	// longestLine is the longest wait for a turn, in poll intervals.
+	longestLine = 2
+	// rushGap is how long the number of starts must be low before a rush is over.
+	rushGap = 10 * time.Second
+
+	reasonBusy = "the node is busy with other agents, and has told this one when to come back"
+)
+
+// holdBack removes the commands that must wait because the node is busy, and returns why they wait.
+// A command causes two more polls and three records in the log, so its start is the one piece of
+// work that a node can put off without refusing a poll.
+func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []api.Waiting) {
+	if len(due) == 0 {
+		return nil, nil
+	}
+	pressure := pl.pressure()
+	if pl.starts.admit(pressure >= 1, now) {
+		return due, nil
+	}
+	var waiting []api.Waiting
+	due = slices.DeleteFunc(due, func(c api.Command) bool {
+		if c.State == api.StateLeased || pressure < urgentPressure && pl.urgent(&c) {
+			return false
+		}
+		waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reasonBusy})
+		return true
+	})
+	return due, waiting
+}
+
+// schedule tells the agent when to poll next. heldBack is the number of its commands that only wait
+// for the node.
+func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack int, resp *api.PollResponse) {
+	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
+	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
+	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, len(seen.Waiting) > heldBack, seen.LastPoll)
+	switch {
+	case sent:
+	case heldBack > 0:
+		if wait, ok := pl.starts.turn(usual, budget, seen.LastPoll); ok {
+			seen.NextPoll = api.Duration(wait)
+		}
+	case seen.Activity == api.ActivityIdle && len(seen.Waiting) == 0 && pl.pace.load(budget) > crowdedLoad:
+		seen.NextPoll += api.Duration(min(pl.starts.line(seen.LastPoll), longestLine*idle))
+	}
+	resp.NextPoll, resp.StartSpread = seen.NextPoll, pl.pace.startSpread(idle)
+}
+
+// pressure says how busy the scarcest resource is: the processors, the replicated log or the setting
+// poll.budget. From 1 on work queues up.
+func (pl *Polls) pressure() float64 {
+	log := float64(pl.replica.Cluster.QueueDepth()) / state.MaxBatchRecords
+	return max(pl.gauge.pressure(), log, pl.pace.pressure(pl.replica.PollBudget()))
+}
+
+// urgent reports whether a command overtakes those of large rollouts.
+func (pl *Polls) urgent(c *api.Command) bool {
+	return c.Kind == api.KindRollback || pl.replica.State().RolloutSize(c.RolloutID) <= smallRollout
+}
+
+// starts counts the agents that get commands, and gives a turn to those that have to wait. The zero
+// value is ready, and safe for concurrent use.
+type starts struct {
+	mu       sync.Mutex
+	second   time.Time // since when admitted counts
+	admitted int
+
+	// A rush is a time in which more than leastStarts agents have commands due in a second.
+	rushBegan, rushSeen time.Time
+	lastTurn            time.Time
+}
+
+// admit reports whether an agent gets its commands now.
+func (s *starts) admit(busy bool, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now.Sub(s.second) >= time.Second {
+		s.second, s.admitted = now, 0
+	}
+	if s.admitted >= leastStarts {
+		if now.Sub(s.rushSeen) > rushGap {
+			s.rushBegan = now
+		}
+		if s.rushSeen = now; busy {
+			return false
+		}
+	}
+	s.admitted++
+	return true
+}
+
+// turn returns when an agent that was not admitted comes back, or false if the line is too long. For
+// one poll interval after a rush has begun, the node is busy with agents that come anyway. The turns
+// follow that, as densely as the budget allows.
+func (s *starts) turn(interval time.Duration, budget int, now time.Time) (time.Duration, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gap := time.Second / time.Duration(max(budget/startCost, leastStarts))
+	wait := max(time.Second, s.rushBegan.Add(interval).Sub(now), s.lastTurn.Add(gap).Sub(now))
+	if wait > longestLine*interval {
+		return 0, false
+	}
+	s.lastTurn = now.Add(wait)
+	return wait, true
+}
+
+// line returns the time until the last turn.
+func (s *starts) line(now time.Time) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(0, s.lastTurn.Sub(now))
+}
