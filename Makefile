@@ -129,7 +129,7 @@ bench-consensus: ## Compare the queue with plain Raft, and measure a rollout to 
 	go test -run '^$$' -bench '^BenchmarkConsensus$$' -benchtime 1x -timeout 20m ./consensus
 
 fleet: build ## Run light agents against one node on this machine (AGENTS=100000)
-	REDFLAG_FLEET=$${REDFLAG_FLEET:-$(or $(AGENTS),100000)} REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -count=1 -v -timeout 30m ./e2e -run '^Test(Fleet|PollCost)$$'
+	REDFLAG_FLEET=$${REDFLAG_FLEET:-$(or $(AGENTS),100000)} REDFLAG_BINARY=$${REDFLAG_BINARY:-$(CURDIR)/bin/redflag} go test -vet=off -count=1 -v -timeout 30m ./e2e -run '^Test(Fleet|PollCost|Herds|SnapshotCrossesThinLink)$$'
 
 fuzz: ## Run each fuzz target for FUZZTIME (default 10s)
 	@set -e; for pkg in $$(go list ./...); do \

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"io"
 	"os"
@@ -18,8 +19,12 @@ import (
 	"redflag/bench/row"
 )
 
-// pollCost is the value of REDFLAG_FLEET that measures what a poll costs.
-const pollCost = "polls"
+// The values of REDFLAG_FLEET that choose another measurement than that of a rollout.
+const (
+	pollCost = "polls"
+	herds    = "herds"
+	thinLink = "snapshot"
+)
 
 // fleetRun is how large a fleet is and what it does. REDFLAG_FLEET sets the
 // number of agents for a measurement; the small run shows that the parts work.
@@ -33,8 +38,8 @@ func fleetSize(t *testing.T) fleetRun {
 	t.Helper()
 	s := os.Getenv("REDFLAG_FLEET")
 	switch s {
-	case pollCost:
-		t.Skip("only the cost of a poll is measured")
+	case pollCost, herds, thinLink:
+		t.Skip("something else is measured")
 	case "":
 		if testing.Short() {
 			t.Skip("a thousand agents take their while")
@@ -43,7 +48,7 @@ func fleetSize(t *testing.T) fleetRun {
 	}
 	n, err := strconv.Atoi(s)
 	require.NoError(t, err)
-	return fleetRun{agents: n, interval: time.Minute, steady: 2 * time.Minute}
+	return fleetRun{agents: n, interval: time.Minute, steady: time.Minute}
 }
 
 // TestFleet: a node bears a fleet that polls over TLS sessions of its own, and
@@ -54,7 +59,7 @@ func TestFleet(t *testing.T) {
 		hugePages(t)
 	}
 	m := newMesh(t)
-	// As docs/operations/sizing.md has it for a node with few cores.
+	// As docs/scaling.md has it for a node with few cores.
 	m.env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}
 	n1 := m.found()
 	m.run("settings", "set", "poll.idle="+run.interval.String(), "poll.pending=5s", "poll.installing=5s",
@@ -65,23 +70,23 @@ func TestFleet(t *testing.T) {
 	enrolled := f.enrolled()
 	t.Logf("%d agents enrolled in %.1f s", run.agents, enrolled)
 	// The first polls bring confirmations, which a fleet that runs does not.
-	f.windows(2 * run.interval)
+	f.windows(run.interval)
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
 	require.Empty(t, idle.Errors)
 	require.Zero(t, idle.Paced)
 	leaveRow(t, "enrolments per second", float64(run.agents)/enrolled, "", "")
-	leaveRow(t, "polls in two minutes, none with an error", float64(idle.Polls), "", "")
+	leaveRow(t, "idle polls in a minute, none with an error", float64(idle.Polls), "", "")
 	leaveRow(t, "polls that took over 250 ms", 100*float64(idle.Slow)/float64(idle.Polls), "%", "≤ 1")
 	leaveRow(t, "poll, worst second, p99", idle.P99, "ms", "")
-	leaveRow(t, "node, most memory", float64(idle.MaxRSS>>20), "MiB", "≤ 1,500")
+	leaveRow(t, "processor time of an idle poll", idle.NodeCPU, "µs", "")
 
 	began := time.Now()
 	var r rollout
 	m.runJSON(&r, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
 	var rolling fleetWindow
 	m.within(10*time.Minute, "the rollout ends", func() bool {
-		rolling.add(f.windows(time.Second))
+		rolling.add(f.until(time.Now()))
 		r.Counts = nil
 		m.runJSON(&r, "rollout", "show", r.ID)
 		return r.State == "done"
@@ -92,7 +97,10 @@ func TestFleet(t *testing.T) {
 	require.Equal(t, run.agents, r.Counts["succeeded"])
 	require.Empty(t, rolling.Errors)
 	leaveRow(t, "rollout to all of them", took.Seconds(), "s", "")
-	leaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "")
+	leaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 5")
+	leaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
+	leaveRow(t, "the same / that of an idle poll", rolling.NodeCPU/idle.NodeCPU, "", "≤ 1.2")
+	leaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 }
 
 // TestPollCost measures what a poll costs a node, over a connection that is
@@ -148,28 +156,32 @@ func leaveRow(t *testing.T, name string, value float64, unit, goal string) {
 
 // fleet is the running process of the fleet.
 type fleet struct {
-	t    *testing.T
-	out  *bufio.Scanner
-	stop func() // what a fleet does as its time ends
+	t       *testing.T
+	process *os.Process
+	out     *bufio.Scanner
+	stop    func() // what a fleet does as its time ends
 }
 
 // fleetWindow is what a fleet says about a stretch of time. See examples/fleet.
 type fleetWindow struct {
-	Seconds   float64        `json:"seconds"`
-	Enrolled  int            `json:"enrolled"`
-	Polls     int            `json:"polls"`
-	P50       float64        `json:"p50_ms"`
-	P99       float64        `json:"p99_ms"`
-	Max       float64        `json:"max_ms"`
-	Slow      int            `json:"over_250_ms"`
-	Handshook int            `json:"handshakes"`
-	Resumed   int            `json:"resumed"`
-	Paced     int            `json:"paced"`
-	Lost      int            `json:"lost"`
-	Errors    map[string]int `json:"errors"`
-	NodeCPU   float64        `json:"node_cpu_us_per_poll"`
-	NodeCores float64        `json:"node_cores"`
-	MaxRSS    int64          `json:"node_max_rss"`
+	Seconds    float64        `json:"seconds"`
+	Enrolled   int            `json:"enrolled"`
+	Polls      int            `json:"polls"`
+	Busiest    int            `json:"-"` // most polls in one line
+	OldestPoll time.Time      `json:"oldest_poll"`
+	P50        float64        `json:"p50_ms"`
+	P99        float64        `json:"p99_ms"`
+	Max        float64        `json:"max_ms"`
+	Slow       int            `json:"over_250_ms"`
+	Handshook  int            `json:"handshakes"`
+	Resumed    int            `json:"resumed"`
+	Paced      int            `json:"paced"`
+	Lost       int            `json:"lost"`
+	Errors     map[string]int `json:"errors"`
+	NodeCPU    float64        `json:"node_cpu_us_per_poll"`
+	NodeCores  float64        `json:"node_cores"`
+	End        time.Time      `json:"end"`
+	MaxRSS     int64          `json:"node_max_rss"`
 }
 
 func (m *mesh) fleet(run fleetRun, node *proc, extra ...string) *fleet {
@@ -180,9 +192,9 @@ func (m *mesh) fleet(run fleetRun, node *proc, extra ...string) *fleet {
 	out, err := build.CombinedOutput()
 	require.NoError(m.t, err, "%s", out)
 	token := m.run("token", "create", "--seats", strconv.Itoa(run.agents))
-	cmd := exec.Command(bin, append([]string{
+	cmd := commandOn(context.Background(), m.operator, bin, append([]string{
 		"--node", node.runtime.Mesh, "--agents", strconv.Itoa(run.agents), "--enrol-rate", "3000",
-		"--spread", run.interval.String(), "--for", "0", "--workers", "64", "--every", "1s", "--json", "--pid", strconv.Itoa(node.cmd.Process.Pid),
+		"--spread", run.interval.String(), "--for", "0", "--workers", "1024", "--every", "1s", "--json", "--pid", strconv.Itoa(node.cmd.Process.Pid),
 	}, extra...)...)
 	// The processor is for the node beside it. With more, the fleet would take
 	// pages that it never used before all through the run.
@@ -197,7 +209,7 @@ func (m *mesh) fleet(run fleetRun, node *proc, extra ...string) *fleet {
 		require.NoError(m.t, cmd.Wait())
 	})
 	m.t.Cleanup(stop)
-	return &fleet{m.t, bufio.NewScanner(pipe), stop}
+	return &fleet{m.t, cmd.Process, bufio.NewScanner(pipe), stop}
 }
 
 // enrolled waits until all agents are members, and returns how many seconds
@@ -229,6 +241,15 @@ func (f *fleet) windows(span time.Duration) (all fleetWindow) {
 	return all
 }
 
+// until adds up the figures up to a moment, at least one line.
+func (f *fleet) until(end time.Time) (all fleetWindow) {
+	f.t.Helper()
+	for all.End.Before(end) {
+		all.add(f.line())
+	}
+	return all
+}
+
 // add joins two stretches; of their quantiles the worse one counts.
 func (w *fleetWindow) add(o fleetWindow) {
 	if w.Errors == nil {
@@ -246,6 +267,7 @@ func (w *fleetWindow) add(o fleetWindow) {
 	w.Paced, w.Lost = w.Paced+o.Paced, w.Lost+o.Lost
 	w.P50, w.P99, w.Max = max(w.P50, o.P50), max(w.P99, o.P99), max(w.Max, o.Max)
 	w.Slow += o.Slow
+	w.Busiest, w.OldestPoll, w.End = max(w.Busiest, o.Polls), o.OldestPoll, o.End
 	w.MaxRSS = max(w.MaxRSS, o.MaxRSS)
 }
 

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"redflag/api"
@@ -34,8 +35,10 @@ type agent struct {
 	session     session
 	link        link
 
-	due   time.Time
-	tries int // consecutive failed polls
+	due    time.Time
+	tries  int           // consecutive failed polls
+	spread time.Duration // of first polls, as the node has named it
+	seen   atomic.Int64  // when a poll last succeeded, in Unix nanoseconds; the dispatcher reads it
 
 	trust     api.TrustSeen
 	settings  uint64
@@ -120,6 +123,7 @@ func (a *agent) poll(ctx context.Context) (seen exchange, err error) {
 		return seen, err
 	}
 	a.tries = 0
+	a.seen.Store(time.Now().UnixNano())
 	a.outbox = a.outbox[min(len(a.outbox), len(req.Reports)):] // accepted, or permanently refused
 	a.absorb(&resp)
 	if len(resp.Rejected) > 0 {
@@ -143,6 +147,7 @@ func (a *agent) request() *api.PollRequest {
 // absorb handles the answer of the node.
 func (a *agent) absorb(resp *api.PollResponse) {
 	a.index = max(a.index, resp.Index)
+	a.spread = time.Duration(resp.StartSpread)
 	if resp.Settings != nil {
 		a.settings = resp.Settings.Version
 	}
@@ -169,6 +174,13 @@ func (a *agent) absorb(resp *api.PollResponse) {
 	if len(a.outbox) > 0 {
 		a.due = now.Add(200 * time.Millisecond)
 	}
+}
+
+// restart loses what an agent keeps in memory only, and schedules its first poll.
+func (a *agent) restart(now time.Time) {
+	a.link.close()
+	a.session, a.tries, a.index = session{}, 0, 0
+	a.due = now.Add(rand.N(a.spread + 1))
 }
 
 // work finishes the commands whose duration is over.

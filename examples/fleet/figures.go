@@ -34,6 +34,7 @@ type tally struct {
 
 // Window has the figures of one interval.
 type Window struct {
+	End        time.Time      `json:"end"`
 	Seconds    float64        `json:"seconds"`
 	Polls      int            `json:"polls"`
 	PerSecond  float64        `json:"per_second"`
@@ -47,6 +48,8 @@ type Window struct {
 	Paced      int            `json:"paced"`
 	Lost       int            `json:"lost"`
 	Errors     map[string]int `json:"errors"`
+	// OldestPoll is the time since which every agent has polled successfully.
+	OldestPoll time.Time `json:"oldest_poll"`
 	// NodeCPU is the node's processor time per poll, in microseconds, and
 	// NodeRSS its resident memory in bytes, now and at most.
 	NodeCPU    float64 `json:"node_cpu_us_per_poll,omitempty"`
@@ -104,15 +107,15 @@ func kindOf(err error) string {
 const slow = 250 * time.Millisecond
 
 // window prints the figures since the last window.
-func (f *figures) window(p *profile) {
+func (f *figures) window(p *profile, oldestPoll time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	slices.Sort(f.took)
 	span := time.Since(f.since).Seconds()
 	w := Window{
-		Seconds: span, Polls: len(f.took), PerSecond: float64(len(f.took)) / span,
+		End: time.Now(), Seconds: span, Polls: len(f.took), PerSecond: float64(len(f.took)) / span,
 		P50: f.quantile(0.5), P99: f.quantile(0.99), Max: f.quantile(1),
-		Handshakes: f.dialled, Resumed: f.resumed, Paced: f.paced, Lost: f.lost, Errors: f.errors,
+		Handshakes: f.dialled, Resumed: f.resumed, Paced: f.paced, Lost: f.lost, Errors: f.errors, OldestPoll: oldestPoll,
 	}
 	for _, took := range f.took {
 		if took > slow {

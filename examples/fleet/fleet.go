@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"os/signal"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -131,7 +134,7 @@ func (f *fleet) poll(ctx context.Context) error {
 	}()
 	workers.Wait()
 	close(back)
-	f.figures.window(f.p)
+	f.figures.window(f.p, f.oldestPoll())
 	return nil
 }
 
@@ -141,6 +144,9 @@ func (f *fleet) dispatch(ctx context.Context, q *queue, work chan<- *agent, back
 	defer tick.Stop()
 	wake := time.NewTimer(0)
 	defer wake.Stop()
+	restart := make(chan os.Signal, 1)
+	signal.Notify(restart, syscall.SIGHUP)
+	defer signal.Stop(restart)
 	for {
 		var next *agent
 		var to chan<- *agent
@@ -155,7 +161,9 @@ func (f *fleet) dispatch(ctx context.Context, q *queue, work chan<- *agent, back
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			f.figures.window(f.p)
+			f.figures.window(f.p, f.oldestPoll())
+		case <-restart:
+			q.restart(time.Now())
 		case a := <-back:
 			heap.Push(q, a)
 		case <-wake.C:
@@ -175,8 +183,25 @@ func (f *fleet) one(ctx context.Context, a *agent) {
 	}
 }
 
+// oldestPoll returns the time since which every agent has polled successfully.
+func (f *fleet) oldestPoll() time.Time {
+	oldest := time.Now().UnixNano()
+	for _, a := range f.agents {
+		oldest = min(oldest, a.seen.Load())
+	}
+	return time.Unix(0, oldest)
+}
+
 // queue is a heap of agents by when they are due.
 type queue []*agent
+
+// restart restarts the agents, as after a power cut.
+func (q *queue) restart(now time.Time) {
+	for _, a := range *q {
+		a.restart(now)
+	}
+	heap.Init(q)
+}
 
 func (q queue) Len() int           { return len(q) }
 func (q queue) Less(i, j int) bool { return q[i].due.Before(q[j].due) }

@@ -1,7 +1,8 @@
 // Command fleet runs many light agents in one process, to test how many agents a
 // cluster can handle. Each agent has its own key, certificate and TLS session. It
 // enrols, polls at the interval that the node sets, receives commands, and reports
-// each exactly once. It installs nothing and stores nothing on disk.
+// each exactly once. It installs nothing and stores nothing on disk. SIGHUP restarts
+// all agents at once, as after a power cut.
 //
 //	redflag token create --seats 10000
 //	go run ./examples/fleet --node node1:7420 --token rf1.… --agents 10000 --for 5m
