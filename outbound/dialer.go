@@ -100,18 +100,18 @@ func (d *Dialer) Secure(ctx context.Context, addr string, handshake func(context
 
 // Stalled reports that a connection to addr was made, but that no answer came in time. Where
 // a tunnel carries only small packets, and a firewall drops the messages that say so, large
-// packets are lost. So the next connection uses small ones, and the one after the next stall
-// large ones again.
+// packets are lost. So connections use small ones for smallTime.
 func (d *Dialer) Stalled(addr string) {
-	change(addr, func(w *way) { w.small = !w.small })
-	if wayTo(addr).small {
+	was := wayTo(addr).small()
+	change(addr, func(w *way) { w.smallUntil = time.Now().Add(smallTime) })
+	if !was {
 		d.log("no answer on an open connection, trying small packets: a tunnel on the way may have a smaller MTU", "addr", addr)
 	}
 }
 
 // connect opens a TCP connection to via, on the way to the host at addr.
 func (d *Dialer) connect(ctx context.Context, network, via, addr string) (net.Conn, error) {
-	small := wayTo(addr).small
+	small := wayTo(addr).small()
 	control := func(network, address string, c syscall.RawConn) error {
 		if d.Control != nil {
 			if err := d.Control(network, address, c); err != nil {

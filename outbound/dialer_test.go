@@ -70,7 +70,7 @@ func newProxy(t *testing.T) *fakeProxy {
 			return
 		}
 		defer to.Close()
-		_, _ = io.WriteString(c, "HTTP/1.1 200 Connection established\r\n\r\n")
+		_, _ = io.WriteString(c, "HTTP/1.1 200 Connection established\r\nTransfer-Encoding: chunked\r\n\r\n") // as some proxies do
 		go func() { _, _ = io.Copy(to, c) }()
 		_, _ = io.Copy(c, to)
 	})
@@ -155,7 +155,7 @@ func TestSmallPacketsAfterAStall(t *testing.T) {
 		return err
 	}
 	require.ErrorContains(t, d.Secure(t.Context(), addr, wait), "the handshake took too long")
-	require.True(t, wayTo(addr).small)
+	require.True(t, wayTo(addr).small())
 	require.Error(t, d.Secure(t.Context(), addr, wait))
-	require.False(t, wayTo(addr).small, "the size of the packets was not the reason")
+	require.True(t, wayTo(addr).small(), "several connections stall at the same time")
 }

@@ -45,10 +45,10 @@ func (d *Dialer) through(ctx context.Context, via *url.URL, addr string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	if via.Scheme == "https" {
 		conn = tls.Client(conn, &tls.Config{ServerName: via.Hostname(), MinVersion: tls.VersionTLS12})
 	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	err = request(conn, via.User, addr)
 	if !stop() && err == nil {
 		err = ctx.Err()
@@ -71,11 +71,10 @@ func request(conn net.Conn, user *url.Userinfo, addr string) error {
 		return err
 	}
 	answer := bufio.NewReader(io.LimitReader(conn, maxHeader))
-	resp, err := http.ReadResponse(answer, r)
+	resp, err := http.ReadResponse(answer, r) //nolint:bodyclose // closing would read from the tunnel
 	if err != nil {
 		return fmt.Errorf("read its answer: %w", err)
 	}
-	defer resp.Body.Close()
 	switch {
 	case resp.StatusCode == http.StatusProxyAuthRequired:
 		return errors.New("it needs a user and a password: write https_proxy=http://USER:PASSWORD@HOST:PORT")

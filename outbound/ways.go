@@ -1,13 +1,23 @@
 package outbound
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
+
+// smallTime is how long connections use small packets after a stall. If their size was not the
+// reason, that costs 1 % more headers.
+const smallTime = 24 * time.Hour
 
 // way is what earlier connections have shown about the way to a host.
 type way struct {
 	known        bool
 	withoutProxy bool // the proxy failed, and a direct connection worked
-	small        bool // large packets seem to be lost
+	smallUntil   time.Time
 }
+
+// small reports whether large packets seem to be lost.
+func (w way) small() bool { return time.Now().Before(w.smallUntil) }
 
 // ways has the way to each address. All dialers of the process share it, because it describes
 // the network of the machine.
