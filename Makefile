@@ -146,7 +146,7 @@ FUZZ_CI := repomd:FuzzParseIndex:100000 repomd:FuzzPackages:20000 sources:FuzzRe
   api:FuzzPackageReport:20000 repomd:FuzzAdvisories:20000 sources/changelog:FuzzDeb:10000 sources/changelog:FuzzRPM:20000 \
   trust/pki:FuzzParseRegistrationToken:100000 trust/pki:FuzzSign:100000 \
   trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 notify:FuzzMail:5000 \
-  agent/swarm:FuzzDiscovery:100000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
+  agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
   publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.
@@ -182,7 +182,7 @@ test-upgrade: build ## Upgrade clusters of all released versions node by node (b
 	  test -e bin/releases/redflag-$$v && continue; src=$$(mktemp -d); \
 	  git archive "$$(git rev-parse --verify -q "v$$v^{commit}" || git rev-parse --verify "$$v^{commit}")" | tar -x -C "$$src"; \
 	  (cd "$$src" && go build -ldflags '-s -w -X main.version='"$$v" -o $(CURDIR)/bin/releases/redflag-$$v ./cmd/redflag); rm -rf "$$src"; done
-	REDFLAG_RELEASES=$(CURDIR)/bin/releases REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 20m ./e2e -run '^TestUpgradeNodeByNode$$'
+	REDFLAG_RELEASES=$(CURDIR)/bin/releases REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 20m ./e2e -run '^(TestUpgradeNodeByNode|TestSiteWithOldAgents)$$'
 
 .PHONY: module-path
 module-path: ## Give the Go module the path under which it is published (MODULE=example.org/owner/redflag)

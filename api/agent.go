@@ -239,7 +239,13 @@ type AnnounceRequest struct {
 	Local []string `json:"local,omitempty"`
 	// Neighbours is how many machines of its site the caller is connected to in this swarm.
 	Neighbours int `json:"neighbours,omitempty"`
+	// Metered says that traffic on the caller's link costs money.
+	Metered bool `json:"metered,omitempty"`
 }
+
+// SiteSwarm is the info hash of no payload. Agents announce it to find the other machines of their
+// site, whatever those have.
+const SiteSwarm = "0000000000000000000000000000000000000000"
 
 // MaxLocal is how many of an agent's own addresses are passed on.
 const MaxLocal = 4
@@ -267,6 +273,9 @@ type AnnounceResponse struct {
 	// SiteOnly says that the caller shall exchange pieces with no agent of another site:
 	// its site has several machines, and gets one copy from the node.
 	SiteOnly bool `json:"site_only,omitempty"`
+	// Labelled says, for SiteSwarm, that the caller has the label site. Then other agents of its
+	// local network are no neighbours.
+	Labelled bool `json:"labelled,omitempty"`
 	// Lease is the caller's share of the caps of its site, or nil if the site has
 	// none.
 	Lease *Lease `json:"lease,omitempty"`

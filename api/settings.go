@@ -47,6 +47,7 @@ const (
 	SettingSiteDownload    SettingKey = "site.download_limit"
 	SettingSiteUpload      SettingKey = "site.upload_limit"
 	SettingSiteSchedule    SettingKey = "site.schedule"
+	SettingSiteShareUplink SettingKey = "site.share_uplink"
 	SettingAgentSchedule   SettingKey = "agent.schedule"
 	SettingNodeSchedule    SettingKey = "node.schedule"
 	SettingPayloadMax      SettingKey = "payload.max_size"
@@ -191,6 +192,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingAgentYield, Type: SettingBool, Default: "false", Scope: ScopeAgent, Description: "whether an agent's swarm yields to other traffic: it lowers its caps while round trips to its node are longer than usual or other traffic fills the network interface"},
 	{Key: SettingSiteDownload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm download cap of each site (same label site, or else same /24 or /64), shared by its active agents"},
 	{Key: SettingSiteUpload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm upload cap of each site (same label site, or else same /24 or /64), shared by its active agents"},
+	{Key: SettingSiteShareUplink, Type: SettingBool, Default: "false", Scope: ScopeAgent, Description: "whether a site of several machines exchanges pieces with other sites while its node is at node.upload_limit; for wide uplinks, never used on metered ones"},
 	{Key: SettingSiteSchedule, Type: SettingText, Unit: unitOfSchedule, Check: checkSchedule, Scope: ScopeAgent, Description: "swarm caps of each site by the hour, shared by its active agents; the stricter of these and the fixed caps applies"},
 	{Key: SettingAgentSchedule, Type: SettingText, Unit: unitOfSchedule, Check: checkSchedule, Scope: ScopeAgent, Description: "swarm caps of each agent by the hour; the stricter of these and the fixed caps applies"},
 	{Key: SettingNodeSchedule, Type: SettingText, Unit: unitOfSchedule, Check: checkSchedule, Scope: ScopeNode, Description: "swarm caps of each node by the hour; the stricter of these and the fixed caps applies"},

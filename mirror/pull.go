@@ -61,6 +61,9 @@ type Source struct {
 	Fallback *p2p.Fallback
 	// Patience is how long the member may make no progress.
 	Patience time.Duration
+	// Awaits reports whether a piece of large content is on its way, which counts as progress. It is
+	// optional.
+	Awaits func(infoHash string) bool
 }
 
 // Pull gets content from another member. Small content comes from the member itself, large
@@ -121,6 +124,8 @@ func (s *Store) join(ctx context.Context, from Source, item Item, p *Progress) (
 		if t.Done > done {
 			p.Add(t.Done - done)
 			done = t.Done
+			watch.Reset(from.Patience)
+		} else if from.Awaits != nil && from.Awaits(item.InfoHash) {
 			watch.Reset(from.Patience)
 		}
 	})

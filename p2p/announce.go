@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/anacrolix/torrent"
@@ -25,6 +26,13 @@ const (
 	maxAnnounceRetry = 15 * time.Second
 	// maxAnnounced bounds the peers that are taken from one answer.
 	maxAnnounced = 200
+	// neighbourWait is how long a download waits for the first neighbour that is in the swarm, and
+	// searchWait for one that may have the payload.
+	neighbourWait = 3 * time.Second
+	searchWait    = 500 * time.Millisecond
+	// steadyInterval is the time between the announces of a machine that has its node and its
+	// neighbours, and needs no other peers: announces share the thin link with the payload.
+	steadyInterval = 8 * time.Second
 )
 
 // announceLoop announces one payload again and again. From the answers it adds
@@ -36,6 +44,8 @@ type announceLoop struct {
 	failures    int
 	rank, size  int // that the present priorities follow from
 	prioritized bool
+	conns       []*conn   // at the last announce
+	steadyUntil time.Time // no announce is needed while conns stay the same
 }
 
 // run announces until ctx ends.
@@ -68,7 +78,11 @@ func (a *announceLoop) run(ctx context.Context) {
 
 // announceOnce announces and returns the time until the next announce.
 func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Duration {
-	asked := time.Now()
+	asked, conns := time.Now(), a.sh.entrance.all()
+	if left > 0 && asked.Before(a.steadyUntil) && slices.Equal(conns, a.conns) {
+		return time.Second
+	}
+	a.conns, a.steadyUntil = conns, time.Time{}
 	resp, err := a.announce(ctx, a.sh.hex, left)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -79,8 +93,11 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 		return jitter(delay)
 	}
 	a.failures = 0
+	if resp.SiteOnly && resp.Lease == nil && len(conns) > 1 && slices.ContainsFunc(conns, func(c *conn) bool { return c.peer.Node }) {
+		a.steadyUntil = asked.Add(steadyInterval)
+	}
 	t := a.sh.torrent.Load()
-	found := a.learn(resp.Peers)
+	found := a.learn(resp)
 	a.sh.stayInSite(resp.SiteOnly, asked)
 	if left > 0 {
 		t.AddPeers(found)
@@ -91,7 +108,11 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 }
 
 // learn records what the tracker says about peers, and returns them for the library.
-func (a *announceLoop) learn(listed []api.SwarmPeer) []torrent.PeerInfo {
+func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
+	listed, wait := resp.Peers, searchWait
+	if resp.SiteOnly {
+		wait = neighbourWait
+	}
 	found := make([]torrent.PeerInfo, 0, min(len(listed), maxAnnounced))
 	for _, p := range listed[:min(len(listed), maxAnnounced)] {
 		if p.ID == "" || p.Addr == "" || p.ID == a.sh.s.cfg.Self.ID {
@@ -99,7 +120,7 @@ func (a *announceLoop) learn(listed []api.SwarmPeer) []torrent.PeerInfo {
 		}
 		a.sh.s.registry.AddListed(p)
 		if d := a.sh.entrance.division; d != nil && p.SameSite {
-			d.Expect()
+			d.Expect(wait)
 			a.sh.reconnectNear(p.ID)
 		}
 		found = append(found, torrent.PeerInfo{

@@ -137,7 +137,7 @@ func (s *Swarm) onExtensionMessage(e torrent.PeerConnReadExtensionMessageEvent) 
 	switch e.ExtensionNumber {
 	case pp.HandshakeExtendedID:
 	case workaround.NumberSite:
-		sh.onSiteMessage(e.PeerConn)
+		sh.onSiteMessage(e.PeerConn, e.Payload)
 	default:
 		sh.infoFrom.Store(e.PeerConn.RemoteAddr.String())
 	}
@@ -150,8 +150,8 @@ func (s *Swarm) onBlock(e torrent.ReceivedUsefulDataEvent) {
 	if sh != nil {
 		sh.stalls.BlockReceived(e.Peer.RemoteAddr.String())
 		sh.window.Follow(time.Now(), s.requestBudget())
-		if d := sh.entrance.division; d != nil {
-			d.Received(peer.Near)
+		if d := sh.entrance.division; d != nil && peer.Near {
+			d.NeighbourSent()
 		}
 	}
 	if sh != nil && known {

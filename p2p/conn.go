@@ -43,6 +43,7 @@ type conn struct {
 	wire          *ratelimit.Conn
 	peer          peers.Peer
 	local, remote peers.Address
+	key           string    // remote as the library writes it
 	since         time.Time // when the peer was identified
 
 	// For the reader only.
@@ -55,8 +56,9 @@ type conn struct {
 	woken     atomic.Bool // the read deadline was set to continue with releases
 
 	// siteNumber is the peer's number for workaround.ExtensionSite; 0 if it does not know that.
-	siteNumber   atomic.Uint32
-	toldDivision atomic.Bool
+	siteNumber atomic.Uint32
+	telling    atomic.Bool // such a message is being written or, to a node, was
+	spoke      atomic.Bool // the library has read on after the handshake
 
 	writeMu       sync.Mutex
 	handshakeLeft int    // bytes of this side's handshake that are still to be written
@@ -81,6 +83,7 @@ func (c *conn) RemoteAddr() net.Addr { return c.remote }
 func (c *conn) Read(p []byte) (int, error) {
 	for {
 		if len(c.unread) == 0 && c.handshake == nil {
+			c.spoke.Store(true)
 			c.filtered = c.releases.show(c.filtered[:0], &c.inbound, c)
 			c.unread = c.filtered
 		}
@@ -134,6 +137,9 @@ func (c *conn) checkHandshake() error {
 	if c.share = c.swarm.share(hash); c.share != nil {
 		if c.share.siteOnly.Load() && c.swarm.far(c.peer) {
 			return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errOtherSite)
+		}
+		if !c.share.gives(c.peer) {
+			return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errNoAccess)
 		}
 		c.share.entrance.enter(c)
 		c.entered.Store(c.share)
@@ -230,6 +236,7 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		peer:          peer,
 		local:         peers.AddressOf(s.cfg.Self.ID),
 		remote:        peers.AddressOf(peer.ID),
+		key:           peers.AddressOf(peer.ID).String(),
 		since:         time.Now(),
 		handshake:     make([]byte, 0, handshakeSize),
 		handshakeLeft: handshakeSize,

@@ -103,7 +103,9 @@ func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 	}
 	i := g.sh.pickMissing(t)
 	if d := g.sh.entrance.division; d != nil && d.Active() {
-		i = d.Take()
+		i = d.Take(g)
+		defer d.Remove(g)
+		g.sh.s.divideSoon()
 	}
 	if i < 0 {
 		backoff.Sleep(ctx, fallbackInterval) // the last pieces are being verified

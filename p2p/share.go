@@ -38,7 +38,7 @@ type share struct {
 	sent     atomic.Int64  // bytes of blocks, to all peers
 	sentNear atomic.Int64  // the part of it for machines of the same site
 	sentShow atomic.Int64  // on a node: the part of it for agents that see all pieces
-	withheld atomic.Bool   // the payload is complete and not shared
+	audience atomic.Int32  // an Audience
 	started  []atomic.Bool // by piece: a block has arrived
 	// requested counts the blocks of each piece that peers have still to send.
 	requested []atomic.Int32
@@ -94,9 +94,7 @@ func (sh *share) addTorrent() {
 		InfoBytes:                sh.payload.Info(),
 		DisableInitialPieceCheck: true,
 	})
-	// The store has recorded the error. The default handler does the same and
-	// writes a critical line of its own to the log.
-	t.SetOnWriteChunkError(func(error) { t.DisallowDataDownload() })
+	workaround.IgnoreWriteErrors(t)
 	sh.torrent.Store(t)
 }
 
@@ -126,10 +124,28 @@ func (s *Swarm) drop(sh *share) {
 	close(sh.dropped)
 }
 
-// Give sets whether a complete payload is shared with peers, and reports whether
-// that is a change. A payload that is not shared stays on disk and is not
-// announced.
-func (s *Swarm) Give(infoHash string, gives bool) (changed bool, err error) {
+// Audience is who may fetch a complete payload from this machine.
+type Audience int32
+
+// The audiences. Only a payload for everybody is announced.
+const (
+	Everybody Audience = iota
+	Neighbours
+	Nobody
+)
+
+// String returns the audience as logs name it.
+func (a Audience) String() string { return [...]string{"everybody", "neighbours", "nobody"}[a] }
+
+// gives reports whether a peer belongs to the payload's audience.
+func (sh *share) gives(to peers.Peer) bool {
+	a := Audience(sh.audience.Load())
+	return a == Everybody || a == Neighbours && to.Near
+}
+
+// Give sets with whom a complete payload is shared, and reports whether that is a change. The
+// payload stays on disk.
+func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
 		return false, fmt.Errorf("give: %w", err)
@@ -143,17 +159,15 @@ func (s *Swarm) Give(infoHash string, gives bool) (changed bool, err error) {
 	if sh == nil || !sh.payload.IsComplete() {
 		return false, fmt.Errorf("give %s: %w", infoHash, ErrNotComplete)
 	}
-	changed = sh.withheld.Swap(!gives) == gives
-	switch {
-	case !gives:
+	changed = Audience(sh.audience.Swap(int32(to))) != to
+	if to != Everybody {
 		sh.stopAnnouncing() // a Fetch may have started it again
-		if changed {
-			sh.torrent.Load().DisallowDataUpload()
-		}
-	case changed:
-		sh.torrent.Load().AllowDataUpload()
-		if sh.resumeAnnouncing != nil && sh.cancelAnnouncing == nil {
-			sh.resumeAnnouncing()
+	} else if changed && sh.resumeAnnouncing != nil && sh.cancelAnnouncing == nil {
+		sh.resumeAnnouncing()
+	}
+	for _, c := range sh.entrance.all() {
+		if !sh.gives(c.peer) {
+			_ = c.Close()
 		}
 	}
 	return changed, nil
@@ -200,10 +214,7 @@ func (sh *share) PieceVerified(index int) {
 	sh.ledger.verified(index)
 	if d := sh.entrance.division; d != nil {
 		d.Has(index)
-		select {
-		case sh.s.arrived <- struct{}{}:
-		default:
-		}
+		sh.s.divideSoon()
 	}
 }
 

@@ -2,12 +2,9 @@ package p2p
 
 import (
 	"context"
-	"encoding/binary"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/anacrolix/torrent"
-	pp "github.com/anacrolix/torrent/peer_protocol"
 
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
@@ -34,18 +31,15 @@ type entrance struct {
 	stranger chan struct{}
 
 	mu    sync.Mutex // a leaf
-	conns map[string]*conn
-	asked bool // stranger has received while nothing was known of neighbours
+	conns []*conn    // two to one peer while both sides connect at once
+	asked bool       // stranger has received while nothing was known of neighbours
 }
 
 // enter adds a connection whose handshake names the payload.
 func (e *entrance) enter(c *conn) {
 	stranger := c.swarm.stranger(c.peer)
 	e.mu.Lock()
-	if e.conns == nil {
-		e.conns = make(map[string]*conn)
-	}
-	e.conns[c.remote.String()] = c
+	e.conns = append(e.conns, c)
 	if stranger && (!e.asked || c.share.siteOnly.Load()) {
 		e.asked = true
 		select {
@@ -62,9 +56,7 @@ func (e *entrance) enter(c *conn) {
 // exit removes a closed connection.
 func (e *entrance) exit(c *conn) {
 	e.mu.Lock()
-	if e.conns[c.remote.String()] == c {
-		delete(e.conns, c.remote.String())
-	}
+	e.conns = slices.DeleteFunc(e.conns, func(o *conn) bool { return o == c })
 	e.mu.Unlock()
 	switch {
 	case e.division == nil:
@@ -75,19 +67,22 @@ func (e *entrance) exit(c *conn) {
 	}
 }
 
-func (e *entrance) conn(addr string) *conn {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.conns[addr]
-}
-
-func (e *entrance) all() (list []*conn) {
+// to returns the connections to the peer with a made-up address.
+func (e *entrance) to(addr string) (list []*conn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, c := range e.conns {
-		list = append(list, c)
+		if c.key == addr {
+			list = append(list, c)
+		}
 	}
 	return list
+}
+
+func (e *entrance) all() []*conn {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.conns)
 }
 
 // divide releases pieces of all payloads that are being fetched, until ctx ends.
@@ -112,14 +107,14 @@ func (s *Swarm) divide(ctx context.Context) {
 // release shows the library the pieces that it may request now.
 func (sh *share) release() {
 	for _, r := range sh.entrance.division.Next() {
-		if c, ok := r.From.(*conn); ok {
+		if c, ok := r.From.(*conn); ok && c.entered.Load() != nil {
 			c.releases.add(r.Piece)
+		} else { // it was closed while it announced pieces
+			sh.entrance.division.Remove(r.From)
 		}
 	}
 	for _, c := range sh.entrance.all() {
-		if number := c.siteNumber.Load(); c.peer.Node && number != 0 && !c.toldDivision.Swap(true) {
-			sh.s.work.Go(func() { c.tellDivision(number) })
-		}
+		sh.tell(c)
 		if c.releases.pending() {
 			c.woken.Store(true)
 			_ = c.SetReadDeadline(time.Now()) // Read continues with them
@@ -168,6 +163,8 @@ func (c *conn) Have(piece uint32) bool {
 	case d.Active() && (!c.peer.Node || c.siteNumber.Load() != 0): // a node of an old version offers each piece to one agent
 		d.Add(c, int(piece))
 		return false
+	case c.peer.Node:
+		d.Fetches(c, int(piece))
 	}
 	return true
 }
@@ -206,39 +203,10 @@ func (c *conn) division() *plan.Division {
 	return c.share.entrance.division
 }
 
-// tellDivision tells a node that this machine divides the pieces with its neighbours.
-func (c *conn) tellDivision(number uint32) {
-	b := binary.BigEndian.AppendUint32(nil, 2)
-	_ = c.write(append(b, byte(pp.Extended), byte(number))) // a failure closes the connection
-}
-
 // leaveEntrance removes a closed connection from the payload that its handshake has named.
 func (c *conn) leaveEntrance() {
 	if sh := c.entered.Swap(nil); sh != nil {
 		sh.entrance.exit(c)
-	}
-}
-
-// onSiteExtension remembers that a peer knows about the division. It runs in a callback of the
-// library.
-func (sh *share) onSiteExtension(c *torrent.PeerConn, number pp.ExtensionNumber) {
-	peer := sh.entrance.conn(c.RemoteAddr.String())
-	if peer == nil || number == 0 {
-		return
-	}
-	peer.siteNumber.Store(uint32(number))
-	if d := sh.entrance.division; d != nil && peer.peer.Near {
-		d.Divides(peer.peer.ID)
-	}
-}
-
-// onSiteMessage shows all pieces to an agent that divides them with its neighbours. It runs in a
-// callback of the library.
-func (sh *share) onSiteMessage(c *torrent.PeerConn) {
-	if peer := sh.entrance.conn(c.RemoteAddr.String()); peer != nil {
-		if o := peer.offers.Load(); o != nil {
-			o.showAll(sh.payload.Pieces)
-		}
 	}
 }
 
@@ -254,9 +222,9 @@ func (s *Swarm) stranger(p peers.Peer) bool {
 	return !p.Node && !p.Near && !known
 }
 
-// otherSitePenalty is how long an agent of another site is refused. Its tracker will not list this
-// machine again.
-const otherSitePenalty = time.Minute
+// otherSitePenalty is how long an agent of another site is refused: until its next announce, whose
+// answer no longer lists this machine.
+const otherSitePenalty = 3 * time.Second
 
 // stayInSite sets whether pieces are exchanged with agents of the same site only, according to a
 // tracker that was called at the time asked. It would have listed a neighbour that was connected
@@ -276,7 +244,9 @@ func (sh *share) stayInSite(only bool, asked time.Time) {
 
 // reconnectNear closes the connection to a peer that was taken for one of another site.
 func (sh *share) reconnectNear(id string) {
-	if c := sh.entrance.conn(peers.AddressOf(id).String()); c != nil && !c.peer.Near {
-		_ = c.Close()
+	for _, c := range sh.entrance.to(peers.AddressOf(id).String()) {
+		if !c.peer.Near {
+			_ = c.Close()
+		}
 	}
 }

@@ -72,6 +72,17 @@ func (sh *share) stats() Stats {
 	return sums
 }
 
+// Awaits reports whether a piece of a payload is on its way to this machine or to a neighbour. Over
+// a thin link it can take long without a sign of progress.
+func (s *Swarm) Awaits(infoHash string) bool {
+	hash, err := infodict.ParseHash(infoHash)
+	if err != nil {
+		return false
+	}
+	sh := s.share(hash)
+	return sh != nil && sh.entrance.division != nil && sh.entrance.division.Awaits()
+}
+
 // Info returns the bencoded info dictionary of a complete payload.
 func (s *Swarm) Info(infoHash string) ([]byte, error) {
 	hash, err := infodict.ParseHash(infoHash)

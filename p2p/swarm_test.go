@@ -142,10 +142,10 @@ func TestWithheldPayloadIsNotGiven(t *testing.T) {
 	torrent := p2ptest.MakeTorrent(t, want)
 	seed, late := w.Join(agent(1), p2ptest.Options{}), w.Join(agent(2), p2ptest.Options{})
 	seed.Seed(t, torrent, want)
-	changed, err := seed.Give(torrent.InfoHash, false)
+	changed, err := seed.Give(torrent.InfoHash, p2p.Nobody)
 	require.NoError(t, err)
 	require.True(t, changed)
-	changed, err = seed.Give(torrent.InfoHash, false)
+	changed, err = seed.Give(torrent.InfoHash, p2p.Nobody)
 	require.NoError(t, err)
 	require.False(t, changed)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -154,12 +154,12 @@ func TestWithheldPayloadIsNotGiven(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.Zero(t, got.Done)
 
-	_, err = seed.Give(torrent.InfoHash, true)
+	_, err = seed.Give(torrent.InfoHash, p2p.Everybody)
 	require.NoError(t, err)
 	_, err = late.Fetch(t.Context(), late.Spec(torrent), nil)
 	require.NoError(t, err)
 	requirePayload(t, late, torrent, want)
-	_, err = seed.Give(strings.Repeat("0", 40), true)
+	_, err = seed.Give(strings.Repeat("0", 40), p2p.Everybody)
 	require.ErrorIs(t, err, p2p.ErrNotComplete)
 }
 

@@ -27,7 +27,7 @@ var (
 
 // Busy implements workaround.Handler: have messages must not disturb a peer that has
 // requests to answer.
-func (c *conn) Busy() bool { return c.share != nil && c.share.stalls.Busy(c.remote.String()) }
+func (c *conn) Busy() bool { return c.share != nil && c.share.stalls.Busy(c.key) }
 
 // Request implements workaround.Handler.
 func (c *conn) Request(r workaround.Request) error {
@@ -63,7 +63,7 @@ func (c *conn) Send(b uplink.Block) error {
 	buf := messages.Get().(*[blockHeader + infodict.BlockSize]byte) //nolint:forcetypeassert // New makes no other
 	defer messages.Put(buf)
 	m := buf[:blockHeader+b.Length]
-	if c.share.withheld.Load() || c.share.payload.ReadBlock(m[blockHeader:], b.Piece, b.Offset) != nil {
+	if !c.share.gives(c.peer) || c.share.payload.ReadBlock(m[blockHeader:], b.Piece, b.Offset) != nil {
 		return c.Reject([]uplink.Block{b})
 	}
 	binary.BigEndian.PutUint32(m, uint32(len(m)-prefixSize))

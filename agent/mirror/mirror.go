@@ -28,6 +28,8 @@ const (
 	// many times the shortest duration of one piece under the agent's cap is added.
 	patience   = 10 * time.Second
 	pieceTimes = 16
+	// roundTrips is how many of them pass until the first piece is requested.
+	roundTrips = 10
 	// silence is how long a node may take to answer a request.
 	silence = 8 * time.Second
 	// nodePause is how long a node that does not respond is not used.
@@ -57,13 +59,13 @@ type Mirror struct {
 	http *http.Client
 
 	neighbours *http.Client
-	borrowed   borrowed
+	fromNodes  sync.Map // the SHA-256 of contents that are being fetched from a node
 
 	store   *mirror.Store
 	fetches *mirror.Fetches
 
 	mu     sync.Mutex
-	silent map[string]time.Time // until when nodes are not used, by address
+	silent map[string]time.Time // until when nodes and neighbours are not used, by address
 	usage  api.MirrorUsage      // since the last report
 }
 
@@ -82,16 +84,14 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	var large []string
+	var kept []string
 	for _, item := range m.store.Items() {
-		if item.InfoHash != "" {
-			large = append(large, item.InfoHash)
-		}
+		kept = append(kept, item.SHA256)
 	}
 	cfg.Swarm.Spare(func(infoHash string) bool { _, ok := m.store.Shared(infoHash); return ok })
 	m.fetches = mirror.NewFetches(mirror.FetchesConfig{Store: m.store, Fetch: m.fetch, Logger: m.log})
-	cfg.Swarm.ServeContent(m.serveNeighbours())
-	if err := cfg.Swarm.Resume(ctx, large); err != nil {
+	cfg.Swarm.ServeContent((&lending{Mirror: m, describe: m.Image}).handler())
+	if err := cfg.Swarm.Resume(ctx, kept); err != nil {
 		m.Close()
 		return nil, err
 	}
@@ -116,6 +116,8 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (
 		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
 		return neighbour, nil
 	}
+	m.fromNodes.Store(c.SHA256, true)
+	defer m.fromNodes.Delete(c.SHA256)
 	err = api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
 	for _, n := range m.cfg.Nodes.Ranked() {
 		if n.Region != m.cfg.Region || m.paused(n.Addr) {
@@ -123,7 +125,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (
 		}
 		var got api.Transfer
 		got, err = m.store.Pull(ctx, mirror.Source{
-			Client: &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}, Patience: m.patience(),
+			Client: &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}, Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
 		}, c, p)
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
@@ -138,9 +140,9 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (
 }
 
 // patience returns how long a source may make no progress. Under a low cap one piece takes
-// long.
+// long, and over a satellite a new connection.
 func (m *Mirror) patience() time.Duration {
-	wait := patience
+	wait := patience + roundTrips*m.cfg.Swarm.RoundTrip()
 	if rate := m.cfg.Limits.Download(); rate != api.Unlimited && rate > 0 {
 		wait += time.Duration(pieceTimes * float64(infodict.MinPieceLength) / rate.BytesPerSecond() * float64(time.Second))
 	}

@@ -2,8 +2,9 @@ package mirror
 
 import (
 	"context"
+	"maps"
 	"net/http"
-	"sync"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -12,72 +13,34 @@ import (
 )
 
 // Small content is not worth a swarm. So that it crosses the link of a site once all the same, the
-// machines of a site request it from each other: from one that has it or, if there is none, from
-// the one that fetches it for all.
+// machines of a site request it from each other: from one that has it or is fetching it from a node
+// or, if there is none, from its keeper. All rank the machines alike, and none requests content
+// from a keeper below itself, so no two wait for each other.
 
 const (
 	// neighbourWait is how long neighbours may take to say whether they have content, and
-	// neighbourPatience how long one may make no progress with it.
-	neighbourWait     = time.Second
-	neighbourPatience = 5 * time.Second
+	// neighbourPause how long one that took longer is not asked.
+	neighbourWait  = 3 * time.Second
+	neighbourPause = time.Minute
+	// lendTime is how long a neighbour may take to fetch and send content.
+	lendTime = 2 * time.Minute
 	// maxNeighbours is how many of them are asked for each content.
 	maxNeighbours = 16
 )
 
-// forNeighbour marks a fetch for a neighbour, which asks no other neighbour.
-type forNeighbour struct{}
-
-// borrowed has the contents that this machine waits for from neighbours. Two machines must not
-// wait for each other.
-type borrowed struct {
-	mu  sync.Mutex
-	sum map[string]bool
-}
-
-func (b *borrowed) set(sha256 string, waits bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.sum == nil {
-		b.sum = map[string]bool{}
-	}
-	if waits {
-		b.sum[sha256] = true
-	} else {
-		delete(b.sum, sha256)
-	}
-}
-
-func (b *borrowed) has(sha256 string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.sum[sha256]
-}
-
-// lendable reports whether neighbours may have content from each other. Whether a machine may have
-// an image, only its registry can say.
-func lendable(c *api.Content) bool { return c.Size <= api.SmallContent && !c.Restricted() }
-
 // fromNeighbour gets small content from a neighbour. ok is false if this machine has to fetch it.
 func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, p *mirror.Progress) (id string, ok bool) {
-	if !lendable(&c) || ctx.Value(forNeighbour{}) != nil {
+	neighbours := m.cfg.Swarm.Neighbours(ctx)
+	if c.Size > api.SmallContent {
 		return "", false
 	}
-	neighbours := m.cfg.Swarm.Neighbours(ctx)
-	answers := m.ask(ctx, neighbours, c)
-	ids := []string{m.cfg.ID}
-	for other, has := range answers {
-		if ids = append(ids, other); has {
-			id = other
-		}
+	maps.DeleteFunc(neighbours, func(_, addr string) bool { return m.paused(addr) })
+	if id = m.lender(ctx, neighbours, c); id == m.cfg.ID {
+		return "", false
 	}
-	if id == "" {
-		if id = plan.Keeper(c.SHA256, ids); id == m.cfg.ID {
-			return "", false
-		}
-	}
-	m.borrowed.set(c.SHA256, true)
-	defer m.borrowed.set(c.SHA256, false)
-	_, err := m.store.Pull(ctx, mirror.Source{Client: m.neighbour(neighbours[id]), Patience: neighbourPatience}, c, p)
+	ctx, cancel := context.WithTimeout(ctx, lendTime)
+	defer cancel()
+	_, err := m.store.Pull(ctx, mirror.Source{Client: m.neighbour(neighbours[id]), Patience: patience}, c, p)
 	return id, err == nil
 }
 
@@ -85,76 +48,43 @@ func (m *Mirror) neighbour(addr string) *api.Client {
 	return &api.Client{Servers: []string{"https://" + addr}, HTTP: m.neighbours}
 }
 
-// ask returns which neighbours answer, and whether each has content or is fetching it.
-func (m *Mirror) ask(ctx context.Context, neighbours map[string]string, c api.Content) map[string]bool {
-	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
-	defer cancel()
+// lender returns the first neighbour that says it has content, or else the keeper among this machine
+// and those that answer.
+func (m *Mirror) lender(ctx context.Context, neighbours map[string]string, c api.Content) string {
 	type answer struct {
-		id          string
-		ok, answers bool
+		id  string
+		err error
 	}
-	results := make(chan answer)
-	asked := 0
-	for id, addr := range neighbours {
-		if asked++; asked > maxNeighbours {
-			asked--
-			break
-		}
-		go func() {
-			err := m.neighbour(addr).Do(ctx, http.MethodPost, mirror.PathContents+"?have=true", c, &api.ContentState{})
-			results <- answer{id, err == nil, err == nil || api.CodeOf(err) == api.CodeNotFound}
-		}()
+	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(neighbours)))
+	ids = ids[:min(len(ids), maxNeighbours)]
+	answers := make(chan answer, len(ids))
+	for _, id := range ids {
+		go func() { answers <- answer{id, m.ask(ctx, neighbours[id], c)} }()
 	}
-	found := map[string]bool{}
-	for range asked {
-		if a := <-results; a.answers {
-			found[a.id] = a.ok
+	candidates := []string{m.cfg.ID}
+	for range ids {
+		switch a := <-answers; {
+		case a.err == nil:
+			return a.id
+		case api.CodeOf(a.err) == api.CodeNotFound:
+			candidates = append(candidates, a.id)
 		}
 	}
-	return found
+	return plan.Keeper(c.SHA256, candidates)
 }
 
-// serveNeighbours returns the handler for requests of neighbours.
-func (m *Mirror) serveNeighbours() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+mirror.PathContents, m.lend)
-	mux.HandleFunc("GET "+mirror.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
-		if item, _ := m.store.Get(r.PathValue("sha256")); item.Restricted || item.Size > api.SmallContent {
-			answer(w, nil, api.Errorf(api.CodeNotFound, "neighbours get small packages only"))
-			return
-		}
-		m.data(w, r)
-	})
-	return mux
-}
-
-// lend makes content available to a neighbour. With the parameter have it fetches nothing.
-func (m *Mirror) lend(w http.ResponseWriter, r *http.Request) {
-	var c api.Content
-	err := api.Decode(http.MaxBytesReader(w, r.Body, maxRequest), &c)
-	if err == nil {
-		err = c.Validate()
+// ask returns nil if a neighbour has content. A machine that is switched off must not delay each
+// package, so the question outlives the fetch, and a neighbour that is too slow gets a pause.
+func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) error {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
+	defer cancel()
+	err := m.neighbour(addr).Do(ctx, http.MethodPost, mirror.PathContents+"?have=true", c, nil)
+	if err != nil && api.CodeOf(err) != api.CodeNotFound && time.Since(began) > neighbourWait/2 {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		maps.DeleteFunc(m.silent, func(_ string, until time.Time) bool { return began.After(until) })
+		m.silent[addr] = time.Now().Add(neighbourPause)
 	}
-	item, _ := m.store.Get(c.SHA256)
-	switch {
-	case err != nil:
-		err = api.Errorf(api.CodeInvalid, "%v", err)
-	case !lendable(&c) || item.Restricted,
-		m.borrowed.has(c.SHA256),
-		r.URL.Query().Has("have") && item.SHA256 == "" && !m.fetches.Runs(c.SHA256):
-		err = api.Errorf(api.CodeNotFound, "content %s is not here", c.SHA256)
-	}
-	if err != nil {
-		answer(w, nil, err)
-		return
-	}
-	wait := answerWait
-	if r.URL.Query().Has("have") {
-		wait = 0
-	}
-	state, err := m.fetches.Obtain(context.WithValue(r.Context(), forNeighbour{}, true), c, wait)
-	if err == nil && !state.Ready {
-		state.Progress = time.Now().UnixNano()
-	}
-	answer(w, state, err)
+	return err
 }

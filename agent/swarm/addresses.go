@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -63,7 +64,7 @@ func ownAddresses(ctx context.Context, node string) (list []string) {
 func lanAddresses() (list []*net.IPNet) {
 	all, _ := net.Interfaces()
 	for _, i := range all {
-		if i.Flags&net.FlagUp == 0 || i.Flags&(net.FlagPointToPoint|net.FlagLoopback) != 0 {
+		if i.Flags&net.FlagUp == 0 || i.Flags&(net.FlagPointToPoint|net.FlagLoopback) != 0 || isTap(i.Name) {
 			continue
 		}
 		addrs, _ := i.Addrs()
@@ -74,6 +75,13 @@ func lanAddresses() (list []*net.IPNet) {
 		}
 	}
 	return list
+}
+
+// isTap reports whether an interface of Linux belongs to a VPN that looks like Ethernet, such as
+// ZeroTier: its broadcasts reach other sites.
+func isTap(name string) bool {
+	_, err := os.Stat("/sys/class/net/" + name + "/tun_flags")
+	return err == nil
 }
 
 // withoutOwn removes from the addresses of peers those that this machine has itself: every

@@ -3,12 +3,11 @@ package swarm
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
-	"sync"
 	"time"
 
-	"redflag/api"
 	"redflag/p2p"
 	"redflag/ratelimit"
 	"redflag/telemetry"
@@ -22,11 +21,9 @@ const (
 	// maxHandshakes bounds the connections whose handshake is not complete.
 	maxHandshakes    = 32
 	handshakeTimeout = 10 * time.Second
-	// neighbourTTL is how long a neighbour is remembered that no node has listed again.
-	neighbourTTL = 10 * time.Minute
-	// contentConns is the number of connections for content to one neighbour, and contentTimeout
-	// how long it may take to answer.
-	contentConns   = 4
+	// contentConns is the number of idle connections for content to one neighbour, and
+	// contentTimeout how long a new one may take.
+	contentConns   = 12
 	contentTimeout = 5 * time.Second
 )
 
@@ -49,11 +46,12 @@ func (p *portal) run() {
 	slots := make(chan struct{}, maxHandshakes)
 	for {
 		conn, err := p.Listener.Accept()
-		if err != nil {
-			if ne, ok := err.(net.Error); ok && ne.Timeout() { //nolint:errorlint // as net/http does
-				continue
-			}
+		if errors.Is(err, net.ErrClosed) {
 			return
+		}
+		if err != nil {
+			time.Sleep(time.Second) // the process may be out of file descriptors
+			continue
 		}
 		slots <- struct{}{}
 		go func() {
@@ -108,7 +106,7 @@ func (s *Swarm) ServeContent(h http.Handler) { s.content.Store(&h) }
 func (s *Swarm) serveContent(p *portal) {
 	limited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := s.content.Load()
-		if id, err := pki.IdentityOf(*r.TLS); err != nil || h == nil || !s.isNeighbour(id.ID) {
+		if id, err := pki.IdentityOf(*r.TLS); err != nil || h == nil || !s.isNeighbour(r.Context(), id.ID) {
 			http.Error(w, "this machine serves agents of its site only", http.StatusForbidden)
 			return
 		}
@@ -118,70 +116,6 @@ func (s *Swarm) serveContent(p *portal) {
 	if err := srv.Serve(contentListener{p}); err != nil {
 		s.cfg.Logger.Debug("neighbours no longer served", telemetry.KeyError, err)
 	}
-}
-
-// neighbourhood remembers the agents of this site: those that nodes list and those in the local
-// network. It is safe for concurrent use.
-type neighbourhood struct {
-	mu    sync.Mutex
-	peers map[string]neighbour // by ID
-}
-
-type neighbour struct {
-	addr string
-	seen time.Time
-}
-
-// see records the agents of this site in an answer.
-func (n *neighbourhood) see(peers []api.SwarmPeer, now time.Time) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, p := range peers {
-		if !p.SameSite || p.Node {
-			continue
-		}
-		if n.peers == nil {
-			n.peers = map[string]neighbour{}
-		}
-		addr := p.Addr
-		if len(p.Local) > 0 {
-			addr = p.Local[0]
-		}
-		n.peers[p.ID] = neighbour{addr, now}
-	}
-	for id, p := range n.peers {
-		if now.Sub(p.seen) > neighbourTTL {
-			delete(n.peers, id)
-		}
-	}
-}
-
-// isNeighbour reports whether an agent is known to be in this site.
-func (s *Swarm) isNeighbour(id string) bool {
-	s.known.see(s.inLAN(false), time.Now())
-	return s.known.has(id, time.Now())
-}
-
-func (n *neighbourhood) has(id string, now time.Time) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p, ok := n.peers[id]
-	return ok && now.Sub(p.seen) <= neighbourTTL
-}
-
-// Neighbours returns the addresses of the known agents of this site by their ID.
-func (s *Swarm) Neighbours(ctx context.Context) map[string]string {
-	if _, err := s.join(ctx); err != nil {
-		return nil
-	}
-	s.known.see(s.inLAN(true), time.Now())
-	s.known.mu.Lock()
-	defer s.known.mu.Unlock()
-	list := map[string]string{}
-	for id, p := range s.known.peers {
-		list[id] = p.addr
-	}
-	return list
 }
 
 // NeighbourClient returns a client for the content of neighbours, within the limits of the site.
@@ -204,7 +138,6 @@ func (s *Swarm) NeighbourClient() *http.Client {
 			}
 			return conn, nil
 		},
-		MaxConnsPerHost: contentConns, MaxIdleConnsPerHost: contentConns, IdleConnTimeout: time.Minute,
-		ResponseHeaderTimeout: contentTimeout, DisableCompression: true,
+		MaxIdleConnsPerHost: contentConns, IdleConnTimeout: time.Minute, DisableCompression: true,
 	}}
 }

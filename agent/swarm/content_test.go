@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/api"
 	"redflag/trust/pki"
 )
 
@@ -60,16 +59,4 @@ func TestPortalDividesConnectionsByProtocol(t *testing.T) {
 	_, err = p.Accept()
 	require.ErrorIs(t, err, net.ErrClosed)
 	require.ErrorIs(t, <-served, net.ErrClosed)
-}
-
-func TestNeighbourhoodForgetsSilentAgents(t *testing.T) {
-	var n neighbourhood
-	now := time.Now()
-	n.see([]api.SwarmPeer{{ID: "n1", Node: true, SameSite: true}, {ID: "far"}, {ID: "a", Addr: "203.0.113.5:7", Local: []string{"10.0.0.2:7"}, SameSite: true}}, now)
-	require.Equal(t, map[string]neighbour{"a": {"10.0.0.2:7", now}}, n.peers)
-	require.True(t, n.has("a", now))
-	later := now.Add(neighbourTTL + time.Second)
-	require.False(t, n.has("a", later))
-	n.see(nil, later)
-	require.Empty(t, n.peers)
 }

@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"maps"
 	"net"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/backoff"
 	"redflag/p2p"
 	"redflag/telemetry"
 )
@@ -34,7 +36,7 @@ const (
 	// maxFound bounds the agents that are remembered, and maxProbes the connections at a time that
 	// ask for a certificate.
 	maxFound     = 64
-	maxProbes    = 4
+	maxProbes    = 16
 	probeTimeout = 5 * time.Second
 )
 
@@ -86,8 +88,12 @@ func (d *discovery) run(ctx context.Context) {
 	b := make([]byte, 64)
 	for ctx.Err() == nil {
 		n, from, err := d.conn.ReadFrom(b)
-		if err != nil {
+		if errors.Is(err, net.ErrClosed) {
 			return
+		}
+		if err != nil { // Windows reports a datagram that is too long
+			backoff.Sleep(ctx, replyTime)
+			continue
 		}
 		sender, ok := from.(*net.UDPAddr)
 		kind, port, valid := parseDiscovery(b[:n])
@@ -137,6 +143,8 @@ func (d *discovery) probe(ctx context.Context, addr string) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	// An agent has another port after each start.
+	maps.DeleteFunc(d.found, func(_ string, c *candidate) bool { return c.id == peer.ID })
 	if c := d.found[addr]; c != nil {
 		c.id = peer.ID
 	}

@@ -58,13 +58,3 @@ func FuzzDiscovery(f *testing.F) {
 		}
 	})
 }
-
-func TestPeersOfANodeAndOfTheLocalNetworkAreMerged(t *testing.T) {
-	merged := addNeighbours([]api.SwarmPeer{{ID: "n1", Node: true, Addr: "n1:1"}, {ID: "a", Addr: "203.0.113.5:7"}},
-		[]api.SwarmPeer{{ID: "a", Addr: "10.0.0.2:7", SameSite: true}, {ID: "b", Addr: "10.0.0.3:7", SameSite: true}})
-	require.Equal(t, []api.SwarmPeer{
-		{ID: "n1", Node: true, Addr: "n1:1"},
-		{ID: "a", Addr: "203.0.113.5:7", SameSite: true, Local: []string{"10.0.0.2:7"}},
-		{ID: "b", Addr: "10.0.0.3:7", SameSite: true},
-	}, merged)
-}

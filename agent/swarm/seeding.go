@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/p2p"
 	"redflag/telemetry"
 )
 
@@ -35,18 +36,16 @@ func (l *Limits) seedPolicy() seedPolicy {
 	}
 }
 
-// allows reports whether to seed a payload of this length and age, of which given bytes
-// have been uploaded.
-func (p seedPolicy) allows(given, length int64, age time.Duration, metered bool) bool {
+// audience returns to whom to seed a payload of this length and age, of which given bytes have left
+// the site. What stays in the site costs nothing.
+func (p seedPolicy) audience(given, length int64, age time.Duration, metered bool) p2p.Audience {
 	switch {
-	case metered && !p.metered:
-		return false
-	case p.ratio > 0 && given >= length*p.ratio/100:
-		return false
 	case p.period > 0 && age >= p.period:
-		return false
+		return p2p.Nobody
+	case metered && !p.metered, p.ratio > 0 && given >= length*p.ratio/100:
+		return p2p.Neighbours
 	}
-	return true
+	return p2p.Everybody
 }
 
 // RunSeeding seeds payloads within the policy until ctx ends.
@@ -63,6 +62,7 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 			s.mu.Unlock()
 			if sw != nil {
 				s.seed(sw, now)
+				s.search(ctx, siteInterval, siteInterval)
 			}
 		}
 	}
@@ -79,12 +79,11 @@ func (s *Swarm) seed(sw peers, now time.Time) {
 		if policy.period > 0 { // it takes a disk access
 			age = now.Sub(sw.LastUse(hash))
 		}
-		// What stays in the site costs nothing.
-		gives := policy.allows(stats.ToPeers-stats.ToSite, stats.Total, age, metered && !stats.SiteOnly)
-		if changed, err := sw.Give(hash, gives); err != nil {
+		to := policy.audience(stats.ToPeers-stats.ToSite, stats.Total, age, metered && !stats.SiteOnly)
+		if changed, err := sw.Give(hash, to); err != nil {
 			s.cfg.Logger.Warn("changing the seeding failed", "info_hash", hash, telemetry.KeyError, err)
 		} else if changed {
-			s.cfg.Logger.Info("seeding changed", "info_hash", hash, "seeding", gives, "uploaded", stats.ToPeers, "metered", metered)
+			s.cfg.Logger.Info("seeding changed", "info_hash", hash, "seeding", to == p2p.Everybody, "to", to.String(), "uploaded", stats.ToPeers, "metered", metered)
 		}
 	}
 	s.enforceQuota(sw, policy.quota, now.Add(-quotaGrace))

@@ -43,7 +43,7 @@ type Config struct {
 	DiskFree func() (int64, bool)
 	// Installed returns the info hashes of the payloads of installed versions.
 	Installed func() ([]string, error)
-	// Metered reports whether traffic on the machine's link costs money.
+	// Metered reports whether traffic on the machine's link costs money. It is optional.
 	Metered func() bool
 	// OnIncident is called with an incident when a piece has the wrong hash, and when a
 	// peer is banned for this.
@@ -60,7 +60,7 @@ type Swarm struct {
 	spared func(infoHash string) bool
 
 	addresses addresses
-	known     neighbourhood
+	site      site
 	content   atomic.Pointer[http.Handler] // for neighbours; nil for none
 
 	mu      sync.Mutex
@@ -74,7 +74,8 @@ type Swarm struct {
 type peers interface {
 	Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error)
 	SeedAll(announce p2p.Announcer) error
-	Give(infoHash string, gives bool) (changed bool, err error)
+	Give(infoHash string, to p2p.Audience) (changed bool, err error)
+	Awaits(infoHash string) bool
 	Has(infoHash string) bool
 	Complete() []string
 	Unfinished(before time.Time) []string
@@ -91,6 +92,9 @@ type peers interface {
 // New returns the agent's side of the swarm. It does not listen yet.
 func New(cfg Config) *Swarm {
 	creds := cfg.Credentials
+	if cfg.Metered == nil {
+		cfg.Metered = func() bool { return false }
+	}
 	return &Swarm{
 		cfg:    cfg,
 		source: newSource(cfg.Nodes.Nodes, cappedClient(creds, cfg.Limits, 1), cfg.Limits),
@@ -149,9 +153,10 @@ func (s *Swarm) reportBanned(peerID string) {
 // which f returns true. It must be called before the swarm is used.
 func (s *Swarm) Spare(f func(infoHash string) bool) { s.spared = f }
 
-// Resume seeds the payloads that earlier processes have completed.
-func (s *Swarm) Resume(ctx context.Context, installed []string) error {
-	if len(installed) == 0 {
+// Resume seeds the payloads that earlier processes have completed, and serves neighbours. It does
+// nothing if kept, the hashes of what the caller has on disk, is empty.
+func (s *Swarm) Resume(ctx context.Context, kept []string) error {
+	if len(kept) == 0 {
 		return nil
 	}
 	sw, err := s.join(ctx)
@@ -161,65 +166,9 @@ func (s *Swarm) Resume(ctx context.Context, installed []string) error {
 	return sw.SeedAll(s.announce)
 }
 
-// nodePatience is how long an agent with neighbours in its local network waits for a node.
-const nodePatience = 3 * time.Second
-
-// announce announces a payload to a node, and adds the agents of the local network to its answer.
-// Without a node, those are the answer.
-func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.AnnounceResponse, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type answer struct {
-		api.AnnounceResponse
-		err error
-	}
-	answers := make(chan answer, 1)
-	go func() {
-		resp, err := s.announceToNode(ctx, infoHash, left)
-		answers <- answer{resp, err}
-	}()
-	lan := s.inLAN(left > 0)
-	patience := time.NewTimer(nodePatience)
-	defer patience.Stop()
-	var got answer
-	select {
-	case got = <-answers:
-	case <-patience.C:
-		if lan = s.inLAN(left > 0); left == 0 || len(lan) == 0 {
-			got = <-answers
-		} else {
-			got.err = errNoNode
-		}
-	}
-	if got.err != nil && left > 0 && len(lan) > 0 {
-		s.cfg.Logger.Debug("no node answers, using the local network only", "info_hash", infoHash, telemetry.KeyError, got.err)
-		return api.AnnounceResponse{Peers: lan, Interval: api.Duration(searchInterval), Size: 1}, nil
-	}
-	got.Peers = addNeighbours(got.Peers, lan)
-	s.known.see(got.Peers, time.Now())
-	return got.AnnounceResponse, got.err
-}
-
-var errNoNode = errors.New("no node has answered in time")
-
-// addNeighbours adds the agents of the local network to those that a node lists. The node may have
-// them in another site, for instance because one calls it by IPv4 and the other by IPv6.
-func addNeighbours(listed, lan []api.SwarmPeer) []api.SwarmPeer {
-	for _, n := range lan {
-		if i := slices.IndexFunc(listed, func(p api.SwarmPeer) bool { return p.ID == n.ID }); i >= 0 {
-			listed[i].SameSite, listed[i].Local = true, append([]string{n.Addr}, listed[i].Local...)
-		} else {
-			listed = append(listed, n)
-		}
-	}
-	return listed
-}
-
 // inLAN returns the agents that were found in the local network. search looks for more.
 func (s *Swarm) inLAN(search bool) []api.SwarmPeer {
-	s.mu.Lock()
-	lan := s.lan
-	s.mu.Unlock()
+	lan := s.discovery()
 	if lan == nil {
 		return nil
 	}
@@ -227,6 +176,12 @@ func (s *Swarm) inLAN(search bool) []api.SwarmPeer {
 		lan.search(time.Now())
 	}
 	return lan.neighbours(s.cfg.Credentials.Identity().ID)
+}
+
+func (s *Swarm) discovery() *discovery {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lan
 }
 
 // findNeighbours starts the search in the local network, if peers can connect from there. It needs
@@ -259,30 +214,13 @@ func (s *Swarm) findNeighbours(dial func(context.Context, string) (net.Conn, err
 	go lan.run(ctx)
 }
 
-func (s *Swarm) announceToNode(ctx context.Context, infoHash string, left int64) (api.AnnounceResponse, error) {
+// Awaits reports whether a piece of a payload is on its way into this machine's site.
+func (s *Swarm) Awaits(infoHash string) bool {
 	s.mu.Lock()
-	sw, at := s.opened, s.listens
+	sw := s.opened
 	s.mu.Unlock()
-	req := api.AnnounceRequest{Port: at.Port, Left: left, Local: s.addresses.get(ctx, at.IP, s.cfg.Nodes.Nodes.Ranked())}
-	if sw != nil { // the first announces may come before it is set
-		stats, _ := sw.Stats(infoHash)
-		req.Neighbours = stats.Neighbours
-	}
-	asked := time.Now()
-	resp, err := s.cfg.Nodes.Announce(ctx, infoHash, req)
-	withoutOwn(resp.Peers, req.Local)
-	if err == nil && resp.Lease != nil {
-		s.cfg.Limits.setLease(*resp.Lease, asked)
-	}
-	if left == 0 && api.CodeOf(err) == api.CodeNotFound { // the node no longer has it, and nobody looks for it
-		return api.AnnounceResponse{Interval: api.Duration(forgottenInterval), Size: 1}, nil
-	}
-	return resp, err
+	return sw != nil && sw.Awaits(infoHash)
 }
-
-// forgottenInterval is how often an agent announces a complete payload that its node does
-// not know.
-const forgottenInterval = 10 * time.Minute
 
 // Has reports whether a payload is complete.
 func (s *Swarm) Has(infoHash string) bool {
@@ -299,7 +237,7 @@ func (s *Swarm) FetchShared(ctx context.Context, spec p2p.FetchSpec, progress fu
 	if err != nil {
 		return api.Transfer{}, err
 	}
-	spec.Announce, spec.Fallback = s.announce, s.source.fallback()
+	spec.Announce, spec.Fallback = (&announcer{swarm: s}).announce, s.source.fallback()
 	return sw.Fetch(ctx, spec, progress)
 }
 
@@ -339,8 +277,8 @@ func (s *Swarm) Fetch(ctx context.Context, t trust.Target, progress func(api.Tra
 		}
 	}
 	spec := p2p.FetchSpec{
-		InfoHash: t.Custom.InfoHash, Length: t.Length, PieceLength: t.Custom.PieceLength, Announce: s.announce,
-		Fallback: s.source.fallback(),
+		InfoHash: t.Custom.InfoHash, Length: t.Length, PieceLength: t.Custom.PieceLength,
+		Announce: (&announcer{swarm: s}).announce, Fallback: s.source.fallback(),
 	}
 	return sw.Fetch(ctx, spec, progress)
 }

@@ -19,7 +19,7 @@ type Crossings struct {
 // to this node recently.
 func (t *Tracker) Crossings(now time.Time) (sum Crossings) {
 	for length, members := range t.reports.recent(now.Add(-recentReport)) {
-		for _, s := range sitesOf(length, members) {
+		for _, s := range sitesOf(members) {
 			if s.Agents < 2 {
 				continue
 			}

@@ -2,12 +2,14 @@ package swarms
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
+	"time"
 
 	"redflag/api"
 	"redflag/p2p"
@@ -23,7 +25,26 @@ func (t *Tracker) siteOf(id pki.Identity, addr string, local []string) string {
 	if site := t.siteLabel(id.ID); site != "" {
 		return site
 	}
+	if host, _, _ := net.SplitHostPort(addr); len(local) == 0 && t.members.HasSite(api.SiteSwarm, id.Region, host) {
+		return host // newer agents have shown that this is a router
+	}
 	return networkOf(addr, local)
+}
+
+// siteLease is the announce interval from which the lease follows that comes with the list of a site.
+const siteLease = 3 * time.Second
+
+// listSite answers an announce of api.SiteSwarm with the other machines of the agent's site.
+func (t *Tracker) listSite(ctx context.Context, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
+	if a.Site == "" {
+		return api.AnnounceResponse{}
+	}
+	a.Left, a.Lasting = 1, true // complete members would not see each other
+	listed := t.announceSite(ctx, api.SiteSwarm, a, now).Peers
+	return api.AnnounceResponse{
+		Peers:    slices.DeleteFunc(listed, func(p api.SwarmPeer) bool { return !p.SameSite }),
+		Labelled: t.siteLabel(a.ID) != "", Lease: t.lease(a.ID, a.Site, siteLease),
+	}
 }
 
 // siteLabel returns the label site of an agent; empty if it has none.
@@ -60,11 +81,14 @@ func localAddrs(local []string, port int) (list []string) {
 	return list
 }
 
-// sitesOf returns what crossed the link of each site, for a payload of length bytes.
-func sitesOf(length int64, members []api.SwarmMember) []api.SwarmSite {
+// sitesOf returns what crossed the link of each site. One copy is what its machines need
+// together: the payload, a delta, or both.
+func sitesOf(members []api.SwarmMember) []api.SwarmSite {
 	type site struct {
 		api.SwarmSite
-		apart int // agents without a connection to a neighbour
+		apart  int             // agents without a connection to a neighbour
+		needs  map[string]bool // info hashes
+		length int64           // of these, in bytes
 	}
 	found := map[[2]string]*site{}
 	for i := range members {
@@ -75,10 +99,13 @@ func sitesOf(length int64, members []api.SwarmMember) []api.SwarmSite {
 		key := [2]string{m.Region, m.Site}
 		s := found[key]
 		if s == nil {
-			s = &site{SwarmSite: api.SwarmSite{Region: m.Region, Site: m.Site}}
+			s = &site{SwarmSite: api.SwarmSite{Region: m.Region, Site: m.Site}, needs: map[string]bool{}}
 			found[key] = s
 		}
 		s.Agents++
+		if !s.needs[m.InfoHash] {
+			s.needs[m.InfoHash], s.length = true, s.length+m.Transfer.Total
+		}
 		if m.Complete() {
 			s.Complete++
 		}
@@ -90,7 +117,8 @@ func sitesOf(length int64, members []api.SwarmMember) []api.SwarmSite {
 	}
 	out := make([]api.SwarmSite, 0, len(found))
 	for _, s := range found {
-		s.DownCopies, s.UpCopies = float64(s.Down)/float64(length), float64(s.Up)/float64(length)
+		length := float64(max(1, s.length))
+		s.DownCopies, s.UpCopies = float64(s.Down)/length, float64(s.Up)/length
 		s.Warning = warning(&s.SwarmSite, s.apart)
 		out = append(out, s.SwarmSite)
 	}
@@ -113,8 +141,7 @@ func warning(s *api.SwarmSite, apart int) string {
 	return crossed + "its machines reach each other, but slowly or not all of them (do all of them have the same label site by mistake?)"
 }
 
-// siteNames remembers the site from which each agent announced last. It is safe for concurrent
-// use, like the reports whose lock guards it.
+// locate remembers the site from which an agent announced last.
 func (s *reports) locate(agent, site string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

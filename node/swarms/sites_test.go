@@ -2,6 +2,7 @@ package swarms
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,7 +38,7 @@ func TestSitesOf(t *testing.T) {
 			Done: fromNodes + fromPeers, Total: 100, FromNodes: fromNodes, FromPeers: fromPeers,
 		}}
 	}
-	sites := sitesOf(100, []api.SwarmMember{
+	sites := sitesOf([]api.SwarmMember{
 		{Node: true, Region: "eu"},
 		member("berlin", 60, 40, 40), member("berlin", 45, 55, 50),
 		member("kiosk", 100, 0, 0), member("kiosk", 100, 0, 0),
@@ -46,4 +47,15 @@ func TestSitesOf(t *testing.T) {
 	require.Equal(t, api.SwarmSite{Region: "eu", Site: "berlin", Agents: 2, Complete: 2, Down: 110, DownCopies: 1.1}, sites[0])
 	require.InDelta(t, 2, sites[1].DownCopies, 0.001)
 	require.Contains(t, sites[1].Warning, "2 of its 2 machines cannot reach the others")
+}
+
+func TestSaturation(t *testing.T) {
+	const limit = 8_000_000 // a megabyte a second
+	var s saturation
+	at := func(seconds int64) time.Time { return time.Unix(1e9+seconds, 0) }
+	require.False(t, s.observe(50e6, limit, at(0)))
+	require.False(t, s.observe(55e6, limit, at(10)))
+	require.True(t, s.observe(65e6, limit, at(20)))
+	require.True(t, s.observe(66e6, limit, at(30)), "sites help now")
+	require.False(t, s.observe(1e12, api.Unlimited, at(90)))
 }

@@ -34,6 +34,7 @@ type Tracker struct {
 	reports                  *reports
 	fetchers                 fetcherCache
 	ranges                   ranges
+	saturation               saturation
 	siteDownload, siteUpload *ratelimit.Budget
 }
 
@@ -74,7 +75,7 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 	if !web.ValidInfoHash(hash) {
 		return nil, api.Errorf(api.CodeInvalid, "%q is not an info hash", hash).WithHint("an info hash has 40 lower-case hex digits")
 	}
-	if !t.knows(hash) {
+	if hash != api.SiteSwarm && !t.knows(hash) {
 		return nil, api.Errorf(api.CodeNotFound, "no artifact has info hash %s", hash)
 	}
 	var req api.AnnounceRequest
@@ -84,9 +85,6 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 	if req.Port < 1 || req.Port > 65535 || req.Left < 0 {
 		return nil, api.Errorf(api.CodeInvalid, "port %d or left %d is out of range", req.Port, req.Left)
 	}
-	if req.Left > 0 {
-		t.payloads.Request(hash)
-	}
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		return nil, err
@@ -94,11 +92,30 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 	id, now := access.Identity(r.Context()), time.Now()
 	site := t.siteOf(id, r.RemoteAddr, req.Local)
 	t.reports.locate(id.ID, site)
-	return t.announce(r.Context(), hash, forwardedAnnounce{
+	a := forwardedAnnounce{
 		ID: id.ID, Region: id.Region, Site: site, Addr: net.JoinHostPort(host, strconv.Itoa(req.Port)), Left: req.Left,
 		Local: localAddrs(req.Local, req.Port), Divides: len(req.Local) > 0, Neighbours: req.Neighbours,
-		Exchange: id.Region != t.replica.Region, // its region has no node that could send to each site
-	}, now), nil
+	}
+	if hash == api.SiteSwarm {
+		return t.listSite(r.Context(), a, now), nil
+	}
+	if req.Left > 0 {
+		t.payloads.Request(hash)
+	}
+	if agent, ok := t.replica.State().Agent(id.ID); ok && a.Divides {
+		s := t.replica.State().SettingsFor(agent.Target())
+		a.Exchange, a.Lasting = t.exchanges(s, req.Metered, now), req.Left == 0 && t.seedsRarely(hash, s, now)
+	}
+	return t.announce(r.Context(), hash, a, now), nil
+}
+
+// seedsRarely reports whether an agent with the settings s needs to announce a complete payload only
+// rarely. A machine keeps hundreds of packages for weeks, and each announce crosses its link. But
+// announces also renew its share of the site's caps.
+func (t *Tracker) seedsRarely(hash string, s api.Settings, now time.Time) bool {
+	_, mirrored := t.mirror.Shared(hash)
+	down, up := s.SiteCaps(now)
+	return mirrored && down == api.Unlimited && up == api.Unlimited
 }
 
 // knows reports whether an info hash belongs to an artifact or to content of the mirror.

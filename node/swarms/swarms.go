@@ -106,6 +106,29 @@ func (t *Tracker) swarmEverywhere(ctx context.Context, hash string) map[string]a
 	return merged
 }
 
+// membersOf returns the members of the swarms of an artifact and of its deltas, by ID. A member of
+// several counts for the whole payload, with what it has sent in all of them.
+func (t *Tracker) membersOf(ctx context.Context, a *api.Artifact) map[string]api.SwarmMember {
+	var wg sync.WaitGroup
+	deltas := make([]map[string]api.SwarmMember, len(a.Deltas))
+	for i, d := range a.Deltas {
+		wg.Go(func() { deltas[i] = t.swarmEverywhere(ctx, d.InfoHash) })
+	}
+	all := t.swarmEverywhere(ctx, a.InfoHash)
+	wg.Wait()
+	for _, members := range deltas {
+		for id, m := range members {
+			if whole, ok := all[id]; ok {
+				whole.Transfer.ToPeers += m.Transfer.ToPeers
+				whole.ToSite += m.ToSite
+				m = whole
+			}
+			all[id] = m
+		}
+	}
+	return all
+}
+
 // ShowSwarm returns how much of a rollout's payload each node and agent has, and from
 // which peers it came.
 func (t *Tracker) ShowSwarm(r *http.Request) (any, error) {
@@ -122,20 +145,21 @@ func (t *Tracker) ShowSwarm(r *http.Request) (any, error) {
 		RolloutID: rollout.ID, Artifact: artifact.Name, Version: artifact.Version,
 		InfoHash: artifact.InfoHash, Length: artifact.Length, Agents: rollout.Agents,
 	}
-	for _, m := range t.swarmEverywhere(r.Context(), artifact.InfoHash) {
+	var longest int64 // of what agents fetch, in bytes
+	for _, m := range t.membersOf(r.Context(), &artifact) {
 		s.Members = append(s.Members, m)
 		if m.Node {
 			s.NodeCopies += float64(m.Transfer.ToPeers) / float64(artifact.Length)
 			continue
 		}
 		s.Bytes.Add(m.BySource())
-		s.Makespan = max(s.Makespan, m.Took)
+		s.Makespan, longest = max(s.Makespan, m.Took), max(longest, m.Transfer.Total)
 	}
 	slices.SortFunc(s.Members, func(a, b api.SwarmMember) int {
 		return cmp.Or(-cmp.Compare(web.Btoi(a.Node), web.Btoi(b.Node)), cmp.Compare(a.Region, b.Region), cmp.Compare(a.ID, b.ID))
 	})
-	s.Sites = sitesOf(s.Length, s.Members)
-	s.Bound = boundOf(s.Length, s.Members, float64(t.replica.Settings().Int(api.SettingNodeSeedRatio))/100)
+	s.Sites = sitesOf(s.Members)
+	s.Bound = boundOf(min(longest, s.Length), s.Members, float64(t.replica.Settings().Int(api.SettingNodeSeedRatio))/100)
 	s.Forecast = forecast(s.Members, t.siteLabel, time.Now())
 	return s, nil
 }

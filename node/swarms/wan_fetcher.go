@@ -50,6 +50,7 @@ type forwardedAnnounce struct {
 	Divides    bool     `json:"divides,omitempty"`
 	Neighbours int      `json:"neighbours,omitempty"`
 	Exchange   bool     `json:"exchange,omitempty"`
+	Lasting    bool     `json:"lasting,omitempty"`
 	// ForSite asks for the members of the site only. The sender knows the payload, which may
 	// be content of a mirror, and completes the answer.
 	ForSite bool `json:"for_site,omitempty"`
@@ -120,6 +121,13 @@ func (t *Tracker) announce(ctx context.Context, hash string, a forwardedAnnounce
 			return resp
 		}
 	}
+	return t.announceForeign(hash, a, now)
+}
+
+// announceForeign announces an agent of another region, which has no node that could send a copy to
+// each site.
+func (t *Tracker) announceForeign(hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
+	a.Exchange = true
 	return t.complete(hash, a, t.members.Announce(hash, a.member(), now), now)
 }
 
@@ -166,7 +174,7 @@ func (t *Tracker) forward(ctx context.Context, to gossip.Member, hash string, a 
 func (a *forwardedAnnounce) member() p2p.Member {
 	return p2p.Member{
 		ID: a.ID, Region: a.Region, Site: a.Site, Addr: a.Addr, Left: a.Left,
-		Local: a.Local, Divides: a.Divides, Neighbours: a.Neighbours, Exchange: a.Exchange,
+		Local: a.Local, Divides: a.Divides, Neighbours: a.Neighbours, Exchange: a.Exchange, Lasting: a.Lasting,
 	}
 }
 
@@ -215,7 +223,7 @@ func (t *Tracker) MeshAnnounce(r *http.Request) (any, error) {
 	if a.Region == t.replica.Region {
 		return t.complete(hash, a, t.announceSite(r.Context(), hash, a, now), now), nil
 	}
-	return t.complete(hash, a, t.members.Announce(hash, a.member(), now), now), nil
+	return t.announceForeign(hash, a, now), nil
 }
 
 // electFetcher returns the ID of the WAN fetcher of a region, empty for none. Only the

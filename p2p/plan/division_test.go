@@ -2,188 +2,204 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// shop is a site whose machines exchange at once what one of them has.
+const shopTick = 100 * time.Millisecond
+
+// shop is a site whose link carries one piece after the other. Messages between its machines take
+// one tick.
 type shop struct {
-	now      time.Time
+	elapsed  time.Duration
 	pieces   int
+	perPiece time.Duration // on the link
 	machines map[string]*Division
-	crossed  []int // by piece: how often it came from outside
+	link     []transit
+	crossed  int
+}
+
+type transit struct {
+	to    string
+	piece int
 }
 
 func newShop(pieces int, ids ...string) *shop {
-	s := &shop{now: time.Unix(1, 0), pieces: pieces, machines: map[string]*Division{}, crossed: make([]int, pieces)}
+	s := &shop{pieces: pieces, perPiece: shopTick, machines: map[string]*Division{}}
 	for _, id := range ids {
 		s.join(id)
 	}
 	return s
 }
 
-func all(pieces int) (list []int) {
-	for i := range pieces {
-		list = append(list, i)
-	}
-	return list
-}
-
 func (s *shop) join(id string) *Division {
 	d := NewDivision(id, s.pieces, func(int) bool { return false })
-	d.Simulate(func() time.Time { return s.now })
-	d.Add("node", all(s.pieces)...)
+	d.now = func() time.Time { return time.Unix(1, 0).Add(s.elapsed) }
+	d.Add("node", d.order...)
 	for other, o := range s.machines {
-		for _, pair := range []struct {
-			d, of *Division
-			id    string
-		}{{d, o, other}, {o, d, id}} {
-			pair.d.Join(pair.id)
-			pair.d.Divides(pair.id)
-			for i, has := range pair.of.have {
-				if has {
-					pair.d.NeighbourHas(pair.id, i)
-				}
-			}
-		}
+		o.Join(id)
+		o.Greeted(id, true)
+		d.Join(other)
+		d.Greeted(other, true)
+		d.NeighbourHas(other, slices.DeleteFunc(slices.Clone(d.order), o.misses)...)
 	}
 	s.machines[id] = d
 	return d
 }
 
-func (s *shop) kill(id string) {
-	delete(s.machines, id)
-	for _, d := range s.machines {
-		d.Leave(id)
-	}
-}
-
-// step lets each machine fetch one of the pieces that it may, and pass it on.
-func (s *shop) step() {
-	s.now = s.now.Add(100 * time.Millisecond)
-	for id, d := range s.machines {
-		d.Next()
-		for i := range d.open {
-			s.crossed[i]++
-			for other, o := range s.machines {
-				if other != id {
-					o.NeighbourHas(id, i)
-				}
-				o.Received(other != id)
-				o.Has(i)
+func (s *shop) step(ticks int) {
+	for range ticks {
+		s.elapsed += shopTick
+		for id, d := range s.machines {
+			for _, r := range d.Next() {
+				s.link = append(s.link, transit{id, r.Piece})
 			}
-			break
+		}
+		for id, d := range s.machines {
+			for other, o := range s.machines {
+				o.TakeNews(id, d.News(other))
+			}
+		}
+		s.link = slices.DeleteFunc(s.link, func(p transit) bool { return s.machines[p.to] == nil })
+		if len(s.link) > 0 && s.elapsed%s.perPiece == 0 {
+			for _, d := range s.machines {
+				d.Has(s.link[0].piece)
+			}
+			s.link, s.crossed = s.link[1:], s.crossed+1
 		}
 	}
 }
 
-func (s *shop) run(t *testing.T) (copies float64) {
+// finish requires that all machines get all pieces, each once, and at most delay later than the
+// link allows.
+func (s *shop) finish(t *testing.T, delay time.Duration) {
 	t.Helper()
-	for range 100 * s.pieces {
-		s.step()
-		missing, sum := 0, 0
-		for _, d := range s.machines {
-			missing += d.missing
-		}
-		for _, n := range s.crossed {
-			sum += n
-		}
-		if missing == 0 {
-			return float64(sum) / float64(s.pieces)
-		}
+	s.step(int((time.Duration(s.pieces)*s.perPiece + delay - s.elapsed) / shopTick))
+	for id, d := range s.machines {
+		require.NotContains(t, d.have, false, id)
 	}
-	t.Fatal("pieces are missing")
-	return 0
+	require.Equal(t, s.pieces, s.crossed+len(s.link))
 }
 
 func TestEachPieceEntersTheSiteOnce(t *testing.T) {
-	for machines := 1; machines <= 8; machines++ {
-		s := newShop(200)
-		for i := range machines {
-			s.join(fmt.Sprint("m", i))
-		}
-		require.InDelta(t, 1, s.run(t), 0.001, machines)
+	for name, c := range map[string]struct {
+		machines, pieces int
+		perPiece         time.Duration
+	}{
+		"alone":                     {1, 50, shopTick},
+		"a shop":                    {4, 200, shopTick},
+		"one piece":                 {8, 1, shopTick},
+		"more machines than pieces": {30, 20, shopTick},
+		"a link of 256 kbit/s":      {4, 30, 4 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(c.pieces)
+			s.perPiece = c.perPiece
+			for i := range c.machines {
+				s.join(fmt.Sprint("m", i))
+			}
+			s.finish(t, time.Second)
+		})
 	}
 }
 
 func TestNeighboursTakeOverFromADeadMachine(t *testing.T) {
-	s := newShop(200, "a", "b", "c")
-	for range 20 {
-		s.step()
+	s := newShop(60, "a", "b", "c")
+	s.step(20)
+	delete(s.machines, "a")
+	for _, d := range s.machines {
+		d.Leave("a")
 	}
-	s.kill("a")
-	require.Less(t, s.run(t), 1.05)
+	s.finish(t, time.Second)
 }
 
 // A machine without power keeps its connections for a while.
 func TestNeighboursTakeOverFromASilentMachine(t *testing.T) {
-	s := newShop(200, "a", "b", "c")
+	s := newShop(60, "a", "b", "c")
+	s.step(20)
 	delete(s.machines, "a")
-	s.run(t)
-	require.Less(t, s.now.Sub(time.Unix(1, 0)), time.Minute)
+	s.finish(t, minLate)
 }
 
 // Without a node in the region, only one machine may fetch from another region.
 func TestOneMachineFetchesForAllIfTheOthersCannot(t *testing.T) {
-	s := newShop(400, "a", "b", "c", "d")
-	for _, id := range []string{"b", "c", "d"} {
-		s.machines[id].Remove("node")
-	}
-	require.InDelta(t, 1, s.run(t), 0.001)
-	require.Less(t, s.now.Sub(time.Unix(1, 0)), 90*time.Second, "40 s is the least")
+	s := newShop(100, "a", "b", "c")
+	s.machines["b"].Remove("node")
+	s.machines["c"].Remove("node")
+	s.step(2)
+	require.True(t, s.machines["b"].Awaits())
+	s.finish(t, time.Second)
+	require.False(t, s.machines["b"].Awaits())
 }
 
 func TestALateMachineFetchesNothingFromOutside(t *testing.T) {
 	s := newShop(50, "a", "b")
-	s.run(t)
+	s.finish(t, time.Second)
 	late := s.join("late")
-	require.Empty(t, late.Next())
 	for range 15 { // blocks keep coming
-		s.now = s.now.Add(time.Second)
-		late.Received(true)
-		require.Empty(t, late.Next())
+		late.NeighbourSent()
+		s.step(10)
 	}
-	s.now = s.now.Add(3 * time.Second)
-	require.NotEmpty(t, late.Next(), "neighbours that have pieces do not send them")
+	require.Equal(t, s.pieces, s.crossed)
+	s.step(int(owedTime / shopTick))
+	require.Greater(t, s.crossed, s.pieces, "neighbours that have pieces do not send them")
 }
 
 func TestANewcomerWaitsForItsNeighbours(t *testing.T) {
-	now := time.Unix(1, 0)
-	d := NewDivision("a", 10, func(int) bool { return false })
-	d.Simulate(func() time.Time { return now })
+	s := newShop(10)
+	d := s.join("a")
 	require.False(t, d.Active(), "a machine alone behind its link")
-	d.Expect()
-	d.Add("node", all(10)...)
+	d.Expect(time.Second)
 	require.Empty(t, d.Next())
-	require.Equal(t, -1, d.Take())
-	now = now.Add(NeighbourWait)
+	require.Equal(t, -1, d.Take("https"))
+	s.elapsed += time.Second
 	require.Len(t, d.Next(), minWindow, "nobody came")
-	require.GreaterOrEqual(t, d.Take(), 0)
 }
 
-// Machines of an old version fetch what they like. The others do not count on them.
-func TestNobodyCountsOnAnOldVersion(t *testing.T) {
-	d := NewDivision("a", 100, func(int) bool { return false })
-	d.Join("old")
-	d.Add("node", all(100)...)
-	for range 100 {
-		for _, r := range d.Next() {
-			d.Has(r.Piece)
-		}
-	}
-	require.Zero(t, d.missing)
+func TestWhatTheFirstMachineHasBegunIsNotFetchedAgain(t *testing.T) {
+	s := newShop(1)
+	s.join("first").Fetches("node", 0)
+	second := s.join("second")
+	s.step(10)
+	require.Zero(t, s.crossed)
+	require.Equal(t, -1, second.Take("https"))
+}
+
+func TestFallbackTakesOnlyLatePiecesFromTheSwarm(t *testing.T) {
+	s := newShop(1)
+	d := s.join("a")
+	require.Len(t, d.Next(), 1)
+	require.Equal(t, -1, d.Take("https"))
+	s.elapsed += firstLate + 1
+	require.False(t, d.Awaits())
+	require.Equal(t, 0, d.Take("https"))
 }
 
 func TestPiecesOfAClosedConnectionAreReleasedToAnother(t *testing.T) {
-	now := time.Unix(1, 0)
 	d := NewDivision("a", 2, func(i int) bool { return i == 1 })
-	d.Simulate(func() time.Time { return now })
-	d.Join("b")
 	d.Add("node-1", 0, 1, 2, -1)
 	require.Equal(t, []Release{{"node-1", 0}}, d.Next())
 	d.Remove("node-1")
 	d.Add("node-2", 0)
 	require.Equal(t, []Release{{"node-2", 0}}, d.Next())
+}
+
+// Whatever a neighbour claims, and however often, the pieces come in the end.
+func FuzzNews(f *testing.F) {
+	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 1, 1})
+	f.Add([]byte{255, 255, 255, 255, 2})
+	f.Fuzz(func(t *testing.T, message []byte) {
+		s := newShop(2)
+		d := s.join("a")
+		d.Join("b")
+		for range 2 {
+			d.TakeNews("b", message)
+			s.step(5)
+			s.elapsed += firstLate
+		}
+		require.Equal(t, 2, s.crossed)
+	})
 }

@@ -112,7 +112,7 @@ func (s *swarm) remove(m *Member) {
 
 func (s *swarm) sweep(now time.Time) {
 	for _, m := range s.byID {
-		if now.Sub(m.lastSeen) > memberExpiry {
+		if m.expired(now) {
 			s.remove(m)
 		}
 	}

@@ -21,6 +21,8 @@ const (
 	maxAnnounceRate  = 500
 	// memberExpiry is how long a silent member is remembered.
 	memberExpiry = 3 * seedInterval
+	// lastingInterval is the announce interval of a lasting member, see Member.Lasting.
+	lastingInterval = 5 * time.Minute
 	// fetcherExpiry is how long a WAN fetcher may be silent before another member
 	// takes over.
 	fetcherExpiry = 5 * leechInterval
@@ -53,9 +55,11 @@ type Member struct {
 	Divides bool
 	// Neighbours is how many members of its site it is connected to.
 	Neighbours int
-	// Exchange says that sites exchange pieces with each other, because the region's nodes
+	// Exchange says that the member exchanges pieces with other sites, because the region's nodes
 	// cannot send a copy to each of them in time.
 	Exchange bool
+	// Lasting says that the member announces rarely, and is remembered for longer.
+	Lasting bool
 
 	lastSeen      time.Time
 	lastProgress  time.Time // of the last announce with fewer bytes missing
@@ -110,12 +114,15 @@ func (t *Tracker) Announce(infoHash string, m Member, now time.Time) api.Announc
 	} else { // seeds need no other seeds
 		region, site = &group{leechers: region.leechers}, &group{leechers: site.leechers}
 	}
-	there := func(o *Member) bool { return o != self && now.Sub(o.lastSeen) <= memberExpiry }
+	if m.Lasting {
+		resp.Interval = api.Duration(lastingInterval)
+	}
+	there := func(o *Member) bool { return o != self && !o.expired(now) }
 	near := t.draw(site, there)
 	var far []*Member
 	if !resp.SiteOnly {
 		far = t.draw(region, func(o *Member) bool {
-			return there(o) && (o.Site == "" || o.Site != m.Site) && (m.Exchange || !o.inSite)
+			return there(o) && (o.Site == "" || o.Site != m.Site) && (o.Exchange || !o.inSite)
 		})
 	}
 	keep := min(len(near), maxPeers-min(len(far), minOtherSites))
@@ -126,6 +133,14 @@ func (t *Tracker) Announce(infoHash string, m Member, now time.Time) api.Announc
 		resp.Peers = append(resp.Peers, api.SwarmPeer{ID: o.ID, Node: o.Node, Addr: o.Addr})
 	}
 	return resp
+}
+
+// expired reports whether a member has missed several announces.
+func (m *Member) expired(now time.Time) bool {
+	if m.Lasting {
+		return now.Sub(m.lastSeen) > 3*lastingInterval
+	}
+	return now.Sub(m.lastSeen) > memberExpiry
 }
 
 // counts reports whether a member can count on neighbours: then it gets each piece from the
@@ -176,6 +191,14 @@ func (t *Tracker) draw(c *group, ok func(*Member) bool) (picked []*Member) {
 		}
 	}
 	return picked
+}
+
+// HasSite reports whether a swarm has members in a site.
+func (t *Tracker) HasSite(infoHash, region, site string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.swarm(infoHash).groups[location{region, site}]
+	return site != "" && c != nil && c.size() > 0
 }
 
 // Members returns up to maxPeers members of a swarm in a region.

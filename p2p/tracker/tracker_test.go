@@ -237,3 +237,25 @@ func TestAMachineThatReachesNoNeighbourCountsAsAlone(t *testing.T) {
 	require.True(t, tr.Announce("hash", Member{ID: "c", Region: "eu", Site: "::/64", Left: 1, Divides: true, Neighbours: 2}, now).SiteOnly,
 		"a machine may know neighbours that the tracker has in another site")
 }
+
+func TestOnlySitesThatExchangeAreListedToOthers(t *testing.T) {
+	tr, now := New(), time.Now()
+	join := func(id string, exchange bool) []string {
+		return ids(tr.Announce("hash", Member{ID: id, Region: "eu", Site: id, Left: 1, Divides: true, Neighbours: 1, Exchange: exchange}, now).Peers)
+	}
+	join("ship", false)
+	join("office", true)
+	require.Equal(t, []string{"office"}, join("plant", true))
+	require.Empty(t, join("ship", false))
+}
+
+func TestLastingMembersAnnounceRarely(t *testing.T) {
+	tr, now := New(), time.Now()
+	interval := time.Duration(tr.Announce("hash", Member{ID: "seed", Region: "eu", Lasting: true}, now).Interval)
+	require.Greater(t, interval, memberExpiry)
+	for _, want := range []int{1, 0} {
+		now = now.Add(2 * interval)
+		tr.Sweep(now)
+		require.Len(t, tr.Announce("hash", Member{ID: "late", Region: "eu", Left: 1}, now).Peers, want)
+	}
+}

@@ -128,7 +128,10 @@ func (g *Guard) allowExtension(e torrent.PeerConnReadExtensionMessageEvent) bool
 	if h == nil {
 		return false
 	}
-	if e.ExtensionNumber == pp.HandshakeExtendedID || e.ExtensionNumber == NumberSite {
+	if e.ExtensionNumber == NumberSite { // the library neither counts nor answers it
+		return true
+	}
+	if e.ExtensionNumber == pp.HandshakeExtendedID {
 		h.handshakes++
 		return h.handshakes <= maxHandshakes
 	}

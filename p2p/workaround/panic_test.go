@@ -113,3 +113,15 @@ func TestLibraryPanicsIfAReadFailsAfterDrop(t *testing.T) {
 		added.Drop()
 	})
 }
+
+// The library stops downloading after a failed write. IgnoreWriteErrors answers this defect.
+func TestLibraryPanicsAfterItStopsDownloading(t *testing.T) {
+	requirePanic(t, "piece request order has", func() {
+		p, l := newPayload(t, 2), newLibrary(t, nil)
+		added := l.fetch(p)
+		added.DisallowDataDownload()
+		for range 1 << 12 { // it checks less and less often
+			added.SetMaxEstablishedConns(10)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"testing"
 
@@ -19,8 +20,8 @@ import (
 	"redflag/mirror"
 )
 
-// Neighbours get small packages that are here or that this machine can get, but no images and
-// nothing that it waits for itself.
+// Neighbours get small content that is here or that this machine can get, but nothing of private
+// images.
 func TestWhatNeighboursGet(t *testing.T) {
 	log := hclog.NewNullLogger()
 	store, err := mirror.Open(mirror.Config{
@@ -28,8 +29,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 	})
 	require.NoError(t, err)
 	m := &Mirror{store: store, log: log}
-	m.fetches = mirror.NewFetches(mirror.FetchesConfig{Store: store, Logger: log, Fetch: func(ctx context.Context, c api.Content, _ *mirror.Progress) (string, error) {
-		require.NotNil(t, ctx.Value(forNeighbour{}), "the fetch must ask no other neighbour")
+	m.fetches = mirror.NewFetches(mirror.FetchesConfig{Store: store, Logger: log, Fetch: func(context.Context, api.Content, *mirror.Progress) (string, error) {
 		return "n1", errors.New("the node is away")
 	}})
 	t.Cleanup(m.fetches.Close)
@@ -41,11 +41,17 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NoError(t, os.WriteFile(store.Partial(here.SHA256), []byte("here"), 0o600))
 	require.NoError(t, store.AddFile(store.Partial(here.SHA256), mirror.ItemOf(here)))
 
+	handler := (&lending{Mirror: m, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+		if o.Repository != "public" {
+			err = errNotHere()
+		}
+		return d, err
+	}}).handler()
 	request := func(method, path string, c api.Content) (int, string) {
 		body, err := json.Marshal(c)
 		require.NoError(t, err)
 		w := httptest.NewRecorder()
-		m.serveNeighbours().ServeHTTP(w, httptest.NewRequest(method, path, bytes.NewReader(body)))
+		handler.ServeHTTP(w, httptest.NewRequest(method, path, bytes.NewReader(body)))
 		return w.Code, w.Body.String()
 	}
 	code, _ := request(http.MethodPost, mirror.PathContents+"?have=true", here)
@@ -60,10 +66,27 @@ func TestWhatNeighboursGet(t *testing.T) {
 		code, _ = request(http.MethodPost, mirror.PathContents+"?have=true", c)
 		require.Equal(t, http.StatusNotFound, code)
 	}
-	m.borrowed.set(away.SHA256, true)
-	code, _ = request(http.MethodPost, mirror.PathContents, away)
-	require.Equal(t, http.StatusNotFound, code, "two machines must not wait for each other")
-	m.borrowed.set(away.SHA256, false)
 	code, _ = request(http.MethodPost, mirror.PathContents, away)
 	require.NotEqual(t, http.StatusOK, code)
+	code, _ = request(http.MethodPost, mirror.PathContents+"?have=true", away)
+	require.Equal(t, http.StatusNotFound, code, "a fetch counts only while it is with a node")
+
+	layer := content("layer")
+	in := func(repository string, c api.Content) string {
+		o := api.ImageObject{Registry: "registry.example.org", Repository: repository, Kind: api.ImageBlobs, Reference: "sha256:" + c.SHA256}
+		return o.URL()
+	}
+	layer.Origins = []string{in("private", layer)}
+	require.NoError(t, os.WriteFile(store.Partial(layer.SHA256), []byte("layer"), 0o600))
+	require.NoError(t, store.AddFile(store.Partial(layer.SHA256), mirror.ItemOf(layer)))
+	for origin, want := range map[string]int{
+		in("public", layer): http.StatusOK, in("private", layer): http.StatusNotFound,
+		in("public", here): http.StatusNotFound, here.Origins[0]: http.StatusNotFound,
+	} {
+		layer.Origins = []string{origin}
+		code, _ = request(http.MethodPost, mirror.PathContents, layer)
+		require.Equal(t, want, code, origin)
+		code, _ = request(http.MethodGet, mirror.PathContents+"/"+layer.SHA256+"?origin="+url.QueryEscape(origin), layer)
+		require.Equal(t, want, code, origin)
+	}
 }

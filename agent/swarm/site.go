@@ -1,0 +1,184 @@
+package swarm
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/backoff"
+)
+
+// An agent knows its neighbours from its node, which lists the machines of each site, and from the
+// local network (discovery.go).
+
+const (
+	// siteRefresh is how often an agent that needs neighbours looks for them at most. It is shorter
+	// than the lease of a site's caps, which the same request renews.
+	siteRefresh = 5 * time.Second
+	// siteInterval is how often an agent tells its node where it listens at least.
+	siteInterval = 5 * time.Minute
+	// siteStale is the age of a search from which on callers wait for the next one.
+	siteStale = time.Minute
+	// replyTime is how long agents of the local network take to reply and to show their certificate.
+	replyTime = 200 * time.Millisecond
+	// neighbourTTL is how long a neighbour is remembered that no node has listed again.
+	neighbourTTL = 3 * siteInterval
+)
+
+// site is what nodes have said about this machine's site. It is safe for concurrent use.
+type site struct {
+	mu    sync.Mutex
+	peers map[string]neighbour // by ID
+	// labelled says that the label site decides who is a neighbour, and that a node can be asked.
+	labelled  bool
+	roundTrip time.Duration // of the last search at a node
+	running   chan struct{} // closed at the end of the present search; nil without one
+	began     time.Time     // of the present or last search
+	ended     time.Time     // of the last search
+}
+
+type neighbour struct {
+	api.SwarmPeer
+	seen time.Time
+}
+
+// see records the agents of this site in a node's answer.
+func (n *site) see(peers []api.SwarmPeer, now time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.peers == nil {
+		n.peers = map[string]neighbour{}
+	}
+	for _, p := range peers {
+		if p.SameSite && !p.Node {
+			n.peers[p.ID] = neighbour{p, now}
+		} else {
+			delete(n.peers, p.ID)
+		}
+	}
+	maps.DeleteFunc(n.peers, func(_ string, p neighbour) bool { return now.Sub(p.seen) > neighbourTTL })
+}
+
+// with returns the neighbours that nodes have listed, and those of lan, the agents of the local
+// network. One network can span several sites, which only their labels tell apart.
+func (n *site) with(lan []api.SwarmPeer) (list []api.SwarmPeer) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range n.peers {
+		list = append(list, p.SwarmPeer)
+	}
+	if list = markLAN(list, lan, n.labelled); n.labelled {
+		return list
+	}
+	return addNeighbours(list, lan)
+}
+
+// markLAN gives listed peers the addresses at which they were found in the local network. Unless the
+// site is labelled they are neighbours, even if the node has them in another site: one may call it
+// by IPv4 and the other by IPv6.
+func markLAN(listed, lan []api.SwarmPeer, labelled bool) []api.SwarmPeer {
+	for _, n := range lan {
+		i := slices.IndexFunc(listed, func(p api.SwarmPeer) bool { return p.ID == n.ID })
+		if i >= 0 && (listed[i].SameSite || !labelled) {
+			listed[i].SameSite, listed[i].Local = true, slices.Compact(append([]string{n.Addr}, listed[i].Local...))
+		}
+	}
+	return listed
+}
+
+// withLAN is markLAN with what this machine knows.
+func (s *Swarm) withLAN(listed []api.SwarmPeer) []api.SwarmPeer {
+	lan := s.inLAN(false)
+	s.site.mu.Lock()
+	defer s.site.mu.Unlock()
+	return markLAN(listed, lan, s.site.labelled)
+}
+
+// neighbours returns the agents of this site. It waits for a search only if what it knows is stale.
+func (s *Swarm) neighbours(ctx context.Context) []api.SwarmPeer {
+	s.search(ctx, siteRefresh, siteStale)
+	return s.site.with(s.inLAN(false))
+}
+
+// search looks for neighbours, unless the last search is younger than refresh. If that is older than
+// stale, it waits for the result, but not for a slow node.
+func (s *Swarm) search(ctx context.Context, refresh, stale time.Duration) {
+	n := &s.site
+	n.mu.Lock()
+	age := time.Since(n.ended)
+	if n.running == nil && age >= refresh {
+		n.running, n.began = make(chan struct{}), time.Now()
+		go s.searchOnce(context.WithoutCancel(ctx)) // others wait for it too
+	}
+	running, patience := n.running, nodePatience-time.Since(n.began)
+	n.mu.Unlock()
+	if running == nil || age < stale {
+		return
+	}
+	select {
+	case <-running:
+	case <-time.After(patience):
+	case <-ctx.Done():
+	}
+}
+
+// searchOnce asks the local network and a node for neighbours.
+func (s *Swarm) searchOnce(ctx context.Context) {
+	began, n := time.Now(), &s.site
+	s.inLAN(true)
+	resp, err := s.announce(ctx, api.SiteSwarm, 1)
+	took := time.Since(began)
+	if s.discovery() != nil {
+		backoff.Sleep(ctx, replyTime-took)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err == nil {
+		n.roundTrip = took
+	}
+	close(n.running)
+	n.labelled, n.running, n.ended = resp.Labelled, nil, time.Now()
+}
+
+// isNeighbour reports whether an agent is in this site. An unknown one may be new there.
+func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
+	known := func() bool {
+		return slices.ContainsFunc(s.site.with(s.inLAN(false)), func(p api.SwarmPeer) bool { return p.ID == id })
+	}
+	if known() {
+		return true
+	}
+	if !slices.ContainsFunc(s.inLAN(false), func(p api.SwarmPeer) bool { return p.ID == id }) {
+		s.search(ctx, time.Second, 0)
+		return known()
+	}
+	s.search(ctx, time.Second, siteStale)
+	return true // it counts this machine as its neighbour, and is in the same network
+}
+
+// Neighbours returns the addresses of the agents of this site by their ID.
+func (s *Swarm) Neighbours(ctx context.Context) map[string]string {
+	if _, err := s.join(ctx); err != nil {
+		return nil
+	}
+	list := map[string]string{}
+	for _, p := range s.neighbours(ctx) {
+		if list[p.ID] = p.Addr; len(p.Local) > 0 {
+			list[p.ID] = p.Local[0]
+		}
+	}
+	return list
+}
+
+// RoundTrip returns how long a small request to a node took lately; 0 if that is not known.
+func (s *Swarm) RoundTrip() time.Duration {
+	s.site.mu.Lock()
+	defer s.site.mu.Unlock()
+	if s.site.running != nil && s.site.ended.IsZero() {
+		return min(time.Since(s.site.began), nodePatience)
+	}
+	return s.site.roundTrip
+}

@@ -1,0 +1,144 @@
+package plan
+
+import (
+	"hash/fnv"
+	"iter"
+	"time"
+)
+
+// settleTime is how long a machine waits for other claims to a piece before it fetches it: many
+// round trips of a local network.
+const settleTime = 80 * time.Millisecond
+
+// ClaimState says what a machine does about a piece. The numbers are sent to neighbours.
+type ClaimState byte
+
+// The states of a claim.
+const (
+	Withdrawn ClaimState = 0 // the machine does not fetch the piece after all
+	Intended  ClaimState = 1 // it will, unless a neighbour has a better claim
+	Fetching  ClaimState = 2 // it has requested the piece from outside the site
+)
+
+// claim is the claim of this machine, or of a neighbour, to fetch a piece for the site.
+type claim struct {
+	state ClaimState
+	since time.Time
+	from  Source // nil for the claim of a neighbour
+}
+
+// Next returns the pieces that may be requested from outside the site from now on, each from one
+// source. It has to be called regularly, and News after it.
+func (d *Division) Next() (list []Release) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.intend()
+	for i, c := range d.claims {
+		switch {
+		case c.state != Intended:
+		case d.expectedNearby(i) || d.outranked(i):
+			d.withdraw(i)
+		case len(d.neighbours) == 0 || d.now().Sub(c.since) >= settleTime:
+			d.sources[c.from][i] = false
+			d.claim(i, c.from, Fetching)
+			list = append(list, Release{c.from, i})
+		}
+	}
+	return list
+}
+
+// Take claims one piece to fetch at once from a source that has all pieces and is no peer; -1 if
+// there is none at the moment. If the piece does not arrive, the caller removes the source.
+func (d *Division) Take(from Source) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range d.unclaimed(len(d.claims) == 0) {
+		d.claim(i, from, Fetching)
+		return i
+	}
+	return -1
+}
+
+// intend claims pieces as far as the window allows. It needs mu.
+func (d *Division) intend() {
+	open, load, stuck := 0, map[Source]int{}, map[Source]bool{}
+	for _, c := range d.claims {
+		if d.late(c) {
+			stuck[c.from] = true
+			continue
+		}
+		open++
+		load[c.from]++
+	}
+	window := d.window
+	if len(d.neighbours) >= manyNeighbours {
+		window /= minWindow
+	}
+	for i := range d.unclaimed(open == 0) {
+		if open >= window {
+			return
+		}
+		if from := d.source(i, load, stuck); from != nil {
+			d.claim(i, from, Intended)
+			open++
+			load[from]++
+		}
+	}
+}
+
+// source returns the least loaded source of a piece that is not stuck, or nil. It needs mu.
+func (d *Division) source(piece int, load map[Source]int, stuck map[Source]bool) (best Source) {
+	for from, has := range d.sources {
+		if has[piece] && !stuck[from] && (best == nil || load[from] < load[best]) {
+			best = from
+		}
+	}
+	return best
+}
+
+// unclaimed lists the pieces that still have to be brought into the site. An idle machine also
+// takes those with which a neighbour is late; a busy one would only slow it down. It needs mu.
+func (d *Division) unclaimed(idle bool) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		if d.now().Before(d.waitUntil) {
+			return
+		}
+		d.noteOwed()
+		for _, i := range d.order {
+			if c := d.claims[i]; d.have[i] || c != nil && !d.late(c) || d.expectedNearby(i) || d.claimedNearby(i, idle) {
+				continue
+			}
+			if !yield(i) {
+				return
+			}
+		}
+	}
+}
+
+// claim sets this machine's claim to a piece. It needs mu.
+func (d *Division) claim(piece int, from Source, state ClaimState) {
+	d.claims[piece] = &claim{state: state, since: d.now(), from: from}
+	d.tell(piece, state)
+}
+
+// withdraw ends this machine's claim to a piece. It needs mu.
+func (d *Division) withdraw(piece int) {
+	delete(d.claims, piece)
+	d.tell(piece, Withdrawn)
+}
+
+func seedOf(id string) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(id))
+	return h.Sum64()
+}
+
+// weight returns the weight of a piece for the machine with a seed.
+func weight(seed uint64, piece int) uint64 { return mix(seed ^ mix(uint64(piece)+1)) }
+
+// mix is the finalizer of SplitMix64 (Steele, Lea and Flood, 2014).
+func mix(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}

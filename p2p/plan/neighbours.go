@@ -1,0 +1,198 @@
+package plan
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+const (
+	// owedTime is how long neighbours may send nothing of what they have, until a machine fetches
+	// it from outside.
+	owedTime = 5 * time.Second
+	// claimSize is the size of a claim in the news for a neighbour, in bytes: the number of the piece
+	// (4, big-endian) and the ClaimState.
+	claimSize = 5
+	// maxNews is how many claims fit into one message.
+	maxNews = 1024
+)
+
+// neighbour is a connected machine of the same site.
+type neighbour struct {
+	seed   uint64
+	conns  int
+	has    []bool
+	claims map[int]*claim
+	news   map[int]ClaimState // what it has not been told yet; nil for old versions
+}
+
+// Expect says that the site has other machines, and how long the first may take to connect.
+func (d *Division) Expect(wait time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.active {
+		d.active, d.waitUntil = true, d.now().Add(wait)
+	}
+}
+
+// Join adds a connection to a neighbour.
+func (d *Division) Join(id string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.active = true
+	if d.neighbours[id] == nil {
+		d.neighbours[id] = &neighbour{seed: seedOf(id), has: make([]bool, len(d.have)), claims: map[int]*claim{}}
+	}
+	d.neighbours[id].conns++
+}
+
+// Greeted records that the handshake with a neighbour is complete. divides says that it knows about
+// claims: old versions do not.
+func (d *Division) Greeted(id string, divides bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waitUntil = time.Time{}
+	n := d.neighbours[id]
+	if n == nil || !divides {
+		return
+	}
+	if n.news == nil {
+		n.news = map[int]ClaimState{}
+	}
+	for i, c := range d.claims {
+		n.news[i] = c.state
+	}
+}
+
+// Leave removes a connection to a neighbour.
+func (d *Division) Leave(id string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.neighbours[id]
+	if n == nil {
+		return
+	}
+	if n.conns--; n.conns > 0 {
+		return
+	}
+	delete(d.neighbours, id)
+	for i, has := range n.has {
+		if has {
+			d.nearby[i]--
+		}
+	}
+}
+
+// Neighbours returns how many neighbours this machine is connected to.
+func (d *Division) Neighbours() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.neighbours)
+}
+
+// NeighbourHas records pieces that a neighbour announces.
+func (d *Division) NeighbourHas(id string, pieces ...int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.neighbours[id]
+	for _, i := range pieces {
+		if n != nil && d.misses(i) && !n.has[i] {
+			n.has[i] = true
+			d.nearby[i]++
+			delete(n.claims, i)
+		}
+	}
+}
+
+// NeighbourSent records a block from a neighbour.
+func (d *Division) NeighbourSent() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.owedSince = time.Time{}
+}
+
+// News returns the message that tells a neighbour how this machine's claims have changed since the
+// last call; empty if they have not.
+func (d *Division) News(id string) (message []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.neighbours[id]
+	if n == nil {
+		return nil
+	}
+	for i, state := range n.news {
+		if len(message) < maxNews*claimSize {
+			message = append(binary.BigEndian.AppendUint32(message, uint32(i)), byte(state))
+			delete(n.news, i)
+		}
+	}
+	return message
+}
+
+// TakeNews records what News of a neighbour has returned. A claim is as old as the neighbour's first
+// to that piece, so that repeating it holds no piece back for ever.
+func (d *Division) TakeNews(id string, message []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.neighbours[id]
+	if n == nil || len(message) > maxNews*claimSize || len(message)%claimSize != 0 {
+		return
+	}
+	for b := range slices.Chunk(message, claimSize) {
+		i, state := int(binary.BigEndian.Uint32(b)), ClaimState(b[claimSize-1])
+		if !d.misses(i) || n.has[i] || state > Fetching {
+			continue
+		}
+		if n.claims[i] == nil {
+			n.claims[i] = &claim{since: d.now()}
+		}
+		n.claims[i].state = state
+	}
+}
+
+// tell adds a claim to the news for all neighbours. It needs mu.
+func (d *Division) tell(piece int, state ClaimState) {
+	for _, n := range d.neighbours {
+		if n.news != nil {
+			n.news[piece] = state
+		}
+	}
+}
+
+// claimedNearby reports whether a neighbour claims a piece. inTime leaves out claims that are late.
+// It needs mu.
+func (d *Division) claimedNearby(piece int, inTime bool) bool {
+	for _, n := range d.neighbours {
+		if c := n.claims[piece]; c != nil && c.state != Withdrawn && (!inTime || !d.late(c)) {
+			return true
+		}
+	}
+	return false
+}
+
+// outranked reports whether a neighbour has a better claim to a piece than this machine's intention.
+// It needs mu.
+func (d *Division) outranked(piece int) bool {
+	for _, n := range d.neighbours {
+		c := n.claims[piece]
+		if c != nil && !d.late(c) && (c.state == Fetching || c.state == Intended && weight(n.seed, piece) > weight(d.seed, piece)) {
+			return true
+		}
+	}
+	return false
+}
+
+// expectedNearby reports whether a neighbour has a piece, and is likely to send it. It needs mu.
+func (d *Division) expectedNearby(piece int) bool {
+	return d.nearby[piece] > 0 && (d.owedSince.IsZero() || d.now().Sub(d.owedSince) < owedTime)
+}
+
+// noteOwed updates owedSince. It needs mu.
+func (d *Division) noteOwed() {
+	switch {
+	case !slices.ContainsFunc(d.order, func(i int) bool { return !d.have[i] && d.nearby[i] > 0 }):
+		d.owedSince = time.Time{}
+	case d.owedSince.IsZero():
+		d.owedSince = d.now()
+	}
+}

@@ -1,0 +1,73 @@
+package p2p
+
+import (
+	"encoding/binary"
+
+	"github.com/anacrolix/torrent"
+	pp "github.com/anacrolix/torrent/peer_protocol"
+)
+
+// tell sends a peer what it has to know about the division: a node once that there is one, and a
+// neighbour the news of this machine's claims. It does not block.
+func (sh *share) tell(c *conn) {
+	number := c.siteNumber.Load()
+	if number == 0 || !c.peer.Node && !c.peer.Near || c.telling.Swap(true) {
+		return
+	}
+	if c.peer.Node {
+		sh.s.work.Go(func() { c.writeExtension(number, nil) })
+		return
+	}
+	news := sh.entrance.division.News(c.peer.ID)
+	if len(news) == 0 {
+		c.telling.Store(false)
+		return
+	}
+	sh.s.work.Go(func() {
+		c.writeExtension(number, news)
+		c.telling.Store(false)
+	})
+}
+
+// writeExtension writes a message of the extension with the peer's number (BEP 10).
+func (c *conn) writeExtension(number uint32, body []byte) {
+	b := binary.BigEndian.AppendUint32(nil, uint32(2+len(body)))
+	b = append(b, byte(pp.Extended), byte(number))
+	_ = c.write(append(b, body...)) // a failure closes the connection
+}
+
+// onSiteExtension takes a peer's number for workaround.ExtensionSite; 0 if it does not know about
+// the division. It runs in a callback of the library.
+func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumber) {
+	for _, c := range sh.entrance.to(from.RemoteAddr.String()) {
+		if !c.spoke.Load() { // a second connection, which the library does not use yet
+			continue
+		}
+		c.siteNumber.Store(uint32(number))
+		if d := sh.entrance.division; d != nil && c.peer.Near {
+			d.Greeted(c.peer.ID, number != 0)
+			sh.s.divideSoon()
+		}
+	}
+}
+
+// onSiteMessage takes the claims of a neighbour. A node shows all pieces to the sender. It runs in a
+// callback of the library.
+func (sh *share) onSiteMessage(from *torrent.PeerConn, body []byte) {
+	for _, c := range sh.entrance.to(from.RemoteAddr.String()) {
+		if o := c.offers.Load(); o != nil {
+			o.showAll(sh.payload.Pieces)
+		}
+		if d := sh.entrance.division; d != nil {
+			d.TakeNews(c.peer.ID, body)
+		}
+	}
+}
+
+// divideSoon releases pieces and tells neighbours without waiting for divisionInterval.
+func (s *Swarm) divideSoon() {
+	select {
+	case s.arrived <- struct{}{}:
+	default:
+	}
+}
