@@ -31,7 +31,8 @@ func newSwarmShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show ROLLOUT",
 		Short: "Show the swarm that distributes the payload of a rollout",
-		Long: `Show the swarm that distributes the payload of a rollout.
+		Long: `Show the swarm that distributes the payload of a rollout, or its deltas. The name of an
+artifact means its latest rollout.
 
 The figures are from each agent's last poll. Received bytes are payload bytes by source:
 SITE for agents of the same site, REGION for other agents of the region, NODES for nodes of
@@ -54,11 +55,26 @@ which caps or links determine that. It follows from the rates and caps of the la
 				return err
 			}
 			watch, _ := cmd.Flags().GetBool("watch")
-			return showSwarm(cmd, client, args[0], watch)
+			return showSwarm(cmd, client, latestRolloutOf(cmd, client, args[0]), watch)
 		},
 	}
 	cmd.Flags().Bool("watch", false, "refresh until every agent of the rollout has the payload")
 	return cmd
+}
+
+// latestRolloutOf returns the ID of the latest install of an artifact. It returns every other name
+// unchanged, also one that is the ID of a rollout too.
+func latestRolloutOf(cmd *cobra.Command, client *api.Client, name string) string {
+	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/rollouts/"+url.PathEscape(name), nil, nil); api.CodeOf(err) != api.CodeNotFound {
+		return name
+	}
+	rollouts, _ := api.List[api.Rollout](cmd.Context(), client, "/v1/rollouts", url.Values{}, maxCompletions)
+	for _, r := range rollouts { // the newest first
+		if r.Artifact == name && r.Kind == api.KindInstall {
+			return r.ID
+		}
+	}
+	return name
 }
 
 // showSwarm prints a swarm once. With watch it repeats that every second until all
