@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -164,6 +165,42 @@ func TestTunnelThatLosesLargePackets(t *testing.T) {
 	require.Contains(t, m.log("a1"), "trying small packets")
 }
 
+// TestNamesAsMachinesHaveThem has a node whose name means 127.0.1.1 on its own host, and a machine
+// that waits for a dead DNS server before it finds that name.
+func TestNamesAsMachinesHaveThem(t *testing.T) {
+	t.Parallel()
+	m, _, site := newLab(t)
+	server := m.first.host.(*netlab.Host)
+	m.first.stop()
+	setEtc(t, server, "hosts", "127.0.1.1 mesh.example.org")
+	m.first.args[len(m.first.args)-1] = "mesh.example.org:7420"
+	m.first.start()
+	m.eventually("the node is back", func() bool { _, _, err := m.try("token", "create"); return err == nil })
+
+	machine, err := site.Host(netlab.Link{})
+	require.NoError(t, err)
+	var dead net.PacketConn
+	require.NoError(t, server.Do(func() (err error) { dead, err = net.ListenPacket("udp", server.IP+":53"); return err }))
+	defer dead.Close()
+	setEtc(t, machine, "resolv.conf", "nameserver "+server.IP+"\nsearch .\noptions timeout:6 attempts:1")
+	setEtc(t, machine, "nsswitch.conf", "hosts: dns files")
+	setEtc(t, machine, "hosts", server.IP+" mesh.example.org")
+	m.host, m.first.runtime.Mesh = machine, "mesh.example.org:7420"
+	began := time.Now()
+	m.agent("a1", "eu", m.first)
+	m.eventually("the agent is enrolled", func() bool { return strings.Contains(m.log("a1"), "agent enrolled") })
+	require.Greater(t, time.Since(began), 6*time.Second, "the dead server was asked")
+}
+
+// setEtc replaces a file in /etc for the programs that start on a host from now on.
+func setEtc(t *testing.T, on *netlab.Host, name, text string) {
+	t.Helper()
+	dir := filepath.Join("/etc/netns", on.NS) // where "ip netns exec" looks
+	require.NoError(t, os.MkdirAll(dir, 0o755))
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o644))
+}
+
 // secureOrigin is a server of packages and images on the internet, with HTTPS only.
 type secureOrigin struct {
 	name, ip string
@@ -199,11 +236,7 @@ func newSecureOrigin(t *testing.T, m *mesh, internet *netlab.Switch) secureOrigi
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw})
 	require.NoError(t, os.WriteFile(m.path("ca.pem"), ca, 0o644))
 
-	// "ip netns exec" shows this file as /etc/hosts.
-	names := filepath.Join("/etc/netns", m.first.host.(*netlab.Host).NS)
-	require.NoError(t, os.MkdirAll(names, 0o755))
-	t.Cleanup(func() { _ = os.RemoveAll(names) })
-	require.NoError(t, os.WriteFile(filepath.Join(names, "hosts"), []byte(o.ip+" "+o.name+"\n"), 0o644))
+	setEtc(t, m.first.host.(*netlab.Host), "hosts", o.ip+" "+o.name)
 	m.first.stop()
 	m.first.start() // with these names
 	m.eventually("the node is back", func() bool { _, _, err := m.try("mirror", "origins", "--allow", o.name); return err == nil })

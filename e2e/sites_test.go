@@ -8,14 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
 	"redflag/netlab"
@@ -29,6 +28,7 @@ type siteMesh struct {
 	sites    map[string]*netlab.Switch
 	hosts    map[string]*netlab.Host // of the machines
 	machines map[string]*proc
+	flags    []string // of the next agents
 }
 
 func newSiteMesh(t *testing.T) *siteMesh {
@@ -69,7 +69,12 @@ func (m *siteMesh) site(name string, link netlab.Link, machines int) {
 	for i := range machines {
 		m.join(name, fmt.Sprintf("%s%d", name, i+1), token)
 	}
-	m.eventually("the machines of "+name+" poll", func() bool {
+	m.awaitPolls()
+}
+
+func (m *siteMesh) awaitPolls() {
+	m.t.Helper()
+	m.eventually("all machines poll", func() bool {
 		var agents []api.Agent
 		m.runJSON(&agents, "agents")
 		polling := 0
@@ -88,7 +93,8 @@ func (m *siteMesh) join(site, id, token string) {
 	host, err := m.sites[site].Host(netlab.Link{})
 	require.NoError(m.t, err)
 	m.host, m.hosts[id] = host, host
-	m.machines[id] = m.start(id, "agent", "--id", id, "--region", "eu", "--data-dir", m.path(id), "--node", m.first.runtime.Mesh, "--token", token)
+	args := []string{"agent", "--id", id, "--region", "eu", "--data-dir", m.path(id), "--node", m.first.runtime.Mesh, "--token", token}
+	m.machines[id] = m.start(id, append(args, m.flags...)...)
 }
 
 // of returns the machines of a site.
@@ -135,7 +141,7 @@ func (m *siteMesh) has(payload []byte, machines ...string) bool {
 	return true
 }
 
-// command creates a rollout without waiting for it.
+// install creates a rollout without waiting for it.
 func (m *siteMesh) install(version string, to ...string) (id string) {
 	m.t.Helper()
 	args := []string{"rollout", "create", "app", "--version", version}
@@ -147,9 +153,9 @@ func (m *siteMesh) install(version string, to ...string) (id string) {
 	return r.ID
 }
 
-// mostCopies is what may cross the link of a site for one copy: its payload is small, and the
-// polls of its machines cross the same link.
-const mostCopies = 1.15
+// mostCopies is what may cross the link of a site for one copy, and lateCopies for a machine that
+// comes later. Polls and metadata cross the same link.
+const mostCopies, lateCopies = 1.10, 0.02
 
 // TestSiteBehindRouter has four machines behind one router. Whatever happens to them, a payload
 // crosses their link once.
@@ -186,7 +192,7 @@ func TestSiteBehindRouter(t *testing.T) {
 	m.eventually("the killed machine finishes", func() bool { return m.has(payload, "shop2") })
 	down, _ = crossed()
 	t.Logf("with a killed machine: %.3f copies down", down)
-	require.LessOrEqual(t, down, mostCopies+0.05, "what the killed machine had begun may come again")
+	require.LessOrEqual(t, down, mostCopies+0.1, "what the killed machine had begun may come again")
 
 	// A machine that is new, or was off, finds everything with its neighbours.
 	token := m.run("token", "create")
@@ -195,7 +201,7 @@ func TestSiteBehindRouter(t *testing.T) {
 	m.eventually("the late machine finishes", func() bool { return m.has(payload, "shop5") })
 	down, _ = crossed()
 	t.Logf("a late machine: %.3f copies down", down)
-	require.LessOrEqual(t, down, 0.1, "its enrolment, polls and metadata")
+	require.LessOrEqual(t, down, lateCopies, "its enrolment, polls and metadata")
 
 	// The link is lost after all have their command, and one machine has the payload.
 	payload = m.fresh("3.0.0", size)
@@ -244,38 +250,57 @@ func TestIsolatedSiteIsNamed(t *testing.T) {
 	require.Contains(t, text, "isolate its clients")
 }
 
-// TestPackagesOfASite has four machines upgrade at the same time, from a source outside.
-func TestPackagesOfASite(t *testing.T) {
+// TestMeteredSite has a canary on a ship, which uploads nothing over its link. Its neighbour comes
+// later. The next version comes as a delta.
+func TestMeteredSite(t *testing.T) {
 	t.Parallel()
 	m := newSiteMesh(t)
-	origin, err := m.internet.Host(netlab.Link{})
-	require.NoError(t, err)
-	var ln net.Listener
-	require.NoError(t, origin.Do(func() (err error) {
-		ln, err = net.Listen("tcp", origin.IP+":8080")
-		return err
-	}))
-	s, sizes := newAptSource(t, ln), map[string]int{}
-	for i := range 12 { // most packages are small
-		sizes[fmt.Sprintf("small%d", i)] = 50 << 10
+	m.run("settings", "set", "publish.deltas=1")
+	m.flags = []string{"--metered", "yes"}
+	m.site("ship", netlab.Link{Up: 10_000_000, Down: 40_000_000}, 2)
+	const size = 6 << 20
+	payload := m.fresh("1.0.0", size)
+	m.install("1.0.0", "agent:ship1")
+	m.eventually("the canary no longer announces", func() bool { return strings.Contains(m.log("ship1"), "seeding changed") })
+	crossed := m.crossing("ship", size)
+	m.install("1.0.0", "agent:ship2")
+	m.eventually("both have the payload", func() bool { return m.has(payload, m.of("ship")...) })
+	down, _ := crossed()
+	require.LessOrEqual(t, down, lateCopies)
+
+	_, _ = rand.Read(payload[:size/3])
+	m.publish("2.0.0", payload)
+	m.install("2.0.0", "all")
+	var s api.Swarm
+	m.eventually("the node shows what crossed the link", func() bool {
+		m.runJSON(&s, "swarm", "show", "app")
+		return len(s.Sites) == 1 && s.Sites[0].Complete == 2
+	})
+	require.Less(t, s.Sites[0].Down, int64(size/2))
+	require.InDelta(t, 1, s.Sites[0].DownCopies, 0.2)
+}
+
+// TestSiteWithOldAgents has two agents that fetched a copy each behind a router, and two of today.
+func TestSiteWithOldAgents(t *testing.T) {
+	t.Parallel()
+	old := filepath.Join(os.Getenv("REDFLAG_RELEASES"), "redflag-993e4e2")
+	if _, err := os.Stat(old); err != nil {
+		t.Skip("needs the binaries of released versions: make test-upgrade")
 	}
-	sizes["large1"], sizes["large2"] = 3<<20, 5<<20
-	m.run("mirror", "origins", "--allow", s.host)
-	m.site("shop", netlab.Link{Up: 10_000_000, Down: 40_000_000}, 4)
-	size, names := s.publish("2.0", sizes), slices.Sorted(maps.Keys(sizes))
+	m := newSiteMesh(t)
+	m.site("shop", netlab.Link{Up: 2_000_000, Down: 16_000_000}, 2)
+	today, token := m.bin, m.run("token", "create", "--seats", "2")
+	m.bin = old
+	m.join("shop", "shop3", token)
+	m.join("shop", "shop4", token)
+	m.bin = today
+	m.awaitPolls()
+	const size = 8 << 20
+	payload := m.fresh("1.0.0", size)
 	crossed := m.crossing("shop", size)
-	var g errgroup.Group
-	for _, id := range m.of("shop") {
-		root := newAptRoot(t, m.hosts[id], s, m.bin+" apt-method --socket "+filepath.Join(m.path(id), "mirror", "socket")+" http", names)
-		g.Go(func() error {
-			if err := root.apt(t.Context(), "update"); err != nil {
-				return err
-			}
-			return root.apt(t.Context(), "--download-only", "dist-upgrade")
-		})
-	}
-	require.NoError(t, g.Wait())
-	down, up := crossed()
-	t.Logf("packages on four machines: %.3f copies down, %.3f up", down, up)
-	require.LessOrEqual(t, down, mostCopies)
+	m.install("1.0.0", "all")
+	m.eventually("all machines have the payload", func() bool { return m.has(payload, m.of("shop")...) })
+	down, _ := crossed()
+	t.Logf("%.3f copies down", down)
+	require.Less(t, down, 3.0)
 }
