@@ -132,7 +132,7 @@ func CheckRequest(r *api.SignedRequest, cluster string, op api.Operator, public 
 	if off := now.Sub(time.Unix(r.Time, 0)); off.Abs() > requestLife {
 		return api.Errorf(api.CodeUnauthenticated, "the request was signed at %s, and here it is %s",
 			time.Unix(r.Time, 0).UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
-			WithHint("set the clock of the machine that sends it, or repeat the request")
+			WithHint("correct the clock that is wrong, on this machine or on the node, and repeat the request")
 	}
 	return nil
 }
