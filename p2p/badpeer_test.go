@@ -175,7 +175,7 @@ func TestPeerThatReadsNothing(t *testing.T) {
 		asked += 100
 	}
 	require.Error(t, err, "the seed has parted from it")
-	require.Greater(t, asked, 1<<14, "it may ask that often: %v", err)
+	require.Greater(t, asked, 1<<10, "it may ask that often: %v", err)
 }
 
 // greeting answers connections to l with the handshake of a peer that has

@@ -36,7 +36,7 @@ func (d *Division) Next() (list []Release) {
 	for i, c := range d.claims {
 		switch {
 		case c.state != Intended:
-		case d.expectedNearby(i) || d.outranked(i):
+		case d.waits() || d.expectedNearby(i) || d.outranked(i):
 			d.withdraw(i)
 		case len(d.neighbours) == 0 || d.now().Sub(c.since) >= settleTime:
 			d.sources[c.from][i] = false
@@ -100,7 +100,7 @@ func (d *Division) source(piece int, load map[Source]int, stuck map[Source]bool)
 // takes those with which a neighbour is late; a busy one would only slow it down. It needs mu.
 func (d *Division) unclaimed(idle bool) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		if d.now().Before(d.waitUntil) {
+		if d.waits() {
 			return
 		}
 		d.noteOwed()

@@ -55,6 +55,7 @@ type Division struct {
 	fastest    time.Duration // the same at best
 	active     bool          // this machine has, or had, neighbours
 	waitUntil  time.Time     // for the first neighbour
+	waited     bool          // for neighbours to return
 	neighbours map[string]*neighbour
 	nearby     []int     // by piece: how many neighbours have it
 	owedSince  time.Time // since when neighbours have missing pieces and send nothing; or zero

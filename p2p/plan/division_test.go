@@ -148,6 +148,16 @@ func TestALateMachineFetchesNothingFromOutside(t *testing.T) {
 	require.Greater(t, s.crossed, s.pieces, "neighbours that have pieces do not send them")
 }
 
+func TestALateMachineWaitsForNeighboursToReturn(t *testing.T) {
+	s := newShop(50, "a")
+	s.finish(t, time.Second)
+	late := s.join("late")
+	late.Leave("a")
+	require.Empty(t, late.Next())
+	s.elapsed += returnTime
+	require.NotEmpty(t, late.Next())
+}
+
 func TestANewcomerWaitsForItsNeighbours(t *testing.T) {
 	s := newShop(10)
 	d := s.join("a")

@@ -10,6 +10,9 @@ const (
 	// owedTime is how long neighbours may send nothing of what they have, until a machine fetches
 	// it from outside.
 	owedTime = 5 * time.Second
+	// returnTime is how long a machine waits, once, for neighbours that have left with many pieces.
+	// They close the connection of a newcomer when they learn that it belongs to their site.
+	returnTime = 4 * time.Second
 	// claimSize is the size of a claim in the news for a neighbour, in bytes: the number of the piece
 	// (4, big-endian) and the ClaimState.
 	claimSize = 5
@@ -19,11 +22,12 @@ const (
 
 // neighbour is a connected machine of the same site.
 type neighbour struct {
-	seed   uint64
-	conns  int
-	has    []bool
-	claims map[int]*claim
-	news   map[int]ClaimState // what it has not been told yet; nil for old versions
+	seed    uint64
+	conns   int
+	greeted bool
+	has     []bool
+	claims  map[int]*claim
+	news    map[int]ClaimState // what it has not been told yet; nil for old versions
 }
 
 // Expect says that the site has other machines, and how long the first may take to connect.
@@ -51,9 +55,11 @@ func (d *Division) Join(id string) {
 func (d *Division) Greeted(id string, divides bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.waitUntil = time.Time{}
 	n := d.neighbours[id]
-	if n == nil || !divides {
+	if n == nil {
+		return
+	}
+	if n.greeted = true; !divides {
 		return
 	}
 	if n.news == nil {
@@ -76,10 +82,17 @@ func (d *Division) Leave(id string) {
 		return
 	}
 	delete(d.neighbours, id)
+	lost := 0
 	for i, has := range n.has {
-		if has {
-			d.nearby[i]--
+		if !has {
+			continue
 		}
+		if d.nearby[i]--; d.nearby[i] == 0 && !d.have[i] {
+			lost++
+		}
+	}
+	if lost > d.window && len(d.neighbours) == 0 && !d.waited {
+		d.waitUntil, d.waited = d.now().Add(returnTime), true
 	}
 }
 
@@ -148,6 +161,16 @@ func (d *Division) TakeNews(id string, message []byte) {
 		}
 		n.claims[i].state = state
 	}
+}
+
+// waits reports whether this machine still waits for its first neighbour. It needs mu.
+func (d *Division) waits() bool {
+	for _, n := range d.neighbours {
+		if n.greeted {
+			return false
+		}
+	}
+	return d.now().Before(d.waitUntil)
 }
 
 // tell adds a claim to the news for all neighbours. It needs mu.

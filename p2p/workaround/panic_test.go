@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/anacrolix/torrent"
 	"github.com/anacrolix/torrent/metainfo"
 	pp "github.com/anacrolix/torrent/peer_protocol"
 	"github.com/anacrolix/torrent/storage"
@@ -118,6 +119,7 @@ func TestLibraryPanicsIfAReadFailsAfterDrop(t *testing.T) {
 func TestLibraryPanicsAfterItStopsDownloading(t *testing.T) {
 	requirePanic(t, "piece request order has", func() {
 		p, l := newPayload(t, 2), newLibrary(t, nil)
+		l.client.AddDialer(torrent.NetworkDialer{}) // never used: there are no peers
 		added := l.fetch(p)
 		added.DisallowDataDownload()
 		for range 1 << 12 { // it checks less and less often
