@@ -128,14 +128,16 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	client.Timeout = min(nodes.CallTimeout, a.cfg.NetworkTimeout)
 	defer client.Close()
 	machine := packages.Of(&system.System{Metered: a.cfg.Metered})
+	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, clk.Now)
 	peers := swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
 		DiskFree:  func() (int64, bool) { free, _, ok := poll.DiskSpace(a.cfg.DataDir); return free, ok },
-		Installed: store.Payloads,
-		Metered:   func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
+		Installed: store.Payloads, Metadata: targets.Stored,
+		Metered: func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
 	})
 	defer func() { _ = peers.Close() }()
+	targets.Neighbours = peers.MetadataSources
 	if err := a.resumeSwarm(ctx, peers, store); err != nil {
 		return err
 	}
@@ -191,7 +193,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{
 		Journal: commands, Versions: store, Payloads: peers, Images: engines, Logger: a.log,
-		Targets: identity.NewTargets(a.cfg.DataDir, client.Metadata, clk.Now),
+		Targets: targets,
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, NetworkTimeout: a.cfg.NetworkTimeout,
 		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,

@@ -223,6 +223,10 @@ func TestSiteBehindRouter(t *testing.T) {
 		return running == 4
 	})
 	require.NoError(t, m.sites["shop"].Cut(true))
+	// One machine has not got the signed metadata in time, and starts anew without a node.
+	m.machines["shop2"].kill()
+	require.NoError(t, os.RemoveAll(m.path("shop2", "trust")))
+	m.machines["shop2"].start()
 	require.NoError(t, wake())
 	m.eventually("the others get it from the first", func() bool { return m.has(payload, m.of("shop")...) })
 }
@@ -302,5 +306,5 @@ func TestSiteWithOldAgents(t *testing.T) {
 	m.eventually("all machines have the payload", func() bool { return m.has(payload, m.of("shop")...) })
 	down, _ := crossed()
 	t.Logf("%.3f copies down", down)
-	require.Less(t, down, 3.0)
+	require.Less(t, down, 2.5)
 }

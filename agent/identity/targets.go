@@ -18,6 +18,10 @@ import (
 // Targets looks up signed targets. Its trust starts from the root hash that was pinned at
 // enrolment, never from a node.
 type Targets struct {
+	// Neighbours returns other sources of metadata, for the time without a node. It is optional, and
+	// must be set before the first look-up.
+	Neighbours func(context.Context) []trust.FetchFunc
+
 	dir   string // of the verifier
 	pin   string // file with the hash of the root
 	fetch trust.FetchFunc
@@ -40,23 +44,19 @@ func NewTargets(dataDir string, fetch trust.FetchFunc, clock func() time.Time) *
 
 // Target returns the signed target at path.
 func (s *Targets) Target(ctx context.Context, path string) (trust.Target, error) {
-	v, err := s.open(ctx)
-	if err != nil {
-		return trust.Target{}, err
-	}
-	return v.Target(ctx, s.fetch, path)
+	return lookUp(ctx, s, func(v *trust.Verifier, fetch trust.FetchFunc) (trust.Target, error) {
+		return v.Target(ctx, fetch, path)
+	})
 }
 
 // Versions returns the signed versions of the product that has the target at path.
 func (s *Targets) Versions(ctx context.Context, path string) ([]string, error) {
-	v, err := s.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return v.Versions(ctx, s.fetch, path)
+	return lookUp(ctx, s, func(v *trust.Verifier, fetch trust.FetchFunc) ([]string, error) {
+		return v.Versions(ctx, fetch, path)
+	})
 }
 
-func (s *Targets) open(ctx context.Context) (*trust.Verifier, error) {
+func (s *Targets) open(ctx context.Context, fetch trust.FetchFunc) (*trust.Verifier, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.verifier != nil {
@@ -65,7 +65,7 @@ func (s *Targets) open(ctx context.Context) (*trust.Verifier, error) {
 	v, err := trust.Open(s.dir, nil)
 	if errors.Is(err, trust.ErrUnavailable) { // the cluster had no root when this machine enrolled
 		var root []byte
-		if root, err = s.pinnedRoot(ctx); err != nil {
+		if root, err = s.pinnedRoot(ctx, fetch); err != nil {
 			return nil, err
 		}
 		v, err = trust.Open(s.dir, root)
@@ -81,12 +81,12 @@ func (s *Targets) open(ctx context.Context) (*trust.Verifier, error) {
 }
 
 // pinnedRoot fetches the first root and compares its hash with the pinned one.
-func (s *Targets) pinnedRoot(ctx context.Context) ([]byte, error) {
+func (s *Targets) pinnedRoot(ctx context.Context, fetch trust.FetchFunc) ([]byte, error) {
 	pin, err := os.ReadFile(s.pin)
 	if err != nil {
 		return nil, api.Failf(api.ErrorVerify, "no trusted root; enrol again with a token that carries one: %w", err)
 	}
-	root, err := s.fetch(ctx, "1.root.json", trust.MaxRootLength)
+	root, err := fetch(ctx, "1.root.json", trust.MaxRootLength)
 	switch api.CodeOf(err) {
 	case "":
 	case api.CodeNotFound:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"redflag/p2p"
@@ -108,6 +109,10 @@ func (s *Swarm) serveContent(p *portal) {
 		h := s.content.Load()
 		if id, err := pki.IdentityOf(*r.TLS); err != nil || h == nil || !s.isNeighbour(r.Context(), id.ID) {
 			http.Error(w, "this machine serves agents of its site only", http.StatusForbidden)
+			return
+		}
+		if name, ok := strings.CutPrefix(r.URL.Path, pathMetadata); ok {
+			s.serveMetadata(w, name)
 			return
 		}
 		(*h).ServeHTTP(w, r)

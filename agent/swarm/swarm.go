@@ -43,6 +43,8 @@ type Config struct {
 	DiskFree func() (int64, bool)
 	// Installed returns the info hashes of the payloads of installed versions.
 	Installed func() ([]string, error)
+	// Metadata returns a file of signed metadata for a neighbour.
+	Metadata func(name string) ([]byte, error)
 	// Metered reports whether traffic on the machine's link costs money. It is optional.
 	Metered func() bool
 	// OnIncident is called with an incident when a piece has the wrong hash, and when a

@@ -1,0 +1,58 @@
+package identity
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"redflag/trust"
+)
+
+// metadataName is the name of a metadata file in a repository: a version, if any, and the name under
+// which a machine stores it.
+var metadataName = regexp.MustCompile(`^(?:(\d+)\.)?(\w[\w.-]*\.json)$`)
+
+// Stored returns a metadata file that this machine trusts, such as "7.targets.json". It has only the
+// newest version of each.
+func (s *Targets) Stored(name string) ([]byte, error) {
+	parts := metadataName.FindStringSubmatch(name)
+	if parts == nil {
+		return nil, fs.ErrNotExist
+	}
+	b, err := os.ReadFile(filepath.Join(s.dir, parts[2]))
+	if err != nil || parts[1] == "" {
+		return b, err
+	}
+	var file struct{ Signed struct{ Version json.Number } }
+	if json.Unmarshal(b, &file) != nil || file.Signed.Version.String() != parts[1] {
+		return nil, fs.ErrNotExist
+	}
+	return b, nil
+}
+
+// lookUp calls find with the metadata of nodes or, if that is not available, with that of one
+// neighbour after the other. What a neighbour sends never makes a command fail: the error stays that
+// of the nodes.
+func lookUp[T any](ctx context.Context, s *Targets, find func(*trust.Verifier, trust.FetchFunc) (T, error)) (T, error) {
+	try := func(fetch trust.FetchFunc) (found T, err error) {
+		v, err := s.open(ctx, fetch)
+		if err != nil {
+			return found, err
+		}
+		return find(v, fetch)
+	}
+	found, err := try(s.fetch)
+	if s.Neighbours == nil || !errors.Is(err, trust.ErrUnavailable) || ctx.Err() != nil {
+		return found, err
+	}
+	for _, fetch := range s.Neighbours(ctx) {
+		if found, err := try(fetch); err == nil {
+			return found, nil
+		}
+	}
+	return found, err
+}
