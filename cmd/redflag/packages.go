@@ -93,6 +93,10 @@ func listPackages(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	if wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), list)
 	}
+	if list.Agents == 0 {
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "No machine is selected.\n  next: redflag agents")
+		return err
+	}
 	var rows [][]string
 	for _, p := range list.Items {
 		agents := strings.Join(p.Examples, ", ")
