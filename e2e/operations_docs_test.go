@@ -39,7 +39,7 @@ func TestOperationsDocs(t *testing.T) {
 		}
 	}
 	add("quickstart.md", quick[:last])
-	for _, name := range []string{"morning.md", "deployment.md", "sizing.md", "network.md", "bandwidth.md", "troubleshooting.md", "upgrade.md", "backup.md"} {
+	for _, name := range []string{"morning.md", "deployment.md", "../scaling.md", "network.md", "bandwidth.md", "troubleshooting.md", "upgrade.md", "backup.md"} {
 		if _, err := exec.LookPath("curl"); err != nil && strings.Contains(strings.Join(page(name), ""), "curl ") {
 			t.Run(name, func(t *testing.T) { t.Skip("curl is not on this machine") })
 			continue
