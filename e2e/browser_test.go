@@ -315,8 +315,10 @@ func (b *browser) accessible(name string) {
 	}
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
-	_, err := chromedp.Run(ctx, chromedp.Evaluate[int](b.axe+"; 0"))
-	require.NoError(b.t, err, "axe loads")
+	if b.eval("typeof axe") != "object" {
+		_, err := chromedp.Run(ctx, chromedp.Evaluate[int](b.axe+"; 0"))
+		require.NoError(b.t, err, "axe loads")
+	}
 	found, err := chromedp.Run(ctx, chromedp.Evaluate[[]violation](
 		`axe.run(document, {resultTypes: ['violations']}).then(r => r.violations.map(v => ({id: v.id, impact: v.impact, help: v.help, html: v.nodes.slice(0, 3).map(n => n.html)})))`,
 		chromedp.EvalAwaitPromise))

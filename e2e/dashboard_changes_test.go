@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -41,6 +42,7 @@ func TestDashboardChanges(t *testing.T) {
 	b.click("Remove…") // only a node that does not answer has it
 	b.confirm("Remove 1 node")
 	m.eventually("the node is removed", func() bool { return !strings.Contains(m.run("nodes"), "n3") })
+	b.makesToken(m, n2)
 	b.requireQuiet()
 }
 
@@ -50,10 +52,30 @@ func (b *browser) clickIn(row, button string) {
 	b.run("click "+button+" of "+row, chromedp.Click(fmt.Sprintf(`//tr[contains(., %q)]//button[normalize-space(.)=%q]`, row, button), chromedp.NodeVisible))
 }
 
+// seeRow waits for a row of a table that has two texts.
+func (b *browser) seeRow(row, text string) {
+	b.t.Helper()
+	b.until(row+" has "+text, fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.offsetHeight && r.innerText.includes(%q) && r.innerText.includes(%q))`, row, text))
+}
+
+// download presses a button, and returns the content of the file that it saves.
+func (b *browser) download(m *mesh, button, pattern string) string {
+	b.t.Helper()
+	call(b, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: cdpbrowser.SetDownloadBehaviorBehaviorAllow, DownloadPath: m.dir})
+	b.click(button)
+	var content []byte
+	m.eventually(pattern+" is saved", func() bool {
+		if files, _ := filepath.Glob(m.path(pattern)); len(files) > 0 {
+			content, _ = os.ReadFile(files[0])
+		}
+		return len(content) > 0
+	})
+	return string(content)
+}
+
 // createsOperator creates an admin. The saved credential works with the CLI and for signing in,
 // until the operator is revoked.
 func (b *browser) createsOperator(m *mesh) {
-	call(b, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: cdpbrowser.SetDownloadBehaviorBehaviorAllow, DownloadPath: m.dir})
 	b.open("/trust?tab=operators")
 	b.click("New operator")
 	b.fill("Name", "maria")
@@ -62,12 +84,8 @@ func (b *browser) createsOperator(m *mesh) {
 	b.click("Create operator")
 	b.see("The key is only in this window")
 	b.shoot("new-operator-key")
-	b.click("Save credential file")
+	b.download(m, "Save credential file", "maria.json")
 	file := m.path("maria.json")
-	m.eventually("the file is saved", func() bool {
-		_, err := os.Stat(file)
-		return err == nil
-	})
 	var cred identity.Credential
 	require.NoError(b.t, readJSON(file, &cred))
 	require.Equal(b.t, []string{m.first.runtime.API}, cred.Servers, "others can reach it")
@@ -91,7 +109,7 @@ func (b *browser) revokesToken(m *mesh) {
 	b.open("/trust?tab=tokens")
 	b.clickIn(id, "Revoke…")
 	b.confirm("Revoke 1 token")
-	b.until("the token is revoked", fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.innerText.includes(%q) && r.innerText.includes("revoked"))`, id))
+	b.seeRow(id, "revoked")
 }
 
 func (b *browser) undoesSetting(m *mesh) {

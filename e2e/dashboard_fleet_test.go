@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -41,6 +40,12 @@ func TestDashboardWithFailures(t *testing.T) {
 	require.Equal(t, "2.0 install ok installed", good.dpkg("shop"))
 	require.Equal(t, "1.0 install ok installed", good.dpkg("linux-image-test"))
 	require.Equal(t, "1.0 install ok installed", bad.dpkg("shop"))
+	b.open("/agents")
+	b.seeRow(good.agent, "patches 2026.10")
+	require.Equal(t, 1, strings.Count(b.eval("document.body.innerText"), "2026.10"), "a failed set is not installed")
+	b.answersEvents(m, bad)
+	b.asksAboutPackages(m, good, bad)
+	b.exportsAudit(m)
 	b.requireQuiet()
 }
 
@@ -56,6 +61,9 @@ func outdatedMachines(m *mesh) (good, bad, broken *privateRoot) {
 		r.must("apt-get -q update && apt-get -qy install shop linux-image-test")
 	}
 	shop.postinst = "if test -e /root/bad; then echo the database cannot be migrated; exit 1; fi"
+	shop.files = map[string]string{
+		"usr/share/doc/shop/changelog.Debian": "shop (2.0) stable; urgency=high\n\n  * Fix CVE-2026-1001 and CVE-2026-1002.\n\nshop (1.0) stable; urgency=low\n",
+	}
 	s.release("2.0", shop, kernel)
 	good.must("apt-get -q update")
 	bad.must("apt-get -q update && touch /root/bad")
@@ -74,12 +82,6 @@ func (m *mesh) dashboard() (base string) {
 		return base != ""
 	})
 	return base
-}
-
-// seeRow waits for a row of a table that has two texts.
-func (b *browser) seeRow(row, text string) {
-	b.t.Helper()
-	b.until(row+" has "+text, fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.offsetHeight && r.innerText.includes(%q) && r.innerText.includes(%q))`, row, text))
 }
 
 // actsOnSeveral finds machines by a part of their names, then scans, labels and sorts them.
@@ -115,10 +117,11 @@ func (b *browser) actsOnSeveral(m *mesh, good, bad, broken *privateRoot) {
 // approves signs a patch set with the keys that "redflag dashboard" has.
 func (b *browser) approves(m *mesh) {
 	b.open("/patches")
+	b.click("CVE-2026-1002")
+	b.see("Updates that fix")
 	b.click("Approve…")
 	b.fill("Name", "2026.10")
 	b.fill("Missing on these machines", "site=oslo,rome")
-	b.fill("Except these packages", "linux-image*")
 	b.fill("Health checks", "command:test -d /usr/share/shop"+kb.Enter)
 	b.choose("Reboot after", "never")
 	b.shoot("approve")
@@ -138,6 +141,7 @@ func (b *browser) installsPatches(m *mesh) {
 	b.see("command:test -d /usr/share/shop")
 	b.see("2 agents in 1 region")
 	b.click("The package manager is not locked")
+	b.click("Retry failures automatically")
 	b.fill("Highest load", "99999")
 	b.shoot("fleet-new-rollout")
 	b.click("Create…")

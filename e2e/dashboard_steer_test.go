@@ -18,11 +18,13 @@ func (b *browser) here() string { return b.eval(`location.pathname.split("/").po
 // machine that is off, and steers that in the browser.
 func (b *browser) pausesAndResumes(m *mesh, first *proc) {
 	first.kill()
+	m.run("agents", "label", "kiosk-1", "ring=canary")
+	m.run("settings", "set", "rollout.offline_after=1h") // so the wave waits, however slow the browser is
 	b.open("/rollouts/new")
 	b.choose("Artifact", "app")
 	b.choose("Version", "1.1.0")
 	b.click("Every agent")
-	b.fill("Waves", "1, 50%")
+	b.fill("Waves", "label:ring=canary, 50%")
 	b.see("6 agents in 3 regions")
 	b.click("Create…")
 	b.confirm("Start on 6 agents")
@@ -48,6 +50,7 @@ func (b *browser) pausesAndResumes(m *mesh, first *proc) {
 	b.until("every wave has finished", `[...document.querySelectorAll('section[aria-label="Waves"] tbody tr')].filter(r => r.innerText.includes("finished")).length === 3`)
 	require.Equal(b.t, string(payload(2, 3<<20)), m.installed("kiosk-6"))
 	b.shoot("rollout-waves")
+	m.run("settings", "unset", "rollout.offline_after")
 }
 
 // failsAndRetries installs what a machine lacks something for, reads what the
@@ -148,7 +151,7 @@ func (b *browser) paints(m *mesh) {
 func (b *browser) viewer(m *mesh) {
 	pages := []string{
 		"/", "/agents", "/agents/kiosk-1", "/rollouts", b.first("/rollouts?state=with+failures"), b.first("/commands?state=rolled_back"),
-		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/swarm", "/packages", "/trends", "/nodes", "/logs", "/audit",
+		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/swarm", "/patches", "/packages", "/trends", "/nodes", "/logs", "/audit",
 	}
 	const changes = `document.querySelectorAll('main [data-changes], main input[role="switch"]:not(:disabled)').length`
 	offered := 0

@@ -30,9 +30,6 @@ func TestDashboard(t *testing.T) {
 		id := fmt.Sprintf("kiosk-%d", i+1)
 		procs[id] = m.start(id, "agent", "--id", id, "--region", region, "--data-dir", m.path(id),
 			"--node", procs["n1"].runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token)
-		if i == 0 { // waves go by when a machine came
-			m.eventually("the first is enrolled", func() bool { return strings.Contains(m.run("agents"), id) })
-		}
 	}
 	m.publish("1.0.0", payload(1, 3<<20))
 	m.publish("1.1.0", payload(2, 3<<20))
@@ -44,11 +41,9 @@ func TestDashboard(t *testing.T) {
 	b.failsAndRetries(m)
 	b.failsForAll()
 	b.rollsBack(m)
-	b.patches(m)
 	b.debugsOne(m)
 	b.paints(m)
 	b.outlivesItsSession(m)
-	b.makesToken(m, procs["n2"])
 	b.keyboard()
 	b.everyPage()
 	b.viewer(m)
@@ -91,7 +86,7 @@ func (b *browser) installs(m *mesh) {
 	b.see("the rest")
 	b.fill("Maintenance windows", "mon-fri 26:00-04:00"+kb.Enter)
 	b.see("is not a window")
-	b.fill("Maintenance windows", kb.Backspace+"daily 00:00-24:00 UTC"+kb.Enter)
+	b.fill("Maintenance windows", kb.Backspace+"weekdays, Saturday-Sunday 00:00-24:00"+kb.Enter)
 	b.see("within daily 00:00-24:00 UTC: open now")
 	b.see("redflag rollout create app --version 1.0.0 --to region:eu,us --region-order us --success-threshold 100 --max-failure-ratio 10 --window 'daily 00:00-24:00 UTC' --watch")
 	b.shoot("new-rollout")
@@ -139,32 +134,6 @@ func (b *browser) rollsBack(m *mesh) {
 	require.Equal(b.t, string(payload(1, 3<<20)), m.installed("kiosk-1"))
 }
 
-// patches scans a machine, and finds it by what it lacks.
-func (b *browser) patches(m *mesh) {
-	b.open("/patches")
-	b.see("No machine has been scanned")
-	b.see("No patch set has been approved")
-	m.run("rollout", "create", "--kind", "scan", "--to", "agent:kiosk-3", "--rollout-id", "scan", "--watch")
-	b.see("of 1 machine")
-	b.shoot("patches")
-	var list struct {
-		Items []struct {
-			Package string `json:"package"`
-		} `json:"items"`
-	}
-	m.runJSON(&list, "patches")
-	if len(list.Items) > 0 { // not on a machine that is up to date, or has no lists of packages
-		b.click(list.Items[0].Package)
-		b.see("Machines that lack the newest " + list.Items[0].Package)
-		b.shoot("patches-package")
-		b.click("kiosk-3")
-		b.see("with package lists from")
-	}
-	b.open("/patches?by=machine&select=region:ap")
-	b.see("Machines that lack packages")
-	b.shoot("patches-machines")
-}
-
 // makesToken makes an enrolment token in the browser, and a machine enrols with it.
 func (b *browser) makesToken(m *mesh, via *proc) {
 	b.open("/trust?tab=tokens")
@@ -174,6 +143,9 @@ func (b *browser) makesToken(m *mesh, via *proc) {
 	b.click("Create token")
 	b.see("The token is shown only once")
 	token := b.eval(`document.querySelector('[role="dialog"] pre').innerText`)
+	b.see("On a machine that has only curl")
+	require.Equal(b.t, 3, strings.Count(b.eval("document.body.innerText"), token), "both lines have the token")
+	b.shoot("new-token-lines")
 	m.start("fresh", "agent", "--id", "fresh", "--region", "eu", "--data-dir", m.path("fresh"),
 		"--node", via.runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token)
 	b.click("Done")
@@ -188,7 +160,7 @@ func (b *browser) keyboard() {
 	press("g")
 	press("a")
 	b.until("g a goes to the agents", `location.pathname === "/agents"`)
-	b.see("kiosk-1")
+	b.see("6 agents match")
 	b.key("/", "Slash") // as a key and no more: the page moves the cursor before a character comes
 	press("region:us")
 	b.until("the filter is in the URL", `location.search.includes("region")`)
@@ -217,6 +189,7 @@ func (b *browser) everyPage() {
 		{"agent-ready", "/agents/kiosk-2", "Latest log lines"},
 		{"swarm", "/swarm", "Transfers between regions"},
 		{"packages", "/packages", "Saved on the WAN"},
+		{"patches", "/patches", "Packages that machines lack"},
 		{"approve-at-node", "/patches/approve", "nodes have no signing keys"},
 		{"metrics", "/trends", "By artifact"},
 		{"logs", "/logs", "Logs"},
@@ -226,6 +199,8 @@ func (b *browser) everyPage() {
 		{"settings-layer", "/settings?layer=region:eu", "the nodes and agents of eu"},
 		{"trust", "/trust", "Required signatures"},
 		{"tokens", "/trust?tab=tokens", "Enrolment tokens"},
+		{"operators", "/trust?tab=operators", "founder"},
+		{"certificates", "/trust?tab=ca", "Certificates"},
 		{"audit", "/audit", "Audit"},
 		{"lost", "/nonsense", "Page not found"},
 		{"agent-lost", "/agents/nobody", "There is no agent"},

@@ -53,6 +53,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 	}
 	var notes strings.Builder
 	cmd.SetErr(&notes)
+	warnUnsure(cmd, of.Unsure)
 	shown.printNotes(cmd)
 	sign := func(ctx context.Context, passphrase string) (warnings []string, err error) {
 		publisher, err := a.publisher(p.client, signing.Options{Passphrase: func() (string, error) { return passphrase, nil }})

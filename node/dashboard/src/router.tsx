@@ -74,11 +74,11 @@ export const logsRoute = createRoute({
   component: lazyRouteComponent(() => import('./pages/Logs'), 'Logs'),
 });
 export const patchesRoute = createRoute({
-  ...under, path: '/patches', validateSearch: pick('tab', 'select', 'security', 'package', 'by', 'after'),
+  ...under, path: '/patches', validateSearch: pick('tab', 'select', 'security', 'package', 'cve', 'version', 'by', 'after'),
   component: lazyRouteComponent(() => import('./pages/Patches'), 'Patches'),
 });
 export const approveRoute = createRoute({
-  ...under, path: '/patches/approve', validateSearch: pick('select', 'security', 'package', 'preview'),
+  ...under, path: '/patches/approve', validateSearch: pick('select', 'security', 'package', 'cve', 'preview'),
   component: lazyRouteComponent(() => import('./pages/Approve'), 'Approve'),
 });
 const packages = createRoute({ ...under, path: '/packages', component: lazyRouteComponent(() => import('./pages/Packages'), 'Packages') });
@@ -90,7 +90,7 @@ export const trustRoute = createRoute({
   ...under, path: '/trust', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Trust'), 'Trust'),
 });
 export const auditRoute = createRoute({
-  ...under, path: '/audit', validateSearch: pick('after'), component: lazyRouteComponent(() => import('./pages/Audit'), 'Audit'),
+  ...under, path: '/audit', validateSearch: pick('who', 'action', 'since', 'after'), component: lazyRouteComponent(() => import('./pages/Audit'), 'Audit'),
 });
 
 function Lost() {

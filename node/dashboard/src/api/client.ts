@@ -8,8 +8,11 @@ const signing = 120_000; // ms, to open the signing keys and publish
 
 export const get = <T>(path: string, signal?: AbortSignal) => call<T>('GET', path, undefined, signal);
 
-/** call sends a request to the node that served this page. With a key, repeating the request is safe. */
-export async function call<T>(method: string, path: string, body?: unknown, signal?: AbortSignal, key?: string): Promise<T> {
+/** call is send for an answer in JSON. */
+export const call = async <T>(...request: Parameters<typeof send>) => JSON.parse(await send(...request) || '{}') as T;
+
+/** send sends a request to the node that served this page. With a key, repeating the request is safe. */
+export async function send(method: string, path: string, body?: unknown, signal?: AbortSignal, key?: string): Promise<string> {
   const text = body === undefined ? undefined : JSON.stringify(body);
   const headers = new Headers(await session.authorize(method, path, text));
   if (key !== undefined) headers.set('Idempotency-Key', key);
@@ -40,5 +43,5 @@ export async function call<T>(method: string, path: string, body?: unknown, sign
   }
   const warning = res.headers.get('Redflag-Warning');
   if (warning && method !== 'GET') notifications.show({ color: 'yellow', title: 'Done, with a warning', message: sentence(warning), autoClose: false });
-  return (answer === '' ? {} : JSON.parse(answer)) as T;
+  return answer;
 }

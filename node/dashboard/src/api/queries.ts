@@ -23,19 +23,21 @@ function query<R>(path: string, every = 5000, enabled = true) {
   });
 }
 
-/** all fetches every page of a listing. */
-function all<R>(path: string, every = 5000) {
+/** fetchAll fetches every page of a listing. */
+export async function fetchAll<R>(path: string, filter: Parameters<typeof search>[0], signal?: AbortSignal): Promise<R[]> {
+  const items: R[] = [];
+  for (let after: string | undefined = ''; after !== undefined;) {
+    const page: T.Page<R> = await get<T.Page<R>>(`${path}${search({ ...filter, after, limit: 1000 })}`, signal);
+    items.push(...page.items);
+    after = page.next === '' ? undefined : page.next;
+  }
+  return items;
+}
+
+function all<R>(path: string, every = 5000, filter: Record<string, string> = {}) {
   return queryOptions({
-    queryKey: path.split('/').filter((s) => s !== '' && s !== 'v1'),
-    queryFn: async ({ signal }) => {
-      const items: R[] = [];
-      for (let after: string | undefined = ''; after !== undefined;) {
-        const page: T.Page<R> = await get<T.Page<R>>(`${path}${search({ after, limit: 1000 })}`, signal);
-        items.push(...page.items);
-        after = page.next === '' ? undefined : page.next;
-      }
-      return items;
-    },
+    queryKey: [...path.split('/').filter((s) => s !== '' && s !== 'v1'), filter],
+    queryFn: ({ signal }) => fetchAll<R>(path, filter, signal),
     meta: { every },
   });
 }
@@ -52,7 +54,9 @@ const emptyPages = 20;
 
 export interface CommandFilter { rollout?: string; agent?: string; state?: string; artifact?: string; class?: string; since?: string; after?: string; limit?: number }
 
-export interface PatchFilter { select: string[]; security?: string | undefined; package?: string | undefined }
+export interface PatchFilter { select: string[]; security?: string; package?: string; cve?: string }
+export interface PackageFilter { select: string[]; name?: string; version?: string }
+export interface AuditFilter { who?: string; action?: string; since?: string }
 
 /** anyFailure is the filter for commands that failed, timed out or were rolled back. */
 export const anyFailure = 'any failure';
@@ -105,6 +109,11 @@ export const queries = {
   swarm: (rollout: string) => query<T.Swarm>(`/v1/rollouts/${enc(rollout)}/swarm`, 2000),
   patches: (f: PatchFilter, after = '', limit = 20) => list<T.PatchList>(`/v1/patches${search({ ...f, after, limit })}`, 10_000),
   patchAgents: (f: PatchFilter, after = '', limit = 20) => list<T.Page<T.PatchAgent>>(`/v1/patches/agents${search({ ...f, after, limit })}`, 10_000),
+  packages: (f: PackageFilter, after = '') => list<T.PackageList>(`/v1/packages${search({ ...f, after, limit: 50 })}`, 10_000),
+  packageAgents: (f: PackageFilter, after = '') => list<T.Page<T.PackageAgent>>(`/v1/packages/agents${search({ ...f, after, limit: 50 })}`, 30_000),
+  compliance: (select: string[], by: string, days: number) => list<T.Compliance>(`/v1/compliance${search({ select, by, days })}`, 60_000),
+  unresolved: () => all<T.FleetEvent>('/v1/events', 4000, { state: 'unresolved' }),
+  resolved: (limit: number) => query<T.Page<T.FleetEvent>>(`/v1/events${search({ state: 'resolved', limit })}`, 10_000),
   patchSets: () => query<T.PatchSetStatus[]>('/v1/patchsets', 10_000),
   mirror: () => query<T.MirrorNode[]>('/v1/mirror', 5000),
   origins: () => query<T.OriginUse[]>('/v1/mirror/origins', 15_000),
@@ -113,7 +122,7 @@ export const queries = {
   settings: () => query<T.Settings>('/v1/settings', 10_000),
   settingsHistory: (after = '') => list<T.Page<T.SettingsRecord>>(`/v1/settings/history${search({ after, limit: 50 })}`, 10_000),
   explain: (kind: 'agent' | 'node', id: string) => query<T.SettingExplained[]>(`/v1/settings/explain${search({ [kind]: id })}`, 10_000),
-  audit: (after = '') => list<T.Page<T.AuditRecord>>(`/v1/audit${search({ newest: 'true', after, limit: 50 })}`, 10_000),
+  audit: (f: AuditFilter, after = '') => list<T.Page<T.AuditRecord>>(`/v1/audit${search({ ...f, newest: 'true', after, limit: 50 })}`, 10_000),
   operators: () => query<T.OperatorInfo[] | null>('/v1/operators', 10_000),
   ca: () => query<T.CAStatus>('/v1/ca', 15_000),
   tokens: () => all<T.Token>('/v1/tokens', 10_000),

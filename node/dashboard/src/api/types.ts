@@ -90,9 +90,10 @@ export interface WaveCounts { agents: number; succeeded: number; failed: number;
 export interface Wave { agents?: number; percent?: number; labels?: Record<string, string> }
 export interface Window { days: number[]; from: number; to: number; zone: string }
 export interface Gates { disk_free?: number; load_percent?: number; power?: boolean; battery?: number; package_lock?: boolean; unmetered?: boolean }
+export interface RetryRule { tries: number }
 export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
-  windows?: Window[]; gates?: Gates; timeout?: string; expiry?: string;
+  windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
@@ -127,7 +128,7 @@ export interface SettingsRecord {
 
 export interface AuditRecord {
   seq: number; at: string; who: string; action: string; target: string; detail: string; from: string; node: string;
-  correlation_id: string; prev: string; hash: string; summary?: string;
+  correlation_id: string; prev: string; hash: string; signed?: boolean; summary?: string;
 }
 export interface OperatorInfo {
   id: string; role: 'viewer' | 'operator' | 'admin'; scope?: Selector; created_at: string; expires_at?: string; revoked_at?: string; created_by?: string;
@@ -138,7 +139,8 @@ export interface Token {
   id: string; kind: 'agent' | 'node'; seats: number; used: number; labels?: Record<string, string>;
   created_at: string; expires_at: string; revoked?: boolean; allow_labels?: string[]; region?: string; id_prefix?: string;
 }
-export interface CreatedToken { token: Token; secret: string; authority: string; root_hash?: string }
+export interface EnrolLines { package: string; curl: string }
+export interface CreatedToken { token: Token; secret: string; authority: string; root_hash?: string; lines?: EnrolLines }
 export interface TrustStatus { cluster_id: string; online_key: string; versions: Record<string, number> | null }
 
 export interface MirrorContent { sha256: string; name?: string; bytes: number; last_use: string }
@@ -151,14 +153,15 @@ export interface OriginUse { host: string; agents: number; regions: string[]; al
 
 export interface Patch {
   package: string; candidate: string; installed: string[]; security: boolean; agents: number; held: number; since?: string;
+  cves?: string[]; cve_count?: number; severity?: string; incomplete?: string; reading?: boolean;
 }
 export interface PatchList extends Page<Patch> {
   agents: number; scanned: number; outdated: number; insecure: number; insecure_since?: string; reboot: number;
-  oldest_scan?: string; oldest_lists?: string;
+  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number;
 }
 export interface PatchAgent {
   agent: string; region: string; outdated: number; security: number; since?: string; reboot?: string; scanned: string;
-  installed?: string; candidate?: string;
+  installed?: string; candidate?: string; fixing?: string; problem?: string;
 }
 export interface PatchPackage { name: string; arch: string; version: string; security?: boolean; size?: number }
 export interface PatchPending { agents: number; since?: string; for?: string }
@@ -167,6 +170,24 @@ export interface PatchResult { installed: number; kept?: KeptPackage[]; failed?:
 export interface PatchSetStatus {
   version: string; packages: number; bytes: number; approved: string; by?: string;
   regions: { region: string; here: number; total: number; problem?: string }[];
+}
+
+export interface Package { kind: string; name: string; version: string; arch?: string; source?: string }
+export interface PackageUse extends Package { agents: number; examples: string[] }
+export interface PackageList extends Page<PackageUse> { agents: number; reported: number; matching: number }
+export interface PackageAgent { agent: string; region: string; packages: Package[] }
+
+export interface ComplianceDay { day: string; agents: number; compliant: number }
+export interface FixTimes { count: number; median_seconds: number; p95_seconds: number }
+export interface ComplianceGroup {
+  name: string; agents: number; compliant: number; lacking: number; overdue: number; unknown: number; fixed: FixTimes; days: ComplianceDay[];
+}
+export interface OverdueAgent { agent: string; region: string; since: string; packages: number }
+export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[] }
+
+export interface FleetEvent {
+  id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;
+  rollout?: string; region?: string; count?: number; agents?: string[]; opened_at: string; acknowledged_by?: string; resolved_at?: string;
 }
 
 /** The fields of a TUF metadata file that pages use. */

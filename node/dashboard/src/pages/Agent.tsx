@@ -93,7 +93,7 @@ function Scan({ agent }: { agent: Agent }) {
   const i = agent.inventory;
   if (i === undefined) return null;
   return (
-    <Card title="Operating system">
+    <Card title="Operating system" actions={<Link to="/patches" search={{ tab: 'installed', select: `agent:${agent.id}` }} className="rf-link"><Text size="xs">Installed packages</Text></Link>}>
       <Facts rows={[
         ['System', `${i.os.name ?? 'unknown'}${i.os.kernel === undefined ? '' : `, kernel ${i.os.kernel}`}`],
         ['Updates', <span key="u"><Missing agent={agent} />{i.problem && `: ${i.problem}`}</span>],

@@ -29,7 +29,7 @@ export function Approve() {
   const navigate = useNavigate({ from: '/patches/approve' });
   const offered = useQuery(approvals.offered()).data;
   const taken = useQuery(queries.patchSets()).data?.map((s) => s.version) ?? [];
-  const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: given.package ?? '', except: '', older: '', remove: '' });
+  const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: given.package ?? '', cve: given.cve ?? '', except: '', older: '', remove: '' });
   const [security, setSecurity] = useState(given.security !== undefined);
   const [reboot, setReboot] = useState('if-needed');
   const [checks, setChecks] = useState<string[]>([]);
@@ -37,7 +37,7 @@ export function Approve() {
     version: text.version.trim() || nextVersion(taken),
     flags: {
       security: security ? ['true'] : [], to: parseTerms(text.to), from: parseTerms(text.from), only: split(text.only), except: split(text.except),
-      'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': split(text.remove), reboot: [reboot], check: checks,
+      cve: split(text.cve), 'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': split(text.remove), reboot: [reboot], check: checks,
     },
   };
   const show = (preview?: string) => navigate({ search: (s) => ({ ...s, preview }) });
@@ -58,6 +58,7 @@ export function Approve() {
                 <Checkbox label="Security updates only" checked={security} onChange={() => setSecurity(!security)} />
                 {field('to', 'Missing on these machines', 'All; or region:eu-west role=kiosk')}
                 {field('only', 'Only these packages', 'All; or openssl libssl*')}
+                {field('cve', 'Only fixes of these CVEs', 'Any; or CVE-2024-3094')}
                 {field('except', 'Except these packages', 'None; or linux-image*')}
                 {field('older', 'Known for at least', 'Any time; or 3d')}
                 {field('from', 'Already installed on these machines', 'Not required; or ring=canary')}

@@ -109,7 +109,7 @@ function ExecutionLogCard({ log }: { log: ExecutionLog }) {
       <Stack gap="sm">
         {(log.steps ?? []).length > 0 && (
           <Table
-            label="Steps" rows={log.steps ?? []} rowKey={(s) => s.name}
+            label="Steps" rows={log.steps ?? []} rowKey={(s) => `${s.name} ${s.millis}`}
             columns={[{ name: 'Step', cell: (s) => words(s.name) }, { name: 'Duration', right: true, cell: (s) => exactSpan(s.millis) }]}
           />
         )}

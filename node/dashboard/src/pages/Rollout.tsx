@@ -149,7 +149,7 @@ function Failures({ id }: { id: string }) {
   return (
     <Card title="Why agents failed" flush>
       <Table
-        label="Failures by class" rows={rows} rowKey={([k]) => k}
+        label="Failures by class" stack rows={rows} rowKey={([k]) => k}
         columns={[
           { name: 'Class', cell: ([k]) => <b className="rf-nowrap">{words(k)}</b> },
           { name: 'Agents', right: true, cell: ([k, list]) => <Link to="/commands" search={{ rollout: id, class: k }} className="rf-link">{count(list.length)}</Link> },

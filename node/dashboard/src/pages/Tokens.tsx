@@ -1,4 +1,4 @@
-import { Alert, Button, Group, Modal, NumberInput, Select, Stack, TagsInput, Text } from '@mantine/core';
+import { Alert, Autocomplete, Button, Group, Modal, NumberInput, Select, Stack, TagsInput, Text } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import { IconPlus } from '@tabler/icons-react';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
@@ -82,11 +82,14 @@ function NewToken() {
   const [seats, setSeats] = useState<number | string>(10);
   const [ttl, setTTL] = useState('72h');
   const [labels, setLabels] = useState<string[]>([]);
+  const [region, setRegion] = useState('');
+  const regions = new Set(useQuery(queries.nodes()).data?.map((n) => n.region));
   const [key, setKey] = useState('');
   const client = useQueryClient();
   const create = useMutation({
     mutationFn: () => call<CreatedToken>('POST', '/v1/tokens', {
-      kind, seats: Number(seats), ttl, ...(labels.length > 0 && { labels: Object.fromEntries(labels.map((l) => [l.slice(0, l.indexOf('=')), l.slice(l.indexOf('=') + 1)])) }),
+      kind, seats: Number(seats), ttl, ...(kind === 'agent' && region !== '' && { region }),
+      ...(labels.length > 0 && { labels: Object.fromEntries(labels.map((l) => [l.slice(0, l.indexOf('=')), l.slice(l.indexOf('=') + 1)])) }),
     }, undefined, key),
     onSuccess: () => client.invalidateQueries({ queryKey: ['tokens'] }),
   });
@@ -98,7 +101,16 @@ function NewToken() {
           <Stack gap="sm">
             <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {count(Number(seats))} {kind === 'agent' ? 'agents' : 'nodes'}. Treat it like a password.</Text></Alert>
             <Command>{encodeToken(create.data)}</Command>
-            <Text size="sm" c="dimmed">It pins the certificate authority and the signing root that this node reported. <span className="rf-mono">redflag token create</span> pins the root of your own keys instead.</Text>
+            {create.data.lines && (
+              <>
+                <Text size="sm" fw={600}>On a machine that has the package, as root:</Text>
+                <Command>{create.data.lines.package}</Command>
+                <Text size="sm" fw={600}>On a machine that has only curl, as root:</Text>
+                <Command>{create.data.lines.curl}</Command>
+                <Text size="sm">Append <span className="rf-mono">--system</span> if the agent shall install patches, packages or scripts.</Text>
+              </>
+            )}
+            <Text size="sm" c="dimmed">All of this comes from the node, including the certificate authority and the signing root that the token pins. <span className="rf-mono">redflag token create</span> pins the root of your own keys instead.</Text>
             <Group justify="flex-end"><Button onClick={close}>Done</Button></Group>
           </Stack>
         ) : (
@@ -109,6 +121,7 @@ function NewToken() {
                 <NumberInput label="Seats" min={1} max={100_000} value={seats} onChange={setSeats} hideControls />
                 <Select label="Valid for" data={[{ value: '1h', label: '1 hour' }, { value: '24h', label: '1 day' }, { value: '72h', label: '3 days' }, { value: '720h', label: '30 days' }]} value={ttl} onChange={(v) => setTTL(v ?? '72h')} allowDeselect={false} />
               </Group>
+              {kind === 'agent' && <Autocomplete label="Region" description="Empty: the token is valid in every region, and the line names that of the node" data={[...regions]} value={region} onChange={(v) => setRegion(v.trim())} />}
               {kind === 'agent' && <TagsInput label="Labels" description="KEY=VALUE, for all agents that enrol with it" value={labels} onChange={(l) => setLabels(l.filter((one) => one.indexOf('=') > 0))} splitChars={[',', ' ']} />}
               {create.isError && <ProblemNote error={create.error} />}
               <Group justify="flex-end" gap="xs">

@@ -18,7 +18,7 @@ export function Filter({ value = '', apply, ...input }: {
   const later = useDebouncedCallback((typed: string) => { setSent(typed); apply(typed || undefined); }, 350);
   return (
     <TextInput
-      data-filter style={{ flex: '1 1 12rem' }} maw={420} leftSection={<IconSearch size={14} aria-hidden />} spellCheck={false} autoCapitalize="none" {...input}
+      data-filter style={{ flex: '1 1 10rem' }} maw={420} leftSection={<IconSearch size={14} aria-hidden />} spellCheck={false} autoCapitalize="none" {...input}
       value={text} onChange={(e) => { setText(e.currentTarget.value); later(e.currentTarget.value.trim()); }}
       onKeyDown={(e) => e.key === 'Enter' && later.flush()}
     />

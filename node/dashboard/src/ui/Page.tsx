@@ -36,7 +36,7 @@ export function Page({ title, name, actions, children }: {
       {!loaded && <Loader size="sm" pos="fixed" top="30%" left="50%" role="status" aria-label="Loading the page" />}
       <Stack gap="md" display={loaded ? undefined : 'none'}>
         <Group justify="space-between" gap="sm" align="center">
-          <Title order={1} className="rf-break">{title}</Title>
+          <Title order={1} mih={30} className="rf-break">{title}</Title>
           {actions !== undefined && <Group gap={8}>{actions}</Group>}
         </Group>
         {children}

@@ -2,8 +2,10 @@ import { Text } from '@mantine/core';
 import { notifications } from '@mantine/notifications';
 import { Link } from '@tanstack/react-router';
 import { call } from '../api/client';
-import type { Agent, Selector } from '../api/types';
+import type { Agent, PatchList, Selector } from '../api/types';
 import { useOperator } from '../auth/session';
+import { Ago } from './Ago';
+import { Stat } from './Card';
 import { ConfirmButton } from './Confirm';
 import { count, plural } from './format';
 import { flags, terms, withinScope } from './Selectors';
@@ -38,5 +40,23 @@ export function Missing({ agent: { id, inventory: i } }: { agent: Agent }) {
     <Link to="/patches" search={{ select: `agent:${id}` }} className="rf-link">
       {i.security > 0 ? <><Status state="warn" label={`${count(i.security)} security`} />{i.pending > i.security && ` + ${count(i.pending - i.security)}`}</> : plural(i.pending, 'update')}
     </Link>
+  );
+}
+
+/** Insecure counts the machines that lack security updates. It is green only if all machines have been scanned. */
+export function Insecure({ list: l }: { list: PatchList | undefined }) {
+  const label = 'Lack security updates';
+  if (l === undefined) return <Stat label={label} value="…" />;
+  const unknown = l.agents - l.scanned;
+  const state = l.insecure > 0 ? 'warn' : unknown > 0 || l.scanned === 0 ? 'unknown' : 'ok';
+  return (
+    <Stat
+      label={label} note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" /></> : unknown > 0 && `${count(unknown)} not scanned`}
+      value={(
+        <Link to="/patches" search={(s) => ({ select: s.select, security: 'true' })} className="rf-link">
+          <Status state={state} label={l.scanned > 0 ? `${count(l.insecure)} of ${count(l.scanned)}` : 'unknown'} />
+        </Link>
+      )}
+    />
   );
 }

@@ -12,9 +12,9 @@ export function terms(s: Selector): string[] {
   return out;
 }
 
-/** parseTerms parses "region:eu label:role=kiosk". A word without a prefix is the ID of an agent. */
+/** parseTerms parses "region:eu label:role=kiosk". A word without a prefix is the ID of an agent. "region=eu" has two readings, which the node explains. */
 export function parseTerms(text: string): string[] {
-  return text.split(/\s+/).filter((t) => t !== '').map((t) => (t === 'all' || t.includes(':') ? t : t.includes('=') ? `label:${t}` : `agent:${t}`));
+  return text.split(/\s+|,(?=[^,\s]*[:=])/).filter((t) => t !== '').map((t) => (t === 'all' || /:|^(region|agent)=/.test(t) ? t : t.includes('=') ? `label:${t}` : `agent:${t}`));
 }
 
 /** isTerm reports whether a word of a filter is a term of a selector, and not a part of a name. */
@@ -23,7 +23,7 @@ export const isTerm = (word: string) => /[:=]/.test(word);
 /** parseSelector is the inverse of terms. Several values of one label are alternatives, and other terms narrow "all". */
 export function parseSelector(list: string[]): Selector {
   const s: Selector = {};
-  for (const term of list.flatMap((t) => t.split(/,(?=\w+:)/))) {
+  for (const term of list) {
     const [, kind, value = ''] = /^(\w+):(.*)$/.exec(term) ?? [];
     if (kind === 'region') s.regions = [...s.regions ?? [], ...value.split(',')];
     if (kind === 'agent') s.agents = [...s.agents ?? [], ...value.split(',')];

@@ -1,6 +1,6 @@
 import {
   IconAlertTriangle, IconArrowBackUp, IconCircleCheck, IconCircleDashed, IconCircleMinus, IconCircleX, IconClockX,
-  IconDownload, IconLoader2, IconPackage, IconPlayerPause, IconPlugConnectedX, IconSend, type Icon,
+  IconDownload, IconEyeCheck, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlugConnectedX, IconSend, type Icon,
 } from '@tabler/icons-react';
 import { words } from './format';
 
@@ -10,6 +10,9 @@ export type Tone = 'ok' | 'warn' | 'bad' | 'busy' | 'calm';
 const looks: Record<string, [Tone, Icon]> = {
   ok: ['ok', IconCircleCheck],
   warn: ['warn', IconAlertTriangle],
+  warning: ['warn', IconAlertTriangle],
+  info: ['busy', IconInfoCircle],
+  acknowledged: ['calm', IconEyeCheck],
   critical: ['bad', IconCircleX],
   pending: ['calm', IconCircleDashed],
   leased: ['busy', IconSend],

@@ -9,14 +9,17 @@ const day = 1440 * minute;
 /** maxWindows is the maximum number of windows of a rollout, as the cluster checks it. */
 export const maxWindows = 16;
 
+const longNames = ['sundays', 'mondays', 'tuesdays', 'wednesdays', 'thursdays', 'fridays', 'saturdays'];
+const groups = new Map([['daily', 'sun-sat'], ['weekdays', 'mon-fri'], ['weekend', 'sat-sun'], ['weekends', 'sat-sun']]);
+const dayOf = (text: string) => longNames.findIndex((long) => text.length >= 3 && long.startsWith(text));
+
 /** daysOf parses days of the week, such as mon-fri,sun. 0 is Sunday. */
 export function daysOf(text: string): number[] | undefined {
-  if (text === 'daily') return names.map((_, d) => d);
   const days = new Set<number>();
-  for (const part of text.toLowerCase().split(',')) {
-    const [first = '', last = first] = part.split('-');
-    const from = names.indexOf(first);
-    const to = names.indexOf(last);
+  for (const part of (text.trim().toLowerCase() || 'daily').split(/\s*,\s*/)) {
+    const [first = '', last = first] = (groups.get(part) ?? part).split(/\s*-\s*/);
+    const from = dayOf(first);
+    const to = dayOf(last);
     if (from < 0 || to < 0) return undefined;
     for (let d = from; ; d = (d + 1) % 7) {
       days.add(d);
@@ -48,12 +51,11 @@ function clockOf(zone: string): Intl.DateTimeFormat | null {
   return clock;
 }
 
-/** parseWindow parses days, times and a time zone, which is UTC by default. */
+/** parseWindow parses days, times and a time zone, as api.ParseWindow does. The default is every day, in UTC. */
 export function parseWindow(text: string): Window | undefined {
-  const [days = '', clock = '', zone = 'UTC', ...rest] = text.trim().split(/\s+/);
-  const [from = '', to = '', ...more] = clock.split('-');
+  const [, days = '', from = '', to = '', zone = 'UTC'] = /^(\D*)(\d+:\d+)\s*[-–]\s*(\d+:\d+)(?:\s+(\S+))?\s*$/.exec(text) ?? [];
   const w = { days: daysOf(days), from: minutesOf(from), to: minutesOf(to), zone };
-  if (w.days === undefined || w.from === undefined || w.from >= 1440 || w.to === undefined || rest.length + more.length > 0 || clockOf(zone) === null) return undefined;
+  if (w.days === undefined || w.from === undefined || w.from >= 1440 || w.to === undefined || clockOf(zone) === null) return undefined;
   return { days: w.days, from: w.from, to: w.to, zone };
 }
 

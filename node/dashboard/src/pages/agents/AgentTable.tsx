@@ -1,8 +1,8 @@
 import { Checkbox } from '@mantine/core';
-import { Link } from '@tanstack/react-router';
 import type { Agent } from '../../api/types';
 import { useSettingOf, useSilence } from '../../api/useSettingOf';
 import { useMay } from '../../auth/session';
+import { AgentLink } from '../../ui/AgentLink';
 import { agentState, obstacles } from '../../ui/agents';
 import { Ago } from '../../ui/Ago';
 import { useNow } from '../../ui/clock';
@@ -31,13 +31,13 @@ export function AgentTable({ agents, order, chosen, choose }: { agents: Agent[];
 const whole = (text: string | undefined) => <span title={text}>{text}</span>;
 
 const columns: Column<Agent>[] = [
-  { name: 'Agent', sort: 'id', cell: (a) => <Link to="/agents/$id" params={{ id: a.id }} className="rf-link" title={a.id}><b>{a.id}</b></Link> },
-  { name: 'State', sort: 'activity', width: 'min(9.5rem, 20vw)', cell: (a) => <State agent={a} /> },
-  { name: 'Updates', sort: '-updates', width: 'min(9.5rem, 28vw)', cell: (a) => <Missing agent={a} /> },
-  { name: 'System', sort: 'system', wide: true, width: '12%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
+  { name: 'Agent', sort: 'id', cell: (a) => <AgentLink id={a.id} /> },
+  { name: 'State', sort: 'activity', width: 'min(8rem, 20vw)', cell: (a) => <State agent={a} /> },
+  { name: 'Updates', sort: '-updates', width: 'min(9rem, 28vw)', cell: (a) => <Missing agent={a} /> },
+  { name: 'System', sort: 'system', wide: true, width: '10%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
   { name: 'Region', sort: 'region', wide: true, width: '8%', cell: (a) => whole(a.region) },
-  { name: 'Labels', wide: true, cell: (a) => whole(Object.entries(a.labels ?? {}).map(([k, v]) => `${k}=${v}`).join(' ')) },
-  { name: 'Installed', extra: true, width: '12%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.version}`).join(', ')) },
+  { name: 'Labels', wide: true, width: '14%', cell: (a) => whole(Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ')) },
+  { name: 'Installed', extra: true, width: '11%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.version}`).join(', ')) },
   { name: 'Cap', extra: true, width: '6%', cell: (a) => <Cap agent={a} /> },
   { name: 'Last poll', wide: true, right: true, width: 100, cell: (a) => <Ago at={a.presence?.last_poll} /> },
 ];

@@ -41,8 +41,8 @@ export function Affected({ hit, artifact, plan }: { hit: AgentSummary; artifact:
           columns={[
             { name: 'Wave', cell: (w) => <b>{w.n}</b> },
             { name: 'Up to', cell: (w) => w.text },
-            { name: 'Agents', right: true, cell: (w) => count(w.agents) },
-            { name: 'Total', right: true, cell: (w) => count(w.upTo) },
+            { name: 'Agents', right: true, cell: (w) => (w.agents > 0 ? count(w.agents) : '') },
+            { name: 'Total', right: true, cell: (w) => (w.upTo > 0 ? count(w.upTo) : '') },
           ]}
         />
       )}

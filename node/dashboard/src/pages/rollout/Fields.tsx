@@ -1,4 +1,4 @@
-import { Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
+import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
 import { Card } from '../../ui/Card';
 import { parseWaves } from '../../ui/Plan';
 import { badWindows, inWaves, planOf, type Fields } from './draft';
@@ -45,7 +45,7 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
     <Card title="Plan">
       <Stack gap="sm">
         <TextInput
-          label="Waves" description="Total number or share of agents that each wave releases. Empty: all agents at once." placeholder="1, 10%, 50%"
+          label="Waves" description="Total number or share of agents that each wave releases. Empty: all agents at once." placeholder="label:ring=canary, 10%, 50%"
           value={draft.waves} onChange={(e) => set({ waves: e.currentTarget.value })} error={parseWaves(draft.waves) === undefined && 'Use numbers of agents or percentages, such as 1, 10%, 50%'}
         />
         <MultiSelect
@@ -58,6 +58,7 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
           data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`]} value={draft.windows} error={badWindows(draft.windows)}
           onChange={(windows) => set({ windows })} splitChars={[';']} clearable clearButtonProps={{ 'aria-label': 'Clear windows' }} comboboxProps={{ keepMounted: false }}
         />
+        <Checkbox label="Retry failures automatically" checked={draft.retry} onChange={() => set({ retry: !draft.retry })} />
         {inWaves(planOf(draft)) && (
           <Group grow align="flex-end">
             <NumberInput label="Open the next wave at" suffix=" %" min={1} max={100} value={draft.success} onChange={(v) => set({ success: Number(v) || 100 })} hideControls />

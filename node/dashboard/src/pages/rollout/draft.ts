@@ -7,7 +7,7 @@ import { maxWindows, parseWindow, windowText } from '../../ui/window';
 /** Draft is the content of the form of a new rollout. */
 export interface Draft {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
-  waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; gates: Gates;
+  waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; gates: Gates; retry: boolean;
 }
 
 /** Fields are the properties of a part of the form. */
@@ -23,7 +23,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
   return {
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
-    waves: '', order: [], windows: [], success: 100, halt: 10, gates: {},
+    waves: '', order: [], windows: [], success: 100, halt: 10, gates: {}, retry: true,
   };
 }
 
@@ -44,6 +44,7 @@ export function planOf(d: Draft): Plan {
     ...(d.order.length > 0 && { region_order: d.order }),
     ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt) }),
     ...(windows.length > 0 && { windows }),
+    ...(!d.retry && { retries: { none: { tries: 1 } } }), // an empty policy would mean the defaults
     gates: { ...d.gates, battery: d.gates.power ? d.gates.battery : undefined },
   };
 }
@@ -57,13 +58,14 @@ function planFlags(p: Plan): string {
     inWaves(p) ? ` --success-threshold ${p.success_percent} --max-failure-ratio ${p.max_failure_percent}` : '',
     flags('window', (p.windows ?? []).map(windowText)),
     flags('gate', gateTerms(p.gates)),
+    p.retries ? ' --no-retry' : '',
   ].join('');
 }
 
 /** badWindows returns an error message for invalid windows. */
 export function badWindows(windows: string[]): string | undefined {
   const bad = windows.find((w) => parseWindow(w) === undefined);
-  if (bad !== undefined) return `“${bad}” is not a window: use days, times and a time zone, such as mon-fri 22:00-04:00 Europe/Berlin`;
+  if (bad !== undefined) return `“${bad}” is not a window: use times in UTC, or days, times and a time zone: mon-fri 22:00-04:00 Europe/Berlin`;
   return windows.length > maxWindows ? `At most ${maxWindows} windows are allowed` : undefined;
 }
 

@@ -16,12 +16,12 @@ export const emptyWeek = (zone = localZone()): Week => ({ zone, hours: Array.fro
 
 /** caps renders rates as a schedule writes them. */
 export const caps = (down: string, up: string) =>
-  [down.trim() && `down=${down.trim()}`, up.trim() && `up=${up.trim()}`].filter(Boolean).join(' ');
+  [down.trim() && `down=${down.replaceAll(' ', '')}`, up.trim() && `up=${up.replaceAll(' ', '')}`].filter(Boolean).join(' ');
 
 export const rateOf = (text: string, way: 'down' | 'up') => new RegExp(`(?:^| )${way}=(\\S+)`).exec(text)?.[1] ?? '';
 
 /** isRate tells what the cluster takes for a rate. */
-export const isRate = (text: string) => /^(?:unlimited|\d+(?:\.\d+)?(?:k|m|g)?bit)$/.test(text.trim());
+export const isRate = (text: string) => /^(?:unlimited|\d+(?:\.\d+)? ?[kKmMgG]?(?:bit(?:\/s)?|bps|i?B\/s))$/.test(text.trim());
 
 /** parseWeek reads a schedule, and gives up on one that whole hours in one zone cannot show. */
 export function parseWeek(text: string): Week | undefined {

@@ -59,5 +59,5 @@ export function SwarmPicture({ flows }: { flows: Flow[] }) {
 }
 
 function Label({ x, y, tone, children }: { x: number; y: number; tone: string; children: string }) {
-  return <text x={x} y={y} textAnchor="middle" fontSize={11} fontWeight={600} fill={`var(--rf-${tone})`} stroke="var(--rf-card)" strokeWidth={4} paintOrder="stroke">{children}</text>;
+  return <text x={x} y={y} textAnchor="middle" fontSize={11} fontWeight={600} fill={`var(--rf-${tone})`} stroke="var(--rf-card)" strokeWidth={8} strokeLinejoin="round" paintOrder="stroke">{children}</text>;
 }

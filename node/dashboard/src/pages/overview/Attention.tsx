@@ -1,0 +1,116 @@
+import { Button, Group, Text } from '@mantine/core';
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
+import { Link } from '@tanstack/react-router';
+import { useState, type ReactNode } from 'react';
+import { call } from '../../api/client';
+import { queries } from '../../api/queries';
+import type { Assignment, FleetEvent, Health, Rollout } from '../../api/types';
+import { useMay } from '../../auth/session';
+import { Ago } from '../../ui/Ago';
+import { Card, Fold } from '../../ui/Card';
+import { count, plural, sentence, shortID } from '../../ui/format';
+import { goesOn } from '../../ui/RolloutTable';
+import { ProblemNote } from '../../ui/Settled';
+import { Status } from '../../ui/Status';
+
+/** Concern is an event, or something else that an operator should know. */
+interface Concern { key: string; severity: string; what: string; next?: ReactNode; event?: FleetEvent }
+
+/** most is the number of concerns that are shown until the user asks for all. */
+const most = 8;
+
+/** Attention lists what is wrong now: the worst first, and what somebody has acknowledged last. */
+export function Attention() {
+  const events = useQuery(queries.unresolved());
+  const health = useQuery(queries.health());
+  const rollouts = useQuery(queries.rollouts()).data ?? [];
+  const desired = useQuery(queries.desired()).data ?? [];
+  const [all, setAll] = useState(false);
+  const known = events.data ?? [];
+  const list = [...known.map(ofEvent), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
+  const unanswered = [events, health].find((q) => q.data === undefined);
+  return (
+    <Card title="Needs attention" flush>
+      <Concerns list={all ? list : list.slice(0, most)} />
+      {!all && list.length > most && <Button variant="subtle" m={6} onClick={() => setAll(true)}>Show {count(list.length - most)} more</Button>}
+      {unanswered?.isError && <ProblemNote title="This list is not complete" error={unanswered.error} />}
+      {unanswered?.isPending && <Text size="sm" p="sm" c="dimmed" aria-busy>Waiting for the nodes…</Text>}
+      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Status state="ok" label="Nothing. All checks pass." /></Text>}
+    </Card>
+  );
+}
+
+/** Resolved lists the latest events that need nobody any more. */
+export function Resolved() {
+  const events = useQuery(queries.resolved(most)).data?.items ?? [];
+  return events.length > 0 && <Fold title="Latest resolved events" flush><Concerns list={events.map(ofEvent)} /></Fold>;
+}
+
+const rank = (c: Concern) => (c.event?.state === 'acknowledged' ? 3 : 0) + ['critical', 'warning', 'info'].indexOf(c.severity);
+
+const ofEvent = (e: FleetEvent): Concern => ({ key: String(e.id), severity: e.severity, what: e.rollout ? e.summary.replace(e.rollout, shortID(e.rollout)) : e.summary, next: nextStep(e), event: e });
+
+function nextStep(e: FleetEvent): ReactNode {
+  if (e.rollout) return <Link to="/rollouts/$id" params={{ id: e.rollout }} className="rf-link">Show rollout</Link>;
+  if (e.state === 'resolved') return undefined;
+  const select = e.region && `region:${e.region}`;
+  if (e.kind === 'security_overdue') return <Link to="/patches" search={{ tab: 'compliance', select }} className="rf-link">Show machines</Link>;
+  if (e.kind.endsWith('_silent')) return <Link to="/agents" search={{ select, silent: 'true' }} className="rf-link">Show agents</Link>;
+  if (e.agents) {
+    const text = e.agents.length < (e.count ?? 0) ? `Show the first ${e.agents.length}` : 'Show agents';
+    return <Link to="/agents" search={{ select: `agent:${e.agents.join(',')}` }} className="rf-link">{text}</Link>;
+  }
+  return e.kind.startsWith('node_') ? <Link to="/nodes" className="rf-link">Show nodes</Link> : e.advice;
+}
+
+/** ofChecks returns the failing checks of nodes, each once. They work without a leader, which events do not. */
+function ofChecks(health: Health[], events: FleetEvent[]): Concern[] {
+  const repeats = (name: string, detail: string) => ['rollouts', 'agents', 'patches'].includes(name)
+    || events.some((e) => (e.kind === 'node_lost' && ['gossip', 'reachable'].includes(name)) || (name === 'queue' && e.rollout !== undefined && detail.includes(e.rollout)));
+  const failing = health.flatMap((h) => h.checks.filter((c) => c.status !== 'ok' && !repeats(c.name, c.detail)).map((c) => ({
+    key: c.detail, severity: c.status === 'warn' ? 'warning' : c.status, what: `Node ${h.node}, ${c.name}: ${c.detail}`, next: c.advice,
+  })));
+  return failing.filter((c, i) => failing.findIndex((other) => other.key === c.key) === i);
+}
+
+/** ofAssignments returns versions that agents lack although no rollout is under way, and no event says why. */
+function ofAssignments(desired: Assignment[], rollouts: Rollout[], events: FleetEvent[]): Concern[] {
+  const explained = (a: Assignment) => rollouts.some((r) => r.artifact === a.artifact && r.version === a.version && (goesOn(r) || events.some((e) => e.rollout === r.id)));
+  return desired.filter((a) => a.differing > 0 && !explained(a)).map((a) => ({
+    key: a.rollout, severity: 'info', what: `Version ${a.version} of ${a.artifact} is missing on ${count(a.differing)} of ${plural(a.agents, 'agent')}`,
+    next: <Link to="/agents" search={{ differing: 'true' }} className="rf-link">Show agents</Link>,
+  }));
+}
+
+function Concerns({ list }: { list: Concern[] }) {
+  return (
+    <ul className="rf-concerns">
+      {list.map(({ key, severity, what, next, event: e }) => (
+        <li key={key} className={e?.state === 'acknowledged' ? 'rf-dimmed' : undefined}>
+          <div className="rf-break">
+            {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {sentence(what)}
+          </div>
+          <Group gap="sm" style={{ rowGap: 4 }}>
+            {e && <span className="rf-calm"><Ago at={e.resolved_at ?? e.opened_at} />{e.state === 'acknowledged' && `, acknowledged by ${e.acknowledged_by}`}</span>}
+            <span className="rf-break">{next}</span>
+            {e && <Answer event={e} />}
+          </Group>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** Answer acknowledges an event. It can then resolve a failed rollout; other events end with their cause. */
+function Answer({ event: e }: { event: FleetEvent }) {
+  const client = useQueryClient();
+  const open = e.state === 'open';
+  const run = useMutation({ mutationFn: () => call('POST', `/v1/events/${e.id}/${open ? 'acknowledge' : 'resolve'}`), onSuccess: () => client.invalidateQueries({ queryKey: ['events'] }) });
+  if (!useMay('operator') || e.state === 'resolved' || (!open && e.kind !== 'rollout_failed')) return null;
+  return (
+    <>
+      <Button variant="default" size="compact-xs" ml="auto" data-changes loading={run.isPending} onClick={() => run.mutate()}>{open ? 'Acknowledge' : 'Resolve'}</Button>
+      {run.isError && <ProblemNote error={run.error} />}
+    </>
+  );
+}
