@@ -7,8 +7,7 @@ import (
 	"redflag/api"
 )
 
-// All listings print values with these functions, and sizes with api.Bytes. Flags take the
-// results as they are.
+// All listings print values with these functions, and sizes with api.Bytes.
 
 // stamp renders a point in time in UTC, or "-" if there is none.
 func stamp(t time.Time) string {

@@ -184,6 +184,9 @@ func rateText(r api.SwarmRate) string {
 	if r.Cap == api.Unlimited {
 		return rateOf(r.Now)
 	}
+	if r.Now <= 0 {
+		return "0 % of " + r.Cap.String()
+	}
 	return fmt.Sprintf("%s, %s of %s", rateOf(r.Now), percent(int64(r.Now), int64(r.Cap)), r.Cap)
 }
 
