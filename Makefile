@@ -61,8 +61,12 @@ demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 # go test starts packages in this order: the slowest first.
 LONGEST := ./e2e ./consensus ./node ./agent ./ratelimit ./trust/attack
 
+# The programs that most of the skipped tests need.
+ABSENT = $(shell for p in curl ip nft gpg apt-ftparchive dnf zypper podman skopeo systemctl; do command -v $$p >/dev/null || echo $$p; done)
+
 # The race detector would sleep for a second at the end of each process.
 test: build $(GOBIN)/gotestsum ## Run every test, with real processes
+	@test -z "$(ABSENT)" || echo "Not installed: $(ABSENT). Tests that need these are skipped, and listed at the end."
 	$(CGO) GORACE=$${GORACE:-atexit_sleep_ms=100} REDFLAG_BINARY=$(CURDIR)/bin/redflag $(GOBIN)/gotestsum --format pkgname -- $(TEST) $(TESTFLAGS) $(LONGEST) ./...
 
 # The library that controls the browser has data races, so this runs without the race detector.

@@ -37,7 +37,7 @@ func (m *mesh) enrolLines(flags ...string) api.EnrolLines {
 // with the commands of uninstall.md.
 func TestOneLineEnrols(t *testing.T) {
 	t.Parallel()
-	needTools(t, "curl")
+	needTools(t, "curl", "systemctl", "dpkg-deb")
 	bin, err := buildOnce()
 	require.NoError(t, err)
 	r := bootPrivateRoot(t, agentPackage(t, bin, "1.0"))

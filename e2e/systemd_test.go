@@ -178,6 +178,7 @@ func bootPrivateRoot(t *testing.T, debPath string) *privateRoot {
 // script has systemd restart the agent in the middle of the install.
 func TestAgentUpgradesItsOwnPackage(t *testing.T) {
 	t.Parallel()
+	needTools(t, "systemctl", "dpkg-deb")
 	bin, err := buildOnce()
 	require.NoError(t, err)
 	r := bootPrivateRoot(t, agentPackage(t, bin, "1.0"))
