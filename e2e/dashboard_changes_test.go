@@ -129,6 +129,7 @@ func (b *browser) allowsOrigin(m *mesh) {
 		b.t.Log("this machine has no package sources")
 		return
 	}
+	m.run("settings", "set", "mirror.changelogs=false") // the test fetches nothing from that source
 	b.open("/packages")
 	b.clickIn(origins[0].Host, "Allow…")
 	b.confirm("Allow 1 host")

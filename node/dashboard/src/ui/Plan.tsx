@@ -30,12 +30,13 @@ export interface WaveRow { n: number; text: string; agents: number; upTo: number
 /** waveRows returns the waves of a plan: its own or one per region, and then the rest. */
 export function waveRows(plan: Plan, total: number, inRegion: (region: string) => number): WaveRow[] {
   const rows: WaveRow[] = [];
+  let labelled = -1; // the number of the last wave by label: its size is not known here, so neither is that of the next
   const add = (text: string, upTo: number) => {
     const before = rows.at(-1)?.upTo ?? 0;
-    if (upTo > before) rows.push({ n: rows.length + 1, text, agents: upTo - before, upTo });
+    if (upTo > before) rows.push({ n: rows.length + 1, text, agents: rows.length === labelled ? 0 : upTo - before, upTo });
   };
   for (const w of plan.waves ?? []) {
-    if (w.labels) rows.push({ n: rows.length + 1, text: waveText(w), agents: 0, upTo: rows.at(-1)?.upTo ?? 0 }); // the cluster counts them
+    if (w.labels) labelled = rows.push({ n: rows.length + 1, text: waveText(w), agents: 0, upTo: rows.at(-1)?.upTo ?? 0 }); // the cluster counts them
     else add(waveText(w), released(w, total));
   }
   if (rows.length === 0) {

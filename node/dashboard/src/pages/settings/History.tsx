@@ -32,7 +32,7 @@ export function History() {
                 { name: 'Time', cell: (c) => <Ago at={c.at} /> },
                 { name: 'Operator', cell: (c) => c.by },
                 { name: 'Layer', cell: (c) => <span className="rf-mono">{c.layer}</span> },
-                { name: 'Values', cell: (c) => <Edits record={c} /> },
+                { name: 'Values', fill: true, cell: (c) => <Edits record={c} /> },
                 { name: 'Action', right: true, cell: (c) => (c.undone_by !== undefined ? <Text size="xs" c="dimmed">undone by {c.undone_by}</Text> : <Undo record={c} />) },
               ]}
             />
