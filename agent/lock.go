@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
+	"redflag/durable"
 )
 
 // errLocked says that another process has locked the data directory.
@@ -15,7 +16,7 @@ var errLocked = errors.New("locked by another process")
 // lockDir locks the data directory for this process. Closing the file or ending the
 // process releases the lock.
 func lockDir(dir string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := durable.MkdirAll(dir, dataDirMode); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// dataDirMode lets services of other users reach the installed artifacts.
+const dataDirMode = 0o755
+
 // lockFile takes the advisory lock on f, or returns errLocked.
 func lockFile(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)

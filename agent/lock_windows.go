@@ -7,6 +7,10 @@ import (
 	"golang.org/x/sys/windows"
 )
 
+// dataDirMode is private, because files inherit it. Other users still reach the installed
+// artifacts: Windows does not check the folders on the way to a file.
+const dataDirMode = 0o700
+
 // lockFile takes the lock on f, or returns errLocked.
 func lockFile(f *os.File) error {
 	const flags = windows.LOCKFILE_EXCLUSIVE_LOCK | windows.LOCKFILE_FAIL_IMMEDIATELY

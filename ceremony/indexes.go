@@ -85,6 +85,9 @@ func (a *Approval) fetchFile(ctx context.Context, c api.Content) error {
 			return api.Errorf(api.CodeInternal, "the node sent another file than the one with SHA-256 %s", c.SHA256).
 				WithHint("try another node with --server, and check this one")
 		}
+		if err := tmp.Close(); err != nil { // Windows cannot rename an open file
+			return err
+		}
 		return durable.Rename(tmp.Name(), a.path(c))
 	})
 }

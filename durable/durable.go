@@ -6,6 +6,7 @@
 package durable
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -19,8 +20,7 @@ import (
 // the same folder, syncs it, and renames it. On failure it removes the temporary
 // file.
 func WriteFile(path string, data []byte, perm fs.FileMode) (err error) {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-*")
+	f, err := CreateBeside(path, perm)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", filepath.Base(path), err)
 	}
@@ -34,17 +34,27 @@ func WriteFile(path string, data []byte, perm fs.FileMode) (err error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err = os.Rename(f.Name(), path); err != nil {
+	if err = rename(f.Name(), path); err != nil {
 		return err
 	}
-	return SyncDir(dir)
+	return SyncDir(filepath.Dir(path))
+}
+
+// Create creates a file that must not exist yet. If perm gives other users no access, they have
+// none on Windows either, where package os ignores permissions.
+func Create(path string, perm fs.FileMode) (*os.File, error) { return create(path, os.O_EXCL, perm) }
+
+// CreateBeside creates a temporary file in the folder of path. Close it before it is renamed:
+// Windows cannot rename an open file.
+func CreateBeside(path string, perm fs.FileMode) (*os.File, error) {
+	return Create(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"-"+rand.Text()[:10]), perm)
 }
 
 // WriteSynced creates or truncates path, calls fill to write it, and syncs it.
 // After a crash the file may be incomplete, so use it only for files that are not
 // read before they are complete.
 func WriteSynced(path string, perm fs.FileMode, fill func(io.Writer) error) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, perm)
+	f, err := create(path, os.O_TRUNC, perm)
 	if err != nil {
 		return err
 	}
@@ -59,7 +69,7 @@ func WriteSynced(path string, perm fs.FileMode, fill func(io.Writer) error) erro
 
 // ReadFile reads a whole file. A file of more than limit bytes is an error.
 func ReadFile(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
+	f, err := open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +87,7 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 // Rename moves a file or a folder durably. Both paths must be on the same file
 // system.
 func Rename(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
+	if err := rename(from, to); err != nil {
 		return err
 	}
 	if err := SyncDir(filepath.Dir(to)); err != nil {
@@ -89,16 +99,25 @@ func Rename(from, to string) error {
 	return SyncDir(filepath.Dir(from))
 }
 
+// SyncFile syncs a file that is not open for writing.
+func SyncFile(path string) error {
+	flag := os.O_RDONLY
+	if runtime.GOOS == "windows" { // where syncing needs write access
+		flag = os.O_RDWR
+	}
+	f, err := os.OpenFile(path, flag, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return f.Sync()
+}
+
 // SyncDir syncs the entries of a folder. It does nothing on Windows, which has no
 // such call.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	return SyncFile(dir)
 }

@@ -61,7 +61,7 @@ func saveSnapshot(cmd *cobra.Command, path string) (err error) {
 	if err != nil {
 		return err
 	}
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
+	tmp, err := durable.CreateBeside(path, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
 		return api.Errorf(api.CodeInvalid, "the directory %s does not exist", filepath.Dir(path)).WithHint("mkdir -p %s", filepath.Dir(path))
 	}
@@ -101,6 +101,9 @@ func saveSnapshot(cmd *cobra.Command, path string) (err error) {
 	s, err := consensus.OpenSnapshot(tmp, info.Size(), func(done, total int64) { bar.update("checking", done, total) })
 	if err != nil {
 		return api.Errorf(api.CodeUnavailable, "the node sent an invalid snapshot: %v", err).WithHint("nothing was saved; try again")
+	}
+	if err := tmp.Close(); err != nil {
+		return err
 	}
 	if err := durable.Rename(tmp.Name(), path); err != nil {
 		return err

@@ -15,16 +15,6 @@ func diskError(op string, err error) error {
 	return fmt.Errorf("%s: %w: %w", op, ErrDisk, err)
 }
 
-// syncFile flushes a file or a folder to disk.
-func syncFile(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Sync()
-}
-
 func removeIfExists(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -98,7 +98,7 @@ func (p *Payload) create() error {
 	if err := f.Truncate(p.Length); err != nil {
 		return diskError("size payload", err)
 	}
-	return diskError("sync payload folder", syncFile(p.dir))
+	return diskError("sync payload folder", durable.SyncDir(p.dir))
 }
 
 // acceptInfo stores the info dictionary that the library has received.

@@ -111,7 +111,7 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	if bad > 0 {
 		return read, errors.Join(fmt.Errorf("%d of %d pieces are bad: %w", bad, p.Pieces, ErrNotComplete), p.writeBits())
 	}
-	if err := p.data.Sync(); err != nil {
+	if err := durable.SyncFile(p.data.Name()); err != nil {
 		return read, diskError("sync payload", err)
 	}
 	if after, err := p.stampText(); err != nil || !bytes.Equal(before, after) {

@@ -167,14 +167,14 @@ func (s *Store) Import(h metainfo.Hash, t infodict.Torrent, path string) (*Paylo
 	// The bits and the stamp come last: after a crash before that, the payload is
 	// fetched, imported or hashed again.
 	steps := []func() error{
-		func() error { return syncFile(path) },
+		func() error { return durable.SyncFile(path) },
 		func() error { return removeIfExists(filepath.Join(dir, filePieces)) },
 		func() error { return removeIfExists(filepath.Join(dir, fileStamp)) },
 		func() error { return os.Rename(path, filepath.Join(dir, fileData)) },
 		func() error { return p.setInfo(t.Info) },
 		p.writeBits,
 		p.stamp,
-		func() error { return syncFile(s.root) },
+		func() error { return durable.SyncDir(s.root) },
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {

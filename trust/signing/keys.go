@@ -186,7 +186,7 @@ func (k *keyring) open(sealed []byte) ([]byte, error) {
 
 // createFile writes a secret durably to a new file.
 func createFile(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := durable.Create(path, 0o600)
 	if err != nil {
 		return err
 	}

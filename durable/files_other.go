@@ -1,0 +1,19 @@
+//go:build !windows
+
+package durable
+
+import (
+	"io/fs"
+	"os"
+)
+
+func create(path string, flag int, perm fs.FileMode) (*os.File, error) {
+	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|flag, perm)
+}
+
+func open(path string) (*os.File, error) { return os.Open(path) }
+
+func rename(from, to string) error { return os.Rename(from, to) }
+
+// MkdirAll is os.MkdirAll. On Windows it also gives the folder an access list for perm.
+func MkdirAll(dir string, perm fs.FileMode) error { return os.MkdirAll(dir, perm) }
