@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
 
 	"redflag/api"
 	"redflag/durable"
@@ -23,15 +22,13 @@ import (
 // It distinguishes the enrolled machine from a copy of its disk. The hash does not reveal
 // the ID itself.
 func MachineID() string {
-	for _, path := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
-		b, err := os.ReadFile(path)
-		if id := strings.TrimSpace(string(b)); err == nil && id != "" {
-			mac := hmac.New(sha256.New, []byte(id))
-			_, _ = mac.Write([]byte("redflag agent"))
-			return hex.EncodeToString(mac.Sum(nil))
-		}
+	id := systemID()
+	if id == "" {
+		return ""
 	}
-	return ""
+	mac := hmac.New(sha256.New, []byte(id))
+	_, _ = mac.Write([]byte("redflag agent"))
+	return hex.EncodeToString(mac.Sum(nil))
 }
 
 // Machine returns the facts that signed constraints are checked against. They come from

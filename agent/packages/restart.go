@@ -28,6 +28,9 @@ func (m *Machine) RebootPending(ctx context.Context) *bool {
 // records this. Debian itself does not create the file reboot-required: there, the installed
 // kernels count.
 func (m *Machine) rebootReason(ctx context.Context) *string {
+	if why := m.RestartReason(); why != nil {
+		return why
+	}
 	for _, file := range []string{"run/reboot-required", "var/run/reboot-required"} {
 		if m.Exists(file) {
 			packages, _ := m.Fact(file + ".pkgs")

@@ -1,12 +1,10 @@
 package process
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"time"
+	"sync"
 )
 
 // output is the pipe that a program writes to. A service that the program leaves in the
@@ -14,6 +12,9 @@ import (
 type output struct {
 	r, w *os.File
 	done chan error // gets the reader's error, once
+
+	mu sync.Mutex
+	to io.Writer // nil drops the output
 }
 
 // capture copies to out what is written to the pipe, until it is closed.
@@ -22,42 +23,20 @@ func capture(out io.Writer) (*output, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a pipe for output: %w", err)
 	}
-	if out == nil {
-		out = io.Discard
-	}
-	o := &output{r, w, make(chan error, 1)}
+	o := &output{r: r, w: w, done: make(chan error, 1), to: out}
 	go func() {
-		_, err := io.Copy(out, r)
+		_, err := io.Copy(o, r)
 		o.done <- err
 	}()
 	return o, nil
 }
 
-// close ends the capture when the program has ended.
-func (o *output) close() {
-	_ = o.w.Close()
-	_ = o.r.SetReadDeadline(time.Now().Add(outputDelay))
-	err := <-o.done
-	if !errors.Is(err, os.ErrDeadlineExceeded) || handOver(o.r) {
-		_ = o.r.Close()
-		return
+// Write implements io.Writer.
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.to == nil {
+		return len(p), nil
 	}
-	go func() { // the pipe lives as long as this process
-		_ = o.r.SetReadDeadline(time.Time{})
-		_, _ = io.Copy(io.Discard, o.r)
-		_ = o.r.Close()
-	}()
-}
-
-// handOver has another program read the pipe for as long as somebody writes to it, also
-// when this process is gone.
-func handOver(pipe *os.File) bool {
-	cmd := exec.Command("cat") //nolint:noctx // it outlives this process
-	cmd.Stdin = pipe           // and its output goes to /dev/null
-	detach(cmd)
-	if err := cmd.Start(); err != nil {
-		return false
-	}
-	go func() { _ = cmd.Wait() }() // frees the process id
-	return true
+	return o.to.Write(p)
 }

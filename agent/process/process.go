@@ -31,7 +31,10 @@ const (
 
 // Command is a program to run.
 type Command struct {
-	Argv    []string
+	Argv []string
+	// RawArgs follows Argv. On Windows it is not quoted, because cmd.exe and installers have
+	// rules of their own. Elsewhere it is split at spaces.
+	RawArgs string
 	Dir     string
 	Env     []string // besides the basic ones
 	Timeout time.Duration
@@ -68,6 +71,7 @@ func Run(ctx context.Context, c Command) error {
 	}
 	cmd.Env = Env(c.Env...)
 	isolate(cmd)
+	appendRaw(cmd, c.RawArgs)
 	cmd.Cancel = func() error { return killGroup(cmd.Process) }
 	runtime.LockOSThread() // the death signal is tied to the thread that starts the process
 	defer runtime.UnlockOSThread()
@@ -89,7 +93,7 @@ func Run(ctx context.Context, c Command) error {
 
 // passedOn names the variables of the agent that programs get as well.
 var passedOn = []string{
-	"PATH", "HOME", "TMPDIR", "TZ", "SystemRoot", "TEMP",
+	"PATH", "HOME", "TMPDIR", "TZ", "TEMP",
 	"http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy",
 	"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY",
 }
@@ -98,7 +102,7 @@ var passedOn = []string{
 // registration token, so it is not passed on.
 func Env(more ...string) []string {
 	env := []string{"LANG=C.UTF-8", "LC_ALL=C.UTF-8"}
-	for _, key := range passedOn {
+	for _, key := range slices.Concat(passedOn, systemVariables) {
 		if v, ok := os.LookupEnv(key); ok && v != "" {
 			env = append(env, key+"="+v)
 		}

@@ -1,7 +1,6 @@
 package system
 
 import (
-	"runtime"
 	"strings"
 
 	"redflag/api"
@@ -12,7 +11,7 @@ const maxText = 128
 
 // Facts describes the machine's operating system.
 func (s *System) Facts() api.OSFacts {
-	f := api.OSFacts{ID: runtime.GOOS, Arch: runtime.GOARCH, Kernel: s.kernel()}
+	f := s.nativeFacts()
 	for _, path := range []string{"etc/os-release", "usr/lib/os-release"} {
 		if text, ok := s.Fact(path); ok {
 			release := parseRelease(text)
@@ -24,11 +23,6 @@ func (s *System) Facts() api.OSFacts {
 		}
 	}
 	return f
-}
-
-func (s *System) kernel() string {
-	text, _ := s.Fact("proc/sys/kernel/osrelease")
-	return clip(text)
 }
 
 // parseRelease reads the assignments of an os-release file, see os-release(5).

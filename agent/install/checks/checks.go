@@ -10,10 +10,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"time"
 
-	"redflag/agent/process"
 	"redflag/api"
 )
 
@@ -37,13 +35,9 @@ func once(ctx context.Context, c api.HealthCheck, out io.Writer) error {
 	defer cancel()
 	switch c.Kind {
 	case api.CheckCommand:
-		argv := []string{"/bin/sh", "-c", c.Target}
-		if runtime.GOOS == "windows" {
-			argv = []string{"cmd.exe", "/C", c.Target}
-		}
-		return process.Run(ctx, process.Command{Argv: argv, Timeout: timeout, Out: out})
+		return runLine(ctx, c.Target, out)
 	case api.CheckUnit:
-		return process.Run(ctx, process.Command{Argv: []string{"systemctl", "is-active", "--", c.Target}, Timeout: timeout, Out: out})
+		return serviceRuns(ctx, c.Target, out)
 	case api.CheckTCP:
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.Target)
 		if err != nil {

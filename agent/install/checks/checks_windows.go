@@ -1,0 +1,35 @@
+package checks
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"golang.org/x/sys/windows/svc"
+	"golang.org/x/sys/windows/svc/mgr"
+
+	"redflag/agent/process"
+)
+
+func runLine(ctx context.Context, line string, out io.Writer) error {
+	return process.Run(ctx, process.Command{Argv: []string{"cmd.exe", "/d", "/s", "/c"}, RawArgs: `"` + line + `"`, Timeout: timeout, Out: out})
+}
+
+// serviceRuns asks the service control manager.
+func serviceRuns(_ context.Context, name string, _ io.Writer) error {
+	manager, err := mgr.Connect()
+	if err != nil {
+		return err
+	}
+	defer manager.Disconnect() //nolint:errcheck // nothing was changed
+	service, err := manager.OpenService(name)
+	if err != nil {
+		return err
+	}
+	defer service.Close()
+	status, err := service.Query()
+	if err == nil && status.State != svc.Running {
+		return errors.New("the service is not running")
+	}
+	return err
+}

@@ -1,0 +1,19 @@
+//go:build !windows
+
+package system
+
+import (
+	"runtime"
+
+	"redflag/api"
+)
+
+// nativeFacts returns what the system says of itself without an os-release file.
+func (s *System) nativeFacts() api.OSFacts {
+	kernel, _ := s.Fact("proc/sys/kernel/osrelease")
+	return api.OSFacts{ID: runtime.GOOS, Arch: runtime.GOARCH, Kernel: clip(kernel)}
+}
+
+// RestartReason says why Windows needs a restart. It is nil on other systems, where package
+// managers know that.
+func (s *System) RestartReason() *string { return nil }
