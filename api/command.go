@@ -264,6 +264,9 @@ type Command struct {
 	Repeated bool `json:"repeated,omitempty"`
 	// Archived reports whether the command was read from a node's archive.
 	Archived bool `json:"archived,omitempty"`
+	// Windows are the maintenance windows of the rollout, as ParseWindows reads them. Only agents
+	// receive them, and delay a restart until one is open.
+	Windows string `json:"windows,omitempty"`
 	// Order is the command as signed by a node. Only agents receive it.
 	Order *SignedCommand `json:"order,omitempty"`
 }

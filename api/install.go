@@ -22,10 +22,18 @@ const (
 	InstallSelf    InstallType = "self"    // the agent's own binary
 	InstallModule  InstallType = "module"  // by an update module of the machine
 	InstallPatches InstallType = "patches" // a PatchSet, by the machine's package manager
+
+	InstallMSI      InstallType = "msi"      // a package of Windows Installer
+	InstallEXE      InstallType = "exe"      // a setup program for Windows
+	InstallRAUC     InstallType = "rauc"     // a RAUC bundle, written to the slot that does not run
+	InstallSWUpdate InstallType = "swupdate" // an SWUpdate image, likewise
 )
 
 // InstallTypes lists the install types.
-var InstallTypes = []InstallType{InstallFile, InstallArchive, InstallDeb, InstallExec, InstallSelf, InstallModule, InstallPatches}
+var InstallTypes = []InstallType{
+	InstallFile, InstallArchive, InstallDeb, InstallExec, InstallSelf, InstallModule, InstallPatches,
+	InstallMSI, InstallEXE, InstallRAUC, InstallSWUpdate,
+}
 
 // Limits of an Install.
 const (
@@ -68,12 +76,23 @@ type Install struct {
 	// NoRollback lets an InstallDeb go ahead where the installed package cannot be kept
 	// for a rollback. Without it such a machine refuses the install.
 	NoRollback bool `json:"no_rollback,omitempty"`
-	// Reboot says whether the machine restarts after an InstallPatches. The default is
-	// RebootNever.
+	// Reboot says whether the machine restarts after an InstallPatches, InstallMSI or
+	// InstallEXE. The default is RebootNever.
 	Reboot RebootPolicy `json:"reboot,omitempty"`
 	// Images are the container images that the version runs, as PinnedImage reads them. Nodes
 	// keep them for as long as machines may need the version.
 	Images []string `json:"images,omitempty"`
+	// Args is added to the command line of msiexec, a setup program or swupdate.
+	Args string `json:"args,omitempty"`
+	// SuccessCodes are exit codes of an InstallEXE that mean success, besides 0, 1641 and 3010.
+	SuccessCodes []int64 `json:"success_codes,omitempty"`
+	// Product and ProductVersion are what Windows lists among its installed apps after an
+	// InstallEXE. A * in Product matches any text. The version defaults to the artifact's.
+	Product        string `json:"product,omitempty"`
+	ProductVersion string `json:"product_version,omitempty"`
+	// Slots describes the two slots of an InstallSWUpdate. A key is the selection that writes a
+	// slot, such as "stable,copy1". Its value is the kernel argument with which that slot runs.
+	Slots map[string]string `json:"slots,omitempty"`
 }
 
 // Kind returns the install type. A nil Install is a plain file.
@@ -92,7 +111,7 @@ const (
 	CheckCommand CheckKind = "command" // the command line exits with 0, run by /bin/sh, or by cmd.exe on Windows
 	CheckHTTP    CheckKind = "http"    // a GET of the URL returns 2xx
 	CheckTCP     CheckKind = "tcp"     // host:port accepts a connection
-	CheckUnit    CheckKind = "unit"    // the systemd unit is active
+	CheckUnit    CheckKind = "unit"    // the systemd unit is active, or the service of OpenRC or Windows runs
 )
 
 // HealthCheck is a condition that a machine must meet after an install.
@@ -151,7 +170,7 @@ func (i *Install) Validate() error {
 		return nil
 	}
 	switch i.Kind() {
-	case InstallFile, InstallDeb, InstallSelf, InstallPatches:
+	case InstallFile, InstallDeb, InstallSelf, InstallPatches, InstallMSI, InstallEXE, InstallRAUC, InstallSWUpdate:
 	case InstallArchive, InstallExec:
 		if i.UnpackedSize < 1 || i.UnpackedFiles < 1 {
 			return Errorf(CodeInvalid, "an archive must declare its unpacked size and number of entries")
@@ -162,11 +181,11 @@ func (i *Install) Validate() error {
 		}
 	default:
 		return Errorf(CodeInvalid, "install type %.160q is not known", i.Type).
-			WithHint("the types are file, archive, deb, exec, self, module and patches")
+			WithHint("the types are file, archive, deb, exec, self, module, patches, msi, exe, rauc and swupdate")
 	}
-	if i.Reboot != "" && (i.Kind() != InstallPatches || !slices.Contains(RebootPolicies, i.Reboot)) {
+	if i.Reboot != "" && ((i.Kind() != InstallPatches && !i.Kind().IsSetup()) || !slices.Contains(RebootPolicies, i.Reboot)) {
 		return Errorf(CodeInvalid, "reboot policy %.40q is not possible for a payload of type %s", i.Reboot, i.Kind()).
-			WithHint("patch sets have one of %v", RebootPolicies)
+			WithHint("patch sets, msi and exe have one of %v", RebootPolicies)
 	}
 	if i.Module != "" && i.Kind() != InstallModule {
 		return Errorf(CodeInvalid, "a payload of type %s names an update module", i.Kind()).WithHint("leave it out, or use --type module")
@@ -178,6 +197,9 @@ func (i *Install) Validate() error {
 		return Errorf(CodeInvalid, "a payload of type %s has no owners and permissions to preserve", i.Kind()).WithHint("leave --preserve out, or use --type archive")
 	}
 	if err := i.validateMetaData(); err != nil {
+		return err
+	}
+	if err := i.validatePlatform(); err != nil {
 		return err
 	}
 	return i.validateBounds()

@@ -194,3 +194,12 @@ func eachWindow(windows []Window, check func(Window) error) error {
 func WindowsOpen(windows []Window, t time.Time) bool {
 	return len(windows) == 0 || slices.ContainsFunc(windows, func(w Window) bool { return w.Open(t) })
 }
+
+// FormatWindows returns windows in the form that ParseWindows reads.
+func FormatWindows(windows []Window) string {
+	texts := make([]string, len(windows))
+	for i, w := range windows {
+		texts[i] = w.String()
+	}
+	return strings.Join(texts, "; ")
+}

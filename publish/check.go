@@ -32,7 +32,10 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 		err = p.checkScripts(file)
 	case api.InstallModule:
 		err = checkModule(file, how.UnpackedFiles > 0)
+	case api.InstallMSI, api.InstallEXE, api.InstallRAUC, api.InstallSWUpdate:
+		err = p.checkFormat(file, how)
 	default:
+		p.suggestType(file, how)
 	}
 	if err != nil {
 		return err
@@ -112,6 +115,9 @@ var steps = []string{"pre", "install", "verify", "commit", "rollback", "run"}
 func (p *Publisher) checkScripts(file string) error {
 	found := map[string]bool{}
 	err := archive.Walk(file, func(name string, mode fs.FileMode, body io.Reader) error {
+		if extension := path.Ext(name); slices.Contains(api.WindowsStepExtensions, strings.ToLower(extension)) {
+			found[strings.ToLower(strings.TrimSuffix(name, extension))] = true
+		}
 		if !slices.Contains(steps, name) {
 			return nil
 		}
@@ -128,7 +134,7 @@ func (p *Publisher) checkScripts(file string) error {
 	case err != nil:
 		return err
 	case !found["install"] && !found["run"]:
-		return api.Errorf(api.CodeInvalid, "%s has no program called install in its root", filepath.Base(file)).
+		return api.Errorf(api.CodeInvalid, "%s has no program called install in its root, nor install.cmd or install.ps1", filepath.Base(file)).
 			WithHint("pack the content of the folder and not the folder: tar -C FOLDER -cf bundle.tar .")
 	case found["install"] && !found["rollback"]:
 		p.warn(filepath.Base(file)+" has no program called rollback: a machine where the install fails stays as it is then", "")

@@ -80,6 +80,9 @@ self (the agent's own binary) or module (an update module on the machine, see
 docs/modules.md). If a --check does not pass within
 --check-within after the install, the agent rolls back to the previous version.
 
+For Windows there are msi and exe (a setup program), see docs/operations/windows.md. For
+devices with two system partitions there are rauc and swupdate, see docs/operations/devices.md.
+
 The signature also covers --os, --arch, --hardware, --min-installed and --label. All
 other machines refuse the payload, even if an attacker controls the cluster. A Debian
 package is signed for its own architecture.
@@ -106,6 +109,8 @@ enough keys have signed (redflag keys push).`,
   redflag publish ./agent_2.1_amd64.deb --name agent --version 2.1 --type deb --check unit:agent.service --check-within 2m
   redflag publish ./compose.yaml --name shop --version 12 --type compose --check http:http://127.0.0.1:8080/healthz
   redflag publish ./app-1.6.0.bin --name app --version 1.6.0 --role app --keys ./dev
+  redflag publish ./7z2409-x64.exe --name 7zip --version 24.9 --type exe --args /S --product "7-Zip *"
+  redflag publish ./gateway-8.raucb --name system --version 8 --type rauc --check tcp:127.0.0.1:1883
   redflag publish ./fw-3.bin --name fw --version 3 --os linux --arch arm64 --hardware gateway-2 --min-installed 2.1`,
 		Args: exactArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

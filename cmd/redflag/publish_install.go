@@ -29,10 +29,11 @@ type installFlags struct {
 	unpack, preserve    bool
 	noRollback          bool
 	composed            string // directory of the bundle, for a Compose project
+	platform            platformFlags
 }
 
 func (i *installFlags) add(f *pflag.FlagSet) {
-	f.StringVar(&i.kind, "type", string(api.InstallFile), "how agents install it: file, archive, deb, exec, compose, self or module")
+	f.StringVar(&i.kind, "type", string(api.InstallFile), "how agents install it: file, archive, deb, exec, compose, self, module, msi, exe, rauc or swupdate")
 	f.StringVar(&i.module, "module", "", "name of the update module, for --type module")
 	f.BoolVar(&i.unpack, "unpack", false, "unpack the payload, an archive, and pass its files to the module one by one, for --type module")
 	f.StringToStringVar(&i.params, "param", nil, "parameter for scripts and modules, KEY=VALUE; may be repeated")
@@ -42,6 +43,7 @@ func (i *installFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&i.within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.DurationVar(&i.stepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
+	i.platform.add(f)
 }
 
 // typeCompose is the type of a Compose project. Agents get it as a bundle of scripts.
@@ -76,6 +78,7 @@ func (i *installFlags) install() (*api.Install, error) {
 		Type: api.InstallType(i.kind), Module: i.module, Params: i.params,
 		CheckWithin: api.Duration(i.within), StepTimeout: api.Duration(i.stepTimeout), Preserve: i.preserve, NoRollback: i.noRollback,
 	}
+	i.platform.addTo(how)
 	if i.metaData != "" {
 		b, err := durable.ReadFile(i.metaData, maxMetaData)
 		if err != nil {

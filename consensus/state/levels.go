@@ -46,6 +46,10 @@ const (
 
 	// LevelSources is the level from which inventories name the hosts of package sources.
 	LevelSources = 6
+
+	// LevelPlatforms is the level from which nodes accept targets metadata with Windows installers
+	// and system images.
+	LevelPlatforms = 9
 )
 
 // levels has the level of each entry type that is newer than level 1.

@@ -296,6 +296,7 @@ func (pl *Polls) gate(req *api.PollRequest, settings api.Settings, now time.Time
 		if !open && !c.Kind.OnlyReads() {
 			return "the maintenance window of the agent is closed"
 		}
+		c.Windows = api.FormatWindows(plan.Windows)
 		return plan.Gates.Closed(req.Readiness, payload)
 	}
 }
@@ -319,6 +320,7 @@ func (pl *Polls) lease(ctx context.Context, agentID string, pending []api.Comman
 			continue // the command was cancelled or has finished in the meantime
 		}
 		if c, ok := pl.replica.State().Command(id); ok {
+			c.Windows = pending[i].Windows // from the gate
 			resp.Commands = append(resp.Commands, c)
 			if pl.log.IsDebug() {
 				telemetry.For(api.WithCorrelation(ctx, c.CorrelationID), pl.log).Debug("command leased",
