@@ -76,6 +76,9 @@ func (a *Agent) Run(ctx context.Context) error {
 const fullPause = 10 * time.Second
 
 func (a *Agent) enrolAndWork(ctx context.Context) error {
+	if err := ensureTempDir(a.cfg.DataDir); err != nil { // the agent itself needs none
+		a.log.Warn("scripts have no folder for temporary files", telemetry.KeyError, err)
+	}
 	creds, err := a.openIdentity(ctx)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the agent was stopped
@@ -195,7 +198,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 		Journal: commands, Versions: store, Payloads: peers, Images: engines, Logger: a.log,
 		Targets: targets,
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
-		AllowReboot: a.cfg.AllowReboot, NetworkTimeout: a.cfg.NetworkTimeout,
+		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
 		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
 	})
 

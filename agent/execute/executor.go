@@ -77,6 +77,7 @@ type Executor struct {
 	system     *packages.Machine
 	// allowReboot allows commands to restart the machine.
 	allowReboot bool
+	windows     []api.Window
 	readiness   func() *api.Readiness
 	settings    func() api.Settings
 	scans       schedule
@@ -114,6 +115,8 @@ type Config struct {
 	Settings func() api.Settings
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
+	// Windows are the machine's own maintenance windows; none means always.
+	Windows []api.Window
 	// NetworkTimeout is how long a command keeps trying without reaching a node or
 	// receiving a byte.
 	NetworkTimeout time.Duration
@@ -132,7 +135,7 @@ func New(cfg Config) *Executor {
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan,
 		log: cfg.Logger, wake: make(chan struct{}, 1), onFinish: cfg.OnFinish, onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
-		allowReboot:    cfg.AllowReboot,
+		allowReboot: cfg.AllowReboot, windows: cfg.Windows,
 		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase,
 	}
 }
@@ -328,6 +331,9 @@ func (e *Executor) Activity() (api.Activity, []api.Progress) {
 			return api.ActivityFailing, nil
 		}
 		return api.ActivityIdle, nil
+	}
+	if e.progress.Waiting == waitsForWindow {
+		return api.ActivityIdle, []api.Progress{*e.progress}
 	}
 	if e.progress.Waiting != "" {
 		return api.ActivityDegraded, []api.Progress{*e.progress}

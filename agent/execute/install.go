@@ -274,7 +274,8 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 			log.Debug("install stage", "stage", string(s))
 			e.setPhase(phaseOf(s))
 		},
-		Begin: func() error { return e.pointOfNoReturn(ctx) },
+		Begin:       func() error { return e.pointOfNoReturn(ctx) },
+		AwaitWindow: func(ctx context.Context) error { return e.awaitWindow(ctx, log, en.Command) },
 	}
 	err := e.engine.Run(ctx, job)
 	if out := job.Output(); out != "" {

@@ -2,10 +2,8 @@ package install
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -27,8 +25,8 @@ func (x *execInstaller) stage(ctx context.Context, job *Job) error {
 	if err := x.archiveInstaller.stage(ctx, job); err != nil {
 		return err
 	}
-	if _, err := os.Stat(x.path(job, "install")); err != nil {
-		return fmt.Errorf("the bundle has no install step: %w", err)
+	if x.path(job, "install") == "" {
+		return fmt.Errorf("the bundle has no install step for %s", runtime.GOOS)
 	}
 	return x.run(ctx, job, "pre") // it may refuse the install, and changes nothing
 }
@@ -57,7 +55,7 @@ func (x *execInstaller) commit(ctx context.Context, job *Job) error {
 }
 
 func (x *execInstaller) revert(ctx context.Context, job *Job) error {
-	if _, err := os.Stat(x.path(job, "rollback")); errors.Is(err, fs.ErrNotExist) {
+	if x.path(job, "rollback") == "" {
 		return fmt.Errorf("%w: the bundle has no rollback step", errNoRollback)
 	}
 	if err := x.run(ctx, job, "rollback"); err != nil {
@@ -66,8 +64,9 @@ func (x *execInstaller) revert(ctx context.Context, job *Job) error {
 	return x.archiveInstaller.revert(ctx, job)
 }
 
+// path returns the program of a step, or "".
 func (x *execInstaller) path(job *Job, step string) string {
-	return x.store.Files(&job.New, step)
+	return findStep(x.store.Files(&job.New), step)
 }
 
 // ready has the bundle as it was signed before a step of it runs as root. After a restart
@@ -91,7 +90,7 @@ func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
 		return fmt.Errorf("cannot run step %s: %w", step, err)
 	}
 	path := x.path(job, step)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	if path == "" {
 		return nil
 	}
 	return runStep(ctx, x.store, x.host, job, path, &job.out)

@@ -2,6 +2,7 @@ package install
 
 import (
 	"errors"
+	"slices"
 	"syscall"
 
 	"redflag/api"
@@ -39,15 +40,10 @@ func ClassOf(err error) api.ErrorClass {
 // IsDiskFull reports whether err comes from a full disk. That can pass without anybody who
 // looks after the agent.
 func IsDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	return slices.ContainsFunc(diskFull, func(full error) bool { return errors.Is(err, full) })
 }
 
 // IsDiskFailure reports whether err comes from a full, read-only or broken disk.
 func IsDiskFailure(err error) bool {
-	for _, e := range []error{p2p.ErrDisk, syscall.ENOSPC, syscall.EROFS, syscall.EDQUOT} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return IsDiskFull(err) || errors.Is(err, p2p.ErrDisk) || errors.Is(err, syscall.EROFS)
 }

@@ -18,6 +18,9 @@ const (
 
 // check is the health gate: it returns nil once all checks pass in one round.
 func (e *Engine) check(ctx context.Context, job *Job) error {
+	if err := e.reachesNode(ctx, job); err != nil {
+		return err
+	}
 	wanted := job.how().Checks
 	if len(wanted) == 0 {
 		return nil
@@ -40,4 +43,18 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 		case <-time.After(min(gateEvery, within/4)):
 		}
 	}
+}
+
+// reachesNode waits for the first poll from a new system image. A device that confirmed an image
+// without a working network could never be updated again.
+func (e *Engine) reachesNode(ctx context.Context, job *Job) error {
+	if !job.how().Kind().UsesSlots() {
+		return nil
+	}
+	ctx, stop := context.WithTimeout(ctx, job.timeout())
+	defer stop()
+	if e.Host.Polled(ctx) != nil {
+		return api.Failf(api.ErrorHealth, "the new system has not reached a node within %s", job.timeout())
+	}
+	return nil
 }

@@ -25,7 +25,7 @@ type Host struct {
 	ModulesDir string
 	// Dpkg are arguments for every call of dpkg, such as --root=DIR.
 	Dpkg []string
-	// RebootCommand restarts the machine. It is systemctl reboot by default.
+	// RebootCommand restarts the machine. The default is the system's own command.
 	RebootCommand []string
 	// BootIDFile changes with each boot of the machine.
 	BootIDFile string
@@ -55,14 +55,15 @@ type Host struct {
 // DefaultModulesDir is the folder of update modules.
 const DefaultModulesDir = "/usr/lib/redflag/modules/v3"
 
-const bootIDFile = "/proc/sys/kernel/random/boot_id"
-
 // BootID names the current boot of the machine.
 func (h *Host) BootID() (string, error) {
-	path := h.BootIDFile
-	if path == "" {
-		path = bootIDFile
+	if h.BootIDFile == "" {
+		return systemBootID()
 	}
+	return readBootID(h.BootIDFile)
+}
+
+func readBootID(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "", fmt.Errorf("read boot id: %w", err)
@@ -74,7 +75,7 @@ func (h *Host) BootID() (string, error) {
 func (h *Host) Reboot(ctx context.Context) error {
 	argv := h.RebootCommand
 	if len(argv) == 0 {
-		argv = []string{"systemctl", "reboot"}
+		argv = systemReboot()
 	}
 	return process.Run(ctx, process.Command{Argv: argv, Timeout: time.Minute, Out: io.Discard})
 }

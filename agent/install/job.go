@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/install/setup"
+	"redflag/agent/install/slots"
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
@@ -53,6 +55,10 @@ type Progress struct {
 	Stuck string       `json:"stuck,omitempty"`
 	// Patches is what a patch set has changed, observed afterwards.
 	Patches *api.PatchResult `json:"patches,omitempty"`
+	// Origin is how a device booted before a system image was written.
+	Origin *slots.Origin `json:"origin,omitempty"`
+	// Found is what the machine had of a Windows installer's product before the install.
+	Found setup.State `json:"found,omitempty"`
 }
 
 // Begun reports whether the running version may have been touched, so that the
@@ -86,6 +92,8 @@ type Job struct {
 	// Stop is closed when the agent stops, which holds the job also where the
 	// context of Run has ended for another reason; it may be nil.
 	Stop <-chan struct{}
+	// AwaitWindow returns nil once the maintenance windows allow a restart; it may be nil.
+	AwaitWindow func(context.Context) error
 	// Watch is called with each stage; it may be nil.
 	Watch func(Stage)
 	Log   hclog.Logger
@@ -111,6 +119,16 @@ func (o *output) Write(p []byte) (int, error) {
 
 // Output returns the end of what scripts, modules and package managers printed.
 func (j *Job) Output() string { return j.out.all.String() }
+
+// countTry journals another run of a program that may end the agent, by a restart of the machine
+// for example. It fails after maxTries, which ends such a loop.
+func (j *Job) countTry() error {
+	if j.Tries >= maxTries {
+		return errInterrupted
+	}
+	j.Tries++
+	return j.Save(&j.Progress)
+}
 
 // how is never nil.
 func (j *Job) how() *api.Install {
@@ -161,6 +179,10 @@ type installer interface {
 type rebooter interface {
 	reboot(ctx context.Context, job *Job) error
 	revertReboot(ctx context.Context, job *Job) error
+}
+
+// revertVerifier is an installer that checks the machine after the restart of a rollback.
+type revertVerifier interface {
 	verifyRevert(ctx context.Context, job *Job) error
 }
 

@@ -20,7 +20,10 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 	case StageRevertRebooting:
 		return e.reboot(ctx, how, job)
 	case StageRevertVerifying:
-		err := how.(rebooter).verifyRevert(steady, job) //nolint:forcetypeassert // only a rebooter gets here
+		var err error
+		if v, ok := how.(revertVerifier); ok {
+			err = v.verifyRevert(steady, job)
+		}
 		if err == nil {
 			return e.to(job, StageFailing)
 		}
@@ -128,6 +131,9 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if job.Tries >= maxTries {
 		return e.stayedUp(job, next)
 	}
+	if err := e.awaitWindow(ctx, job, boot); err != nil {
+		return err
+	}
 	job.BootID, job.Tries = boot, job.Tries+1
 	if err := e.save(job); err != nil {
 		return err
@@ -143,6 +149,21 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	case <-time.After(e.Host.GoesDownWithin()):
 		return nil // tried again, or given up
 	}
+}
+
+// awaitWindow delays the restart for a system image or a Windows installer: its download may have
+// outlasted the window. A rollback does not wait. The boot is journalled first, so that a restart
+// by somebody else counts.
+func (e *Engine) awaitWindow(ctx context.Context, job *Job, boot string) error {
+	kind := job.how().Kind()
+	if job.AwaitWindow == nil || job.Stage != StageRebooting || (!kind.UsesSlots() && !kind.IsSetup()) {
+		return nil
+	}
+	job.BootID = boot
+	if err := e.save(job); err != nil {
+		return err
+	}
+	return job.AwaitWindow(ctx)
 }
 
 // rebooted enters the next stage after a restart. The count of tries stays, to end loops.

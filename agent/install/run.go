@@ -6,10 +6,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/durable"
 )
 
 const (
@@ -28,7 +30,7 @@ func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("clear the folder to run in: %w", err)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make a folder to run in: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the next run removes it
@@ -36,8 +38,8 @@ func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io
 	if err := unpack(job, dir); err != nil {
 		return err
 	}
-	program := filepath.Join(dir, stepRun)
-	if _, err := os.Stat(program); err != nil {
+	program := findStep(dir, stepRun)
+	if program == "" {
 		return api.Failf(api.ErrorVerify, "the bundle %s %s has no program called run", r.Name, r.Version)
 	}
 	if err := begin(); err != nil {
@@ -49,18 +51,22 @@ func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io
 // runStep runs one program of a bundle of scripts, in its own folder.
 func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, program string, out io.Writer) error {
 	state := s.Path(job.New.Name, versions.DirState)
-	if err := os.MkdirAll(state, 0o700); err != nil {
+	if err := durable.MkdirAll(state, 0o700); err != nil {
 		return err
 	}
 	labels, err := host.labels()
 	if err != nil {
 		return err
 	}
-	err = process.Run(ctx, process.Command{
-		Argv: []string{program}, Dir: filepath.Dir(program), Env: job.env(filepath.Base(program), state, labels), Timeout: job.timeout(), Out: out,
-	})
-	if err != nil {
+	name, c := filepath.Base(program), stepCommand(program)
+	step, _, _ := strings.Cut(name, ".")
+	c.Env, c.Timeout, c.Out = job.env(step, state, labels), job.timeout(), out
+	switch err := process.Run(ctx, c); {
+	case err == nil:
+		return nil
+	case c.Argv[0] != program: // the error names the interpreter
+		return fmt.Errorf("step %s: %w", name, err)
+	default:
 		return fmt.Errorf("step %w", err)
 	}
-	return nil
 }

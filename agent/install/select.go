@@ -20,6 +20,10 @@ func (e *Engine) installer(job *Job) (installer, error) {
 		return &selfInstaller{file, &e.Host}, nil
 	case api.InstallModule:
 		return &moduleInstaller{file, &e.Host}, nil
+	case api.InstallMSI, api.InstallEXE:
+		return &setupInstaller{file}, nil
+	case api.InstallRAUC, api.InstallSWUpdate:
+		return &slotInstaller{file}, nil
 	default:
 		return nil, api.Failf(api.ErrorUnsupported, "this agent does not know the install type %q; update the agent first", kind)
 	}

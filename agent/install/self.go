@@ -85,7 +85,7 @@ func Successor(artifactsDir, executable string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	path := s.Path(r.Name, versions.LinkCurrent, r.FileName)
+	path := s.Files(r, r.FileName)
 	own, err := filepath.EvalSymlinks(executable)
 	if err != nil {
 		return "", err

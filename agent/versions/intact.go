@@ -26,7 +26,7 @@ const (
 // Mode returns the permissions of a payload that is a single file.
 func (r *Record) Mode() fs.FileMode {
 	switch r.Install.Kind() {
-	case api.InstallDeb, api.InstallModule, api.InstallPatches:
+	case api.InstallDeb, api.InstallModule, api.InstallPatches, api.InstallRAUC, api.InstallSWUpdate:
 		return ModePrivate
 	default:
 		return modeProgram

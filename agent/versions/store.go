@@ -13,7 +13,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 
 	"redflag/api"
@@ -27,7 +26,7 @@ const (
 	DirState = "state"
 	// DirModule is the tree of an update module while it runs.
 	DirModule = "module"
-	// LinkCurrent is the symlink to the current version.
+	// LinkCurrent is the symlink to the current version, on Windows a junction.
 	LinkCurrent = "current"
 	linkNext    = "current.next"
 	// FileRecord is the file with a version's record. It cannot be a payload's name:
@@ -63,6 +62,8 @@ type Record struct {
 	// Newest is the newest version that the machine has had, if a rollback has left it. It
 	// limits how far rollbacks go.
 	Newest string `json:"newest,omitempty"`
+	// Slot is the slot that a system image runs in.
+	Slot string `json:"slot,omitempty"`
 	// Unproven is set until an install of this version has succeeded. The current version is
 	// unproven during its install, and after one that failed without a rollback.
 	Unproven bool `json:"unproven,omitempty"`
@@ -82,11 +83,10 @@ func (r *Record) otherFolder() string {
 	return r.Version
 }
 
-// Store keeps the installed versions of artifacts on disk. The symlink "current" of an
-// artifact points to the installed version, and is changed by one rename: after a crash
-// at any time it names the old version or the new one. On Windows it can be missing then, and
-// Open restores it. The next install removes what a crash has left. Only one goroutine may
-// change the store; any may read it.
+// Store keeps the installed versions of artifacts on disk. The link "current" of an artifact
+// points to the installed version, and is changed by one rename: after a crash at any time it
+// names the old version or the new one. The next install removes what a crash has left. Only one
+// goroutine may change the store; any may read it.
 type Store struct {
 	Dir string
 	// Keep is how many previous versions are kept, and Budget limits their size in bytes;
@@ -101,7 +101,7 @@ type Store struct {
 // Open creates the store's directory if it is missing, and completes switches that a crash has
 // interrupted.
 func Open(dir string) (*Store, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := durable.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("make artifacts directory: %w", err)
 	}
 	s := &Store{Dir: dir, Keep: 1}
@@ -133,7 +133,7 @@ func (s *Store) Files(r *Record, elem ...string) string {
 // Current returns the record of the installed version, or nil. If its files have been
 // deleted, the record contains only the version, which still prevents a downgrade.
 func (s *Store) Current(name string) (*Record, error) {
-	link, err := os.Readlink(s.Path(name, LinkCurrent))
+	link, err := s.readLink(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // absence is an answer here
 	}
@@ -326,16 +326,11 @@ func (s *Store) reveal(r Record) error {
 	if err := os.RemoveAll(s.Files(&r)); err != nil {
 		return fmt.Errorf("clear leftover version: %w", err)
 	}
-	if err := os.Rename(s.Path(r.Name, dirStaging), s.Files(&r)); err != nil {
-		return fmt.Errorf("name staged version: %w", err)
-	}
-	if err := s.mark("version named"); err != nil {
+	if err := s.mark("leftover cleared"); err != nil {
 		return err
 	}
-	for _, dir := range []string{s.Path(r.Name, dirVersions), s.Path(r.Name)} {
-		if err := durable.SyncDir(dir); err != nil {
-			return err
-		}
+	if err := durable.Rename(s.Path(r.Name, dirStaging), s.Files(&r)); err != nil {
+		return fmt.Errorf("name staged version: %w", err)
 	}
 	return s.mark("version synced")
 }
@@ -345,22 +340,7 @@ func (s *Store) SwitchTo(name, folder string) error {
 	if _, err := s.Record(name, folder); err != nil {
 		return err
 	}
-	next := s.Path(name, linkNext)
-	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("clear leftover link: %w", err)
-	}
-	if err := os.Symlink(filepath.Join(dirVersions, folder), next); err != nil {
-		return fmt.Errorf("make link: %w", err)
-	}
-	if err := s.mark("link made"); err != nil {
-		return err
-	}
-	if runtime.GOOS == "windows" { // where a rename cannot replace a link to a folder
-		if err := os.Remove(s.Path(name, LinkCurrent)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove link to old version: %w", err)
-		}
-	}
-	if err := os.Rename(next, s.Path(name, LinkCurrent)); err != nil {
+	if err := s.link(name, folder); err != nil {
 		return fmt.Errorf("switch version: %w", err)
 	}
 	if err := s.mark("switched"); err != nil {
@@ -374,7 +354,7 @@ func (s *Store) SwitchTo(name, folder string) error {
 
 // Clear removes the link to the current version of an artifact.
 func (s *Store) Clear(name string) error {
-	for _, link := range []string{linkNext, LinkCurrent} {
+	for _, link := range linkFiles {
 		if err := os.Remove(s.Path(name, link)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("clear version: %w", err)
 		}

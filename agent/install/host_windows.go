@@ -1,0 +1,60 @@
+package install
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+	"golang.org/x/sys/windows/registry"
+
+	"redflag/agent/system"
+)
+
+// diskFull lists the errors of a full disk.
+var diskFull = []error{windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
+
+// systemBootID returns a random ID that lasts until Windows restarts. The time of the boot would
+// not do: it moves when the clock is set.
+func systemBootID() (string, error) {
+	key, err := openBootKey()
+	if err != nil {
+		return "", err
+	}
+	defer key.Close()
+	id, _, err := key.GetStringValue("ID")
+	if errors.Is(err, registry.ErrNotExist) {
+		id = rand.Text()
+		err = key.SetStringValue("ID", id)
+	}
+	return id, err
+}
+
+// systemReboot gives users a minute's notice. The reason is "Application: Installation (Planned)".
+func systemReboot() []string {
+	return []string{"shutdown.exe", "/r", "/t", "60", "/d", "p:4:2", "/c", "RedFlag restarts this machine to finish an update."}
+}
+
+// noteRestart records why a restart is due, until it has happened.
+func noteRestart(reason string) error {
+	key, err := openBootKey()
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	return key.SetStringValue(system.ValueRestart, reason)
+}
+
+// Package registry cannot create a volatile key.
+var regCreateKeyEx = windows.NewLazySystemDLL("advapi32.dll").NewProc("RegCreateKeyExW")
+
+func openBootKey() (key registry.Key, err error) {
+	const volatile = 1
+	code, _, _ := regCreateKeyEx.Call(uintptr(registry.LOCAL_MACHINE), uintptr(unsafe.Pointer(windows.StringToUTF16Ptr(system.KeyBoot))),
+		0, 0, volatile, registry.QUERY_VALUE|registry.SET_VALUE, 0, uintptr(unsafe.Pointer(&key)), 0)
+	if code != 0 {
+		return 0, fmt.Errorf("open registry key %s: %w", system.KeyBoot, windows.Errno(code))
+	}
+	return key, nil
+}

@@ -1,0 +1,125 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"redflag/agent/install/setup"
+	"redflag/agent/versions"
+	"redflag/api"
+)
+
+// setupInstaller runs .msi packages and setup programs. Windows says what is installed, so a
+// product that is there already is left alone, and an exit code alone is no success.
+type setupInstaller struct{ fileInstaller }
+
+func (s *setupInstaller) program(job *Job, r *versions.Record) *setup.Program {
+	return &setup.Program{
+		File: s.store.Files(r, r.FileName), Version: r.Version, How: r.Install,
+		LogDir: s.store.Path(r.Name, "logs"), Timeout: job.timeout(), Out: &job.out,
+	}
+}
+
+func (s *setupInstaller) stage(ctx context.Context, job *Job) (err error) {
+	if err := s.fileInstaller.stage(ctx, job); err != nil {
+		return err
+	}
+	job.Found, err = s.program(job, &job.New).State()
+	return err
+}
+
+func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+	if err := job.countTry(); err != nil {
+		return RestartNone, err
+	}
+	var newer *versions.Record
+	if job.Kept || job.Earlier {
+		newer = job.oldSetup()
+	}
+	needed, err := s.replace(ctx, job, newer, &job.New)
+	if err != nil {
+		return RestartNone, err
+	}
+	if _, err := s.fileInstaller.apply(ctx, job); err != nil || job.Found == setup.Installed {
+		return RestartNone, err
+	}
+	// After an interruption the installer's exit code is lost.
+	return restartFor(job, needed || job.resumed || job.how().Reboot == api.RebootAlways)
+}
+
+// restartFor returns the restart that the payload allows. Another one is reported as pending.
+func restartFor(job *Job, needed bool) (Restart, error) {
+	switch policy := job.how().Reboot; {
+	case !needed:
+		return RestartNone, nil
+	case policy == api.RebootIfNeeded || policy == api.RebootAlways:
+		return RestartSystem, nil
+	default:
+		return RestartNone, noteRestart("the installer of " + job.New.Name + " needs it")
+	}
+}
+
+// oldSetup returns the version before the job if that is an installer too, or nil.
+func (j *Job) oldSetup() *versions.Record {
+	if j.Old == nil || !j.Old.Install.Kind().IsSetup() {
+		return nil
+	}
+	return j.Old
+}
+
+// replace installs a version. If from is not nil it removes that one first, because installers
+// refuse to downgrade.
+func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versions.Record) (restart bool, err error) {
+	if err := s.store.Intact(to); err != nil {
+		return false, err
+	}
+	if from != nil {
+		if restart, err = s.program(job, from).Remove(ctx); err != nil && !errors.Is(err, setup.ErrNoUninstall) {
+			return false, err
+		}
+	}
+	again, err := s.program(job, to).Install(ctx)
+	return restart || again, err
+}
+
+func (s *setupInstaller) verify(ctx context.Context, job *Job) error { return s.holds(ctx, job) }
+
+func (s *setupInstaller) holds(_ context.Context, job *Job) error {
+	return s.program(job, &job.New).Verify()
+}
+
+func (s *setupInstaller) revert(ctx context.Context, job *Job) error {
+	needed, err := s.undo(ctx, job)
+	if errors.Is(err, setup.ErrNoUninstall) {
+		return fmt.Errorf("%w: %w", errNoRollback, err)
+	}
+	if err != nil {
+		return err
+	}
+	if job.Restart, err = restartFor(job, needed); err != nil {
+		return err
+	}
+	return s.fileInstaller.revert(ctx, job)
+}
+
+// undo returns the product to the state in which the job found it.
+func (s *setupInstaller) undo(ctx context.Context, job *Job) (restart bool, err error) {
+	switch old := job.oldSetup(); {
+	case job.Found == setup.Installed:
+		return false, nil
+	case old != nil:
+		if restart, err = s.replace(ctx, job, &job.New, old); err != nil {
+			return false, err
+		}
+		return restart, s.program(job, old).Verify()
+	case job.Found == setup.Absent:
+		if restart, err = s.program(job, &job.New).Remove(ctx); err != nil || restart {
+			return restart, err
+		}
+	}
+	if now, err := s.program(job, &job.New).State(); err != nil || now == job.Found {
+		return false, err
+	}
+	return false, fmt.Errorf("%w: the product has changed, and RedFlag has no installer of a version before", errNoRollback)
+}

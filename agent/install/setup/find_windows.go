@@ -1,0 +1,85 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"golang.org/x/sys/windows/registry"
+
+	"redflag/agent/process"
+	"redflag/api"
+)
+
+// keyApps has a key for each app that is installed for all users.
+const keyApps = `SOFTWARE\Microsoft\Windows\CurrentVersion\Uninstall`
+
+func (p *Program) find() (product, error) {
+	if p.How.Kind() == api.InstallMSI {
+		return p.findPackage()
+	}
+	return p.findApp()
+}
+
+// findApp looks for the product of a setup program among the apps of 64 and of 32 bits.
+func (p *Program) findApp() (product, error) {
+	found := product{
+		name: p.How.Product, version: cmp.Or(p.How.ProductVersion, p.Version),
+		install: process.Command{Argv: []string{p.File}, RawArgs: p.How.Args},
+	}
+	name, err := regexp.Compile("(?i)^" + strings.ReplaceAll(regexp.QuoteMeta(found.name), `\*`, ".*") + "$")
+	if err != nil {
+		return found, err
+	}
+	visit := func(app registry.Key) {
+		switch version := text(app, "DisplayVersion"); {
+		case !name.MatchString(text(app, "DisplayName")):
+		case !sameVersion(version, found.version):
+			found.others = append(found.others, version)
+		default:
+			found.installed = true
+			if line := text(app, "QuietUninstallString"); line != "" {
+				found.remove = process.Command{Argv: []string{"cmd.exe", "/d", "/s", "/c"}, RawArgs: `"` + line + `"`}
+			}
+		}
+	}
+	if err := errors.Join(eachApp(registry.WOW64_64KEY, visit), eachApp(registry.WOW64_32KEY, visit)); err != nil {
+		return found, fmt.Errorf("list installed apps: %w", err)
+	}
+	return found, nil
+}
+
+func eachApp(view uint32, visit func(registry.Key)) error {
+	apps, err := registry.OpenKey(registry.LOCAL_MACHINE, keyApps, registry.READ|view)
+	if errors.Is(err, registry.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer apps.Close()
+	names, err := apps.ReadSubKeyNames(0)
+	for _, name := range names {
+		if app, err := registry.OpenKey(apps, name, registry.QUERY_VALUE|view); err == nil {
+			visit(app)
+			_ = app.Close()
+		}
+	}
+	return err
+}
+
+// text returns a value of a key, or "".
+func text(key registry.Key, name string) string {
+	value, _, _ := key.GetStringValue(name)
+	return strings.TrimSpace(value)
+}
+
+// padding matches zeros at the end of a version, and at the beginning of its numbers.
+var padding = regexp.MustCompile(`(?:\.0+)+$|\b0+\B`)
+
+// sameVersion compares versions as installers write them: 24.9 is 24.09.00.0.
+func sameVersion(a, b string) bool {
+	return padding.ReplaceAllString(a, "") == padding.ReplaceAllString(b, "")
+}

@@ -1,0 +1,121 @@
+package install
+
+import (
+	"context"
+	"fmt"
+
+	"redflag/agent/install/slots"
+	"redflag/api"
+)
+
+// slotInstaller writes a system image to the slot that does not run, and confirms that slot once
+// the device has booted it and passed the health gate. A rollback boots the untouched slot.
+type slotInstaller struct{ fileInstaller }
+
+// updater is the program that manages the slots of a device.
+type updater interface {
+	// Origin returns how the device has booted.
+	Origin(ctx context.Context) (*slots.Origin, error)
+	// Install writes an image to the other slot, and has the bootloader try that one next.
+	Install(ctx context.Context, image string, from *slots.Origin) error
+	// Confirm tells the bootloader that the running slot works.
+	Confirm(ctx context.Context) error
+	// Restore has the bootloader start the slot of an origin again.
+	Restore(ctx context.Context, to *slots.Origin) error
+}
+
+func (s *slotInstaller) updater(job *Job) updater {
+	how := job.how()
+	if how.Kind() == api.InstallRAUC {
+		return &slots.RAUC{Timeout: job.timeout(), Out: &job.out}
+	}
+	return &slots.SWUpdate{Slots: how.Slots, Args: how.Args, TempDir: s.store.Path(job.New.Name, "tmp"), Timeout: job.timeout(), Out: &job.out}
+}
+
+func (s *slotInstaller) stage(ctx context.Context, job *Job) error {
+	if _, err := s.updater(job).Origin(ctx); err != nil {
+		return err
+	}
+	return s.fileInstaller.stage(ctx, job)
+}
+
+func (s *slotInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+	now, err := s.updater(job).Origin(ctx)
+	if err != nil {
+		return RestartNone, err
+	}
+	if job.Origin == nil {
+		job.Origin = now
+	}
+	if now.Slot != job.Origin.Slot {
+		// The device restarted before the end of the install was journalled. Another install
+		// would overwrite the old system.
+		return s.fileInstaller.apply(ctx, job)
+	}
+	if err := s.ready(job); err != nil {
+		return RestartNone, err
+	}
+	if err := job.countTry(); err != nil { // this journals the origin
+		return RestartNone, err
+	}
+	if err := s.updater(job).Install(ctx, s.store.Files(&job.New, job.New.FileName), job.Origin); err != nil {
+		return RestartNone, err
+	}
+	_, err = s.fileInstaller.apply(ctx, job)
+	return RestartSystem, err
+}
+
+func (s *slotInstaller) verify(ctx context.Context, job *Job) error {
+	now, err := s.updater(job).Origin(ctx)
+	if err != nil {
+		return err
+	}
+	if now.Slot == job.Origin.Slot {
+		return api.Failf(api.ErrorHealth, "the new system did not start: the bootloader has fallen back to slot %s", now.Slot)
+	}
+	job.New.Slot = now.Slot
+	return nil
+}
+
+func (s *slotInstaller) holds(ctx context.Context, job *Job) error {
+	return s.runs(ctx, job, job.New.Slot)
+}
+
+// commit looks at the slot again: a watchdog may have restarted the device during the checks.
+func (s *slotInstaller) commit(ctx context.Context, job *Job) error {
+	if err := s.verify(ctx, job); err != nil {
+		return err
+	}
+	return s.updater(job).Confirm(ctx)
+}
+
+func (s *slotInstaller) revert(ctx context.Context, job *Job) error {
+	if job.Origin == nil {
+		return nil // nothing was written
+	}
+	if err := s.updater(job).Restore(ctx, job.Origin); err != nil {
+		return err
+	}
+	job.Restart = RestartNone
+	if s.verifyRevert(ctx, job) != nil {
+		job.Restart = RestartSystem
+	}
+	return s.fileInstaller.revert(ctx, job)
+}
+
+// verifyRevert confirms the old slot if it runs, so that the bootloader stops counting its starts.
+func (s *slotInstaller) verifyRevert(ctx context.Context, job *Job) error {
+	if err := s.runs(ctx, job, job.Origin.Slot); err != nil {
+		return err
+	}
+	return s.updater(job).Confirm(ctx)
+}
+
+// runs returns nil if the device has booted a slot.
+func (s *slotInstaller) runs(ctx context.Context, job *Job, slot string) error {
+	now, err := s.updater(job).Origin(ctx)
+	if err == nil && now.Slot != slot {
+		return fmt.Errorf("the device runs slot %s, not %s", now.Slot, slot)
+	}
+	return err
+}

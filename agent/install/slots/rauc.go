@@ -1,0 +1,94 @@
+package slots
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"redflag/agent/process"
+	"redflag/backoff"
+)
+
+// serviceStart is how long RAUC's service may take to answer after a boot.
+const serviceStart = 30 * time.Second
+
+// RAUC installs bundles. The device's system.conf has the slots, the bootloader and the keyring.
+type RAUC struct {
+	// Timeout limits each call, and Out gets its output.
+	Timeout time.Duration
+	Out     io.Writer
+}
+
+// Origin returns the slot that runs.
+func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
+	if err := need("rauc"); err != nil {
+		return nil, err
+	}
+	booted, _, err := r.status(ctx)
+	return &Origin{Slot: booted}, err
+}
+
+// Install writes a bundle to the other slot, which RAUC activates.
+func (r *RAUC) Install(ctx context.Context, bundle string, from *Origin) error {
+	if err := r.run(ctx, "install", bundle); err != nil {
+		return err
+	}
+	_, primary, err := r.status(ctx)
+	if err == nil && primary == from.Slot {
+		return errors.New("RAUC has activated no other slot: the bundle needs an image for a bootable slot, and system.conf must not have activate-installed=false")
+	}
+	return err
+}
+
+// Confirm marks the running slot as good.
+func (r *RAUC) Confirm(ctx context.Context) error { return r.run(ctx, "status", "mark-good", "booted") }
+
+// Restore activates the old slot. Only then does it mark the new one as bad, so that the device
+// always has a slot to boot.
+func (r *RAUC) Restore(ctx context.Context, to *Origin) error {
+	booted, _, err := r.status(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.run(ctx, "status", "mark-active", to.Slot); err != nil || booted == to.Slot {
+		return err
+	}
+	return r.run(ctx, "status", "mark-bad", booted)
+}
+
+func (r *RAUC) run(ctx context.Context, args ...string) error {
+	return process.Run(ctx, process.Command{Argv: append([]string{"rauc"}, args...), Timeout: r.Timeout, Out: r.Out})
+}
+
+// status returns the slot that runs, and the one that boots next. It waits for the service to
+// start, and to finish an install: that goes on when the agent is killed.
+func (r *RAUC) status(ctx context.Context) (booted, primary string, err error) {
+	for began := time.Now(); ; {
+		// JSON is an option of RAUC's build, which small systems leave out.
+		text, err := process.Ask(ctx, process.Question{Argv: []string{"rauc", "status", "--output-format=shell"}, Timeout: r.Timeout})
+		if err == nil {
+			return parseStatus(text)
+		}
+		limit := serviceStart
+		if strings.Contains(strings.ToLower(err.Error()), "already processing") {
+			limit = r.Timeout
+		}
+		if time.Since(began) > limit || !backoff.Sleep(ctx, time.Second) {
+			return "", "", fmt.Errorf("read the status of the slots: %w", err)
+		}
+	}
+}
+
+func parseStatus(text string) (booted, primary string, err error) {
+	status := variables(strings.ReplaceAll(text, "'", ""))
+	for i, slot := range strings.Fields(status["RAUC_SYSTEM_SLOTS"]) {
+		if status["RAUC_SLOT_STATE_"+strconv.Itoa(i+1)] == "booted" {
+			return slot, status["RAUC_BOOT_PRIMARY"], nil
+		}
+	}
+	return "", "", errors.New("rauc status names no slot that has booted; add rauc.slot= to the kernel's command line")
+}

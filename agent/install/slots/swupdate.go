@@ -1,0 +1,145 @@
+package slots
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/agent/process"
+	"redflag/api"
+)
+
+// swupdateConfig is the usual place of SWUpdate's configuration. SWUpdate reads none by itself.
+const swupdateConfig = "/etc/swupdate.cfg"
+
+// SWUpdate installs images on devices with U-Boot. SWUpdate itself knows no slots: the kernel's
+// command line says which one runs, and an image switches them in the bootloader's environment.
+type SWUpdate struct {
+	// Slots and Args are those of api.Install.
+	Slots map[string]string
+	Args  string
+	// TempDir is created for what SWUpdate unpacks, which may not fit into a /tmp in memory.
+	TempDir string
+	// Timeout limits the install, and Out gets its output.
+	Timeout time.Duration
+	Out     io.Writer
+}
+
+// Origin returns the slot that runs, and the bootloader's environment.
+func (s *SWUpdate) Origin(ctx context.Context) (*Origin, error) {
+	if err := need("swupdate", "fw_printenv", "fw_setenv"); err != nil {
+		return nil, err
+	}
+	cmdline, err := os.ReadFile("/proc/cmdline")
+	if err != nil {
+		return nil, err
+	}
+	slot, err := s.booted(string(cmdline))
+	if err != nil {
+		return nil, err
+	}
+	env, err := readEnv(ctx)
+	return &Origin{Slot: slot, Env: env}, err
+}
+
+// booted returns the kernel argument that identifies the running slot: one of Slots, or root=
+// without them. It never guesses, because a wrong answer would overwrite the running system.
+func (s *SWUpdate) booted(cmdline string) (string, error) {
+	known := slices.Sorted(maps.Values(s.Slots))
+	var found []string
+	overridden := map[string]bool{} // of two arguments with one name, the last counts
+	for _, argument := range slices.Backward(strings.Fields(cmdline)) {
+		name, _, _ := strings.Cut(argument, "=")
+		if !overridden[name] && (slices.Contains(known, argument) || len(known) == 0 && name == "root") {
+			found = append(found, argument)
+		}
+		overridden[name] = true
+	}
+	if len(found) != 1 {
+		return "", api.Failf(api.ErrorUnsupported, "the kernel's command line %.300q does not say which slot runs; publish the image with --slot values that match it",
+			strings.TrimSpace(cmdline))
+	}
+	return found[0], nil
+}
+
+// Install writes an image to the other slot, and notes in from which variables that has changed.
+func (s *SWUpdate) Install(ctx context.Context, image string, from *Origin) error {
+	if err := errors.Join(os.RemoveAll(s.TempDir), os.Mkdir(s.TempDir, 0o700)); err != nil {
+		return err
+	}
+	defer os.RemoveAll(s.TempDir) //nolint:errcheck // the next install removes it
+	c := s.command(image, from.Slot)
+	c.Timeout, c.Out = s.Timeout, s.Out
+	if err := process.Run(ctx, c); err != nil {
+		return err
+	}
+	env, err := readEnv(ctx)
+	if err == nil {
+		from.Changed = changed(from.Env, env)
+	}
+	return err
+}
+
+// command returns the command that installs an image. Without Slots and Args it hands the image to
+// the device's daemon if one runs, which has its own selection and keys.
+func (s *SWUpdate) command(image, booted string) process.Command {
+	if len(s.Slots) == 0 && s.Args == "" && daemonListens() {
+		return process.Command{Argv: []string{"swupdate-client", "-v", image}}
+	}
+	argv := []string{"swupdate", "-i", image}
+	if _, err := os.Stat(swupdateConfig); err == nil && !slices.Contains(strings.Fields(s.Args), "-f") {
+		argv = append(argv, "-f", swupdateConfig)
+	}
+	for selection, argument := range s.Slots {
+		if argument != booted {
+			argv = append(argv, "-e", selection)
+		}
+	}
+	return process.Command{Argv: argv, RawArgs: s.Args, Env: []string{"TMPDIR=" + s.TempDir}}
+}
+
+// daemonListens reports whether the control socket of SWUpdate is open.
+func daemonListens() bool {
+	sockets, _ := os.ReadFile("/proc/net/unix")
+	return strings.Contains(string(sockets), "/sockinstctrl\n")
+}
+
+// Confirm ends the trial of the running slot.
+func (s *SWUpdate) Confirm(ctx context.Context) error {
+	env, err := readEnv(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range trialVariables {
+		if value := env[name]; value == "" || value == "0" {
+			continue
+		}
+		if err := setEnv(ctx, name, "0"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Restore gives the variables that the install has changed their old values.
+func (s *SWUpdate) Restore(ctx context.Context, to *Origin) error {
+	env, err := readEnv(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range changed(to.Env, env) {
+		if len(to.Changed) > 0 && !slices.Contains(to.Changed, name) {
+			continue // something else has changed it since
+		}
+		if err := setEnv(ctx, name, to.Env[name]); err != nil {
+			return fmt.Errorf("restore slot %s: %w", to.Slot, err)
+		}
+	}
+	return nil
+}
