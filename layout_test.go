@@ -40,7 +40,7 @@ var layers = [][]string{
 var rooms = map[string][][]string{
 	"agent": {
 		{"local"},
-		{"loopback", "nodes", "packages/patchset", "process", "yield"},
+		{"loopback", "nodes", "packages/patchset", "process", "service", "yield"},
 		{"identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
 		{"packages/rpm"},
 		{"packages/apt", "packages/dnf", "packages/zypper"},

@@ -10,6 +10,7 @@ import (
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/telemetry"
+	"redflag/trust/pki"
 )
 
 // Config describes an agent and how it reaches its first node. After enrolment DataDir is
@@ -59,7 +60,7 @@ type Config struct {
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
 	// RebootCommand restarts the machine, for commands and for installs that need it. The
-	// default is systemctl reboot. BootIDFile contains an ID that changes with each boot.
+	// default is the system's own. BootIDFile contains an ID that changes with each boot.
 	// The default is the kernel's.
 	RebootCommand []string
 	BootIDFile    string
@@ -97,6 +98,10 @@ func (c *Config) Validate() error {
 		return api.Errorf(api.CodeInvalid, "no data directory is configured").
 			WithHint("pass --data-dir, such as /var/lib/redflag-agent")
 	}
+	return c.validateValues()
+}
+
+func (c *Config) validateValues() error {
 	if c.ID != "" {
 		if err := api.CheckID("agent id", c.ID); err != nil {
 			return err
@@ -130,4 +135,25 @@ func (c *Config) Validate() error {
 		return api.Errorf(api.CodeInvalid, "a bandwidth limit is negative").WithHint("use a rate such as 8mbit, or unlimited")
 	}
 	return nil
+}
+
+// EnrolmentFlags checks what c says about enrolment, and returns it as the values of a
+// configuration file. Without Nodes it returns none.
+func (c *Config) EnrolmentFlags() (map[string]any, error) {
+	flags := map[string]any{}
+	if len(c.Nodes) == 0 {
+		return flags, nil
+	}
+	if c.Token != "" {
+		if _, err := pki.ParseRegistrationToken(c.Token); err != nil {
+			return nil, err
+		}
+	}
+	flags["node"] = c.Nodes
+	for name, value := range map[string]string{"region": c.Region, "id": c.ID, "token": c.Token} {
+		if value != "" {
+			flags[name] = value
+		}
+	}
+	return flags, c.validateValues()
 }

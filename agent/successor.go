@@ -10,14 +10,16 @@ import (
 	"strconv"
 
 	"redflag/agent/install"
+	"redflag/agent/service"
 	"redflag/agent/versions"
 	"redflag/durable"
 )
 
 // Restart replaces this process by the binary that the machine's service starts. That one
-// then starts the agent that is current in dataDir. Restart returns only after an error.
+// then starts the agent that is current in dataDir. Restart returns only after an error, or
+// under the Windows service, which starts that binary once this process has ended.
 func Restart(dataDir string, stderr io.Writer) error {
-	if err := resetStarts(dataDir); err != nil {
+	if err := resetStarts(dataDir); err != nil || service.Supervised() {
 		return err
 	}
 	path, err := basePath()

@@ -1,5 +1,5 @@
-// Package packaging has the systemd units, and the configuration of the Debian and RPM
-// packages.
+// Package packaging has the systemd units and init scripts, and the configuration of the Debian,
+// RPM and MSI packages.
 //
 // It owns the hardening of the units. It must never contain a path that exists on one
 // machine only.
@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-//go:embed *.service *.conf
+//go:embed *.service *.conf *.openrc *.init
 var files embed.FS
 
 // The units, and the drop-in that lets the agent change the whole system.
@@ -20,6 +20,10 @@ const (
 	NodeUnit    = "redflag-node.service"
 	NotifyUnit  = "redflag-notify.service"
 	AgentSystem = "redflag-agent-system.conf"
+
+	// The scripts for machines without systemd.
+	AgentOpenRC = "redflag-agent.openrc"
+	AgentInit   = "redflag-agent.init"
 
 	packagedBinary = "/usr/bin/redflag"
 )

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a release in dist/: release.sh VERSION PLATFORM..., where a platform is a pair
 # such as linux/amd64. The same commit and the same Go and Node.js give the same bytes.
-# `make release` and `make package` call it. Needs GNU tar, and nfpm in $NFPM.
+# `make release` and `make package` call it. Needs GNU tar, wixl for Windows, and nfpm in $NFPM.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$1
@@ -9,7 +9,7 @@ shift
 
 umask 022
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
-export SOURCE_DATE_EPOCH CGO_ENABLED=0 LC_ALL=C
+export SOURCE_DATE_EPOCH CGO_ENABLED=0 GOARM=7 LC_ALL=C
 repo=$PWD
 out=$repo/dist
 rm -rf "$out"
@@ -44,6 +44,10 @@ for platform in "$@"; do
   tar --create --directory "$stage" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
     --owner=0 --group=0 --numeric-owner "redflag-$version" |
     gzip --no-name >"$out/redflag_${version}_${os}_$arch.tar.gz"
+  if [ "$os" = windows ]; then # the version of an MSI has numbers only
+    (cd "$root" && wixl --arch x64 -D "Version=${version%%[-+]*}" -D Files=. \
+      --output "$out/redflag_${version}_$arch.msi" "$repo/packaging/redflag.wxs")
+  fi
   [ "$os" = linux ] || continue
 
   # The packages hold the files of the archive, and what their formats want.
@@ -63,7 +67,7 @@ EOF
     -printf '  - {src: doc/%P, dst: /usr/share/doc/redflag/%P, packager: rpm, type: doc}\n' |
     sort | cat "$repo/packaging/nfpm.yaml" - >"$root/nfpm.yaml"
   for format in deb rpm; do
-    (cd "$root" && ARCH=$arch PACKAGE_VERSION=$version "$NFPM" package \
+    (cd "$root" && ARCH=${arch/%arm/arm7} PACKAGE_VERSION=$version "$NFPM" package \
       --config nfpm.yaml --packager $format --target "$out/")
   done
 done

@@ -12,6 +12,7 @@ import (
 	"redflag/agent"
 	"redflag/agent/install"
 	"redflag/agent/packages/transaction"
+	"redflag/agent/service"
 	"redflag/api"
 	"redflag/telemetry"
 )
@@ -72,7 +73,9 @@ It listens on one port, for swarm peers only.`,
 			if err != nil {
 				return err
 			}
-			err = a.Run(cmd.Context())
+			ctx, stop := service.UntilStopped(cmd.Context())
+			defer stop()
+			err = a.Run(ctx)
 			if errors.Is(err, install.ErrRestart) {
 				return agent.Restart(cfg.DataDir, cmd.ErrOrStderr())
 			}
@@ -97,10 +100,10 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages by the mesh")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow commands to reboot this machine")
-	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot)")
+	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, reboot, or shutdown.exe)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
-	cmd.AddCommand(newAgentEnrol())
+	cmd.AddCommand(newAgentEnrol(), newAgentRunService())
 	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
 }

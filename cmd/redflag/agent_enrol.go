@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -16,16 +15,14 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"redflag/agent"
+	"redflag/agent/service"
 	"redflag/api"
 	"redflag/durable"
 	"redflag/packaging"
 )
 
-// agentData is the data directory that the unit names.
-const agentData = "/var/lib/redflag-agent"
-
 func newAgentEnrol() *cobra.Command {
-	cfg := agent.Config{DataDir: agentData, Version: version}
+	cfg := agent.Config{DataDir: service.DefaultDataDir, Version: version}
 	var system bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -88,29 +85,29 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 	if configured {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(agentConfig), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(service.ConfigFile()), 0o755); err != nil {
 		return err
 	}
-	return durable.WriteFile(agentConfig, []byte(packaging.AgentConfig(id.Region, cfg.Nodes)), 0o644)
+	return durable.WriteFile(service.ConfigFile(), []byte(packaging.AgentConfig(id.Region, cfg.Nodes)), 0o644)
 }
 
 // adoptAgentConfig completes cfg from the service's configuration file, and reports whether there
 // is one. It refuses contradictions, with which the service would not start.
 func adoptAgentConfig(cfg *agent.Config) (bool, error) {
-	text, err := os.ReadFile(agentConfig)
+	text, err := os.ReadFile(service.ConfigFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	var file struct{ ID, Region, Root string }
 	if err := errors.Join(err, yaml.Unmarshal(text, &file)); err != nil {
-		return true, fmt.Errorf("read %s: %w", agentConfig, err)
+		return true, fmt.Errorf("read %s: %w", service.ConfigFile(), err)
 	}
 	cfg.RootFile = file.Root
 	for flag, value := range map[*string]string{&cfg.ID: file.ID, &cfg.Region: file.Region} {
 		if *flag == "" {
 			*flag = value
 		} else if value != "" && value != *flag {
-			return true, api.Errorf(api.CodeConflict, "%s has %s where this command has %s", agentConfig, value, *flag).WithHint("change one of them")
+			return true, api.Errorf(api.CodeConflict, "%s has %s where this command has %s", service.ConfigFile(), value, *flag).WithHint("change one of them")
 		}
 	}
 	return true, nil
@@ -119,24 +116,8 @@ func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 // startEnrolled starts the agent's service. The unit of the package stays in force.
 func startEnrolled(cmd *cobra.Command, system bool) error {
 	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent --config %s --data-dir %s\n", agentConfig, agentData)
+		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent install-service, or in a container: redflag agent --config %s --data-dir %s\n", service.ConfigFile(), service.DefaultDataDir)
 		return nil
 	}
-	units := map[string]string{}
-	if exec.CommandContext(cmd.Context(), "systemctl", "cat", packaging.AgentUnit).Run() != nil {
-		units[packaging.AgentUnit] = packaging.AgentUnit
-	}
-	if system {
-		units[filepath.Join(packaging.AgentUnit+".d", "system.conf")] = packaging.AgentSystem
-	}
-	if err := writeUnits("/etc/systemd/system", units); err != nil {
-		return err
-	}
-	for _, args := range [][]string{{"daemon-reload"}, {"enable", packaging.AgentUnit}, {"restart", packaging.AgentUnit}} {
-		if output, err := exec.CommandContext(cmd.Context(), "systemctl", args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("systemctl %s: %w: %s", args[0], err, output)
-		}
-	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), "the agent is running as redflag-agent.service\n  next: journalctl -u redflag-agent")
-	return err
+	return installService(cmd, service.Options{System: system, KeepUnit: true})
 }

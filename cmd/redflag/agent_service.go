@@ -1,94 +1,81 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
-	"io/fs"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"runtime"
 
 	"github.com/spf13/cobra"
 
-	"redflag/api"
-	"redflag/durable"
-	"redflag/packaging"
+	"redflag/agent"
+	"redflag/agent/service"
 )
 
-// newAgentService installs the systemd unit on a machine where the binary was
+// newAgentService installs the service on a machine where the binary was
 // copied rather than installed from a package.
 func newAgentService() *cobra.Command {
+	var o service.Options
+	var cfg agent.Config
 	var unitDir string
-	var system, noStart bool
 	cmd := &cobra.Command{
 		Use:   "install-service",
-		Short: "Run the agent as a systemd service on this machine",
-		Long: `Run the agent as a systemd service on this machine.
+		Short: "Run the agent as a service on this machine",
+		Long: `Run the agent as a service on this machine.
 
-This writes a hardened unit that runs this binary with /etc/redflag/agent.yaml,
-and starts it. With --system the agent can also install packages of the
-operating system, run script bundles and reboot.`,
-		Example: "  redflag agent install-service --system",
-		Args:    exactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runtime.GOOS != "linux" {
-				return api.Errorf(api.CodeInvalid, "%s has no systemd", runtime.GOOS).
-					WithHint("configure the system's own service manager to run: redflag agent")
+On Linux this writes a hardened systemd unit, a script for OpenRC, or a plain init script
+where there is neither, and starts it. The service runs this binary with
+/etc/redflag/agent.yaml. Under systemd it needs --system to install packages of the
+operating system or system images, run script bundles and reboot.
+
+On Windows this copies the binary to Program Files and registers a service, which reads
+C:\ProgramData\RedFlag\agent.yaml and writes to the event log.
+
+With --node, this command writes --node, --region, --id and --token to that file, and keeps
+its other values. The agent enrols as soon as it reaches the node.`,
+		Example: `  redflag agent install-service --system
+  redflag agent install-service --node 10.0.0.5:7420 --region eu-west --token rf1.…
+  redflag agent install-service --init openrc --data-dir /data/redflag --no-start`,
+		Args: exactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cmd.Flags().Changed("unit-dir") {
+				o.Dir, o.Init = unitDir, cmp.Or(o.Init, "systemd")
 			}
-			units := map[string]string{packaging.AgentUnit: packaging.AgentUnit}
-			if system {
-				units[filepath.Join(packaging.AgentUnit+".d", "system.conf")] = packaging.AgentSystem
-			}
-			if err := writeUnits(unitDir, units); err != nil {
+			if o.Config, err = cfg.EnrolmentFlags(); err != nil {
 				return err
 			}
-			if noStart {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "wrote %s\n  next: systemctl enable --now redflag-agent\n", filepath.Join(unitDir, packaging.AgentUnit))
-				return err
-			}
-			for _, args := range [][]string{{"daemon-reload"}, {"enable", "--now", packaging.AgentUnit}} {
-				if output, err := exec.CommandContext(cmd.Context(), "systemctl", args...).CombinedOutput(); err != nil {
-					return fmt.Errorf("systemctl %s: %w: %s", args[0], err, output)
-				}
-			}
-			// The unit has this as a condition; systemctl succeeds when it is not met.
-			if _, err := os.Stat(agentConfig); err != nil {
-				return api.Errorf(api.CodeConflict, "redflag-agent.service is enabled but not running: %s does not exist", agentConfig).
-					WithHint("create it (see docs/operations/deployment.md), then: systemctl start redflag-agent")
-			}
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), "the agent is running as redflag-agent.service\n  next: journalctl -u redflag-agent")
-			return err
+			return installService(cmd, o)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&unitDir, "unit-dir", "/etc/systemd/system", "directory for the unit")
-	f.BoolVar(&system, "system", false, "allow the agent to change the whole system: packages, scripts, reboots")
-	f.BoolVar(&noStart, "no-start", false, "only write the unit")
+	f.StringVar(&o.Init, "init", "", "service manager on Linux: systemd, openrc or script (default: that of this machine)")
+	f.StringVar(&unitDir, "unit-dir", "/etc/systemd/system", "directory for the unit, or for the script of --init instead of /etc/init.d")
+	f.StringVar(&o.DataDir, "data-dir", "", "data directory of the agent (default: redflag-agent in /var/lib, on Windows beside agent.yaml)")
+	f.BoolVar(&o.System, "system", false, "allow the agent to change the whole system: packages, scripts, reboots")
+	f.BoolVar(&o.NoStart, "no-start", false, "only write the service")
+	f.StringSliceVar(&cfg.Nodes, "node", nil, "mesh host:port of a node to enrol with; may be repeated")
+	f.StringVar(&cfg.Region, "region", "", "region of this machine; needs --node")
+	f.StringVar(&cfg.ID, "id", "", "ID of this agent in the cluster; needs --node (default: the host name)")
+	f.StringVar(&cfg.Token, "token", "", "registration token; needs --node")
 	return cmd
 }
 
-// agentConfig is the configuration file that the unit names.
-const agentConfig = "/etc/redflag/agent.yaml"
-
-// writeUnits writes units that run this binary. The keys of units are paths below
-// dir, its values names in package packaging.
-func writeUnits(dir string, units map[string]string) error {
-	exe, err := os.Executable()
+func installService(cmd *cobra.Command, o service.Options) error {
+	result, err := service.Install(cmd.Context(), o)
 	if err != nil {
-		return fmt.Errorf("find own binary: %w", err)
+		return err
 	}
-	for path, name := range units {
-		unit, err := packaging.Unit(name, exe)
-		if err != nil {
-			return err
-		}
-		path = filepath.Join(dir, path)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return err
-		}
-		if err := durable.WriteFile(path, []byte(unit), fs.FileMode(0o644)); err != nil {
-			return err
-		}
-	}
+	// This fails under Windows Installer, which gives its programs no output.
+	fmt.Fprintf(cmd.OutOrStdout(), "%s\n  next: %s\n", result.Done, result.Next)
 	return nil
+}
+
+// newAgentRunService is the hidden command that Windows starts as the service.
+func newAgentRunService() *cobra.Command {
+	return &cobra.Command{
+		Use:     "run-service",
+		Short:   "Run the agent for the service control manager of Windows",
+		Example: "  redflag agent run-service",
+		Args:    exactArgs(),
+		Hidden:  true,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return service.Run(cmd.Context()) },
+	}
 }

@@ -1,0 +1,43 @@
+package service
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestFiles has the program that reads each kind of file check it. The tests of make test-platforms
+// run the scripts.
+func TestFiles(t *testing.T) {
+	for manager, check := range map[string][]string{"systemd": {"systemd-analyze", "verify", "--man=no"}, "openrc": {"sh", "-n"}, "script": {"sh", "-n"}} {
+		t.Run(manager, func(t *testing.T) {
+			dir := t.TempDir()
+			_, err := Install(t.Context(), Options{Init: manager, Dir: dir, DataDir: "/data/redflag", NoStart: true})
+			require.NoError(t, err)
+			files, _ := filepath.Glob(filepath.Join(dir, Name+"*"))
+			require.Len(t, files, 1)
+			text, err := os.ReadFile(files[0])
+			require.NoError(t, err)
+			require.Contains(t, string(text), "/data/redflag")
+			require.NotRegexp(t, "/var/lib|StateDirectory|/usr/bin/redflag", string(text))
+			if !onPath(check[0]) {
+				t.Skip(check[0] + " is not on this machine")
+			}
+			output, err := exec.Command(check[0], append(check[1:], files[0])...).CombinedOutput()
+			require.Empty(t, string(output))
+			require.NoError(t, err)
+		})
+	}
+}
+
+func TestRefusedOptions(t *testing.T) {
+	for _, o := range []Options{{Init: "runit"}, {Init: "script", DataDir: "data"}, {Init: "openrc", DataDir: "/my data"}} {
+		o.Dir, o.NoStart = t.TempDir(), true
+		_, err := Install(t.Context(), o)
+		require.Error(t, err)
+		require.NoFileExists(t, filepath.Join(o.Dir, Name))
+	}
+}

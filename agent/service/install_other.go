@@ -1,0 +1,198 @@
+//go:build !windows
+
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/durable"
+	"redflag/packaging"
+)
+
+const (
+	configDirMode = 0o755
+	configMode    = 0o600 // the file can contain a token
+)
+
+// ConfigFile returns the path of the service's configuration.
+func ConfigFile() string { return "/etc/redflag/agent.yaml" }
+
+// plan is how one service manager gets the service.
+type plan struct {
+	path, source string // of the unit or script; source is a name in package packaging
+	mode         fs.FileMode
+	enable       [][]string // the commands that start the service with each boot
+	start        []string
+	logs         string // the command that shows its log
+}
+
+// plainPath matches the paths that need no quoting in a unit or a script.
+var plainPath = regexp.MustCompile(`^/[\pL\pN_./+@:,=~-]+$`)
+
+// Install makes this binary a service, and starts it.
+func Install(ctx context.Context, o Options) (Result, error) {
+	if runtime.GOOS != "linux" {
+		return Result{}, api.Errorf(api.CodeInvalid, "RedFlag cannot install a service on %s", runtime.GOOS).
+			WithHint("configure the system's own service manager to run: redflag agent")
+	}
+	o.DataDir = cmp.Or(o.DataDir, DefaultDataDir)
+	p, err := planFor(cmp.Or(o.Init, detect()), o.Dir)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := p.write(ctx, o); err != nil {
+		return Result{}, err
+	}
+	if err := configure(o.Config); err != nil {
+		return Result{}, err
+	}
+	if o.NoStart {
+		return Result{"wrote " + p.path, shellLine(append(p.enable, p.start)...)}, nil
+	}
+	if o.System || len(o.Config) > 0 { // an agent that runs does not have them yet
+		p.start[slices.Index(p.start, "start")] = "restart"
+	}
+	return p.activate(ctx)
+}
+
+// detect prefers the service manager that runs to one that is only installed, as in the root of
+// an image that is being built.
+func detect() string {
+	switch {
+	case exists("/run/systemd/system"):
+		return "systemd"
+	case onPath("openrc-run"):
+		return "openrc"
+	case onPath("systemctl"):
+		return "systemd"
+	default:
+		return "script"
+	}
+}
+
+func planFor(init, dir string) (plan, error) {
+	const syslog = "look for " + Name + " in the system's log"
+	script := filepath.Join(cmp.Or(dir, "/etc/init.d"), Name)
+	switch init {
+	case "systemd":
+		return plan{
+			path: filepath.Join(cmp.Or(dir, "/etc/systemd/system"), packaging.AgentUnit), source: packaging.AgentUnit, mode: 0o644,
+			enable: [][]string{{"systemctl", "daemon-reload"}, {"systemctl", "enable", Name}},
+			start:  []string{"systemctl", "start", Name}, logs: "journalctl -u " + Name,
+		}, nil
+	case "openrc":
+		return plan{
+			path: script, source: packaging.AgentOpenRC, mode: 0o755,
+			enable: [][]string{{"rc-update", "add", Name, "default"}}, start: []string{"rc-service", Name, "start"}, logs: syslog,
+		}, nil
+	case "script":
+		p := plan{path: script, source: packaging.AgentInit, mode: 0o755, start: []string{script, "start"}, logs: syslog}
+		if onPath("update-rc.d") {
+			p.enable = [][]string{{"update-rc.d", Name, "defaults"}}
+		} else if rcS, _ := os.ReadFile("/etc/init.d/rcS"); strings.Contains(string(rcS), "/etc/init.d/S") { // as in Buildroot
+			p.enable = [][]string{{"ln", "-sf", script, "/etc/init.d/S90" + Name}}
+		}
+		return p, nil
+	default:
+		return plan{}, api.Errorf(api.CodeInvalid, "the service manager %.40q is not known", init).WithHint("use --init systemd, openrc or script")
+	}
+}
+
+// write writes the unit or the script for this binary.
+func (p plan) write(ctx context.Context, o Options) error {
+	binary, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find own binary: %w", err)
+	}
+	for _, path := range []string{binary, o.DataDir} {
+		if !plainPath.MatchString(path) {
+			return api.Errorf(api.CodeInvalid, "a service cannot use the path %q", path).WithHint("use an absolute path without spaces and special characters")
+		}
+	}
+	files := map[string]string{p.path: p.source}
+	if o.KeepUnit && run(ctx, []string{"systemctl", "cat", Name}) == nil {
+		delete(files, p.path)
+	}
+	if o.System && p.source == packaging.AgentUnit {
+		files[filepath.Join(p.path+".d", "system.conf")] = packaging.AgentSystem
+	}
+	for path, source := range files {
+		text, err := packaging.Unit(source, binary)
+		if err != nil {
+			return err
+		}
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+		if err := durable.WriteFile(path, []byte(withDataDir(text, o.DataDir)), p.mode); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withDataDir moves the data directory of a unit or a script. systemd's StateDirectory is always
+// in /var/lib, which may be read-only.
+func withDataDir(text, dir string) string {
+	if dir == DefaultDataDir {
+		return text
+	}
+	return strings.NewReplacer(DefaultDataDir, dir,
+		"[Unit]\n", "[Unit]\nRequiresMountsFor="+dir+"\n",
+		"StateDirectory="+Name, "ExecStartPre=+mkdir -p "+dir+"\nReadWritePaths=-"+dir,
+	).Replace(text)
+}
+
+// activate enables the service, and starts it if it has a configuration.
+func (p plan) activate(ctx context.Context) (Result, error) {
+	if err := run(ctx, p.enable...); err != nil {
+		return Result{}, err
+	}
+	if !exists(ConfigFile()) {
+		return Result{}, api.Errorf(api.CodeConflict, "the service %s is installed but not running: %s does not exist", Name, ConfigFile()).
+			WithHint("run this command again with --node, --region and --token; or create the file (see docs/operations/deployment.md), then: %s", shellLine(p.start))
+	}
+	next := p.logs
+	if len(p.enable) == 0 {
+		next = "have the machine run this with each boot: " + shellLine(p.start)
+	}
+	return Result{"the agent is running as " + filepath.Base(p.path), next}, run(ctx, p.start)
+}
+
+func run(ctx context.Context, commands ...[]string) error {
+	for _, argv := range commands {
+		if output, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", shellLine(argv), err, output)
+		}
+	}
+	return nil
+}
+
+func shellLine(commands ...[]string) string {
+	var lines []string
+	for _, argv := range commands {
+		lines = append(lines, strings.Join(argv, " "))
+	}
+	return strings.Join(lines, " && ")
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func onPath(program string) bool {
+	_, err := exec.LookPath(program)
+	return err == nil
+}

@@ -1,0 +1,71 @@
+// Package service makes the agent a service of its machine: with systemd, OpenRC, an init script,
+// or the service control manager of Windows.
+//
+// It owns the places of the service's files. It must never run the agent's own work.
+package service
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+
+	"go.yaml.in/yaml/v4"
+
+	"redflag/durable"
+)
+
+// Name is the name of the service on every system.
+const Name = "redflag-agent"
+
+// DefaultDataDir is the data directory of the service on Linux.
+const DefaultDataDir = "/var/lib/redflag-agent"
+
+// maxConfig limits the size of the configuration file, in bytes.
+const maxConfig = 1 << 20
+
+// Options describe the service. Empty fields have defaults.
+type Options struct {
+	// Init is the service manager on Linux: systemd, openrc or script. Dir is the folder for its
+	// unit or script.
+	Init, Dir string
+	DataDir   string
+	// System lifts the sandbox of systemd. Other service managers have none.
+	System bool
+	// KeepUnit leaves a unit in force that systemd has already, such as that of the package.
+	KeepUnit bool
+	// NoStart only writes the service.
+	NoStart bool
+	// Config has flags of the agent to set in its configuration file.
+	Config map[string]any
+}
+
+// Result says what Install has done, and which command a user runs next.
+type Result struct{ Done, Next string }
+
+// configure sets flags in the configuration file, and keeps its other flags.
+func configure(flags map[string]any) error {
+	if len(flags) == 0 {
+		return nil
+	}
+	path := ConfigFile()
+	if err := durable.MkdirAll(filepath.Dir(path), configDirMode); err != nil {
+		return err
+	}
+	var found map[string]any
+	text, err := durable.ReadFile(path, maxConfig)
+	if len(text) > 0 {
+		err = yaml.Unmarshal(text, &found)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	all := map[string]any{}
+	maps.Copy(all, found)
+	maps.Copy(all, flags)
+	if text, err = yaml.Marshal(all); err != nil {
+		return err
+	}
+	return durable.WriteFile(path, text, configMode)
+}
