@@ -74,6 +74,15 @@ test-dashboard: dashboard build ## Test the dashboard with chromium and a real c
 	go test -vet=off ./$(DASHBOARD)
 	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1) go test -vet=off -count=1 -timeout 10m ./e2e -run TestDashboard
 
+.PHONY: platforms test-platforms
+# Tests replace the version in the file, instead of linking a second binary.
+platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
+	GOOS=windows GOARCH=amd64 go build -ldflags '-s -w -X main.version=1.0.0-platforms' -o bin/platforms/redflag.exe ./cmd/redflag
+	GOOS=linux GOARCH=arm GOARM=7 go build -ldflags '$(LDFLAGS)' -o bin/platforms/redflag-arm ./cmd/redflag
+
+test-platforms: build platforms ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
+	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms go test -vet=off -count=1 -v ./e2e -run '^TestPlatform'
+
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint
 
@@ -151,6 +160,7 @@ FUZZ_CI := repomd:FuzzParseIndex:100000 repomd:FuzzPackages:20000 sources:FuzzRe
   trust/pki:FuzzParseRegistrationToken:100000 trust/pki:FuzzSign:100000 \
   trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 notify:FuzzMail:5000 \
   agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
+  agent/install/slots:FuzzOutput:20000 \
   publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.
@@ -170,7 +180,7 @@ package: pages $(GOBIN)/nfpm ## Build what a release has for this machine's arch
 release: $(PAGES) $(GOBIN)/nfpm ## Build a release for all platforms in dist/ (VERSION=1.2.3)
 	@echo '$(VERSION)' | grep -qE '^[0-9]+\.[0-9]+\.[0-9]+$$' || { echo "Name the version: make release VERSION=1.2.3"; exit 2; }
 	@test -z "$$(git status --porcelain)" || { echo "A release is built from a commit: commit or stash your changes first."; exit 1; }
-	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) linux/amd64 linux/arm64 darwin/arm64 windows/amd64
+	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) linux/amd64 linux/arm64 linux/arm linux/riscv64 darwin/arm64 windows/amd64
 
 # The tests that compare the product with released versions record it instead.
 record-release: build ## Record what a version offers and stores, for later ones to keep (VERSION=1.2.3)
@@ -193,7 +203,7 @@ module-path: ## Give the Go module the path under which it is published (MODULE=
 	@packaging/module-path.sh '$(MODULE)'
 
 cross: ## Check that the binary compiles for the other platforms of agents
-	go run ./packaging/platforms windows/amd64 darwin/arm64 linux/arm64
+	go run ./packaging/platforms windows/amd64 darwin/arm64 linux/arm64 linux/riscv64
 
 clean: ## Remove all build results
 	rm -rf bin dist .bin $(DASHBOARD)/dist/* $(DASHBOARD)/node_modules

@@ -35,6 +35,12 @@ func TestPayloadMemory(t *testing.T) {
 	} else if testing.Short() {
 		t.Skip("a large payload takes a while")
 	}
+	measureMemory(t, mib)
+}
+
+// measureMemory installs a payload, and requires that agent and node stay within their peaks.
+func measureMemory(t *testing.T, mib int64) {
+	t.Helper()
 	m := newMesh(t)
 	agent := m.agent("a1", "eu", m.found())
 	file := m.path("app.bin")
