@@ -20,8 +20,9 @@ const (
 	gather = 250 * time.Millisecond
 	// retryAfter is the pause after a failure.
 	retryAfter = 5 * time.Second
-	// lastTime bounds Record.At, so that a later record is always possible.
-	lastTime = 1 << 60
+	// maxAhead is how far Record.At may be in the future. The bound moves, so that a later record
+	// is always possible.
+	maxAhead = 24 * time.Hour
 )
 
 // Copier fetches the records of all other nodes, and serves those of this node. Nodes pass on
@@ -151,7 +152,8 @@ func (c *Copier) fetch(ctx context.Context, client *api.Client, listed []Record)
 			return errors.New("the node does not send the records that it has listed")
 		}
 		keys = keys[len(records):]
-		records = slices.DeleteFunc(records, func(r Record) bool { return len(r.Value) == 0 || len(r.Value) > maxValue || r.At > lastTime })
+		latest := time.Now().Add(maxAhead).UnixMicro()
+		records = slices.DeleteFunc(records, func(r Record) bool { return len(r.Value) == 0 || len(r.Value) > maxValue || r.At > latest })
 		if err := c.store.merge(ctx, records); err != nil {
 			return err
 		}
