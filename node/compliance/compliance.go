@@ -25,6 +25,7 @@ import (
 )
 
 const (
+	maxReaders  = 2
 	defaultDays = 90
 	maxDays     = int(observed.Retention / (day * time.Second))
 )
@@ -43,6 +44,20 @@ type Compliance struct {
 	Logger   hclog.Logger
 
 	approved sync.Map // keys of the approvals that are stored
+
+	once    sync.Once
+	readers chan struct{} // one element for each request that reads the history
+}
+
+// awaitTurn waits until fewer than maxReaders requests read the history. The caller calls done.
+func (c *Compliance) awaitTurn(ctx context.Context) (done func(), err error) {
+	c.once.Do(func() { c.readers = make(chan struct{}, maxReaders) })
+	select {
+	case c.readers <- struct{}{}:
+		return func() { <-c.readers }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // Routes returns the routes of this package.
@@ -65,6 +80,11 @@ func (c *Compliance) Show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	done, err := c.awaitTurn(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	machines, err := c.machines(r.Context(), q)
 	return summarize(q, machines), err
 }

@@ -2,6 +2,7 @@ package compliance
 
 import (
 	"encoding/csv"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -109,4 +110,21 @@ func TestExpire(t *testing.T) {
 	h = after(maxDays + 1)
 	require.Empty(t, h.closed)
 	require.Empty(t, h.standings)
+}
+
+func TestScansWithoutAnAnswerDoNotPileUp(t *testing.T) {
+	t.Parallel()
+	var s standing
+	for date := 1; date <= 4; date++ {
+		sc := found(date, "", "")
+		sc.answered = false
+		for i := range api.MaxUpdates {
+			sc.offers = append(sc.offers, offer{fix{Name: strconv.Itoa(date*api.MaxUpdates + i)}, true, on(date)})
+		}
+		s, _ = s.advance(sc, sc.at)
+	}
+	m := machine{Agent: &api.Agent{}, gaps: s.Open}
+	_, packages, since := m.at(on(5), 1)
+	require.Equal(t, maxOpen, packages)
+	require.Equal(t, on(1), since)
 }

@@ -41,9 +41,9 @@ func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error
 				h.standings[strings.TrimPrefix(r.Key, keyStanding)] = s
 			}
 		}),
-		c.Store.Each(ctx, keyClosed, func(r observed.Record) {
+		c.Store.EachSince(ctx, keyClosed, since, func(r observed.Record) {
 			var byAgent map[string][]gap
-			if !r.Time().Before(since) && r.Decode(&byAgent) {
+			if r.Decode(&byAgent) {
 				for agent, gaps := range byAgent {
 					h.addClosed(agent, gaps)
 				}

@@ -48,6 +48,11 @@ func (c *Compliance) Report(r *http.Request) (any, error) {
 	if write == nil {
 		return nil, api.Errorf(api.CodeInvalid, "%.40q is not a format of the report", format).WithHint("use html or csv")
 	}
+	done, err := c.awaitTurn(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	rep, err := c.report(r.Context(), q)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,10 @@ const (
 	scanLife = 8 * day
 )
 
+// maxOpen is the number of missing fixes that are kept for one machine. It is more than one scan
+// has, and fits into one record.
+const maxOpen = api.MaxUpdates * 3 / 2
+
 // fix is a security update that a machine lacks or has lacked.
 type fix struct {
 	Name      string `cbor:"1,keyasint"`
@@ -105,7 +109,20 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 			next.Open = addFix(next.Open, o.fix, min(now, max(o.since, s.Seen)), 0)
 		}
 	}
+	next.Open = oldestFixes(next.Open, maxOpen)
 	return next, closed
+}
+
+// oldestFixes cuts sorted gaps after n fixes. The oldest decide whether a machine is overdue.
+func oldestFixes(gaps []gap, n int) []gap {
+	for i, g := range gaps {
+		if len(g.fixes) >= n {
+			gaps[i].fixes = g.fixes[:n]
+			return gaps[:i+1]
+		}
+		n -= len(g.fixes)
+	}
+	return gaps
 }
 
 // endedBy returns the fix with the version that the machine has now, "" if it has removed the

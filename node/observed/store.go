@@ -173,6 +173,12 @@ func (s *Store) Each(ctx context.Context, prefix string, f func(Record)) error {
 	return s.query(ctx, f, `SELECT seq, key, at, value FROM records WHERE key >= ? AND key < ? ORDER BY key`, prefix, prefix+"\x7f")
 }
 
+// EachSince is Each without the records that were written before a time.
+func (s *Store) EachSince(ctx context.Context, prefix string, since time.Time, f func(Record)) error {
+	return s.query(ctx, f, `SELECT seq, key, at, value FROM records WHERE key >= ? AND key < ? AND at >= ? ORDER BY key`,
+		prefix, prefix+"\x7f", since.UnixMicro())
+}
+
 // Expire deletes the records with a prefix that were written before a time, unless keep wants them;
 // keep may be nil. Every node does that for itself.
 func (s *Store) Expire(ctx context.Context, prefix string, before time.Time, keep func(key string) bool) error {
