@@ -7,6 +7,8 @@ import (
 	"io"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"redflag/api"
 	"redflag/sources/changelog"
 )
@@ -20,7 +22,7 @@ const (
 	// Scans are claims, and must not displace the mirror's contents: a node fetches at most this
 	// part of its quota a day for changelogs.
 	shareOfQuota  = 4
-	minutesPerDay = 24 * 60
+	secondsPerDay = 24 * 60 * 60
 	// maxLinks is the number of links to other packages that are followed.
 	maxLinks = 3
 )
@@ -92,9 +94,7 @@ func (p *pass) open(ctx context.Context, c api.Content, anySize bool, read func(
 		if err := p.mayFetch(c, anySize); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(ctx, fetchTime)
-		defer cancel()
-		if err := p.Mirror.Keep(ctx, c); err != nil {
+		if err := p.fetch(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -104,6 +104,20 @@ func (p *pass) open(ctx context.Context, c api.Content, anySize bool, read func(
 	}
 	defer r.Close()
 	return read(interruptible{r, ctx.Err})
+}
+
+// fetch gets a file, and charges the day's volume. A failure costs no more than the mirror has
+// received meanwhile. After a timeout the mirror continues, so the whole file counts.
+func (p *pass) fetch(ctx context.Context, c api.Content) error {
+	ctx, cancel := context.WithTimeout(ctx, fetchTime)
+	defer cancel()
+	cost, before := c.Size, p.Mirror.Received()
+	err := p.Mirror.Keep(ctx, c)
+	if err != nil && ctx.Err() == nil {
+		cost = min(cost, p.Mirror.Received()-before)
+	}
+	p.volume.ReserveN(time.Now(), int(cost))
+	return err
 }
 
 func (p *pass) mayFetch(c api.Content, anySize bool) error {
@@ -117,7 +131,10 @@ func (p *pass) mayFetch(c api.Content, anySize bool) error {
 		return errLarge
 	}
 	share := int(p.Replica.Settings().Bytes(api.SettingNodeMirror) / shareOfQuota)
-	if !p.volume.AllowN("", time.Now(), int(c.Size), share/minutesPerDay, share) {
+	if p.volume == nil || p.volume.Burst() != share {
+		p.volume = rate.NewLimiter(rate.Limit(share)/secondsPerDay, share)
+	}
+	if p.volume.Tokens() < float64(c.Size) {
 		return errVolume
 	}
 	return nil

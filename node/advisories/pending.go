@@ -14,6 +14,14 @@ import (
 // maxIndexes is the number of repositories in which a node looks for one RPM package.
 const maxIndexes = 64
 
+// claim identifies an update. It includes the size, because a false one makes the fetch fail.
+type claim struct {
+	id   string
+	size int64
+}
+
+func (u *update) claim() claim { return claim{u.id, u.Size} }
+
 // update is an update that machines lack.
 type update struct {
 	api.PackageUpdate
@@ -31,7 +39,7 @@ func pending(st *state.Machine) []*update {
 		region  string
 		indexes *api.PackageIndex // machines with the same system and sources share them
 	}
-	found, seen := map[string]*update{}, map[source]bool{}
+	found, seen := map[claim]*update{}, map[source]bool{}
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
 		a, _, _ := st.Member(agent)
 		from := source{region: a.Region}
@@ -44,13 +52,16 @@ func pending(st *state.Machine) []*update {
 			}
 			seen[from] = true
 			id := ID(inv, &p.PackageUpdate)
-			if found[id] == nil {
-				found[id] = &update{PackageUpdate: p.PackageUpdate, id: id, kind: pkgversion.KindOf(inv.Manager)}
+			if id == "" {
+				continue
 			}
-			found[id].add(a.Region, inv, p)
+			key := claim{id, p.Size}
+			if found[key] == nil {
+				found[key] = &update{PackageUpdate: p.PackageUpdate, id: id, kind: pkgversion.KindOf(inv.Manager)}
+			}
+			found[key].add(a.Region, inv, p)
 		}
 	})
-	delete(found, "")
 	return slices.SortedFunc(maps.Values(found), func(a, b *update) int {
 		return cmp.Or(cmp.Compare(web.Btoi(b.Security), web.Btoi(a.Security)), cmp.Compare(a.Size, b.Size), cmp.Compare(a.id, b.id))
 	})

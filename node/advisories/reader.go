@@ -9,13 +9,14 @@ import (
 	"unicode"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
 
 	"redflag/api"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
 	"redflag/node/observed"
 	"redflag/node/replica"
-	"redflag/node/web"
+	"redflag/sources/changelog"
 	"redflag/telemetry"
 )
 
@@ -35,9 +36,9 @@ type Reader struct {
 	Mirror     *mirror.Mirror
 	Logger     hclog.Logger
 
-	tries    map[string]*try // by ID
-	settings string          // those under which the tries were made
-	volume   web.Sources     // bytes fetched
+	tries    map[claim]*try
+	settings string        // those under which the tries were made
+	volume   *rate.Limiter // bytes fetched
 }
 
 // try is the progress of this node with one update.
@@ -64,9 +65,14 @@ func (rd *Reader) readDue(ctx context.Context, all []*update) error {
 	if err != nil {
 		return err
 	}
-	p := newPass(rd, all, due)
+	p, tried := newPass(rd, all, due), map[string]bool{}
 	for _, u := range due {
-		t := rd.tries[u.id]
+		t := rd.tries[u.claim()]
+		if tried[u.id] { // with another size, and the mirror remembers a failure for a moment
+			t.next = time.Now().Add(firstPause / 2)
+			continue
+		}
+		tried[u.id] = true
 		t.pause = min(max(firstPause, 2*t.pause), lastPause)
 		t.next = time.Now().Add(t.pause)
 		log, err := p.read(ctx, u)
@@ -76,7 +82,7 @@ func (rd *Reader) readDue(ctx context.Context, all []*update) error {
 		case err != nil:
 			err = rd.noteProblem(ctx, u, err)
 		default:
-			err = rd.Advisories.store.Put(ctx, observed.Entry{Key: keyLog + u.id, Value: log})
+			err = rd.noteLog(ctx, u, log)
 		}
 		if err != nil {
 			return err
@@ -91,13 +97,13 @@ func (rd *Reader) due(ctx context.Context, all []*update) (due []*update, err er
 	if settings := rd.Advisories.settingsOf(rd.Replica.Region); settings != rd.settings {
 		before, rd.settings = nil, settings
 	}
-	rd.tries = map[string]*try{}
+	rd.tries = map[claim]*try{}
 	for _, u := range all {
-		t := before[u.id]
+		t := before[u.claim()]
 		if t == nil {
 			t = &try{next: time.Now().Add(time.Duration(rd.place(u)) * turn)}
 		}
-		rd.tries[u.id] = t
+		rd.tries[u.claim()] = t
 		arrived := !t.here && rd.Mirror.Complete(u.file())
 		t.here = t.here || arrived
 		if t.done || u.New() || (time.Now().Before(t.next) && !arrived) {
@@ -107,7 +113,8 @@ func (rd *Reader) due(ctx context.Context, all []*update) (due []*update, err er
 		if err != nil {
 			return nil, err
 		}
-		if t.done = r.Key != ""; !t.done {
+		var log changelog.Log
+		if t.done = r.Decode(&log) && !log.Unread; !t.done {
 			due = append(due, u)
 		}
 	}
@@ -127,6 +134,14 @@ func (rd *Reader) place(u *update) int {
 		}
 	}
 	return max(0, slices.Index(append(first, later...), rd.Replica.ID))
+}
+
+// noteLog stores a log. One without its changelog replaces no other.
+func (rd *Reader) noteLog(ctx context.Context, u *update, log *changelog.Log) error {
+	if r, err := rd.Advisories.store.Get(ctx, keyLog+u.id); err != nil || (log.Unread && r.Key != "") {
+		return err
+	}
+	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyLog + u.id, Value: log})
 }
 
 // noteProblem stores why an update was not read, for the operators.

@@ -43,7 +43,8 @@ func (p *pass) readRPM(ctx context.Context, u *update) (*changelog.Log, error) {
 		}
 		err := p.open(ctx, file, u.Security, log.ReadRPM)
 		if len(log.Advisories) > 0 {
-			return log, nil // they are an answer without the changelog too
+			log.Unread = err != nil
+			return log, nil // they are a part of the answer without the changelog too
 		}
 		return log, err
 	}

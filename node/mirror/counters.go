@@ -28,6 +28,11 @@ func (c *counters) agents(u api.MirrorUsage) {
 	c.usage.Add(u)
 }
 
+// Received returns the bytes that the mirror has fetched since the node started.
+func (m *Mirror) Received() int64 {
+	return m.counters.fromOrigins.Load() + m.counters.fromRegions.Load() + m.counters.fromNodes.Load()
+}
+
 // maxLargest is the number of contents in a list of the largest.
 const maxLargest = 20
 

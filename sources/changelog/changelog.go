@@ -34,6 +34,8 @@ type Log struct {
 	Advisories    []Entry `cbor:"6,keyasint,omitempty"`
 	// Link names the package that has the changelog, if this one only has a link to it.
 	Link string `cbor:"7,keyasint,omitempty"`
+	// Unread says that the package could not be read, so that there are only Advisories.
+	Unread bool `cbor:"8,keyasint,omitempty"`
 
 	cves int // in all entries, while they are read
 }
@@ -67,6 +69,8 @@ func (l *Log) Since(installed string) (fixes api.Fixes) {
 	switch {
 	case strings.HasPrefix(l.Source, "linux-meta"):
 		found.Incomplete = "Ubuntu names the kernel's CVEs only in the new packages that this one installs"
+	case l.Unread:
+		found.Incomplete = "the nodes could read the advisories, but not the changelog"
 	case whole:
 	case len(l.Entries) > 0:
 		found.Incomplete = "the changelog does not reach back to the installed version"

@@ -146,3 +146,10 @@ func FuzzRPM(f *testing.F) {
 		}
 	})
 }
+
+func TestAdvisoriesOfAnUnreadPackageAreIncomplete(t *testing.T) {
+	log := Log{Kind: api.PackageRPM, Version: "2-1", Unread: true}
+	log.Advise("2-1", &repomd.Advisory{References: []string{"CVE-2026-0001"}})
+	require.Len(t, log.Since("1-1").CVEs, 1)
+	require.NotEmpty(t, log.Since("1-1").Incomplete)
+}
