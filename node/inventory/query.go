@@ -31,7 +31,7 @@ func queryOf(r *http.Request) (q *query, err error) {
 	v := r.URL.Query()
 	q = &query{
 		kind: api.PackageKind(v.Get("kind")), name: v.Get("name"), source: v.Get("source"),
-		version: v.Get("version"), below: v.Get("below"), after: v.Get("after"),
+		version: withoutV(v.Get("version")), below: withoutV(v.Get("below")), after: v.Get("after"),
 		found: map[api.Package]*api.PackageUse{}, selected: map[string][]*api.PackageUse{},
 	}
 	if q.selector, err = web.SelectorOf(r); err != nil {
@@ -90,7 +90,16 @@ func (q *query) matches(p api.Package) bool {
 }
 
 func (q *query) matchesVersion(kind api.PackageKind, version string) bool {
+	version = withoutV(version)
 	return (q.version == "" || pkgversion.Matches(version, q.version)) && (q.below == "" || pkgversion.Below(kind, version, q.below))
+}
+
+// withoutV returns 1.9.0 for v1.9.0, as many images and payloads write it.
+func withoutV(version string) string {
+	if len(version) > 1 && strings.EqualFold(version[:1], "v") && '0' <= version[1] && version[1] <= '9' {
+		return version[1:]
+	}
+	return version
 }
 
 // matchesImage finds docker.io/library/nginx:1.27 also by the name nginx, and takes both its tag
