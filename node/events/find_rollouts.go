@@ -20,6 +20,8 @@ const (
 	failingAfter = 5 * time.Minute
 	// windowGrace is the time that agents get to start after a maintenance window has opened.
 	windowGrace = 15 * time.Minute
+	// rolloutPage is the number of rollouts that are read while the state is locked.
+	rolloutPage = 50
 )
 
 // rolloutWatch finds the rollouts that people should know of.
@@ -63,7 +65,7 @@ func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now ti
 }
 
 func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, error) {
-	all := st.Rollouts()
+	all := allRollouts(st)
 	out, err := w.results.findFailed(st, all, now)
 	for i := range all {
 		r := &all[i]
@@ -81,6 +83,17 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 		}
 	}
 	return out, err
+}
+
+// allRollouts returns the rollouts, the newest first. The log is applied between two pages.
+func allRollouts(st *state.Machine) []api.Rollout {
+	all, next := st.RolloutsBefore(0, rolloutPage)
+	for next != 0 {
+		var page []api.Rollout
+		page, next = st.RolloutsBefore(next, rolloutPage)
+		all = append(all, page...)
+	}
+	return all
 }
 
 func ofRollout(kind api.EventKind, severity api.Severity, r *api.Rollout, count, of int) state.Finding {
