@@ -50,6 +50,7 @@ func run(cmd *exec.Cmd, input []byte) error {
 	var output tail
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &output, &output
 	cmd.WaitDelay = time.Second // sendmail may leave a child behind that delivers the mail
+	cancelWithChildren(cmd)
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("%w, output %q", err, oneLine(string(output)))
 	}

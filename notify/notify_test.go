@@ -3,6 +3,7 @@ package notify
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/mail"
@@ -57,7 +58,8 @@ func (p poller) poll(seq uint64, events ...api.FleetEvent) string {
 	})
 	require.NoError(p.t, err)
 	defer n.Close()
-	require.Equal(p.t, seq == 0, n.Poll(p.t.Context()) != nil)
+	err = n.Poll(p.t.Context())
+	require.Equal(p.t, seq == 0, err != nil && !errors.Is(err, errBehind), err)
 	b, err := os.ReadFile(got)
 	require.NoError(p.t, err)
 	return strings.Join(strings.Fields(string(b)), " ")
@@ -73,9 +75,24 @@ func TestFeedsThatGoBack(t *testing.T) {
 	info := api.FleetEvent{ID: 4, Seq: 45, State: api.EventResolved, Severity: api.SeverityInfo}
 	require.Equal(t, "2:open", p.poll(25, history, first))
 	require.Equal(t, "2:resolved 3:open", p.poll(45, history, event(2, 30, api.EventResolved), second, info))
-	require.Empty(t, p.poll(25, history, first), "a node that is behind")
+	require.Equal(t, "0:open", p.poll(25, history, first)+p.poll(25, history, first), "a node that is behind")
+	require.Equal(t, "0:resolved", p.poll(45, second))
 	require.Equal(t, "2:open 3:resolved", p.poll(1<<40, history, first), "a restored backup")
 	require.Empty(t, p.poll(1<<40, history, first))
+}
+
+func TestFeedThatStaysBehindIsFollowedAgain(t *testing.T) {
+	p, old, fresh := poller{t, t.TempDir()}, event(1, 10, api.EventOpen), event(2, 20, api.EventOpen)
+	require.Equal(t, "1:open", p.poll(1000, event(1, 1000, api.EventOpen)))
+	require.Equal(t, "0:open", p.poll(20, old, fresh)+p.poll(20, old, fresh))
+	files, err := filepath.Glob(filepath.Join(p.dir, "*.json"))
+	require.NoError(t, err)
+	rec := record{path: files[0]}
+	require.NoError(t, rec.load())
+	rec.BehindSince = rec.BehindSince.Add(-rewindAfter)
+	require.NoError(t, rec.save())
+	require.Equal(t, "2:open 0:resolved", p.poll(20, old, fresh))
+	require.Equal(t, "2:resolved", p.poll(30, old, event(2, 30, api.EventResolved)))
 }
 
 func TestUnreachableClusterIsAnEvent(t *testing.T) {

@@ -31,6 +31,8 @@ type record struct {
 	Unresolved map[string]api.FleetEvent `json:"unresolved"`
 	// FailingSince is the time of the first poll that failed after the last one that did not.
 	FailingSince time.Time `json:"failing_since,omitzero"`
+	// BehindSince is the time since which the feed has ended before Seq or Start.
+	BehindSince time.Time `json:"behind_since,omitzero"`
 
 	path  string
 	lock  *flock.Flock

@@ -11,6 +11,11 @@ import (
 	"redflag/api"
 )
 
+// rewindAfter is how long a node may be behind the record before its feed counts as the true one.
+const rewindAfter = 10 * time.Minute
+
+var errBehind = errors.New("the node's events end before those that were passed on: it is behind, or was restored from a backup")
+
 // relay passes events on to one destination.
 type relay struct {
 	cfg    *Config
@@ -29,6 +34,9 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 			return err
 		}
 		rec.Cluster, rec.Start, rec.Seq = unresolved.Cluster, unresolved.Seq, 0
+	}
+	if err := r.checkPosition(unresolved.Seq); err != nil {
+		return r.unreachable(ctx, err)
 	}
 	news, err := Read(ctx, c, rec.Seq, "", api.SeverityInfo)
 	if err != nil {
@@ -51,6 +59,24 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	rec.Seq = last
+	return nil
+}
+
+// checkPosition returns errBehind if the feed ends before the record does. When that has lasted
+// for rewindAfter, the record starts again at the end of the feed.
+func (r *relay) checkPosition(end uint64) error {
+	rec := r.record
+	if end < max(rec.Seq, rec.Start) {
+		if rec.BehindSince.IsZero() {
+			rec.BehindSince = time.Now().UTC()
+		}
+		if time.Since(rec.BehindSince) < rewindAfter {
+			return errBehind
+		}
+		r.cfg.Logger.Warn("the events have gone back, starting again", "to", r.to.Name(), "seq", end)
+		rec.Start, rec.Seq = min(rec.Start, end), min(rec.Seq, end)
+	}
+	rec.BehindSince = time.Time{}
 	return nil
 }
 

@@ -1,0 +1,8 @@
+//go:build !unix
+
+package notify
+
+import "os/exec"
+
+// cancelWithChildren does nothing without process groups: a timeout kills only the program.
+func cancelWithChildren(*exec.Cmd) {}
