@@ -63,11 +63,15 @@ type Progress struct {
 	all   *Fetches
 	ready chan struct{}
 	once  sync.Once
-	err   error // valid once ready is closed; nil if the content can be used
+	done  atomic.Int64 // bytes of this content
+	err   error        // valid once ready is closed; nil if the content can be used
 }
 
 // Add records that work was done: n bytes have arrived, for example.
-func (p *Progress) Add(n int64) { p.all.moved.Add(n) }
+func (p *Progress) Add(n int64) {
+	p.all.moved.Add(n)
+	p.done.Add(n)
+}
 
 // Settle ends the wait of all callers: with an error, or because the content can be used.
 // Only the first call has an effect.
@@ -88,7 +92,7 @@ func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
 		return api.ContentState{}, false
 	}
 	f.cfg.Store.Use(c.SHA256)
-	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength}, true
+	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength, Modified: f.cfg.Store.modified(c.SHA256)}, true
 }
 
 // Runs reports whether content is being fetched, or could not be fetched a moment ago.
@@ -121,7 +125,7 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 		return api.ContentState{}, api.Errorf(api.CodeUnavailable, "content %s was evicted", c.SHA256)
 	case <-timer.C:
 		// While this content waits for its turn, the others show that work is done.
-		return api.ContentState{Progress: f.moved.Load()}, nil
+		return api.ContentState{Progress: f.moved.Load(), Done: min(p.done.Load(), c.Size)}, nil
 	case <-ctx.Done():
 		return api.ContentState{}, ctx.Err()
 	}

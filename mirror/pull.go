@@ -28,7 +28,7 @@ var ErrStalled = errors.New("no progress with the content")
 
 // Await repeats a request for content until that is ready. It returns ErrStalled if the
 // other member makes no progress for patience.
-func Await(ctx context.Context, member *api.Client, c api.Content, patience time.Duration, progress func()) (api.ContentState, error) {
+func Await(ctx context.Context, member *api.Client, c api.Content, patience time.Duration, progress func(done int64)) (api.ContentState, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(patience, func() { cancel(ErrStalled) })
@@ -47,7 +47,7 @@ func Await(ctx context.Context, member *api.Client, c api.Content, patience time
 		if state.Progress != last {
 			last = state.Progress
 			watch.Reset(patience)
-			progress()
+			progress(state.Done)
 		}
 	}
 }
@@ -69,18 +69,22 @@ type Source struct {
 // Pull gets content from another member. Small content comes from the member itself, large
 // content from the swarm. The result counts the bytes by sender.
 func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progress) (api.Transfer, error) {
-	state, err := Await(ctx, from.Client, c, from.Patience, func() { p.Add(1) })
+	state, err := Await(ctx, from.Client, c, from.Patience, func(done int64) {
+		p.all.moved.Add(1)
+		p.done.Store(done / 2) // the way to the other member is the first half
+	})
 	if err != nil {
 		return api.Transfer{}, err
 	}
 	if state.InfoHash == "" {
-		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from.Client, c)
+		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from.Client, c, state.Modified)
 	}
 	item := ItemOf(c)
 	item.InfoHash, item.PieceLength = state.InfoHash, state.PieceLength
 	if err := s.AddShared(item); err != nil {
 		return api.Transfer{}, err
 	}
+	s.SetModified(c.SHA256, state.Modified)
 	if p.all.cfg.Early {
 		p.Settle(nil)
 	}
@@ -92,7 +96,7 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 }
 
 // download gets small content from another member.
-func (s *Store) download(ctx context.Context, member *api.Client, c api.Content) error {
+func (s *Store) download(ctx context.Context, member *api.Client, c api.Content, modified time.Time) error {
 	path := PathContents + "/" + c.SHA256
 	if c.Restricted() {
 		path += "?origin=" + url.QueryEscape(c.Origins[0])
@@ -107,6 +111,7 @@ func (s *Store) download(ctx context.Context, member *api.Client, c api.Content)
 	if err := os.WriteFile(s.Partial(c.SHA256), b, 0o600); err != nil {
 		return fmt.Errorf("write content: %w", err)
 	}
+	s.SetModified(c.SHA256, modified)
 	return s.AddFile(s.Partial(c.SHA256), ItemOf(c))
 }
 
@@ -120,9 +125,11 @@ func (s *Store) join(ctx context.Context, from Source, item Item, p *Progress) (
 	defer cancel(nil)
 	done, watch := int64(0), time.AfterFunc(from.Patience, func() { cancel(ErrStalled) })
 	defer watch.Stop()
+	before := p.done.Load()
 	got, err := s.cfg.Swarm.Fetch(ctx, spec, func(t api.Transfer) {
 		if t.Done > done {
-			p.Add(t.Done - done)
+			p.all.moved.Add(t.Done - done)
+			p.done.Store(before + int64(float64(item.Size-before)*float64(t.Done)/float64(item.Size)))
 			done = t.Done
 			watch.Reset(from.Patience)
 		} else if from.Awaits != nil && from.Awaits(item.InfoHash) {

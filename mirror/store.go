@@ -296,7 +296,8 @@ func (s *Store) Remove(sha256 string) error {
 	if item == nil {
 		return nil
 	}
-	if item.InfoHash != "" { // the record goes last, so that a crash leaves no payload without one
+	_ = os.Remove(s.path(sha256 + modifiedSuffix)) // not all have one
+	if item.InfoHash != "" {                       // the record goes last, so that a crash leaves no payload without one
 		if err := s.cfg.Swarm.Remove(item.InfoHash); err != nil {
 			return fmt.Errorf("remove content from swarm: %w", err)
 		}

@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -74,10 +75,32 @@ func (a *Agent) Limit(ctx context.Context) (limit api.Rate, err error) {
 	return limit, nil
 }
 
+// Slow lowers the download limit of the machine until ctx or this process ends.
+func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, a.client.Servers[0]+PathLimit+"?bits="+strconv.FormatInt(int64(to), 10), nil)
+	if err != nil {
+		return err
+	}
+	resp, err := a.client.HTTP.Do(req) //nolint:bodyclose // the limit holds while it is open
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = resp.Body.Close() })
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("the agent answers %s", resp.Status)
+	}
+	return nil
+}
+
 // Get copies content to a file that everybody may read, and calls progress with the number
-// of bytes copied so far. The file at path does not change until the content is complete.
+// of bytes that have reached this machine, while it waits for more. The file at path does not change
+// until the content is complete, and then has the time of the origin's file.
 func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress func(done int64)) error {
-	_, err := mirror.Await(ctx, a.client, c, patience, func() {})
+	state, err := mirror.Await(ctx, a.client, c, patience, func(done int64) {
+		if done > 0 {
+			progress(min(done, c.Size-1))
+		}
+	})
 	if err != nil && strings.Contains(err.Error(), mirror.ErrNoRoom.Error()) { // the agent answers with a text
 		return api.Failf(api.ErrorDisk, "%w", err)
 	}
@@ -101,7 +124,10 @@ func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress fu
 		if size != c.Size {
 			return fmt.Errorf("the agent sends %d bytes of %d", size, c.Size)
 		}
-		return save(path, body, size, func(done int64) { watch.Reset(patience); progress(done) })
+		if err := save(path, body, size, func(int64) { watch.Reset(patience) }); err != nil || state.Modified.After(time.Now()) {
+			return err
+		}
+		return asOwner(filepath.Dir(path), func() error { return os.Chtimes(path, state.Modified, state.Modified) }) // zero changes nothing
 	})
 }
 

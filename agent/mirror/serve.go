@@ -53,6 +53,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	mux.HandleFunc("POST "+mirror.PathContents, m.request)
 	mux.HandleFunc("GET "+mirror.PathContents+"/{sha256}", m.data)
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
+	mux.HandleFunc("POST "+local.PathLimit, m.slow)
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		ErrorLog: m.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
@@ -88,6 +89,20 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 		m.count(api.MirrorUsage{Refused: 1})
 	}
 	answer(w, state, err)
+}
+
+// slow applies the download limit of a package manager for as long as that keeps its request open.
+func (m *Mirror) slow(w http.ResponseWriter, r *http.Request) {
+	bits, err := strconv.ParseInt(r.URL.Query().Get("bits"), 10, 64)
+	if err != nil || bits <= 0 {
+		answer(w, nil, api.Errorf(api.CodeInvalid, "the limit is not a number of bits per second"))
+		return
+	}
+	release := m.cfg.Limits.Slow(api.Rate(bits))
+	defer release()
+	if http.NewResponseController(w).Flush() == nil {
+		<-r.Context().Done()
+	}
 }
 
 // data sends content to a local package manager. The sender verifies it while it reads, and

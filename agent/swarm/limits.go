@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,8 @@ type Limits struct {
 	shareEnds time.Time
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
 	otherTraffic yield.Caps
+	// slowed has the download limits of package managers that run now.
+	slowed []api.Rate
 }
 
 // scheduleTick is how often the schedule is checked.
@@ -79,10 +82,28 @@ func (l *Limits) refresh(now time.Time) {
 	siteDown, siteUp := all.SiteCaps(now)
 	down = down.Lower(l.siteShare(siteDown, l.share.Download, now))
 	up = up.Lower(l.siteShare(siteUp, l.share.Upload, now))
+	for _, rate := range l.slowed {
+		down = down.Lower(rate)
+	}
 	l.download.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(l.otherTraffic.Down))
 	l.upload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(l.otherTraffic.Up))
 	l.siteDownload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Down))
 	l.siteUpload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Up))
+}
+
+// Slow lowers the download limit until release is called.
+func (l *Limits) Slow(to api.Rate) (release func()) {
+	l.mu.Lock()
+	l.slowed = append(l.slowed, to)
+	l.mu.Unlock()
+	l.refresh(l.now())
+	return func() {
+		l.mu.Lock()
+		i := slices.Index(l.slowed, to)
+		l.slowed = slices.Delete(l.slowed, i, i+1)
+		l.mu.Unlock()
+		l.refresh(l.now())
+	}
 }
 
 // Download returns the current download limit.

@@ -22,6 +22,25 @@ func (m *Mirror) Latest(ctx context.Context, url string) (api.Content, error) {
 	return m.fromURL(ctx, url, func(int64, int64) {})
 }
 
+// maxWithoutLength bounds a file whose origin does not tell its size, in bytes.
+const maxWithoutLength = 16 << 20
+
+// withoutLength gets a file from an answer without a length. Servers that make their indexes on
+// request send these.
+func (m *Mirror) withoutLength(from *originReader) (api.Content, error) {
+	b, err := io.ReadAll(io.LimitReader(from.resp.Body, maxWithoutLength+1))
+	m.counters.fromOrigins.Add(int64(len(b)))
+	if err != nil {
+		return api.Content{}, api.Errorf(api.CodeUnavailable, "the origin closed the connection after %d bytes: %v", len(b), err)
+	}
+	if len(b) == 0 || len(b) > maxWithoutLength {
+		return api.Content{}, api.Errorf(api.CodeUnavailable, "%.200s is empty, or larger than %s and its origin does not tell the size", from.url, api.Bytes(maxWithoutLength))
+	}
+	c, err := m.Put(b)
+	c.Origins = []string{from.url}
+	return c, err
+}
+
 // Keep returns when all of a content is on this node. It fetches what is missing.
 func (m *Mirror) Keep(ctx context.Context, c api.Content) error {
 	for !m.Complete(c) {

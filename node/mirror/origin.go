@@ -132,6 +132,7 @@ type originReader struct {
 	url      string
 	at, size int64
 	tries    int
+	modified time.Time // as the origin says; zero if it does not
 	resp     *http.Response
 	cancel   context.CancelFunc
 	stall    *time.Timer // ends a connection that sends nothing
@@ -176,6 +177,7 @@ func (r *originReader) connect() error {
 		cancel()
 		return err
 	}
+	r.modified, _ = http.ParseTime(resp.Header.Get("Last-Modified"))
 	r.resp, r.cancel, r.stall = resp, cancel, time.AfterFunc(originStall, cancel)
 	return nil
 }
@@ -253,6 +255,7 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, origin string, p
 	if err := file.Sync(); err != nil {
 		return fmt.Errorf("write content: %w", err)
 	}
+	m.store.SetModified(c.SHA256, body.modified)
 	return m.keep(c, path, torrent)
 }
 
@@ -293,7 +296,7 @@ func (m *Mirror) fromURL(ctx context.Context, address string, progress func(size
 	}
 	size := body.resp.ContentLength
 	if size <= 0 {
-		return c, api.Errorf(api.CodeUnavailable, "the origin does not tell the size of %.200s", address)
+		return m.withoutLength(body)
 	}
 	sumOfURL := sha256.Sum256([]byte(address + rand.Text())) // until the content is known; callers may fetch one URL at once
 	key := hex.EncodeToString(sumOfURL[:])
@@ -321,5 +324,6 @@ func (m *Mirror) fromURL(ctx context.Context, address string, progress func(size
 	if m.has(c.SHA256) {
 		return c, os.Remove(path)
 	}
+	m.store.SetModified(c.SHA256, body.modified)
 	return c, m.keep(c, path, torrent)
 }

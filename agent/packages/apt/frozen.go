@@ -16,7 +16,10 @@ import (
 const maxRelease = 32 << 20
 
 // frozen has the indexes of a patch set, by the URL at which apt requests them.
-type frozen struct{ indexes map[string]api.Content }
+type frozen struct {
+	indexes map[string]api.Content
+	skipped map[string]bool // at the approval: nobody waits for these sources again
+}
 
 // readFrozen reads a patch set. Without a path there is none.
 func readFrozen(path string) (*frozen, error) {
@@ -32,7 +35,10 @@ func readFrozen(path string) (*frozen, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	out := &frozen{indexes: map[string]api.Content{}}
+	out := &frozen{indexes: map[string]api.Content{}, skipped: map[string]bool{}}
+	for _, s := range set.Skipped {
+		out.skipped[plainPath(s.URL)] = true
+	}
 	for _, i := range set.Indexes {
 		out.indexes[plainPath(i.Origins[0])] = i.Content
 		if i.Signature != nil {
@@ -50,7 +56,7 @@ func (m *method) serveIndex(ctx context.Context, msg Message) {
 	uri := msg.Get("URI")
 	c, ok := m.frozen.indexes[plainPath(uri)]
 	folder, inRelease := strings.CutSuffix(plainPath(uri), "/InRelease")
-	if _, detached := m.frozen.indexes[folder+"/Release"]; !ok && inRelease && !detached {
+	if _, detached := m.frozen.indexes[folder+"/Release"]; !ok && inRelease && !detached && !m.frozen.skipped[plainPath(uri)] {
 		m.unknown.Store(uri, msg)
 		_ = m.forward(msg)
 		return
@@ -67,9 +73,9 @@ func (m *method) answer(ctx context.Context, msg Message, c api.Content, ok bool
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		_ = m.tell(NewMessage(codeFailure, "URI Failure", Field{"URI", uri}, Field{"Message", err.Error()}))
+		m.fail(msg, err.Error())
 	default:
-		m.done(msg, c)
+		(&transfer{method: m, request: msg, size: c.Size}).done()
 	}
 }
 
@@ -127,7 +133,9 @@ func filesOf(index []byte) map[string]bool {
 		if !strings.HasPrefix(line, " ") {
 			break
 		}
-		files[strings.TrimSpace(line)] = true
+		if f := strings.Fields(line); len(f) == 3 && len(f[1]) > 2 { // empty lists are the same in all sources
+			files[strings.Join(f, " ")] = true
+		}
 	}
 	return files
 }

@@ -8,16 +8,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"redflag/agent/local"
 	"redflag/api"
 )
-
-const kibibyte = 1024
 
 // Config configures Run. Every field is required, except PatchSet.
 type Config struct {
@@ -44,10 +40,15 @@ type method struct {
 
 	limit func() api.Rate // of this machine; 0 for none
 
-	outMu sync.Mutex
-	ownMu sync.Mutex
-	own   io.WriteCloser
-	work  sync.WaitGroup
+	// The configuration of apt sets these. disabled says that an administrator forbids the scheme,
+	// and direct that the agent does not keep to apt's download limit.
+	disabled, direct bool
+
+	current sync.Mutex // held from the start of a file to its end, see transfer
+	outMu   sync.Mutex
+	ownMu   sync.Mutex
+	own     io.WriteCloser
+	work    sync.WaitGroup
 }
 
 // Run works for apt until that closes In or ctx ends. It starts apt's own transport, which
@@ -153,13 +154,17 @@ func (m *method) take(ctx context.Context) error {
 			return err
 		}
 		if msg.Code == codeConfigure {
-			msg = m.limited(ctx, msg)
+			msg = m.configure(ctx, msg)
+		}
+		if m.disabled && msg.Code == codeAcquire {
+			m.fail(msg, "The method '"+m.cfg.Scheme+"' is explicitly disabled via configuration.") // apt's own words
+			continue
 		}
 		if m.frozen != nil && msg.Code == codeAcquire && msg.Get("Expected-SHA256") == "" {
 			m.work.Go(func() { m.serveIndex(ctx, msg) })
 			continue
 		}
-		if c, ok := msg.content(); ok && !m.agent.Silent() {
+		if c, ok := msg.content(); ok && !m.direct && !m.agent.Silent() {
 			m.work.Go(func() { m.serve(ctx, msg, c) })
 			continue
 		}
@@ -167,36 +172,4 @@ func (m *method) take(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// serve answers a request with a file from the agent, or passes it on.
-func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
-	err := m.agent.Get(ctx, c, msg.Get("Filename"), func(int64) {})
-	if ctx.Err() != nil {
-		return
-	}
-	if err != nil {
-		// A failure here means that apt has gone, and then take ends too.
-		_ = m.forward(msg)
-		return
-	}
-	m.done(msg, c)
-}
-
-// done tells apt that a file is complete.
-func (m *method) done(msg Message, c api.Content) {
-	uri, size := Field{"URI", msg.Get("URI")}, Field{"Size", strconv.FormatInt(c.Size, 10)}
-	_ = m.tell(NewMessage(codeStart, "URI Start", uri, size))
-	_ = m.tell(NewMessage(codeDone, "URI Done", uri, Field{"Filename", msg.Get("Filename")}, size))
-}
-
-// limited adds the machine's download limit to the configuration of apt's own transport,
-// unless the configuration has one. The transports of the sources' schemes divide it.
-func (m *method) limited(ctx context.Context, msg Message) Message {
-	limit, key := m.limit(), "Acquire::"+m.cfg.Scheme+"::Dl-Limit"
-	if limit == 0 || strings.Contains(msg.text, key+"=") {
-		return msg
-	}
-	share := int64(limit.BytesPerSecond()) / int64(max(1, len(schemesInUse(ctx))))
-	return msg.with(fmt.Sprintf("Config-Item: %s=%d", key, max(1, share/kibibyte)))
 }

@@ -1,0 +1,79 @@
+package apt
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"redflag/agent/process"
+	"redflag/api"
+	"redflag/durable"
+)
+
+const kibibyte = 1024
+
+// option returns a value in the message with apt's configuration, or "".
+func (m Message) option(key string) string {
+	for _, f := range m.Fields {
+		if name, value, _ := strings.Cut(f.Value, "="); strings.EqualFold(name, key) {
+			value, _ = url.PathUnescape(value) // a malformed one is none
+			return value
+		}
+	}
+	return ""
+}
+
+// configure applies apt's configuration, and returns it for apt's own transport. The agent gets
+// the download limit of apt, or else apt's own transport gets that of the agent: the transports of
+// the sources' schemes divide it.
+func (m *method) configure(ctx context.Context, msg Message) Message {
+	m.disabled = disabled(ctx, msg, m.cfg.Scheme)
+	limit, key := m.limit(), "Acquire::"+m.cfg.Scheme+"::Dl-Limit"
+	if own, _ := strconv.ParseInt(cmp.Or(msg.option(key), msg.option("Acquire::http::Dl-Limit")), 10, 32); own > 0 {
+		m.direct = m.agent.Silent() || m.agent.Slow(ctx, api.Rate(own*kibibyte*8)) != nil
+		return msg
+	}
+	if limit == 0 {
+		return msg
+	}
+	share := int64(limit.BytesPerSecond()) / int64(max(1, len(schemesInUse(ctx))))
+	return msg.with(fmt.Sprintf("Config-Item: %s=%d", key, max(1, share/kibibyte)))
+}
+
+// configName matches the files that apt reads in the folder of its configuration.
+var configName = regexp.MustCompile(`^([\w:-]+|[\w:.-]+\.conf)$`)
+
+// disabled reports whether an administrator has switched a scheme off. The option that starts this
+// transport is the same one, so apt-config reads the administrators' files once more, after ours.
+func disabled(ctx context.Context, config Message, scheme string) bool {
+	dir := "/"
+	for _, key := range []string{"Dir", "Dir::Etc", "Dir::Etc::parts"} {
+		if part := config.option(key); filepath.IsAbs(part) {
+			dir = part
+		} else {
+			dir = filepath.Join(dir, part)
+		}
+	}
+	files, _ := filepath.Glob(filepath.Join(dir, "*")) // a malformed name matches none
+	argv := []string{"apt-config"}
+	for _, file := range append(files, filepath.Join(filepath.Dir(dir), fileConfig)) {
+		name := filepath.Base(file)
+		if name == filepath.Base(configFile) || !configName.MatchString(name) {
+			continue
+		}
+		if text, _ := durable.ReadFile(file, maxMessage); bytes.Contains(bytes.ToLower(text), []byte("methods")) && bytes.Contains(text, []byte("false")) {
+			argv = append(argv, "--config-file", file)
+		}
+	}
+	if len(argv) == 1 {
+		return false
+	}
+	text, _ := process.Ask(ctx, process.Question{Argv: append(argv, "shell", "METHOD", "Dir::Bin::Methods::"+scheme)})
+	return strings.TrimSpace(text) == "METHOD='false'"
+}

@@ -1,0 +1,79 @@
+package apt
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"strconv"
+
+	"redflag/agent/local"
+	"redflag/api"
+)
+
+// transfer is a file on its way from the agent to apt. The agent gets several at the same time,
+// but apt shows the progress of one file of each transport: that whose start it heard last.
+type transfer struct {
+	method  *method
+	request Message
+	size    int64
+	// shown is what apt watches. While it is not nil, the transfer holds method.current.
+	shown *local.Placeholder
+}
+
+// serve answers a request with a file from the agent, or passes it on.
+func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
+	t := &transfer{method: m, request: msg, size: c.Size}
+	err := m.agent.Get(ctx, c, msg.Get("Filename"), t.progress)
+	if t.shown != nil {
+		defer m.current.Unlock()
+		t.shown.Close()
+	}
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
+		_ = m.forward(msg) // a failure here means that apt has gone, and then take ends too
+	default:
+		t.done()
+	}
+}
+
+// progress shows how much has arrived, unless apt shows another file.
+func (t *transfer) progress(done int64) {
+	if t.shown == nil {
+		if !t.method.current.TryLock() {
+			return
+		}
+		shown, err := local.NewPlaceholder(t.request.Get("Filename"))
+		if err != nil {
+			t.method.current.Unlock()
+			return
+		}
+		t.shown = &shown
+		t.tell(codeStart, "URI Start")
+	}
+	t.shown.Grow(done)
+}
+
+// done tells apt that the file is complete.
+func (t *transfer) done() {
+	if t.shown == nil {
+		t.method.current.Lock()
+		defer t.method.current.Unlock()
+		t.tell(codeStart, "URI Start")
+	}
+	file := t.request.Get("Filename")
+	fields := []Field{{"Filename", file}}
+	if info, err := os.Stat(file); err == nil {
+		fields = append(fields, Field{"Last-Modified", info.ModTime().UTC().Format(http.TimeFormat)})
+	}
+	t.tell(codeDone, "URI Done", fields...)
+}
+
+func (t *transfer) tell(code int, title string, more ...Field) {
+	_ = t.method.tell(NewMessage(code, title, append([]Field{{"URI", t.request.Get("URI")}, {"Size", strconv.FormatInt(t.size, 10)}}, more...)...))
+}
+
+// fail tells apt that it does not get a file.
+func (m *method) fail(request Message, reason string) {
+	_ = m.tell(NewMessage(codeFailure, "URI Failure", Field{"URI", request.Get("URI")}, Field{"Message", reason}))
+}
