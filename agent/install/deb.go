@@ -159,9 +159,9 @@ func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 	case b.Lost != "":
 		return fmt.Errorf("%w: %s", errNoRollback, b.Lost)
 	case b.Package.Status == dpkg.ConfigFiles:
-		err = d.backToConfigFiles(ctx, job, b.Package.Name)
+		err = d.backToConfigFiles(ctx, job, b.Package.Qualified())
 	default:
-		err = d.remove(ctx, job, b.Package.Name)
+		err = d.remove(ctx, job)
 	}
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
@@ -185,7 +185,12 @@ func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 
 // remove removes a package that the install has brought. Its purge script does not
 // run: it may delete data that was there before the package.
-func (d *debInstaller) remove(ctx context.Context, job *Job, name string) error {
+func (d *debInstaller) remove(ctx context.Context, job *Job) error {
+	brought, err := dpkg.ReadControl(ctx, d.file(job.New))
+	if err != nil {
+		return err
+	}
+	name := brought.Package + ":" + brought.Architecture
 	now, err := d.database().Package(ctx, name, "")
 	if err != nil || now.Status == dpkg.NotInstalled {
 		return err
@@ -236,7 +241,7 @@ func (d *debInstaller) finish(ctx context.Context, job *Job) error {
 	options := len(args)
 	for _, p := range left {
 		if !b.unfinished(p) && (p.Status == dpkg.TriggersPending || p.Status == dpkg.TriggersAwaited || p.Status == dpkg.Unpacked) {
-			args = append(args, p.Name)
+			args = append(args, p.Qualified())
 		}
 	}
 	if len(args) == options {
@@ -292,7 +297,7 @@ func (d *debInstaller) holds(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	damaged, err := d.database().Damaged(ctx, pkg.Package)
+	damaged, err := d.database().Damaged(ctx, pkg.Package+":"+pkg.Architecture)
 	if err == nil && len(damaged) > 0 {
 		err = fmt.Errorf("%d files of %s are missing or changed, such as %s", len(damaged), pkg.Package, damaged[0])
 	}

@@ -72,6 +72,7 @@ func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
+	job.ahead = true
 	err = how.stage(ctx, job)
 	e.abandon(context.WithoutCancel(ctx), how, job)
 	return e.explain(job, err)
@@ -279,6 +280,8 @@ func (j *Job) outcome() error {
 	switch {
 	case j.Cause == nil:
 		return nil
+	case j.Stuck != "" && j.New.Install.Kind() == api.InstallPatches:
+		return api.Failf(j.Cause.Class, "%s; %s", j.Cause.Message, j.Stuck)
 	case j.Stuck != "":
 		return api.Failf(j.Cause.Class, "%s; and the version before could not be restored: %s", j.Cause.Message, j.Stuck)
 	default:

@@ -99,6 +99,7 @@ type Job struct {
 	Log   hclog.Logger
 
 	resumed bool   // the stage was entered by an earlier run of this process
+	ahead   bool   // the job only fetches
 	intact  bool   // this process has found the new version's files as they were signed
 	out     output // of scripts and tools
 }

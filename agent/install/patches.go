@@ -2,27 +2,27 @@ package install
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/durable"
+	"redflag/telemetry"
 )
 
 const (
 	// dirPatches is the folder of the package manager's files during the install of a patch set.
 	dirPatches = "packages"
+	// fileHistory lists the versions of packages that patch sets have installed.
+	fileHistory = "history.json"
 	// fileFailed in a version's folder lists the services that had failed before its install.
 	fileFailed = ".failed-services"
 	maxFailed  = 1 << 20
@@ -54,7 +54,18 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 	}
 	return &patchset.Job{
 		Set: set, File: file, Back: back, Dir: p.store.Path(job.New.Name, dirPatches), Binary: p.host.Executable, Socket: p.host.Contents,
+		Ahead: job.ahead, History: p.store.Path(job.New.Name, fileHistory),
 	}, nil
+}
+
+// current returns the package manager, and its job for the set that is being installed.
+func (p *patchInstaller) current(job *Job) (packages.Manager, *patchset.Job, error) {
+	manager, err := p.manager()
+	if err != nil {
+		return nil, nil, err
+	}
+	work, err := p.patchJob(job, job.New, job.Kept)
+	return manager, work, err
 }
 
 func readSet(file string) (*api.PatchSet, error) {
@@ -74,11 +85,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if err := p.fileInstaller.stage(ctx, job); err != nil {
 		return err
 	}
-	manager, err := p.manager()
-	if err != nil {
-		return err
-	}
-	work, err := p.patchJob(job, job.New, job.Kept)
+	manager, work, err := p.current(job)
 	if err != nil {
 		return err
 	}
@@ -122,60 +129,10 @@ func (p *patchInstaller) recordFailed(ctx context.Context, job *Job) error {
 	return durable.WriteFile(p.store.Files(&job.New, fileFailed), failed, 0o600)
 }
 
-// recordBefore makes job.Old a patch set of the versions that the install will replace. If the
-// same set is current already, as in a retry, this install replaces only what the last one has
-// left: then the record of the last one is continued.
-func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, changes []api.PackageChange) error {
-	before := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}
-	for _, c := range changes {
-		if c.Installed != "" && c.Version != "" {
-			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
-		}
-	}
-	last, again := job.Old, job.Old != nil && job.Old.Version == job.New.Version
-	if again {
-		var err error
-		if last, err = p.store.Previous(job.New.Name); err != nil {
-			return err
-		}
-	}
-	if last != nil {
-		if old, err := p.patchJob(job, *last, true); err == nil { // its indexes are more likely to have them
-			before.Indexes = slices.Concat(old.Set.Indexes, slices.DeleteFunc(slices.Clone(set.Indexes), func(i api.FrozenIndex) bool {
-				return slices.ContainsFunc(old.Set.Indexes, func(o api.FrozenIndex) bool { return o.Origins[0] == i.Origins[0] })
-			}))
-			if again {
-				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
-					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
-				})...)
-			}
-		}
-	}
-	b, err := json.Marshal(before)
-	if err != nil {
-		return err
-	}
-	old := versions.Record{
-		Name: job.New.Name, Version: adoptedVersion("before." + job.New.Version), FileName: "before.json",
-		Install: &api.Install{Type: api.InstallPatches},
-	}
-	err = p.store.Put(&old, func(dir string) error {
-		return durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate)
-	})
-	if err != nil {
-		return err
-	}
-	if again && last != nil {
-		old.Previous = last.Previous
-		if err := p.store.SaveRecord(old); err != nil {
-			return err
-		}
-	}
-	job.Old, job.New.Previous = &old, old.FolderName()
-	return p.store.SaveRecord(job.New)
-}
-
 func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+	if err := p.replan(ctx, job); err != nil {
+		return RestartNone, err
+	}
 	if err := p.upgrade(ctx, job); err != nil {
 		return RestartNone, err
 	}
@@ -195,14 +152,27 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	return RestartNone, nil
 }
 
-// upgrade runs the package manager, if there is something to do. The agent can restart
-// meanwhile.
-func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
-	manager, err := p.manager()
+// replan plans the rest of an install that an earlier version of the agent began without a plan: a
+// patch set can have the agent's own package.
+func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
+	manager, work, err := p.current(job)
 	if err != nil {
 		return err
 	}
-	work, err := p.patchJob(job, job.New, job.Kept)
+	if _, err := work.Plan(); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := transaction.Wait(ctx, p.transactionDir(job)); err != nil {
+		return err
+	}
+	_, err = manager.Prepare(ctx, work, &job.out)
+	return err
+}
+
+// upgrade runs the package manager, if there is something to do. The agent can restart
+// meanwhile.
+func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
+	manager, work, err := p.current(job)
 	if err != nil {
 		return err
 	}
@@ -244,6 +214,9 @@ func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.
 // verify compares the versions, and returns an error if a service has failed since the
 // install: canaries would otherwise pass on a set that breaks it.
 func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
+	if err := p.replan(ctx, job); err != nil {
+		return err
+	}
 	if err := p.observe(ctx, job); err != nil {
 		return err
 	}
@@ -260,13 +233,28 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// observe compares the machine with the plan, and records the result.
-func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
-	manager, err := p.manager()
+// commit removes the packages that only the replaced versions needed. Until now a failed check
+// could have brought those versions back.
+func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
+	manager, work, err := p.current(job)
 	if err != nil {
 		return err
 	}
-	work, err := p.patchJob(job, job.New, job.Kept)
+	plan, err := work.Plan()
+	if err != nil || len(plan.Unneeded) == 0 {
+		return nil //nolint:nilerr // without a plan there is nothing to remove
+	}
+	if err := p.run(ctx, job, manager.Remove(plan.Unneeded, job.timeout())); errors.Is(err, transaction.ErrDetached) {
+		return err
+	} else if err != nil {
+		job.Log.Warn("unneeded packages not removed", telemetry.KeyError, err)
+	}
+	return p.observe(ctx, job)
+}
+
+// observe compares the machine with the plan, and records the result.
+func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
+	manager, work, err := p.current(job)
 	if err != nil || job.Kept {
 		return err
 	}
@@ -302,111 +290,6 @@ func names(all []api.KeptPackage) string {
 		out = append(out, fmt.Sprintf("and %d more", len(all)-most))
 	}
 	return strings.Join(out, ", ")
-}
-
-// revert returns to the versions before after a failed health check. After another failure
-// it only repairs what dpkg has left half-way. The set is then current, although some of its
-// packages are missing: the next try and an operator's rollback continue from there.
-func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
-	err := p.restore(ctx, job)
-	if errors.Is(err, errNoRollback) && !job.Kept {
-		_, switched := p.fileInstaller.apply(ctx, job)
-		return errors.Join(err, switched)
-	}
-	return err
-}
-
-// restore does the work of revert. An errNoRollback says that upgraded packages stay.
-func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
-	manager, err := p.manager()
-	if err != nil {
-		return err
-	}
-	left, err := manager.Unfinished(ctx)
-	if err != nil {
-		return err
-	}
-	whole := job.Cause != nil && job.Cause.Class == api.ErrorHealth
-	if job.Old == nil || (len(left) == 0 && !whole) {
-		return fmt.Errorf("%w: the packages that were upgraded stay", errNoRollback)
-	}
-	err = p.back(ctx, job, manager, left, whole)
-	if err != nil && !whole && !errors.Is(err, transaction.ErrDetached) {
-		err = p.drop(ctx, job, manager, err)
-	}
-	if err != nil {
-		if errors.Is(err, transaction.ErrDetached) {
-			return err
-		}
-		return fmt.Errorf("%w: %w", errNoRollback, errors.Join(err, p.run(ctx, job, manager.Finish(job.timeout()))))
-	}
-	if !whole {
-		return fmt.Errorf("%w: the other packages stay upgraded; back at the version before: %s", errNoRollback, strings.Join(left, ", "))
-	}
-	return p.fileInstaller.revert(ctx, job)
-}
-
-// drop removes the packages that are still half-way: new ones, such as a kernel, have no version
-// before. cause is why the packages could not go back.
-func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
-	left, err := manager.Unfinished(ctx)
-	if err != nil {
-		return errors.Join(cause, err)
-	}
-	before, err := p.patchJob(job, *job.Old, true)
-	if err != nil {
-		return errors.Join(cause, err)
-	}
-	left = slices.DeleteFunc(left, func(name string) bool {
-		return slices.ContainsFunc(before.Set.Packages, func(x api.PatchPackage) bool { return x.Name == name })
-	})
-	if len(left) == 0 {
-		return cause
-	}
-	if err := p.run(ctx, job, manager.Remove(left, job.timeout())); err != nil {
-		return errors.Join(cause, err)
-	}
-	return nil
-}
-
-// back installs the versions before: all, or those of some packages.
-func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Manager, only []string, whole bool) error {
-	work, err := p.patchJob(job, *job.Old, true)
-	if err != nil {
-		return err
-	}
-	if !whole {
-		work.Set.Packages = slices.DeleteFunc(work.Set.Packages, func(x api.PatchPackage) bool {
-			return !slices.Contains(only, x.Name)
-		})
-	}
-	out := &process.Tail{}
-	if !transaction.Pending(p.transactionDir(job)) { // else the package manager works since an earlier run of the agent
-		if err := work.Clear(); err != nil {
-			return err
-		}
-		plan, err := manager.Prepare(ctx, work, out)
-		if err != nil {
-			return fmt.Errorf("%w: %s", err, out.String())
-		}
-		if len(plan.Changes) == 0 && whole && p.observe(ctx, job) != nil {
-			return nil // an earlier run of the agent has returned to them
-		}
-		if len(plan.Changes) == 0 {
-			return errors.New("the machine's package sources no longer have the versions before")
-		}
-	}
-	command, err := manager.Command(work, job.timeout())
-	if err != nil {
-		return err
-	}
-	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
-	defer cancel()
-	err = transaction.Run(stopped, p.transactionDir(job), command, out)
-	if err != nil && !errors.Is(err, transaction.ErrDetached) {
-		err = fmt.Errorf("%w: %s", err, out.String())
-	}
-	return err
 }
 
 // failed observes what the machine has after a failure.

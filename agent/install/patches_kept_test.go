@@ -4,8 +4,10 @@ package install
 
 import (
 	"encoding/json"
+	"runtime"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install/installtest"
@@ -66,4 +68,35 @@ func TestPatchSetChangesNothingElse(t *testing.T) {
 			require.Equal(t, 1, result.Installed)
 		})
 	}
+}
+
+// Somebody has left a package half-way. It makes apt fail, but it is not the set's to remove.
+func TestPatchSetLeavesABrokenPackageAlone(t *testing.T) {
+	b := patchBox(t)
+	b.Offer(t, "stuck", "1.0", namedDeb(t, "stuck", "1.0", "echo no licence; exit 1"))
+	b.Dpkg(t, "--unpack", b.Path("pool", "stuck_1.0.deb"))
+	r, set := patchSet(t)
+	require.ErrorContains(t, b.install(t, r, set), "stuck: no licence")
+	require.Equal(t, allNew+"\nstuck 1.0 half-configured", b.packages(t))
+}
+
+// A library for a second architecture fails. The one that was there stays.
+func TestDebOfASecondArchitecture(t *testing.T) {
+	b := newBox(t)
+	b.NeedDpkg(t)
+	library := func(arch, postinst string) []byte {
+		return installtest.DebNamed(t, "lib", "1.0", map[string]string{
+			"DEBIAN/control":  "Package: lib\nVersion: 1.0\nArchitecture: " + arch + "\nMulti-Arch: same\nMaintainer: nobody <nobody@example.invalid>\nDescription: a probe\n",
+			"DEBIAN/postinst": "#!/bin/sh\n" + postinst + "\n",
+		})
+	}
+	b.Dpkg(t, "--add-architecture", "i386")
+	b.Offer(t, "lib", "1.0", library(runtime.GOARCH, "exit 0"))
+	b.Dpkg(t, "--install", b.Path("pool", "lib_1.0.deb"))
+	bad, good := library("i386", "exit 1"), library("i386", "exit 0")
+	requireRolledBack(t, b.install(t, recordFor(api.InstallDeb, "1.0", bad), bad))
+	require.Equal(t, "lib 1.0 installed", b.packages(t))
+	r := recordFor(api.InstallDeb, "1.1", good)
+	require.NoError(t, b.install(t, r, good))
+	require.NoError(t, b.engine(t).Holds(t.Context(), r, hclog.NewNullLogger()))
 }

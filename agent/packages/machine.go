@@ -54,7 +54,7 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 	}
 	if manager := m.Manager(); manager != nil {
 		var err error
-		inv.Manager, inv.Refreshed = manager.Name(), manager.Refreshed()
+		inv.Manager, inv.Refreshed, inv.SelfUpgrades = manager.Name(), manager.Refreshed(), manager.SelfUpgrades(ctx)
 		if inv.Updates, err = manager.Updates(ctx); err != nil {
 			inv.Problem = err.Error()
 		}

@@ -30,7 +30,7 @@ func managers(s *system.System) []Manager {
 	}
 }
 
-// Manager is a package manager. TestManagers has what every one of them must do.
+// Manager is a package manager. TestPackageManagers in e2e has what every one of them must do.
 type Manager interface {
 	// Name is the name that people know it by.
 	Name() string
@@ -54,6 +54,8 @@ type Scanner interface {
 	Updates(ctx context.Context) ([]api.PackageUpdate, error)
 	// Indexes returns the indexes of the machine's package sources.
 	Indexes(ctx context.Context) ([]api.PackageIndex, error)
+	// SelfUpgrades names what installs updates without an approval, "" for nothing.
+	SelfUpgrades(ctx context.Context) string
 	// RebootReason says why replaced packages need a reboot, "" if they need none, and nil if
 	// that is not known.
 	RebootReason(ctx context.Context) *string
@@ -80,13 +82,13 @@ type Patcher interface {
 	Command(job *patchset.Job, scriptTime time.Duration) (transaction.Command, error)
 	// Observe compares the machine with what Prepare has planned.
 	Observe(ctx context.Context, job *patchset.Job) (*api.PatchResult, error)
-	// Unfinished returns the names of packages that are installed half-way.
-	Unfinished(ctx context.Context) ([]string, error)
+	// Unfinished returns the packages that are installed half-way.
+	Unfinished(ctx context.Context) ([]api.PackageChange, error)
 	// Finish returns the call of the manager that finishes what is installed half-way. It is
 	// empty for a manager that leaves nothing so.
 	Finish(scriptTime time.Duration) transaction.Command
-	// Remove returns the call of the manager that removes packages which cannot be finished.
-	Remove(names []string, scriptTime time.Duration) transaction.Command
+	// Remove returns the call of the manager that removes these packages and no others.
+	Remove(packages []api.PackageChange, scriptTime time.Duration) transaction.Command
 	// Cause returns the class of a failure and its reason in one line, by the output of the
 	// manager, or an empty reason if that does not say it.
 	Cause(output string) (class api.ErrorClass, reason string)

@@ -41,3 +41,19 @@ func (m *Manager) Cause(output string) (api.ErrorClass, string) {
 	}
 	return class, strings.TrimPrefix(lines[i], "E: ")
 }
+
+// classOf returns the class of a failure of apt, by what it printed.
+func classOf(text string, otherwise api.ErrorClass) api.ErrorClass {
+	for _, x := range []struct {
+		class api.ErrorClass
+		words []string
+	}{
+		{api.ErrorDisk, []string{"No space left on device", "enough free space", "Read-only file system"}},
+		{api.ErrorVerify, []string{"EXPKEYSIG", "NO_PUBKEY", "BADSIG", "EXPSIG", "REVKEYSIG", "is not signed", "Hash Sum mismatch", "signature verification failed"}},
+	} {
+		if slices.ContainsFunc(x.words, func(word string) bool { return strings.Contains(text, word) }) {
+			return x.class
+		}
+	}
+	return otherwise
+}

@@ -18,12 +18,13 @@ import (
 
 // Files in the folder of a job.
 const (
-	fileConfig  = "apt.conf"
-	dirLists    = "lists"
-	dirArchives = "archives"
-	dirMethods  = "methods"
-	filePins    = "preferences" // apt reads it before the folder with the administrators' preferences
-	fileOwnPins = "preferences.own"
+	fileConfig   = "apt.conf"
+	dirLists     = "lists"
+	dirArchives  = "archives"
+	dirMethods   = "methods"
+	filePins     = "preferences" // apt reads it before the folder with the administrators' preferences
+	fileOpenPins = "preferences.open"
+	fileCache    = "lists.bin"
 )
 
 // machineConfig is what a job needs of the machine's own configuration.
@@ -41,13 +42,11 @@ func (j *job) configure(ctx context.Context) (err error) {
 			return fmt.Errorf("make folder for apt: %w", err)
 		}
 	}
-	if j.own, err = readConfig(ctx); err != nil {
+	if j.own, err = j.readConfig(ctx); err != nil {
 		return err
 	}
-	for _, file := range []string{filePins, fileOwnPins} {
-		if err := durable.WriteFile(filepath.Join(j.Dir, file), j.own.preferences, 0o644); err != nil {
-			return err
-		}
+	if err := durable.WriteFile(filepath.Join(j.Dir, filePins), j.own.preferences, 0o644); err != nil {
+		return err
 	}
 	transport := Transport{Binary: j.Binary, Socket: j.Socket, PatchSet: j.File, Own: j.own.methods}
 	if err := transport.Write(filepath.Join(j.Dir, dirMethods)); err != nil {
@@ -79,7 +78,9 @@ func (j *job) config() []byte {
 	set("APT::Get::Always-Include-Phased-Updates", "true") // the operator's waves replace the distribution's phases
 	set("APT::Install-Recommends", "false")                // only what the approved packages need
 	set("APT::Solver", "internal")                         // that of apt 3 does not say why it adds a package
-	set("APT::Get::AllowUnauthenticated", "false")
+	for _, option := range []string{"Install-Suggests", "Get::AllowUnauthenticated", "Get::AutomaticRemove", "Get::AutomaticRemove::Kernels", "Get::Purge", "Get::Fix-Missing"} {
+		set("APT::"+option, "false") // whatever the administrators like for their own calls
+	}
 	if j.Back {
 		set("APT::Get::allow-downgrades", "true")
 	}
@@ -89,9 +90,9 @@ func (j *job) config() []byte {
 }
 
 // readConfig reads the machine's own configuration.
-func readConfig(ctx context.Context) (own machineConfig, err error) {
+func (m *Manager) readConfig(ctx context.Context) (own machineConfig, err error) {
 	ask := func(args ...string) (string, error) {
-		text, err := process.Ask(ctx, process.Question{Argv: append([]string{"apt-config"}, args...), Env: env})
+		text, err := process.Ask(ctx, process.Question{Argv: slices.Concat([]string{"apt-config"}, m.Apt, args), Env: env})
 		return text, wrap("read apt's configuration", err)
 	}
 	paths, err := ask("shell", "METHODS", "Dir::Bin::Methods/d", "PREFERENCES", "Dir::Etc::Preferences/f")

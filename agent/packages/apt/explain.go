@@ -6,86 +6,36 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/packages/patchset"
 	"redflag/api"
 )
 
 // maxExplained is the number of packages for which apt is asked why it keeps them back.
 const maxExplained = 60
 
-// explain finds out what the machine would have to change to install c: apt plans it alone,
-// with the machine's own preferences. If that only removes packages that the set allows to
-// remove, explain adds them to the plan and returns true.
-func (j *job) explain(ctx context.Context, c *choice, machine *machine, plan *patchset.Plan) bool {
-	text, debug, err := j.simulate(ctx, "-o", "Dir::Etc::Preferences="+filepath.Join(j.Dir, fileOwnPins), "install", c.key+"="+c.Version)
-	if err != nil {
-		c.Cause, c.Reason = api.KeptOther, unmet(text+debug+err.Error())
+// explain finds out what the machine would have to change to install c: apt plans it alone, and
+// may upgrade other packages. If that only removes packages that the set allows to remove, explain
+// adds them to c and returns true. Otherwise it keeps c back.
+func (j *job) explain(ctx context.Context, c *choice) bool {
+	const unexplained = "apt keeps it back"
+	if j.explained++; j.explained > maxExplained || len(c.removes) > 0 {
+		j.plan.KeepBack(c.PackageChange, api.KeptOther, unexplained)
 		return false
 	}
-	var needs, removes []api.PackageChange
-	for _, x := range changesIn(text) {
-		x.For = c.Name
-		switch {
-		case machine.key(x.Name, x.Arch) == c.key:
-		case x.Version == "":
-			removes = append(removes, x)
-		case !slices.ContainsFunc(j.Set.Packages, func(p api.PatchPackage) bool { return p.Name == x.Name && p.Version == x.Version }):
-			needs = append(needs, x)
-		}
+	changes, _, err := j.simulate(ctx, "-o", "Dir::Etc::Preferences="+filepath.Join(j.Dir, fileOpenPins),
+		"-o", "Dir::Cache::srcpkgcache="+filepath.Join(j.Dir, fileCache), // else each call reads all lists
+		"install", j.key(c.Name, c.Arch)+"="+c.Version)
+	if err != nil {
+		j.plan.KeepBack(c.PackageChange, api.KeptOther, err.Error())
+		return false
 	}
-	denied := slices.DeleteFunc(slices.Clone(removes), func(x api.PackageChange) bool { return slices.Contains(j.Set.Removals, x.Name) })
-	switch {
-	case len(denied) > 0:
-		c.Cause, c.Reason = api.KeptRemoves, names(denied)+" would be removed"
-		plan.Result.Removals = add(plan.Result.Removals, denied)
-	case len(needs) > 0:
-		c.Cause, c.Reason = api.KeptNeeds, "needs "+names(needs)+"; approve that too"
-	case len(removes) > 0:
-		before := len(plan.Changes)
-		plan.Changes = add(plan.Changes, removes)
-		return len(plan.Changes) > before
+	if needs, removes := j.Beyond(changes); len(needs)+len(removes) > 0 {
+		j.plan.KeepBeyond(c.PackageChange, needs, removes)
+		return false
 	}
-	plan.Result.Companions = add(plan.Result.Companions, needs)
-	return false
-}
-
-// add adds the changes of packages that are not in all yet.
-func add(all, more []api.PackageChange) []api.PackageChange {
-	for _, x := range more {
-		if !slices.ContainsFunc(all, func(a api.PackageChange) bool { return a.Name == x.Name && a.Arch == x.Arch }) {
-			all = append(all, x)
-		}
+	if c.removes = slices.DeleteFunc(changes, func(x api.PackageChange) bool { return x.Version != "" }); len(c.removes) == 0 {
+		j.plan.KeepBack(c.PackageChange, api.KeptOther, unexplained)
 	}
-	return all
-}
-
-func names(all []api.PackageChange) string {
-	const most = 5
-	var out []string
-	for _, x := range all[:min(len(all), most)] {
-		out = append(out, strings.TrimSpace(x.Name+" "+x.Version))
-	}
-	if len(all) > most {
-		out = append(out, "and others")
-	}
-	return strings.Join(out, ", ")
-}
-
-// unmet returns apt's reasons for an install that is impossible: the indented lines after "The
-// following packages have unmet dependencies:".
-func unmet(text string) string {
-	_, text, _ = strings.Cut(text, "unmet dependencies:\n")
-	var reasons []string
-	for line := range strings.Lines(text) {
-		if !strings.HasPrefix(line, " ") {
-			break
-		}
-		reasons = append(reasons, strings.Join(strings.Fields(line), " "))
-	}
-	if len(reasons) == 0 {
-		return "apt keeps it back"
-	}
-	return strings.Join(reasons, "; ")
+	return len(c.removes) > 0
 }
 
 // rootsOf returns the packages whose upgrade needs a new one, from lines of apt's debug output:

@@ -14,6 +14,11 @@ import (
 func FuzzParseApt(f *testing.F) {
 	f.Add("Inst libssl3:i386 [3.0.15-1~deb12u1] (3.0.17-1~deb12u2 Debian-Security:12/oldstable-security [i386]) []\nInst ../evil [1] (2 Debian:12 [amd64])\n")
 	f.Fuzz(func(t *testing.T, output string) {
+		known := map[string]policy{}
+		parsePolicy(output, known)
+		for _, p := range known {
+			require.LessOrEqual(t, len(p.upgrades()), len(p.versions))
+		}
 		updates, _ := parseApt(strings.NewReader(output))
 		for _, u := range updates {
 			require.True(t, api.ValidPackage(u.Name))

@@ -7,7 +7,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/agent/packages/dpkg"
@@ -29,56 +28,61 @@ type job struct {
 	*Manager
 	*patchset.Job
 
-	own     machineConfig
-	skipped []api.SkippedSource
+	own         machineConfig
+	native      string                  // architecture
+	installed   map[string]dpkg.Package // by key
+	newPackages map[string]string       // versions of the set's packages that are not installed, by key
+	plan        *patchset.Plan
+	explained   int // calls of explain
 }
 
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) (*patchset.Plan, error) {
-	j := &job{Manager: m, Job: of}
-	if !of.Rehearsal && !of.Back {
-		if err := m.repair(ctx, out); err != nil {
+	if err := patchset.Writable(m.database().Dir()); err != nil && !of.Ahead {
+		return nil, err
+	}
+	if !of.Rehearsal && !of.Ahead && !of.Back {
+		if err := m.repair(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if err := j.configure(ctx); err != nil {
-		return nil, err
-	}
-	// apt fails if the machine has a source that the set does not know. The other lists
-	// can be used, so the lists decide.
-	said := &process.Tail{Keep: maxSaid}
-	updateErr := j.apt(ctx, io.MultiWriter(out, said), "update")
-	if err := j.checkLists(ctx, said.String()); err != nil {
-		return nil, errors.Join(err, updateErr)
-	}
-	plan, err := j.plan(ctx, out)
-	if err != nil {
-		return nil, err
-	}
-	plan.Result.Sources = j.skipped
-	if len(plan.Changes) > 0 && !of.Rehearsal {
-		if err := j.apt(ctx, out, j.upgrade(plan, "--download-only")...); err != nil {
-			return nil, api.Failf(classOf(said.String(), api.ErrorNetwork), "fetch packages: %w", err)
+	j := &job{Manager: m, Job: of, plan: &patchset.Plan{}}
+	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused} {
+		if err := step(ctx); err != nil {
+			return nil, err
 		}
 	}
-	return plan, of.Keep(plan)
+	if len(j.plan.Changes) > 0 && !of.Rehearsal {
+		if err := j.download(ctx, out); err != nil {
+			return nil, err
+		}
+	}
+	return j.plan, of.Keep(j.plan)
 }
 
-// repair checks that the agent may change packages, and finishes what an interrupted dpkg has
-// left: apt plans nothing before that. What cannot be finished may be whole in its next version.
-func (m *Manager) repair(ctx context.Context, out io.Writer) error {
-	db := m.database()
-	if err := writable(db.Dir()); err != nil {
-		return api.Failf(api.ErrorRefused, "the service of the agent may not change the system: %v; install the drop-in redflag-agent-system.conf", err)
+// download fetches the packages of the plan.
+func (j *job) download(ctx context.Context, out io.Writer) error {
+	output := &process.Tail{Keep: maxOutput}
+	err := j.apt(ctx, io.MultiWriter(out, output), j.upgrade(j.plan.Changes, "--download-only")...)
+	if err == nil {
+		return nil
 	}
+	_, reason := j.Cause(output.String())
+	return api.Failf(classOf(output.String(), api.ErrorNetwork), "fetch packages: %s (%w)", reason, err)
+}
+
+// repair finishes what an interrupted dpkg has left: apt installs nothing before that.
+// What cannot be finished may be whole in its next version.
+func (m *Manager) repair(ctx context.Context) error {
+	db := m.database()
 	if db.Problem(ctx) == "" {
 		return nil
 	}
 	finish := m.Finish(patchset.LockTime)
-	if err := transaction.AwaitLock(ctx, db.Lock()); err != nil {
+	if err := errors.Join(transaction.AwaitLock(ctx, db.FrontendLock()), transaction.AwaitLock(ctx, db.Lock())); err != nil {
 		return err
 	}
-	_ = process.Run(ctx, process.Command{Argv: finish.Argv, Env: env, Timeout: finish.Timeout, Out: out})
+	_ = process.Run(ctx, process.Command{Argv: finish.Argv, Env: env, Timeout: finish.Timeout, Out: io.Discard})
 	return nil
 }
 
@@ -89,9 +93,9 @@ func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transacti
 	if err != nil || len(plan.Changes) == 0 {
 		return transaction.Command{}, err
 	}
-	c := transaction.Command{Argv: j.argv(j.upgrade(plan, quiet, "--yes", "--no-download")...), Env: env, Timeout: scriptTime}
-	if !of.Back {
-		c.Before = j.argv(quiet, "--yes", "--no-download", "-o", "APT::Get::AutomaticRemove::Kernels=true", "install")
+	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, quiet, "--yes", "--no-download")...), Env: env, Timeout: scriptTime}
+	if len(plan.Kernels) > 0 {
+		c.Before = append(j.argv(quiet, "--yes", "--no-download", "remove"), qualified(plan.Kernels)...)
 	}
 	return c, nil
 }
@@ -106,10 +110,9 @@ func (m *Manager) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResu
 	if err != nil {
 		return nil, err
 	}
-	var problem error
 	return plan.Observe(func(c api.PackageChange) (string, bool) {
 		i := slices.IndexFunc(installed, func(p dpkg.Package) bool {
-			return p.Name == c.Name && p.Status.Complete() && (p.Arch == c.Arch || p.Arch == "all" || c.Arch == "all")
+			return p.Name == c.Name && p.Status.Complete() && patchset.SameArch(p.Arch, c.Arch)
 		})
 		if i < 0 || c.Version == "" {
 			return "", (i < 0) == (c.Version == "")
@@ -118,19 +121,17 @@ func (m *Manager) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResu
 		if p.Version == c.Version {
 			return "", p.Status == dpkg.Installed
 		}
-		older, err := dpkg.Older(ctx, p.Version, c.Version)
-		problem = errors.Join(problem, err)
-		return p.Version, !older && !of.Back // something else has brought a newer one
-	}), problem
+		return p.Version, older(c.Version, p.Version) && !of.Back // something else has brought a newer one
+	}), nil
 }
 
 // Unfinished implements packages.Patcher.
-func (m *Manager) Unfinished(ctx context.Context) (names []string, err error) {
+func (m *Manager) Unfinished(ctx context.Context) (all []api.PackageChange, err error) {
 	left, err := m.database().Unfinished(ctx)
 	for _, x := range left {
-		names = append(names, x.Name)
+		all = append(all, api.PackageChange{Name: x.Name, Arch: x.Arch, Installed: x.Version})
 	}
-	return names, err
+	return all, err
 }
 
 // Finish implements packages.Patcher.
@@ -139,8 +140,16 @@ func (m *Manager) Finish(scriptTime time.Duration) transaction.Command {
 }
 
 // Remove implements packages.Patcher.
-func (m *Manager) Remove(names []string, scriptTime time.Duration) transaction.Command {
-	return m.dpkg(scriptTime, append([]string{"--force-remove-reinstreq", "--remove"}, names...)...)
+func (m *Manager) Remove(packages []api.PackageChange, scriptTime time.Duration) transaction.Command {
+	return m.dpkg(scriptTime, append([]string{"--force-remove-reinstreq", "--remove"}, qualified(packages)...)...)
+}
+
+// qualified returns names with architectures: dpkg wants these where several are installed.
+func qualified(packages []api.PackageChange) (names []string) {
+	for _, p := range packages {
+		names = append(names, dpkg.Package{Name: p.Name, Arch: p.Arch}.Qualified())
+	}
+	return names
 }
 
 // dpkg returns a call of dpkg that waits for other package managers.
@@ -153,7 +162,12 @@ func (m *Manager) dpkg(scriptTime time.Duration, args ...string) transaction.Com
 }
 
 func (j *job) argv(args ...string) []string {
-	return append([]string{"apt-get", "--config-file", filepath.Join(j.Dir, fileConfig)}, args...)
+	return append(j.program("apt-get"), args...)
+}
+
+// program returns a call of one of apt's programs with the job's configuration.
+func (j *job) program(name string) []string {
+	return slices.Concat([]string{name}, j.Apt, []string{"--config-file", filepath.Join(j.Dir, fileConfig)})
 }
 
 func (j *job) apt(ctx context.Context, out io.Writer, args ...string) error {
@@ -161,12 +175,12 @@ func (j *job) apt(ctx context.Context, out io.Writer, args ...string) error {
 }
 
 // upgrade returns the arguments by which apt upgrades what it can, and keeps back the rest.
-// It removes nothing but what the plan names.
-func (j *job) upgrade(plan *patchset.Plan, args ...string) []string {
+// It removes nothing but what changes remove.
+func (j *job) upgrade(changes []api.PackageChange, args ...string) []string {
 	var removals []string
-	for _, c := range plan.Changes {
+	for _, c := range changes {
 		if c.Version == "" {
-			removals = append(removals, c.Name+"-")
+			removals = append(removals, c.Name+":"+c.Arch+"-")
 		}
 	}
 	if len(removals) == 0 {
@@ -178,60 +192,8 @@ func (j *job) upgrade(plan *patchset.Plan, args ...string) []string {
 	return append(append(args, "--with-new-pkgs", "upgrade"), removals...)
 }
 
-// change is a line of a simulated upgrade. Those of interest are
-//
-//	Inst NAME[:ARCH] [OLD] (NEW ORIGIN [ARCH]) …
-//	Remv NAME[:ARCH] [OLD] …
-//
-// without [OLD] for a package that is not installed.
-func changesIn(text string) (out []api.PackageChange) {
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 3 || (f[0] != "Inst" && f[0] != "Remv" && f[0] != "Purg") {
-			continue
-		}
-		c, rest := api.PackageChange{}, f[2:]
-		c.Name, c.Arch, _ = strings.Cut(f[1], ":")
-		if old, ok := strings.CutPrefix(rest[0], "["); ok {
-			c.Installed, rest = strings.TrimSuffix(old, "]"), rest[1:]
-		}
-		if f[0] != "Inst" {
-			out = append(out, c)
-			continue
-		}
-		if len(rest) == 0 || !strings.HasPrefix(rest[0], "(") {
-			continue
-		}
-		c.Version = strings.Trim(rest[0], "()")
-		for _, word := range rest[1:] { // the last one in the parentheses
-			if strings.HasSuffix(word, ")") {
-				c.Arch = strings.Trim(word, "[])")
-				break
-			}
-		}
-		out = append(out, c)
-	}
-	return out
-}
-
-// classOf returns the class of a failure of apt, by what it printed.
-func classOf(text string, otherwise api.ErrorClass) api.ErrorClass {
-	for _, x := range []struct {
-		class api.ErrorClass
-		words []string
-	}{
-		{api.ErrorDisk, []string{"No space left on device", "enough free space", "Read-only file system"}},
-		{api.ErrorVerify, []string{"EXPKEYSIG", "NO_PUBKEY", "BADSIG", "EXPSIG", "REVKEYSIG", "is not signed", "Hash Sum mismatch"}},
-	} {
-		if slices.ContainsFunc(x.words, func(word string) bool { return strings.Contains(text, word) }) {
-			return x.class
-		}
-	}
-	return otherwise
-}
-
-// maxSaid is how much is kept of what apt says of package sources, in bytes.
-const maxSaid = 256 << 10
+// maxOutput is how much is kept of what apt prints, in bytes.
+const maxOutput = 256 << 10
 
 func wrap(what string, err error) error {
 	if err == nil {

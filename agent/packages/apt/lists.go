@@ -15,10 +15,16 @@ import (
 	"redflag/api"
 )
 
-// checkLists finds out which of the machine's package sources apt can use. It skips those that
-// the set does not know, and those whose signature apt refuses. It returns an error if no
-// source is left, or if a file of the set could not be fetched. said is what apt printed.
-func (j *job) checkLists(ctx context.Context, said string) error {
+// update has apt fetch the frozen indexes, and finds out which of the machine's package sources it
+// can use. It returns an error if none is left, or if a file of the set could not be fetched.
+func (j *job) update(ctx context.Context) error {
+	output := &process.Tail{Keep: maxOutput}
+	// apt fails if one source does. The others can be used, so the lists decide.
+	if err := j.apt(ctx, output, "update"); err != nil {
+		if class, reason := j.Cause(output.String()); class == api.ErrorDisk {
+			return api.Failf(class, "fetch the lists of packages into %s: %s", j.Dir, reason)
+		}
+	}
 	configured, err := j.sources(ctx, "--no-release-info")
 	if err != nil {
 		return err
@@ -27,35 +33,40 @@ func (j *job) checkLists(ctx context.Context, said string) error {
 	if err != nil {
 		return err
 	}
-	used := 0
 	for _, url := range configured {
 		if slices.Contains(fetched, url) {
-			if !strings.HasPrefix(url, "file:") && !strings.HasPrefix(url, "cdrom:") && !strings.HasPrefix(url, "copy:") {
-				used++
-			}
 			continue
 		}
-		i := slices.IndexFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return plainPath(folderOf(i.Origins[0])) == plainPath(url) })
-		reason := "it is not in the patch set; scan the machine and approve a new set"
-		if i >= 0 {
-			if reason = refusal(said, url); reason == "" {
-				return j.missing(ctx, url, j.Set.Indexes[i])
-			}
+		if err := j.skip(ctx, url, output.String()); err != nil {
+			return err
 		}
-		j.skipped = append(j.skipped, api.SkippedSource{URL: withoutPassword(url), Reason: reason})
 	}
-	if used > 0 {
+	if slices.ContainsFunc(fetched, func(url string) bool { return strings.Contains(url, "://") }) {
 		return nil
 	}
-	var reasons []string
-	for _, s := range j.skipped {
-		reasons = append(reasons, s.URL+": "+s.Reason)
-	}
-	return fmt.Errorf("%w (%s)", patchset.ErrUnknownSources, strings.Join(reasons, "; "))
+	return patchset.NoSources(classOf(fmt.Sprint(j.plan.Result.Sources), api.ErrorRefused), j.plan.Result.Sources)
 }
 
-// missing returns why a frozen index or one of its lists is not here. apt does not say that.
-func (j *job) missing(ctx context.Context, url string, index api.FrozenIndex) error {
+// skip notes why apt has no lists of a package source. output is that of the update.
+func (j *job) skip(ctx context.Context, url, output string) error {
+	s := api.SkippedSource{URL: withoutPassword(url)}
+	i := slices.IndexFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return plainPath(folderOf(i.Origins[0])) == plainPath(url) })
+	if i < 0 {
+		s.Reason = j.NotFrozen(s.URL)
+	} else {
+		if err := j.missing(ctx, j.Set.Indexes[i]); err != nil {
+			return err
+		}
+		s.Reason = complaint(output, url)
+	}
+	if s.Reason != "" { // a source without packages has no lists either
+		j.plan.Result.Sources = append(j.plan.Result.Sources, s)
+	}
+	return nil
+}
+
+// missing returns an error if the agent cannot get a frozen index or one of its lists.
+func (j *job) missing(ctx context.Context, index api.FrozenIndex) error {
 	for _, c := range append([]api.Content{index.Content}, index.Lists...) {
 		probe := filepath.Join(j.Dir, "probe")
 		err := local.New(j.Socket).Get(ctx, c, probe, func(int64) {})
@@ -64,18 +75,21 @@ func (j *job) missing(ctx context.Context, url string, index api.FrozenIndex) er
 			return patchset.Missing(c.Origins[0], err)
 		}
 	}
-	return api.Failf(api.ErrorNetwork, "%s or its lists of packages were not fetched", url)
+	return nil
 }
 
-// refusal returns the line of apt's output by which it refuses the signature of a source, or "".
-func refusal(said, url string) string {
-	folder := strings.TrimSuffix(url, "/")
-	for line := range strings.Lines(said) {
-		if !strings.Contains(line, folder) && !strings.Contains(line, strings.Replace(folder, "/dists/", " ", 1)) {
-			continue
+// complaint returns the first line of apt's output about a source, such as why it refuses the
+// signature, or "".
+func complaint(output, url string) string {
+	root, suite, _ := strings.Cut(strings.TrimSuffix(strings.TrimSuffix(url, "./"), "/"), "/dists/")
+	for line := range strings.Lines(output) {
+		if strings.Contains(line, root+" "+suite) || strings.Contains(line, url) {
+			return strings.TrimSpace(line)
 		}
-		if classOf(line, "") == api.ErrorVerify {
-			return "apt does not accept its signature: " + strings.TrimSpace(line)
+	}
+	for line := range strings.Lines(output) { // apt has another name for it, such as that of a list of mirrors
+		if strings.HasPrefix(line, "E: ") {
+			return strings.TrimSpace(line)
 		}
 	}
 	return ""
@@ -99,11 +113,14 @@ func (j *job) sources(ctx context.Context, options ...string) (urls []string, er
 
 func folderOf(url string) string { return url[:strings.LastIndexByte(url, '/')+1] }
 
-// plainPath returns a URL without empty parts of its path.
-func plainPath(url string) string {
-	scheme, rest, ok := strings.Cut(url, "://")
+// plainPath returns a URL without escapes and without empty parts of its path.
+func plainPath(address string) string {
+	scheme, rest, ok := strings.Cut(address, "://")
 	if !ok {
-		return url
+		return address
+	}
+	if plain, err := url.PathUnescape(rest); err == nil {
+		rest = plain
 	}
 	for strings.Contains(rest, "//") {
 		rest = strings.ReplaceAll(rest, "//", "/")

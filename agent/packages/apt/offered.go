@@ -2,6 +2,7 @@ package apt
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -19,37 +20,49 @@ func (m *Manager) cacheProgram(args ...string) []string {
 }
 
 // markSecurity marks updates that skip a security update: a newer version from another source
-// contains it. apt-cache lists the newest version first, and marks the installed one, see
-// parsePolicy.
+// contains it.
 func (m *Manager) markSecurity(ctx context.Context, updates []api.PackageUpdate) error {
-	argv := m.cacheProgram("policy")
-	byName := map[string]*api.PackageUpdate{}
-	for i := range updates {
-		if u := &updates[i]; !u.Security && !u.New() && argv != nil {
-			byName[u.Name] = u
-			argv = append(argv, u.Name)
+	var names []string
+	for _, u := range updates {
+		if !u.Security && !u.New() {
+			names = append(names, u.Name+":"+u.Arch)
 		}
 	}
-	if len(byName) == 0 {
+	if len(names) == 0 || m.cacheProgram() == nil {
 		return nil
 	}
-	out, err := process.Ask(ctx, process.Question{Argv: argv})
-	name, newer := "", false
-	for line := range strings.Lines(out) {
-		switch {
-		case line[0] != ' ':
-			name, newer = strings.TrimSuffix(strings.TrimSpace(line), ":"), false
-		case strings.HasPrefix(line, "  Version table:"):
-			newer = true
-		case strings.HasPrefix(line, " *** "):
-			newer = false
-		case newer && strings.HasPrefix(line, "        ") && strings.Contains(strings.ToLower(line), "security"):
-			if u := byName[name]; u != nil {
-				u.Security = true
-			}
+	lists, err := process.Ask(ctx, process.Question{Argv: m.cacheProgram("policy")})
+	if err != nil {
+		return err
+	}
+	security := securityLists(lists)
+	known, err := policies(ctx, m.cacheProgram(), names)
+	for i := range updates {
+		u := &updates[i]
+		p, foreign := known[u.Name+":"+u.Arch]
+		if !foreign {
+			p = known[u.Name]
+		}
+		for _, v := range p.upgrades() {
+			u.Security = u.Security || slices.ContainsFunc(v.lists, func(list string) bool { return security[list] })
 		}
 	}
 	return err
+}
+
+// hasLists returns an error if apt has fetched the lists of none of its sources, as on a new
+// machine: then it knows of no update.
+func (m *Manager) hasLists(ctx context.Context) error {
+	argv := m.call("indextargets", "--format", "$(URI)", "Created-By: Packages")
+	fetched, err := process.Ask(ctx, process.Question{Argv: argv})
+	if err != nil || fetched != "" {
+		return err
+	}
+	configured, err := process.Ask(ctx, process.Question{Argv: append(argv, "--no-release-info")})
+	if err != nil || configured == "" {
+		return err
+	}
+	return errors.New("apt has no lists of packages; run on the machine: apt-get update")
 }
 
 // offered lists the updates of a machine on which apt can plan nothing, such as one with a package
@@ -64,6 +77,7 @@ func (m *Manager) offered(ctx context.Context, problem error) ([]api.PackageUpda
 		return nil, problem
 	}
 	updates := parseUpgradable(out)
+	_ = m.markSecurity(ctx, updates) // problem says more
 	argv := m.call("download", "--print-uris", "-o", "Acquire::ForceHash=sha256")
 	for _, u := range updates {
 		argv = append(argv, u.Name+":"+u.Arch+"="+u.Candidate)

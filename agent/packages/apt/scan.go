@@ -36,6 +36,20 @@ func (m *Manager) Refreshed() time.Time {
 	return m.Changed("var/lib/apt/periodic/update-success-stamp", "var/lib/apt/lists")
 }
 
+// SelfUpgrades implements packages.Scanner.
+func (m *Manager) SelfUpgrades(ctx context.Context) string {
+	if m.Program("unattended-upgrade") == "" {
+		return ""
+	}
+	text, err := process.Ask(ctx, process.Question{
+		Argv: slices.Concat([]string{m.Program("apt-config")}, m.Apt, []string{"shell", "ON", "APT::Periodic::Enable", "DAYS", "APT::Periodic::Unattended-Upgrade"}),
+	})
+	if err != nil || !strings.Contains(text, "DAYS=") || strings.Contains(text, "='0'") {
+		return ""
+	}
+	return "unattended-upgrades"
+}
+
 // Locked implements packages.Manager.
 func (m *Manager) Locked() *bool {
 	return m.System.Locked("var/lib/dpkg/lock-frontend", "var/lib/dpkg/lock", aptListsLock, aptArchivesLock)
@@ -61,13 +75,16 @@ func (m *Manager) distUpgrade(args ...string) []string {
 
 // Updates implements packages.Scanner.
 func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
-	out, err := process.Ask(ctx, process.Question{Argv: m.distUpgrade("--simulate", "-o", "APT::Get::Show-User-Simulation-Note=false")})
+	out, _, err := simulate(ctx, m.distUpgrade())
 	if err != nil {
 		return m.offered(ctx, err)
 	}
 	updates, err := parseApt(strings.NewReader(out))
-	if err != nil || len(updates) == 0 {
+	if err != nil {
 		return updates, err
+	}
+	if len(updates) == 0 {
+		return nil, m.hasLists(ctx)
 	}
 	if err := m.markSecurity(ctx, updates); err != nil {
 		return updates, err

@@ -26,7 +26,7 @@ type aptFile struct {
 // files returns the files that an upgrade of everything needs. apt would leave out those that
 // its cache has, therefore it gets an empty one. It downloads nothing.
 func (m *Manager) files(ctx context.Context) (map[aptVersion]aptFile, error) {
-	out, err := process.Ask(ctx, process.Question{Argv: m.distUpgrade("--quiet=2", "--print-uris", "--allow-change-held-packages", "-o", "Acquire::ForceHash=sha256", "-o", "Dir::Cache::archives=/nonexistent/")})
+	out, err := process.Ask(ctx, process.Question{Argv: m.distUpgrade("--quiet=2", "--print-uris", "--allow-change-held-packages", "--allow-downgrades", "--allow-unauthenticated", "-o", "Acquire::ForceHash=sha256", "-o", "Dir::Cache::archives=/nonexistent/")})
 	if err != nil {
 		return nil, err
 	}

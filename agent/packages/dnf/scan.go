@@ -2,8 +2,10 @@ package dnf
 
 import (
 	"context"
+	"errors"
 	"io"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/durable"
 )
 
 // Manager is dnf on one machine.
@@ -37,6 +40,9 @@ const (
 	dnfUpdates = 100
 	// dnfDeclined is the exit code of dnf after it was told not to change anything.
 	dnfDeclined = 1
+	// skipDead keeps a repository without lists from hiding the updates of the others.
+	skipDead  = "--setopt=*.skip_if_unavailable=1"
+	maxConfig = 1 << 20 // bytes
 )
 
 // Name implements packages.Manager.
@@ -73,14 +79,17 @@ func (m *Manager) Locked() *bool {
 }
 
 func (m *Manager) call(args ...string) []string {
-	return append(append([]string{m.Program("dnf")}, m.Dnf...), args...)
+	return append(append([]string{m.Program("dnf"), skipDead}, m.Dnf...), args...)
 }
 
 // Updates implements packages.Scanner.
 func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	updates, err := m.check(ctx)
-	if err != nil || len(updates) == 0 {
+	if err != nil {
 		return updates, err
+	}
+	if len(updates) == 0 {
+		return nil, m.hasLists(ctx)
 	}
 	installed, err := rpm.Installed(ctx, m.Program("rpm"))
 	if err != nil {
@@ -92,8 +101,34 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 		u.Installed = installed.Newest(u.Name, u.Arch)
 		u.Security = u.Security || hasAdvisory(advisories, u.Name, u.Arch)
 	}
-	return append(updates, m.dependencies(ctx, slices.ContainsFunc(updates, func(u api.PackageUpdate) bool { return u.Security }))...), err
+	added := m.dependencies(ctx, slices.ContainsFunc(updates, func(u api.PackageUpdate) bool { return u.Security }))
+	// dnf lists a kernel as a new package too.
+	return append(updates, slices.DeleteFunc(added, func(u api.PackageUpdate) bool { return installed.Newest(u.Name, u.Arch) != "" })...), err
 }
+
+// hasLists returns an error if dnf has repositories and the lists of none: it skips these, and
+// knows of no update.
+func (m *Manager) hasLists(ctx context.Context) error {
+	if len(rpm.Repositories(ctx, m.System, folders)) == 0 {
+		return nil
+	}
+	out, err := process.Ask(ctx, process.Question{Argv: m.call("--quiet", "--cacheonly", "repoquery", "--queryformat=%{arch}")})
+	if err != nil || strings.TrimSpace(out) != "" {
+		return err
+	}
+	return errors.New("dnf has no lists of packages; run on the machine: dnf makecache")
+}
+
+// SelfUpgrades implements packages.Scanner.
+func (m *Manager) SelfUpgrades(context.Context) string {
+	timers := []string{"dnf-automatic-install.timer"}
+	if config, _ := durable.ReadFile(m.Path("etc/dnf/automatic.conf"), maxConfig); appliesUpdates.Match(config) {
+		timers = append(timers, "dnf*-automatic.timer")
+	}
+	return rpm.EnabledTimer(m.System, timers...)
+}
+
+var appliesUpdates = regexp.MustCompile(`(?im)^apply_updates\s*=\s*(yes|true|on|1)`)
 
 // dependencies returns the packages that the updates need and that are not installed. If one of
 // the updates is a security update, that may need them, so they count as such too. dnf tells
@@ -157,11 +192,15 @@ func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
 // up to the list of what is obsolete.
 func parseDnf(r io.Reader) ([]api.PackageUpdate, error) {
 	var out []api.PackageUpdate
-	finished := false
+	finished, wrapped := false, ""
 	err := process.Lines(r, func(line string) {
 		if strings.HasPrefix(line, "Obsoleting") {
 			finished = true
 		}
+		if strings.HasPrefix(line, " ") { // dnf wraps the line of a long name
+			line = wrapped + line
+		}
+		wrapped = line
 		fields := strings.Fields(line)
 		if finished || len(fields) != 3 {
 			return

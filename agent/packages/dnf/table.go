@@ -1,6 +1,9 @@
 package dnf
 
 import (
+	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"redflag/api"
@@ -14,8 +17,9 @@ import (
 //	Installing dependencies:
 //	 …
 //
-// dnf wraps long lines. What it skips is not among the changes, nor are weak dependencies. Packages that are not
-// installed yet have an empty Installed, others an unknown one.
+// dnf wraps long lines, and prints bytes without a unit. What it skips is not among the changes, nor
+// are weak dependencies. Packages that are not installed yet have an empty Installed, others an
+// unknown one.
 func parseTable(text string) (changes []api.PackageChange) {
 	section := ""
 	var fields []string
@@ -37,11 +41,14 @@ func parseTable(text string) (changes []api.PackageChange) {
 			}
 			continue
 		}
-		if fields = append(fields, strings.Fields(line)...); len(fields) < 6 {
+		if !strings.HasPrefix(line, "  ") { // else it continues a row
+			fields = nil
+		}
+		read := len(fields) >= 3
+		if fields = append(fields, strings.Fields(line)...); read || len(fields) < 3 {
 			continue
 		}
 		c := api.PackageChange{Name: fields[0], Arch: fields[1], Version: fields[2]}
-		fields = nil
 		if !api.ValidPackage(c.Name) || !api.ValidPackage(c.Arch) || !api.ValidPackageVersion(c.Version) {
 			continue
 		}
@@ -57,3 +64,24 @@ func parseTable(text string) (changes []api.PackageChange) {
 
 // unknown is a version that dnf's table does not have.
 const unknown = "?"
+
+var summaryLine = regexp.MustCompile(`(?m)^(?:Install|Upgrade|Downgrade|Remove) +(\d+) Package`)
+
+// checkTable returns an error unless changes are as many as dnf's own summary counts. A row that
+// was not understood would be a change that nobody has compared with the patch set.
+func checkTable(text string, changes []api.PackageChange) error {
+	counted, read := 0, 0
+	for _, match := range summaryLine.FindAllStringSubmatch(text, -1) {
+		n, _ := strconv.Atoi(match[1]) // they are digits
+		counted += n
+	}
+	for _, c := range changes {
+		if c.For == "" { // dnf does not count replaced packages
+			read++
+		}
+	}
+	if read < counted {
+		return fmt.Errorf("dnf would change %d packages, and the agent understands %d of them", counted, read)
+	}
+	return nil
+}

@@ -23,7 +23,7 @@ type Conffile struct {
 
 // Conffiles lists the configuration files of a package that is or was installed.
 func (d Database) Conffiles(ctx context.Context, p Package) ([]Conffile, error) {
-	text, err := d.query(ctx, "--show", `--showformat=${Conffiles}\n`, "--", p.qualified())
+	text, err := d.query(ctx, "--show", `--showformat=${Conffiles}\n`, "--", p.Qualified())
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func parseConffiles(text string) (out []Conffile) {
 	return out
 }
 
-// qualified names the package with its architecture, as several may be installed.
-func (p Package) qualified() string {
+// Qualified names the package with its architecture, as several may be installed.
+func (p Package) Qualified() string {
 	if p.Arch == "" {
 		return p.Name
 	}
@@ -55,7 +55,7 @@ func (p Package) qualified() string {
 
 // HasScript reports whether the database keeps a maintainer script of a package.
 func (d Database) HasScript(ctx context.Context, p Package, script string) (bool, error) {
-	names, err := d.query(ctx, "--control-list", "--", p.qualified())
+	names, err := d.query(ctx, "--control-list", "--", p.Qualified())
 	return slices.Contains(strings.Fields(names), script), err
 }
 

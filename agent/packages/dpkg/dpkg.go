@@ -64,6 +64,8 @@ type Package struct {
 	Status  Status `json:"status"`
 	// Hold says that an administrator keeps the package at its version.
 	Hold bool `json:"hold,omitempty"`
+
+	sideBySide bool // other architectures of it can be installed too
 }
 
 // String renders the package as "NAME VERSION STATUS".
@@ -73,13 +75,14 @@ func (p Package) String() string {
 
 // Owns reports whether an installed package has a file.
 func (d Database) Owns(ctx context.Context, p Package, path string) (bool, error) {
-	text, err := d.query(ctx, "--listfiles", "--", p.qualified())
+	text, err := d.query(ctx, "--listfiles", "--", p.Qualified())
 	return slices.Contains(strings.Split(text, "\n"), path), err
 }
 
-const packageFormat = `${Package}\t${Architecture}\t${Version}\t${db:Status-Status}\t${db:Status-Want}\n`
+const packageFormat = `${Package}\t${Architecture}\t${Version}\t${db:Status-Status}\t${db:Status-Want}\t${Multi-Arch}\n`
 
-// Package observes a package. With several architectures of it, the given one counts.
+// Package observes a package. With several architectures of it, the given one counts. One of
+// another architecture counts only if the given one would replace it.
 func (d Database) Package(ctx context.Context, name, arch string) (Package, error) {
 	found, err := d.Packages(ctx, "--", name)
 	if err != nil {
@@ -87,7 +90,7 @@ func (d Database) Package(ctx context.Context, name, arch string) (Package, erro
 	}
 	out := Package{Name: name, Status: NotInstalled}
 	for _, p := range found {
-		if out.Status == NotInstalled || p.Arch == arch {
+		if p.Arch == arch || out.Status == NotInstalled && (arch == "" || arch == "all" || !p.sideBySide) {
 			out = p
 		}
 	}
@@ -127,10 +130,10 @@ func (d Database) Packages(ctx context.Context, patterns ...string) ([]Package, 
 	var out []Package
 	for line := range strings.Lines(text) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		if len(f) != 5 {
+		if len(f) != 6 {
 			return nil, fmt.Errorf("dpkg-query answers %.100q", line)
 		}
-		p := Package{Name: f[0], Arch: f[1], Version: f[2], Status: Status(f[3]), Hold: f[4] == "hold"}
+		p := Package{Name: f[0], Arch: f[1], Version: f[2], Status: Status(f[3]), Hold: f[4] == "hold", sideBySide: f[5] == "same"}
 		if p.Status != NotInstalled {
 			out = append(out, p)
 		}

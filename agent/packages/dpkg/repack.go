@@ -91,7 +91,7 @@ var ownFields = []string{"Status:", "Conffiles:", "Config-Version:", "Triggers-P
 
 // controlPart packs the fields, scripts and lists of a package.
 func (d Database) controlPart(ctx context.Context, p Package, conffiles []Conffile) ([]byte, error) {
-	entry, err := d.query(ctx, "--status", "--", p.qualified())
+	entry, err := d.query(ctx, "--status", "--", p.Qualified())
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (d Database) controlPart(ctx context.Context, p Package, conffiles []Conffi
 	if list.Len() > 0 {
 		files["conffiles"] = []byte(list.String())
 	}
-	names, err := d.query(ctx, "--control-list", "--", p.qualified())
+	names, err := d.query(ctx, "--control-list", "--", p.Qualified())
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (d Database) controlPart(ctx context.Context, p Package, conffiles []Conffi
 		if _, made := files[name]; made || name == "md5sums" { // dpkg computes those
 			continue
 		}
-		path, err := d.query(ctx, "--control-path", p.qualified(), name)
+		path, err := d.query(ctx, "--control-path", p.Qualified(), name)
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +164,7 @@ func controlFields(entry string, p Package) string {
 
 // dataPart packs the files of a package.
 func (d Database) dataPart(ctx context.Context, p Package, conffiles []Conffile, w io.Writer) error {
-	text, err := d.query(ctx, "--listfiles", p.qualified())
+	text, err := d.query(ctx, "--listfiles", p.Qualified())
 	if err != nil {
 		return err
 	}

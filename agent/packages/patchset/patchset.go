@@ -20,9 +20,6 @@ const (
 	LockTime = 10 * time.Minute
 )
 
-// ErrUnknownSources says that a machine cannot use a patch set.
-var ErrUnknownSources = api.Failf(api.ErrorRefused, "the patch set has none of this machine's package sources; scan the machine and approve a new set")
-
 // Job is one installation of a patch set.
 type Job struct {
 	// Set is what to install, and File where it is on the disk.
@@ -32,6 +29,10 @@ type Job struct {
 	Back bool
 	// Rehearsal says that the job only plans, and fetches no packages.
 	Rehearsal bool
+	// Ahead says that the job fetches packages for a later one, and changes nothing.
+	Ahead bool
+	// History is the file with the versions that patch sets have brought to this machine.
+	History string
 	// Dir is a folder that only this job uses.
 	Dir string
 	// Binary is the path of redflag on this machine, and Socket that of its agent.

@@ -3,6 +3,7 @@ package patchset
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"redflag/api"
 	"redflag/durable"
@@ -15,19 +16,32 @@ const suffixPlan = ".plan"
 type Plan struct {
 	// Changes are what the package manager will do: all of it, with new packages and removals.
 	Changes []api.PackageChange `json:"changes"`
+	// Kernels are old kernels that go with the changes, and Unneeded the packages that only the
+	// replaced versions needed. These go when the machine has passed its checks.
+	Kernels  []api.PackageChange `json:"kernels,omitempty"`
+	Unneeded []api.PackageChange `json:"unneeded,omitempty"`
 	// Result has what is left out, and why.
 	Result api.PatchResult `json:"result"`
+	// Wanted are the updates with which the package manager is called, if it takes their names.
+	// Erase says that it may remove packages for them.
+	Wanted []api.PackageChange `json:"wanted,omitempty"`
+	Erase  bool                `json:"erase,omitempty"`
 	// Options are arguments of the package manager that the same work needs again.
 	Options []string `json:"options,omitempty"`
 }
 
-// Keep makes a plan beside the patch set what Plan returns.
+// Keep completes the result of a plan, and stores the plan beside the patch set.
 func (j *Job) Keep(p *Plan) error {
-	p.Result.Installed = 0
+	p.Result.Installed, p.Result.Unused = 0, slices.Concat(p.Kernels, p.Unneeded)
 	for _, c := range p.Changes {
 		if c.Version != "" {
 			p.Result.Installed++
+		} else {
+			p.Result.Removals = append(p.Result.Removals, c)
 		}
+	}
+	if err := j.remember(p); err != nil {
+		return err
 	}
 	b, err := json.Marshal(p)
 	if err != nil {
@@ -54,6 +68,7 @@ func (j *Job) Plan() (*Plan, error) {
 func (p *Plan) Observe(has func(api.PackageChange) (instead string, ok bool)) *api.PatchResult {
 	out := p.Result
 	out.Installed, out.Removals, out.Companions, out.Failed = 0, nil, nil, nil
+	out.Unused = slices.DeleteFunc(slices.Clone(out.Unused), func(c api.PackageChange) bool { _, gone := has(c); return !gone })
 	for _, c := range p.Changes {
 		instead, ok := has(c)
 		switch {

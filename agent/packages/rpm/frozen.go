@@ -3,14 +3,12 @@ package rpm
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +16,6 @@ import (
 	"time"
 
 	"redflag/agent/local"
-	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/durable"
 	"redflag/repomd"
@@ -28,9 +25,9 @@ import (
 const frozenHost = "redflag.invalid"
 
 // FrozenURL returns the URL of a repository that Frozen serves.
-func FrozenURL(id string) string { return "http://" + frozenHost + "/" + id }
+func FrozenURL(id string) string { return "http://" + frozenHost + "/" + url.PathEscape(id) }
 
-// Frozen serves repositories to dnf as they were when a patch set was approved. It is a proxy,
+// Frozen serves repositories as they were when a patch set was approved. It is a proxy,
 // so that their URLs do not depend on its port: dnf finds its cache by them.
 type Frozen struct {
 	agent *local.Agent
@@ -39,7 +36,6 @@ type Frozen struct {
 	count atomic.Int64          // of temporary files
 
 	mu      sync.Mutex
-	served  map[string]repomd.Package
 	problem error
 }
 
@@ -53,7 +49,7 @@ type frozenFile struct {
 // NewFrozen returns a Frozen without repositories. It gets files from the agent with this
 // socket, and keeps them in dir while dnf copies them.
 func NewFrozen(socket, dir string) (*Frozen, error) {
-	return &Frozen{agent: local.New(socket), dir: dir, files: map[string]frozenFile{}, served: map[string]repomd.Package{}}, os.MkdirAll(dir, 0o700)
+	return &Frozen{agent: local.New(socket), dir: dir, files: map[string]frozenFile{}}, os.MkdirAll(dir, 0o700)
 }
 
 // Add adds a repository. Of several indexes, which are those of mirrors, the newest counts. It
@@ -120,44 +116,6 @@ func (f *Frozen) get(ctx context.Context, c api.Content) (string, error) {
 	return file, Verify(file, c.SHA256)
 }
 
-// Open adds the repositories of a machine, as far as the patch set of a job has them, and returns
-// these. The others are in the result.
-func (f *Frozen) Open(ctx context.Context, all []Repository, set *api.PatchSet, result *api.PatchResult) (used []Repository, err error) {
-	for _, r := range all {
-		known := slices.DeleteFunc(slices.Clone(set.Indexes), func(i api.FrozenIndex) bool { return !slices.Contains(r.Indexes, i.Origins[0]) })
-		if len(known) == 0 {
-			result.Sources = append(result.Sources, r.Skipped("it is not in the patch set; scan the machine and approve a new set"))
-			continue
-		}
-		if err := f.Add(ctx, r.ID, known); err != nil {
-			return nil, patchset.Missing("the index of repository "+r.ID, err)
-		}
-		used = append(used, r)
-	}
-	if len(used) == 0 {
-		return nil, patchset.ErrUnknownSources
-	}
-	return used, nil
-}
-
-// Wanted returns the versions of a set that the repositories have, and that replace an installed
-// version. Machines of several releases can share a set.
-func (f *Frozen) Wanted(set *api.PatchSet, installed Packages, back bool) (out []api.PackageChange) {
-	approved := map[string]bool{}
-	for _, p := range set.Packages {
-		approved[repomd.Spec(p.Name, p.Version, p.Arch)] = true
-	}
-	for _, file := range f.files {
-		have := installed.Newest(file.Name, file.Arch)
-		if file.Name == "" || have == "" || !approved[file.Spec()] || slices.Contains(installed[file.Name+"."+file.Arch], file.Version) || Older(have, file.Version) == back {
-			continue
-		}
-		out = append(out, api.PackageChange{Name: file.Name, Arch: file.Arch, Installed: have, Version: file.Version})
-	}
-	slices.SortFunc(out, func(a, b api.PackageChange) int { return strings.Compare(Spec(a), Spec(b)) })
-	return slices.Compact(out)
-}
-
 // Serve starts the proxy and returns its URL. The caller must call stop.
 func (f *Frozen) Serve(ctx context.Context) (proxy string, stop func(), err error) {
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
@@ -193,18 +151,26 @@ func (f *Frozen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer content.Close()
-	if file.Name != "" {
-		f.mu.Lock()
-		f.served[r.URL.Path] = file.Package
-		f.mu.Unlock()
-	}
 	http.ServeContent(w, r, "", time.Time{}, content)
 }
 
-// Served returns the packages that dnf has fetched, sorted by name, and why it did not get a
-// file that the patch set has, if there was one.
-func (f *Frozen) Served() ([]repomd.Package, error) {
+// Problem returns why the package manager did not get a file that the patch set has, or nil.
+func (f *Frozen) Problem() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.SortedFunc(maps.Values(f.served), func(a, b repomd.Package) int { return strings.Compare(a.Name, b.Name) }), f.problem
+	return f.problem
+}
+
+// offers returns the names of the files of all packages in some repositories, by their specs.
+func (f *Frozen) offers(in []Repository) map[string]string {
+	all := map[string]string{}
+	for _, r := range in {
+		prefix := "/" + r.ID + "/"
+		for at, file := range f.files {
+			if file.Name != "" && strings.HasPrefix(at, prefix) {
+				all[file.Spec()] = path.Base(at)
+			}
+		}
+	}
+	return all
 }

@@ -28,20 +28,22 @@ func (Patcher) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResult,
 	return plan.Observe(func(c api.PackageChange) (string, bool) {
 		have := installed.Newest(c.Name, c.Arch)
 		if c.Version == "" {
-			return have, have == ""
+			return have, !slices.Contains(installed[c.Name+"."+c.Arch], c.Installed)
 		}
 		return have, slices.Contains(installed[c.Name+"."+c.Arch], c.Version) || (have != "" && !Older(have, c.Version) && !of.Back)
 	}), nil
 }
 
 // Unfinished implements packages.Patcher: rpm knows of no such packages.
-func (Patcher) Unfinished(context.Context) ([]string, error) { return nil, nil }
+func (Patcher) Unfinished(context.Context) ([]api.PackageChange, error) { return nil, nil }
 
 // Finish implements packages.Patcher.
 func (Patcher) Finish(time.Duration) transaction.Command { return transaction.Command{} }
 
 // Remove implements packages.Patcher.
-func (Patcher) Remove([]string, time.Duration) transaction.Command { return transaction.Command{} }
+func (Patcher) Remove([]api.PackageChange, time.Duration) transaction.Command {
+	return transaction.Command{}
+}
 
 // Cause implements packages.Patcher.
 func (Patcher) Cause(output string) (api.ErrorClass, string) {
@@ -49,8 +51,8 @@ func (Patcher) Cause(output string) (api.ErrorClass, string) {
 		class api.ErrorClass
 		words []string
 	}{
-		{api.ErrorDisk, []string{"No space left on device", "more space needed", "Read-only file system"}},
-		{api.ErrorVerify, []string{"GPG check FAILED", "is not signed", "Public key for", "Signature verification failed"}},
+		{api.ErrorDisk, []string{"No space left on device", "more space needed", "more space on the", "Read-only file system"}},
+		{api.ErrorVerify, []string{"GPG check FAILED", "is not signed", "Public key for", "Signature verification failed", "GPG signature verification", "signed with an unknown key"}},
 		{api.ErrorInstall, []string{"error: ", "Error: ", "scriptlet failed"}},
 	} {
 		for line := range strings.Lines(output) {

@@ -1,6 +1,7 @@
 package rpm
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"os"
@@ -33,6 +34,8 @@ type Folders struct {
 // basearch is $basearch, where that is not the name that Go uses.
 var basearch = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 
+func nativeArch() string { return cmp.Or(basearch[runtime.GOARCH], runtime.GOARCH) }
+
 // Repository is an enabled repository of a machine.
 type Repository struct {
 	ID string
@@ -64,14 +67,14 @@ func (r *Repository) Skipped(reason string) api.SkippedSource {
 // files that it cannot read, as dnf does.
 func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Repository) {
 	root := s.Path()
-	arch := runtime.GOARCH
-	if a := basearch[arch]; a != "" {
-		arch = a
-	}
+	arch := nativeArch()
 	vars := map[string]string{"releasever": releaseOf(ctx, s), "basearch": arch, "arch": arch}
 	for _, file := range files(root, in.Vars, "*") {
 		text, _, _ := strings.Cut(read(file), "\n")
 		vars[filepath.Base(file)] = strings.TrimSpace(text)
+	}
+	if vars["releasever_major"] == "" {
+		vars["releasever_major"], vars["releasever_minor"], _ = strings.Cut(vars["releasever"], ".")
 	}
 	for _, file := range files(root, in.Repos, "*.repo") {
 		for _, r := range parseRepos(read(file)) {
@@ -102,6 +105,17 @@ func Sources(ctx context.Context, s *system.System, in Folders) (urls []string) 
 		urls = append(urls, r.Indexes[:min(len(r.Indexes), maxMirrors)]...)
 	}
 	return urls
+}
+
+// EnabledTimer returns the name of an enabled timer of systemd that matches one of the patterns,
+// or "".
+func EnabledTimer(s *system.System, patterns ...string) string {
+	for _, pattern := range patterns {
+		if found := files(s.Path(), []string{"etc/systemd/system/timers.target.wants"}, pattern); len(found) > 0 {
+			return filepath.Base(found[0])
+		}
+	}
+	return ""
 }
 
 func files(root string, dirs []string, pattern string) (all []string) {

@@ -116,6 +116,9 @@ func UntilStop(ctx context.Context, stop <-chan struct{}) (context.Context, cont
 	return ctx, cancel
 }
 
+// Wait returns when no transaction runs in dir.
+func Wait(ctx context.Context, dir string) error { return wait(ctx, dir) }
+
 // Pending reports whether dir holds a transaction whose result Run has not returned.
 func Pending(dir string) bool {
 	_, err := readResult(dir)

@@ -73,11 +73,11 @@ type steps struct {
 	List []struct {
 		Type     string `json:"type"`
 		Solvable struct {
-			Name    string `json:"n"`
-			Epoch   string `json:"e"`
-			Version string `json:"v"`
-			Release string `json:"r"`
-			Arch    string `json:"a"`
+			Name    string      `json:"n"`
+			Epoch   json.Number `json:"e"`
+			Version string      `json:"v"`
+			Release string      `json:"r"`
+			Arch    string      `json:"a"`
 		} `json:"solvable"`
 	} `json:"TransactionStepList"`
 }
@@ -92,7 +92,7 @@ func wanted(body string) (map[string]bool, error) {
 	for _, x := range s.List {
 		version := x.Solvable.Version + "-" + x.Solvable.Release
 		if x.Solvable.Epoch != "" && x.Solvable.Epoch != "0" {
-			version = x.Solvable.Epoch + ":" + version
+			version = x.Solvable.Epoch.String() + ":" + version
 		}
 		if x.Type != "-" {
 			out[repomd.Spec(x.Solvable.Name, version, x.Solvable.Arch)] = true
@@ -114,6 +114,7 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 	if _, err := agent.Limit(ctx); err != nil {
 		return err
 	}
+	var unread error // one repository must not keep the packages of the others from the mesh
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)
 	for _, r := range rpm.Repositories(ctx, s, folders) {
@@ -137,11 +138,9 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 				return rpm.Verify(path, c.SHA256)
 			})
 		})
-		if err != nil {
-			return errors.Join(err, group.Wait())
-		}
+		unread = errors.Join(unread, err)
 	}
-	return group.Wait()
+	return errors.Join(unread, group.Wait())
 }
 
 // listed calls do with the packages of a repository, by the lists in zypper's cache.

@@ -3,12 +3,12 @@ package zypper
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -21,82 +21,43 @@ import (
 
 // Folders of a job.
 const (
-	dirFiles = "files"
 	dirRepos = "repos"
 	dirCache = "cache"
 )
 
-// env keeps zypper from starting the plugin: the packages are fetched already.
-var env = []string{envJob + "=1"}
+// env keeps zypper from starting the plugin, because the packages are fetched already, and has
+// it wait for another zypper.
+var env = []string{envJob + "=1", fmt.Sprint("ZYPP_LOCK_TIMEOUT=", patchset.LockTime.Seconds())}
 
 // failures are the exit codes with which zypper describes why it has no plan.
 var failures = []int{4, 8, 104}
 
-// job installs a patch set with zypper.
+// job installs a patch set with zypper. It implements rpm.Solver.
 type job struct {
-	*Manager
 	*patchset.Job
 
-	frozen *rpm.Frozen
+	plan *patchset.Plan
 }
 
-// Prepare implements packages.Patcher: it serves the frozen repositories to zypper, which plans
-// and then downloads what it would install.
-func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) (*patchset.Plan, error) {
-	z := &job{Manager: m, Job: of}
-	var err error
-	if z.frozen, err = rpm.NewFrozen(z.Socket, filepath.Join(z.Dir, dirFiles)); err != nil {
-		return nil, err
-	}
-	plan := &patchset.Plan{}
-	repositories, err := z.frozen.Open(ctx, rpm.Repositories(ctx, m.System, folders), z.Set, &plan.Result)
-	if err != nil {
-		return nil, err
-	}
-	proxy, stop, err := z.frozen.Serve(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("serve the frozen repositories: %w", err)
-	}
-	defer stop()
+// Prepare implements packages.Patcher.
+func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
+	z := &job{Job: of, plan: &patchset.Plan{}}
+	return z.plan, rpm.Prepare(ctx, of, z.plan, z, rpm.Repositories(ctx, m.System, folders))
+}
+
+// Use implements rpm.Solver.
+func (z *job) Use(ctx context.Context, repositories []rpm.Repository, proxy string, out io.Writer) error {
 	if err := z.write(repositories, proxy); err != nil {
-		return nil, err
+		return err
 	}
-	if err := z.run(ctx, out, "refresh"); err != nil {
-		return nil, err
-	}
-	installed, err := rpm.Installed(ctx, "rpm")
-	if err != nil {
-		return nil, err
-	}
-	if err := z.plan(ctx, plan, newest(z.frozen.Wanted(z.Set, installed, z.Back))); err != nil {
-		return nil, err
-	}
-	if len(plan.Changes) > 0 && !of.Rehearsal {
-		if err := z.run(ctx, out, z.install(plan.Changes, "--download-only")...); err != nil {
-			return nil, err
-		}
-	}
-	return plan, of.Keep(plan)
-}
-
-// newest returns the newest version of each package.
-func newest(offered []api.PackageChange) (out []api.PackageChange) {
-	for _, c := range offered {
-		i := slices.IndexFunc(out, func(o api.PackageChange) bool { return o.Name == c.Name && o.Arch == c.Arch })
-		if i < 0 {
-			out = append(out, c)
-		} else if rpm.Older(out[i].Version, c.Version) {
-			out[i] = c
-		}
-	}
-	return out
+	return z.run(ctx, out, "refresh")
 }
 
 // write writes a .repo file for each frozen repository. What the machine's own file says of
 // signatures stays in force.
 func (z *job) write(repositories []rpm.Repository, proxy string) error {
 	dir := filepath.Join(z.Dir, dirRepos)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 		return err
 	}
 	at, err := url.Parse(proxy)
@@ -118,53 +79,32 @@ func (z *job) write(repositories []rpm.Repository, proxy string) error {
 	return nil
 }
 
-// plan has zypper plan the upgrade, and compares every line with the set. If there is no plan, or
-// zypper would do more, each package is planned alone to find the one that needs it.
-func (z *job) plan(ctx context.Context, plan *patchset.Plan, wanted []api.PackageChange) error {
-	changes, problem, err := z.simulate(ctx, wanted)
+// Choose implements rpm.Solver. A version of another vendor, or of a repository with a lower
+// priority, is for other machines.
+func (z *job) Choose(ctx context.Context, offered []api.PackageChange) ([]api.PackageChange, error) {
+	a, err := z.ask(ctx, "list-updates")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if needs, removes := rpm.Beyond(z.Set, changes); problem != "" || len(needs)+len(removes) > 0 {
-		var fits []api.PackageChange
-		for _, p := range wanted {
-			alone, problem, err := z.simulate(ctx, []api.PackageChange{p})
-			if err != nil {
-				return err
-			}
-			needs, removes := rpm.Beyond(z.Set, alone)
-			switch {
-			case strings.Contains(problem, "remove lock"):
-				plan.Result.Kept = append(plan.Result.Kept, rpm.Kept(p, api.KeptHold, "locked on the machine: zypper removelock "+p.Name+" allows the update"))
-			case problem != "":
-				plan.Result.Kept = append(plan.Result.Kept, rpm.Kept(p, api.KeptOther, problem))
-			case len(needs)+len(removes) > 0:
-				plan.Result.Kept = append(plan.Result.Kept, rpm.Explain(&plan.Result, p, needs, removes))
-			default:
-				fits = append(fits, p)
-			}
-		}
-		if changes, problem, err = z.simulate(ctx, fits); err != nil {
-			return err
-		}
-		if needs, removes := rpm.Beyond(z.Set, changes); problem != "" || len(needs)+len(removes) > 0 {
-			return api.Failf(api.ErrorRefused, "zypper has no plan that stays within the patch set: %s %s", problem, rpm.Names(append(needs, removes...)))
+	updates := a.updates()
+	wanted, rest := rpm.Best(offered, func(c api.PackageChange) bool { return z.Back || rpm.Within(updates, c) })
+	for _, c := range rest { // the list also lacks updates that are locked, or that conflict with a package
+		_, problem, err := z.Simulate(ctx, []api.PackageChange{c}, false)
+		switch {
+		case err != nil:
+			return nil, err
+		case strings.Contains(problem, "remove lock"):
+			z.plan.KeepBack(c, api.KeptHold, "it or a package that it needs is locked on the machine: see zypper locks")
+		case problem != "" && !strings.Contains(problem, "vendor"):
+			wanted = append(wanted, c)
 		}
 	}
-	plan.Changes = changes
-	return nil
+	return wanted, nil
 }
 
-// simulate returns what zypper would do, or why it can do nothing.
-func (z *job) simulate(ctx context.Context, wanted []api.PackageChange) (changes []api.PackageChange, problem string, err error) {
-	if len(wanted) == 0 {
-		return nil, "", nil
-	}
-	text, err := process.Ask(ctx, process.Question{Argv: z.argv(append([]string{"--xmlout", "--no-refresh"}, z.install(wanted, "--dry-run")...)...), Codes: failures})
-	if err != nil {
-		return nil, "", fmt.Errorf("plan the upgrade: %w", err)
-	}
-	a, err := parse(text)
+// Simulate implements rpm.Solver.
+func (z *job) Simulate(ctx context.Context, wanted []api.PackageChange, erase bool) (changes []api.PackageChange, problem string, err error) {
+	a, err := z.ask(ctx, z.install(wanted, erase, "--dry-run")...)
 	if err != nil {
 		return nil, "", err
 	}
@@ -177,17 +117,31 @@ func (z *job) simulate(ctx context.Context, wanted []api.PackageChange) (changes
 	return nil, problem, nil
 }
 
+// Fetch implements rpm.Solver.
+func (z *job) Fetch(ctx context.Context, out io.Writer) error {
+	return z.run(ctx, out, z.install(z.plan.Wanted, z.plan.Erase, "--download-only")...)
+}
+
+func (z *job) ask(ctx context.Context, args ...string) (*answer, error) {
+	text, err := process.Ask(ctx, process.Question{Argv: append(z.argv("--xmlout", "--no-refresh"), args...), Env: env, Codes: failures, Timeout: patchset.FetchTime})
+	if err != nil {
+		return nil, err
+	}
+	return parse(text)
+}
+
 // install returns the arguments that install packages in their versions. New and removed
 // packages come and go by themselves.
-func (z *job) install(wanted []api.PackageChange, options ...string) []string {
+func (z *job) install(wanted []api.PackageChange, erase bool, options ...string) []string {
 	args := append([]string{"install", "--no-recommends"}, options...)
+	if erase {
+		args = append(args, "--force-resolution")
+	}
 	if z.Back {
 		args = append(args, "--oldpackage")
 	}
 	for _, p := range wanted {
-		if p.Installed != "" && p.Version != "" {
-			args = append(args, p.Name+"."+p.Arch+"="+p.Version)
-		}
+		args = append(args, p.Name+"."+p.Arch+"="+p.Version)
 	}
 	return args
 }
@@ -200,19 +154,15 @@ func (z *job) argv(args ...string) []string {
 }
 
 func (z *job) run(ctx context.Context, out io.Writer, args ...string) error {
-	err := process.Run(ctx, process.Command{Argv: z.argv(args...), Env: env, Timeout: patchset.FetchTime, Out: out})
-	if _, missing := z.frozen.Served(); err != nil && missing != nil {
-		return patchset.Missing("a package", missing)
-	}
-	return err
+	return process.Run(ctx, process.Command{Argv: z.argv(args...), Env: env, Timeout: patchset.FetchTime, Out: out})
 }
 
 // Command implements packages.Patcher.
 func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transaction.Command, error) {
-	z := &job{Manager: m, Job: of}
+	z := &job{Job: of}
 	plan, err := of.Plan()
 	if err != nil || len(plan.Changes) == 0 {
 		return transaction.Command{}, err
 	}
-	return transaction.Command{Argv: z.argv(append([]string{"--no-refresh"}, z.install(plan.Changes)...)...), Env: env, Timeout: scriptTime}, nil
+	return transaction.Command{Argv: z.argv(append([]string{"--no-refresh"}, z.install(plan.Wanted, plan.Erase)...)...), Env: env, Timeout: scriptTime}, nil
 }

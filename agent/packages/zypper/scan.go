@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os/exec"
+	"slices"
 	"strconv"
 	"time"
 
@@ -26,8 +27,12 @@ func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lis
 // folders are those of zypper.
 var folders = rpm.Folders{Repos: []string{"etc/zypp/repos.d"}, Vars: []string{"etc/zypp/vars.d"}}
 
-// rebootNeeded is the exit code by which zypper says that the machine should restart.
-const rebootNeeded = 102
+// Exit codes of zypper that are no failures.
+const (
+	rebootNeeded      = 102
+	restartNeeded     = 103 // of zypper itself
+	skippedRepository = 106 // the answer is that of the others
+)
 
 // Name implements packages.Manager.
 func (m *Manager) Name() string { return "zypper" }
@@ -49,10 +54,11 @@ func (m *Manager) Refreshed() time.Time {
 	return m.Changed("var/cache/zypp/solv", "var/cache/zypp/raw")
 }
 
-// ask returns what zypper says to a question, by the lists of packages that it has.
-func (m *Manager) ask(ctx context.Context, args ...string) (*answer, error) {
+// ask returns what zypper says to a question, by the lists of packages that it has. codes are
+// further exit codes of an answer.
+func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer, error) {
 	argv := append([]string{m.Program("zypper"), "--non-interactive", "--no-refresh", "--xmlout"}, args...)
-	text, err := process.Ask(ctx, process.Question{Argv: argv})
+	text, err := process.Ask(ctx, process.Question{Argv: argv, Codes: append(codes, skippedRepository)})
 	if err != nil {
 		return nil, err
 	}
@@ -60,36 +66,55 @@ func (m *Manager) ask(ctx context.Context, args ...string) (*answer, error) {
 }
 
 // Updates implements packages.Scanner. Security updates are those that patches of this category
-// would install.
+// would install, also if another package had to go for that.
 func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
-	list, err := m.ask(ctx, "list-updates")
-	if err != nil || len(list.Updates) == 0 {
-		return nil, err
-	}
-	everything, err := m.ask(ctx, "update", "--dry-run", "--no-recommends")
+	list, err := m.ask(ctx, nil, "list-updates")
 	if err != nil {
 		return nil, err
 	}
-	fixes, err := m.ask(ctx, "patch", "--dry-run", "--no-recommends", "--category", "security")
+	fixes, err := m.ask(ctx, append([]int{rebootNeeded, restartNeeded}, failures...),
+		"patch", "--dry-run", "--no-recommends", "--with-interactive", "--force-resolution", "--category", "security")
 	if err != nil {
 		return nil, err
 	}
-	security := map[string]bool{}
-	for _, c := range fixes.changes() {
-		security[c.Name+"."+c.Arch] = true
+	out := merge(list.updates(), fixes.changes(), true)
+	if len(out) == 0 {
+		return nil, m.hasLists(ctx)
 	}
-	var out []api.PackageUpdate
-	for _, u := range list.Updates {
-		if u.Kind == kindPackage && valid(u.Name, u.Arch, u.Edition) {
-			out = append(out, api.PackageUpdate{Name: u.Name, Arch: u.Arch, Installed: u.Old, Candidate: u.Edition, Security: security[u.Name+"."+u.Arch]})
+	everything, err := m.ask(ctx, failures, "update", "--dry-run", "--no-recommends")
+	if err != nil {
+		return out, err
+	}
+	return merge(out, everything.changes(), false), nil
+}
+
+// merge adds to updates what else a plan installs, such as new packages.
+func merge(updates []api.PackageUpdate, plan []api.PackageChange, security bool) []api.PackageUpdate {
+	for _, c := range plan {
+		i := slices.IndexFunc(updates, func(u api.PackageUpdate) bool { return u.Name == c.Name && u.Arch == c.Arch })
+		switch {
+		case c.Version == "":
+		case i >= 0:
+			updates[i].Security = updates[i].Security || security
+		default:
+			updates = append(updates, api.PackageUpdate{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Candidate: c.Version, Auto: c.Installed == "", Security: security})
 		}
 	}
-	for _, c := range everything.changes() {
-		if c.Installed == "" { // what the updates need
-			out = append(out, api.PackageUpdate{Name: c.Name, Arch: c.Arch, Candidate: c.Version, Auto: true, Security: len(security) > 0})
-		}
+	return updates
+}
+
+// hasLists returns an error if zypper has repositories and the lists of none.
+func (m *Manager) hasLists(ctx context.Context) error {
+	all := rpm.Repositories(ctx, m.System, folders)
+	if len(all) == 0 || slices.ContainsFunc(all, func(r rpm.Repository) bool { return m.Exists(cacheDir + "/solv/" + r.ID + "/solv") }) {
+		return nil
 	}
-	return out, nil
+	return errors.New("zypper has no lists of packages; run on the machine: zypper refresh")
+}
+
+// SelfUpgrades implements packages.Scanner.
+func (m *Manager) SelfUpgrades(context.Context) string {
+	return rpm.EnabledTimer(m.System, "os-update.timer", "transactional-update.timer")
 }
 
 // Indexes implements packages.Scanner.

@@ -11,14 +11,16 @@ const kindPackage = "package"
 
 // answer is what zypper prints with --xmlout, as far as it matters here.
 type answer struct {
-	Messages  []string   `xml:"message"`
-	Updates   []solvable `xml:"update-status>update-list>update"`
-	Upgrade   []solvable `xml:"install-summary>to-upgrade>solvable"`
-	Change    []solvable `xml:"install-summary>to-change-arch>solvable"`
-	Downgrade []solvable `xml:"install-summary>to-downgrade>solvable"`
-	Install   []solvable `xml:"install-summary>to-install>solvable"`
-	Remove    []solvable `xml:"install-summary>to-remove>solvable"`
-	Problem   string     `xml:"prompt>description"`
+	Messages      []string   `xml:"message"`
+	Updates       []solvable `xml:"update-status>update-list>update"`
+	Upgrade       []solvable `xml:"install-summary>to-upgrade>solvable"`
+	Change        []solvable `xml:"install-summary>to-change-arch>solvable"`
+	UpAndChange   []solvable `xml:"install-summary>to-upgrade-change-arch>solvable"`
+	DownAndChange []solvable `xml:"install-summary>to-downgrade-change-arch>solvable"`
+	Downgrade     []solvable `xml:"install-summary>to-downgrade>solvable"`
+	Install       []solvable `xml:"install-summary>to-install>solvable"`
+	Remove        []solvable `xml:"install-summary>to-remove>solvable"`
+	Problem       string     `xml:"prompt>description"`
 }
 
 // solvable is a package, a patch or a product.
@@ -54,10 +56,20 @@ func (a *answer) changes() (out []api.PackageChange) {
 			}
 		}
 	}
-	for _, replaced := range [][]solvable{a.Upgrade, a.Change, a.Downgrade} {
+	for _, replaced := range [][]solvable{a.Upgrade, a.Change, a.Downgrade, a.UpAndChange, a.DownAndChange} {
 		add(replaced, func(s solvable) api.PackageChange { return api.PackageChange{Installed: s.Old, Version: s.Edition} })
 	}
 	add(a.Install, func(s solvable) api.PackageChange { return api.PackageChange{Version: s.Edition} })
 	add(a.Remove, func(s solvable) api.PackageChange { return api.PackageChange{Installed: s.Edition} })
+	return out
+}
+
+// updates returns the packages in a list of updates.
+func (a *answer) updates() (out []api.PackageUpdate) {
+	for _, u := range a.Updates {
+		if u.Kind == kindPackage && valid(u.Name, u.Arch, u.Edition) {
+			out = append(out, api.PackageUpdate{Name: u.Name, Arch: u.Arch, Installed: u.Old, Candidate: u.Edition})
+		}
+	}
 	return out
 }

@@ -1,0 +1,186 @@
+package install
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"redflag/agent/packages"
+	"redflag/agent/packages/patchset"
+	"redflag/agent/packages/transaction"
+	"redflag/agent/process"
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/durable"
+)
+
+// recordBefore makes job.Old a patch set of the versions that the install will replace. If the
+// same set is current already, as in a retry, this install replaces only what the last one has
+// left: then the record of the last one is continued.
+func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, changes []api.PackageChange) error {
+	before := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}
+	for _, c := range changes {
+		if c.Installed != "" && c.Version != "" {
+			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
+		}
+	}
+	last, again := job.Old, job.Old != nil && job.Old.Version == job.New.Version
+	if again {
+		var err error
+		if last, err = p.store.Previous(job.New.Name); err != nil {
+			return err
+		}
+	}
+	if last != nil {
+		if old, err := p.patchJob(job, *last, true); err == nil { // its indexes are more likely to have them
+			before.Indexes = slices.Concat(old.Set.Indexes, slices.DeleteFunc(slices.Clone(set.Indexes), func(i api.FrozenIndex) bool {
+				return slices.ContainsFunc(old.Set.Indexes, func(o api.FrozenIndex) bool { return o.Origins[0] == i.Origins[0] })
+			}))
+			if again {
+				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
+					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
+				})...)
+			}
+		}
+	}
+	b, err := json.Marshal(before)
+	if err != nil {
+		return err
+	}
+	old := versions.Record{
+		Name: job.New.Name, Version: adoptedVersion("before." + job.New.Version), FileName: "before.json",
+		Install: &api.Install{Type: api.InstallPatches},
+	}
+	err = p.store.Put(&old, func(dir string) error {
+		return durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate)
+	})
+	if err != nil {
+		return err
+	}
+	if again && last != nil {
+		old.Previous = last.Previous
+		if err := p.store.SaveRecord(old); err != nil {
+			return err
+		}
+	}
+	job.Old, job.New.Previous = &old, old.FolderName()
+	return p.store.SaveRecord(job.New)
+}
+
+// revert returns to the versions before after a failed health check. After another failure
+// it only repairs what dpkg has left half-way. The set is then current, although some of its
+// packages are missing: the next try and an operator's rollback continue from there.
+func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
+	err := p.restore(ctx, job)
+	if errors.Is(err, errNoRollback) && !job.Kept {
+		_, switched := p.fileInstaller.apply(ctx, job)
+		return errors.Join(err, switched)
+	}
+	return err
+}
+
+// partialError says what a machine has after a patch set that failed. It is an errNoRollback.
+type partialError string
+
+func (e partialError) Error() string { return string(e) }
+
+func (e partialError) Unwrap() error { return errNoRollback }
+
+// restore does the work of revert. A partialError says that upgraded packages stay.
+func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
+	manager, work, err := p.current(job)
+	if err != nil {
+		return err
+	}
+	left, err := unfinished(ctx, manager, work)
+	if err != nil {
+		return err
+	}
+	whole := job.Cause != nil && job.Cause.Class == api.ErrorHealth
+	if job.Old == nil || (len(left) == 0 && !whole) {
+		return partialError("the packages that were upgraded stay")
+	}
+	err = p.back(ctx, job, manager, left, whole)
+	if err != nil && !whole && !errors.Is(err, transaction.ErrDetached) {
+		err = p.drop(ctx, job, manager, work, err)
+	}
+	switch {
+	case errors.Is(err, transaction.ErrDetached):
+		return err
+	case err != nil:
+		return partialError("the versions before could not be restored: " + errors.Join(err, p.run(ctx, job, manager.Finish(job.timeout()))).Error())
+	case !whole:
+		return partialError("undone: " + patchset.Names(left) + "; the other packages stay upgraded")
+	}
+	return p.fileInstaller.revert(ctx, job)
+}
+
+// unfinished returns the changes of the plan that have stopped half-way. Other broken packages
+// are not for the patch set to remove.
+func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) ([]api.PackageChange, error) {
+	left, err := manager.Unfinished(ctx)
+	if err != nil || len(left) == 0 {
+		return nil, err
+	}
+	plan, err := work.Plan()
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(plan.Changes, func(c api.PackageChange) bool { return !patchset.Has(left, c) }), nil
+}
+
+// drop removes the new packages that are still half-way, such as a kernel: they have no version
+// before. cause is why the packages could not go back.
+func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
+	left, err := unfinished(ctx, manager, work)
+	if err != nil || len(left) == 0 {
+		return err
+	}
+	if slices.ContainsFunc(left, func(c api.PackageChange) bool { return c.Installed != "" }) {
+		return cause // an upgraded package may need the new ones
+	}
+	return p.run(ctx, job, manager.Remove(left, job.timeout()))
+}
+
+// back installs the versions before: all, or those of some packages.
+func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Manager, only []api.PackageChange, whole bool) error {
+	work, err := p.patchJob(job, *job.Old, true)
+	if err != nil {
+		return err
+	}
+	if !whole {
+		work.Set.Packages = slices.DeleteFunc(work.Set.Packages, func(x api.PatchPackage) bool {
+			return !slices.ContainsFunc(only, func(c api.PackageChange) bool { return c.Name == x.Name }) // all architectures have one version
+		})
+	}
+	out := &process.Tail{}
+	if !transaction.Pending(p.transactionDir(job)) { // else the package manager works since an earlier run of the agent
+		if err := work.Clear(); err != nil {
+			return err
+		}
+		plan, err := manager.Prepare(ctx, work, out)
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out.String())
+		}
+		if len(plan.Changes) == 0 && whole && p.observe(ctx, job) != nil {
+			return nil // an earlier run of the agent has returned to them
+		}
+		if len(plan.Changes) == 0 {
+			return errors.New("the machine's package sources no longer have the versions before")
+		}
+	}
+	command, err := manager.Command(work, job.timeout())
+	if err != nil {
+		return err
+	}
+	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
+	defer cancel()
+	err = transaction.Run(stopped, p.transactionDir(job), command, out)
+	if err != nil && !errors.Is(err, transaction.ErrDetached) {
+		err = fmt.Errorf("%w: %s", err, out.String())
+	}
+	return err
+}

@@ -1,5 +1,0 @@
-//go:build !unix
-
-package apt
-
-func writable(string) error { return nil }

@@ -1,0 +1,30 @@
+package patchset
+
+import (
+	"encoding/json"
+	"slices"
+
+	"redflag/api"
+	"redflag/durable"
+)
+
+// remember adds the versions of a plan to the history. A version in the history was approved, so it
+// is no deviation if an older set has a lower one.
+func (j *Job) remember(p *Plan) error {
+	history := map[string]string{} // the last version by name
+	if b, err := durable.ReadFile(j.History, api.MaxPatchSet); err == nil {
+		_ = json.Unmarshal(b, &history) // without it, the result only has a note more
+	}
+	p.Result.Kept = slices.DeleteFunc(p.Result.Kept, func(k api.KeptPackage) bool { return k.Cause == api.KeptNewer && history[k.Name] == k.Installed })
+	if j.Rehearsal || j.Ahead || len(p.Changes) == 0 {
+		return nil
+	}
+	for _, c := range p.Changes {
+		history[c.Name] = c.Version
+	}
+	b, err := json.Marshal(history)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(j.History, b, 0o600)
+}

@@ -1,0 +1,57 @@
+package patchset
+
+import (
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/sources"
+)
+
+// NotFrozen returns why the set lacks a package source of the machine. url is that of its index,
+// or of the index's folder.
+func (j *Job) NotFrozen(url string) string {
+	if i := j.leftOut(url); i >= 0 {
+		return "left out at the approval: " + j.Set.Skipped[i].Reason
+	}
+	return "it is not in the patch set; scan the machine and approve a new set"
+}
+
+func (j *Job) leftOut(url string) int {
+	return slices.IndexFunc(j.Set.Skipped, func(s api.SkippedSource) bool {
+		return s.URL == url || s.URL == url+"InRelease" || s.URL == url+"Release"
+	})
+}
+
+// NoSources returns the error of a machine that can use none of its package sources.
+func NoSources(class api.ErrorClass, skipped []api.SkippedSource) error {
+	reasons := []string{"the machine can use none of the package sources in the patch set"}
+	for _, s := range skipped {
+		reasons = append(reasons, s.URL+": "+s.Reason)
+	}
+	return api.Failf(class, "%s", strings.Join(reasons, "; "))
+}
+
+// KeepSkipped keeps back an update that the machine's usable sources lack, if a skipped source may
+// have it, and reports whether it did. Otherwise the update is for machines with other sources.
+func (j *Job) KeepSkipped(plan *Plan, p api.PatchPackage, installed string) bool {
+	for _, s := range plan.Result.Sources {
+		if strings.HasPrefix(s.URL, "http") && j.leftOut(s.URL) < 0 && j.mayHave(s.URL, p) {
+			plan.KeepBack(api.PackageChange{Name: p.Name, Arch: p.Arch, Installed: installed, Version: p.Version}, api.KeptSource, s.URL+": "+s.Reason)
+			return true
+		}
+	}
+	return false
+}
+
+// mayHave reports whether p comes from a source, or from one of which that may be a mirror.
+func (j *Job) mayHave(url string, p api.PatchPackage) bool {
+	from := func(index string) bool {
+		return slices.ContainsFunc(p.Origins, func(origin string) bool { return strings.HasPrefix(origin, sources.Root(index)) })
+	}
+	if slices.ContainsFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return strings.HasPrefix(i.Origins[0], url) }) {
+		return from(url)
+	}
+	_, suite, _ := strings.Cut(url, "/dists")
+	return slices.ContainsFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return strings.Contains(i.Origins[0], suite) && from(i.Origins[0]) })
+}
