@@ -13,51 +13,33 @@ import (
 
 	"redflag/api"
 	"redflag/durable"
-	"redflag/repomd"
-	"redflag/sources"
 )
-
-// offered has the packages of the frozen package sources, as the operator's machine has read them.
-type offered map[string]api.Content // files by the package
-
-// find returns the file of a package.
-func (o offered) find(name, arch, version string) (api.Content, bool) {
-	c, ok := o[repomd.Spec(name, version, arch)]
-	return c, ok
-}
 
 // readSources fetches the frozen indexes by their hash and reads what they offer. So no node and
 // no machine can put a version, a hash or an address into the set that its source does not have.
-func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (offered, []Source, error) {
+// It moves the sources that do not pass checkSource to the skipped ones.
+func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []Source, err error) {
+	if err := set.Validate(); err != nil {
+		return nil, fmt.Errorf("the node sent a malformed draft: %w", err)
+	}
 	a.prune()
-	out := offered{}
-	files, done := set.IndexFiles(), int64(0)
-	for _, c := range files {
+	files := set.IndexFiles()
+	for i, c := range files {
 		if err := a.fetchFile(ctx, c); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		done++
-		a.Progress("package lists", done, int64(len(files)))
+		a.Progress("package lists", int64(i+1), int64(len(files)))
 	}
-	var all []Source
-	keys := vendorKeys()
+	if all, err = a.checkSources(ctx, set); err != nil {
+		return nil, err
+	}
+	a.offered = newOffered()
 	for i := range set.Indexes {
-		index := &set.Indexes[i]
-		if err := sources.Offers(index, a.open, func(o sources.Offer) {
-			key := repomd.Spec(o.Name, o.Version, o.Arch)
-			if _, known := out[key]; !known {
-				out[key] = o.File
-			}
-		}); err != nil {
-			return nil, nil, fmt.Errorf("read a package source: %w", err)
+		if err := a.offered.read(&set.Indexes[i], a.open); err != nil {
+			return nil, fmt.Errorf("read a package source: %w", err)
 		}
-		s, err := a.signerOf(index, keys)
-		if err != nil {
-			return nil, nil, err
-		}
-		all = append(all, s)
 	}
-	return out, all, nil
+	return all, nil
 }
 
 // fetchFile gets a file of a package source from the node that has frozen it, unless the cache

@@ -2,6 +2,7 @@ package ceremony
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"redflag/api"
@@ -21,6 +22,14 @@ type Approval struct {
 	Unsure int
 	// Remove are the names of packages that machines may remove for the updates.
 	Remove []string
+	// KeepUnused keeps old kernels, and packages that only the replaced versions needed.
+	KeepUnused bool
+	// Keyrings are files with keys of package sources, besides those of this machine. Origins asks
+	// the sources whose key is unknown for their index; nil asks none. ConfirmedOnly leaves out
+	// those for which only a node vouches then.
+	Keyrings      []string
+	Origins       *http.Client
+	ConfirmedOnly bool
 	// Within is how long machines may take to rehearse.
 	Within time.Duration
 	// Cache is a folder for the lists of package sources.
@@ -28,7 +37,8 @@ type Approval struct {
 	// Progress is called with the number of files that are fetched in a step.
 	Progress func(step string, done, total int64)
 
-	offered offered
+	offered *offered
+	updates []update // all that the machines lack
 }
 
 // Draft is what an operator can approve.
@@ -40,6 +50,8 @@ type Draft struct {
 	Left int `json:"left"`
 	// Unknown are updates that the node has named, and that no package source has.
 	Unknown []string `json:"unknown,omitempty"`
+	// NoFix are updates that a scan calls security updates, and no package source does.
+	NoFix []string `json:"no_fix,omitempty"`
 }
 
 // Draft freezes the package sources and returns the updates that the rule selects. It takes
@@ -47,6 +59,11 @@ type Draft struct {
 func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if err := a.Rule.Validate(); err != nil {
 		return nil, err
+	}
+	for _, name := range a.Remove {
+		if !api.ValidPackage(name) {
+			return nil, api.Errorf(api.CodeInvalid, "%.130q is not the name of a package", name).WithHint("name each package that may be removed, without a pattern or an architecture")
+		}
 	}
 	if err := a.findFixes(ctx); err != nil {
 		return nil, err
@@ -56,22 +73,34 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 		return nil, err
 	}
 	out := &Draft{PatchDraft: d}
-	if a.offered, out.Sources, err = a.readSources(ctx, &d.Set); err != nil {
+	if out.Sources, err = a.readSources(ctx, &out.Set); err != nil {
 		return nil, err
 	}
-	out.Set.Packages, out.Pending = []api.PatchPackage{}, []api.PatchPending{}
-	for i, x := range d.Set.Packages {
-		file, ok := a.offered.find(x.Name, x.Arch, x.Version)
-		if !ok {
-			out.Unknown = append(out.Unknown, x.Name+" "+x.Version)
+	a.lookUp(out)
+	out.Set.Removals, out.Set.RemoveUnused, out.Set.Closed = a.Remove, !a.KeepUnused, true
+	a.Rule.Select(&out.PatchDraft, time.Now())
+	a.complete(&out.PatchDraft)
+	out.Left = a.left(&out.PatchDraft)
+	return out, nil
+}
+
+// lookUp replaces the node's packages in a draft by those of the package sources.
+func (a *Approval) lookUp(d *Draft) {
+	hints, pending := d.Set.Packages, d.Pending
+	d.Set.Packages, d.Pending, a.updates = []api.PatchPackage{}, []api.PatchPending{}, nil
+	for i, hint := range hints {
+		found := a.offered.find(hint)
+		if len(found) == 0 {
+			d.Unknown = append(d.Unknown, hint.Name+" "+hint.Version)
 			continue
 		}
-		x.Content = file
-		out.Set.Packages, out.Pending = append(out.Set.Packages, x), append(out.Pending, d.Pending[i])
+		u := update{hint, pending[i]}
+		if u.Security = a.offered.security(found[0], hint.Security, u.pending.Installed); hint.Security && !u.Security {
+			d.NoFix = append(d.NoFix, hint.Name)
+		}
+		a.updates = append(a.updates, u)
+		a.include(&d.PatchDraft, u)
 	}
-	out.Set.Removals = a.Remove
-	out.Left = a.Rule.Select(&out.PatchDraft, time.Now())
-	return out, nil
 }
 
 // Wait returns when all regions have the files of a set, or when one of them cannot get a file.

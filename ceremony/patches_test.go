@@ -9,6 +9,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +54,16 @@ func (n *lyingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write(n.files[r.URL.Path[len("/v1/patchsets/files/"):]])
 	case strings.HasPrefix(r.URL.Path, "/v1/commands/"):
 		answer(api.Command{State: api.StateSucceeded, Log: &api.ExecutionLog{Patches: n.answer(&n.proposed)}})
+	case r.URL.Path == "/v1/commands":
+		var page struct {
+			Items []api.Command `json:"items"`
+		}
+		for _, g := range n.draft.Groups {
+			for _, agent := range g.Online {
+				page.Items = append(page.Items, api.Command{ID: "r:" + agent, AgentID: agent, State: api.StateSucceeded})
+			}
+		}
+		answer(page)
 	default:
 		answer(api.Rollout{})
 	}
@@ -165,11 +177,13 @@ func TestWhoHasSignedASource(t *testing.T) {
 	require.Empty(t, s.Key)
 }
 
-// What the updates need joins the set, unless the operator excludes it or no source has it.
+// What the updates need joins the set, unless the operator excludes it, no source has it, or it has
+// nothing to do with them.
 func TestRehearsalCompletesTheSet(t *testing.T) {
 	t.Parallel()
 	n := &lyingNode{files: map[string][]byte{}}
-	index := n.source(t, newKey(t, "vendor"), stanza("libssl3", "2"), stanza("libssl-dev", "2"), stanza("linux-image-2", "2"))
+	index := n.source(t, newKey(t, "vendor"), stanza("libssl3", "2"), "Depends: libssl3 (= 2)\n"+stanza("libssl-dev", "2"),
+		"Depends: libssl3\n"+stanza("linux-image-2", "2"), stanza("database", "2"))
 	n.draft = api.PatchDraft{
 		Ready: true, Agents: 3, Pending: make([]api.PatchPending, 1),
 		Groups: []api.PatchGroup{
@@ -186,6 +200,7 @@ func TestRehearsalCompletesTheSet(t *testing.T) {
 		return &api.PatchResult{Kept: []api.KeptPackage{{Name: "libssl3", Version: "2", Cause: api.KeptNeeds}}, Companions: []api.PackageChange{
 			{Name: "libssl-dev", Arch: "amd64", Version: "2", For: "libssl3"},
 			{Name: "linux-image-2", Arch: "amd64", Version: "2", For: "libssl3"},
+			{Name: "database", Arch: "amd64", Version: "2", For: "libssl3"},
 			{Name: "backdoor", Arch: "amd64", Version: "2", For: "libssl3"},
 		}}
 	}
@@ -193,13 +208,48 @@ func TestRehearsalCompletesTheSet(t *testing.T) {
 	a.Rule.Except = []string{"linux-image*"}
 	d, err := a.Draft(t.Context())
 	require.NoError(t, err)
-	r, err := a.Rehearse(t.Context(), &d.PatchDraft)
+	r, err := a.Rehearse(t.Context(), d)
 	require.NoError(t, err)
 	require.Equal(t, []api.PackageChange{{Name: "libssl-dev", Arch: "amd64", Version: "2", For: "libssl3"}}, r.Added)
 	require.Len(t, d.Set.Packages, 2)
 	require.Len(t, d.Pending, 2)
 	require.Equal(t, 2, r.Answers[0].Result.Installed)
-	require.Contains(t, r.Answers[1].Problem, "m3")
+	require.Contains(t, r.Answers[1].Problem, "online")
 	require.Equal(t, 2, r.Answers[2].Result.Installed, "it is asked again, too")
 	require.Equal(t, 1, r.Unasked)
+}
+
+// A node can sign an index with a key of its own, or with none. The source itself has another one.
+func TestNodeCannotForgeAnIndex(t *testing.T) {
+	t.Parallel()
+	n := &lyingNode{files: map[string][]byte{}}
+	key := newKey(t, "unknown")
+	genuine, forged := n.source(t, key, stanza("tool", "2")), n.source(t, key, stanza("openssl", "9.9"))
+	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(n.files[genuine.SHA256]) }))
+	t.Cleanup(origin.Close)
+	genuine.Origins, forged.Origins = []string{origin.URL + "/a/InRelease"}, []string{origin.URL + "/b/InRelease"}
+	n.draft = api.PatchDraft{
+		Ready: true, Pending: make([]api.PatchPending, 2),
+		Set: api.PatchSet{Indexes: []api.FrozenIndex{genuine, forged}, Packages: []api.PatchPackage{named("tool", "2"), named("openssl", "9.9")}},
+	}
+	a := n.approval(t)
+	a.Origins = origin.Client()
+	d, err := a.Draft(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []api.FrozenIndex{genuine}, d.Set.Indexes)
+	require.True(t, d.Sources[0].Confirmed)
+	require.Equal(t, []string{"openssl 9.9"}, d.Unknown)
+	require.Equal(t, []api.SkippedSource{{URL: forged.Origins[0], Reason: errOtherIndex.Error()}}, d.Set.Skipped)
+
+	a.Origins, a.ConfirmedOnly = nil, true
+	_, err = a.Draft(t.Context())
+	require.ErrorContains(t, err, "--keyring")
+
+	var public bytes.Buffer
+	require.NoError(t, key.Serialize(&public))
+	a.Keyrings = []string{filepath.Join(t.TempDir(), "vendor.gpg")}
+	require.NoError(t, os.WriteFile(a.Keyrings[0], public.Bytes(), 0o600))
+	d, err = a.Draft(t.Context())
+	require.NoError(t, err)
+	require.Contains(t, d.Sources[0].Signer, "unknown")
 }

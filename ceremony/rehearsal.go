@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
-	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 
 	"redflag/api"
+	"redflag/backoff"
 )
 
 const (
@@ -20,9 +21,11 @@ const (
 	// in the next.
 	maxRounds = 4
 	// maxAsked is the number of groups of machines that rehearse.
-	maxAsked = 50
+	maxAsked = 300
 	// look is the time between two looks at the answers.
 	look = time.Second
+	// cancelTime is how long the end of a rehearsal may take.
+	cancelTime = 10 * time.Second
 )
 
 // Rehearsal is what machines would do with a proposed patch set.
@@ -46,138 +49,136 @@ type Answer struct {
 
 // Rehearse has one machine of each group plan the installation of a draft, and changes nothing on
 // it. What the updates need joins the draft, unless the rule excludes it, and machines are asked
-// again.
-func (a *Approval) Rehearse(ctx context.Context, d *api.PatchDraft) (*Rehearsal, error) {
-	out := &Rehearsal{}
-	groups := d.Groups[:min(len(d.Groups), maxAsked)]
-	for _, g := range groups {
-		out.Answers = append(out.Answers, Answer{PatchGroup: g})
+// again. So the answers are those for the set that is signed.
+func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
+	out := &Rehearsal{Answers: make([]Answer, min(len(d.Groups), maxAsked))}
+	var asked []*Answer
+	for i := range out.Answers {
+		if out.Answers[i] = (Answer{PatchGroup: d.Groups[i], Problem: "no machine of this kind is online"}); len(d.Groups[i].Online) > 0 {
+			asked = append(asked, &out.Answers[i])
+		}
 	}
-	for _, g := range d.Groups[len(groups):] {
-		out.Unasked += g.Agents
-	}
-	var again []int
-	for i := range groups {
-		again = append(again, i)
-	}
-	for range maxRounds {
-		// A group that never answers must not use up the time of those that are asked again.
-		if err := a.ask(ctx, d, out.Answers, again, time.Now().Add(a.Within)); err != nil {
+	for round := 1; len(asked) > 0; round++ {
+		if err := a.ask(ctx, &d.Set, asked); err != nil {
 			return nil, err
 		}
-		again = again[:0]
-		for i, answer := range out.Answers {
-			if answer.Result != nil && a.join(d, out, answer) {
-				again = append(again, i)
-			}
-		}
-		if len(again) == 0 {
+		asked = slices.DeleteFunc(asked, func(answer *Answer) bool { return answer.Result == nil })
+		if round == maxRounds || !a.joinAll(d, out, asked) {
 			break
 		}
 	}
-	for _, answer := range out.Answers {
-		if answer.Result == nil {
-			out.Unasked += answer.Agents
+	for i, g := range d.Groups {
+		if i >= maxAsked || out.Answers[i].Result == nil {
+			out.Unasked += g.Agents
 		}
 	}
 	return out, nil
 }
 
-// join adds what one machine needs to the draft, and reports whether the draft now has something
-// that it lacked when the machine answered. Another machine's answer may have added it.
-func (a *Approval) join(d *api.PatchDraft, out *Rehearsal, from Answer) (changed bool) {
-	for _, c := range from.Result.Companions {
-		if excluded := slices.ContainsFunc(a.Rule.Except, func(pattern string) bool {
-			ok, _ := path.Match(pattern, c.Name) // Validate has checked the pattern
-			return ok
-		}); excluded {
-			continue
-		}
-		file, ok := a.offered.find(c.Name, c.Arch, c.Version)
-		if !ok { // a machine's claim, or a source that is not frozen
-			continue
-		}
-		i := slices.IndexFunc(d.Set.Packages, func(p api.PatchPackage) bool {
-			return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version
-		})
-		if i < 0 {
-			d.Set.Packages = append(d.Set.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Version, Content: file})
-			d.Pending = append(d.Pending, api.PatchPending{Agents: from.Agents, Regions: []string{}, For: c.For})
-			out.Added = append(out.Added, c)
-		}
-		changed = true
+// joinAll adds to the draft what machines need, and reports whether there was something.
+func (a *Approval) joinAll(d *Draft, out *Rehearsal, answers []*Answer) bool {
+	before := len(out.Added)
+	for _, answer := range answers {
+		out.Added = append(out.Added, a.join(&d.PatchDraft, *answer)...)
 	}
-	return changed
+	d.Left = a.left(&d.PatchDraft)
+	return len(out.Added) > before
 }
 
-// ask has machines rehearse a draft, for each of the answers with these numbers. Several machines
-// of a group get the command: the one that polls first answers.
-func (a *Approval) ask(ctx context.Context, d *api.PatchDraft, answers []Answer, numbers []int, until time.Time) error {
-	b, err := json.Marshal(d.Set)
+// ask has machines rehearse a set, and fills in their answers. Several machines of a group get the
+// command: the first one with a plan answers.
+func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer) error {
+	var agents []string
+	for _, answer := range answers {
+		answer.Result, answer.Problem = nil, "no answer within "+a.Within.String()
+		agents = append(agents, answer.Online...)
+	}
+	id, err := a.start(ctx, set, agents)
+	if code := api.CodeOf(err); err != nil && (code == api.CodeUnavailable || code == api.CodeDenied) {
+		for _, answer := range answers { // nodes are being upgraded, or this operator may only publish
+			answer.Problem = "not asked: " + err.Error()
+		}
+		return nil
+	}
 	if err != nil {
 		return err
 	}
+	defer a.finish(ctx, id)
+	waiting := slices.Clone(answers)
+	for until := time.Now().Add(a.Within); len(waiting) > 0 && time.Now().Before(until); {
+		if !backoff.Sleep(ctx, look) {
+			return ctx.Err()
+		}
+		commands, _ := api.List[api.Command](ctx, a.Client, "/v1/commands", url.Values{"rollout": {id}}, len(agents)) // the next look tries again
+		waiting = slices.DeleteFunc(waiting, func(answer *Answer) bool { return a.look(ctx, commands, answer) })
+		a.Progress("rehearsal", int64(len(answers)-len(waiting)), int64(len(answers)))
+	}
+	return nil
+}
+
+// start creates the rollout of a rehearsal, and returns its ID.
+func (a *Approval) start(ctx context.Context, set *api.PatchSet, agents []string) (string, error) {
+	b, err := json.Marshal(set)
+	if err != nil {
+		return "", err
+	}
 	var proposal api.Content
 	if err := a.Client.Upload(ctx, "/v1/patchsets/proposal", bytes.NewReader(b), int64(len(b)), &proposal); err != nil {
-		return err
+		return "", err
 	}
 	req := api.CreateRolloutRequest{
 		ID: "rehearsal-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact, Version: api.ProposalVersion(proposal),
-		Plan: api.Plan{Expiry: api.Duration(max(time.Until(until), time.Minute))},
+		Selector: api.Selector{Agents: agents},
+		// A failure is an answer: the operator does not wait for retries.
+		Plan: api.Plan{Expiry: api.Duration(max(a.Within, time.Minute)), Retries: api.RetryPolicy{"none": {Tries: 1}}},
 	}
-	waiting := map[int][]string{}
-	for _, i := range numbers {
-		answers[i].Result, answers[i].Problem = nil, "no machine of this kind is online, such as "+answers[i].Example
-		if online := answers[i].Online; len(online) > 0 {
-			waiting[i], answers[i].Problem = online, "no answer yet from "+online[0]
-			req.Selector.Agents = append(req.Selector.Agents, online...)
-		}
-	}
-	if len(waiting) == 0 {
-		return nil
-	}
-	if _, err := a.Client.CreateRollout(ctx, req); err != nil {
-		return err
-	}
-	total := int64(len(waiting))
-	for len(waiting) > 0 && time.Now().Before(until) {
-		for i, agents := range waiting {
-			for _, agent := range agents {
-				if a.look(ctx, req.ID, agent, &answers[i]) {
-					delete(waiting, i)
-					break
-				}
-			}
-		}
-		a.Progress("rehearsal", total-int64(len(waiting)), total)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(look):
-		}
-	}
-	err = a.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+req.ID+"/cancel", nil, nil)
-	if api.CodeOf(err) == api.CodeConflict { // all have answered
-		err = nil
-	}
-	return err
+	_, err = a.Client.CreateRollout(ctx, req)
+	return req.ID, err
 }
 
-// look reads the answer of one agent, and returns false while there is none.
-func (a *Approval) look(ctx context.Context, rollout, agent string, into *Answer) bool {
-	var c api.Command
-	if err := a.Client.Do(ctx, http.MethodGet, "/v1/commands/"+url.PathEscape(api.CommandID(rollout, agent)), nil, &c); err != nil || !c.State.Terminal() {
-		return false
-	}
-	into.Agent, into.Problem = agent, ""
-	if c.Log != nil {
-		into.Result = c.Log.Patches
-	}
-	if into.Result == nil {
-		into.Problem = "it has not answered: " + string(c.State)
-		if c.Failure != nil {
-			into.Problem = c.Failure.Message
+// finish cancels the commands that are no longer needed, also after Ctrl-C. If that fails, they
+// expire.
+func (a *Approval) finish(ctx context.Context, rollout string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
+	defer cancel()
+	_ = a.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+rollout+"/cancel", nil, nil)
+}
+
+// look reads the answer of a group in the commands of a rehearsal. It returns false while one of
+// its machines may still bring a plan.
+func (a *Approval) look(ctx context.Context, commands []api.Command, into *Answer) bool {
+	open := len(into.Online)
+	for _, c := range commands {
+		if !slices.Contains(into.Online, c.AgentID) {
+			continue
+		}
+		if c.State == api.StateSucceeded {
+			if a.Client.Do(ctx, http.MethodGet, "/v1/commands/"+url.PathEscape(c.ID), nil, &c) != nil {
+				continue
+			}
+			if c.Log != nil && c.Log.Patches != nil {
+				into.Agent, into.Result, into.Problem = c.AgentID, c.Log.Patches, ""
+				return true
+			}
+		}
+		if problem := problemOf(c); problem != "" {
+			into.Agent, into.Problem, open = c.AgentID, problem, open-1
 		}
 	}
-	return true
+	return open == 0
+}
+
+// problemOf returns why a command brings no plan, or "" while it may.
+func problemOf(c api.Command) string {
+	switch {
+	case c.Failure != nil && strings.Contains(c.Failure.Message, string(api.KindRehearsePatches)):
+		return "the agent is too old to compare its plan with the set, and may remove packages: update it before the rollout"
+	case c.Failure != nil:
+		return c.Failure.Message
+	case c.State.Terminal():
+		return "it has not answered: " + string(c.State)
+	case strings.HasPrefix(c.Waiting, "the machine"): // its own policy, or it is degraded
+		return c.Waiting
+	}
+	return ""
 }

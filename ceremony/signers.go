@@ -3,6 +3,7 @@ package ceremony
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -14,9 +15,11 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/armor"
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
+	pgperrors "github.com/ProtonMail/go-crypto/openpgp/errors"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 
 	"redflag/api"
+	"redflag/durable"
 	"redflag/repomd"
 )
 
@@ -28,6 +31,8 @@ type Source struct {
 	// Signer is the name in the key, if this machine has the key and the signature is right.
 	// Machines check the signature in any case, with their own keys.
 	Signer string `json:"signer,omitempty"`
+	// Confirmed says that more than a node vouches for the index: Signer, or the source itself.
+	Confirmed bool `json:"confirmed"`
 }
 
 // vendorKeyDirs are the folders in which Linux distributions keep the keys of package sources.
@@ -36,9 +41,25 @@ var vendorKeyDirs = []string{"/usr/share/keyrings", "/etc/apt/keyrings", "/etc/a
 // maxKeyFile is the largest file that is read as a key, in bytes.
 const maxKeyFile = 1 << 20
 
-// vendorKeys returns the keys of package sources that this machine has. It leaves out files that
-// are no keys.
-func vendorKeys() (all openpgp.EntityList) {
+// vendorKeys returns the keys of package sources that this machine has, and those in some files.
+func vendorKeys(files []string) (openpgp.EntityList, error) {
+	all := systemKeys()
+	for _, file := range files {
+		b, err := durable.ReadFile(file, maxKeyFile)
+		if err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "read the keyring: %v", err)
+		}
+		keys, err := readKeys(b)
+		if err != nil || len(keys) == 0 {
+			return nil, api.Errorf(api.CodeInvalid, "%s has no OpenPGP key", file).WithHint("take the file that signed-by or gpgkey names on a machine")
+		}
+		all = append(all, keys...)
+	}
+	return all, nil
+}
+
+// systemKeys returns the keys in vendorKeyDirs. It leaves out files that are no keys.
+func systemKeys() (all openpgp.EntityList) {
 	for _, dir := range vendorKeyDirs {
 		_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil {
@@ -159,6 +180,9 @@ func check(keys openpgp.KeyRing, signed, signature []byte) (key, signer string, 
 		return strings.ToUpper(key), "", nil
 	}
 	entity, err := openpgp.CheckDetachedSignature(keys, bytes.NewReader(signed), bytes.NewReader(signature), nil)
+	if errors.Is(err, pgperrors.ErrKeyExpired) || errors.Is(err, pgperrors.ErrSignatureExpired) {
+		return strings.ToUpper(key), "", nil // machines may have a prolonged key, and the rehearsal tells
+	}
 	if err != nil {
 		return "", "", err
 	}

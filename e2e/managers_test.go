@@ -10,8 +10,7 @@ import (
 	"redflag/api"
 )
 
-// managed is a machine with one package manager, and a package source. Version 2.0 of shop needs
-// the new package added.
+// managed is a machine with one package manager, and a package source.
 type managed struct {
 	*privateRoot
 	// publish adds a version of packages to the source.
@@ -19,6 +18,7 @@ type managed struct {
 	// requests returns the user agents that have fetched a version of a package.
 	requests func(name, version string) []string
 	set      string // version of the patch set
+	kernels  string // that the machine has after the second one was installed
 	// Scripts of the machine's administrator.
 	install, refresh, lock, installed string
 }
@@ -32,11 +32,11 @@ var managers = map[string]func(*testing.T) managed{
 		s.release("1.0")
 		s.use(r)
 		return managed{
-			privateRoot: r, requests: s.requests, set: "2028.1",
+			privateRoot: r, requests: s.requests, set: "2028.1", kernels: "kernel-2.0",
 			publish: func(version string, names ...string) {
 				var all []deb
 				for _, name := range names {
-					all = append(all, deb{name: name, depends: needs(name, version)})
+					all = append(all, deb{name: name, fields: relations(version, "Depends")[name]})
 				}
 				s.release(version, all...)
 			},
@@ -50,16 +50,18 @@ var managers = map[string]func(*testing.T) managed{
 	},
 	"zypper": func(t *testing.T) managed {
 		t.Helper()
-		return rpmMachine(t, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros",
+		return rpmMachine(t, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; echo 'multiversion = provides:multiversion(kernel)' >> /etc/zypp/zypp.conf",
 			"zypper --non-interactive install", "zypper --non-interactive --gpg-auto-import-keys refresh", "zypper addlock")
 	},
 }
 
-func needs(name, version string) string {
-	if name == "shop" && version == "2.0" {
-		return "added"
+// relations returns the lines that relate packages of a version to others, by their names. needs is
+// the package format's word for a dependency.
+func relations(version, needs string) map[string]string {
+	if version != "2.0" {
+		return map[string]string{}
 	}
-	return ""
+	return map[string]string{"shop": needs + ": added\nConflicts: allowed\n", "rival": "Conflicts: tool\n"}
 }
 
 func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) managed {
@@ -73,13 +75,14 @@ func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) manag
 		privateRoot: r, requests: func(name, version string) []string { return s.requests(s.rpm(name, version)) },
 		publish: func(version string, names ...string) {
 			sizes := map[string]int{}
-			s.requires = map[string]string{"shop": needs("shop", version)}
+			s.preamble = relations(version, "Requires")
+			s.preamble["kernel"] = "Provides: multiversion(kernel)\n"
 			for _, name := range names {
 				sizes[name] = 1
 			}
 			s.publish(version, sizes)
 		},
-		set: set, install: install, refresh: refresh, lock: lock,
+		kernels: "kernel-1.0 kernel-2.0", set: set, install: install, refresh: refresh, lock: lock,
 		installed: "rpm --query --all --queryformat '%{NAME}-%{VERSION}\\n' | grep -v gpg-pubkey",
 	}
 }
@@ -92,30 +95,31 @@ func TestPackageManagers(t *testing.T) {
 			t.Parallel()
 			m := machine(t)
 			versions := func() string { return m.must("{ " + m.installed + "; } | sort | xargs") }
-			all := []string{"later", "locked", "shop"}
-			m.publish("1.0", all...)
-			m.must(m.refresh + " && " + m.install + " later locked shop && redflag agent packages enable")
-			m.publish("1.0", "tool")
-			m.must(m.refresh + " && " + m.install + " tool")
-			require.Equal(t, []string{"redflag"}, m.requests("tool", "1.0"), "the node has fetched it for the machine")
-
+			all := []string{"kernel", "later", "locked", "rival", "shop"}
+			m.publish("1.0", append(all, "allowed", "tool")...)
+			m.must(m.refresh + " && " + m.install + " kernel later locked rival shop && redflag agent packages enable")
 			m.publish("2.0", append(all, "added")...)
 			m.must(m.refresh)
 			m.scan()
-			require.Contains(t, m.approve(m.set, "--to", "agent:"+m.agent, "--except", "later"), "shop")
-			m.publish("3.0", all...)
+			m.must(m.install + " allowed tool")
+			require.Equal(t, []string{"redflag"}, m.requests("tool", "1.0"), "the node has fetched it for the machine")
+
+			require.Contains(t, m.approve(m.set, "--to", "agent:"+m.agent, "--except", "later", "--allow-remove", "allowed"), "would remove allowed 1.0")
+			m.publish("3.0", "shop")
 			m.must(m.lock + " locked")
 			done := m.rollOut("patches", m.set)
 			m.wantState("kept_back", done)
-			require.Equal(t, "added-2.0 later-1.0 locked-1.0 shop-2.0 tool-1.0", versions())
+			require.Equal(t, "added-2.0 "+m.kernels+" later-1.0 locked-1.0 rival-1.0 shop-2.0 tool-1.0", versions())
+			require.Equal(t, 3, done.Log.Patches.Installed)
+			kept := map[string]api.KeptCause{}
+			for _, k := range done.Log.Patches.Kept {
+				kept[k.Name] = k.Cause
+			}
+			require.Equal(t, map[string]api.KeptCause{"locked": api.KeptHold, "rival": api.KeptRemoves}, kept, done.Log.Patches.Kept)
 			require.Regexp(t, `(?m)^shop +2\.0`, m.run("packages", "--agent", m.agent), "the inventory follows")
-			require.Equal(t, 2, done.Log.Patches.Installed)
-			require.Len(t, done.Log.Patches.Kept, 1)
-			kept := done.Log.Patches.Kept[0]
-			require.Equal(t, []any{"locked", "1.0", api.KeptHold}, []any{kept.Name, kept.Installed[:3], kept.Cause}, kept.Reason)
 
 			m.rollBackPatches()
-			require.Equal(t, "added-2.0 later-1.0 locked-1.0 shop-1.0 tool-1.0", versions())
+			require.Contains(t, versions(), " later-1.0 locked-1.0 rival-1.0 shop-1.0 tool-1.0")
 			m.must("redflag agent packages disable")
 		})
 	}

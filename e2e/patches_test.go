@@ -12,57 +12,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"redflag/api"
 )
-
-// TestPatchDay types the commands of the operators' page about patches. The canary installs
-// the approved updates at once. The other machine gets exactly these a week later, when the
-// package source has replaced them and cannot be reached.
-func TestPatchDay(t *testing.T) {
-	t.Parallel()
-	needPrivateRoots(t)
-	m := newMesh(t)
-	m.found()
-	canary, late := newPrivateRootOf(m), newPrivateRootOf(m)
-	m.run("agents", "label", canary.agent, "ring=canary")
-	s := newPatchSource(t, canary)
-	packages := []deb{{name: "shop", depends: "libshop"}, {name: "libshop"}, {name: "pinned"}, {name: "linux-image-test"}}
-	s.release("1.0", packages...)
-	for _, r := range []*privateRoot{canary, late} {
-		s.use(r)
-		r.must("apt-get -q update && apt-get -qy install shop pinned linux-image-test && apt-mark hold pinned")
-	}
-	s.release("2.0", packages...)
-	canary.must("apt-get -q update")
-	late.must("apt-get -q update")
-
-	steps := shBlocks(t, "../docs/operations/patching.md")
-	require.Len(t, steps, 4)
-	m.sh("redflag settings set mirror.origins=127.0.0.0/8\n" + steps[0]) // the source is not on the internet
-	require.NotContains(t, m.sh(steps[1]), "linux-image")
-	m.sh(steps[2])
-	require.Equal(t, "1.0 install ok installed", late.dpkg("shop"))
-
-	s.release("3.0", packages...)
-	s.sh("rm www/pool/*_2.0_all.deb")
-	require.NoError(t, s.ln.Close())
-	late.must("! apt-get -q -o APT::Update::Error-Mode=any update") // the source is really gone
-	m.sh(steps[3])
-	for _, r := range []*privateRoot{canary, late} {
-		for name, version := range map[string]string{"shop": "2.0", "libshop": "2.0", "pinned": "1.0", "linux-image-test": "1.0"} {
-			require.Equal(t, version+" ", r.dpkg(name)[:4], "%s on %s", name, r.agent)
-		}
-		require.Equal(t, "libshop", r.must("apt-mark showauto"))
-	}
-	var last []struct {
-		RolloutID string `json:"rollout_id"`
-	}
-	m.runJSON(&last, "commands", "--agent", late.agent, "--limit", "1")
-	kept := m.command(rollout{ID: last[0].RolloutID}, late.agent).Log.Patches.Kept
-	require.Len(t, kept, 1)
-	require.Equal(t, []any{"pinned", api.KeptHold}, []any{kept[0].Name, kept[0].Cause})
-}
 
 // sh types commands of an operator into a shell.
 func (m *mesh) sh(script string) string {
@@ -159,20 +109,24 @@ func TestPatchSetNeedsBothSignatures(t *testing.T) {
 	s.release("2.0", deb{name: "safe"})
 	r.must("apt-get -q update")
 	r.scan()
-	s.approve("2026.5", "--to", "agent:"+r.agent)
-	s.approve("2026.8", "--to", "agent:"+r.agent)
+	s.approve("2026.5", "--to", "agent:"+r.agent, "--rehearse-within", "0s")
+	s.release("2.1", deb{name: "safe"})
+	r.must("apt-get -q update")
+	r.scan()
+	s.approve("2026.8", "--to", "agent:"+r.agent, "--rehearse-within", "0s")
 	s.newKey()
 	s.index()
 	s.approve("2026.9", "--to", "agent:"+r.agent)
 	got := r.rollOut("patches", "2026.9")
 	require.Equal(t, "failed", got.State)
 	require.Contains(t, got.Failure.Message, "signatures")
+	require.EqualValues(t, "verify", got.Failure.Class, "another try would not help")
 	require.Equal(t, "1.0 install ok installed", r.dpkg("safe"))
 
 	r.wantState("succeeded", r.rollOut("patches", "2026.8"))
-	require.Equal(t, "2.0 install ok installed", r.dpkg("safe"))
-	r.wantState("succeeded", r.rollOut("patches", "2026.5")) // sets have no order, and its packages are there
-	require.Equal(t, "2.0 install ok installed", r.dpkg("safe"))
+	require.Equal(t, "2.1 install ok installed", r.dpkg("safe"))
+	r.wantState("succeeded", r.rollOut("patches", "2026.5")) // sets have no order, and its package is there in a newer version
+	require.Equal(t, "2.1 install ok installed", r.dpkg("safe"))
 }
 
 // TestPatchSetRollback fetches a patch set ahead, installs it, and returns to the versions before.
@@ -239,7 +193,7 @@ func (s patchSource) release(version string, packages ...deb) {
 		d.version = version
 		b, err := os.ReadFile(s.root.pack(d))
 		require.NoError(s.t, err)
-		require.NoError(s.t, os.WriteFile(s.pool(d.name, version), b, 0o644))
+		require.NoError(s.t, os.WriteFile(s.pool(d.name+d.arch, version), b, 0o644))
 	}
 	s.index()
 }

@@ -274,6 +274,7 @@ type deb struct {
 	depends       string
 	source        string // name of its source package
 	docsIn        string // package to which /usr/share/doc/NAME is a link
+	fields        string // further lines of its control file
 	// The lines of its maintainer scripts; none if empty.
 	preinst, postinst, prerm, postrm string
 	conffile                         string            // content of /etc/NAME.conf
@@ -304,7 +305,7 @@ func (r *privateRoot) pack(d deb) string {
 		require.NoError(r.t, os.MkdirAll(docs, 0o755))
 		require.NoError(r.t, os.Symlink(d.docsIn, filepath.Join(docs, d.name)))
 	}
-	write("DEBIAN/control", control, 0o644)
+	write("DEBIAN/control", control+d.fields, 0o644)
 	for name, lines := range map[string]string{"preinst": d.preinst, "postinst": d.postinst, "prerm": d.prerm, "postrm": d.postrm} {
 		if lines != "" {
 			write("DEBIAN/"+name, "#!/bin/sh\n"+lines+"\n", 0o755)

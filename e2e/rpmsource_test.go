@@ -27,8 +27,8 @@ type rpmSource struct {
 	host string // with the port
 	dir  string
 	gpg  string // home of gpg with the key that signs
-	// requires has what new versions of packages need, by their names.
-	requires map[string]string
+	// preamble has further lines for the specs of new versions, by the names of the packages.
+	preamble map[string]string
 	// changelog is that of new packages.
 	changelog string
 
@@ -103,14 +103,10 @@ func (s *rpmSource) publish(version string, sizes map[string]int) {
 		content := make([]byte, sizes[name])
 		_, _ = rand.Read(content)
 		require.NoError(s.t, os.WriteFile(filepath.Join(s.dir, "data"), content, 0o644))
-		needs := ""
-		if n := s.requires[name]; n != "" {
-			needs = "Requires: " + n + "\n"
-		}
 		spec := fmt.Sprintf("Name: %[1]s\nVersion: %[2]s\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\n%[4]s%%description\n"+
-			"%%install\ninstall -D %[3]s/data %%{buildroot}/usr/share/%[1]s/data\n%%files\n/usr/share/%[1]s\n", name, version, s.dir, needs)
+			"%%install\ninstall -D %[3]s/data %%{buildroot}/usr/share/%[1]s/data-%[2]s\n%%files\n/usr/share/%[1]s\n", name, version, s.dir, s.preamble[name])
 		require.NoError(s.t, os.WriteFile(filepath.Join(s.dir, "spec"), []byte(spec+"%changelog\n"+s.changelog), 0o644))
-		s.sh(`rpmbuild -bb --quiet --define "_topdir $PWD/build" --define "_rpmdir $PWD/www" --define "_binary_payload w0.gzdio" \
+		s.sh(`rpmbuild -bb --quiet --define "_topdir $PWD/build" --define "_rpmdir $PWD/www" --define "__os_install_post %{nil}" --define "_binary_payload w0.gzdio" \
   --define '_build_name_fmt %%{NAME}-%%{VERSION}.rpm' spec`)
 		s.sh(`rpmsign --addsign --define "__gpg $(command -v gpg)" --define "_gpg_path $gpg" --define "_gpg_name test@example.invalid" www/` + filepath.Base(s.rpm(name, version)))
 	}

@@ -43,15 +43,19 @@ func (r PatchRule) Validate() error {
 }
 
 func (r PatchRule) allows(x api.PatchPackage, p api.PatchPending, now time.Time) bool {
-	matches := func(patterns []string) bool {
-		return slices.ContainsFunc(patterns, func(pattern string) bool {
-			ok, _ := path.Match(pattern, x.Name) // Validate has checked the pattern
-			return ok
-		})
-	}
-	return (!r.Security || x.Security) && (len(r.Only) == 0 || matches(r.Only)) && !matches(r.Except) &&
+	return (!r.Security || x.Security) && (len(r.Only) == 0 || matches(r.Only, x.Name)) && !r.Excludes(x.Name) &&
 		(len(r.Updates) == 0 || slices.Contains(r.Updates, [2]string{x.Name, x.Version})) &&
 		!p.Untested && (r.OlderThan == 0 || now.Sub(p.Since) >= r.OlderThan)
+}
+
+// Excludes reports whether the operator has excepted a package.
+func (r PatchRule) Excludes(name string) bool { return matches(r.Except, name) }
+
+func matches(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		ok, _ := path.Match(pattern, name) // Validate has checked the pattern
+		return ok
+	})
 }
 
 // Select removes the updates from a draft that the rule does not approve, and returns their

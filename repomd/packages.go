@@ -32,6 +32,7 @@ var errTooLong = errors.New("the list of packages is too long")
 type Package struct {
 	Name, Arch string
 	Version    string // as dnf prints it: with the release, and with an epoch other than 0
+	Source     string // the source package from which it was built
 	File
 }
 
@@ -94,6 +95,7 @@ type element struct {
 		Package int64 `xml:"package,attr"`
 	} `xml:"size"`
 	Location location `xml:"location"`
+	Source   string   `xml:"format>sourcerpm"`
 }
 
 // fullVersion returns a version as dnf prints it.
@@ -106,7 +108,7 @@ func fullVersion(epoch, version, release string) string {
 
 func (e *element) read() (Package, bool) {
 	version := fullVersion(e.Version.Epoch, e.Version.Version, e.Version.Release)
-	p := Package{Name: e.Name, Arch: e.Arch, Version: version, File: File{Path: e.Location.Href, SHA256: e.Checksum.Value, Size: e.Size.Package}}
+	p := Package{Name: e.Name, Arch: e.Arch, Version: version, Source: e.Source, File: File{Path: e.Location.Href, SHA256: e.Checksum.Value, Size: e.Size.Package}}
 	ok := api.ValidPackage(p.Name) && api.ValidPackage(p.Arch) && api.ValidPackageVersion(p.Version) &&
 		e.Checksum.Type == "sha256" && api.ValidSHA256(p.SHA256) && p.Size > 0 &&
 		e.Location.Base == "" && p.Path != "" && path.Clean("/"+p.Path) == "/"+p.Path && !strings.HasPrefix(p.Path, Dir+"/")

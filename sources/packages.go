@@ -2,6 +2,7 @@ package sources
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"net/url"
@@ -18,6 +19,8 @@ type Package struct {
 	Name, Arch, Version string
 	// Source is the source package from which this one was built, if the list says so.
 	Source string
+	// Depends, Breaks and Provides have names of other packages. Breaks includes conflicts.
+	Depends, Breaks, Provides []string
 	// File is the path of the file below the root of the package source.
 	File   string
 	SHA256 string
@@ -51,9 +54,15 @@ func readList(r io.Reader, each func(Package)) error {
 		case "":
 			flush()
 		case "Package":
-			p.Name, p.Source = value, value
+			p.Name, p.Source = value, cmp.Or(p.Source, value)
 		case "Source": // some name the version too, such as "glibc (2.36-9)"
 			p.Source, _, _ = strings.Cut(value, " ")
+		case "Depends", "Pre-Depends":
+			p.Depends = appendNames(p.Depends, value)
+		case "Breaks", "Conflicts":
+			p.Breaks = appendNames(p.Breaks, value)
+		case "Provides":
+			p.Provides = appendNames(p.Provides, value)
 		case "Architecture":
 			p.Arch = value
 		case "Version":
@@ -71,6 +80,18 @@ func readList(r io.Reader, each func(Package)) error {
 	}
 	flush()
 	return nil
+}
+
+// appendNames adds the packages of a relation such as "libc6 (>= 2.34), python3:any | pypy3".
+func appendNames(names []string, relation string) []string {
+	for one := range strings.FieldsFuncSeq(relation, func(r rune) bool { return r == ',' || r == '|' }) {
+		one = strings.TrimSpace(one)
+		if end := strings.IndexAny(one, " (:"); end >= 0 {
+			one = one[:end]
+		}
+		names = append(names, one)
+	}
+	return names
 }
 
 // maxFile is the largest length of a path in a package source, in bytes.

@@ -63,7 +63,7 @@ func TestPackagesInAllForms(t *testing.T) {
 		require.NoError(t, readList(strings.NewReader(form), func(p Package) { got = append(got, p) }))
 		require.Equal(t, []Package{
 			{
-				Name: "libssl3", Arch: "amd64", Version: "3.0.17-1~deb12u2", Source: "openssl", Size: 2022588,
+				Name: "libssl3", Arch: "amd64", Version: "3.0.17-1~deb12u2", Source: "openssl", Depends: []string{"libc6"}, Size: 2022588,
 				File: "pool/main/o/openssl/libssl3_3.0.17-1~deb12u2_amd64.deb", SHA256: strings.Repeat("a", 64),
 			},
 			{

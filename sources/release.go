@@ -69,27 +69,23 @@ func ReadRelease(r io.Reader) (*Release, error) {
 // forms are the endings of a list of packages, in apt's order of preference.
 var forms = []string{".xz", ".gz", ".zst", ".bz2", ""}
 
-// Lists returns the files that have lists of packages, each in the first form that the source
-// has. base is the URL of the index's folder. Lists that the index does not name are left out, as
-// apt does.
-func (r *Release) Lists(base string, names []string) ([]api.Content, error) {
-	var out []api.Content
-	for _, name := range names {
-		for _, form := range forms {
-			c, ok := r.files[name+form]
-			if !ok || c.Size == 0 {
-				continue
-			}
-			if r.byHash {
-				c.Origins = append(c.Origins, base+path.Dir(name)+"/by-hash/SHA256/"+c.SHA256)
-			}
-			c.Origins = append(c.Origins, base+name+form)
-			if err := c.Validate(); err != nil {
-				return nil, err
-			}
+// Forms returns the files that have one list of packages, the best first. Mirrors do not have all
+// that their index names. base is the URL of the index's folder. There are none for a list that the
+// index does not name: apt ignores that too.
+func (r *Release) Forms(base, name string) (out []api.Content) {
+	for _, form := range forms {
+		c := r.files[name+form]
+		if r.byHash {
+			c.Origins = append(c.Origins, base+path.Dir(name)+"/by-hash/SHA256/"+c.SHA256)
+		}
+		if c.Origins = append(c.Origins, base+name+form); c.Validate() == nil {
 			out = append(out, c)
-			break
 		}
 	}
-	return out, nil
+	return out
+}
+
+// Security reports whether the source calls itself one of security updates.
+func (r *Release) Security() bool {
+	return strings.Contains(strings.ToLower(r.Origin+" "+r.Label+" "+r.Suite+" "+r.Codename), "security")
 }

@@ -27,8 +27,11 @@ func TestListsOfAnIndex(t *testing.T) {
 	index, err := ReadRelease(strings.NewReader(release))
 	require.NoError(t, err)
 	require.Equal(t, "stable", index.Suite)
-	got, err := index.Lists("http://deb.example.org/dists/stable/", []string{"main/binary-amd64/Packages", "contrib/binary-amd64/Packages", "main/binary-arm64/Packages"})
-	require.NoError(t, err)
+	const base = "http://deb.example.org/dists/stable/"
+	require.Empty(t, index.Forms(base, "main/binary-arm64/Packages"))
+	got := index.Forms(base, "main/binary-amd64/Packages")
+	require.Len(t, got, 3)
+	got = append(got[:1], index.Forms(base, "contrib/binary-amd64/Packages")...)
 	require.Equal(t, []api.Content{
 		{SHA256: strings.Repeat("c", 64), Size: 90, Origins: []string{
 			"http://deb.example.org/dists/stable/main/binary-amd64/by-hash/SHA256/" + strings.Repeat("c", 64),
@@ -48,11 +51,7 @@ func FuzzRelease(f *testing.F) {
 		if err != nil {
 			return
 		}
-		lists, err := index.Lists("http://deb.example.org/dists/stable/", []string{name})
-		if err != nil {
-			return
-		}
-		for _, l := range lists {
+		for _, l := range index.Forms("http://deb.example.org/dists/stable/", name) {
 			if err := l.Validate(); err != nil {
 				t.Fatalf("an unusable list: %v", err)
 			}

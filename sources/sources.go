@@ -8,6 +8,7 @@ package sources
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"redflag/api"
@@ -23,6 +24,8 @@ type Offer struct {
 	// Source is the source package from which this one was built, if the list says so.
 	Source string
 	File   api.Content
+	// Depends, Breaks and Provides are as in Package. Only lists for apt have them.
+	Depends, Breaks, Provides []string
 }
 
 // Offers calls each with the packages that a frozen index has. It returns an error if a list is
@@ -39,7 +42,7 @@ func Offers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 	repository, forDnf := strings.CutSuffix(url, repomd.IndexPath)
 	for _, l := range index.Lists {
 		kind, ok := named[l.SHA256]
-		if !ok && forDnf { // the signature of the index
+		if !ok && forDnf && slices.Equal(l.Origins, []string{url + ".asc"}) { // the signature of the index
 			continue
 		}
 		if !ok {
@@ -51,11 +54,14 @@ func Offers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 		if err := offersOf(l, open, func(r io.Reader) error {
 			if forDnf {
 				return repomd.Packages(r, func(p repomd.Package) {
-					each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, File: p.At(repository)})
+					each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, File: p.At(repository)})
 				})
 			}
 			return readList(r, func(p Package) {
-				each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, File: api.Content{SHA256: p.SHA256, Size: p.Size, Origins: urls(url, p.File)}})
+				each(Offer{
+					Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, Depends: p.Depends, Breaks: p.Breaks, Provides: p.Provides,
+					File: api.Content{SHA256: p.SHA256, Size: p.Size, Origins: urls(url, p.File)},
+				})
 			})
 		}); err != nil {
 			return fmt.Errorf("%s: %w", url, err)

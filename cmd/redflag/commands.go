@@ -236,6 +236,9 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 		fmt.Fprintf(out, "  %s  %s\n", fineStamp(e.At), plain(e.What))
 	}
 	printLog(cmd, c.Log)
+	if c.Log != nil && c.Kind != api.KindRehearsePatches {
+		printPatchResult(out, c.Log.Patches)
+	}
 	if c.State.Failed() {
 		fmt.Fprintf(out, "  next: redflag commands retry %s\n", c.ID)
 	}
@@ -269,6 +272,9 @@ func commandRow(c api.Command) []string {
 	}
 	if c.Transfer != nil {
 		peers, nodes = api.Bytes(c.Transfer.FromPeers).String(), api.Bytes(c.Transfer.FromNodes).String()
+	}
+	if c.Log.KeptBack() {
+		reason = keptReason(c.Log.Patches)
 	}
 	if c.Failure != nil {
 		reason = c.Failure.String()

@@ -78,6 +78,7 @@ func printUpdates(cmd *cobra.Command, m *api.UpdateMetrics) error {
 				stamp(p.At), s.Name, fmt.Sprint(p.Counts[api.StateSucceeded]), fmt.Sprint(failed),
 				fmt.Sprint(p.Counts[api.StateCancelled]), span(time.Duration(p.MeanSeconds * float64(time.Second))),
 				api.Bytes(p.FromPeers).String(), api.Bytes(p.FromNodes).String(), api.Bytes(p.FromOtherRegions).String(),
+				fmt.Sprint(p.Counts[api.StateKeptBack]),
 			}})
 		}
 	}
@@ -87,5 +88,5 @@ func printUpdates(cmd *cobra.Command, m *api.UpdateMetrics) error {
 		rows = append(rows, l.cells)
 	}
 	return printTable(cmd.OutOrStdout(), "No command finished in this period. A rollout creates commands: redflag rollout create",
-		[]string{"FROM (UTC)", strings.ToUpper(cmp.Or(string(m.By), "series")), "SUCCEEDED", "FAILED", "CANCELLED", "MEAN TIME", "PEERS", "NODES", "OTHER REGIONS"}, rows)
+		[]string{"FROM (UTC)", strings.ToUpper(cmp.Or(string(m.By), "series")), "SUCCEEDED", "FAILED", "CANCELLED", "MEAN TIME", "PEERS", "NODES", "OTHER REGIONS", "KEPT BACK"}, rows)
 }

@@ -24,9 +24,11 @@ import (
 type approval struct {
 	rule                          publish.PatchRule
 	to, from, remove, cves        []string
+	keyrings                      []string
 	olderThan, reboot, keys, role string
 	how                           installFlags
 	yes, dryRun, noWait           bool
+	keepUnused, confirmedOnly     bool
 	within                        time.Duration
 }
 
@@ -47,8 +49,9 @@ comes along. You see the result, and sign it with your signing keys.
 
 The nodes of each region then keep the files: every machine gets exactly these versions, also
 if its package sources have moved on. Machines install nothing else, and remove only what
---allow-remove names. What would need more is kept back, and the rest is installed. The
-package manager on the machine still checks the signatures of the distribution.
+--allow-remove names, old kernels, and what only the replaced versions needed. What would
+need more is kept back, and the rest is installed. The package manager on the machine still
+checks the signatures of the distribution.
 
 Updates are known from the last scans. "Older than" counts from the time at which the mesh
 first saw a version. Packages on hold stay as they are.`,
@@ -70,6 +73,9 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringArrayVar(&a.how.checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine returns to the versions before, as far as its sources have them; may be repeated")
 	f.DurationVar(&a.how.within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update needs that; may be repeated")
+	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
+	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, besides those of this computer; may be repeated")
+	f.BoolVar(&a.confirmedOnly, "confirmed-only", false, "leave out package sources that this computer can neither verify by a key nor reach")
 	f.DurationVar(&a.within, "rehearse-within", 3*time.Minute, "how long to wait for the answers of machines; 0 to sign without a rehearsal")
 	f.BoolVar(&a.dryRun, "dry-run", false, "show what would be approved, and sign nothing")
 	f.BoolVar(&a.yes, "yes", false, "do not ask for confirmation")
@@ -181,7 +187,8 @@ func (a *approval) ceremony(client *api.Client, bar *bar) (*ceremony.Approval, e
 			return nil, usageError{err}
 		}
 	}
-	of.Rule, of.CVEs = a.rule, a.cves
+	of.Rule, of.CVEs, of.KeepUnused = a.rule, a.cves, a.keepUnused
+	of.Keyrings, of.Origins, of.ConfirmedOnly = a.keyrings, http.DefaultClient, a.confirmedOnly
 	return of, nil
 }
 
@@ -193,7 +200,7 @@ func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview
 	}
 	p := &preview{Draft: draft}
 	if a.within > 0 && len(draft.Set.Packages) > 0 {
-		p.Rehearsal, err = of.Rehearse(ctx, &draft.PatchDraft)
+		p.Rehearsal, err = of.Rehearse(ctx, draft)
 	}
 	return p, err
 }

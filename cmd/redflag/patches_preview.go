@@ -22,8 +22,7 @@ type preview struct {
 }
 
 func (p *preview) print(cmd *cobra.Command) error {
-	out := cmd.ErrOrStderr()
-	if err := p.printPackages(out); err != nil {
+	if err := p.printPackages(cmd.ErrOrStderr()); err != nil {
 		return err
 	}
 	p.printNotes(cmd)
@@ -32,21 +31,39 @@ func (p *preview) print(cmd *cobra.Command) error {
 
 // printNotes shows all that an operator has to know besides the packages. The dashboard shows it too.
 func (p *preview) printNotes(cmd *cobra.Command) {
-	p.printSources(cmd.ErrOrStderr())
+	p.printSources(cmd)
+	if len(p.Set.Packages) > 0 {
+		p.printRemovals(cmd.ErrOrStderr())
+	}
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
 	}
-	for _, s := range p.Set.Skipped {
-		warn(cmd, fmt.Sprintf("left out: %s of %s: %s", s.URL, someOf(s.Agents), s.Reason), "its packages stay as they are; to approve them too, repair the source and run this again")
-	}
-	if len(p.Superseded) > 0 {
-		warn(cmd, fmt.Sprintf("newer versions have replaced %d updates, such as %s", len(p.Superseded), p.Superseded[0]), "to approve the newer ones, scan the machines first: redflag rollout create --kind scan --to all")
-	}
-	if len(p.Unknown) > 0 {
-		warn(cmd, fmt.Sprintf("the node named %d updates that no package source has, such as %s: they are left out", len(p.Unknown), p.Unknown[0]), "ask another node with --server, and check this one")
+	for _, w := range []struct {
+		names      []string
+		text, next string
+	}{
+		{p.Superseded, "newer versions have replaced %s", "to approve the newer ones, scan the machines first: redflag rollout create --kind scan --to all"},
+		{p.Unknown, "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
+		{p.NoFix, "a scan calls it a security update, and no package source of the set does: %s", "to approve it all the same, use --only without --security"},
+		{p.Failed, "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
+		{p.SelfUpgrading, "automatic updates install other versions than the approved ones on %s", "switch them off there; redflag agents show names the program"},
+	} {
+		if len(w.names) > 0 {
+			warn(cmd, fmt.Sprintf(w.text, someOf(w.names)), w.next)
+		}
 	}
 	if p.Unscanned > 0 {
-		warn(cmd, fmt.Sprintf("%d machines have never been scanned", p.Unscanned), "redflag rollout create --kind scan --to all")
+		warn(cmd, "never scanned: "+machines(p.Unscanned), "redflag rollout create --kind scan --to all")
+	}
+}
+
+// printRemovals shows what the signature allows, also to machines that have not rehearsed.
+func (p *preview) printRemovals(out io.Writer) {
+	if len(p.Set.Removals) > 0 {
+		fmt.Fprintf(out, "machines may remove, if an update needs that: %s\n", strings.Join(p.Set.Removals, ", "))
+	}
+	if p.Set.RemoveUnused {
+		fmt.Fprintln(out, "old kernels and what only the replaced versions needed will go; --keep-unused keeps them")
 	}
 }
 
@@ -67,9 +84,9 @@ func (p *preview) printPackages(out io.Writer) error {
 		if pending.For != "" {
 			why = "for " + pending.For
 		}
-		rows = append(rows, []string{x.Name, x.Version, why, strconv.Itoa(pending.Agents), api.Bytes(x.Size).String(), agoOrDash(pending.Since)})
+		rows = append(rows, []string{x.Name, x.Version, x.Arch, why, strconv.Itoa(pending.Agents), api.Bytes(x.Size).String(), agoOrDash(pending.Since)})
 	}
-	if err := printTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
+	if err := printTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "%d packages for up to %d of %d machines; %d other updates are left out\n", len(rows), machines, p.Agents, p.Left)
@@ -79,45 +96,63 @@ func (p *preview) printPackages(out io.Writer) error {
 	return nil
 }
 
-// printSources shows who has signed the package sources.
-func (p *preview) printSources(out io.Writer) {
+// printSources shows who has signed the package sources, and which are left out.
+func (p *preview) printSources(cmd *cobra.Command) {
 	for _, s := range p.Sources {
-		switch {
-		case s.Key == "":
-			fmt.Fprintf(out, "source %s is not signed: whoever controls it or the way to it decides what it has\n", s.URL)
-		case s.Signer == "":
-			fmt.Fprintf(out, "source %s is signed with the key %s, which this machine does not have\n", s.URL, s.Key)
-		default:
-			fmt.Fprintf(out, "source %s is signed by %s\n", s.URL, plain(s.Signer))
+		signed := "signed by " + s.Signer + ", key " + s.Key
+		if s.Key == "" {
+			signed = "not signed: whoever controls it or the way to it decides what it has"
+		} else if s.Signer == "" {
+			signed = "signed with the key " + s.Key + ", which this computer cannot check"
 		}
+		fmt.Fprintln(cmd.ErrOrStderr(), plain("source "+s.URL+" is "+signed))
+		if !s.Confirmed {
+			warn(cmd, "this computer does not reach that source, so only the node vouches for it", "name its key with --keyring, or leave it out with --confirmed-only")
+		}
+	}
+	for _, s := range p.Set.Skipped {
+		if len(s.Agents) > 0 {
+			s.URL += " of " + someOf(s.Agents)
+		}
+		warn(cmd, plain("left out: "+s.URL+": "+s.Reason), "its packages stay as they are; to approve them too, repair the source and run this again")
 	}
 }
 
 // printRehearsal shows what machines would do, most machines first.
 func (p *preview) printRehearsal(cmd *cobra.Command) {
-	out, fits := cmd.ErrOrStderr(), 0
+	out, fits, all := cmd.ErrOrStderr(), 0, p.Rehearsal.Unasked
 	for _, a := range p.Rehearsal.Answers {
-		if a.Result != nil && len(a.Result.Kept) == 0 {
+		if a.Result == nil {
+			continue
+		}
+		if all += a.Agents; len(a.Result.Kept) == 0 {
 			fits += a.Agents
 		}
 	}
-	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of it\n", fits, p.Agents-p.Unscanned)
+	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of it, %d would keep something back, %d are not known\n",
+		fits, all, all-fits-p.Rehearsal.Unasked, p.Rehearsal.Unasked)
 	for _, a := range p.Rehearsal.Answers {
+		who := machines(a.Agents) + " (" + someOf(a.Members) + ")"
 		if a.Result == nil {
-			warn(cmd, fmt.Sprintf("not known for %s such as %s: %s", machines(a.Agents), a.Example, plain(a.Problem)), "they keep back what does not fit; to wait longer, use --rehearse-within")
-			continue
-		}
-		if len(a.Result.Kept) == 0 {
-			continue
-		}
-		fmt.Fprintf(out, "%s such as %s (%s) would keep back:\n", machines(a.Agents), a.Example, plain(a.System))
-		for _, k := range a.Result.Kept {
-			fmt.Fprintf(out, "  %s %s: %s\n", plain(k.Name), plain(k.Version), plain(k.Reason))
-		}
-		for _, r := range a.Result.Removals {
-			fmt.Fprintf(out, "  %s would be removed for %s; to allow that: --allow-remove %s\n", plain(r.Name), plain(r.For), plain(r.Name))
+			warn(cmd, "not known for "+who+": "+plain(a.Problem), "nobody has seen their plan; run this again later, or with a longer --rehearse-within")
+		} else if lines := p.planLines(a.Result); len(lines) > 0 {
+			fmt.Fprintf(out, "%s with %s:\n", who, plain(a.System))
+			printIndented(out, lines)
 		}
 	}
+}
+
+// planLines describes what a machine would do besides installing approved packages.
+func (p *preview) planLines(r *api.PatchResult) []string {
+	lines := keptLines("would keep back ", r.Kept)
+	for _, c := range r.Removals {
+		if slices.Contains(p.Set.Removals, c.Name) {
+			lines = append(lines, "would remove "+c.Name+" "+c.Installed)
+		} else {
+			lines = append(lines, "to remove "+c.Name+" for "+c.For+": --allow-remove "+c.Name)
+		}
+	}
+	return append(lines, removedLines("would remove unused ", r.Unused)...)
 }
 
 func machines(n int) string {
@@ -127,11 +162,11 @@ func machines(n int) string {
 	return strconv.Itoa(n) + " machines"
 }
 
-// someOf names the first machines of a list.
+// someOf names the first entries of a list.
 func someOf(agents []string) string {
-	const shown = 3
+	const shown = 5
 	if len(agents) <= shown {
-		return strings.Join(agents, ", ")
+		return plain(strings.Join(agents, ", "))
 	}
-	return fmt.Sprintf("%s and others", strings.Join(agents[:shown], ", "))
+	return someOf(agents[:shown]) + " and others"
 }

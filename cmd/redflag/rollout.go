@@ -286,6 +286,9 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	} else if r.State == api.RolloutRunning {
 		fmt.Fprintf(out, "  next: redflag rollout show %s --watch\n", r.ID)
 	}
+	if r.Counts[api.StateKeptBack] > 0 {
+		fmt.Fprintf(out, "  what was kept back, and why: redflag commands --state kept_back --rollout %s\n", r.ID)
+	}
 	return nil
 }
 

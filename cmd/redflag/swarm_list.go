@@ -69,7 +69,7 @@ download now is complete.`,
 func swarmOf(cmd *cobra.Command, client *api.Client, r api.Rollout) (swarmRow, error) {
 	row := swarmRow{
 		Rollout: r.ID, Artifact: r.Artifact, Version: r.Version, State: r.Outcome(), Agents: r.Agents,
-		Complete: r.Counts[api.StateSucceeded] + r.Counts[api.StateRolledBack], Transfer: r.Transfer,
+		Complete: r.Counts[api.StateSucceeded] + r.Counts[api.StateKeptBack] + r.Counts[api.StateRolledBack], Transfer: r.Transfer,
 	}
 	if r.State.Ended() {
 		return row, nil

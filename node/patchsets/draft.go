@@ -2,7 +2,8 @@ package patchsets
 
 import (
 	"context"
-	"maps"
+	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -95,9 +96,17 @@ func (p *PatchSets) forgetDrafts() bool {
 
 // make fetches the indexes that the selected machines use, and lists their updates.
 func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progress func(done, total int)) (api.PatchDraft, error) {
-	lacks := p.lacking(req)
-	out := api.PatchDraft{Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{}}
-	if len(lacks.indexes) == 0 {
+	lacks := p.lacking(req.Selector)
+	out := api.PatchDraft{
+		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
+		Failed: lacks.failed, SelfUpgrading: lacks.selfUpgrading,
+	}
+	if req.Tested != nil {
+		if err := p.markUntested(lacks, *req.Tested); err != nil {
+			return out, err
+		}
+	}
+	if len(lacks.sources) == 0 {
 		return out, api.Errorf(api.CodeConflict, "the package sources of these machines are not known").
 			WithHint("scan the machines first: redflag rollout create --kind scan --to all")
 	}
@@ -136,27 +145,44 @@ func fromSkipped(u *update, skipped []api.SkippedSource) bool {
 // not hold up the others.
 const maxFreezing = 8
 
+var errTooMany = fmt.Errorf("a patch set has the %d package sources that most machines use; approve for fewer machines", api.MaxPatchIndexes)
+
+// reasonOf returns an error with its hint.
+func reasonOf(err error) string {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
+		return err.Error() + "; " + e.Hint
+	}
+	return err.Error()
+}
+
 // freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
-// be fetched are skipped: machines use them as before, without an approval.
-func (p *PatchSets) freezeAll(ctx context.Context, lacks lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
+// be fetched are skipped: their packages stay as they are.
+func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
 	var work errgroup.Group
 	work.SetLimit(maxFreezing)
 	var mu sync.Mutex
-	for _, url := range slices.Sorted(maps.Keys(lacks.indexes)) {
+	done := 0
+	for rank, url := range lacks.mostUsed() {
 		work.Go(func() error {
-			index, err := p.freeze(ctx, url, lacks.indexes[url])
+			var index api.FrozenIndex
+			var lists []api.SkippedSource
+			err := errTooMany
+			if rank < api.MaxPatchIndexes {
+				index, lists, err = p.freeze(ctx, url, lacks.sources[url])
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
 				err = sources.Offers(&index, p.Mirror.Content, lacks.offer)
 			}
 			if err == nil {
-				frozen = append(frozen, index)
+				frozen, skipped = append(frozen, index), append(skipped, lists...)
 			} else {
 				telemetry.For(ctx, p.Logger).Warn("package source not frozen", "url", url, telemetry.KeyError, err)
-				skipped = append(skipped, api.SkippedSource{URL: url, Reason: err.Error(), Agents: lacks.has[url]})
+				skipped = append(skipped, api.SkippedSource{URL: url, Reason: reasonOf(err), Agents: lacks.sources[url].named})
 			}
-			progress(len(frozen)+len(skipped), len(lacks.indexes))
+			done++
+			progress(done, len(lacks.sources))
 			return nil
 		})
 	}

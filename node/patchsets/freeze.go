@@ -3,6 +3,8 @@ package patchsets
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"redflag/api"
@@ -16,29 +18,47 @@ var errUpdating = api.Errorf(api.CodeUnavailable, "the mirror is being updated: 
 // signatureSuffix is that of the signature of a repository's index. Not all have one.
 const signatureSuffix = ".asc"
 
-// freeze fetches the signed index of a package source and its lists of packages.
-func (p *PatchSets) freeze(ctx context.Context, url string, names []string) (api.FrozenIndex, error) {
+// freeze fetches the signed index of a package source and its lists of packages. It skips lists
+// that the source lacks, unless it lacks all: mirrors leave out architectures, and a list that one
+// machine names must not take the source away from the others.
+func (p *PatchSets) freeze(ctx context.Context, url string, s *source) (out api.FrozenIndex, skipped []api.SkippedSource, err error) {
 	if repository, ok := strings.CutSuffix(url, repomd.IndexPath); ok {
-		return p.freezeRepository(ctx, repository)
+		out, err = p.freezeRepository(ctx, repository)
+		return out, nil, err
 	}
 	base := url[:strings.LastIndexByte(url, '/')+1]
-	out, err := p.release(ctx, url, base)
-	if err != nil {
-		return out, err
+	if out, err = p.release(ctx, url, base); err != nil {
+		return out, nil, err
 	}
 	r, err := p.Mirror.Content(out.Content)
 	if err != nil {
-		return out, err
+		return out, nil, err
 	}
 	defer r.Close()
 	release, err := sources.ReadRelease(r)
 	if err != nil {
-		return out, err
+		return out, nil, err
 	}
-	if out.Lists, err = release.Lists(base, names); err != nil {
-		return out, err
+	for _, name := range slices.Sorted(maps.Keys(s.lists)) {
+		list, problem := p.keepFirst(ctx, release.Forms(base, name))
+		if out.Lists = append(out.Lists, list...); problem != nil {
+			skipped, err = append(skipped, api.SkippedSource{URL: base + name, Reason: problem.Error(), Agents: s.lists[name]}), problem
+		}
 	}
-	return out, p.keepLists(ctx, out.Lists)
+	if len(out.Lists) == 0 {
+		return out, nil, err
+	}
+	return out, skipped, nil
+}
+
+// keepFirst fetches the first form of a list that the source has, and returns that one alone.
+func (p *PatchSets) keepFirst(ctx context.Context, forms []api.Content) (_ []api.Content, err error) {
+	for form := range slices.Chunk(forms, 1) {
+		if err = p.keepLists(ctx, form); err == nil {
+			return form, nil
+		}
+	}
+	return nil, err
 }
 
 // release fetches the index for apt. Sources without an InRelease have a Release, mostly with a

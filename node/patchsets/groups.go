@@ -15,13 +15,14 @@ import (
 
 const (
 	// maxGroups is the number of groups that an operator gets. The rest are small.
-	maxGroups = 200
-	// maxAsked is the number of agents of a group that are named: if one does not answer, the
-	// operator asks another one.
+	maxGroups = 2000
+	// maxMembers is the number of agents of a group that the operator learns.
+	maxMembers = 100
+	// maxAsked is the number of agents of a group that are asked: the first answer counts.
 	maxAsked = 3
 )
 
-// group is the machines that lack the same updates and have the same package sources.
+// group is the machines that have the same packages and package sources, and lack the same updates.
 type group struct {
 	system string
 	agents []string
@@ -38,7 +39,7 @@ func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
 		all = append(all, update{u.Name, u.Installed, u.Candidate, u.Arch, u.Held})
 	}
 	slices.SortFunc(all, func(a, b update) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Arch, b.Arch)) })
-	b, err := json.Marshal([]any{inv.Manager, inv.OS.ID, inv.OS.Version, inv.OS.Arch, inv.Indexes, all})
+	b, err := json.Marshal([]any{inv.Manager, inv.OS.ID, inv.OS.Version, inv.OS.Arch, inv.Indexes, inv.Fingerprint, inv.Unknown(), all})
 	if err != nil { // none of these types can fail
 		return
 	}
@@ -58,7 +59,7 @@ func (l *lacking) groupsOf(online []string) []api.PatchGroup {
 	}
 	var out []api.PatchGroup
 	for _, g := range slices.Collect(maps.Values(l.groups)) {
-		entry := api.PatchGroup{Agents: len(g.agents), Example: g.agents[0], System: g.system}
+		entry := api.PatchGroup{Agents: len(g.agents), Example: g.agents[0], Members: g.agents[:min(len(g.agents), maxMembers)], System: g.system}
 		for _, id := range g.agents {
 			if polls[id] && len(entry.Online) < maxAsked {
 				entry.Online = append(entry.Online, id)

@@ -3,8 +3,8 @@ package patchsets
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
-	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -14,11 +14,18 @@ import (
 
 // lacking is what some machines lack, according to their last scans.
 type lacking struct {
-	agents, scanned int
-	indexes         map[string][]string // names of lists, by the URL of the index
-	has             map[string][]string // some agents with the index, by its URL
-	updates         map[string]*update  // by key
-	groups          map[string]*group
+	agents, scanned       int
+	failed, selfUpgrading []string           // some of the agents
+	sources               map[string]*source // by the URL of the index
+	updates               map[string]*update // by key
+	groups                map[string]*group
+}
+
+// source is a package source with the machines that have it.
+type source struct {
+	agents int
+	named  []string            // some of them
+	lists  map[string][]string // some agents, by the name of the list that they use
 }
 
 // managerApt is Inventory.Manager of machines with apt. Their scans say where each file comes from.
@@ -32,7 +39,8 @@ type update struct {
 	api.PackageUpdate
 	api.PatchPending
 
-	file api.Content // empty until a package source offers it
+	systems []string    // of the machines, see systemOf
+	file    api.Content // empty until a package source offers it
 }
 
 // key identifies an update by what its package source says of it. Files and hashes in a scan are
@@ -55,66 +63,93 @@ func (l *lacking) offer(o sources.Offer) {
 	}
 }
 
-// lacking reads the scans of the selected machines.
-func (p *PatchSets) lacking(req api.PatchDraftRequest) lacking {
-	out := lacking{indexes: map[string][]string{}, has: map[string][]string{}, updates: map[string]*update{}, groups: map[string]*group{}}
-	region, tested := map[string]string{}, map[string]bool{}
-	all := p.Replica.State()
-	all.EachAgent(func(a *api.Agent) {
-		if req.Selector.Matches(a) {
+// selected returns the regions of the selected agents, by their IDs.
+func (p *PatchSets) selected(selector api.Selector) map[string]string {
+	region := map[string]string{}
+	p.Replica.State().EachAgent(func(a *api.Agent) {
+		if a.RevokedAt.IsZero() && selector.Matches(a) {
 			region[a.ID] = a.Region
-			out.agents++
-		}
-		if req.Tested != nil && req.Tested.Matches(a) {
-			tested[a.ID] = true
 		}
 	})
-	stillPending := map[string]bool{}
-	all.EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
-		if tested[id] {
-			for _, u := range patches {
-				stillPending[key(u.Name, u.Candidate, u.Arch)] = true
-			}
-		}
-		if region[id] == "" {
-			return
-		}
-		out.scanned++
-		out.join(id, inv, patches)
-		for _, i := range inv.Indexes {
-			if len(out.has[i.URL]) < maxNamed {
-				out.has[i.URL] = append(out.has[i.URL], id)
-			}
-			if _, ok := out.indexes[i.URL]; !ok && strings.HasSuffix(i.URL, repomd.IndexPath) {
-				out.indexes[i.URL] = nil // it has one list of packages
-			}
-			for _, l := range i.Lists {
-				if !slices.Contains(out.indexes[i.URL], l) {
-					out.indexes[i.URL] = append(out.indexes[i.URL], l)
-				}
-			}
-		}
-		for _, u := range patches {
-			if inv.Manager == managerApt && u.URL == "" { // from the machine's own disk
-				continue
-			}
-			k := key(u.Name, u.Candidate, u.Arch)
-			if out.updates[k] == nil {
-				out.updates[k] = &update{PackageUpdate: u.PackageUpdate, PatchPending: api.PatchPending{Regions: []string{}, Since: u.Since}}
-			}
-			out.updates[k].Security = out.updates[k].Security || u.Security
-			out.updates[k].add(region[id], u.Held)
+	return region
+}
+
+// lacking reads the scans of the selected machines.
+func (p *PatchSets) lacking(selector api.Selector) *lacking {
+	region := p.selected(selector)
+	out := &lacking{agents: len(region), sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
+	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
+		if region[id] != "" {
+			out.add(id, region[id], inv, patches)
 		}
 	})
-	for k, u := range out.updates {
-		u.Untested = stillPending[k]
-	}
 	return out
 }
 
-func (u *update) add(region string, onHold bool) {
+// add adds the scan of one machine.
+func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Patch) {
+	if l.scanned++; inv.Manager == "" {
+		return
+	}
+	if inv.Unknown() {
+		l.failed = some(l.failed, id)
+	}
+	if inv.SelfUpgrades != "" {
+		l.selfUpgrading = some(l.selfUpgrading, id)
+	}
+	l.join(id, inv, patches)
+	for _, i := range inv.Indexes {
+		l.addSource(id, i)
+	}
+	for _, u := range patches {
+		if inv.Manager == managerApt && u.URL == "" { // from the machine's own disk
+			continue
+		}
+		k := key(u.Name, u.Candidate, u.Arch)
+		if l.updates[k] == nil {
+			l.updates[k] = &update{PackageUpdate: u.PackageUpdate, PatchPending: api.PatchPending{Regions: []string{}, Since: u.Since}}
+		}
+		l.updates[k].count(region, systemOf(inv), u)
+	}
+}
+
+func (l *lacking) addSource(agent string, index api.PackageIndex) {
+	s := l.sources[index.URL]
+	if s == nil {
+		s = &source{lists: map[string][]string{}}
+		l.sources[index.URL] = s
+	}
+	s.agents, s.named = s.agents+1, some(s.named, agent)
+	for _, name := range index.Lists {
+		if path.Base(name) == "Packages" {
+			s.lists[name] = some(s.lists[name], agent)
+		}
+	}
+}
+
+// some adds a name to a list of examples.
+func some(names []string, name string) []string {
+	if len(names) == maxNamed || slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
+}
+
+// mostUsed returns the URLs of the indexes, that of most machines first.
+func (l *lacking) mostUsed() []string {
+	return slices.SortedFunc(maps.Keys(l.sources), func(a, b string) int {
+		return cmp.Or(cmp.Compare(l.sources[b].agents, l.sources[a].agents), cmp.Compare(a, b))
+	})
+}
+
+// count counts a machine that lacks the update.
+func (u *update) count(region, system string, lacks *state.Patch) {
+	u.Security, u.systems = u.Security || lacks.Security, some(u.systems, system)
+	if !lacks.New() {
+		u.PatchPending.Installed = some(u.PatchPending.Installed, lacks.Installed)
+	}
 	u.Agents++
-	if onHold {
+	if lacks.Held {
 		u.OnHold++
 	}
 	if !slices.Contains(u.Regions, region) {

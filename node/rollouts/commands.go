@@ -34,11 +34,27 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 	}
 	items := ro.replica.State().Commands(filter, after, limit)
 	ro.addProgress(r, items)
+	ro.addKept(items)
 	p := web.NewPage(items, limit, func(c api.Command) string { return c.ID })
 	if p.Next == "" {
 		p.Next = archivePrefix + "0" // continue in the archive
 	}
 	return p, nil
+}
+
+// addKept adds to commands the first updates that they have kept back, as failed ones have their
+// reason.
+func (ro *Rollouts) addKept(items []api.Command) {
+	const most = 3
+	for i := range items {
+		if items[i].State != api.StateKeptBack {
+			continue
+		}
+		if c, _ := ro.replica.State().Command(items[i].ID); c.Log.KeptBack() {
+			all := c.Log.Patches
+			items[i].Log = &api.ExecutionLog{Patches: &api.PatchResult{Installed: all.Installed, Kept: all.Kept[:min(len(all.Kept), most)], Cut: len(all.Kept) > most}}
+		}
+	}
 }
 
 func commandFilter(r *http.Request) (api.CommandList, error) {

@@ -1,0 +1,82 @@
+package ceremony
+
+import (
+	"cmp"
+	"slices"
+
+	"redflag/api"
+)
+
+// update is a version of a package, with the machines that lack it.
+type update struct {
+	api.PatchPackage
+
+	pending api.PatchPending
+}
+
+func (u update) is(p api.PatchPackage) bool {
+	return u.Name == p.Name && u.Arch == p.Arch && u.Version == p.Version
+}
+
+// include adds an update to a draft, with each file that the sources have of it.
+func (a *Approval) include(d *api.PatchDraft, u update) {
+	for _, x := range a.offered.find(u.PatchPackage) {
+		u.Content = x.File
+		d.Set.Packages, d.Pending = append(d.Set.Packages, u.PatchPackage), append(d.Pending, u.pending)
+	}
+}
+
+// grow adds to a draft those of some updates that belong to one of its packages, also to one that
+// it has added, and returns them. The operator's exceptions and canaries still count.
+func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u update, x, to offer) bool) (added []update) {
+	updates = slices.DeleteFunc(slices.Clone(updates), func(u update) bool {
+		return a.Rule.Excludes(u.Name) || u.pending.Untested || len(a.offered.find(u.PatchPackage)) == 0
+	})
+	for i := 0; i < len(d.Set.Packages); i++ {
+		to := a.offered.find(d.Set.Packages[i])[0]
+		for _, u := range updates {
+			if belongs(u, a.offered.find(u.PatchPackage)[0], to) && !slices.ContainsFunc(d.Set.Packages, u.is) {
+				u.pending.For = cmp.Or(u.pending.For, to.Name)
+				a.include(d, u)
+				added = append(added, u)
+			}
+		}
+	}
+	return added
+}
+
+// complete adds what the lists of packages say has to come along: the other binaries of the same
+// source package, and new dependencies. So a set also fits machines that do not rehearse.
+func (a *Approval) complete(d *api.PatchDraft) {
+	a.grow(d, a.updates, func(u update, x, to offer) bool {
+		return x.sibling(to) || len(u.pending.Installed) == 0 && slices.Contains(to.Depends, x.Name)
+	})
+}
+
+// join adds what a machine needs, and returns that. Its answer is a claim: the sources must have
+// each package, and connect it with one in the set.
+func (a *Approval) join(d *api.PatchDraft, from Answer) (added []api.PackageChange) {
+	var needed []update
+	for _, c := range from.Result.Companions {
+		u := update{api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Version}, api.PatchPending{Agents: from.Agents, Regions: []string{}}}
+		if i := slices.IndexFunc(a.updates, func(known update) bool { return known.is(u.PatchPackage) }); i >= 0 {
+			u = a.updates[i]
+		}
+		u.pending.For = c.For
+		needed = append(needed, u)
+	}
+	for _, u := range a.grow(d, needed, func(_ update, x, to offer) bool { return x.related(to) }) {
+		added = append(added, api.PackageChange{Name: u.Name, Arch: u.Arch, Version: u.Version, For: u.pending.For})
+	}
+	return added
+}
+
+// left counts the updates that machines lack and a draft does not have.
+func (a *Approval) left(d *api.PatchDraft) (n int) {
+	for _, u := range a.updates {
+		if !slices.ContainsFunc(d.Set.Packages, u.is) {
+			n++
+		}
+	}
+	return n
+}
