@@ -25,7 +25,12 @@ func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []So
 	a.prune()
 	files := set.IndexFiles()
 	for i, c := range files {
-		if err := a.fetchFile(ctx, c); err != nil {
+		err := a.fetchFile(ctx, c)
+		if api.CodeOf(err) == api.CodeNotFound {
+			err = api.Errorf(api.CodeUnavailable, "the node does not send %s", c.Origins[0]).
+				WithHint("try again; a node of an earlier version needs an upgrade first, or the redflag of its own version")
+		}
+		if err != nil {
 			return nil, err
 		}
 		a.Progress("package lists", int64(i+1), int64(len(files)))

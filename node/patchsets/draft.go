@@ -2,7 +2,6 @@ package patchsets
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -147,14 +146,6 @@ const maxFreezing = 8
 
 var errTooMany = fmt.Errorf("a patch set has the %d package sources that most machines use; approve for fewer machines", api.MaxPatchIndexes)
 
-// reasonOf returns an error with its hint.
-func reasonOf(err error) string {
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
-		return err.Error() + "; " + e.Hint
-	}
-	return err.Error()
-}
-
 // freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
 // be fetched are skipped: their packages stay as they are.
 func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
@@ -179,7 +170,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func
 				frozen, skipped = append(frozen, index), append(skipped, lists...)
 			} else {
 				telemetry.For(ctx, p.Logger).Warn("package source not frozen", "url", url, telemetry.KeyError, err)
-				skipped = append(skipped, api.SkippedSource{URL: url, Reason: reasonOf(err), Agents: lacks.sources[url].named})
+				skipped = append(skipped, api.SkippedSource{URL: url, Reason: err.Error(), Agents: lacks.sources[url].named})
 			}
 			done++
 			progress(done, len(lacks.sources))

@@ -70,6 +70,7 @@ func (j *job) config() []byte {
 	set("APT::Sandbox::User", "root")          // no other user may enter the agent's folder, where the job is
 	set("Acquire::Check-Valid-Until", "false") // the patch set names the SHA-256 of each index,
 	set("Acquire::Check-Date", "false")        // so the machine's clock does not matter
+	set("Acquire::Retries::Delay", "false")    // apt 2.6 can wait for ever after a delayed retry of a dead source
 	set("Acquire::Languages", "none")
 	b.WriteString("Acquire::CompressionTypes::Order { \"xz\"; \"gz\"; \"zst\"; \"bz2\"; };\n") // as nodes keep them
 	for _, kind := range j.own.kinds {                                                         // if one is missing, apt ignores the whole source

@@ -49,7 +49,7 @@ func (d *job) Use(ctx context.Context, repositories []rpm.Repository, proxy stri
 	for _, r := range repositories {
 		d.plan.Options = append(d.plan.Options, "--repo="+r.ID, "--setopt="+r.ID+".baseurl="+rpm.FrozenURL(r.ID))
 		keys, problem := r.FetchKeys(ctx, d.Dir)
-		if d.keys = errors.Join(d.keys, problem); keys != "" || problem != nil {
+		if d.keys = errors.Join(d.keys, problem); keys != "" {
 			d.plan.Options = append(d.plan.Options, "--setopt="+r.ID+".gpgkey="+keys)
 		}
 	}
@@ -96,8 +96,11 @@ func (d *job) Simulate(ctx context.Context, wanted []api.PackageChange, erase bo
 		return nil, "", err
 	}
 	changes := parseTable(text)
-	_, problem, _ := strings.Cut(output.String(), "Problem")
+	_, problem, _ := strings.Cut(output.String(), "\n Problem")
 	_, problem, _ = strings.Cut(problem, ":")
+	if len(changes) == 0 && problem == "" && !strings.Contains(text, "Nothing to do") && !strings.Contains(output.String(), "No packages marked") { // its exit code is the same
+		return nil, "", fmt.Errorf("dnf has no plan: %s", strings.TrimSpace(output.String()))
+	}
 	return changes, strings.Join(strings.Fields(strings.ReplaceAll(problem, "Operation aborted.", "")), " "), checkTable(text, changes)
 }
 
