@@ -70,6 +70,26 @@ type Fetcher interface {
 	Disable() (bool, error)
 }
 
+// Plugin is a manager whose plugin starts a hidden command of redflag.
+type Plugin interface {
+	Manager
+	// PluginCommand is the name of that command.
+	PluginCommand() string
+	// RunPlugin does its work. It gets files from the agent with this socket; in and out are
+	// connected to the manager.
+	RunPlugin(ctx context.Context, socket string, in io.Reader, out io.Writer) error
+}
+
+// Plugins returns the managers that have a plugin, whether or not this machine has them.
+func Plugins() (all []Plugin) {
+	for _, m := range managers(&system.System{}) {
+		if plugin, ok := m.(Plugin); ok {
+			all = append(all, plugin)
+		}
+	}
+	return all
+}
+
 // Patcher installs patch sets.
 type Patcher interface {
 	// Prepare fetches the indexes and packages that the machine needs, and returns what Command

@@ -11,8 +11,6 @@ import (
 	"redflag/agent/mirror"
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
-	"redflag/agent/packages/dnf"
-	"redflag/agent/packages/zypper"
 	"redflag/agent/system"
 )
 
@@ -107,38 +105,22 @@ func newAptMethod() *cobra.Command {
 	return cmd
 }
 
-// newDnfFetch is the hidden command that dnf's plugin starts to fetch files.
-func newDnfFetch() *cobra.Command {
-	var cfg dnf.Config
-	cmd := &cobra.Command{
-		Use:     "dnf-fetch",
-		Short:   "Put files into the cache of dnf, whose plugin starts this program",
-		Example: "  redflag dnf-fetch --socket /var/lib/redflag-agent/mirror/socket < request.json",
-		Args:    exactArgs(),
-		Hidden:  true,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.In, cfg.Out = cmd.InOrStdin(), cmd.OutOrStdout()
-			return dnf.Run(cmd.Context(), cfg)
-		},
+// newPluginCommands returns the hidden commands that the plugins of package managers start.
+func newPluginCommands() (all []*cobra.Command) {
+	for _, plugin := range packages.Plugins() {
+		var socket string
+		cmd := &cobra.Command{
+			Use:     plugin.PluginCommand(),
+			Short:   "Put files into the cache of " + plugin.Name() + ", whose plugin starts this program",
+			Example: "  redflag " + plugin.PluginCommand() + " --socket /var/lib/redflag-agent/mirror/socket",
+			Args:    exactArgs(),
+			Hidden:  true,
+			RunE: func(cmd *cobra.Command, _ []string) error {
+				return plugin.RunPlugin(cmd.Context(), socket, cmd.InOrStdin(), cmd.OutOrStdout())
+			},
+		}
+		cmd.Flags().StringVar(&socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
+		all = append(all, cmd)
 	}
-	cmd.Flags().StringVar(&cfg.Socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
-	return cmd
-}
-
-// newZypperCommit is the hidden command that is zypper's plugin.
-func newZypperCommit() *cobra.Command {
-	var cfg zypper.Config
-	cmd := &cobra.Command{
-		Use:     "zypper-commit",
-		Short:   "Put packages into the cache of zypper, which starts this program",
-		Example: "  redflag zypper-commit --socket /var/lib/redflag-agent/mirror/socket",
-		Args:    exactArgs(),
-		Hidden:  true,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.In, cfg.Out = cmd.InOrStdin(), cmd.OutOrStdout()
-			return zypper.Run(cmd.Context(), cfg)
-		},
-	}
-	cmd.Flags().StringVar(&cfg.Socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
-	return cmd
+	return all
 }

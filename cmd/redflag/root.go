@@ -59,8 +59,9 @@ func newRoot() *cobra.Command {
 		newEventsCommand(), newNotifyCommand(),
 		newInventoryCommand(), newComplianceCommand(), newReportCommand(),
 		newNodesCommand(), newSnapshotCommand(), newSettingsCommand(), newHealthCommand(), newDashboardCommand(), newLogsCommand(), newMetricsCommand(), newArtifactsCommand(),
-		newKeysCommand(), newBundleCommand(), newTokenCommand(), newCACommand(), newOperatorCommand(), newAuditCommand(), newVersionCommand(), newTUFClientCommand(), newAptMethod(), newDnfFetch(), newZypperCommit(),
+		newKeysCommand(), newBundleCommand(), newTokenCommand(), newCACommand(), newOperatorCommand(), newAuditCommand(), newVersionCommand(), newTUFClientCommand(), newAptMethod(),
 	)
+	root.AddCommand(newPluginCommands()...)
 	root.InitDefaultCompletionCmd() // now, so that refuseUnknown covers it
 	for _, c := range root.Commands() {
 		refuseUnknown(c)

@@ -34,11 +34,11 @@ type File struct {
 	Path string `json:"path"`
 }
 
-// Request is what the plugin writes to Run.
+// Request is what the plugin writes to RunPlugin.
 type Request struct {
 	// Files are packages.
 	Files []File `json:"files"`
-	// Staging is a folder with a new repomd.xml. Run adds the files that this lists, as far
+	// Staging is a folder with a new repomd.xml. RunPlugin adds the files that this lists, as far
 	// as the folder Cached has files of the same kinds. Origins are the URLs of the
 	// repository.
 	Staging string   `json:"staging"`
@@ -46,7 +46,7 @@ type Request struct {
 	Origins []string `json:"origins"`
 }
 
-// Event is what Run writes to the plugin, one on each line.
+// Event is what RunPlugin writes to the plugin, one on each line.
 type Event struct {
 	// Limit is the download limit of the machine in bytes per second, 0 for none. It comes
 	// first, and only from an agent that responds.
@@ -59,24 +59,18 @@ type Event struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Config configures Run. Every field is required.
-type Config struct {
-	// Socket is the local socket of the agent.
-	Socket string
-	// In has a Request, and Out gets the Events.
-	In  io.Reader
-	Out io.Writer
-}
+// PluginCommand implements packages.Plugin.
+func (m *Manager) PluginCommand() string { return "dnf-fetch" }
 
-// Run puts files into dnf's cache. It returns an error if one is missing. Files at the paths
+// RunPlugin puts files into dnf's cache. It returns an error if one is missing. Files at the paths
 // of the request are complete or do not exist.
-func Run(ctx context.Context, cfg Config) error {
+func (m *Manager) RunPlugin(ctx context.Context, socket string, from io.Reader, to io.Writer) error {
 	ctx = api.WithCorrelation(ctx, "") // one ID for all files
 	var req Request
-	if err := json.NewDecoder(io.LimitReader(cfg.In, maxRequest)).Decode(&req); err != nil {
+	if err := json.NewDecoder(io.LimitReader(from, maxRequest)).Decode(&req); err != nil {
 		return fmt.Errorf("read request: %w", err)
 	}
-	r := &run{agent: local.New(cfg.Socket), cached: req.Cached, out: json.NewEncoder(cfg.Out)}
+	r := &run{agent: local.New(socket), cached: req.Cached, out: json.NewEncoder(to)}
 	limit, err := r.agent.Limit(ctx)
 	if err != nil {
 		return err
@@ -96,7 +90,7 @@ func Run(ctx context.Context, cfg Config) error {
 	return r.all(ctx, req.Files)
 }
 
-// run is one call of Run.
+// run is one call of RunPlugin.
 type run struct {
 	agent  *local.Agent
 	cached string

@@ -34,20 +34,14 @@ const (
 	cacheDir = "var/cache/zypp"
 )
 
-// Config configures Run. Every field is required.
-type Config struct {
-	// Socket is the local socket of the agent.
-	Socket string
-	// In and Out are connected to zypper.
-	In  io.Reader
-	Out io.Writer
-}
+// PluginCommand implements packages.Plugin.
+func (m *Manager) PluginCommand() string { return "zypper-commit" }
 
-// Run is the plugin: it puts packages into zypper's cache before zypper fetches them. Messages of
+// RunPlugin is the plugin: it puts packages into zypper's cache before zypper fetches them. Messages of
 // zypper end with a zero byte: a command, headers, an empty line and a body.
-func Run(ctx context.Context, cfg Config) error {
+func (m *Manager) RunPlugin(ctx context.Context, socket string, from io.Reader, to io.Writer) error {
 	ctx = api.WithCorrelation(ctx, "") // one ID for all files
-	in := bufio.NewReader(io.LimitReader(cfg.In, maxFrame))
+	in := bufio.NewReader(io.LimitReader(from, maxFrame))
 	for {
 		frame, err := in.ReadString(0)
 		if errors.Is(err, io.EOF) {
@@ -58,11 +52,11 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		command, body, _ := strings.Cut(strings.TrimSuffix(frame, "\x00"), "\n")
 		if command == "COMMITBEGIN" {
-			if err := fill(ctx, &system.System{}, cfg.Socket, body); err != nil {
+			if err := fill(ctx, m.System, socket, body); err != nil {
 				_, _ = fmt.Fprintln(os.Stderr, err) // zypper logs it, and goes on
 			}
 		}
-		if _, err := io.WriteString(cfg.Out, "ACK\n\n\x00"); err != nil || command == "_DISCONNECT" {
+		if _, err := io.WriteString(to, "ACK\n\n\x00"); err != nil || command == "_DISCONNECT" {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/system"
 	"redflag/api"
 )
 
@@ -32,8 +33,14 @@ func TestReadsWhatZypperWouldDo(t *testing.T) {
 func TestPluginAlwaysAnswers(t *testing.T) {
 	var out bytes.Buffer
 	in := "PLUGINBEGIN\n\n\x00COMMITBEGIN\n\n{\"TransactionStepList\": [{\"type\": \"+\", \"solvable\": {\"n\": \"tool\", \"v\": \"2.0\", \"r\": \"1\", \"a\": \"noarch\"}}]}\x00_DISCONNECT\n\n\x00"
-	require.NoError(t, Run(t.Context(), Config{Socket: t.TempDir() + "/none", In: strings.NewReader(in), Out: &out}))
+	require.NoError(t, New(&system.System{Root: t.TempDir()}).RunPlugin(t.Context(), t.TempDir()+"/none", strings.NewReader(in), &out))
 	require.Equal(t, strings.Repeat("ACK\n\n\x00", 3), out.String())
+}
+
+func TestPluginReadsEpochs(t *testing.T) {
+	got, err := wanted(`{"TransactionStepList": [{"type": "+", "solvable": {"n": "docker-ce", "e": 3, "v": "27", "r": "1", "a": "x86_64"}}]}`)
+	require.NoError(t, err)
+	require.Equal(t, map[string]bool{"docker-ce-3:27-1.x86_64": true}, got)
 }
 
 func FuzzParse(f *testing.F) {
