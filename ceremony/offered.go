@@ -4,18 +4,17 @@ import (
 	"slices"
 	"strings"
 
-	debian "github.com/knqyf263/go-deb-version"
-
 	"redflag/api"
 	"redflag/repomd"
 	"redflag/sources"
+	"redflag/sources/pkgversion"
 )
 
 // offered has the packages of the frozen package sources, as the operator's machine has read them.
 type offered struct {
 	// files has each file of a version: two vendors, or two releases, can build the same one.
 	files map[string][]offer
-	// fixes has the versions in sources of security updates, by the name of the package.
+	// fixes has the versions that the sources call security updates, by the name of the package.
 	fixes map[string][]string
 }
 
@@ -32,23 +31,14 @@ func newOffered() *offered {
 // read adds the packages of a source.
 func (o *offered) read(index *api.FrozenIndex, open sources.Open) error {
 	rpm := strings.HasSuffix(index.Origins[0], repomd.IndexPath)
-	security := !rpm && isSecurity(index, open)
+	fix := func(name, version string) { o.fixes[name] = append(o.fixes[name], version) }
+	security, _ := sources.Fixes(index, open, fix) // damaged advisories stop nothing: Draft.NoFix names what they lack
 	return sources.Offers(index, open, func(x sources.Offer) {
 		o.add(offer{x, rpm})
 		if security {
-			o.fixes[x.Name] = append(o.fixes[x.Name], x.Version)
+			fix(x.Name, x.Version)
 		}
 	})
-}
-
-func isSecurity(index *api.FrozenIndex, open sources.Open) bool {
-	r, err := open(index.Content)
-	if err != nil {
-		return false // sources.Offers returns the same error
-	}
-	defer r.Close()
-	release, err := sources.ReadRelease(r)
-	return err == nil && release.Security()
 }
 
 // add adds a file, or another mirror's address of a known one.
@@ -75,18 +65,16 @@ func (o *offered) find(p api.PatchPackage) []offer {
 // security reports whether an update is a security update. A scan's claim counts if the sources
 // have a fix that is newer than one of the installed versions.
 func (o *offered) security(x offer, claimed bool, installed []string) bool {
-	if x.rpm || claimed && len(installed) == 0 { // a new package comes only with an update that needs it
-		return claimed
+	if claimed && len(installed) == 0 { // a new package comes only with an update that needs it
+		return true
+	}
+	kind := api.PackageDeb
+	if x.rpm {
+		kind = api.PackageRPM
 	}
 	return slices.ContainsFunc(o.fixes[x.Name], func(fix string) bool {
-		return fix == x.Version || claimed && slices.ContainsFunc(installed, func(have string) bool { return older(have, fix) })
+		return fix == x.Version || claimed && slices.ContainsFunc(installed, func(have string) bool { return pkgversion.Older(kind, have, fix) })
 	})
-}
-
-func older(a, b string) bool {
-	first, err := debian.NewVersion(a)
-	second, err2 := debian.NewVersion(b)
-	return err == nil && err2 == nil && first.LessThan(second)
 }
 
 // sibling reports whether two packages were built together.

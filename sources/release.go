@@ -84,8 +84,3 @@ func (r *Release) Forms(base, name string) (out []api.Content) {
 	}
 	return out
 }
-
-// Security reports whether the source calls itself one of security updates.
-func (r *Release) Security() bool {
-	return strings.Contains(strings.ToLower(r.Origin+" "+r.Label+" "+r.Suite+" "+r.Codename), "security")
-}

@@ -51,7 +51,7 @@ func Offers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 		if forDnf && kind != repomd.KindPrimary {
 			continue
 		}
-		if err := offersOf(l, open, func(r io.Reader) error {
+		if err := readFile(l, open, func(r io.Reader) error {
 			if forDnf {
 				return repomd.Packages(r, func(p repomd.Package) {
 					each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, File: p.At(repository)})
@@ -70,7 +70,7 @@ func Offers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 	return nil
 }
 
-func offersOf(list api.Content, open Open, read func(io.Reader) error) error {
+func readFile(list api.Content, open Open, read func(io.Reader) error) error {
 	r, err := open(list)
 	if err != nil {
 		return err
@@ -107,3 +107,31 @@ func lists(index *api.FrozenIndex, open Open) (map[string]string, error) {
 	}
 	return out, nil
 }
+
+// Fixes calls each with the versions that a frozen index calls security updates: those in the
+// advisories of a repository for dnf. all says that the whole source is one of security updates.
+func Fixes(index *api.FrozenIndex, open Open, each func(name, version string)) (all bool, err error) {
+	if !strings.HasSuffix(index.Origins[0], repomd.IndexPath) {
+		err = readFile(index.Content, open, func(r io.Reader) error {
+			release, err := ReadRelease(r)
+			all = err == nil && isSecurity(release.Origin+" "+release.Label+" "+release.Suite+" "+release.Codename)
+			return err
+		})
+		return all, err
+	}
+	named, err := lists(index, open)
+	if i := slices.IndexFunc(index.Lists, func(l api.Content) bool { return named[l.SHA256] == repomd.KindUpdateinfo }); i >= 0 {
+		err = readFile(index.Lists[i], open, func(r io.Reader) error {
+			return repomd.Advisories(r, func(a *repomd.Advisory) {
+				for _, p := range a.Packages {
+					if a.Security {
+						each(p.Name, p.Version)
+					}
+				}
+			})
+		})
+	}
+	return isSecurity(index.Origins[0]), err
+}
+
+func isSecurity(name string) bool { return strings.Contains(strings.ToLower(name), "security") }

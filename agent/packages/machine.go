@@ -62,6 +62,9 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 			inv.Problem = err.Error()
 		}
 		inv.Sources = hosts(inv.Indexes)
+		if installed, err := manager.Packages(ctx); err == nil { // without it, machines are told apart by their updates
+			inv.Fingerprint = api.NewPackageLines(installed).Digest()[:16]
+		}
 	}
 	for _, u := range inv.Updates {
 		if u.New() {

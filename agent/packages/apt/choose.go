@@ -3,15 +3,13 @@ package apt
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"strings"
-
-	debian "github.com/knqyf263/go-deb-version"
 
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/sources/pkgversion"
 )
 
 // choice is an update of the set that suits the machine.
@@ -120,8 +118,6 @@ func (j *job) chooseFor(have dpkg.Package, set approved, p policy) api.PackageCh
 	return c
 }
 
-const anyPriority = math.MinInt
-
 // explainStay notes why a package gets none of its approved versions, unless these are for other
 // machines.
 func (j *job) explainStay(c api.PackageChange, set approved, p policy) {
@@ -147,8 +143,4 @@ func (j *job) explainStay(c api.PackageChange, set approved, p policy) {
 }
 
 // older reports whether version a sorts before version b.
-func older(a, b string) bool {
-	first, err := debian.NewVersion(a)
-	second, err2 := debian.NewVersion(b)
-	return err == nil && err2 == nil && first.LessThan(second)
-}
+func older(a, b string) bool { return pkgversion.Older(api.PackageDeb, a, b) }

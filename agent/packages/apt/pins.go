@@ -3,6 +3,7 @@ package apt
 import (
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 // Priorities of package versions, see apt_preferences(5).
 const (
+	anyPriority      = math.MinInt
 	priorityNever    = -1
 	priorityOptional = 100 // and below: backports and experimental, which apt takes on request only
 	priorityInstall  = 500
