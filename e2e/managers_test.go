@@ -50,7 +50,7 @@ var managers = map[string]func(*testing.T) managed{
 	},
 	"zypper": func(t *testing.T) managed {
 		t.Helper()
-		return rpmMachine(t, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; echo 'multiversion = provides:multiversion(kernel)' >> /etc/zypp/zypp.conf",
+		return rpmMachine(t, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
 			"zypper --non-interactive install", "zypper --non-interactive --gpg-auto-import-keys refresh", "zypper addlock")
 	},
 }
