@@ -106,6 +106,10 @@ func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *id
 		return err
 	}
 	defer n.closing(ctx, "observations", func(context.Context) error { return observed.Close() })
+	if err := n.presence.Load(); err != nil {
+		n.log.Warn("agents look silent until their next polls", telemetry.KeyError, err)
+	}
+	defer n.closing(ctx, "presence", func(context.Context) error { return n.presence.Save() })
 	if err := n.openSwarm(); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 // presenceExpiry is how long a node keeps an agent's last poll.
 const presenceExpiry = 7 * 24 * time.Hour
 
-// lastPolls contains the last poll of each agent that polls this node. A restart loses it; the
+// lastPolls contains the last poll of each agent that polls this node. A crash loses it; the
 // next polls of the agents restore it.
 type lastPolls struct {
 	mu   sync.RWMutex

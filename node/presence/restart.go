@@ -1,0 +1,66 @@
+package presence
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"redflag/api"
+	"redflag/durable"
+)
+
+const (
+	// fileSaved has the last polls while the node restarts.
+	fileSaved = "presence.json"
+	maxSaved  = 1 << 30
+	// restartTime is the longest stop after which the last polls say something about the agents.
+	// After a longer one all would look silent.
+	restartTime = 2 * time.Minute
+)
+
+type saved struct {
+	At    time.Time                `json:"at"`
+	Polls map[string]*api.Presence `json:"polls"`
+}
+
+// Save writes the last polls for Load, if this node is the only one. Otherwise its agents move to
+// other nodes, and would be counted twice.
+func (g *Registry) Save() error {
+	if len(g.replica.State().Nodes()) != 1 {
+		return nil
+	}
+	b, err := json.Marshal(saved{At: time.Now(), Polls: g.Here()})
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(g.replica.Path(fileSaved), b, 0o600)
+}
+
+// Load reads and deletes what Save has written, so that agents do not look silent after a restart of
+// their node. Call it before the first poll.
+func (g *Registry) Load() error {
+	path := g.replica.Path(fileSaved)
+	b, err := durable.ReadFile(path, maxSaved)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var s saved
+	if err == nil {
+		err = json.Unmarshal(b, &s)
+	}
+	if err = errors.Join(err, os.Remove(path)); err != nil {
+		return fmt.Errorf("load last polls: %w", err)
+	}
+	if time.Since(s.At).Abs() > restartTime {
+		return nil
+	}
+	for _, p := range s.Polls {
+		if p != nil {
+			g.Put(p)
+		}
+	}
+	return nil
+}
