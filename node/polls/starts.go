@@ -1,7 +1,6 @@
 package polls
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -41,15 +40,19 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 	if pl.starts.admit(pressure >= 1, now) {
 		return due, nil
 	}
-	var waiting []api.Waiting
-	due = slices.DeleteFunc(due, func(c api.Command) bool {
-		if c.State == api.StateLeased || pressure < urgentPressure && pl.urgent(&c) {
-			return false
+	// An urgent command overtakes other agents. It takes this agent's earlier commands along, because
+	// their order matters.
+	sent := 0
+	for i := range due {
+		if due[i].State == api.StateLeased || pressure < urgentPressure && pl.urgent(&due[i]) {
+			sent = i + 1
 		}
+	}
+	var waiting []api.Waiting
+	for _, c := range due[sent:] {
 		waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reasonBusy})
-		return true
-	})
-	return due, waiting
+	}
+	return due[:sent], waiting
 }
 
 // schedule tells the agent when to poll next. heldBack is the number of its commands that only wait

@@ -100,17 +100,18 @@ func TestUrgentCommandsOvertake(t *testing.T) {
 	for range leastStarts {
 		pl.starts.admit(false, now)
 	}
-	sent := func(wait time.Duration) (kinds []api.Kind) {
+	sent := func(wait time.Duration, due ...api.Command) int {
 		pl.gauge.delay = wait
-		due, _ := r.State().Due("a1", nil, now, nil, maxCommands)
-		due, waiting := pl.holdBack(append(due, api.Command{RolloutID: "all", Kind: api.KindRollback}), now)
-		require.Len(t, waiting, 3-len(due))
-		for _, c := range due {
-			kinds = append(kinds, c.Kind)
-		}
-		return kinds
+		starting, waiting := pl.holdBack(due, now)
+		require.Len(t, waiting, len(due)-len(starting))
+		return len(starting)
 	}
-	require.Len(t, sent(0), 3)
-	require.Equal(t, []api.Kind{api.KindCollectLogs, api.KindRollback}, sent(busyDelay))
-	require.Empty(t, sent(urgentPressure*busyDelay))
+	due, _ := r.State().Due("a1", nil, now, nil, maxCommands)
+	large, small := due[0], due[1]
+	require.Equal(t, 1, sent(0, large))
+	require.Equal(t, 0, sent(busyDelay, large))
+	require.Equal(t, 1, sent(busyDelay, small, large))
+	require.Equal(t, 2, sent(busyDelay, large, small), "the commands of one agent keep their order")
+	require.Equal(t, 1, sent(busyDelay, api.Command{RolloutID: "all", Kind: api.KindRollback}))
+	require.Equal(t, 0, sent(urgentPressure*busyDelay, small))
 }
