@@ -191,11 +191,12 @@ record-release: build ## Record what a version offers and stores, for later ones
 	go test -vet=off -count=1 ./e2e -run '^TestRecordRelease$$'
 
 # Folders of released versions have the name of their commit or tag.
-test-upgrade: build ## Upgrade clusters of all released versions node by node (builds their binaries)
-	@set -e; mkdir -p bin/releases; for v in $$(ls e2e/compat/versions); do \
-	  test -e bin/releases/redflag-$$v && continue; src=$$(mktemp -d); \
-	  git archive "$$(git rev-parse --verify -q "v$$v^{commit}" || git rev-parse --verify "$$v^{commit}")" | tar -x -C "$$src"; \
-	  (cd "$$src" && go build -ldflags '-s -w -X main.version='"$$v" -o $(CURDIR)/bin/releases/redflag-$$v ./cmd/redflag); rm -rf "$$src"; done
+bin/releases/redflag-%:
+	@set -e; src=$$(mktemp -d); trap 'rm -rf "$$src"' EXIT; \
+	git archive "$$(git rev-parse --verify -q "v$*^{commit}" || git rev-parse --verify "$*^{commit}")" | tar -x -C "$$src"; \
+	cd "$$src" && go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag
+
+test-upgrade: build $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Upgrade clusters of all released versions node by node (builds their binaries)
 	REDFLAG_RELEASES=$(CURDIR)/bin/releases REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 20m ./e2e -run '^(TestUpgradeNodeByNode|TestSiteWithOldAgents)$$'
 
 .PHONY: module-path

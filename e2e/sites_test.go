@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -287,9 +288,10 @@ func TestMeteredSite(t *testing.T) {
 // TestSiteWithOldAgents has two agents that fetched a copy each behind a router, and two of today.
 func TestSiteWithOldAgents(t *testing.T) {
 	t.Parallel()
-	old := filepath.Join(os.Getenv("REDFLAG_RELEASES"), "redflag-993e4e2")
+	old, err := filepath.Abs("../bin/releases/redflag-993e4e2")
+	require.NoError(t, err)
 	if _, err := os.Stat(old); err != nil {
-		t.Skip("needs the binaries of released versions: make test-upgrade")
+		t.Skip("needs an old binary: make bin/releases/redflag-993e4e2")
 	}
 	m := newSiteMesh(t)
 	m.site("shop", netlab.Link{Up: 2_000_000, Down: 16_000_000}, 2)
@@ -302,9 +304,10 @@ func TestSiteWithOldAgents(t *testing.T) {
 	const size = 8 << 20
 	payload := m.fresh("1.0.0", size)
 	crossed := m.crossing("shop", size)
+	began := time.Now()
 	m.install("1.0.0", "all")
 	m.eventually("all machines have the payload", func() bool { return m.has(payload, m.of("shop")...) })
 	down, _ := crossed()
-	t.Logf("%.3f copies down", down)
+	t.Logf("%.3f copies down in %s; a copy for each machine takes 17 s", down, time.Since(began))
 	require.Less(t, down, 2.5)
 }
