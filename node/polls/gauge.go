@@ -9,7 +9,7 @@ import (
 const (
 	// busyDelay is the wait for a processor from which a node is busy. A poll waits for one about
 	// five times.
-	busyDelay = 12 * time.Millisecond
+	busyDelay = 15 * time.Millisecond
 	// sampleEvery is the time between two measurements of that wait, and sampleWeight the divisor
 	// of a new one in the moving average.
 	sampleEvery  = 10 * time.Millisecond
@@ -34,6 +34,7 @@ type gauge struct {
 
 	second      time.Time // when the counts below began
 	polls, busy int       // all polls, and those that found the node busy
+	served      float64   // moving average of the polls per second
 	capacity    float64   // polls per second; 0 until the node has been saturated
 }
 
@@ -68,8 +69,10 @@ func (g *gauge) count(now time.Time) bool {
 // estimateLocked derives the capacity from the polls of the last span. If all of them found the node
 // busy, it has answered as many as it can.
 func (g *gauge) estimateLocked(span time.Duration) {
-	if rate := headroom * float64(g.polls) / span.Seconds(); g.busy == g.polls && rate >= leastCapacity {
-		g.capacity = rate
+	rate := float64(g.polls) / span.Seconds()
+	g.served = (g.served + rate) / 2
+	if g.busy == g.polls && headroom*g.served >= leastCapacity {
+		g.capacity = headroom * g.served
 		return
 	}
 	g.capacity *= recovery
@@ -86,6 +89,13 @@ func (g *gauge) pressure() float64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return float64(g.delay) / float64(busyDelay)
+}
+
+// rate returns the number of polls per second that the node has answered lately.
+func (g *gauge) rate() float64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.served
 }
 
 // budget returns the number of polls per second to plan with: the capacity, up to limit.

@@ -17,7 +17,7 @@ const (
 	// smallRollout is the number of agents up to which a rollout is urgent.
 	smallRollout = 1000
 	// startCost is what the start of a command costs with its reports, in polls with a handshake.
-	startCost = 2
+	startCost = 2.5
 	// crowdedLoad is the load, in percent, above which idle agents stay away while others wait for
 	// their turns. Their polls would leave too little for the rollout.
 	crowdedLoad = 60
@@ -64,13 +64,23 @@ func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack in
 	switch {
 	case sent:
 	case heldBack > 0:
-		if wait, ok := pl.starts.turn(usual, budget, seen.LastPoll); ok {
+		if wait, ok := pl.starts.turn(usual, pl.spareRate(budget)/startCost, seen.LastPoll); ok {
 			seen.NextPoll = api.Duration(wait)
 		}
 	case seen.Activity == api.ActivityIdle && len(seen.Waiting) == 0 && pl.pace.load(budget) > crowdedLoad:
 		seen.NextPoll += api.Duration(min(pl.starts.line(seen.LastPoll), longestLine*idle))
 	}
 	resp.NextPoll, resp.StartSpread = seen.NextPoll, pl.pace.startSpread(idle)
+}
+
+// spareRate returns the number of polls per second that a busy node has left for turns: what it answers
+// now, less the polls that come anyway.
+func (pl *Polls) spareRate(budget int) float64 {
+	load := pl.pace.load(budget)
+	if load > crowdedLoad {
+		return pl.gauge.rate() // idle agents stay away
+	}
+	return pl.gauge.rate() - float64(load*budget)/100
 }
 
 // pressure says how busy the scarcest resource is: the processors, the replicated log or the setting
@@ -118,11 +128,11 @@ func (s *starts) admit(busy bool, now time.Time) bool {
 
 // turn returns when an agent that was not admitted comes back, or false if the line is too long. For
 // one poll interval after a rush has begun, the node is busy with agents that come anyway. The turns
-// follow that, as densely as the budget allows.
-func (s *starts) turn(interval time.Duration, budget int, now time.Time) (time.Duration, bool) {
+// follow that, perSecond in each second.
+func (s *starts) turn(interval time.Duration, perSecond float64, now time.Time) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	gap := time.Second / time.Duration(max(budget/startCost, leastStarts))
+	gap := time.Second / time.Duration(max(perSecond, leastStarts))
 	wait := max(time.Second, s.rushBegan.Add(interval).Sub(now), s.lastTurn.Add(gap).Sub(now))
 	if wait > longestLine*interval {
 		return 0, false

@@ -33,7 +33,7 @@ func TestHeldBackAgentsGetTurns(t *testing.T) {
 		if s.admit(ms%1000 >= 500, began.Add(at)) {
 			continue
 		}
-		wait, ok := s.turn(time.Minute, 1000, began.Add(at))
+		wait, ok := s.turn(time.Minute, 500, began.Add(at))
 		require.True(t, ok)
 		require.Greater(t, at+wait, max(last, time.Minute), "in the order of their arrival")
 		last = at + wait
@@ -41,7 +41,7 @@ func TestHeldBackAgentsGetTurns(t *testing.T) {
 	}
 	require.InDelta(t, 500, returns[80*time.Second], 10)
 	require.Equal(t, last, s.line(began))
-	_, ok := s.turn(10*time.Second, 1000, began.Add(time.Minute))
+	_, ok := s.turn(10*time.Second, 500, began.Add(time.Minute))
 	require.False(t, ok, "an agent with a short interval does not stay away for so long")
 }
 
@@ -59,11 +59,12 @@ func TestCapacityIsMeasured(t *testing.T) {
 	require.Less(t, g.pressure(), 1.0)
 	require.Equal(t, 5000, g.budget(5000))
 
+	run(5, 50, time.Millisecond)
 	run(5, 50, 100*time.Millisecond)
 	require.Greater(t, g.pressure(), 1.0)
 	require.Equal(t, 5000, g.budget(5000), "so few polls are not what keeps the machine busy")
 
-	run(5, 2000, 100*time.Millisecond)
+	run(12, 2000, 100*time.Millisecond)
 	require.InDelta(t, 1600, g.budget(5000), 10)
 	require.Equal(t, 1000, g.budget(1000), "the setting is an upper limit")
 
