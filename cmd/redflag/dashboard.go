@@ -19,6 +19,7 @@ import (
 
 func newDashboardCommand() *cobra.Command {
 	var listen, keys, role string
+	var keyrings []string
 	cmd := &cobra.Command{
 		Use:     "dashboard",
 		GroupID: "operate",
@@ -57,12 +58,13 @@ time. The keys reach neither the browser nor a node.`,
 				return errors.Join(usageError{fmt.Errorf("--listen %s is not a loopback address: without TLS, others could read what you see", listen)}, l.Close())
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "open http://%s/ and sign in as %s with %s\n", l.Addr(), self.ID, cmd.Flag("credential").Value)
-			return serveDashboard(cmd.Context(), l, client, pageApprover{client, keys, role}.prepare)
+			return serveDashboard(cmd.Context(), l, client, pageApprover{client, keys, role, keyrings}.prepare)
 		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser")
 	cmd.Flags().StringVar(&keys, "keys", defaultKeysDir(), "directory of the signing keys, for approving patches")
 	cmd.Flags().StringVar(&role, "role", "", "delegated role to sign patch sets as (default: targets)")
+	cmd.Flags().StringArrayVar(&keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, for approving patches; may be repeated")
 	addClientFlags(cmd)
 	return cmd
 }

@@ -14,20 +14,21 @@ import (
 
 // pageFlags are the flags of "patches approve" that the page may set. None of them names a file or
 // a server, or skips a check.
-var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", "except", "reboot", "check", "allow-remove"}
+var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", "except", "reboot", "check", "allow-remove", "keep-unused", "confirmed-only"}
 
 // pageApprover approves patch sets for the dashboard by the steps of "patches approve", so that
 // both check and say the same.
 type pageApprover struct {
 	client     *api.Client
 	keys, role string
+	keyrings   []string
 }
 
 // prepare is an approvals.Prepare.
 func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progress func(string, int64, int64)) (*approvals.Proposal, error) {
 	a := &approval{}
 	cmd := a.command()
-	a.keys, a.role = p.keys, p.role
+	a.keys, a.role, a.keyrings = p.keys, p.role, p.keyrings
 	for name, values := range req.Flags {
 		for _, v := range values {
 			if !slices.Contains(pageFlags, name) || cmd.Flags().Set(name, v) != nil {

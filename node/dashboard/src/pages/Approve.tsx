@@ -30,13 +30,14 @@ export function Approve() {
   const offered = useQuery(approvals.offered()).data;
   const taken = useQuery(queries.patchSets()).data?.map((s) => s.version) ?? [];
   const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: given.package ?? '', cve: given.cve ?? '', except: '', older: '', remove: '' });
-  const [security, setSecurity] = useState(given.security !== undefined);
+  const [on, setOn] = useState(given.security === undefined ? [] : ['security']);
   const [reboot, setReboot] = useState('if-needed');
   const [checks, setChecks] = useState<string[]>([]);
   const request: ApprovalRequest = {
     version: text.version.trim() || nextVersion(taken),
     flags: {
-      security: security ? ['true'] : [], to: parseTerms(text.to), from: parseTerms(text.from), only: split(text.only), except: split(text.except),
+      ...Object.fromEntries(on.map((name) => [name, ['true']])),
+      to: parseTerms(text.to), from: parseTerms(text.from), only: split(text.only), except: split(text.except),
       cve: split(text.cve), 'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': split(text.remove), reboot: [reboot], check: checks,
     },
   };
@@ -44,6 +45,9 @@ export function Approve() {
   const start = useMutation({ mutationFn: () => approvals.start(request), onSuccess: (a) => show(a.id) });
   const field = (name: keyof typeof text, label: string, placeholder: string, error?: string | false) => (
     <TextInput label={label} placeholder={placeholder} error={error} value={text[name]} spellCheck={false} autoCapitalize="none" onChange={(e) => setText({ ...text, [name]: e.currentTarget.value })} />
+  );
+  const box = (name: string, label: string) => (
+    <Checkbox label={label} checked={on.includes(name)} onChange={() => setOn(on.includes(name) ? on.filter((other) => other !== name) : [...on, name])} />
   );
   const exists = taken.includes(request.version);
   if (!useMay('operator')) return <Denied what="Approve updates" needs="operator" />;
@@ -55,7 +59,8 @@ export function Approve() {
           <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
             <Card title="Updates">
               <Stack gap="sm">
-                <Checkbox label="Security updates only" checked={security} onChange={() => setSecurity(!security)} />
+                {box('security', 'Security updates only')}
+                {box('confirmed-only', 'Only from sources that this computer can verify or reach')}
                 {field('to', 'Missing on these machines', 'All; or region:eu-west role=kiosk')}
                 {field('only', 'Only these packages', 'All; or openssl libssl*')}
                 {field('cve', 'Only fixes of these CVEs', 'Any; or CVE-2024-3094')}
@@ -72,7 +77,8 @@ export function Approve() {
                   label="Health checks" description="unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
                   value={checks} onChange={setChecks} splitChars={[]}
                 />
-                {field('remove', 'Packages that may be removed', 'None')}
+                {box('keep-unused', 'Keep old kernels and packages that become unused')}
+                {field('remove', 'Other packages that may be removed', 'None')}
               </Stack>
             </Card>
           </SimpleGrid>

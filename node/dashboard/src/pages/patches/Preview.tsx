@@ -15,8 +15,9 @@ import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
 
 /** approveCommand returns the command line that does the same as a request. */
-export function approveCommand({ version, flags: { security = [], ...rest } }: ApprovalRequest): string {
-  return `redflag patches approve ${shellQuote(version)}${security.length > 0 ? ' --security' : ''}${Object.entries(rest).map(([name, values]) => flags(name, values)).join('')}`;
+export function approveCommand(req: ApprovalRequest): string {
+  const all = Object.entries(req.flags).map(([name, values]) => (['security', 'keep-unused', 'confirmed-only'].includes(name) ? ` --${name}` : flags(name, values)));
+  return `redflag patches approve ${shellQuote(req.version)}${all.join('')}`;
 }
 
 /** Preview follows the rehearsal of an approval, and then shows what would be signed. */
@@ -89,7 +90,7 @@ function Sign({ approval: { id, request }, packages }: { approval: Approval; pac
   return (
     <Card title={`Sign patch set ${request.version}`}>
       <Stack component="form" gap="sm" maw={520} onSubmit={(e) => { e.preventDefault(); sign.mutate(); }}>
-        <Facts rows={[['Reboot', of('reboot')], ['Health checks', of('check')], ['May remove', of('allow-remove')]]} />
+        <Facts rows={[['Reboot', of('reboot')], ['Health checks', of('check')], ['Old kernels, unused packages', request.flags['keep-unused'] ? 'are kept' : 'are removed'], ['Other removals', of('allow-remove')]]} />
         <PasswordInput
           label="Passphrase of the signing keys" description="It goes to redflag dashboard on this machine, and to no node. Leave it empty if the keys have none."
           autoComplete="off" value={passphrase} onChange={(e) => setPassphrase(e.currentTarget.value)}
