@@ -78,7 +78,7 @@ function Differing({ id }: { id: string }) {
         label="Missing versions" rows={rows} rowKey={(d) => d.artifact}
         columns={[
           { name: 'Assigned', cell: (d) => <b>{d.artifact} {d.version}</b> },
-          { name: 'Installed', cell: (d) => (d.damaged ? `${d.installed ?? ''}, files are missing` : d.installed ?? <span className="rf-calm">nothing</span>) },
+          { name: 'Installed', cell: (d) => (d.damaged ? `${d.installed ?? ''}, incomplete` : d.installed ?? <span className="rf-calm">nothing</span>) },
           { name: 'By', cell: (d) => <Link to="/rollouts/$id" params={{ id: d.rollout }} className="rf-link rf-mono">{d.rollout}</Link> },
           { name: 'Since', cell: (d) => <Ago at={d.differs_since} /> },
           { name: 'Why', cell: (d) => <span className="rf-break">{d.due ? 'it gets a command with its next poll' : d.reason}</span> },
@@ -146,9 +146,9 @@ function InstalledTable({ agent }: { agent: Agent }) {
       label="Installed" rows={agent.presence?.installed ?? []} rowKey={(i) => i.name}
       columns={[
         { name: 'Artifact', cell: (i) => <b>{i.name}</b> },
-        { name: 'Version', cell: (i) => i.version },
+        { name: 'Version', cell: (i) => (i.sha256 === '' ? <Status state="failed" label={`${i.version}, incomplete`} /> : i.version) },
         { name: 'Previous', cell: (i) => i.previous ?? <span className="rf-calm">none</span> },
-        { name: 'SHA-256', wide: true, cell: (i) => <span className="rf-mono">{i.sha256.slice(0, 12)}…</span> },
+        { name: 'SHA-256', wide: true, cell: (i) => i.sha256 && <span className="rf-mono">{i.sha256.slice(0, 12)}…</span> },
         { name: 'Action', right: true, cell: (i) => i.previous !== undefined && <RollBack agent={agent} installed={i} /> },
       ]}
     />
