@@ -203,25 +203,25 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	})
 
 	a.log.Info("agent started", "version", a.cfg.Version)
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return poller.Run(ctx) })
-	group.Go(func() error { return poller.Executor.Run(ctx) })
-	group.Go(func() error { return client.Probe(ctx) })
-	group.Go(func() error { return client.RetryFailed(ctx) })
-	group.Go(func() error { return limits.Run(ctx) })
-	group.Go(func() error { return peers.RunSeeding(ctx) })
-	group.Go(func() error { return contents.Run(ctx) })
-	group.Go(func() error { return installed.Run(ctx) })
-	group.Go(func() error { return a.followPackages(ctx, machine, limits) })
+	group, running := errgroup.WithContext(ctx) // the swarm is reading ctx already
+	group.Go(func() error { return poller.Run(running) })
+	group.Go(func() error { return poller.Executor.Run(running) })
+	group.Go(func() error { return client.Probe(running) })
+	group.Go(func() error { return client.RetryFailed(running) })
+	group.Go(func() error { return limits.Run(running) })
+	group.Go(func() error { return peers.RunSeeding(running) })
+	group.Go(func() error { return contents.Run(running) })
+	group.Go(func() error { return installed.Run(running) })
+	group.Go(func() error { return a.followPackages(running, machine, limits) })
 	group.Go(func() error {
 		return (&loopback.Listener{
 			File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"),
 			Handler: engines,
-		}).Run(ctx)
+		}).Run(running)
 	})
-	group.Go(func() error { return limits.RunYield(ctx, client.RoundTrip) })
+	group.Go(func() error { return limits.RunYield(running, client.RoundTrip) })
 	if logs != nil {
-		group.Go(func() error { return logs.Run(ctx) })
+		group.Go(func() error { return logs.Run(running) })
 	}
 	err = group.Wait()
 	a.log.Info("agent stopped")
