@@ -6,8 +6,8 @@ ignore ./node/dashboard/node_modules
 
 require (
 	filippo.io/age v1.3.2
-	github.com/ProtonMail/go-crypto v1.5.2
 	github.com/BurntSushi/toml v1.6.0
+	github.com/ProtonMail/go-crypto v1.5.2
 	github.com/RoaringBitmap/roaring/v2 v2.33.3
 	github.com/anacrolix/torrent v1.61.0
 	github.com/chromedp/cdproto v0.159.0
