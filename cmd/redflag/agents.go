@@ -87,7 +87,7 @@ func agentRow(a api.Agent) []string {
 	}
 	var installed []string
 	for _, i := range p.Installed {
-		installed = append(installed, i.Name+" "+i.Version)
+		installed = append(installed, installedText(i))
 	}
 	row[3], row[4], row[5] = string(p.Activity), ago(p.LastPoll), p.Node
 	obstacles := notReady(p.Readiness)
@@ -104,4 +104,13 @@ func labelText(labels map[string]string) string {
 		out = append(out, k+"="+labels[k])
 	}
 	return strings.Join(out, ",")
+}
+
+// installedText names an installed version. It has no hash if its install has failed, or if files are
+// missing.
+func installedText(i api.Installed) string {
+	if i.SHA256 == "" {
+		return i.Name + " " + i.Version + " (incomplete)"
+	}
+	return i.Name + " " + i.Version
 }

@@ -72,7 +72,7 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	line("activity", string(p.Activity)+", "+ago(p.LastPoll)+" via "+p.Node)
 	line("version", p.Version)
 	for _, i := range p.Installed {
-		text := i.Name + " " + i.Version
+		text := installedText(i)
 		if i.Previous != "" {
 			text += " (previous: " + i.Previous + ")"
 		}

@@ -16,7 +16,7 @@ func TestAgentRow(t *testing.T) {
 	polling, lock := silent, true
 	polling.Presence = &api.Presence{
 		Node: "eu1", Activity: api.ActivityIdle, LastPoll: time.Now().Add(-5 * time.Minute),
-		Installed: []api.Installed{{Name: "app", Version: "1.4.0"}}, Readiness: &api.Readiness{PackageLock: &lock},
+		Installed: []api.Installed{{Name: "app", Version: "1.4.0", SHA256: "e3b0"}}, Readiness: &api.Readiness{PackageLock: &lock},
 	}
 	row := agentRow(polling)
 	require.Len(t, row, len(agentColumns))
