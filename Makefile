@@ -24,7 +24,7 @@ CGO        := CGO_ENABLED=$(if $(RACE),1,0)
 TEST       := $(RACE) -vet=off
 # Tests with several processes take longer than the default timeout allows. Most packages wait
 # more than they work, so more of them run at the same time than there are cores.
-TESTFLAGS  ?= -timeout 25m -p 3
+TESTFLAGS  ?= -timeout 45m -p 3
 ARGS       ?=
 
 DASHBOARD  := node/dashboard

@@ -96,7 +96,6 @@ func (r released) open() {
 // Everything that users have stored with released versions opens, and programs that were written
 // for them get their answers.
 func TestReleasedVersions(t *testing.T) {
-	t.Parallel()
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
 			r := unpackReleased(t, version)

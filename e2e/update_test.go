@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -81,7 +82,8 @@ func TestScanIsSeen(t *testing.T) {
 		_, _, err := m.try("rollout", "create", "--kind", "scan", "--to", "all", "--rollout-id", "s1")
 		return err == nil
 	})
-	m.eventually("the scan ends", func() bool { return m.command(rollout{ID: "s1"}, "a1").State == "succeeded" })
+	// This machine's own package manager answers, which takes minutes beside other tests.
+	m.within(6*time.Minute, "the scan ends", func() bool { return m.command(rollout{ID: "s1"}, "a1").State == "succeeded" })
 	var a agentView
 	m.runJSON(&a, "agents", "show", "a1")
 	require.NotEmpty(t, a.Inventory.OS.ID)
@@ -121,7 +123,7 @@ func TestPoolFailsOver(t *testing.T) {
 		return len(pool.Members) == 2 && pool.Members[0].Agent == "a1" && pool.Members[1].Unfit == ""
 	})
 	a1.kill()
-	m.run("pools", "run", "scan", "--region", "eu", "--task-id", "t1")
+	m.run("pools", "run", "collect_specs", "--region", "eu", "--task-id", "t1")
 	m.run("settings", "set", "pool.lease=3s")
 	var tasks []struct {
 		Agent    string `json:"agent"`
@@ -136,8 +138,8 @@ func TestPoolFailsOver(t *testing.T) {
 	m.eventually("nobody waits for the dead one", func() bool {
 		return m.command(rollout{ID: "pool.t1.1"}, "a1").State == "cancelled"
 	})
-	require.Contains(t, m.run("pools", "run", "scan", "--region", "eu", "--task-id", "t1"), "is assigned to a2", "a repeat is harmless")
+	require.Contains(t, m.run("pools", "run", "collect_specs", "--region", "eu", "--task-id", "t1"), "is assigned to a2", "a repeat is harmless")
 	m.run("settings", "unset", "pool.lease")
 	m.run("settings", "set", "pool.policy=pinned:a2")
-	require.Contains(t, m.run("pools", "run", "scan", "--region", "eu", "--task-id", "t2"), "is assigned to a2")
+	require.Contains(t, m.run("pools", "run", "collect_specs", "--region", "eu", "--task-id", "t2"), "is assigned to a2")
 }
