@@ -106,14 +106,14 @@ func (f *fleet) enrol(id string, scan api.Inventory) *api.Client {
 	block, _ := pem.Decode(resp.Certificate)
 	node := client(tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key})
 	require.Eventually(f.t, func() bool { // the cluster's level rises after its start
-		resp, _ := f.poll(node, id, api.Report{ID: "scan", State: api.StateSucceeded, Inventory: &scan})
+		resp, _ := f.poll(f.t.Context(), node, id, api.Report{ID: "scan", State: api.StateSucceeded, Inventory: &scan})
 		return len(resp.Accepted) == 1
 	}, time.Minute, 200*time.Millisecond)
 	return node
 }
 
-func (f *fleet) poll(node *api.Client, id string, reports ...api.Report) (resp api.PollResponse, err error) {
-	err = node.Do(f.t.Context(), http.MethodPost, "/v1/agents/"+id+"/poll", api.PollRequest{Activity: api.ActivityIdle, Reports: reports}, &resp)
+func (f *fleet) poll(ctx context.Context, node *api.Client, id string, reports ...api.Report) (resp api.PollResponse, err error) {
+	err = node.Do(ctx, http.MethodPost, "/v1/agents/"+id+"/poll", api.PollRequest{Activity: api.ActivityIdle, Reports: reports}, &resp)
 	return resp, err
 }
 
@@ -124,7 +124,7 @@ func (f *fleet) run(id string, k *kind) {
 	f.polls.Go(func() {
 		var reports []api.Report
 		for wait := time.Second; backoff.Sleep(ctx, wait); {
-			resp, err := f.poll(node, id, reports...)
+			resp, err := f.poll(ctx, node, id, reports...)
 			if err != nil {
 				continue
 			}

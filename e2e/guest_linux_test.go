@@ -61,9 +61,9 @@ func newGuest(t *testing.T) *guest {
 const guestInit = `
 mount --make-rprivate /
 mkdir -p guest/upper guest/work guest/root
-mount -t overlay overlay -o "lowerdir=$1,upperdir=guest/upper,workdir=guest/work" guest/root
+mount -t overlay none -o "lowerdir=$1,upperdir=guest/upper,workdir=guest/work" guest/root
 mount -t proc -o ro proc guest/root/proc
-mount -t tmpfs tmpfs guest/root/run
+mount -t tmpfs none guest/root/run
 mount --bind --mkdir . "guest/root$PWD"
 touch guest/root/usr/bin/redflag
 mount --bind -o ro "$2" guest/root/usr/bin/redflag

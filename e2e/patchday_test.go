@@ -22,10 +22,14 @@ func distribution(version string) []deb {
 	}
 	const same = "Multi-Arch: same\n"
 	return []deb{
-		shop, {name: shop.depends}, {name: "db"},
-		{name: "libgl", arch: runtime.GOARCH, fields: same}, {name: "libgl", arch: "i386", fields: same},
+		shop,
+		{name: shop.depends},
+		{name: "db"},
+		{name: "libgl", arch: runtime.GOARCH, fields: same},
+		{name: "libgl", arch: "i386", fields: same},
 		{name: "linux-generic", depends: "linux-image-generic (= " + version + ")"},
-		{name: "linux-image-generic", depends: "linux-image-" + version}, {name: "linux-image-" + version},
+		{name: "linux-image-generic", depends: "linux-image-" + version},
+		{name: "linux-image-" + version},
 	}
 }
 
@@ -97,7 +101,7 @@ func TestPatchDay(t *testing.T) {
 	}
 	const kernel = " linux-generic=1 linux-image-1=1 linux-image-generic=1 "
 	m.sh(steps[2])
-	require.Equal(t, "db=2 driver=1 libgl=2 libgl=2 libshop2=2"+kernel+"shop=2", canary.debs())
+	require.Equal(t, "db=2 driver=1 libgl=2 libgl=2 libshop2=2"+kernel+"shop=2", canary.debs()) //nolint:dupword // two architectures
 	require.Equal(t, "libshop2 linux-image-1 linux-image-generic", canary.must("apt-mark showauto | xargs"))
 	require.Equal(t, "iU shop=0.8", older.debs(), "a rehearsal changes nothing")
 	require.Contains(t, late.approve("2026-12.1", "--to", "agent:"+late.agent, "--only", "shop", "--allow-remove", "legacy", "--keep-unused"), "would remove legacy 1")

@@ -81,7 +81,7 @@ func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
 	if err != nil {
 		return err
 	}
-	resp, err := a.client.HTTP.Do(req) //nolint:bodyclose // the limit holds while it is open
+	resp, err := a.client.HTTP.Do(req) // the limit holds while it is open
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ const maxNamed = 20
 // update is an update with the machines that lack it.
 type update struct {
 	api.PackageUpdate
-	api.PatchPending
+	api.PatchPending //nolint:govet // both have a JSON field "installed", and an update is never encoded
 
 	systems []string    // of the machines, see systemOf
 	file    api.Content // empty until a package source offers it

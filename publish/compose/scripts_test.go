@@ -261,5 +261,5 @@ func TestPodmanCompose(t *testing.T) {
 	m.rolledBack(err, "service db: exited with code 3")
 	require.NotContains(t, err.Error(), "secret")
 	require.Equal(t, "shop_db_1", m.running("shop"))
-	require.Equal(t, "start\nstart", m.Podman("exec", "shop_db_1", "cat", "/data/log"))
+	require.Equal(t, "start\nstart", m.Podman("exec", "shop_db_1", "cat", "/data/log")) //nolint:dupword // a line for each start
 }
