@@ -135,7 +135,7 @@ func TestBadInput(t *testing.T) {
 		code int
 		says string
 	}{
-		{"rollout create app --version 1.0.0 --to everyone", 2, "use all, region:NAME"},
+		{"rollout create app --version 1.0.0 --to everyone", 2, "write agent:everyone, or region:everyone"},
 		{"rollout create app --version 9.9.9 --to all", 3, "9.9.9"},
 		{"rollout create app --version 1.0.0 --to region:mars", 2, "next:"},
 		{"publish " + m.path("missing") + " --name app --version 2.0.0", 2, "next:"},
