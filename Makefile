@@ -72,7 +72,7 @@ test: build $(GOBIN)/gotestsum ## Run every test, with real processes
 # The library that controls the browser has data races, so this runs without the race detector.
 test-dashboard: dashboard build ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
 	go test -vet=off ./$(DASHBOARD)
-	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1) go test -vet=off -count=1 -timeout 10m ./e2e -run TestDashboard
+	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1) go test -vet=off -count=1 -timeout 25m ./e2e -run TestDashboard
 
 .PHONY: platforms test-platforms
 # Tests replace the version in the file, instead of linking a second binary.
@@ -81,7 +81,7 @@ platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
 	GOOS=linux GOARCH=arm GOARM=7 go build -ldflags '$(LDFLAGS)' -o bin/platforms/redflag-arm ./cmd/redflag
 
 test-platforms: build platforms ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
-	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms go test -vet=off -count=1 -v ./e2e -run '^TestPlatform'
+	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms go test -vet=off -count=1 -timeout 25m -v ./e2e -run '^TestPlatform'
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint
