@@ -4,6 +4,7 @@
 //
 //	make bench
 //	go run ./bench -only polls,binary
+//	go run ./bench -only fleet -against bin/releases/redflag-993e4e2
 //	go run ./bench -only none     # draws the page and its charts again
 package main
 
@@ -55,6 +56,8 @@ type measured struct {
 	Machine string    `json:"machine"`
 	Seconds float64   `json:"seconds"`
 	Rows    []row.Row `json:"rows"`
+	// Against is what another binary has achieved just before.
+	Against *measured `json:"against,omitempty"`
 }
 
 func run(ctx context.Context, args []string) error {
@@ -63,6 +66,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	only := f.String("only", "", "suites to run, comma separated; the figures of the others stay, as do those of long suites")
+	against := f.String("against", "", "another binary of redflag, which the suites of make fleet measure first")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -80,7 +84,7 @@ func run(ctx context.Context, args []string) error {
 		if !named && (*only != "" || s.long) {
 			continue
 		}
-		m, err := s.run(ctx, version)
+		m, err := s.compare(ctx, version, *against)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", s.id, err))
 			continue
@@ -132,8 +136,29 @@ func (r results) save() error {
 	return durable.WriteFile(pageFile, r.page(), 0o644)
 }
 
-// run runs the command of a suite and collects its rows.
-func (s suite) run(ctx context.Context, version string) (m measured, err error) {
+// compare runs a suite, and before that with the binary against, unless that is empty.
+func (s suite) compare(ctx context.Context, version, against string) (measured, error) {
+	if against == "" {
+		return s.run(ctx, version)
+	}
+	if !strings.HasSuffix(s.command, "make fleet") {
+		return measured{}, errors.New("it cannot run another binary")
+	}
+	path, err := filepath.Abs(against)
+	if err != nil {
+		return measured{}, err
+	}
+	other, err := s.run(ctx, filepath.Base(path), "REDFLAG_BINARY="+path)
+	if err != nil {
+		return measured{}, fmt.Errorf("with %s: %w", against, err)
+	}
+	m, err := s.run(ctx, version)
+	m.Against = &other
+	return m, err
+}
+
+// run runs the command of a suite, with env added to its environment, and collects its rows.
+func (s suite) run(ctx context.Context, version string, env ...string) (m measured, err error) {
 	dir, err := os.MkdirTemp("", "redflag-bench-")
 	if err != nil {
 		return m, err
@@ -143,7 +168,7 @@ func (s suite) run(ctx context.Context, version string) (m measured, err error) 
 	fmt.Fprintf(os.Stderr, "=== %s: %s\n", s.id, s.command)
 	began := time.Now()
 	cmd := exec.CommandContext(ctx, "sh", "-c", s.command)
-	cmd.Env = append(os.Environ(), row.Env+"="+rows)
+	cmd.Env = slices.Concat(os.Environ(), env, []string{row.Env + "=" + rows})
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	if err := cmd.Run(); err != nil {

@@ -34,10 +34,8 @@ func (r results) page() []byte {
 			b.WriteString("Not measured yet.\n")
 			continue
 		}
-		fmt.Fprintf(&b, "%s, %s, version %s, %.0f s.\n\n| what | measured | goal |\n|---|---:|---|\n", m.Date, m.Machine, m.Version, m.Seconds)
-		for _, row := range m.Rows {
-			fmt.Fprintf(&b, "| %s | %s%s | %s |\n", row.Name, number(row.Value), unit(row.Unit), row.Goal)
-		}
+		fmt.Fprintf(&b, "%s, %s, version %s, %.0f s.\n\n", m.Date, m.Machine, m.Version, m.Seconds)
+		m.table(&b)
 		for _, c := range charts {
 			if _, ok := r.svg(c); ok && c.suite == s.id {
 				fmt.Fprintf(&b, "\n![%s](images/%s)\n", c.title, filepath.Base(c.path()))
@@ -45,6 +43,22 @@ func (r results) page() []byte {
 		}
 	}
 	return b.Bytes()
+}
+
+// table writes the rows, beside those of the other binary if there was one.
+func (m measured) table(b *bytes.Buffer) {
+	if m.Against == nil {
+		b.WriteString("| what | measured | goal |\n|---|---:|---|\n")
+	} else {
+		fmt.Fprintf(b, "| what | %s | measured | goal |\n|---|---:|---:|---|\n", m.Against.Version)
+	}
+	for i, row := range m.Rows {
+		fmt.Fprintf(b, "| %s ", row.Name)
+		if m.Against != nil {
+			fmt.Fprintf(b, "| %s%s ", number(m.Against.Rows[i].Value), unit(row.Unit))
+		}
+		fmt.Fprintf(b, "| %s%s | %s |\n", number(row.Value), unit(row.Unit), row.Goal)
+	}
 }
 
 // number formats a value with three significant digits, and whole numbers in

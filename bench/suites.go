@@ -101,14 +101,32 @@ var suites = []suite{
 		},
 	},
 	{
-		id: "fleet", title: "A hundred thousand agents on one node", long: true,
-		about: "Each agent has a key and a TLS session of its own, and polls every 60 s. Node and agents\n" +
-			"share one machine. Response times start when a poll is due.",
+		id: "fleet", title: "A rollout to 40,000 agents on one node", long: true,
+		about: "Each agent has a key and a TLS session of its own, and polls every 60 s on average, so the last\n" +
+			"one hears of a rollout after 90 s. Node and agents share one machine. Response times start when a\n" +
+			"poll is due. With -against FILE, another binary of redflag is measured first.",
+		command: `REDFLAG_FLEET=40000 make fleet`,
+		rows:    fleetRows,
+	},
+	{
+		id: "large-fleet", title: "A rollout to 100,000 agents on one node", long: true,
+		about: "The same with more agents. Their idle polls alone take most of two cores, half of that for the\n" +
+			"simulated agents.",
 		command: `REDFLAG_FLEET=100000 make fleet`,
-		rows: []string{
-			"enrolments per second", "polls in two minutes, none with an error", "polls that took over 250 ms",
-			"poll, worst second, p99", "node, most memory", "rollout to all of them", "polls during the rollout that took over 250 ms",
-		},
+		rows:    fleetRows,
+	},
+	{
+		id: "herds", title: "Herds", long: true,
+		about: "20,000 agents poll one node with the default settings. First the node is killed and started\n" +
+			"again, then all agents restart in the same moment. Errors count from when the node listens.",
+		command: `REDFLAG_FLEET=herds make fleet`,
+		rows:    slices.Concat(herdRows("node restarts"), herdRows("agents restart")),
+	},
+	{
+		id: "snapshot", title: "A new node behind a thin link", long: true,
+		about:   "A node behind a link of 2 Mbit/s joins three others that have 100,000 agents.",
+		command: `REDFLAG_FLEET=snapshot make fleet`,
+		rows:    []string{"time until it has the state", "received", "elections"},
 	},
 	{
 		id: "consensus", title: "The replicated queue",
@@ -159,4 +177,15 @@ func siteRows(sites, machines int) []string {
 		fmt.Sprintf("time / bound, %d × %d machines", sites, machines), "copies down the link of a site", "copies up",
 		"one HTTP server instead: time / bound", "one HTTP server instead: copies down",
 	}
+}
+
+var fleetRows = []string{
+	"enrolments per second", "idle polls in a minute, none with an error", "polls that took over 250 ms",
+	"poll, worst second, p99", "processor time of an idle poll", "rollout to all of them", "polls during the rollout that took over 250 ms",
+	"processor time of a poll during the rollout", "the same / that of an idle poll", "node, most memory",
+}
+
+// herdRows returns the rows that make fleet leaves for one herd.
+func herdRows(name string) []string {
+	return []string{name + ": time until all have polled", "polls in the busiest second", "poll, worst second, p99", "full handshakes", "errors and refusals"}
 }
