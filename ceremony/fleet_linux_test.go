@@ -92,8 +92,10 @@ func (k *kind) plan(ctx context.Context, node *api.Client, version string) (*api
 // enrol enrols an agent, and reports its scan.
 func (f *fleet) enrol(id string, scan api.Inventory) *api.Client {
 	f.t.Helper()
+	roots, err := pki.TrustAnchor(f.token.Authority)
+	require.NoError(f.t, err)
 	client := func(certificates ...tls.Certificate) *api.Client {
-		conf := &tls.Config{InsecureSkipVerify: true, ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP}, Certificates: certificates}
+		conf := &tls.Config{RootCAs: roots, ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP}, Certificates: certificates}
 		return &api.Client{Servers: []string{"https://" + f.Mesh}, HTTP: &http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}}
 	}
 	_, key, err := ed25519.GenerateKey(nil)
