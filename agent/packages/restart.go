@@ -10,8 +10,8 @@ import (
 	debian "github.com/knqyf263/go-deb-version"
 )
 
-// restartLife is how long the answer of a package manager is cached: dnf's examines every
-// process.
+// restartLife is how long the answer of a package manager is cached while no package changes:
+// dnf's examines every process.
 const restartLife = time.Hour
 
 // RebootPending reports whether the machine needs a reboot, nil where it has nothing that
@@ -40,7 +40,7 @@ func (m *Machine) rebootReason(ctx context.Context) *string {
 	if newer := m.newerKernel(); newer != "" {
 		return new("kernel " + newer + " is installed and not running")
 	}
-	return m.restart.Get(restartLife, func() *string {
+	return m.restart.GetFor(m.PackagesChanged(), restartLife, func() *string {
 		if manager := m.Manager(); manager != nil {
 			return manager.RebootReason(ctx)
 		}

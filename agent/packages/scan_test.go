@@ -67,6 +67,14 @@ func TestRebootPending(t *testing.T) {
 	}
 }
 
+// A scan shortly before a patch set must not decide about the reboot after it.
+func TestRebootPendingFollowsThePackages(t *testing.T) {
+	s := root(t, map[string]string{"usr/bin/dnf": "", "var/lib/rpm/.rpm.lock": "", "usr/bin/needs-restarting": "#!/bin/sh\ntest ! -e \"${0%/usr/*}/var/lib/rpm/rpmdb.sqlite\"\n"})
+	require.False(t, *s.RebootPending(t.Context()))
+	require.NoError(t, os.WriteFile(s.Path("var/lib/rpm/rpmdb.sqlite"), nil, 0o600))
+	require.True(t, *s.RebootPending(t.Context()))
+}
+
 const aptOutput = `Reading package lists...
 Inst base-files [12.4+deb12u10] (12.4+deb12u12 Debian:12.12/oldstable [amd64])
 Inst libssl3:i386 [3.0.15-1~deb12u1] (3.0.17-1~deb12u2 Debian-Security:12/oldstable-security [i386]) []

@@ -10,14 +10,20 @@ type Cached[T any] struct {
 	mu    sync.Mutex
 	at    time.Time
 	value *T
+	stamp time.Time
 }
 
 // Get returns the answer, and calls ask for a new one once it is older than life.
 func (c *Cached[T]) Get(life time.Duration, ask func() *T) *T {
+	return c.GetFor(time.Time{}, life, ask)
+}
+
+// GetFor is Get for an answer about a file. It also calls ask if the file has another time stamp.
+func (c *Cached[T]) GetFor(stamp time.Time, life time.Duration, ask func() *T) *T {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.at.IsZero() || time.Since(c.at) > life {
-		c.value, c.at = ask(), time.Now()
+	if c.at.IsZero() || time.Since(c.at) > life || !stamp.Equal(c.stamp) {
+		c.value, c.at, c.stamp = ask(), time.Now(), stamp
 	}
 	return c.value
 }
