@@ -25,6 +25,12 @@ func index(records ...string) string {
 	return `<?xml version="1.0"?><repomd xmlns="http://linux.duke.edu/metadata/repo"><revision>7</revision>` + strings.Join(records, "") + `</repomd>`
 }
 
+func TestMirrorsWithOneRevisionDifferInTime(t *testing.T) {
+	i, err := ParseIndex([]byte(strings.Replace(index(data("primary", "repodata/p.xml", good, 3)), "<size>", "<timestamp>1700000000</timestamp><size>", 1)))
+	require.NoError(t, err)
+	require.EqualValues(t, 1700000000, i.Revision)
+}
+
 func TestParseIndexRefusesOtherFolders(t *testing.T) {
 	i, err := ParseIndex([]byte(index(data("primary_db", "repodata/p.sqlite", good, 3), data("filelists", "repodata/f.xml", good, 3), data("primary", "repodata/p.xml", good, 3))))
 	require.NoError(t, err)

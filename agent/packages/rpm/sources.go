@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/agent/process"
 	"redflag/agent/system"
@@ -51,7 +52,8 @@ type Repository struct {
 // Value returns a setting of the repository as its .repo file has it.
 func (r *Repository) Value(key string) string { return r.values[key] }
 
-// Skipped returns the repository as one that is not used.
+// Skipped returns the repository as one that is not used. Without a web address its URL is such as
+// file:ID, or the ID alone if dnf knows no mirror.
 func (r *Repository) Skipped(reason string) api.SkippedSource {
 	s := api.SkippedSource{URL: r.ID, Reason: reason}
 	for _, index := range r.Indexes {
@@ -59,6 +61,8 @@ func (r *Repository) Skipped(reason string) api.SkippedSource {
 			s.URL = address
 			break
 		}
+		scheme, _, _ := strings.Cut(index, ":")
+		s.URL = scheme + ":" + r.ID
 	}
 	return s
 }
@@ -81,28 +85,32 @@ func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Re
 			if !slices.Contains([]string{"", "1", "yes", "true", "on"}, strings.ToLower(r.values["enabled"])) {
 				continue
 			}
+			expand := func(text string) string { return os.Expand(text, func(name string) string { return vars[name] }) }
 			var urls []string
 			if r.values["metalink"]+r.values["mirrorlist"] != "" {
-				urls = mirrors(root, in.Mirrors, r.id)
+				urls = strings.Fields(expand(strings.Join(mirrors(root, in.Mirrors, r.id), " "))) // AlmaLinux's have $basearch
 			}
-			expand := func(key string) string {
-				return os.Expand(r.values[key], func(name string) string { return vars[name] })
-			}
-			urls = append(urls, strings.FieldsFunc(expand("baseurl"), func(c rune) bool { return strings.ContainsRune(" \t\n,", c) })...)
+			urls = append(urls, strings.FieldsFunc(expand(r.values["baseurl"]), func(c rune) bool { return strings.ContainsRune(" \t\n,", c) })...)
 			for i, u := range urls {
 				urls[i] = Join(strings.TrimSuffix(u, repomd.IndexPath), repomd.IndexPath)
 			}
-			repos = append(repos, Repository{ID: r.id, Indexes: urls, Keys: strings.Fields(expand("gpgkey")), values: r.values})
+			repos = append(repos, Repository{ID: r.id, Indexes: urls, Keys: strings.Fields(expand(r.values["gpgkey"])), values: r.values})
 		}
 	}
 	return repos
 }
 
 // Sources returns the URLs at which the repositories of the machine have their indexes, and
-// from which nodes fetch them.
+// from which nodes fetch them. The best mirror of each comes first, because a scan reports only the
+// beginning of a long list.
 func Sources(ctx context.Context, s *system.System, in Folders) (urls []string) {
-	for _, r := range Repositories(ctx, s, in) {
-		urls = append(urls, r.Indexes[:min(len(r.Indexes), maxMirrors)]...)
+	all := Repositories(ctx, s, in)
+	for rank := range maxMirrors {
+		for _, r := range all {
+			if rank < len(r.Indexes) {
+				urls = append(urls, r.Indexes[rank])
+			}
+		}
 	}
 	return urls
 }
@@ -185,14 +193,21 @@ func releaseOf(ctx context.Context, s *system.System) string {
 	return otherwise
 }
 
-// mirrors returns the mirrors in dnf's cache of a repository, the best first.
+// mirrors returns the mirrors in dnf's cache of a repository, the best first. The folder is called
+// ID-HASH. Older ones are those of earlier releases, and epel-testing-HASH is not that of epel.
 func mirrors(root, dir, id string) (urls []string) {
+	var newest time.Time
 	for _, file := range files(root, []string{dir + "/" + id + "-*"}, "m*") {
+		hash := strings.TrimPrefix(filepath.Base(filepath.Dir(file)), id+"-")
+		info, err := os.Stat(file)
+		if err != nil || strings.Contains(hash, "-") || info.ModTime().Before(newest) {
+			continue
+		}
 		switch filepath.Base(file) {
 		case "metalink.xml":
-			urls = append(urls, parseMetalink(read(file))...)
+			urls, newest = parseMetalink(read(file)), info.ModTime()
 		case "mirrorlist":
-			urls = append(urls, strings.Fields(read(file))...)
+			urls, newest = strings.Fields(read(file)), info.ModTime()
 		}
 	}
 	return slices.DeleteFunc(urls, func(u string) bool { return !strings.HasPrefix(u, "http://") && !strings.HasPrefix(u, "https://") })

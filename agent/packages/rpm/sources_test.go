@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -30,15 +31,19 @@ mirrorlist=https://mirrors.example.org/list
 `,
 		"var/cache/dnf/fedora-0123/metalink.xml": `<metalink xmlns="http://www.metalinker.org/"><files><file name="repomd.xml"><resources>
 <url protocol="rsync">rsync://m1.example.org/x</url><url protocol="https">https://m1.example.org/x/repodata/repomd.xml</url></resources></file></files></metalink>`,
-		"var/cache/dnf/epel-4567/mirrorlist": "# repo = epel\nhttp://m2.example.org/epel\n",
+		"var/cache/dnf/epel-4567/mirrorlist":         "# repo = epel\nhttp://m2.example.org/epel/$releasever\n",
+		"var/cache/dnf/epel-testing-89ab/mirrorlist": "http://m2.example.org/testing\n",
+		"var/cache/dnf/epel-0000/mirrorlist":         "http://m2.example.org/release-before\n",
 	} {
 		path = filepath.Join(root, path)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
+	require.NoError(t, os.Chtimes(filepath.Join(root, "var/cache/dnf/epel-0000/mirrorlist"), time.Time{}, time.Unix(1, 0)))
 	require.Equal(t, []string{
-		"https://berlin.example.org/9/os/repodata/repomd.xml", "http://b.example.org/repodata/repomd.xml",
-		"https://m1.example.org/x/repodata/repomd.xml", "http://m2.example.org/epel/repodata/repomd.xml",
+		"https://berlin.example.org/9/os/repodata/repomd.xml",
+		"https://m1.example.org/x/repodata/repomd.xml", "http://m2.example.org/epel/9/repodata/repomd.xml",
+		"http://b.example.org/repodata/repomd.xml",
 	}, Sources(t.Context(), &system.System{Root: root}, Folders{Repos: []string{"etc/yum.repos.d"}, Vars: []string{"etc/dnf/vars"}, Mirrors: "var/cache/dnf"}))
 }
 
