@@ -99,7 +99,7 @@ const maxFile = 1 << 10
 
 func (p *Package) valid() bool {
 	_, err := url.Parse("http://localhost/" + p.File)
-	return err == nil && len(p.File) <= maxFile && api.ValidPackage(p.Name) && api.ValidPackage(p.Arch) && api.ValidPackageVersion(p.Version) &&
+	return err == nil && len(escaper.Replace(p.File)) <= maxFile && api.ValidPackage(p.Name) && api.ValidPackage(p.Arch) && api.ValidPackageVersion(p.Version) &&
 		api.ValidSHA256(p.SHA256) && p.Size > 0 && p.File != ""
 }
 
@@ -118,9 +118,14 @@ func Root(index string) string {
 // index can be in the folder from which the paths count, or in one below.
 func urls(index, file string) []string {
 	root, file := Root(index), strings.TrimPrefix(path.Clean("/"+file), "/")
-	out := []string{root + file}
-	if first, _, _ := strings.Cut(file, "/"); !strings.Contains(index, "/dists/") && strings.HasSuffix(root, "/"+first+"/") {
-		out = append([]string{strings.TrimSuffix(root, first+"/") + file}, out...)
+	own := root + escaper.Replace(file)
+	for dir := path.Dir(file); dir != "." && !strings.Contains(index, "/dists/"); dir = path.Dir(dir) {
+		if above, ok := strings.CutSuffix(root, "/"+dir+"/"); ok && !strings.HasSuffix(above, "/") {
+			return []string{above + "/" + escaper.Replace(file), own}
+		}
 	}
-	return out
+	return []string{own}
 }
+
+// escaper writes the name of a file as apt requests it. S3 takes a plus for a blank.
+var escaper = strings.NewReplacer("%", "%25", "+", "%2b", " ", "%20")

@@ -81,6 +81,8 @@ func TestAddressOfAFile(t *testing.T) {
 		{"https://repo.example.org/deb/./InRelease", "./a.deb", "https://repo.example.org/deb/a.deb"},
 		{"https://repo.example.org/cuda/x86_64/InRelease", "./a.deb", "https://repo.example.org/cuda/x86_64/a.deb"},
 		{"https://repo.example.org/deb/stable/InRelease", "stable/a.deb", "https://repo.example.org/deb/stable/a.deb"},
+		{"https://repo.example.org/deb/stable/amd64/InRelease", "stable/amd64/a.deb", "https://repo.example.org/deb/stable/amd64/a.deb"},
+		{"https://repo.example.org/InRelease", "a_1%3a2+b1.deb", "https://repo.example.org/a_1%253a2%2bb1.deb"},
 	} {
 		require.Equal(t, c.want, urls(c.index, c.file)[0], c.index)
 	}
