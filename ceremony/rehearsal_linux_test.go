@@ -2,6 +2,7 @@ package ceremony
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -112,4 +113,23 @@ func TestScansAreHints(t *testing.T) {
 	a.Tested = &api.Selector{Agents: []string{"canary"}}
 	_, err = a.Draft(t.Context())
 	require.ErrorContains(t, err, "such as canary", "a broken canary has tested nothing")
+}
+
+// The lists of the canary are older than one of the updates, so that its scan finds nothing.
+func TestCanaryHasTestedOnlyWhatItHas(t *testing.T) {
+	t.Parallel()
+	source := apttest.Source(t, "Suite: stable", "tested 2", "fresh 2")
+	f := newFleet(t, map[api.SettingKey]string{api.SettingMirrorOrigins: strings.TrimPrefix(source, "http://")})
+	scan := newKind(t, []string{source}, "tested 1", "fresh 1").scan
+	f.enrol("shop", scan)
+	arch := scan.Updates[0].Arch
+	scan.Updates, scan.Pending = nil, 0
+	has := api.PackageLines{"fresh 1 " + arch + "  deb", "tested 2 " + arch + "  deb"}
+	require.NoError(t, f.enrol("canary", scan).Do(t.Context(), http.MethodPost, "/v1/inventory", has.Report(nil), nil))
+	a := f.approval()
+	a.Tested = &api.Selector{Agents: []string{"canary"}}
+	d, err := a.Draft(t.Context())
+	require.NoError(t, err)
+	require.Len(t, d.Set.Packages, 1)
+	require.Equal(t, "tested", d.Set.Packages[0].Name)
 }

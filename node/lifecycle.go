@@ -231,7 +231,10 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.A
 		Published: func(o api.ImageObject) (mirror.PublishedPart, bool) { return n.images.Published(o) },
 	})
 	n.images = images.New(images.Config{Replica: n.replica, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
-	n.patchsets = patchsets.New(patchsets.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Logger: n.log})
+	n.patchsets = patchsets.New(patchsets.Config{
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Logger: n.log,
+		Installed: func(agent, name, arch string) string { return n.inventory.Newest(agent, name, arch) },
+	})
 	n.swarms = swarms.New(swarms.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Upload: n.upload, Download: n.download, Logger: n.log,
 	})

@@ -58,7 +58,9 @@ type Config struct {
 	Presence *presence.Registry
 	Payloads *payloads.Store
 	Mirror   *mirror.Mirror
-	Logger   hclog.Logger
+	// Installed returns the newest version that an agent has of a package, or "".
+	Installed func(agent, name, arch string) string
+	Logger    hclog.Logger
 }
 
 // keptSet is an approved set whose files this node helps to keep.

@@ -6,6 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/sources/pkgversion"
 )
 
 // markUntested marks the updates that canaries still lack. It returns an error unless all of these
@@ -19,11 +20,13 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 	for _, u := range lacks.updates {
 		byName[u.Name] = append(byName[u.Name], u)
 	}
+	scans := map[string]api.Inventory{}
 	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
 		if silent[id] == "" || inv.Unknown() {
 			return
 		}
 		delete(silent, id)
+		scans[id] = *inv
 		for _, lacked := range patches {
 			for _, u := range byName[lacked.Name] {
 				// A canary with older or newer lists has another candidate, and lacks this one too.
@@ -32,12 +35,26 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 			}
 		}
 	})
+	for id, inv := range scans {
+		p.markOlder(lacks, id, &inv)
+	}
 	if len(silent) == 0 {
 		return nil
 	}
 	first := slices.Min(slices.Collect(maps.Keys(silent)))
 	return api.Errorf(api.CodeConflict, "it is unknown what %d of the machines in --from have tested, such as %s: they have no scan, or the last one failed", len(silent), first).
 		WithHint("redflag agents show %s says why; scan them again, or leave them out of --from", first)
+}
+
+// markOlder marks the updates of which a canary has an older version. Its scan does not list them if
+// its lists are older than the update, or if a pin or a phased update keeps them away.
+func (p *PatchSets) markOlder(lacks *lacking, canary string, inv *api.Inventory) {
+	for _, u := range lacks.updates {
+		if !u.Untested && slices.Contains(u.systems, systemOf(inv)) {
+			have := p.Installed(canary, u.Name, u.Arch)
+			u.Untested = have != "" && pkgversion.Older(pkgversion.KindOf(inv.Manager), have, u.Candidate)
+		}
+	}
 }
 
 // systemOf returns the release of a machine's operating system.
