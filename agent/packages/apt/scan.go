@@ -123,31 +123,20 @@ func (m *Manager) automatic(ctx context.Context) (map[string]bool, error) {
 	return auto, err
 }
 
-// parseApt reads a simulated upgrade, whose lines of interest are
-//
-//	Inst NAME [INSTALLED] (CANDIDATE ORIGIN [ARCH]) …
-//
-// A package without an installed version is one that another one needs.
+// parseApt reads the updates in a simulated upgrade. A package without an installed version is one
+// that another one needs.
 func parseApt(r io.Reader) ([]api.PackageUpdate, error) {
 	var out []api.PackageUpdate
 	err := process.Lines(r, func(line string) {
-		rest, found := strings.CutPrefix(line, "Inst ")
-		before, rest, ok := strings.Cut(rest, "(")
-		inside, _, ok2 := strings.Cut(rest, ")")
-		name, installed, _ := strings.Cut(strings.TrimSpace(before), " [")
-		installed = strings.TrimSuffix(installed, "]")
-		candidate, origin, ok3 := strings.Cut(inside, " ")
-		name, _, _ = strings.Cut(name, ":")
-		if !found || !ok || !ok2 || !ok3 || !api.ValidPackage(name) ||
-			(installed != "" && !api.ValidPackageVersion(installed)) || !api.ValidPackageVersion(candidate) {
+		c, origin, ok := parseChange(line)
+		if !ok || !api.ValidPackage(c.Name) || (c.Installed != "" && !api.ValidPackageVersion(c.Installed)) || !api.ValidPackageVersion(c.Version) {
 			return
 		}
-		_, arch, _ := strings.Cut(origin, "[")
-		if arch = strings.TrimSuffix(arch, "]"); !api.ValidPackage(arch) {
-			arch = ""
+		if !api.ValidPackage(c.Arch) {
+			c.Arch = ""
 		}
 		out = append(out, api.PackageUpdate{
-			Name: name, Installed: installed, Candidate: candidate, Arch: arch,
+			Name: c.Name, Installed: c.Installed, Candidate: c.Version, Arch: c.Arch,
 			Security: strings.Contains(strings.ToLower(origin), "security"),
 		})
 	})

@@ -55,38 +55,36 @@ func unmet(text string) string {
 	return strings.Join(reasons, "; ")
 }
 
-// changesIn reads a simulated upgrade, whose lines of interest are
+// changesIn reads a simulated upgrade.
+func changesIn(text string) (out []api.PackageChange) {
+	for line := range strings.Lines(text) {
+		if c, _, ok := parseChange(line); ok {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// parseChange reads a line of a simulated upgrade, if it is one of
 //
 //	Inst NAME[:ARCH] [OLD] (NEW ORIGIN [ARCH]) …
 //	Remv NAME[:ARCH] [OLD] …
 //
-// without [OLD] for a package that is not installed.
-func changesIn(text string) (out []api.PackageChange) {
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 3 || (f[0] != "Inst" && f[0] != "Remv" && f[0] != "Purg") {
-			continue
-		}
-		c, rest := api.PackageChange{}, f[2:]
-		c.Name, c.Arch, _ = strings.Cut(f[1], ":")
-		if old, ok := strings.CutPrefix(rest[0], "["); ok {
-			c.Installed, rest = strings.TrimSuffix(old, "]"), rest[1:]
-		}
-		if f[0] != "Inst" {
-			out = append(out, c)
-			continue
-		}
-		if len(rest) == 0 || !strings.HasPrefix(rest[0], "(") {
-			continue
-		}
-		c.Version = strings.Trim(rest[0], "()")
-		for _, word := range rest[1:] { // the last one in the parentheses
-			if strings.HasSuffix(word, ")") {
-				c.Arch = strings.Trim(word, "[])")
-				break
-			}
-		}
-		out = append(out, c)
+// without [OLD] for a package that is not installed. ORIGIN has the labels of sources, which are
+// free text.
+func parseChange(line string) (c api.PackageChange, origin string, ok bool) {
+	verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+	name, rest, _ := strings.Cut(rest, " ")
+	c.Name, c.Arch, _ = strings.Cut(name, ":")
+	if old, found := strings.CutPrefix(rest, "["); found {
+		c.Installed, rest, _ = strings.Cut(old, "]")
 	}
-	return out
+	if verb != "Inst" {
+		return c, "", verb == "Remv" || verb == "Purg"
+	}
+	rest, ok = strings.CutPrefix(strings.TrimSpace(rest), "(")
+	c.Version, origin, _ = strings.Cut(rest, " ")
+	origin = origin[:max(0, strings.LastIndex(origin, "])"))]
+	c.Arch = origin[strings.LastIndexByte(origin, '[')+1:]
+	return c, origin, ok
 }
