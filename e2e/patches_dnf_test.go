@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,6 +23,15 @@ func TestPatchSetForDnfNeedsBothSignatures(t *testing.T) {
 	require.Equal(t, "failed", got.State)
 	require.Contains(t, got.Failure.Message, "GPG")
 	require.Equal(t, "safe-1.0", r.rpms())
+
+	// A power cut before rpm has removed the old version leaves both. That is no success either.
+	file, err := os.ReadFile(s.dir + "/www" + s.rpm("safe", "2.0"))
+	require.NoError(t, err)
+	r.write("/etc/safe.rpm", string(file), 0o644)
+	r.must("rpm --install --nosignature /etc/safe.rpm")
+	got = r.rollOut("patches", "2027.1")
+	require.Equal(t, "failed", got.State)
+	require.Contains(t, got.Failure.Message, "dnf remove --duplicates")
 }
 
 // newDnfMachine returns a machine that has dnf instead of apt, and version 1.0 of packages from

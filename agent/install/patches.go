@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -89,7 +90,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	plan, err := manager.Prepare(ctx, work, &job.out)
+	plan, err := prepare(ctx, manager, work, &job.out)
 	if err != nil && api.ClassOf(err) != "" {
 		job.out.Reset() // the error says all
 	}
@@ -114,6 +115,25 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	return nil
 }
 
+// prepare plans and fetches, and does so again if the installed packages have changed meanwhile. A
+// download can take hours, and the package manager resolves dependencies anew when it installs.
+func prepare(ctx context.Context, manager packages.Manager, work *patchset.Job, out io.Writer) (*patchset.Plan, error) {
+	for range maxTries {
+		before, err := manager.Packages(ctx)
+		if err != nil {
+			return nil, err
+		}
+		plan, err := manager.Prepare(ctx, work, out)
+		if err != nil {
+			return nil, err
+		}
+		if after, err := manager.Packages(ctx); err != nil || slices.Equal(before, after) {
+			return plan, err
+		}
+	}
+	return nil, api.Failf(api.ErrorRefused, "another program keeps changing the packages of the machine")
+}
+
 // recordFailed records which services have failed already. If the last install has failed too,
 // its record counts: it may be that install which broke them.
 func (p *patchInstaller) recordFailed(ctx context.Context, job *Job) error {
@@ -131,6 +151,9 @@ func (p *patchInstaller) recordFailed(ctx context.Context, job *Job) error {
 
 func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := p.replan(ctx, job); err != nil {
+		return RestartNone, err
+	}
+	if err := p.resume(ctx, job); err != nil {
 		return RestartNone, err
 	}
 	if err := p.upgrade(ctx, job); err != nil {
@@ -166,6 +189,25 @@ func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
 		return err
 	}
 	_, err = manager.Prepare(ctx, work, &job.out)
+	return err
+}
+
+// resume plans the rest of an install whose package manager has ended with the agent, as in a power
+// cut. The machine is no longer the one for which the plan was made.
+func (p *patchInstaller) resume(ctx context.Context, job *Job) error {
+	if !job.resumed || transaction.Pending(p.transactionDir(job)) {
+		return nil
+	}
+	manager, work, err := p.current(job)
+	if err != nil {
+		return err
+	}
+	plan, err := work.Plan()
+	if err != nil {
+		return err
+	}
+	work.Begun = plan.All()
+	_, err = prepare(ctx, manager, work, &job.out)
 	return err
 }
 
@@ -262,7 +304,7 @@ func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
 		return err
 	}
 	if failed := job.Patches.Failed; len(failed) > 0 {
-		return fmt.Errorf("%d packages are still at other versions: %s", len(failed), names(failed))
+		return fmt.Errorf("%d packages are not installed as approved: %s (%s: %s)", len(failed), names(failed), failed[0].Name, failed[0].Reason)
 	}
 	return nil
 }

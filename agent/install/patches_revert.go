@@ -104,6 +104,9 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 		return partialError("the packages that were upgraded stay")
 	}
 	err = p.back(ctx, job, manager, left, whole)
+	if err == nil && whole && !job.Kept {
+		err = p.restored(ctx, job, manager)
+	}
 	if err != nil && !whole && !errors.Is(err, transaction.ErrDetached) {
 		err = p.drop(ctx, job, manager, work, err)
 	}
@@ -118,6 +121,28 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	return p.fileInstaller.revert(ctx, job)
 }
 
+// restored returns an error unless the machine has all versions from before the install.
+func (p *patchInstaller) restored(ctx context.Context, job *Job, manager packages.Manager) error {
+	before, err := p.patchJob(job, *job.Old, true)
+	if err != nil {
+		return err
+	}
+	installed, err := manager.Packages(ctx)
+	if err != nil {
+		return err
+	}
+	var missing []api.PackageChange
+	for _, x := range before.Set.Packages {
+		if !slices.ContainsFunc(installed, func(have api.Package) bool { return have.Name == x.Name && have.Version == x.Version }) {
+			missing = append(missing, api.PackageChange{Name: x.Name, Version: x.Version})
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%s; the other packages went back", patchset.Names(missing))
+	}
+	return nil
+}
+
 // unfinished returns the changes of the plan that have stopped half-way. Other broken packages
 // are not for the patch set to remove.
 func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) ([]api.PackageChange, error) {
@@ -129,7 +154,7 @@ func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Jo
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(plan.Changes, func(c api.PackageChange) bool { return !patchset.Has(left, c) }), nil
+	return slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool { return !patchset.Has(left, c) }), nil
 }
 
 // drop removes the new packages that are still half-way, such as a kernel: they have no version

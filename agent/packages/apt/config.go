@@ -87,6 +87,7 @@ func (j *job) config() []byte {
 	}
 	set("DPkg::Lock::Timeout", fmt.Sprint(int(patchset.LockTime.Seconds())))
 	b.WriteString("Dpkg::Options { \"--force-confdef\"; \"--force-confold\"; };\n")
+	b.WriteString("#clear APT::Update::Post-Invoke-Success;\n") // these hooks would mark the machine's own lists as fresh
 	return []byte(b.String())
 }
 

@@ -82,6 +82,16 @@ var situations = map[string]situation{
 		installed: list{"app 1", "linux-image-5.1.0-1-amd64 1; Auto: yes", "linux-image-5.1.0-2-amd64 2; Auto: yes", "linux-image-5.1.0-3-amd64 3; Auto: yes"},
 		stable:    list{"app 2"}, approved: list{"app 2"}, want: list{"app 2", "unused linux-image-5.1.0-1-amd64"},
 	},
+	"a source has parentheses in its label": {
+		installed: list{"app 1"}, other: list{"app 2"}, otherRelease: "\nLabel: Tools (stable) [new]", approved: list{"app 2"}, want: list{"app 2"},
+	},
+	"a held package is not unused": {
+		installed: list{"app 1; Depends: lib1", "lib1 1; Auto: yes; Hold: yes"}, stable: list{"app 2"}, approved: list{"app 2"}, want: list{"app 2"},
+	},
+	"epochs, and names that look like patterns": {
+		installed: list{"g++ 4:1", "lib3.1:i386 9"}, stable: list{"g++ 4:2~a+b1", "lib3.1:i386 1:1"},
+		approved: list{"g++ 4:2~a+b1", "lib3.1:i386 1:1", "lib3. 1", "g++:arm64 5"}, want: list{"g++ 4:2~a+b1", "lib3.1 1:1"},
+	},
 	"the operator decides about phased updates": {
 		installed: list{"app 1"}, stable: list{"app 2; Phased-Update-Percentage: 0"}, config: `APT::Get::Never-Include-Phased-Updates "true";`,
 		approved: list{"app 2"}, want: list{"app 2"},
@@ -126,7 +136,7 @@ func TestPlanIsTheContract(t *testing.T) {
 func TestScanFindsFixesBelowTheCandidate(t *testing.T) {
 	t.Parallel()
 	m := apttest.NewMachine(t, list{
-		apttest.Source(t, "Suite: noble-updates", "skipped 3", "foreign:i386 3", "fixed 3", "pinned 2"),
+		apttest.Source(t, "Suite: noble-updates\nLabel: Tools (stable) [new]", "skipped 3", "foreign:i386 3", "fixed 3", "pinned 2"),
 		apttest.Source(t, "Suite: noble-security", "skipped 2", "foreign:i386 2", "fixed 1", "pinned 3"),
 	}, "skipped 1", "foreign:i386 1", "fixed 1", "pinned 1")
 	m.Append("etc/apt/preferences", "Package: pinned\nPin: version 3\nPin-Priority: -1\n")
@@ -139,6 +149,7 @@ func TestScanFindsFixesBelowTheCandidate(t *testing.T) {
 	security := map[string]bool{}
 	for _, u := range updates {
 		security[u.Name] = u.Security
+		require.NotEmpty(t, u.URL, u.Name)
 	}
 	require.Equal(t, map[string]bool{"skipped": true, "foreign": true, "fixed": false, "pinned": false}, security)
 }
@@ -148,4 +159,29 @@ func TestBrokenDependenciesAreNamed(t *testing.T) {
 	m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", "tool 2")}, "tool 1", "forced 1; Depends: gone")
 	_, err := m.Rehearse(t.Context(), &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("tool 2")}})
 	require.ErrorContains(t, err, "forced : Depends: gone")
+}
+
+// apt names only the first package that needs a new one.
+func TestManyUpdatesNeedTheSamePackage(t *testing.T) {
+	t.Parallel()
+	installed, offered, set := list{}, list{"new 1"}, &api.PatchSet{Closed: true}
+	for _, letter := range "abcdefghi" {
+		name := "app-" + string(letter)
+		installed, offered = append(installed, name+" 1"), append(offered, name+" 2; Depends: new")
+		set.Packages = append(set.Packages, apttest.Parse(name+" 2"))
+	}
+	plan, err := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", offered...)}, installed...).Rehearse(t.Context(), set)
+	require.NoError(t, err)
+	require.Len(t, plan.Result.Kept, len(installed))
+	require.Len(t, plan.Result.Companions, 1)
+}
+
+// Ubuntu notes the time of each update with such a hook, and scans report that time.
+func TestFrozenListsAreNoRefresh(t *testing.T) {
+	t.Parallel()
+	m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", "tool 2")}, "tool 1")
+	m.Append(apttest.Config, `APT::Update::Post-Invoke-Success { "touch `+m.Path("stamp")+`"; };`)
+	_, err := m.Rehearse(t.Context(), &api.PatchSet{})
+	require.NoError(t, err)
+	require.NoFileExists(t, m.Path("stamp"))
 }

@@ -32,6 +32,7 @@ type job struct {
 	native      string                  // architecture
 	installed   map[string]dpkg.Package // by key
 	newPackages map[string]string       // versions of the set's packages that are not installed, by key
+	unfinished  []api.PackageChange     // see halfWay
 	plan        *patchset.Plan
 	explained   int // calls of explain
 }
@@ -41,7 +42,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	if err := patchset.Writable(m.database().Dir()); err != nil && !of.Ahead {
 		return nil, err
 	}
-	if !of.Rehearsal && !of.Ahead && !of.Back {
+	if !of.Rehearsal && !of.Ahead && (!of.Back || m.database().Interrupted()) {
 		if err := m.repair(ctx); err != nil {
 			return nil, err
 		}
@@ -50,6 +51,11 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused} {
 		if err := step(ctx); err != nil {
 			return nil, err
+		}
+	}
+	if len(j.plan.Changes) == 0 && !of.Rehearsal { // otherwise apt finishes them, or fails
+		for _, c := range j.unfinished {
+			j.plan.Fail(c, "it is installed half-way: dpkg --configure -a on the machine says why")
 		}
 	}
 	if len(j.plan.Changes) > 0 && !of.Rehearsal {
@@ -88,11 +94,11 @@ func (m *Manager) repair(ctx context.Context) error {
 
 // Command implements packages.Patcher. Unused kernels go first, because /boot is small.
 func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transaction.Command, error) {
-	j := &job{Manager: m, Job: of}
 	plan, err := of.Plan()
 	if err != nil || len(plan.Changes) == 0 {
 		return transaction.Command{}, err
 	}
+	j := &job{Manager: m, Job: of, plan: plan}
 	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, quiet, "--yes", "--no-download")...), Env: env, Timeout: scriptTime}
 	if len(plan.Kernels) > 0 {
 		c.Before = append(j.argv(quiet, "--yes", "--no-download", "remove"), qualified(plan.Kernels)...)
@@ -177,6 +183,7 @@ func (j *job) apt(ctx context.Context, out io.Writer, args ...string) error {
 // upgrade returns the arguments by which apt upgrades what it can, and keeps back the rest.
 // It removes nothing but what changes remove.
 func (j *job) upgrade(changes []api.PackageChange, args ...string) []string {
+	args = append(args, j.plan.Options...)
 	var removals []string
 	for _, c := range changes {
 		if c.Version == "" {

@@ -33,6 +33,7 @@ func (j *job) update(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	j.plan.Used = fetched
 	for _, url := range configured {
 		if slices.Contains(fetched, url) {
 			continue

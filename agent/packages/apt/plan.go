@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 )
-
-// maxRounds is how often apt plans again after something was left out.
-const maxRounds = 8
 
 // solve has apt plan the upgrade, and compares every line with the set. What goes beyond it is
 // left out with what needs it, and apt plans again. The machine's own pins count when versions
@@ -20,11 +18,14 @@ func (j *job) solve(ctx context.Context) error {
 	if err := j.readInstalled(ctx); err != nil {
 		return err
 	}
+	if j.unfinished = j.halfWay(); len(j.unfinished) > 0 {
+		j.plan.Options = []string{"--fix-broken"} // they may lack what dpkg has not unpacked yet
+	}
 	take, err := j.choose(ctx)
-	if err != nil || len(take) == 0 {
+	if err != nil || len(take) == 0 && (j.Back || len(j.unfinished) == 0) {
 		return err
 	}
-	for range maxRounds {
+	for { // each round drops a choice, or adds its removals once
 		if err := j.pin(take); err != nil {
 			return err
 		}
@@ -43,7 +44,16 @@ func (j *job) solve(ctx context.Context) error {
 		}
 		take = next
 	}
-	return api.Failf(api.ErrorRefused, "apt has no plan that stays within the patch set")
+}
+
+// halfWay returns the packages of the set that dpkg could not finish.
+func (j *job) halfWay() (left []api.PackageChange) {
+	for _, p := range j.Set.Packages {
+		if have, ok := j.installed[j.key(p.Name, p.Arch)]; ok && have.Status != dpkg.Installed {
+			left = patchset.Merge(left, []api.PackageChange{{Name: have.Name, Arch: have.Arch, Installed: have.Version, Version: p.Version}})
+		}
+	}
+	return left
 }
 
 // sift returns the choices for the next round, and whether apt has planned all of this one.
@@ -86,7 +96,7 @@ func removalsOf(take []choice) (all []api.PackageChange) {
 // installed packages that only the replaced versions need. Packages that were unneeded before
 // stay, because somebody may use them.
 func (j *job) planUnused(ctx context.Context) error {
-	if !j.Set.RemoveUnused || len(j.plan.Changes) == 0 {
+	if !j.Set.RemoveUnused || len(j.plan.Changes) == 0 || len(j.unfinished) > 0 {
 		return nil
 	}
 	after, _, err := j.simulate(ctx, append(j.upgrade(j.plan.Changes), "--remove", "--auto-remove")...)

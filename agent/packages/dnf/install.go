@@ -17,7 +17,11 @@ import (
 	"redflag/api"
 )
 
-const dirCache = "cache"
+const (
+	dirCache = "cache"
+	// formatSpec has dnf print packages as rpm.Spec does.
+	formatSpec = "--queryformat=%{name}-%{evr}.%{arch}"
+)
 
 // env keeps dnf from passing by the frozen repositories.
 var env = []string{"no_proxy=", "NO_PROXY="}
@@ -37,7 +41,27 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*
 		return nil, api.Failf(api.ErrorUnsupported, "patch sets need dnf 4, and this machine has dnf 5")
 	}
 	d := &job{Job: of, plan: &patchset.Plan{}}
+	if !of.Rehearsal && !of.Ahead && !of.Back {
+		if err := d.findDuplicates(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return d.plan, rpm.Prepare(ctx, of, d.plan, d, rpm.Repositories(ctx, m.System, folders))
+}
+
+// findDuplicates notes approved versions that are installed beside those that they replace: rpm
+// was interrupted, and has not run all scripts. dnf sees nothing to do for them.
+func (d *job) findDuplicates(ctx context.Context) error {
+	text, err := process.Ask(ctx, process.Question{Argv: d.argv("--quiet", "--disablerepo=*", "repoquery", "--duplicates", formatSpec)})
+	for spec := range strings.FieldsSeq(text) {
+		for _, p := range d.Set.Packages {
+			if c := (api.PackageChange{Name: p.Name, Arch: p.Arch, Version: p.Version}); rpm.Spec(c) == spec {
+				d.plan.Fail(c, "an interrupted upgrade has left two versions; run on the machine: dnf remove --duplicates")
+				break
+			}
+		}
+	}
+	return err
 }
 
 // Use implements rpm.Solver.
@@ -81,7 +105,7 @@ func (d *job) Choose(ctx context.Context, offered []api.PackageChange) ([]api.Pa
 
 // query returns a function that tells which of some packages dnf sees.
 func (d *job) query(ctx context.Context, packages []api.PackageChange, options ...string) (func(api.PackageChange) bool, error) {
-	text, err := d.ask(ctx, slices.Concat(options, []string{"repoquery", "--queryformat=%{name}-%{evr}.%{arch}"}, specs(packages))...)
+	text, err := d.ask(ctx, slices.Concat(options, []string{"repoquery", formatSpec}, specs(packages))...)
 	found := strings.Fields(text)
 	return func(c api.PackageChange) bool { return slices.Contains(found, rpm.Spec(c)) }, err
 }

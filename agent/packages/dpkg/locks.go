@@ -29,7 +29,7 @@ func (d Database) Problem(ctx context.Context) string {
 	for _, p := range left {
 		what = append(what, p.String())
 	}
-	if len(what) == 0 && d.interrupted() {
+	if len(what) == 0 && d.Interrupted() {
 		what = []string{"dpkg was interrupted"}
 	}
 	if len(what) == 0 {
@@ -38,9 +38,9 @@ func (d Database) Problem(ctx context.Context) string {
 	return fmt.Sprintf("packages are half-way installed (%s): run on the machine: dpkg --configure -a", strings.Join(what, ", "))
 }
 
-// interrupted reports whether dpkg has noted changes that are not in its database yet.
+// Interrupted reports whether dpkg has noted changes that are not in its database yet.
 // The names of such notes are numbers.
-func (d Database) interrupted() bool {
+func (d Database) Interrupted() bool {
 	notes, _ := os.ReadDir(filepath.Join(d.Dir(), "updates"))
 	for _, n := range notes {
 		if strings.Trim(n.Name(), "0123456789") == "" {

@@ -57,6 +57,12 @@ func (p *Plan) KeepBack(c api.PackageChange, cause api.KeptCause, reason string)
 	p.Result.Kept = append(p.Result.Kept, api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: cause, Reason: reason})
 }
 
+// Fail notes a package that an earlier try has left broken, and that the plan does not repair. Its
+// version alone would look like a success.
+func (p *Plan) Fail(c api.PackageChange, reason string) {
+	p.Result.Failed = append(p.Result.Failed, api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: api.KeptOther, Reason: reason})
+}
+
 // KeepBeyond notes an update that needs changes beyond the set.
 func (p *Plan) KeepBeyond(c api.PackageChange, needs, removes []api.PackageChange) {
 	for _, changes := range [][]api.PackageChange{needs, removes} {

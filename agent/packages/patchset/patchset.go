@@ -31,6 +31,8 @@ type Job struct {
 	Rehearsal bool
 	// Ahead says that the job fetches packages for a later one, and changes nothing.
 	Ahead bool
+	// Begun are the changes of an interrupted plan that the job continues.
+	Begun []api.PackageChange
 	// History is the file with the versions that patch sets have brought to this machine.
 	History string
 	// Dir is a folder that only this job uses.

@@ -16,12 +16,16 @@ const suffixPlan = ".plan"
 type Plan struct {
 	// Changes are what the package manager will do: all of it, with new packages and removals.
 	Changes []api.PackageChange `json:"changes"`
+	// Begun is that of the Job.
+	Begun []api.PackageChange `json:"begun,omitempty"`
 	// Kernels are old kernels that go with the changes, and Unneeded the packages that only the
 	// replaced versions needed. These go when the machine has passed its checks.
 	Kernels  []api.PackageChange `json:"kernels,omitempty"`
 	Unneeded []api.PackageChange `json:"unneeded,omitempty"`
 	// Result has what is left out, and why.
 	Result api.PatchResult `json:"result"`
+	// Used are the URLs of the sources that apt has read. Only the planning needs them.
+	Used []string `json:"-"`
 	// Wanted are the updates with which the package manager is called, if it takes their names.
 	// Erase says that it may remove packages for them.
 	Wanted []api.PackageChange `json:"wanted,omitempty"`
@@ -30,8 +34,15 @@ type Plan struct {
 	Options []string `json:"options,omitempty"`
 }
 
+// All returns the changes since the install began.
+func (p *Plan) All() []api.PackageChange {
+	rest := slices.DeleteFunc(slices.Clone(p.Changes), func(c api.PackageChange) bool { return Has(p.Begun, c) })
+	return slices.Concat(p.Begun, rest)
+}
+
 // Keep completes the result of a plan, and stores the plan beside the patch set.
 func (j *Job) Keep(p *Plan) error {
+	p.Begun = j.Begun
 	p.Result.Installed, p.Result.Unused = 0, slices.Concat(p.Kernels, p.Unneeded)
 	for _, c := range p.Changes {
 		if c.Version != "" {
@@ -67,16 +78,16 @@ func (j *Job) Plan() (*Plan, error) {
 // change, or what it has instead.
 func (p *Plan) Observe(has func(api.PackageChange) (instead string, ok bool)) *api.PatchResult {
 	out := p.Result
-	out.Installed, out.Removals, out.Companions, out.Failed = 0, nil, nil, nil
+	out.Installed, out.Removals, out.Companions, out.Failed = 0, nil, nil, slices.Clone(out.Failed)
 	out.Unused = slices.DeleteFunc(slices.Clone(out.Unused), func(c api.PackageChange) bool { _, gone := has(c); return !gone })
-	for _, c := range p.Changes {
+	for _, c := range p.All() {
 		instead, ok := has(c)
 		switch {
 		case ok && c.Version == "":
 			out.Removals = append(out.Removals, c)
 		case ok:
 			out.Installed++
-		default:
+		case !slices.ContainsFunc(out.Failed, func(k api.KeptPackage) bool { return k.Name == c.Name && k.Arch == c.Arch }):
 			out.Failed = append(out.Failed, api.KeptPackage{
 				Name: c.Name, Arch: c.Arch, Installed: instead, Version: c.Version, Cause: api.KeptOther, Reason: "the package manager did not install it",
 			})

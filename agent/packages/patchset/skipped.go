@@ -36,12 +36,23 @@ func NoSources(class api.ErrorClass, skipped []api.SkippedSource) error {
 // have it, and reports whether it did. Otherwise the update is for machines with other sources.
 func (j *Job) KeepSkipped(plan *Plan, p api.PatchPackage, installed string) bool {
 	for _, s := range plan.Result.Sources {
-		if strings.HasPrefix(s.URL, "http") && j.leftOut(s.URL) < 0 && j.mayHave(s.URL, p) {
+		if j.misses(plan, s.URL) && j.mayHave(s.URL, p) {
 			plan.KeepBack(api.PackageChange{Name: p.Name, Arch: p.Arch, Installed: installed, Version: p.Version}, api.KeptSource, s.URL+": "+s.Reason)
 			return true
 		}
 	}
 	return false
+}
+
+// misses reports whether a skipped source can have approved updates at all. A local one has none.
+// One that the approval has left out is mostly a vendor's dead one, unless it is the machine's only
+// source of a suite: the set may have another mirror of that.
+func (j *Job) misses(plan *Plan, url string) bool {
+	if j.leftOut(url) < 0 {
+		return strings.HasPrefix(url, "http") || !strings.Contains(url, ":") // the ID of a repository whose mirrors are unknown
+	}
+	_, suite, ok := strings.Cut(url, "/dists")
+	return ok && !slices.ContainsFunc(plan.Used, func(used string) bool { return strings.HasSuffix(used, suite) })
 }
 
 // mayHave reports whether p comes from a source, or from one of which that may be a mirror.

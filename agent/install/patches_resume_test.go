@@ -1,0 +1,82 @@
+//go:build linux
+
+package install
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/install/installtest"
+	"redflag/api"
+)
+
+// The power fails while dpkg unpacks a package. Another one is unpacked already, and needs it.
+func TestPatchSetContinuesAfterAPowerCut(t *testing.T) {
+	b := patchBox(t)
+	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "fragile (= 2.0)"))
+	b.Offer(t, "fragile", "2.0", installtest.DebNamed(t, "fragile", "2.0", map[string]string{"DEBIAN/preinst": "#!/bin/sh\ntest -z \"$CUT\" || kill -9 $PPID\n"}))
+	r, set := patchSet(t)
+	b.begin(t, Progress{New: r})
+	cut := errors.New("power cut")
+	require.ErrorIs(t, b.work(t, set, func(step string) error {
+		if step == string(StageApplying)+" journalled" {
+			return cut
+		}
+		return nil
+	}), cut)
+	dpkg := exec.Command("dpkg", append(b.DpkgArgs(), "--unpack", b.Path("pool", "solid_2.0.deb"), b.Path("pool", "fragile_2.0.deb"))...)
+	dpkg.Env = append(os.Environ(), "CUT=1")
+	require.Error(t, dpkg.Run())
+	require.Equal(t, "fragile 1.0 half-installed\nsolid 2.0 unpacked", b.packages(t))
+
+	require.NoError(t, b.work(t, set, nil))
+	require.Equal(t, allNew, b.packages(t))
+	require.Equal(t, 2, b.result(t).Installed)
+}
+
+// During the download somebody installs a package that needs the one that the set may remove.
+func TestPatchSetPlansAgainIfTheMachineChanges(t *testing.T) {
+	b := patchBox(t)
+	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "solid\nBreaks: fragile"))
+	b.Offer(t, "user", "1.0", needing(t, "user", "1.0", "fragile"))
+	apt, err := exec.LookPath("apt-get")
+	require.NoError(t, err)
+	dir := t.TempDir()
+	script := fmt.Sprintf("#!/bin/sh\n%s \"$@\" || exit\ncase \"$*\" in *--download-only*) dpkg %s --install %s ;; esac\n", apt, strings.Join(b.DpkgArgs(), " "), b.Path("pool", "user_1.0.deb"))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "apt-get"), []byte(script), 0o755))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	set := append([]byte(`{"removals":["fragile"],`), installtest.PatchSet(t, map[string]string{"solid": "2.0"})[1:]...)
+
+	require.NoError(t, b.install(t, recordFor(api.InstallPatches, "2026.1", set), set))
+	require.Equal(t, allOld+"\nuser 1.0 installed", b.packages(t))
+	require.Equal(t, "user would be removed", b.result(t).Kept[0].Reason)
+}
+
+// The source has no version to which the broken package could return, as is usual.
+func TestPatchSetFailsAgainWhileAPackageIsBroken(t *testing.T) {
+	b := patchBox(t)
+	require.NoError(t, os.Remove(b.Path("pool", "fragile_1.0.deb")))
+	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "test -e "+b.Path("fixed")))
+	r, set := patchSet(t)
+	require.ErrorContains(t, b.install(t, r, set), "fragile")
+	require.ErrorContains(t, b.install(t, r, set), "fragile")
+	require.NoError(t, os.WriteFile(b.Path("fixed"), nil, 0o600))
+	require.NoError(t, b.install(t, r, set))
+	require.Equal(t, allNew, b.packages(t))
+}
+
+func TestPatchSetThatIsPartlyUndoneIsNotRolledBack(t *testing.T) {
+	b := patchBox(t)
+	require.NoError(t, os.Remove(b.Path("pool", "fragile_1.0.deb")))
+	r, set := patchSet(t)
+	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
+	require.ErrorContains(t, b.install(t, r, set), "could not be restored: fragile 1.0")
+	require.Equal(t, "fragile 2.0 installed\nsolid 1.0 installed", b.packages(t))
+}
