@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/anacrolix/torrent/metainfo"
 	"github.com/stretchr/testify/require"
@@ -94,4 +95,12 @@ func TestPlainModeNeedsFlagAndSetting(t *testing.T) {
 	require.Contains(t, string(b), "35:http://tracker.example.org/announce")
 	resp, _ = r.ask(http.MethodGet, torrent+"?tracker=file:///etc/passwd", nil)
 	require.Equal(t, http.StatusBadRequest, resp.StatusCode)
+}
+
+func TestNodeStopsInPlainMode(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, func(c *Config) { c.PlainListen = "127.0.0.1:0" })
+	r.set(map[api.SettingKey]string{api.SettingSwarmPlain: "true"})
+	require.True(t, eventually(func() bool { return r.node.payloads.PlainTracker() != "" }))
+	require.Eventually(t, func() bool { r.stop(); return true }, time.Minute, time.Millisecond, "the node stops")
 }

@@ -70,7 +70,7 @@ func (p *Store) ServePlain(ctx context.Context) error {
 	if p.plain.listen == "" {
 		return nil
 	}
-	for p.replica.Follow(ctx, time.Minute, p.wantsPlain) == nil {
+	for ctx.Err() == nil && p.replica.Follow(ctx, time.Minute, p.wantsPlain) == nil {
 		err := p.plainUntilOff(ctx)
 		if err == nil {
 			continue
