@@ -47,9 +47,10 @@ func (s *System) Fact(path string) (string, bool) {
 	return strings.TrimSpace(string(b)), err == nil
 }
 
-// Program returns the path of a system's program, "" where there is none.
+// Program returns the path of a system's program, "" where there is none. That of the distribution
+// comes first; container engines are often installed by hand, or on Ubuntu as a snap.
 func (s *System) Program(name string) string {
-	for _, dir := range []string{"/usr/bin", "/usr/sbin", "/bin", "/sbin"} {
+	for _, dir := range []string{"/usr/bin", "/usr/sbin", "/bin", "/sbin", "/usr/local/bin", "/snap/bin"} {
 		if s.Exists(filepath.Join(dir, name)) {
 			return s.Path(dir, name)
 		}
