@@ -155,7 +155,7 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 
 // run fetches content and logs the result.
 func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
-	log, began := telemetry.For(ctx, f.cfg.Logger).With("sha256", c.SHA256, "bytes", c.Size), time.Now()
+	log, began := telemetry.For(ctx, f.cfg.Logger).With("name", ItemOf(c).Name, "sha256", c.SHA256, "bytes", c.Size), time.Now()
 	from, err := f.cfg.Fetch(ctx, c, p)
 	if err == nil { // before the callers look, so that they find it
 		log.Info("content fetched", "from", from, "ms", time.Since(began).Milliseconds())
