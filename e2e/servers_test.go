@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"net/http"
-	"os"
 	"regexp"
 	"testing"
 	"time"
@@ -22,7 +21,6 @@ func TestCommandsOutliveTheFirstNode(t *testing.T) {
 		m.node(id, region, append([]string{"--join", n1.runtime.Mesh, "--token", token}, public...)...)
 	}
 	m.eventually("three nodes vote", func() bool { return m.voters(n1) == 3 })
-	require.NoError(t, os.RemoveAll(m.path("cache"))) // of the commands before the others had joined
 	m.run("nodes")
 
 	m.env = append(m.env, "XDG_CACHE_HOME="+m.path("cache"))

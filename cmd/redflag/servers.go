@@ -19,6 +19,9 @@ import (
 const (
 	// serversAge is the age at which a list of nodes is refreshed.
 	serversAge = 10 * time.Minute
+	// fewServers is the length below which every command refreshes a list: the cluster may just be
+	// getting the nodes with which it survives the loss of one.
+	fewServers = 3
 	// maxServers bounds the list. A command tries them one after the other.
 	maxServers = 16
 )
@@ -54,10 +57,11 @@ func serversFor(cred identity.Credential) *servers {
 	return &s
 }
 
-// refresh asks the server that has answered last for all nodes, if the list is old or its first
-// server has not answered. The command has succeeded already, so errors are ignored.
+// refresh asks the server that has answered last for all nodes, if the list is old or short, or its
+// first server has not answered. The command has succeeded already, so errors are ignored.
 func (s *servers) refresh(ctx context.Context, client *api.Client) {
-	if s.age < serversAge && client.Server() == s.Known[0] {
+	current := s.age < serversAge && client.Server() == s.Known[0]
+	if current && len(s.Known) >= fewServers {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -66,7 +70,11 @@ func (s *servers) refresh(ctx context.Context, client *api.Client) {
 	if client.Do(ctx, http.MethodGet, "/v1/nodes", nil, &nodes) != nil {
 		return
 	}
-	s.Known = reachable(client.Server(), nodes, s.Known)
+	known := reachable(client.Server(), nodes, s.Known)
+	if current && slices.Equal(known, s.Known) {
+		return
+	}
+	s.Known = known
 	if b, err := json.Marshal(s); err == nil && os.MkdirAll(filepath.Dir(s.path), 0o700) == nil {
 		_ = durable.WriteFile(s.path, b, 0o600)
 	}
