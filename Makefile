@@ -74,6 +74,10 @@ test-dashboard: dashboard build ## Test the dashboard with chromium and a real c
 	go test -vet=off ./$(DASHBOARD)
 	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1) go test -vet=off -count=1 -timeout 25m ./e2e -run TestDashboard
 
+.PHONY: test-manual
+test-manual: package $(GOBIN)/gotestsum ## Type the manual on machines with the package (root; RELEASE=1 also builds a release)
+	REDFLAG_MANUAL=$(if $(RELEASE),release,1) $(GOBIN)/gotestsum --format testname -- -vet=off -count=1 -timeout 45m -parallel 4 ./e2e/manual $(ARGS)
+
 .PHONY: platforms test-platforms
 # Tests replace the version in the file, instead of linking a second binary.
 platforms: ## Build the binaries for Windows and armv7 that test-platforms runs

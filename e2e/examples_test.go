@@ -10,9 +10,9 @@ import (
 )
 
 // TestExamplesRunAsTheyStand starts every configuration of examples/, with
-// nothing changed but the folder of its data. It is not parallel: the quick start, which
-// TestOperationsDocs runs, has the same ports.
+// nothing changed but the folder of its data.
 func TestExamplesRunAsTheyStand(t *testing.T) {
+	t.Parallel()
 	m := newMesh(t)
 	examples, err := filepath.Abs("../examples")
 	require.NoError(t, err)

@@ -3,65 +3,23 @@
 package e2e
 
 import (
-	"bufio"
 	"bytes"
 	"debug/elf"
 	"encoding/base64"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/e2e/systemdtest"
 	"redflag/packaging"
 )
-
-// bootRoot boots a private root below $1 with systemd as its first process, which runs
-// the agent of the package $2 with the configuration $3.
-const bootRoot = `
-set -e
-mount -t tmpfs -o size=1g,mode=755 none "$1"
-cd "$1"
-mkdir -p up work root dpkg/info dpkg/updates dpkg/triggers
-: > dpkg/status
-: > dpkg/available
-mount -t overlay none -o lowerdir=/,upperdir=up,workdir=work root
-cd root
-mount -t proc none proc
-mount --rbind /dev dev
-mount -t tmpfs none run
-mount -t tmpfs -o mode=1777 none tmp
-mount --bind ../dpkg var/lib/dpkg
-mount -t tmpfs none sys
-mkdir -p sys/fs/cgroup
-if test -d /sys/fs/cgroup/systemd; then
-  mount -t tmpfs none sys/fs/cgroup
-  mkdir sys/fs/cgroup/systemd
-  mount -t cgroup -o none,name=systemd none sys/fs/cgroup/systemd
-  mount -o remount,ro sys/fs/cgroup
-else
-  mount -t cgroup2 none sys/fs/cgroup
-fi
-rm -rf var/cache/apt/archives/*.deb etc/systemd/system/* usr/lib/systemd/system/*.wants usr/bin/redflag
-for t in sysinit basic; do printf '[Unit]\n' > etc/systemd/system/$t.target; done
-printf '[Unit]\nWants=redflag-agent.service\n' > etc/systemd/system/test.target
-mkdir -p etc/redflag etc/systemd/system/redflag-agent.service.d
-cp "$3" etc/redflag/agent.yaml
-cp "$2" root/agent.deb
-chroot . dpkg --install /root/agent.deb >&2
-cp usr/share/doc/redflag/redflag-agent-system.conf etc/systemd/system/redflag-agent.service.d/system.conf
-printf '[Service]\nStandardError=append:/var/log/agent.log\n' > etc/systemd/system/redflag-agent.service.d/log.conf
-echo ready
-exec env -i container=redflag PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot . /usr/lib/systemd/systemd --system --unit=test.target --log-target=null
-`
 
 // agentPackage builds the package of the agent, with the units and scripts that the real
 // one has.
@@ -95,78 +53,18 @@ func agentPackage(t *testing.T, bin, version string) string {
 	return path
 }
 
-// controlGroup makes a control group for a systemd of its own, which is removed with all
-// that systemd makes in it.
-func controlGroup(t *testing.T, name string) string {
-	t.Helper()
-	const mounted = "/sys/fs/cgroup"
-	parent := filepath.Join(mounted, "systemd")
-	if _, err := os.Stat(parent); err != nil { // control groups of version 2
-		b, err := os.ReadFile("/proc/self/cgroup")
-		require.NoError(t, err)
-		parent = filepath.Join(mounted, strings.TrimPrefix(strings.TrimSpace(string(b)), "0::"))
-	}
-	group := filepath.Join(parent, fmt.Sprintf("redflag-test-%d-%s", os.Getpid(), name))
-	if err := os.Mkdir(group, 0o755); err != nil {
-		t.Skip("no control group can be made: ", err)
-	}
-	t.Cleanup(func() {
-		// The processes of the namespace end a little after its first one.
-		require.Eventually(t, func() bool {
-			_ = exec.Command("find", group, "-depth", "-type", "d", "-exec", "rmdir", "{}", ";").Run()
-			_, err := os.Stat(group)
-			return errors.Is(err, os.ErrNotExist)
-		}, patience, 50*time.Millisecond, "%s is not removed", group)
-	})
-	return group
-}
-
-// bootPrivateRoot starts a private root whose first process is the real systemd. It skips
-// the test on a machine where that cannot be had.
+// bootPrivateRoot starts a private root whose first process is the real systemd, which runs the
+// agent of a package. It skips the test on a machine where that cannot be had.
 func bootPrivateRoot(t *testing.T, debPath string) *privateRoot {
 	t.Helper()
-	if why := noPrivateRoots(); why != "" {
-		t.Skip("private roots need root, overlayfs and util-linux: " + why)
-	}
-	if _, err := os.Stat("/usr/lib/systemd/systemd"); err != nil {
-		t.Skip("systemd is not on this machine")
-	}
-	r := &privateRoot{mesh: sharedNode(t), agent: "booted" + strconv.Itoa(int(rootsMade.Add(1)))}
-	dir := t.TempDir()
-	r.root = filepath.Join(dir, "root")
-	config := filepath.Join(t.TempDir(), "agent.yaml")
-	text := fmt.Sprintf("id: %s\nregion: eu\nnode: [%s]\ntoken: %s\nswarm-listen: 127.0.0.1:0\n", r.agent, r.first.runtime.Mesh, r.run("token", "create"))
-	require.NoError(t, os.WriteFile(config, []byte(text), 0o600))
-
-	r.holder = exec.Command("sh", "-c", `echo 0 > "$0/cgroup.procs" && exec unshare "$@"`, controlGroup(t, r.agent),
-		"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--cgroup", "--uts", "--ipc",
-		"sh", "-c", bootRoot, "sh", dir, debPath, config)
-	r.holder.Env = append(os.Environ(), "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
-	r.holder.Stderr = os.Stderr
-	r.holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := r.holder.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, r.holder.Start())
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("log of %s:\n%s", r.agent, tail(r.path("var/log/agent.log")))
-		}
-		_ = r.holder.Process.Kill()
-		_ = r.holder.Wait()
-	})
-	line, err := bufio.NewReader(out).ReadString('\n')
-	require.NoError(t, err, "the private root is not mounted")
-	require.Equal(t, "ready\n", line)
-	booted := time.Now().Add(patience / 2)
-	for {
-		if _, err := r.sh("systemctl is-active test.target"); err == nil {
-			break
-		}
-		if time.Now().After(booted) {
-			t.Skip("systemd does not boot in a namespace of this machine")
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	name := "booted" + strconv.Itoa(int(rootsMade.Add(1)))
+	machine := systemdtest.Boot(t, systemdtest.Config{Name: name})
+	r := &privateRoot{mesh: sharedNode(t), agent: name, holder: machine.Holder, root: machine.Root}
+	r.installByHand(debPath)
+	config := fmt.Sprintf("id: %s\nregion: eu\nnode: [%s]\ntoken: %s\nswarm-listen: 127.0.0.1:0\n", r.agent, r.first.runtime.Mesh, r.run("token", "create"))
+	r.write("/etc/redflag/agent.yaml", config, 0o600)
+	r.must(`install -D -m 644 /usr/share/doc/redflag/redflag-agent-system.conf /etc/systemd/system/redflag-agent.service.d/system.conf &&
+systemctl daemon-reload && systemctl start redflag-agent`)
 	r.eventually(r.agent+" is enrolled", func() bool {
 		_, _, err := r.try("agents", "show", r.agent)
 		return err == nil

@@ -1,0 +1,81 @@
+package manual
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// copyCheckout copies the files that git knows or would add to $0. The machine has no network, so
+// it also gets the tools that make has downloaded.
+const copyCheckout = `{
+  git -c safe.directory='*' ls-files -z --cached --others --exclude-standard
+  printf '%s\0' .bin/nfpm node/dashboard/node_modules
+} | tar --null --ignore-failed-read -T - -c | tar -C "$0" --no-same-owner -x`
+
+// checkout boots a machine with this system's Go and its caches, in a checkout without build results.
+func (r *reader) checkout() *machine {
+	r.t.Helper()
+	r.needs("git", "make")
+	if _, err := os.Stat(repository + "/.git"); err != nil {
+		r.t.Skip("this is no checkout of git")
+	}
+	out, err := exec.CommandContext(r.t.Context(), "go", "env", "GOROOT", "GOCACHE", "GOMODCACHE", "GOFLAGS").Output()
+	require.NoError(r.t, err)
+	env := strings.Split(string(out), "\n")
+	m := r.bareMachine("you", env[:3]...)
+	m.patience = 5 * time.Minute
+	m.run("export PATH='" + env[0] + "/bin':$PATH GOCACHE='" + env[1] + "' GOMODCACHE='" + env[2] + "' GOFLAGS='" + env[3] + "' GOPROXY=off CGO_ENABLED=0")
+	m.run("mkdir redflag; cd redflag")
+	cp := exec.CommandContext(r.t.Context(), "bash", "-ec", copyCheckout, m.Path(home+"/redflag"))
+	cp.Dir = repository
+	out, err = cp.CombinedOutput()
+	require.NoError(r.t, err, "%s", out)
+	m.run("git init -q; git add .; git -c user.name=test -c user.email=test@example.invalid commit -qm checkout")
+	return m
+}
+
+// buildsInACheckout builds RedFlag in each way that the pages name, and runs the examples that
+// need the source.
+func buildsInACheckout(r *reader) {
+	r.needs("npm")
+	you := r.checkout()
+	r.open("quickstart.md").through("sudo install", you)
+
+	p := r.open("CONTRIBUTING.md")
+	you.run(`export ARGS="--payload README.md"`) // a small one
+	p.start("make demo", you)
+	you.await("cat /var/log/services.log", "Ctrl-C")
+	you.stop()
+	you.run("redflag demo --keep --debug --once --payload README.md; make help; go doc ./consensus")
+	p.start("redflag agent", you)
+	you.awaitAgent("a1")
+
+	you.run("echo payload >/tmp/app.bin; redflag publish /tmp/app.bin --name app --version 1.4.0")
+	you.run("grep payload " + r.open("docs/tuf.md").rest(you))
+	p = r.open("examples/fleet/README.md").with("node1", "127.0.0.1").with("--agents 10000", "--agents 20").with("5m", "2s")
+	p.with("rf1.…", tokenIn(p.through("token create", you))).rest(you)
+	you.stop()
+	you.run("kill $(jobs -rp); wait")
+
+	r.open("examples/three-regions/README.md").rest(you)
+	you.awaitAgent("kiosk-1")
+	you.awaitNode("ap-south-1", ".*")
+	you.run("kill $(jobs -p); wait; rm -r /tmp/redflag-example; git clean -fdq")
+
+	// The other platforms of a release compile for a quarter of an hour.
+	if os.Getenv("REDFLAG_MANUAL") == "release" {
+		you.patience = 30 * time.Minute
+		r.open("docs/release.md").skipTo("make release").rest(you)
+	} else {
+		you.run("make package VERSION=1.0.0")
+	}
+	you.run("cd dist")
+	r.open("docs/release.md").with("amd64", "$(go env GOARCH)").through("tar xf", you)
+	you.run("redflag-1.0.0/bin/redflag --version | grep 1.0.0; cd ..")
+	r.open("docs/release.md").skipTo("make module-path").through("make module-path", you)
+	you.run("go list example.org/owner/redflag/api")
+}

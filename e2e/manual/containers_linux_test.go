@@ -1,0 +1,77 @@
+package manual
+
+import (
+	"os/exec"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+)
+
+// runsContainers pulls images by the mesh, and rolls out the examples with containers.
+func runsContainers(r *reader) {
+	r.needs("docker-registry", "skopeo", "podman", "crun", "busybox", "openssl", "prometheus-alertmanager")
+	if err := exec.CommandContext(r.t.Context(), "docker", "compose", "version").Run(); err != nil {
+		r.t.Skip("docker compose is not on this machine")
+	}
+	you, kiosk, registry := r.machine("eu1"), r.machine("kiosk-17"), r.machine("registry")
+	names := []string{"docker.io", "index.docker.io", "registry-1.docker.io", "ghcr.io", "quay.io"}
+	r.resolve(registry, names...)
+	registry.fetch(".", "testdata/registry.sh")
+	registry.run("sh registry.sh " + strings.Join(names, " "))
+	for _, m := range []*machine{you, kiosk} {
+		m.fetch("../../etc/ssl/certs", registry.Path(home+"/registry.crt"))
+	}
+	kiosk.fetch(".", "testdata/engine.sh")
+	kiosk.run("sh engine.sh")
+	you.cluster()
+	you.enrol(kiosk, "site=berlin")
+	you.fetch(".", repository+"/examples")
+
+	p := r.open("images.md")
+	p.before("sudo", you)
+	you.run("redflag mirror origins --allow " + registry.ip) // it is in our own network
+	p.before("prefetch", kiosk)
+	kiosk.run("podman pull --quiet ghcr.io/example/shop:2.1")
+	you.await("redflag logs --agent kiosk-17 --grep content", "from=eu1")
+	you.run("redflag rollout create --kind scan --to all")
+	you.await("redflag images ghcr.io/example/shop", "sha256")
+	p.through("prefetch", you)
+	kiosk.run("podman login --authfile /etc/redflag/docker/config.json --username kiosk --password example ghcr.io")
+	p.rest(kiosk)
+
+	runsAUnit(you, kiosk)
+
+	p = r.open("compose.md")
+	p.through("--watch", you)
+	require.Contains(r.t, kiosk.run(`curl -fsS -d "2 x tea" http://127.0.0.1:8080/cgi-bin/order`), "site berlin")
+	you.awaitRollout(p.rest(you))
+	require.Empty(r.t, kiosk.run("podman ps --quiet"))
+	kiosk.run("grep tea /var/lib/redflag-agent/artifacts/shop/state/.project/data/orders")
+
+	r.open("examples/monitoring/README.md").through("operator create", you)
+	you.write("alertmanager.yml", "{route: {receiver: nobody}, receivers: [{name: nobody}]}")
+	you.start("prometheus-alertmanager --config.file alertmanager.yml --storage.path alerts --cluster.listen-address=")
+	you.await("redflag notify --alertmanager http://127.0.0.1:9093 --test", ".")
+	you.run("curl -fsS http://127.0.0.1:9093/api/v2/alerts | grep RedFlagEvent")
+
+	// The engine has no networks, so the commands for the node's container are typed beside it.
+	registry.start("redflag node --id eu1 --region eu-west --data-dir /data")
+	registry.await("redflag nodes --credential /data/operator.json", "leader")
+	r.open("deployment.md").with("docker compose -f packaging/compose.yaml exec eu1 /", "REDFLAG_PASSPHRASE=only-an-example ").
+		skipTo("exec eu1").through("token create", registry)
+}
+
+// runsAUnit types the example for Quadlet. The podman of Debian 12 lacks that, so the machine has
+// a unit in place of the generated one.
+func runsAUnit(you, kiosk *machine) {
+	kiosk.run("redflag agent images enable --podman")
+	kiosk.write("/etc/systemd/system/shop.service", `[Unit]
+AssertPathExists=/etc/containers/systemd/unit/shop.container
+[Service]
+ExecStart=podman run --rm --name unit --network host docker.io/library/nginx:1.29 sh -c "touch index.html; httpd -f -p 8080"
+ExecStop=podman rm --force --time 0 unit`)
+	you.run("cd examples/quadlet")
+	you.open("examples/quadlet/README.md").with("shop --version", "unit --version").rest(you)
+	you.run("cd")
+	kiosk.run("systemctl stop shop")
+}

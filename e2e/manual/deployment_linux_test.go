@@ -1,0 +1,113 @@
+package manual
+
+import (
+	"runtime"
+
+	"github.com/stretchr/testify/require"
+)
+
+// deploysServices runs nodes and agents as the services of the package, from their first start to
+// their removal.
+func deploysServices(r *reader) {
+	you, eu1, us1, kiosk := r.machine("you"), r.machine("eu1"), r.machine("us1"), r.machine("kiosk-17")
+	spare := r.machine("spare")
+
+	p := r.open("deployment.md").skipTo("node validate")
+	eu1.write("/etc/redflag/node.yaml", p.file("id: eu1"))
+	p.through("enable --now", eu1)
+	you.operate(eu1)
+	p.through("redflag nodes", eu1)
+	you.run("redflag keys init")
+
+	us1.write("/etc/redflag/node.yaml", p.file("id: us1"))
+	p.with("rf1.…", tokenIn(p.through("--kind node", you))).through("enable --now", us1)
+	you.awaitNode("us1", "voter")
+	kiosk.run("sudo " + packageLineIn(p.through("--seats 500", you)) + " --system")
+	you.awaitAgent("kiosk-17")
+
+	spare.write("/etc/redflag/agent.yaml", p.file("site: berlin"))
+	p.with("rf1.…", tokenIn(p.through("--allow-label", you))).through("enable --now", spare)
+	you.awaitAgent("spare")
+	require.Contains(r.t, p.through("redflag agents", you), "spare")
+	p.through("reset-identity", spare)
+	you.run("redflag agents revoke spare")
+	spare.run("cp /usr/bin/redflag /usr/local/bin; hash -r")
+	r.open("uninstall.md").skipTo("apt purge").through("apt purge", spare)
+	p.through("install-service", spare)
+	you.awaitAgent("spare")
+	spare.run("systemctl stop redflag-agent")
+	you.run("redflag agents revoke spare")
+	p.skipTo("operator create").rest(you)
+
+	notifies(you)
+	upgrades(you, kiosk, us1, eu1)
+	losesNodes(you, eu1, us1, spare)
+
+	r.open("uninstall.md").skipTo("daemon-reload").rest(us1)
+	require.Empty(r.t, us1.run("find /etc /usr/bin /var/lib -maxdepth 4 -name '*redflag*'"))
+}
+
+func notifies(you *machine) {
+	p := you.open("events.md")
+	you.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >>/var/mail/ops")
+	you.run("chmod +x /usr/sbin/sendmail; install -o daemon /dev/null /var/mail/ops")
+	you.write("/etc/redflag/notify.yaml", p.file("mail:"))
+	p.rest(you)
+	you.run("grep ops@example.org /var/mail/ops")
+	you.await("systemctl is-active redflag-notify", "^active")
+}
+
+// upgrades installs the same binary as the version 1.1.0.
+func upgrades(you, kiosk *machine, nodes ...*machine) {
+	deb := "redflag_1.1.0-1_" + runtime.GOARCH + ".deb"
+	you.run(`dpkg-deb --raw-extract dist/*.deb next; sed -i 's/^Version: .*/Version: 9:1.1.0-1/' next/DEBIAN/control
+dpkg-deb -Znone --build next ` + deb + `; install -D /usr/bin/redflag arm64/redflag; cp /usr/bin/redflag .
+redflag agents label kiosk-17 ring=canary`)
+	open := func() *bookmark { return you.open("upgrade.md").with("amd64", runtime.GOARCH) }
+	open().before("apt install", you)
+	for _, node := range nodes {
+		node.fetch(".", you.Path(home+"/"+deb))
+		open().skipTo("apt install").through("restart", node)
+		you.await(hurry, ".")
+	}
+	you.run("cp .config/redflag/operator.json .")
+	// The fleet has one architecture.
+	open().with("arch arm64", "arch "+runtime.GOARCH).with("arch=arm64", "arch="+runtime.GOARCH).
+		skipTo("restart").skipTo("redflag nodes").rest(you)
+	kiosk.run("dpkg-query --show redflag | grep 1.1.0-1")
+}
+
+// losesNodes replaces eu1, and then recovers and restores the cluster from us1 alone.
+func losesNodes(you, eu1, us1, third *machine) {
+	p := you.open("docs/cluster.md").with("10.0.0.5", eu1.ip).with("10.2.0.5", third.ip)
+	p.with("rf1.…", tokenIn(you.run("redflag token create --kind node"))).start("--non-voter", third)
+	you.awaitNode("ap-1", "non-voter")
+	third.stop()
+	third.start("redflag node --id ap-1 --region ap-south --data-dir /var/lib/redflag-node --api-listen 0.0.0.0:7421 --mesh-listen " + third.ip + ":7420")
+	you.awaitNode("ap-1", "voter")
+	p.through("remove_dead_after", you)
+
+	eu1.run(`systemctl stop redflag-node; rm -r /var/lib/{,private/}redflag-node
+{ cat /etc/redflag/node.yaml; echo 'join: [us1.example.org:7420]'; } >node.yaml`)
+	you.run("export REDFLAG_SERVER=https://us1.example.org:7421")
+	you.await(hurry, ".")
+	p.with("rf1.…", tokenIn(p.through("--kind node", you))).start("--config node.yaml", eu1)
+	you.awaitNode("eu1", "voter")
+	p.with("eu-west-2", "eu1").before("node recover", you)
+	you.run("redflag snapshot save redflag.snapshot; redflag audit --verify --server $REDFLAG_SERVER")
+
+	eu1.stop()
+	third.stop()
+	you.run("{ redflag health --json --server $REDFLAG_SERVER || true; } | grep applied_index")
+	us1.run("systemctl stop redflag-node")
+	p.rest(us1)
+	us1.run("systemctl start redflag-node")
+	you.awaitNode("us1", "leader")
+
+	us1.fetch("../../backup", you.Path(home+"/redflag.snapshot"))
+	us1.run("systemctl stop redflag-node")
+	you.open("backup.md").skipTo("sudo redflag snapshot restore").through("restore", us1)
+	us1.run("systemctl start redflag-node")
+	you.awaitNode("us1", "leader")
+	you.awaitAgent("kiosk-17")
+}

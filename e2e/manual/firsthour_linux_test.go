@@ -1,0 +1,101 @@
+package manual
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+)
+
+// followsTheREADME sets up three hosts and a machine that has only curl.
+func followsTheREADME(r *reader) {
+	you, eu1, us1, ap1, kiosk := r.machine("you"), r.machine("eu1"), r.machine("us1"), r.machine("ap1"), r.bareMachine("kiosk-17")
+	p := r.open("README.md").skipTo("--id eu1")
+	p.start("--id eu1", eu1)
+	you.operate(eu1)
+	p.with("rf1.…", tokenIn(p.through("--kind node", you)))
+	p.start("--id us1", us1)
+	p.start("--id ap1", ap1)
+	you.awaitNode("us1", "voter")
+	you.awaitNode("ap1", "voter")
+	kiosk.run(curlLineIn(p.through("--seats 500", you)))
+	you.awaitAgent("kiosk-17")
+	you.run("echo payload >app-1.4.0.bin")
+	p.through("--watch", you)
+	kiosk.run("grep payload /var/lib/redflag-agent/artifacts/app/current/app-1.4.0.bin")
+	p.start("redflag dashboard", you)
+	you.await("curl -sS $(grep -om1 'http://[^ ]*' /var/log/services.log)", "RedFlag")
+	you.run("redflag --help; redflag values --help; redflag notify --help")
+
+	packaged := regexp.MustCompile(`/usr/share/doc/redflag/[\w./-]*\w|/etc/redflag/[\w.]*example`)
+	for _, p := range r.pages {
+		if files := packaged.FindAllString(p.text, -1); len(files) > 0 {
+			you.run("ls " + strings.Join(files, " "))
+		}
+	}
+
+	eu1.stop()
+	you.awaitNode("(us1|ap1)", "leader")
+
+	p = r.open("uninstall.md")
+	p.through("agents revoke", you)
+	p.skipTo("packages disable").through("daemon-reload", kiosk)
+	require.Empty(r.t, kiosk.run("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
+}
+
+// followsTheQuickStart types it into one shell, and before its end the pages that use its cluster.
+func followsTheQuickStart(r *reader) {
+	you := r.machine("you")
+	quick := r.open("quickstart.md").skipTo("mkdir")
+	quick.before("kill", you)
+	you.run(hurry)
+	r.open("morning.md").rest(you)
+	r.open("bandwidth.md").rest(you)
+	r.open("troubleshooting.md").rest(you)
+	r.open("docs/metrics.md").rest(you)
+	r.open("network.md").skipTo("curl").through("redflag health", you)
+	r.open("examples/capped-agent/README.md").rest(you)
+	r.open("examples/ansible/README.md").through("redflag token", you)
+	p := r.open("docs/scaling.md")
+	p.through("redflag nodes", you)
+	p.skipTo("poll.connections").through("poll.connections", you)
+	you.run("redflag regions; redflag settings undo $(redflag settings history | awk '/poll.connections/ { print $1 }')")
+
+	p = r.open("backup.md")
+	p.through("operator create", you)
+	you.run("mkdir /backup; cp backup/operator.json /backup")
+	p.with("0 3 * * * ", "").through("snapshot save", you)
+	you.run("redflag operator renew --credential /backup/operator.json")
+	p.skipTo("kill").rest(you)
+
+	r.open("ci.md").rest(you)
+	r.open("ci.md").with("1.0.0", "1.1.0").skipTo("mktemp").rest(you)
+	you.run("rm ci.json; redflag operator renew ci --out ci.json; redflag operator revoke ci")
+
+	quick.rest(you)
+	you.run("test ! -e ~/redflag-try")
+}
+
+// sharesKeys goes through every ceremony, with three nodes and two agents.
+func sharesKeys(r *reader) {
+	you := r.machine("you")
+	you.run("export REDFLAG_CREDENTIAL=~/n1/operator.json REDFLAG_PLAIN_KEYS=true; echo payload >app.bin")
+	you.start("redflag node --id n1 --region eu --data-dir n1 --mesh-listen 127.0.0.1:7420")
+	you.awaitNode("n1", "leader")
+	you.run(hurry + "\nexport REDFLAG_TOKEN=$(redflag token create --kind node --seats 2)")
+	for id, region := range map[string]string{"n2": "us", "n3": "ap"} {
+		you.start("redflag node --id " + id + " --data-dir " + id + " --region " + region + " --mesh-listen 127.0.0.1:0 --api-listen 127.0.0.1:0 --join 127.0.0.1:7420")
+		you.awaitNode(id, "voter")
+	}
+	p := r.open("keys.md")
+	p.through("agents.token", you)
+	for _, id := range []string{"a1", "a2"} {
+		you.start("REDFLAG_TOKEN=$(<agents.token) redflag agent --id " + id + " --data-dir " + id + " --region eu --node 127.0.0.1:7420" +
+			" --metered yes --download-limit 8mbit --upload-limit 2mbit")
+		you.awaitAgent(id)
+	}
+	p.rest(you)
+
+	// A machine that no longer exists blocks a rotation.
+	you.run("export REDFLAG_CREDENTIAL=ada.json; kill %?'--id a1'; redflag ca rotate; redflag ca advance --force")
+}

@@ -1,0 +1,142 @@
+package manual
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/systemdtest"
+)
+
+// home is the reader's working directory on every machine.
+const home = "/home/reader"
+
+// patience bounds each command, and each wait.
+const patience = 2 * time.Minute
+
+// machine is a host with an open shell of root.
+type machine struct {
+	*systemdtest.Machine
+	*reader
+	name, ip string
+	patience time.Duration // for one command
+
+	keyboard io.Writer
+	pipe     *os.File
+	screen   *bufio.Reader // reads pipe
+}
+
+// failure starts what the shell prints for a command that fails, also inside of a pipe, a loop or
+// $(…). Exit code 141 is no failure: grep or awk has read enough.
+const failure = "FAILED with exit code"
+
+const shellSetup = `exec 9>&1
+set -E -o pipefail
+check() { test $1 = 0 -o $1 = 141 || echo "` + failure + ` $*" >&9; }
+trap 'check $? "in $BASH_COMMAND"' ERR
+mkdir -p ~ && cd
+`
+
+// logIn opens the shell, which ends with the machine.
+func (m *machine) logIn() {
+	m.t.Helper()
+	pipe, out, err := os.Pipe()
+	require.NoError(m.t, err)
+	defer out.Close()
+	shell := m.Command(m.t.Context(), "bash")
+	shell.Env = []string{"HOME=" + home, "LANG=C.UTF-8", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	shell.Stdout, shell.Stderr = out, out
+	m.keyboard, err = shell.StdinPipe()
+	require.NoError(m.t, err)
+	require.NoError(m.t, shell.Start())
+	m.t.Cleanup(func() { _, _ = shell.Wait(), pipe.Close() })
+	m.pipe, m.screen = pipe, bufio.NewReader(pipe)
+	_, ok := m.try(shellSetup)
+	require.True(m.t, ok)
+}
+
+// try types commands, answers a question with yes, and reports whether all have succeeded.
+func (m *machine) try(commands string) (output string, ok bool) {
+	m.t.Helper()
+	require.NoError(m.t, m.pipe.SetReadDeadline(time.Now().Add(m.patience)))
+	_, err := fmt.Fprintf(m.keyboard, "{ %s\n} <<<yes; check $? at the end; printf '\\0'\n", commands)
+	require.NoError(m.t, err)
+	output, err = m.screen.ReadString(0)
+	require.NoError(m.t, err, "%s$ %s\n%s", m.name, commands, output)
+	return strings.Trim(output, "\x00\n"), !strings.Contains(output, failure)
+}
+
+// run types commands that have to succeed, and returns their output.
+func (m *machine) run(commands string) string {
+	m.t.Helper()
+	start := time.Now()
+	output, ok := m.try(commands)
+	m.t.Logf("%s$ %s   (%.1f s)\n%s", m.name, commands, time.Since(start).Seconds(), output)
+	if !ok {
+		m.t.FailNow()
+	}
+	m.remember(commands)
+	return output
+}
+
+// await repeats a command until it succeeds with a line that matches a pattern.
+func (m *machine) await(command, pattern string) {
+	m.t.Helper()
+	want := regexp.MustCompile("(?m)" + pattern)
+	for start := time.Now(); ; time.Sleep(300 * time.Millisecond) {
+		output, ok := m.try(command)
+		if ok && want.MatchString(output) {
+			m.remember(command)
+			return
+		}
+		if time.Since(start) > patience {
+			m.t.Fatalf("waited in vain for %q: %s$ %s\n%s", pattern, m.name, command, output)
+		}
+	}
+}
+
+// start types a command that keeps running, as if in another terminal: in a process group of its
+// own, whose shell waits for it after a signal.
+func (m *machine) start(command string) {
+	m.t.Helper()
+	m.run("set -m\n{ trap - ERR; trap : TERM; " + command + "\n} >>" + systemdtest.Log + " 2>&1 &\nset +m")
+}
+
+// stop ends the command that was started last, which must still be running.
+func (m *machine) stop() {
+	m.t.Helper()
+	m.run("kill -- -$! && { wait $! || true; }")
+}
+
+// write saves a file, as with an editor.
+func (m *machine) write(path, text string) {
+	m.t.Helper()
+	require.NotEmpty(m.t, text, path)
+	m.run(fmt.Sprintf("install -D -m 644 /dev/stdin %s <<'END-OF-FILE'\n%s\nEND-OF-FILE", path, text))
+}
+
+// fetch copies files of the test, or of another machine by its Path, into a folder below home.
+func (m *machine) fetch(folder string, files ...string) {
+	m.t.Helper()
+	to := m.Path(filepath.Join(home, folder))
+	require.NoError(m.t, os.MkdirAll(to, 0o755))
+	out, err := exec.CommandContext(m.t.Context(), "cp", append([]string{"-a", "--no-preserve=ownership", "-t", to}, files...)...).CombinedOutput()
+	require.NoError(m.t, err, "%s", out)
+}
+
+// Readers copy these from the output of a command.
+var (
+	tokenIn       = regexp.MustCompile(`rf1\.[\w.-]+`).FindString
+	rolloutIn     = regexp.MustCompile(`\br-[0-9A-Z]+`).FindString
+	correlationIn = regexp.MustCompile(`\b[0-9a-f]{32}\b`).FindString
+	packageLineIn = regexp.MustCompile(`REDFLAG_TOKEN=\S+ redflag .*`).FindString
+	curlLineIn    = regexp.MustCompile(`REDFLAG_TOKEN=.*curl.*`).FindString
+)

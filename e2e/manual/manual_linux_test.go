@@ -1,0 +1,194 @@
+package manual
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/systemdtest"
+	"redflag/netlab"
+)
+
+// readers are the ways through the manual, the longest first. Each has a network of its own.
+var readers = []struct {
+	name string
+	read func(*reader)
+}{
+	{"checkout", buildsInACheckout},
+	{"deployment", deploysServices},
+	{"quickstart", followsTheQuickStart},
+	{"rollouts", steersRollouts},
+	{"patches", patchesMachines},
+	{"containers", runsContainers},
+	{"readme", followsTheREADME},
+	{"keys", sharesKeys},
+}
+
+// TestManual prints each command with its output; see that with -v.
+func TestManual(t *testing.T) {
+	if os.Getenv("REDFLAG_MANUAL") == "" {
+		t.Skip("make test-manual runs this test")
+	}
+	debs, _ := filepath.Glob(filepath.Join(repository, "dist", "redflag_*_"+runtime.GOARCH+".deb"))
+	require.Len(t, debs, 1, "make package builds the package")
+	m := &manual{deb: debs[0], pages: loadPages(t)}
+	var finished atomic.Int64
+	for _, r := range readers {
+		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
+			r.read(newReader(t, m))
+			finished.Add(1)
+		})
+	}
+	t.Cleanup(func() {
+		if int(finished.Load()) < len(readers) {
+			return
+		}
+		for path, p := range m.pages {
+			for _, call := range p.untyped(m.history) {
+				t.Errorf("no reader types this command of %s: %s", path, call)
+			}
+		}
+	})
+}
+
+// manual is what all readers share.
+type manual struct {
+	deb   string
+	pages map[string]*page
+
+	mu      sync.Mutex
+	history []string // the commands that have succeeded
+}
+
+var comment = regexp.MustCompile(` # .*`)
+
+func (m *manual) remember(commands string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.history = append(m.history, comment.ReplaceAllString(commands, ""))
+}
+
+// reader follows pages, with machines that reach only each other.
+type reader struct {
+	*manual
+	t        *testing.T
+	network  *netlab.Switch
+	machines []*machine
+	hosts    string // their /etc/hosts
+}
+
+func newReader(t *testing.T, m *manual) *reader {
+	t.Helper()
+	r := &reader{manual: m, t: t}
+	r.needs("apt", "sudo", "curl")
+	lab, err := netlab.New()
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { require.NoError(t, lab.Close()) })
+	r.network, err = lab.Switch(nil, netlab.Link{})
+	require.NoError(t, err)
+	return r
+}
+
+// needs skips the reader unless these programs are installed.
+func (r *reader) needs(programs ...string) {
+	r.t.Helper()
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil {
+			r.t.Skip(name + " is not on this machine")
+		}
+	}
+}
+
+// bareMachine boots NAME.example.org, without RedFlag and without package sources.
+func (r *reader) bareMachine(name string, shared ...string) *machine {
+	r.t.Helper()
+	host, err := r.network.Host(netlab.Link{})
+	require.NoError(r.t, err)
+	m := &machine{reader: r, name: name, ip: host.IP, patience: patience}
+	m.Machine = systemdtest.Boot(r.t, systemdtest.Config{Name: name, Network: "/run/netns/" + host.NS, Shared: shared})
+	m.logIn()
+	m.run(`rm -rf /etc/apt/{sources.list,{sources.list,apt.conf}.d/*} /var/lib/apt/lists/* /etc/dpkg/dpkg.cfg.d/* /etc/{resolv.conf,environment}
+echo 'hosts: files' >/etc/nsswitch.conf`)
+	r.machines = append(r.machines, m)
+	r.resolve(m, name+".example.org")
+	return m
+}
+
+// resolve gives a machine names. As on Debian, a machine's own name means 127.0.1.1 there.
+func (r *reader) resolve(to *machine, names ...string) {
+	r.t.Helper()
+	r.hosts += to.ip + " " + strings.Join(names, " ") + "\n"
+	for _, m := range r.machines {
+		own := fmt.Sprintf("%s %s.example.org", m.ip, m.name)
+		hosts := "127.0.0.1 localhost\n" + strings.Replace(r.hosts, own, fmt.Sprintf("127.0.1.1 %s.example.org %[1]s", m.name), 1)
+		tee := m.Command(r.t.Context(), "tee", "/etc/hosts")
+		tee.Stdin = strings.NewReader(hosts)
+		require.NoError(r.t, tee.Run())
+	}
+}
+
+// machine boots a machine, and installs the package as the manual says.
+func (r *reader) machine(name string) *machine {
+	r.t.Helper()
+	m := r.bareMachine(name)
+	m.fetch("dist", r.deb)
+	r.open("deployment.md").with("amd64", runtime.GOARCH).through("apt install", m)
+	return m
+}
+
+// hurry shortens the waits of a cluster.
+const hurry = "redflag settings set poll.idle=1s poll.pending=300ms poll.downloading=300ms poll.installing=300ms poll.failing=300ms cluster.promote_after=1s"
+
+// operate makes m the computer of the operator of a new cluster, which has no keys yet.
+func (m *machine) operate(first *machine) {
+	m.t.Helper()
+	const credential = "/var/lib/redflag-node/operator.json"
+	first.await("redflag nodes --credential "+credential, "leader")
+	m.fetch(".config/redflag", first.Path(credential))
+	// Deriving keys from passphrases and compressing binaries would take most of the test's time.
+	m.run("export REDFLAG_PLAIN_KEYS=true REDFLAG_ZSTD=0\n" + hurry)
+}
+
+// cluster makes m the only node of a cluster, and the operator's computer.
+func (m *machine) cluster() {
+	m.t.Helper()
+	m.write("/etc/redflag/node.yaml", m.open("deployment.md").file("id: eu1"))
+	m.run("systemctl start redflag-node")
+	m.operate(m)
+	m.run("redflag keys init")
+}
+
+// enrol pastes the line of a new token on a machine, whose agent may then change the system.
+func (m *machine) enrol(agent *machine, labels string) {
+	m.t.Helper()
+	agent.run(packageLineIn(m.run("redflag token create --region eu-west --label "+labels)) + " --system")
+	m.awaitAgent(agent.name)
+}
+
+func (m *machine) awaitAgent(name string) {
+	m.t.Helper()
+	m.await("redflag agents", "^"+name+" .* idle ")
+}
+
+func (m *machine) awaitNode(name, role string) {
+	m.t.Helper()
+	m.await("redflag nodes", "^"+name+" .* "+role+" +alive ")
+}
+
+// awaitRollout waits for the success of the rollout that a command has printed.
+func (m *machine) awaitRollout(output string) {
+	m.t.Helper()
+	m.run("redflag rollout show " + rolloutIn(output) + " --watch")
+}

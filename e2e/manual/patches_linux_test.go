@@ -1,0 +1,58 @@
+package manual
+
+import "github.com/stretchr/testify/require"
+
+// patchesMachines moves a machine to RedFlag, and holds three patch days.
+func patchesMachines(r *reader) {
+	r.needs("apt-ftparchive", "gpg", "busybox")
+	you, kiosk, source := r.machine("eu1"), r.machine("kiosk-17"), r.bareMachine("deb")
+	you.cluster()
+	source.fetch(".", "testdata/distribution.sh")
+	source.run("sh distribution.sh openssl=3.0.15-1 libssl3=3.0.15-1 xz-utils=5.6.1-1 linux-image-generic=1; busybox httpd -h www")
+	kiosk.run(`curl -fsS -o /etc/apt/trusted.gpg.d/example.gpg http://deb.example.org/key.gpg
+echo 'deb http://deb.example.org stable main' >/etc/apt/sources.list
+apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-generic`)
+	release := func(packages string) {
+		source.run("sh distribution.sh " + packages)
+		kiosk.run("rm /var/lib/apt/lists/*Release; apt-get -qq update")
+	}
+	version := func(name string) string { return kiosk.run("dpkg-query --show --showformat='${Version}' " + name) }
+
+	release("openssl=3.0.17-1 libssl3=3.0.17-1")
+	p := r.open("migrating.md")
+	kiosk.run(packageLineIn(p.through("token create", you)) + " --system")
+	you.awaitAgent("kiosk-17")
+	require.Contains(r.t, p.rest(you), "3.0.17-1")
+	r.open("automatic-updates.md").rest(you)
+	kiosk.run(`apt-config dump APT::Periodic | grep 'Unattended-Upgrade "0"'`)
+
+	p = r.open("packages.md")
+	p.before("sudo", you)
+	you.run("redflag mirror origins --allow " + source.ip) // it is in our own network
+	p.through("sudo", kiosk)
+	p.rest(you)
+
+	you.run("redflag agents label kiosk-17 role=kiosk")
+	you.awaitRollout(r.open("machines.md").skipTo("agents outdated").through("create 2026-12.1", you))
+	require.Equal(r.t, "3.0.17-1", version("openssl"))
+
+	release("openssl=3.0.22-1 libssl3=3.0.22-1")
+	you.run("redflag rollout create --kind scan --to all --watch")
+	you.await("redflag patches", "CVE-2026-54874")
+	r.open("inventory.md").with("2026-12.1", "2026-12.2").rest(you)
+	require.Equal(r.t, "3.0.22-1", version("libssl3"))
+
+	release("xz-utils=5.6.3-1 linux-image-generic=2")
+	p = r.open("patching.md")
+	p.with("ID", rolloutIn(p.through("ring=canary --watch", you)))
+	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
+	you.awaitRollout(p.rest(you))
+	require.Equal(r.t, "5.6.1-1", version("xz-utils"))
+
+	you.run("export REDFLAG_TOKEN=$(redflag token create --kind node)")
+	you.start("redflag node --id ap1 --region ap-south --data-dir ap1 --mesh-listen " + you.ip + ":7430 --api-listen 127.0.0.1:7431 --join eu1.example.org:7420 --non-voter")
+	you.awaitNode("ap1", "non-voter")
+	you.await("redflag mirror fetch http://deb.example.org/pool/linux-image-generic_2_all.deb --region ap-south", ".")
+	you.run("redflag mirror verify; redflag patches sets")
+	you.await("redflag logs --agent kiosk-17 --grep content", "name=xz-utils_5.6.3-1_all.deb")
+}

@@ -1,0 +1,99 @@
+package manual
+
+import "github.com/stretchr/testify/require"
+
+// steersRollouts publishes every kind of payload, and sends every kind of command.
+func steersRollouts(r *reader) {
+	r.needs("aria2c")
+	you, kiosk, device := r.machine("eu1"), r.machine("kiosk-17"), r.machine("device")
+	you.cluster()
+	you.enrol(kiosk, "ring=canary,role=kiosk")
+	you.fetch(".", "testdata/payloads.sh")
+	you.run("sh payloads.sh")
+
+	rollsOutAndBack(you, kiosk)
+	repeatsAFailure(you)
+
+	r.open("bundles.md").rest(you)
+	you.run(`redflag rollout create feature --version 3 --to all --watch
+redflag publish feature.tar --name feature --version 4 --type exec
+redflag rollout create feature --version 4 --to all --watch
+redflag rollout create feature --rollback --to all --watch`)
+	r.open("docs/modules.md").rest(you)
+	r.open("windows.md").rest(you)
+	r.open("docs/payloads.md").with("n3", "eu1").rest(you)
+
+	p := r.open("machines.md")
+	p.before("sudo", you)
+	p.through("sudo", kiosk)
+	p.skipTo("agents reboot")
+	collected := p.through("collect-logs", you)
+	you.awaitRollout(collected)
+	p.with("4bf92f3577b34da6a3ce929d0e0e4736", correlationIn(collected))
+	you.awaitRollout(p.through("agents run", you))
+	kiosk.run("ls /run/clean-1-run")
+	p.through("agents update", you)
+
+	d := r.open("devices.md").with("10.0.0.5", you.ip).with("rf1.…", tokenIn(you.run("redflag token create --label role=gateway")))
+	d.through("install-service", device)
+	you.awaitAgent("device")
+	d.through("--type rauc", you)
+	d.with("--version 8", "--version 9").rest(you) // a fleet has one or the other
+	p.rest(you)
+	device.await("cat /data/redflag/artifacts/app/current/app.bin", "1.4.0")
+	you.run(`redflag settings set --label role=till "maintenance.windows=mon-fri 22:00-04:00 Europe/Berlin; sat,sun 00:00-24:00"`)
+
+	servesOtherPrograms(you)
+}
+
+func rollsOutAndBack(you, kiosk *machine) {
+	you.run(`for v in 1.2.0 1.3.0 1.4.0; do echo $v >app.bin; redflag publish app.bin --name app --version $v; done
+for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --watch; done
+redflag artifacts show app 1.4.0`)
+	p := you.open("rollouts.md")
+	p.through("--window", you) // which may be closed now
+	now := rolloutIn(you.run("redflag rollout create app --version 1.4.0 --to all --watch"))
+	p.with("r-01K9", now).through("rollout rollback", you)
+	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"
+	require.Equal(you.t, "1.3.0", kiosk.run(installed))
+	you.awaitRollout(p.rest(you))
+	require.Equal(you.t, "1.2.0", kiosk.run(installed))
+}
+
+// repeatsAFailure types what the manual's sentences say about rollouts that fail or wait.
+func repeatsAFailure(you *machine) {
+	you.start("redflag events --follow >events.txt")
+	you.run(`redflag publish app.bin --name broken --version 1 --check command:false --check-within 1s
+redflag rollout create broken --version 1 --to all --no-retry --rollout-id fails`)
+	you.await("cat events.txt", "broken")
+	you.stop()
+	you.run(`redflag events resolve $(redflag events | awk '/broken/ { print $1 }')
+redflag commands show fails:kiosk-17
+redflag commands retry fails:kiosk-17
+redflag desired remove fails
+redflag rollout create --kind scan --to all --gate disk=900GiB --rollout-id waits
+redflag rollout pause waits
+redflag rollout resume waits
+redflag commands cancel waits:kiosk-17
+redflag commands list`)
+}
+
+// servesOtherPrograms starts the node by hand, with the flags for BitTorrent clients and for a collector.
+func servesOtherPrograms(you *machine) {
+	const usual = "--config /etc/redflag/node.yaml --data-dir /var/lib/redflag-node"
+	p := you.open("docs/plain.md").with("10.0.0.5", you.ip).with("…", usual)
+	p.before("redflag node", you)
+	you.run("systemctl stop redflag-node")
+	p.start("redflag node", you)
+	you.await("redflag logs --grep plain", "plain mode is on")
+	p.rest(you)
+	you.run("grep 1.4.0 app-1.4.0")
+
+	p = you.open("docs/opentelemetry.md").with("eu-1", "eu1").with("…", usual)
+	p.before("redflag node", you)
+	you.stop()
+	you.run(`install -m 600 /dev/stdin /etc/redflag/otlp.headers <<<'Authorization: Bearer example'
+cp /var/lib/redflag-node/identity/ca.pem /etc/redflag/otlp-ca.pem`)
+	p.start("redflag node", you)
+	you.awaitNode("eu1", "leader")
+}

@@ -1,0 +1,120 @@
+package systemdtest
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	_ "embed" // for boot.sh
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+//go:embed boot.sh
+var bootScript string
+
+// Log is the file of a machine that has the standard error of all its services.
+const Log = "/var/log/services.log"
+
+// patience bounds the start and the end of a machine.
+const patience = time.Minute
+
+// Config describes a machine.
+type Config struct {
+	Name    string   // its host name
+	Network string   // path of its network namespace; empty for that of the test
+	Shared  []string // folders that it has at the same paths, and can change
+}
+
+// Machine is a running machine.
+type Machine struct {
+	Holder *exec.Cmd // its process is in the machine's namespaces
+	Root   string    // the machine's root, as that process sees it
+}
+
+// Boot starts a machine that ends with the test, also if the test is killed. It skips the test on
+// a system that cannot run one.
+func Boot(t *testing.T, c Config) *Machine {
+	t.Helper()
+	if _, err := os.Stat("/usr/lib/systemd/systemd"); err != nil || os.Geteuid() != 0 {
+		t.Skip("this test needs root and systemd")
+	}
+	dir := t.TempDir()
+	m := &Machine{Root: filepath.Join(dir, "root")}
+	m.Holder = exec.CommandContext(context.WithoutCancel(t.Context()), "sh", append([]string{
+		"-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, controlGroup(t),
+		"nsenter", "--net=" + cmp.Or(c.Network, "/proc/self/ns/net"),
+		"unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--cgroup", "--uts", "--ipc",
+		"sh", "-c", bootScript, "sh", dir, c.Name,
+	}, c.Shared...)...)
+	m.Holder.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
+	m.Holder.Stderr = os.Stderr
+	m.Holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	out, err := m.Holder.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, m.Holder.Start())
+	t.Cleanup(func() {
+		if log, _ := os.ReadFile(m.Path(Log)); t.Failed() && len(log) > 0 {
+			t.Logf("log of %s:\n%s", c.Name, log[max(0, len(log)-4096):])
+		}
+		_ = m.Holder.Process.Kill()
+		_ = m.Holder.Wait()
+	})
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Skip("this test needs namespaces, and overlayfs above the root file system")
+	}
+	for start := time.Now(); m.Command(t.Context(), "systemctl", "is-active", "test.target").Run() != nil; time.Sleep(50 * time.Millisecond) {
+		if time.Since(start) > patience {
+			t.Skip("systemd does not boot in a namespace of this machine")
+		}
+	}
+	return m
+}
+
+// Command returns a command that runs on the machine as root.
+func (m *Machine) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	pid := strconv.Itoa(m.Holder.Process.Pid)
+	enter := []string{"--target", pid, "--mount", "--net", "--uts", "--ipc", "--pid=/proc/" + pid + "/ns/pid_for_children", "chroot", m.Root, name}
+	return exec.CommandContext(ctx, "nsenter", slices.Concat(enter, args)...)
+}
+
+// Path returns where the test finds a file of the machine. An absolute link on the way leads out
+// of the machine.
+func (m *Machine) Path(name string) string {
+	return filepath.Join("/proc", strconv.Itoa(m.Holder.Process.Pid), "root", m.Root, name)
+}
+
+// controlGroup makes a control group for one systemd, which is removed with all that systemd makes
+// in it.
+func controlGroup(t *testing.T) string {
+	t.Helper()
+	const mounted = "/sys/fs/cgroup"
+	parent := filepath.Join(mounted, "systemd")
+	if _, err := os.Stat(parent); err != nil { // control groups of version 2
+		b, err := os.ReadFile("/proc/self/cgroup")
+		require.NoError(t, err)
+		parent = filepath.Join(mounted, strings.TrimPrefix(strings.TrimSpace(string(b)), "0::"))
+	}
+	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is no folder for files
+	if err != nil {
+		t.Skip("no control group can be made: ", err)
+	}
+	t.Cleanup(func() {
+		// The processes of the namespace end a little after its first one.
+		require.Eventually(t, func() bool {
+			_ = exec.CommandContext(context.WithoutCancel(t.Context()), "find", group, "-depth", "-type", "d", "-exec", "rmdir", "{}", ";").Run()
+			_, err := os.Stat(group)
+			return errors.Is(err, os.ErrNotExist)
+		}, patience, 50*time.Millisecond, "%s is not removed", group)
+	})
+	return group
+}
