@@ -12,7 +12,7 @@ import (
 const (
 	// seedPatience is how long WaitSeeded waits while no further node completes the payload.
 	seedPatience = time.Minute
-	// deadPatience is the same if all other nodes have it and the rest does not answer.
+	// deadPatience is how long it waits while none of the nodes that lack the payload answers.
 	deadPatience = 5 * time.Second
 )
 
@@ -21,7 +21,7 @@ const (
 // it returns the nodes that lack it: they continue on their own. It waits only five seconds for
 // nodes that do not answer.
 func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell func(done, total int64)) (missing []string, err error) {
-	most, since := -1, time.Now()
+	most, progressed, answered := -1, time.Now(), time.Now()
 	for {
 		var all []api.Health
 		err := client.Do(ctx, http.MethodGet, "/v1/cluster/health", nil, &all)
@@ -29,9 +29,9 @@ func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell fu
 			return nil, err
 		}
 		missing = missing[:0]
-		done, patience := 0, deadPatience
+		done := 0
 		if len(all) == 0 {
-			patience = seedPatience
+			answered = time.Now()
 		}
 		for _, h := range all {
 			if slices.Contains(h.Seeding, a.InfoHash) {
@@ -40,7 +40,7 @@ func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell fu
 			}
 			missing = append(missing, h.Node)
 			if h.Answered() {
-				patience = seedPatience
+				answered = time.Now()
 			}
 		}
 		if tell != nil && len(all) > 0 {
@@ -50,9 +50,9 @@ func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell fu
 			return nil, nil
 		}
 		if done > most {
-			most, since = done, time.Now()
+			most, progressed = done, time.Now()
 		}
-		if time.Since(since) > patience {
+		if time.Since(progressed) > seedPatience || time.Since(answered) > deadPatience {
 			return missing, nil
 		}
 		select {
