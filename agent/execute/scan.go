@@ -19,7 +19,7 @@ func (e *Executor) scan(ctx context.Context, log hclog.Logger, en *journal.Entry
 	}
 	en.Inventory = inv
 	logScan(log, inv)
-	if inv.Unknown() {
+	if inv.Unknown() && en.Command.Kind == api.KindScan { // the specs of a machine need no package manager
 		return api.Failf(api.ErrorInstall, "the package manager does not say what the machine lacks: %s", inv.Problem)
 	}
 	return nil
