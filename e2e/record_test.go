@@ -30,32 +30,36 @@ func TestRecordRelease(t *testing.T) {
 	r.recordRequests(dir)
 }
 
+// create founds the cluster, and enrols its agents.
+func (r released) create() (nodes, agents []*proc) {
+	nodes = []*proc{r.startNode(releasedNodes[0])}
+	r.eventually("the first node founds a cluster", func() bool { _, _, err := r.try("nodes"); return err == nil })
+	seat := r.run("token", "create", "--kind", "node", "--seats", "2")
+	for _, n := range releasedNodes[1:] {
+		nodes = append(nodes, r.startNode(n, "--join", releasedNodes[0][2], "--token", seat))
+	}
+	r.eventually("three nodes vote", func() bool { return strings.Count(r.run("nodes", "--json"), `"voter": true`) == 3 })
+	r.run("keys", "init")
+	r.run("settings", "set", "poll.idle=2s")
+	seat = r.run("token", "create", "--seats", "2", "--label", "site=lab", "--label", "ring=canary")
+	for _, id := range []string{"kiosk-1", "kiosk-2"} {
+		agents = append(agents, r.startAgent(id, "--token", seat))
+	}
+	r.eventually("two agents poll", func() bool { return strings.Count(r.run("agents", "--json"), `"last_poll"`) == 2 })
+	return nodes, agents
+}
+
 // recordData founds a cluster, and stores what users store. Each line of setup.txt is a command of
 // the CLI; "> FILE" keeps what it prints.
 func recordData(t *testing.T, version string) {
 	t.Helper()
-	m := newMesh(t)
-	m.env = []string{"REDFLAG_CREDENTIAL=" + m.path("eu1", "operator.json"), "REDFLAG_PLAIN_KEYS=false", "REDFLAG_PASSPHRASE=" + passphrase}
-	r := released{m, version}
+	r := newReleased(t, version)
 	require.NoError(t, os.MkdirAll(r.path("in"), 0o700))
 	require.NoError(t, os.WriteFile(r.path("in", "one.bin"), []byte(strings.Repeat("the first version\n", 5000)), 0o600))
 	require.NoError(t, os.WriteFile(r.path("in", "two.bin"), []byte(strings.Repeat("the first version\n", 5000)+"the second"), 0o600))
 	require.NoError(t, os.WriteFile(r.path("in", "run.sh"), []byte("#!/bin/sh\necho \"ran $*\"\n"), 0o700))
 
-	running := []*proc{r.startNode(releasedNodes[0])}
-	r.eventually("the first node founds a cluster", func() bool { _, _, err := r.try("nodes"); return err == nil })
-	seat := r.run("token", "create", "--kind", "node", "--seats", "2")
-	for _, n := range releasedNodes[1:] {
-		running = append(running, r.startNode(n, "--join", releasedNodes[0][2], "--token", seat))
-	}
-	r.eventually("three nodes vote", func() bool { return strings.Count(r.run("nodes", "--json"), `"voter": true`) == 3 })
-	r.run("keys", "init")
-	seat = r.run("token", "create", "--seats", "2", "--label", "site=lab", "--label", "ring=canary")
-	for _, id := range []string{"kiosk-1", "kiosk-2"} {
-		running = append(running, r.startAgent(id, "--token", seat))
-	}
-	r.eventually("two agents poll", func() bool { return strings.Count(r.run("agents", "--json"), `"last_poll"`) == 2 })
-
+	running := slices.Concat(r.create())
 	commands, err := os.ReadFile(filepath.Join("compat", "setup.txt"))
 	require.NoError(t, err)
 	for line := range strings.Lines(string(commands)) {

@@ -32,22 +32,29 @@ type released struct {
 // passphrase protects the signing keys in the data.
 const passphrase = "only-to-try-it"
 
-func unpackReleased(t *testing.T, version string) released {
+// newReleased returns a cluster that has no data yet.
+func newReleased(t *testing.T, version string) released {
 	t.Helper()
 	m := newMesh(t)
-	require.NoError(t, compat.Unpack(filepath.Join("compat", "versions", version, "data.tar.xz"), m.dir))
 	m.env = []string{"REDFLAG_CREDENTIAL=" + m.path("eu1", "operator.json"), "REDFLAG_PLAIN_KEYS=false", "REDFLAG_PASSPHRASE=" + passphrase}
 	return released{m, version}
 }
 
-// returnToRecording makes all processes run an hour after the data was recorded, and returns how far
-// their clock is ahead of this machine's.
+func unpackReleased(t *testing.T, version string) released {
+	t.Helper()
+	r := newReleased(t, version)
+	require.NoError(t, compat.Unpack(filepath.Join("compat", "versions", version, "data.tar.xz"), r.dir))
+	return r
+}
+
+// returnToRecording makes all processes run as if on the machine of the recording, an hour after it,
+// and returns how far their clock is ahead of this machine's.
 func (r released) returnToRecording() time.Duration {
 	var agent api.Agent
 	require.NoError(r.t, readJSON(r.path("dump", "agent-kiosk-1.json"), &agent))
 	shift := time.Until(agent.EnrolledAt.Add(time.Hour))
 	var err error
-	r.bin, err = compat.BuildShifted(r.t.Context(), r.t.TempDir(), shift)
+	r.bin, err = compat.BuildAsRecorded(r.t.Context(), r.t.TempDir(), shift, agent.Machine)
 	require.NoError(r.t, err)
 	return shift
 }

@@ -79,11 +79,15 @@ func TestScanIsSeen(t *testing.T) {
 	n1 := m.found()
 	m.agent("a1", "eu", n1, "--metered", "yes", "--window", "daily 00:00-24:00")
 	m.eventually("the agent is enrolled", func() bool {
-		_, _, err := m.try("rollout", "create", "--kind", "scan", "--to", "all", "--rollout-id", "s1")
+		_, _, err := m.try("rollout", "create", "--kind", "scan", "--to", "all", "--rollout-id", "s1", "--no-retry")
 		return err == nil
 	})
 	// This machine's own package manager answers, which takes minutes beside other tests.
-	m.within(6*time.Minute, "the scan ends", func() bool { return m.command(rollout{ID: "s1"}, "a1").State == "succeeded" })
+	var scan command
+	m.within(6*time.Minute, "the scan ends", func() bool {
+		scan = m.command(rollout{ID: "s1"}, "a1")
+		return scan.State == "succeeded" || scan.State == "failed"
+	})
 	var a agentView
 	m.runJSON(&a, "agents", "show", "a1")
 	require.NotEmpty(t, a.Inventory.OS.ID)
@@ -99,8 +103,14 @@ func TestScanIsSeen(t *testing.T) {
 	require.Equal(t, 1, counts[0].Counts["metered"])
 	var outdated struct {
 		Scanned int `json:"scanned"`
+		Unknown int `json:"unknown"`
 	}
 	m.runJSON(&outdated, "patches")
+	if scan.Failure != nil { // a new machine has no lists of packages
+		require.Contains(t, scan.Failure.Message, "the package manager does not say")
+		require.Equal(t, 1, outdated.Unknown)
+		return
+	}
 	require.Equal(t, 1, outdated.Scanned)
 }
 

@@ -27,17 +27,10 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			continue
 		}
 		t.Run(version, func(t *testing.T) {
-			r := unpackReleased(t, version)
+			r := newReleased(t, version) // old binaries open recorded data only on its machine, until it expires
 			today := r.bin
 			r.bin = old
-			var nodes, agents []*proc
-			for _, n := range releasedNodes {
-				nodes = append(nodes, r.startNode(n))
-			}
-			for _, id := range []string{"kiosk-1", "kiosk-2"} {
-				agents = append(agents, r.startAgent(id))
-			}
-			r.eventually("the old cluster answers", func() bool { _, _, err := r.try("agents"); return err == nil })
+			nodes, agents := r.create()
 			r.rollOutTwice(1, old)
 			for i, n := range nodes {
 				n.stop()

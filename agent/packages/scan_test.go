@@ -145,6 +145,9 @@ func TestScanOfThisMachine(t *testing.T) {
 	if s.Program("apt-get") == "" {
 		t.Skip("there is no apt on this machine")
 	}
+	if lists, _ := filepath.Glob("/var/lib/apt/lists/*_Packages*"); len(lists) == 0 {
+		t.Skip("apt has no lists on this machine")
+	}
 	inv := s.Scan(t.Context())
 	require.Empty(t, inv.Problem)
 	require.Equal(t, "apt", inv.Manager)

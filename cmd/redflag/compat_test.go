@@ -18,6 +18,9 @@ func TestReleasedCommandLine(t *testing.T) {
 	s.Check(t, []byte(strings.Join(commandLines(newRoot()), "\n")+"\n"))
 }
 
+// recordedConfigDir stands for the configuration of whichever user runs the test.
+const recordedConfigDir = "/root/.config/redflag"
+
 var (
 	argument = regexp.MustCompile(`[A-Z][A-Z|=_:./-]*`)
 	defaults = regexp.MustCompile(`^(0|false|\[\]|0s)$`)
@@ -42,7 +45,7 @@ func commandLines(c *cobra.Command) []string {
 			lines = append(lines, path+" -"+f.Shorthand)
 		}
 		if f.DefValue != "" && !defaults.MatchString(f.DefValue) {
-			lines = append(lines, flag+" is "+f.DefValue+" by default")
+			lines = append(lines, flag+" is "+strings.Replace(f.DefValue, configDir(), recordedConfigDir, 1)+" by default")
 		}
 		if _, required := f.Annotations[cobra.BashCompOneRequiredFlag]; required {
 			lines = append(lines, path+" demands --"+f.Name)
