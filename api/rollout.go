@@ -144,11 +144,11 @@ func ParseWave(s string) (Wave, error) {
 			return Wave{Labels: selector.Labels}, err
 		}
 	}
-	into, digits := &w.Agents, s
-	if n := len(s); n > 0 && s[n-1] == '%' {
-		into, digits = &w.Percent, s[:n-1]
+	into := &w.Agents
+	if strings.Contains(s, "%") {
+		into = &w.Percent
 	}
-	v, err := strconv.Atoi(digits)
+	v, err := ParsePercent(s)
 	if err != nil || v < 1 || (into == &w.Percent && v > 100) {
 		return w, Errorf(CodeInvalid, "wave %.20q is not understood", s).
 			WithHint("use a number of agents, a percentage of all or a label, such as 10, 25%% or label:ring=canary")
@@ -243,7 +243,7 @@ func ParseWaves(s string) ([]Wave, error) {
 	var parts []string
 	for part := range strings.SplitSeq(s, ",") {
 		last := len(parts) - 1
-		if last >= 0 && strings.Contains(parts[last], "=") && !strings.ContainsAny(part, ":=") && strings.Trim(part, "0123456789%") != "" {
+		if last >= 0 && strings.Contains(parts[last], "=") && !strings.ContainsAny(part, ":=") && strings.Trim(part, "0123456789% ") != "" {
 			parts[last] += "," + part
 		} else {
 			parts = append(parts, part)

@@ -27,7 +27,7 @@ func ParseSelector(terms ...string) (Selector, error) {
 	for _, term := range SplitTerms(terms...) {
 		kind, value, err := cutTerm(strings.TrimSpace(term))
 		if err != nil {
-			return Selector{}, Errorf(CodeInvalid, "%v", err)
+			return Selector{}, Errorf(CodeInvalid, "%v", err).WithHint(selectorHint)
 		}
 		switch kind {
 		case "all":
@@ -90,9 +90,10 @@ func SplitTerms(texts ...string) []string {
 	return terms
 }
 
+const selectorHint = "use all, region:NAME, label:KEY=VALUE or agent:ID; several values of one label are alternatives: label:site=berlin,newyork"
+
 func badSelector(term string) error {
-	return Errorf(CodeInvalid, "selector %q is not understood", term).
-		WithHint("use all, region:NAME, label:KEY=VALUE or agent:ID; several values of one label are alternatives: label:site=berlin,newyork")
+	return Errorf(CodeInvalid, "selector %q is not understood", term).WithHint(selectorHint)
 }
 
 func splitList(s string) []string {

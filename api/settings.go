@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -273,25 +274,35 @@ func Spec(key SettingKey) (SettingSpec, bool) {
 func CheckSetting(key SettingKey, value string) error {
 	spec, ok := Spec(key)
 	if !ok {
-		return Errorf(CodeInvalid, "setting %q is not known", key).WithHint("see: redflag settings")
+		return Errorf(CodeInvalid, "setting %q is not known", key).WithHint("list the settings: redflag settings")
 	}
 	if spec.Type == SettingText {
 		return spec.checkText(value)
 	}
 	v, err := spec.number(value)
 	if err != nil {
-		return Errorf(CodeInvalid, "setting %s: %v", key, err)
+		return spec.refuse(err)
 	}
 	if spec.Type == SettingRate && v == 0 {
 		return nil // unlimited is allowed whatever the range
 	}
 	if lo, _ := spec.number(spec.Min); spec.Min != "" && v < lo {
-		return Errorf(CodeInvalid, "setting %s: %s is below the minimum of %s", key, value, spec.Min)
+		return spec.refuse(Errorf(CodeInvalid, "%s is below the minimum of %s", value, spec.Min))
 	}
 	if hi, _ := spec.number(spec.Max); spec.Max != "" && v > hi {
-		return Errorf(CodeInvalid, "setting %s: %s is above the maximum of %s", key, value, spec.Max)
+		return spec.refuse(Errorf(CodeInvalid, "%s is above the maximum of %s", value, spec.Max))
 	}
 	return nil
+}
+
+// refuse returns the error for a value of the setting. Unless the cause has a hint, the hint is the
+// description, which names special values such as "0s for never".
+func (s SettingSpec) refuse(cause error) error {
+	message, hint := cause.Error(), "choose another value: "+s.Description
+	if e, ok := errors.AsType[*Error](cause); ok && e.Hint != "" {
+		message, hint = e.Message, e.Hint
+	}
+	return Errorf(CodeInvalid, "setting %s: %s", s.Key, message).WithHint("%s", hint)
 }
 
 // The values of SettingAgentPackages.
@@ -326,7 +337,7 @@ func (s SettingSpec) checkText(value string) error {
 		return nil
 	}
 	if err := s.Check(value); err != nil {
-		return Errorf(CodeInvalid, "setting %s: %v", s.Key, err)
+		return s.refuse(err)
 	}
 	return nil
 }
@@ -334,9 +345,9 @@ func (s SettingSpec) checkText(value string) error {
 func (s SettingSpec) number(value string) (int64, error) {
 	switch s.Type {
 	case SettingBool:
-		b, err := strconv.ParseBool(value)
+		b, err := ParseBool(value)
 		if err != nil {
-			return 0, Errorf(CodeInvalid, "%q is neither true nor false", value)
+			return 0, err
 		}
 		if b {
 			return 1, nil
@@ -349,6 +360,10 @@ func (s SettingSpec) number(value string) (int64, error) {
 		r, err := ParseRate(value)
 		return int64(r), err
 	case SettingInt:
+		if s.Unit == "percent" {
+			n, err := ParsePercent(value)
+			return int64(n), err
+		}
 		v, err := strconv.ParseInt(value, 10, 64)
 		if err != nil {
 			return 0, Errorf(CodeInvalid, "%q is not a whole number", value)

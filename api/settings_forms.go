@@ -28,6 +28,14 @@ func (s SettingSpec) Portable(value string) string {
 		return Rate(n).String()
 	case s.Type == SettingBytes && !portableBytes.MatchString(value):
 		return strconv.FormatInt(n, 10) + "B"
+	case s.Type == SettingBool:
+		if _, err := strconv.ParseBool(value); err != nil {
+			return strconv.FormatBool(n != 0)
+		}
+	case s.Type == SettingInt:
+		if _, err := strconv.ParseInt(value, 10, 64); err != nil {
+			return strconv.FormatInt(n, 10)
+		}
 	case s.Type == SettingDuration:
 		if _, err := time.ParseDuration(value); err != nil {
 			return strings.Replace(Duration(n).String(), "h0m0s", "h", 1)
@@ -62,6 +70,9 @@ var zeroRate = regexp.MustCompile(`(^|=)\s*0(ps|/s)?(\s|;|$)`)
 
 // Warning says that a valid value of the setting may not mean what its author thinks, or is empty.
 func (s SettingSpec) Warning(value string) string {
+	if s.Type == SettingBytes {
+		return BareSizeWarning(string(s.Key), value)
+	}
 	if s.Type != SettingRate && s.Unit != unitOfSchedule {
 		return ""
 	}
@@ -75,4 +86,14 @@ func ZeroRateWarning(name, value string) string {
 		return ""
 	}
 	return name + ": a rate of 0 means no limit, and does not stop transfers; write unlimited, or a rate such as 64kbit"
+}
+
+// BareSizeWarning returns a warning if the setting or flag with this name has a size without a unit
+// that is too small to be meant as bytes, and else "".
+func BareSizeWarning(name, value string) string {
+	n, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
+	if err != nil || n <= 0 || n >= 1e5 {
+		return ""
+	}
+	return fmt.Sprintf("%s: %[2]g means %[2]g bytes; write a unit, such as %[2]gMiB or %[2]gGiB", name, n)
 }

@@ -18,12 +18,14 @@ var durationUnits = map[string]time.Duration{
 	"h": time.Hour, "hr": time.Hour, "hrs": time.Hour, "hour": time.Hour, "hours": time.Hour,
 	"d": day, "day": day, "days": day,
 	"w": 7 * day, "week": 7 * day, "weeks": 7 * day,
+	"month": 30 * day, "months": 30 * day,
+	"y": 365 * day, "year": 365 * day, "years": 365 * day,
 }
 
 var durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([A-Za-z]*) *`)
 
 // ParseDuration reads a duration as people write it: "90s", "1h30m", "1d12h", "2w" or "3 days".
-// A day has 24 hours.
+// A day has 24 hours, a month 30 days and a year 365.
 func ParseDuration(s string) (time.Duration, error) {
 	rest := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(rest); err == nil {
@@ -36,6 +38,8 @@ func ParseDuration(s string) (time.Duration, error) {
 		switch {
 		case part[2] == "M":
 			return 0, ambiguous("duration", s, number+"m for minutes", fmt.Sprintf("%gd for months", 30*n))
+		case number == strings.TrimSpace(s):
+			return 0, fmt.Errorf("duration %.40q has no unit: write %.40[2]ss, %.40[2]sm, %.40[2]sh or %.40[2]sd", s, number)
 		case number == rest:
 			return 0, ambiguous("duration", s, s+"s for seconds", s+"m for minutes")
 		}
@@ -51,29 +55,37 @@ func ParseDuration(s string) (time.Duration, error) {
 
 var (
 	timeLayouts = []string{
-		time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly,
+		time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05",
+		"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "2006-01-02T15:04",
+		time.DateOnly, "2006-01",
 	}
+	// recentTime has "today", "yesterday" or nothing, and a time of day with its zone or nothing.
+	recentTime  = regexp.MustCompile(`(?i)^(today|yesterday|) *(\d\d?:.*|)$`)
 	slashedDate = regexp.MustCompile(`^(0?[1-9]|1[0-2])/(0?[1-9]|1[0-2])/(\d{4})$`)
 )
 
 // ParseTime reads a point in time: "2026-03-01T12:00:00+01:00", "2026-03-01 12:00", "2026-03-01",
-// "now", "today", "yesterday", or a duration before now, such as "3d" or "2h ago". Without a zone
-// a time is in UTC, as in a Window. The result is in UTC, and errors have CodeInvalid.
+// "now", "08:00" (today), "yesterday 22:00", or a duration before now, such as "3d", "-3d" or
+// "2h ago". Without a zone a time is in UTC, as in a Window. The result is in UTC, and errors have
+// CodeInvalid.
 func ParseTime(s string, now time.Time) (time.Time, error) {
 	text, now := strings.TrimSpace(s), now.UTC()
-	switch strings.ToLower(text) {
-	case "now":
+	if strings.EqualFold(text, "now") {
 		return now, nil
-	case "today":
-		return now.Truncate(day), nil
-	case "yesterday":
-		return now.Truncate(day).Add(-day), nil
 	}
-	if d, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+	if d, err := ParseDuration(strings.TrimSuffix(strings.TrimPrefix(text, "-"), " ago")); err == nil {
 		return now.Add(-d), nil
 	}
+	if m := recentTime.FindStringSubmatch(text); m != nil && text != "" {
+		if strings.EqualFold(m[1], "yesterday") {
+			now = now.Add(-day)
+		}
+		text = strings.TrimSpace(now.Format(time.DateOnly) + " " + m[2])
+	}
+	text = strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
+	text = strings.NewReplacer(" +", "+", " -", "-").Replace(text)
 	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)); err == nil {
+		if t, err := time.Parse(layout, text); err == nil {
 			return t.UTC(), nil
 		}
 	}

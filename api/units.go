@@ -81,6 +81,7 @@ func ParseRate(s string) (Rate, error) {
 		return Unlimited, nil
 	}
 	q := parseQuantity(s)
+	q.unit = strings.Replace(q.unit, "/sec", "/s", 1)
 	var bits float64
 	switch unit := cutPerSecond(strings.ToLower(q.unit)); {
 	case unit == "bit" || unit == "bits":
@@ -196,3 +197,23 @@ func (b Bytes) String() string {
 }
 
 func percent(n int) string { return strconv.Itoa(n) + " %" }
+
+// ParseBool reads true, yes or on, and false, no or off, in any case.
+func ParseBool(s string) (bool, error) {
+	switch strings.ToLower(strings.TrimSpace(s)) {
+	case "true", "t", "1", "yes", "on":
+		return true, nil
+	case "false", "f", "0", "no", "off":
+		return false, nil
+	}
+	return false, fmt.Errorf("%.40q is neither true nor false", s)
+}
+
+// ParsePercent reads a whole percentage: "95", "95%" or "95 %".
+func ParsePercent(s string) (int, error) {
+	n, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(s), "%")))
+	if err != nil {
+		return 0, fmt.Errorf("%.40q is not a whole percentage, such as 5 or 5%%", s)
+	}
+	return n, nil
+}

@@ -25,12 +25,19 @@ type Window struct {
 var dayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
 // windowForm has the days, the start, the end and the zone of a window.
-var windowForm = regexp.MustCompile(`^(\D*)(\d+:\d+)\s*[-–]\s*(\d+:\d+)(?:\s+(\S+))?\s*$`)
+var windowForm = regexp.MustCompile(`^(\D*)(\d+:\d+)-(\d+:\d+)(?:\s+(\S+))?\s*$`)
+
+var (
+	// rangeMark matches what stands between two days or times of a range.
+	rangeMark = regexp.MustCompile(`\s*[-–]\s*|\s+to\s+`)
+	// listMark matches what stands between two days of a list.
+	listMark = regexp.MustCompile(`\s*,\s*|\s+`)
+)
 
 // ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin", "saturday 02:00-05:00" or
 // "22:00-06:00". The default is every day, in UTC.
 func ParseWindow(s string) (Window, error) {
-	m := windowForm.FindStringSubmatch(s)
+	m := windowForm.FindStringSubmatch(rangeMark.ReplaceAllString(s, "-"))
 	if m == nil {
 		return Window{}, badWindow(s)
 	}
@@ -68,17 +75,16 @@ func ParseWindows(s string) ([]Window, error) {
 
 func badWindow(s string) error {
 	return Errorf(CodeInvalid, "window %.100q is not understood", s).
-		WithHint(`write times, with days and a zone if needed: 22:00-06:00, or "mon-fri 22:00-04:00 Europe/Berlin"`)
+		WithHint(`write times, with days and a zone if needed: 22:00-06:00, or "mon-fri 22:00-04:00 Europe/Berlin"; a semicolon separates windows`)
 }
 
 // dayGroups are the names for several days.
 var dayGroups = map[string]string{"daily": "sun-sat", "weekdays": "mon-fri", "weekend": "sat-sun", "weekends": "sat-sun"}
 
-// dayOf returns the number of a day, such as "sat", "saturday" or "saturdays", or -1.
+// dayOf returns the number of a day, such as "sa", "sat", "saturday" or "saturdays", or -1.
 func dayOf(name string) int {
-	name = strings.TrimSpace(name)
 	for d := range len(dayNames) {
-		if len(name) >= 3 && strings.HasPrefix(strings.ToLower(time.Weekday(d).String())+"s", name) {
+		if len(name) >= 2 && strings.HasPrefix(strings.ToLower(time.Weekday(d).String())+"s", name) {
 			return d
 		}
 	}
@@ -87,8 +93,8 @@ func dayOf(name string) int {
 
 func parseDays(s string) ([]int, error) {
 	var days []int
-	for part := range strings.SplitSeq(cmp.Or(strings.ToLower(strings.TrimSpace(s)), "daily"), ",") {
-		first, last, span := strings.Cut(cmp.Or(dayGroups[strings.TrimSpace(part)], part), "-")
+	for _, part := range listMark.Split(cmp.Or(strings.ToLower(strings.TrimSpace(s)), "daily"), -1) {
+		first, last, span := strings.Cut(cmp.Or(dayGroups[part], part), "-")
 		if !span {
 			last = first
 		}
