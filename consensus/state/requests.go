@@ -90,6 +90,9 @@ var requests = []request{
 	operators("POST /v1/artifacts", derive(func(r requested[api.PublishRequest], got PublishArtifact) (PublishArtifact, bool) {
 		artifact, targets, err := SignedArtifact(r.body.Targets, r.body.Name, r.body.Version)
 		artifact.OriginNode, artifact.PublishedAt = r.node, got.Artifact.PublishedAt
+		if got.Artifact.PublishedBy != "" { // a node may leave it out, but cannot name someone else
+			artifact.PublishedBy = r.by.ID
+		}
 		return PublishArtifact{
 			Artifact: artifact, Targets: targets, Role: r.body.Role,
 			Snapshot: got.Snapshot, Timestamp: got.Timestamp,

@@ -20,6 +20,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/durable"
+	"redflag/node/access"
 	"redflag/node/metadata"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -185,7 +186,7 @@ func (p *Store) Publish(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	artifact.PublishedAt, artifact.OriginNode = time.Now().UTC(), p.replica.ID
+	artifact.PublishedAt, artifact.PublishedBy, artifact.OriginNode = time.Now().UTC(), access.OperatorID(r), p.replica.ID
 	uploads := []trust.Target{target}
 	for _, d := range artifact.Deltas {
 		uploads = append(uploads, summary.Targets[api.DeltaPath(req.Name, req.Version, d.FromSHA256)])
