@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"net/http"
+	"net/url"
 
 	"redflag/api"
 	"redflag/trust"
@@ -19,19 +20,30 @@ func Token(ctx context.Context, client *api.Client, req api.CreateTokenRequest, 
 	if err := client.Do(ctx, http.MethodPost, "/v1/tokens", req, &resp); err != nil {
 		return "", resp, err
 	}
-	pin := hex.EncodeToString(resp.RootHash)
+	pin, err := rootToPin(req.Kind, hex.EncodeToString(resp.RootHash), dir)
+	if err != nil {
+		// Nobody gets the secret, so the token should not be listed as valid.
+		_ = client.Do(ctx, http.MethodDelete, "/v1/tokens/"+url.PathEscape(resp.Token.ID), nil, nil)
+		return "", resp, err
+	}
+	t := pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority, RootHash: pin}
+	return t.Encode(), resp, nil
+}
+
+// rootToPin returns the hash of the root for a token. The cluster has named pin, which the keys in
+// dir must confirm if there are any.
+func rootToPin(kind api.TokenKind, pin, dir string) (string, error) {
 	if repo, err := signing.Open(dir, signing.Options{}); err == nil {
 		own := trust.RootHash(repo.First())
 		if pin != "" && pin != own {
-			return "", resp, api.Errorf(api.CodeConflict, "the cluster's TUF root is not the one in %s", dir).
+			return "", api.Errorf(api.CodeConflict, "the cluster's TUF root is not the one in %s", dir).
 				WithHint("pass the keys of this cluster with --keys; if these are the right ones, do not trust the node")
 		}
 		pin = own
 	}
-	if req.Kind == api.TokenAgent && pin == "" {
-		return "", resp, api.Errorf(api.CodeConflict, "there is no TUF root to pin in the token").
+	if kind == api.TokenAgent && pin == "" {
+		return "", api.Errorf(api.CodeConflict, "there is no TUF root to pin in the token").
 			WithHint("create signing keys first: redflag keys init")
 	}
-	t := pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority, RootHash: pin}
-	return t.Encode(), resp, nil
+	return pin, nil
 }
