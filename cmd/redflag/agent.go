@@ -50,6 +50,9 @@ It listens on one port, for swarm peers only.`,
 			if cfg.UploadLimit, err = rateFlag("--upload-limit", up, warn); err != nil {
 				return err
 			}
+			if text := api.BareSizeWarning("--versions-budget", budget); text != "" {
+				warn(text)
+			}
 			cfg.VersionsBudget, err = keepBytes(budget)
 			if err != nil {
 				return err
@@ -57,12 +60,8 @@ It listens on one port, for swarm peers only.`,
 			if cfg.Metered, err = parseMetered(metered); err != nil {
 				return err
 			}
-			for _, s := range windows {
-				w, err := api.ParseWindow(s)
-				if err != nil {
-					return err
-				}
-				cfg.Windows = append(cfg.Windows, w)
+			if cfg.Windows, err = windowsFlag(windows); err != nil {
+				return err
 			}
 			cfg.RebootCommand = strings.Fields(reboot)
 			cfg.Version = version
@@ -120,11 +119,11 @@ func keepBytes(budget string) (int64, error) {
 }
 
 func parseMetered(s string) (*bool, error) {
-	switch s {
-	case "auto":
+	if s == "auto" {
 		return nil, nil //nolint:nilnil // ask the system
-	case "yes", "no":
-		return new(s == "yes"), nil
+	}
+	if metered, err := api.ParseBool(s); err == nil {
+		return &metered, nil
 	}
 	return nil, usageError{fmt.Errorf("--metered %.20q: use yes, no or auto", s)}
 }

@@ -92,7 +92,7 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 		line("disk", api.Bytes(*r.DiskFree).String()+" free of "+api.Bytes(*r.DiskTotal).String())
 	}
 	if r.LoadPercent != nil {
-		line("load", strconv.Itoa(*r.LoadPercent)+"% per CPU")
+		line("load", strconv.Itoa(*r.LoadPercent)+" % per CPU")
 	}
 	battery := ""
 	if r.Battery != nil {

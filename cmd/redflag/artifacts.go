@@ -49,10 +49,10 @@ func listArtifacts(cmd *cobra.Command, _ []string) error {
 		if len(a.Deltas) > 0 {
 			deltas = strconv.Itoa(len(a.Deltas))
 		}
-		rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, ago(a.PublishedAt), a.OriginNode, sum})
+		rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, ago(a.PublishedAt), a.OriginNode, sum, orDash(a.PublishedBy)})
 	}
 	return printTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
-		[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256"}, rows)
+		[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256", "BY"}, rows)
 }
 
 func newArtifactShowCommand() *cobra.Command {
@@ -112,5 +112,5 @@ func findArtifact(cmd *cobra.Command, name, version string) (api.Artifact, error
 			return a, nil
 		}
 	}
-	return api.Artifact{}, api.Errorf(api.CodeNotFound, "%s %s is not published", name, version).WithHint("redflag artifacts lists the published versions")
+	return api.Artifact{}, api.Errorf(api.CodeNotFound, "%s %s is not published", name, version).WithHint("%s", whatIsPublished(all, name))
 }

@@ -112,7 +112,7 @@ func newCommandsList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List commands, newest rollout first, archived commands last",
-		Example: "  redflag commands list --agent kiosk-17 --since 168h --json",
+		Example: "  redflag commands list --agent kiosk-17 --since 7d --json",
 		Args:    exactArgs(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.list(cmd) },
 	}
@@ -250,7 +250,7 @@ func printLog(cmd *cobra.Command, l *api.ExecutionLog) {
 	}
 	out := cmd.OutOrStdout()
 	for _, s := range l.Steps {
-		fmt.Fprintf(out, "  step %-12s %s\n", plain(s.Name), time.Duration(s.Millis)*time.Millisecond)
+		fmt.Fprintf(out, "  step %-12s %s\n", plain(s.Name), span(time.Duration(s.Millis)*time.Millisecond))
 	}
 	if l.ExitCode != nil {
 		fmt.Fprintf(out, "  exit code %s\n", strconv.Itoa(*l.ExitCode))

@@ -3,11 +3,12 @@ package main
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,7 +57,9 @@ func clientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error
 	if servers, _ := cmd.Flags().GetStringSlice("server"); len(servers) > 0 {
 		cred.Servers = servers
 	}
-	for _, s := range cred.Servers {
+	cred.Servers = slices.Clone(cred.Servers)
+	for i, s := range cred.Servers {
+		cred.Servers[i] = strings.TrimRight(s, "/") // as a browser shows it; the path of a request is signed
 		if !isServer(s) {
 			return nil, api.Errorf(api.CodeInvalid, "%.80q is not the address of a node's API", s).
 				WithHint("use https://HOST:7421, or http://127.0.0.1:7421 on the node itself")
@@ -66,7 +69,7 @@ func clientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error
 	if err != nil {
 		return nil, err
 	}
-	client.OnWarning = func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+plain(text)) }
+	client.OnWarning = func(text string) { printWarning(cmd, text) }
 	return client, nil
 }
 

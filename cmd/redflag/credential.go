@@ -17,16 +17,17 @@ import (
 
 // readCredential reads a credential file.
 func readCredential(path string) (cred identity.Credential, err error) {
-	b, err := os.ReadFile(path)
+	b, err := readText(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cred, api.Errorf(api.CodeUnauthenticated, "credential file %s does not exist", path).
 			WithHint("copy operator.json from the first node's data directory to that path, or pass --credential FILE")
 	}
 	if err != nil {
-		return cred, fmt.Errorf("read credential: %w", err)
+		return cred, fmt.Errorf("read credential: %w\n  next: pass --credential with a copy of operator.json that you can read", err)
 	}
 	if err := json.Unmarshal(b, &cred); err != nil {
-		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: %v", path, err)
+		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: %v", path, err).
+			WithHint("use an unchanged copy of the first node's operator.json, or the file from redflag operator create --out")
 	}
 	return cred, nil
 }

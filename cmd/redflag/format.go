@@ -2,12 +2,15 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"redflag/api"
 )
 
 // All listings print values with these functions, and sizes with api.Bytes.
+
+const day = 24 * time.Hour
 
 // stamp renders a point in time in UTC, or "-" if there is none.
 func stamp(t time.Time) string {
@@ -69,4 +72,21 @@ func percent(part, all int64) string {
 		return "-"
 	}
 	return fmt.Sprintf("%d %%", part*100/all)
+}
+
+// settingText renders the stored value of a setting as people write it, without rounding: "90d" for
+// "2160h", and "2GB" for "2000000000B".
+func settingText(key api.SettingKey, value string) string {
+	spec, _ := api.Spec(key)
+	if d, err := api.ParseDuration(value); spec.Type == api.SettingDuration && err == nil && d > day && d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	if n, err := api.ParseBytes(value); spec.Type == api.SettingBytes && err == nil && strings.HasSuffix(value, "000B") {
+		units := []string{"B", "kB", "MB", "GB", "TB"}
+		for n%1000 == 0 && len(units) > 1 {
+			n, units = n/1000, units[1:]
+		}
+		return fmt.Sprintf("%d%s", n, units[0])
+	}
+	return value
 }

@@ -75,7 +75,11 @@ func showHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%d checks on %d nodes pass; --all lists them\n", passed, len(nodes))
+	noun := "nodes"
+	if len(nodes) == 1 {
+		noun = "node"
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%d checks on %d %s pass; --all lists them\n", passed, len(nodes), noun)
 	return err
 }
 

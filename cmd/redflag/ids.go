@@ -20,6 +20,8 @@ const maxCompletions = 1000
 // object is a kind of object that arguments and flags name by its ID.
 type object struct {
 	plural string
+	// listing is the command that lists the objects, unless that is named like the plural.
+	listing string
 	// list returns the IDs of the objects, or at least of those that begin with typed.
 	list func(cmd *cobra.Command, c *api.Client, typed string) ([]string, error)
 	// prefix and length are those of IDs that the cluster generates. They are zero for names
@@ -34,15 +36,15 @@ var (
 	agentObject     = object{plural: "agents", list: agentIDs, short: true}
 	nodeObject      = object{plural: "nodes", list: unpaged("/v1/nodes", func(n api.Node) string { return n.ID }), short: true}
 	regionObject    = object{plural: "regions", list: unpaged("/v1/regions", func(r api.Region) string { return r.Name })}
-	operatorObject  = object{plural: "operators", list: unpaged("/v1/operators", func(o api.Operator) string { return o.ID })}
-	artifactObject  = object{plural: "artifacts", list: paged("/v1/artifacts", func(a api.Artifact) string { return a.Name })}
-	rolloutObject   = object{plural: "rollouts", list: paged("/v1/rollouts", func(r api.Rollout) string { return r.ID }), prefix: "r-", length: 28}
-	tokenObject     = object{plural: "tokens", list: paged("/v1/tokens", func(t api.Token) string { return t.ID }), prefix: "t-", length: 18}
+	operatorObject  = object{plural: "operators", listing: "operator list", list: unpaged("/v1/operators", func(o api.Operator) string { return o.ID })}
+	artifactObject  = object{plural: "artifacts", list: paged("/v1/artifacts", artifactName)}
+	rolloutObject   = object{plural: "rollouts", listing: "rollout list", list: paged("/v1/rollouts", func(r api.Rollout) string { return r.ID }), prefix: "r-", length: 28}
+	tokenObject     = object{plural: "tokens", listing: "token list", list: paged("/v1/tokens", func(t api.Token) string { return t.ID }), prefix: "t-", length: 18}
 	commandObject   = object{plural: "commands", list: paged("/v1/commands", func(c api.Command) string { return c.ID })}
 	selectorObject  = object{plural: "selectors", list: selectors}
 	artifactVersion = object{plural: "versions", list: versions}
 	settingObject   = object{plural: "settings", list: func(*cobra.Command, *api.Client, string) ([]string, error) {
-		return namesOf(api.SettingSpecs, func(s api.SettingSpec) string { return string(s.Key) }), nil
+		return settingNames(), nil
 	}}
 )
 
@@ -140,6 +142,9 @@ func wholeIDs(cmd *cobra.Command, args []string, objects []object) ([]string, er
 		whole, err := flagObjects[name].whole(cmd, f.Value.String())
 		if err != nil {
 			return nil, err
+		}
+		if o, ok := f.Value.(*once); ok {
+			clear(o.values) // the whole ID is no second value
 		}
 		if err := f.Value.Set(whole); err != nil {
 			return nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -73,7 +72,7 @@ func addedKey(cmd *cobra.Command, file, name string) (crypto.PublicKey, error) {
 		key, err := signing.NewKey(keysDir(cmd), name, newKeyOptions(cmd))
 		return key.Public, err
 	}
-	text, err := os.ReadFile(file)
+	text, err := readText(file)
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -62,7 +61,7 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 func delegatedKeys(cmd *cobra.Command, files, names []string) ([]crypto.PublicKey, error) {
 	var keys []crypto.PublicKey
 	for _, file := range files {
-		text, err := os.ReadFile(file)
+		text, err := readText(file)
 		if err != nil {
 			return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
 		}

@@ -107,6 +107,9 @@ func (p *logPrinter) run(q url.Values, limit int, follow bool) error {
 			}
 		}
 		if !follow {
+			if p.newest.IsZero() && !wantsJSON(p.cmd) {
+				fmt.Fprintln(p.cmd.ErrOrStderr(), "No lines match. Times are in UTC, and agents send their lines with their next poll.")
+			}
 			return nil
 		}
 		if !p.newest.IsZero() {

@@ -48,19 +48,21 @@ func run(ctx context.Context, args []string) error {
 	root := newRoot()
 	root.SetArgs(withListing(root, args))
 	cmd, err := root.ExecuteContextC(ctx)
-	if _, known := errors.AsType[usageError](err); err == nil || known {
-		return err
+	if err == nil {
+		return nil
 	}
 	if strings.HasPrefix(err.Error(), "unknown command") || strings.HasPrefix(err.Error(), "required flag") {
-		return usageError{fmt.Errorf("%w\n  next: %s --help", err, cmd.CommandPath())} // cobra has no type for these
+		err = usageError{err} // cobra has no type for these
 	}
-	return err
+	return withNextStep(cmd, err)
 }
 
 // usageError is a mistake on the command line.
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
+
+func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
 // silentError sets the exit code when the output already explains the failure.
 type silentError struct{ code int }

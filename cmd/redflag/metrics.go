@@ -31,7 +31,7 @@ func newMetricsUpdates() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "updates",
 		Short: "Show the results of commands, per hour or per five minutes",
-		Example: `  redflag metrics updates --from 168h
+		Example: `  redflag metrics updates --from 7d
   redflag metrics updates --from 2h --step 5m --by class --json`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

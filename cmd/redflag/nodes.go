@@ -79,7 +79,7 @@ revokes each. You can interrupt it and run it again: it continues where it stopp
 	}
 	f := cmd.Flags()
 	f.BoolVar(&stolen, "stolen", false, "remove the node even if it is running, and replace all keys that it had")
-	f.StringVar(&since, "since", "", "when the thief may have had the node first: a duration such as 48h, or a time in RFC 3339 (default now)")
+	f.StringVar(&since, "since", "", "when the thief may have had the node first: a duration such as 48h, or a time such as 2026-03-01 (default now)")
 	f.String("keys", defaultKeysDir(), "directory of the signing keys; a root key there signs the new online key")
 	addPassphraseFlags(cmd)
 	return cmd

@@ -90,8 +90,8 @@ func newOperatorCreate() *cobra.Command {
 
 --out writes a credential file for a person. Without it the command prints an API token for
 a program. The key is created by this command; the cluster only gets its public half.`,
-		Example: `  redflag operator create alice --role operator --scope region:eu-west --ttl 720h --out alice.json
-  redflag operator create prometheus --ttl 8784h`,
+		Example: `  redflag operator create alice --role operator --scope region:eu-west --ttl 30d --out alice.json
+  redflag operator create prometheus --ttl 1y`,
 		Args: exactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := api.CreateOperatorRequest{ID: args[0], Role: api.OperatorRole(role), TTL: api.Duration(ttl), Token: out == ""}

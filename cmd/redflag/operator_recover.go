@@ -29,7 +29,7 @@ keys must sign, the command writes a request: each holder of a root key runs it 
 The addresses and the CA of the cluster are read from the credential file, even if its key is
 no longer valid. Without such a file, pass --server and --ca.`,
 		Example: "  redflag operator recover rita --out rita.json\n  redflag operator recover --request rita.json.request",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    atMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (request != "") || (len(args) == 1 && out == "") {
 				return usageError{fmt.Errorf("pass NAME and --out for a new request, or only --request to sign one")}

@@ -27,7 +27,7 @@ ends when an admin has planned it.`,
 		Example: `  redflag operator renew
   redflag operator renew alice --out alice.json
   redflag operator renew prometheus`,
-		Args: cobra.MaximumNArgs(1),
+		Args: atMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := connect(cmd)
 			if err != nil {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -244,27 +243,11 @@ func newPatchesSets() *cobra.Command {
 			var rows [][]string
 			for _, s := range all {
 				for _, r := range s.Regions {
-					rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), r.Problem})
+					rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), orDash(r.Problem), orDash(s.By)})
 				}
 			}
 			return printTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
-				[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM"}, rows)
+				[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
 		},
 	})
-}
-
-// namePatchSet completes a rollout that names a patch set only by its version.
-func namePatchSet(cmd *cobra.Command, req *api.CreateRolloutRequest) error {
-	client, err := connect(cmd)
-	if err != nil {
-		return err
-	}
-	artifacts, err := api.List[api.Artifact](cmd.Context(), client, "/v1/artifacts", nil, 0)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(artifacts, func(a api.Artifact) bool { return a.Name == api.PatchesArtifact && a.Version == req.Artifact }) {
-		req.Artifact, req.Version = api.PatchesArtifact, req.Artifact
-	}
-	return nil
 }

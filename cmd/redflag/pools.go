@@ -68,7 +68,7 @@ func newPoolsRun() *cobra.Command {
 		Short: "Run a task on the agent that the policy chooses",
 		Example: `  redflag pools run collect_specs
   redflag pools run install app --version 1.4.0 --region eu-west`,
-		Args: asUsage(cobra.RangeArgs(1, 2)),
+		Args: arguments(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Kind = api.Kind(args[0])
 			if !req.Kind.Known() {

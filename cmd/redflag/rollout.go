@@ -51,7 +51,7 @@ func newRolloutCreate() *cobra.Command {
 		Use:   "create [ARTIFACT]",
 		Short: "Create a rollout: install a version, roll back, scan or run another kind of command",
 		Example: `  redflag rollout create app --version 1.4.0 --to all --watch
-  redflag rollout create app --version 1.4.0 --to region:eu-west --to label:role=kiosk
+  redflag rollout create app@1.4.0 --to region:eu-west --to label:role=kiosk
   redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 --max-failure-ratio 5 \
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
   redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --window "sat 02:00-05:00 Europe/Berlin"
@@ -81,13 +81,8 @@ func newRolloutCreate() *cobra.Command {
 			if req.ID == "" {
 				req.ID = "r-" + ulid.Make().String()
 			}
-			if req.Kind == api.KindInstall && req.Version == "" {
-				if err := namePatchSet(cmd, &req); err != nil {
-					return err
-				}
-			}
-			if req.Kind.NeedsVersion() && req.Version == "" {
-				return usageError{errors.New("missing --version\n  next: redflag artifacts lists the published versions; --rollback returns to the previous one")}
+			if err := completeVersion(cmd, &req); err != nil {
+				return err
 			}
 			if err := confirmReboot(cmd, req, to, yes); err != nil {
 				return err
@@ -129,7 +124,7 @@ func startRollout(cmd *cobra.Command, req api.CreateRolloutRequest, watch bool) 
 	ctx := api.WithCorrelation(cmd.Context(), "")
 	r, err := client.CreateRollout(ctx, req)
 	if err != nil {
-		return err
+		return explainUnpublished(cmd, req, err)
 	}
 	if !watch {
 		return printRollout(cmd, r)

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"redflag/api"
 )
@@ -18,7 +19,7 @@ const stagedFailures = 10
 
 // planFlags are the flags for the plan of a rollout.
 type planFlags struct {
-	set                            *pflag.FlagSet
+	cmd                            *cobra.Command
 	waves, windows, gates, retries []string
 	regions                        []string
 	success, failures              int
@@ -28,7 +29,7 @@ type planFlags struct {
 
 func (p *planFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	p.set = f
+	p.cmd = cmd
 	f.StringSliceVar(&p.waves, "wave", nil, "total number or share of agents released once this wave is open, such as 10 or 25%, or a label whose agents come first, such as label:ring=canary; may be repeated; the last wave has the rest")
 	f.StringSliceVar(&p.regions, "region-order", nil, "regions to update first, in this order; without --wave each region is a wave")
 	f.IntVar(&p.success, "success-threshold", 100, "percentage of a wave that must succeed before the next wave opens")
@@ -47,27 +48,28 @@ func (p *planFlags) plan() (api.Plan, error) {
 		RegionOrder: p.regions, SuccessPercent: p.success, MaxFailurePercent: p.failures, Dynamic: p.dynamic,
 		Timeout: api.Duration(p.timeout), Expiry: api.Duration(p.expiry),
 	}
-	if len(p.waves)+len(p.regions) > 0 && !p.set.Changed("max-failure-ratio") {
+	if len(p.waves)+len(p.regions) > 0 && !p.cmd.Flags().Changed("max-failure-ratio") {
 		plan.MaxFailurePercent = max(stagedFailures, 100-p.success)
 	}
 	if p.success < 1 {
 		return plan, api.Errorf(api.CodeInvalid, "--success-threshold %d is out of range", p.success).WithHint("use 1 to 100")
 	}
+	var err error
 	if len(p.waves) > 0 {
-		var err error
 		if plan.Waves, err = api.ParseWaves(strings.Join(p.waves, ",")); err != nil {
 			return plan, err
 		}
 	}
-	for _, s := range p.windows {
-		w, err := api.ParseWindow(s)
-		if err != nil {
-			return plan, err
+	for i := 1; i < len(plan.Waves); i++ {
+		if a, b := plan.Waves[i-1], plan.Waves[i]; (b.Agents > 0 && b.Agents <= a.Agents) || (b.Percent > 0 && b.Percent <= a.Percent) {
+			printWarning(p.cmd, fmt.Sprintf("--wave %s adds no agents after %s: each wave is a total, as in 10%%,20%%,50%%", b, a))
 		}
-		plan.Windows = append(plan.Windows, w)
+	}
+	if plan.Windows, err = windowsFlag(p.windows); err != nil {
+		return plan, err
 	}
 	for _, s := range p.gates {
-		if err := addGate(&plan.Gates, s); err != nil {
+		if err := p.addGate(&plan.Gates, s); err != nil {
 			return plan, err
 		}
 	}
@@ -77,25 +79,26 @@ func (p *planFlags) plan() (api.Plan, error) {
 	return plan, plan.Validate()
 }
 
-func addGate(g *api.Gates, s string) error {
-	name, value, _ := strings.Cut(s, "=")
+func (p *planFlags) addGate(g *api.Gates, s string) error {
+	name, value, _ := strings.Cut(strings.TrimSpace(s), "=")
 	var err error
 	switch name {
 	case "power":
-		g.Power = true
+		g.Power, err = api.ParseBool(cmp.Or(value, "true"))
 	case "lock":
-		g.PackageLock = true
+		g.PackageLock, err = api.ParseBool(cmp.Or(value, "true"))
 	case "unmetered":
-		g.Unmetered = true
+		g.Unmetered, err = api.ParseBool(cmp.Or(value, "true"))
 	case "disk":
 		var b api.Bytes
 		b, err = api.ParseBytes(value)
 		g.DiskFree = int64(b)
+		printWarning(p.cmd, api.BareSizeWarning("--gate disk", value))
 	case "load":
-		g.LoadPercent, err = strconv.Atoi(value)
+		g.LoadPercent, err = api.ParsePercent(value)
 	case "battery":
 		g.Power = true
-		g.Battery, err = strconv.Atoi(value)
+		g.Battery, err = api.ParsePercent(value)
 	default:
 		err = fmt.Errorf("unknown gate")
 	}
@@ -118,7 +121,7 @@ func (p *planFlags) addRetries(plan *api.Plan) error {
 	}
 	plan.Retries = api.DefaultRetries()
 	for _, s := range p.retries {
-		class, rule, _ := strings.Cut(s, "=")
+		class, rule, _ := strings.Cut(strings.TrimSpace(s), "=")
 		parts := strings.Split(rule, ":")
 		tries, err := strconv.Atoi(parts[0])
 		r := api.RetryRule{Tries: tries, Base: api.Duration(time.Minute), Limit: api.Duration(30 * time.Minute)}
@@ -131,6 +134,9 @@ func (p *planFlags) addRetries(plan *api.Plan) error {
 		}
 		if err != nil || len(parts) > 3 {
 			return api.Errorf(api.CodeInvalid, "invalid retry rule %q", s).WithHint("use network=4 or network=4:1m:30m")
+		}
+		if !slices.Contains(api.ErrorClasses, api.ErrorClass(class)) { // newer agents may know it
+			printWarning(p.cmd, fmt.Sprintf("--retry: the error class %q is not one of %v", class, api.ErrorClasses))
 		}
 		r.Limit = max(r.Limit, r.Base)
 		plan.Retries[api.ErrorClass(class)] = r

@@ -1,16 +1,11 @@
 package main
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
-	"os"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v4"
 )
 
 const rootLong = `RedFlag distributes signed updates to machines in many regions.
@@ -45,9 +40,7 @@ func newRoot() *cobra.Command {
 	}
 	root.SetVersionTemplate(versionLine())
 	root.PersistentFlags().String("config", "", "YAML file with values for flags that are not set")
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usageError{fmt.Errorf("%w\n  next: %s --help", err, cmd.CommandPath())}
-	})
+	root.SetFlagErrorFunc(flagError)
 	root.AddGroup(
 		&cobra.Group{ID: "run", Title: "Run nodes and agents:"},
 		&cobra.Group{ID: "operate", Title: "Operate the cluster:"},
@@ -68,7 +61,7 @@ func newRoot() *cobra.Command {
 	}
 	nameArguments(root)
 	noteRepeated(root)
-	readDurations(root)
+	readValues(root)
 	root.AddCommand(newValuesHelp(), newManualCommand())
 	return root
 }
@@ -82,12 +75,7 @@ func refuseUnknown(c *cobra.Command) {
 	if !c.HasSubCommands() || c.Runnable() {
 		return
 	}
-	c.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return usageError{fmt.Errorf("unknown command %q for %q\n  next: %s --help", args[0], cmd.CommandPath(), cmd.CommandPath())}
-		}
-		return nil
-	}
+	c.Args = exactArgs()
 	c.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	c.Annotations = map[string]string{isGroup: ""}
 }
@@ -122,112 +110,32 @@ func withListing(root *cobra.Command, args []string) []string {
 // isGroup marks a command that only groups subcommands.
 const isGroup = "group"
 
-// layer sets the flags that are not on the command line, from the environment or
-// else from the --config file.
-func layer(cmd *cobra.Command) error {
-	if _, group := cmd.Annotations[isGroup]; group { // prints its help only
-		return nil
-	}
-	file, err := readConfigFile(cmd.Flags())
-	if err != nil {
-		return usageError{err}
-	}
-	var errs []error
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		values, inFile := file[f.Name]
-		delete(file, f.Name)
-		if f.Changed || f.Name == "help" {
-			return
-		}
-		source := "--config file"
-		if env, ok := os.LookupEnv(envName(f.Name)); ok {
-			values, inFile, source = []string{env}, true, envName(f.Name)
-		}
-		if !inFile {
-			return
-		}
-		for _, v := range values {
-			if err := cmd.Flags().Set(f.Name, v); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %s: %w", source, f.Name, err))
-			}
-		}
-	})
-	for name := range file {
-		errs = append(errs, fmt.Errorf("--config file: %q is not a flag of %s", name, cmd.CommandPath()))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return usageError{err}
-	}
-	return nil
-}
-
-func envName(flag string) string {
-	return "REDFLAG_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
-// readConfigFile returns the values of a YAML mapping by flag name. Lists and
-// mappings become repeated values ("key=value" for a mapping).
-func readConfigFile(flags *pflag.FlagSet) (map[string][]string, error) {
-	path, _ := flags.GetString("config")
-	if path == "" {
-		path = os.Getenv("REDFLAG_CONFIG")
-	}
-	if path == "" {
-		return map[string][]string{}, nil
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read config: %w", err)
-	}
-	var raw map[string]any
-	if len(bytes.TrimSpace(b)) > 0 {
-		if err := yaml.Unmarshal(b, &raw); err != nil {
-			return nil, fmt.Errorf("read config %s: %w", path, err)
-		}
-	}
-	out := make(map[string][]string, len(raw))
-	for k, v := range raw {
-		switch v := v.(type) {
-		case []any:
-			for _, e := range v {
-				out[k] = append(out[k], fmt.Sprint(e))
-			}
-		case map[string]any:
-			for name, e := range v {
-				out[k] = append(out[k], fmt.Sprintf("%s=%v", name, e))
-			}
-		default:
-			out[k] = []string{fmt.Sprint(v)}
-		}
-	}
-	return out, nil
-}
-
-// asUsage turns an error of check into a usage error with a hint.
-func asUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
+// arguments requires a number of arguments in a range.
+func arguments(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if err := check(cmd, args); err != nil {
-			return usageError{fmt.Errorf("%w\n  next: %s --help", err, cmd.CommandPath())}
+		switch {
+		case len(args) < least:
+			return usagef("missing argument\n  next: %s; see --help", cmd.UseLine())
+		case len(args) <= most:
+			return nil
+		case cmd.HasAvailableSubCommands():
+			return unknownCommand(cmd, args[0])
 		}
-		return nil
+		return usagef("unexpected argument %.40q\n  next: %s; quote values with spaces, and see --help", args[most], cmd.UseLine())
 	}
 }
 
 var (
-	atMostOneArg  = asUsage(cobra.MaximumNArgs(1))
-	atLeastOneArg = asUsage(cobra.MinimumNArgs(1))
+	atMostOneArg  = arguments(0, 1)
+	atLeastOneArg = arguments(1, math.MaxInt)
 )
 
-// exactArgs requires one argument for each name. Its error lists the names.
+// exactArgs requires one argument for each name.
 func exactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == len(names) {
-			return nil
+		if len(args) < len(names) {
+			return usagef("missing argument: %s\n  next: %s; see --help", strings.Join(names[len(args):], " "), cmd.UseLine())
 		}
-		want := "no argument"
-		if len(names) > 0 {
-			want = strings.Join(names, " ")
-		}
-		return usageError{fmt.Errorf("%s takes %s, got %d arguments\n  next: %s --help", cmd.CommandPath(), want, len(args), cmd.CommandPath())}
+		return arguments(0, len(names))(cmd, args)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -125,8 +126,8 @@ func newSettingsSet() *cobra.Command {
 			change := api.SettingsChange{Values: map[api.SettingKey]string{}, For: api.Duration(lasts)}
 			for _, a := range args {
 				k, v, ok := strings.Cut(a, "=")
-				if !ok || v == "" {
-					return usageError{fmt.Errorf("%q: use KEY=VALUE", a)}
+				if k = strings.TrimSpace(k); !ok || v == "" {
+					return usagef("%q: use KEY=VALUE\n  next: quote a value with spaces, as in agent.upload_limit=\"1 MB/s\"; redflag settings unset removes a value", a)
 				}
 				spec, _ := api.Spec(api.SettingKey(k))
 				change.Values[api.SettingKey(k)] = spec.Portable(v)
@@ -172,7 +173,7 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 	path := "/v1/settings?" + memberQuery(on.agent, on.node).Encode() // the response has the effective values
 	var view api.SettingsView
 	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, path, change, &view); err != nil {
-		return err
+		return explainUnknownSetting(change, err)
 	}
 	if layer.Kind != api.LayerCluster && layer.Kind != "" && !wantsJSON(cmd) {
 		own := []api.SettingValue{}
@@ -192,6 +193,22 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 	return printSettings(cmd, view)
 }
 
+// explainUnknownSetting suggests a setting if the node has refused a name. The node decides, because
+// it may be newer than this program.
+func explainUnknownSetting(change api.SettingsChange, err error) error {
+	e, ok := errors.AsType[*api.Error](err)
+	for key := range change.Values {
+		if _, known := api.Spec(key); ok && !known && strings.Contains(e.Message, strconv.Quote(string(key))) {
+			return &api.Error{Code: e.Code, Message: e.Message + didYouMean(string(key), "", settingNames()), Hint: e.Hint}
+		}
+	}
+	return err
+}
+
+func settingNames() []string {
+	return namesOf(api.SettingSpecs, func(s api.SettingSpec) string { return string(s.Key) })
+}
+
 func printSettings(cmd *cobra.Command, view api.SettingsView) error {
 	if wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), view)
@@ -202,7 +219,7 @@ func printSettings(cmd *cobra.Command, view api.SettingsView) error {
 		if _, set := view.Values[s.Key]; set {
 			mark = "*"
 		}
-		rows = append(rows, []string{string(s.Key), view.Get(s.Key) + mark, s.Default, s.Description})
+		rows = append(rows, []string{string(s.Key), settingText(s.Key, view.Get(s.Key)) + mark, settingText(s.Key, s.Default), s.Description})
 	}
 	return printTable(cmd.OutOrStdout(), "No settings.", []string{"SETTING", "VALUE", "DEFAULT", "AFFECTS"}, rows)
 }
@@ -221,5 +238,5 @@ func layerRow(v api.SettingValue) []string {
 	if !v.Expires.IsZero() {
 		until = stamp(v.Expires)
 	}
-	return []string{v.Layer.String(), string(v.Key), v.Value, orDash(v.By), ago(v.At), until}
+	return []string{v.Layer.String(), string(v.Key), settingText(v.Key, v.Value), orDash(v.By), ago(v.At), until}
 }

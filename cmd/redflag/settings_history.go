@@ -55,7 +55,7 @@ func printExplained(cmd *cobra.Command, all []api.SettingExplained) error {
 	for _, e := range all {
 		def := e.Value
 		if spec, ok := api.Spec(e.Key); ok {
-			def = spec.Default
+			def = settingText(e.Key, spec.Default)
 		}
 		for i, v := range slices.Backward(e.Layers) {
 			mark := "overridden"

@@ -185,9 +185,9 @@ func rateText(r api.SwarmRate) string {
 		return rateOf(r.Now)
 	}
 	if r.Now <= 0 {
-		return "0 % of " + r.Cap.String()
+		return "0 % of " + rateOf(r.Cap)
 	}
-	return fmt.Sprintf("%s, %s of %s", rateOf(r.Now), percent(int64(r.Now), int64(r.Cap)), r.Cap)
+	return fmt.Sprintf("%s, %s of %s", rateOf(r.Now), percent(int64(r.Now), int64(r.Cap)), rateOf(r.Cap))
 }
 
 // maxTransfers is the number of transfers to list.

@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/publish"
 	"redflag/trust/enrol"
+	"redflag/trust/pki"
 )
 
 func newTokenCommand() *cobra.Command {
@@ -31,6 +32,9 @@ func newTokenCommand() *cobra.Command {
 			client, err := connect(cmd)
 			if err != nil {
 				return err
+			}
+			if token, err := pki.ParseRegistrationToken(args[0]); err == nil {
+				args[0] = token.ID // the secret must not get into a URL, which is logged
 			}
 			if err := client.Do(cmd.Context(), http.MethodDelete, "/v1/tokens/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err

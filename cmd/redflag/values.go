@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,30 +21,42 @@ func newValuesHelp() *cobra.Command {
 
   rate      8mbit, 8Mbps, "1 MB/s", 512KiB/s, unlimited
   size      512MiB, 2GiB (powers of 1024), 2GB (powers of 1000)
-  duration  90s, 1h30m, 1d, 2w, "3 days"
+  duration  90s, 1h30m, 1d, 2w, "3 days", "6 months" (of 30 days), 1y (365 days)
   time      2026-03-01, "2026-03-01 12:00", 2026-03-01T12:00:00+01:00,
-            today, yesterday, or a duration before now: 3d, "2h ago"
+            today, 08:00, "yesterday 22:00", or a duration before now: 3d, "2h ago"
   window    22:00-06:00 (daily), "saturday 02:00-05:00", "weekends 00:00-24:00",
             "mon-fri 22:00-04:00 Europe/Berlin"
   selector  all, region:eu-west, agent:kiosk-17, label:site=berlin or site=berlin;
             site=berlin,paris is either site, and site=berlin,role=till needs both labels
+  switch    true, yes, on; false, no, off
+  percent   95, 95%
 
 Times and windows without a zone are in UTC, and listings print UTC.
 A value with two readings, such as 8M, is refused, and the error names both.`,
 	}
 }
 
-// durationFlag is a flag of type duration that takes all forms of api.ParseDuration.
-type durationFlag struct{ pflag.Value }
+// typedFlag is a flag that takes the forms which people type. parse converts them to the form
+// that pflag reads.
+type typedFlag[T any] struct {
+	pflag.Value
+	parse func(string) (T, error)
+}
 
 // Set implements pflag.Value.
-func (f durationFlag) Set(text string) error {
-	d, err := api.ParseDuration(text)
+func (f typedFlag[T]) Set(text string) error {
+	v, err := f.parse(text)
 	if err != nil {
 		return err
 	}
-	return f.Value.Set(d.String())
+	return f.Value.Set(fmt.Sprint(v))
 }
+
+// boolFlag is a typedFlag for which --help shows no default of false, and the shell completes no value.
+type boolFlag struct{ typedFlag[bool] }
+
+// IsBoolFlag is the method by which pflag knows a switch.
+func (boolFlag) IsBoolFlag() bool { return true }
 
 // eachFlag calls visit for the flags of c and of all commands below it.
 func eachFlag(c *cobra.Command, visit func(*pflag.Flag)) {
@@ -53,13 +67,55 @@ func eachFlag(c *cobra.Command, visit func(*pflag.Flag)) {
 	}
 }
 
-// readDurations makes all flags of type duration below c a durationFlag.
-func readDurations(c *cobra.Command) {
+// readValues makes all durations, switches and numbers below c a typedFlag.
+func readValues(c *cobra.Command) {
 	eachFlag(c, func(f *pflag.Flag) {
-		if f.Value.Type() == "duration" {
-			f.Value = durationFlag{f.Value}
+		switch kind := f.Value.Type(); {
+		case kind == "duration":
+			f.Value = typedFlag[time.Duration]{f.Value, api.ParseDuration}
+		case kind == "bool":
+			f.Value = boolFlag{typedFlag[bool]{f.Value, api.ParseBool}}
+		case kind != "int":
+		case f.Name == "success-threshold" || f.Name == "max-failure-ratio":
+			f.Value = typedFlag[int]{f.Value, api.ParsePercent}
+		case strings.HasSuffix(f.Name, "days"):
+			f.Value = typedFlag[int64]{f.Value, parseDays}
+		default:
+			f.Value = typedFlag[int64]{f.Value, parseNumber}
 		}
 	})
+}
+
+// parseNumber reads a whole number. A leading zero does not make it octal.
+func parseNumber(text string) (int64, error) {
+	for _, base := range []int{10, 0} {
+		if n, err := strconv.ParseInt(strings.TrimSpace(text), base, 64); err == nil {
+			return n, nil
+		}
+	}
+	return 0, fmt.Errorf("%.40q is not a whole number: write digits only", text)
+}
+
+// parseDays reads a number of days, or a duration of whole days.
+func parseDays(text string) (int64, error) {
+	if d, err := api.ParseDuration(text); err == nil && d%day == 0 {
+		return int64(d / day), nil
+	}
+	return parseNumber(text)
+}
+
+// windowsFlag reads the values of --window. Each can have several windows, like the setting.
+func windowsFlag(values []string) (windows []api.Window, err error) {
+	for _, value := range values {
+		for text := range strings.SplitSeq(value, ";") {
+			w, err := api.ParseWindow(text)
+			if err != nil {
+				return nil, err
+			}
+			windows = append(windows, w)
+		}
+	}
+	return windows, nil
 }
 
 // moment converts a time, or a duration before now, to the format of the API.

@@ -1,0 +1,32 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestMistakesSayWhatToDo(t *testing.T) {
+	for args, want := range map[string]string{
+		"rollout craete app --to all":               "did you mean create?",
+		"rollout app --to all":                      "use abort, create,",
+		"agents shwo kiosk-17":                      "did you mean show?",
+		"token delete t-1":                          "did you mean revoke?",
+		"agent list":                                "redflag agents",
+		"nodes list":                                "also works without a command",
+		"agents --region eu":                        "did you mean --select?",
+		"agents -json":                              "did you mean --json?",
+		"agents --limit ten":                        "write digits only",
+		"artifacts show app":                        "missing argument: VERSION",
+		"rollout create app --window sat 2:00-5:00": "quote values with spaces",
+		"settings set debug=":                       "settings unset",
+		"settings explain debug":                    "settings explain --help",
+		"operator renew a b":                        `unexpected argument "b"`,
+	} {
+		err := run(t.Context(), strings.Fields(args))
+		require.ErrorContains(t, err, want, args)
+		require.Equal(t, exitUsage, exitCode(err), args)
+		require.Equal(t, 1, strings.Count(err.Error(), "next:"), args)
+	}
+}
