@@ -20,7 +20,7 @@ func withNextStep(cmd *cobra.Command, err error) error {
 	switch objects := argumentsOf[pathOf(cmd)]; {
 	case code != exitUsage && code != exitNotFound && code != exitConflict:
 		return err
-	case code != exitUsage && len(objects) > 0:
+	case code != exitUsage && len(objects) > 0 && cmd.Name() != "create": // whose argument is not the new object
 		next = fmt.Sprintf("list the %s: redflag %s", objects[0].plural, cmp.Or(objects[0].listing, objects[0].plural))
 	}
 	e, ok := errors.AsType[*api.Error](err)

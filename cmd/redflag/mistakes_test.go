@@ -5,7 +5,17 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/api"
 )
+
+func TestConflictsPointToTheirObject(t *testing.T) {
+	for verb, want := range map[string]string{"pause": "rollout list", "create": "create --help"} {
+		cmd, _, err := newRoot().Find([]string{"rollout", verb})
+		require.NoError(t, err)
+		require.ErrorContains(t, withNextStep(cmd, api.Errorf(api.CodeConflict, "conflict")), want)
+	}
+}
 
 func TestMistakesSayWhatToDo(t *testing.T) {
 	for args, want := range map[string]string{
