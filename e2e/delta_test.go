@@ -96,7 +96,11 @@ func TestDelta(t *testing.T) {
 	require.Equal(t, string(program(2)), m.installed("a1"))
 	require.Contains(t, m.run("artifacts", "show", "app", "2.0"), "delta")
 
-	// Somebody changes what is installed: no delta can start from there.
+	// Somebody changes what is installed: no delta can start from there. With an assignment the
+	// agent might repair that first.
+	var made []rollout
+	m.runJSON(&made, "rollout", "list")
+	m.run("desired", "remove", made[0].ID)
 	require.NoError(t, os.WriteFile(filepath.Join(m.path("a1", "artifacts", "app", "versions", "2.0"), "app.bin"), program(9), 0o600))
 	put(3)
 	third, x := m.update("app", "3.0", file)

@@ -109,6 +109,13 @@ func run(tb testing.TB, cfg Config) *running {
 	return r
 }
 
+// awaitServing waits until the public health is good. That is the result of the last round of
+// checks, which may have run while the node was starting.
+func (r *running) awaitServing() {
+	r.t.Helper()
+	require.True(r.t, eventually(func() bool { return r.operator.Do(r.t.Context(), http.MethodGet, "/v1/health", nil, nil) == nil }))
+}
+
 func registrationToken(resp api.CreateTokenResponse) string {
 	return pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority}.Encode()
 }
@@ -240,6 +247,7 @@ func TestMeshRefusesStrangersAndRoles(t *testing.T) {
 	r := start(t)
 	ctx := t.Context()
 	stranger := r.stranger()
+	r.awaitServing()
 	require.NoError(t, stranger.Do(ctx, http.MethodGet, "/v1/health", nil, nil))
 	for _, path := range []string{"/v1/agents/a1/poll", "/v1/mesh/propose", "/v1/mesh/presence"} {
 		require.Equal(t, api.CodeUnauthenticated, api.CodeOf(stranger.Do(ctx, http.MethodPost, path, nil, nil)), path)
@@ -347,6 +355,7 @@ func TestHealthTellsOperatorsMore(t *testing.T) {
 	require.Equal(t, 1, all[0].Voters)
 	require.Positive(t, all[0].DiskTotal)
 
+	r.awaitServing()
 	resp, err := http.Get(r.operator.Servers[0] + "/v1/health")
 	require.NoError(t, err)
 	defer resp.Body.Close()
