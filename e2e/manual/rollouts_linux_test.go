@@ -51,9 +51,9 @@ func rollsOutAndBack(you, kiosk *machine) {
 for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --watch; done
 redflag artifacts show app 1.4.0`)
 	p := you.open("rollouts.md")
-	p.through("--window", you) // which may be closed now
+	tonight := rolloutIn(p.with("mon-fri", closedDay()).through("--window", you))
 	now := rolloutIn(you.run("redflag rollout create app --version 1.4.0 --to all --watch"))
-	p.with("r-01K9", now).through("rollout rollback", you)
+	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "redflag rollout abort "+tonight)
 	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"
 	require.Equal(you.t, "1.3.0", kiosk.run(installed))
 	you.awaitRollout(p.rest(you))

@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -14,6 +15,9 @@ import (
 
 // maxNamed is the number of agents that a rollback names of those that still have the version.
 const maxNamed = 100
+
+// maxWarnings is the number of other rollouts of which a rollback warns.
+const maxWarnings = 10
 
 // RollBack creates a rollout that restores the version before on all agents that have the one of
 // this rollout, whichever command brought it. It first aborts the rollout if that has not finished.
@@ -60,7 +64,18 @@ func (ro *Rollouts) RollBack(r *http.Request) (any, error) {
 		return nil, err
 	}
 	ro.addRemaining(r.Context(), &created)
-	return created, nil
+	return web.Warned{Value: created, Warnings: ro.stillInstalling(of)}, nil
+}
+
+// stillInstalling warns of other rollouts of a version that is rolled back, such as one that waits
+// for the night. They are not aborted: they may be for other agents, or belong to another operator.
+func (ro *Rollouts) stillInstalling(of api.Rollout) (warnings []string) {
+	for _, r := range ro.replica.State().Rollouts() {
+		if r.Kind == of.Kind && r.Artifact == of.Artifact && r.Version == of.Version && !r.State.Ended() && len(warnings) < maxWarnings {
+			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout abort %s", r.Artifact, r.Version, r.ID))
+		}
+	}
+	return warnings
 }
 
 // addRemaining adds which agents still have the version that a rollback undoes, as they have
