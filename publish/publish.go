@@ -276,7 +276,7 @@ func (p *Publisher) signed(current []byte, ts []trust.Target) ([]byte, error) {
 	targets, err := p.Keys.AddTargets(p.role(), current, ts, time.Now())
 	if errors.Is(err, signing.ErrTargetExists) {
 		return nil, api.Errorf(api.CodeConflict, "%s %s is already published with different content", ts[0].Custom.Name, ts[0].Custom.Version).
-			WithHint("use a new version; to publish the same file again, use the same --zstd level")
+			WithHint("use a new version; to publish the same file again, use the same file name and flags, such as --zstd")
 	}
 	return targets, err
 }

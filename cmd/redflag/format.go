@@ -90,3 +90,11 @@ func settingText(key api.SettingKey, value string) string {
 	}
 	return value
 }
+
+// counted renders a number of things: "1 node" or "3 nodes".
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

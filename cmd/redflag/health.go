@@ -75,11 +75,7 @@ func showHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 			return err
 		}
 	}
-	noun := "nodes"
-	if len(nodes) == 1 {
-		noun = "node"
-	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%d checks on %d %s pass; --all lists them\n", passed, len(nodes), noun)
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%d checks on %s pass; --all lists them\n", passed, counted(len(nodes), "node"))
 	return err
 }
 

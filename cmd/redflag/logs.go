@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -182,7 +183,9 @@ func (p *logPrinter) print(l api.LogLine) error {
 // printLine renders "time level source component: message key=value…".
 func printLine(out io.Writer, l api.LogLine) error {
 	var fields map[string]any
-	if json.Unmarshal(l.Line, &fields) != nil {
+	decoder := json.NewDecoder(bytes.NewReader(l.Line))
+	decoder.UseNumber() // or a size would read 1.035903e+06
+	if decoder.Decode(&fields) != nil {
 		fields = map[string]any{"@message": string(l.Line)}
 	}
 	take := func(key string) string {

@@ -201,7 +201,12 @@ func changeOrigins(cmd *cobra.Command, client *api.Client, region string, allow,
 		Layer: layer, IfVersion: view.Version,
 		Values: map[api.SettingKey]string{api.SettingMirrorOrigins: strings.Join(entries, ",")},
 	}
-	return client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, "/v1/settings", change, nil)
+	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, "/v1/settings", change, nil); err != nil {
+		return err
+	}
+	// The listing has only the hosts that scans have found.
+	fmt.Fprintln(cmd.ErrOrStderr(), "nodes may fetch from:", orDash(plain(strings.Join(entries, ", "))))
+	return nil
 }
 
 func newMirrorFetch() *cobra.Command {

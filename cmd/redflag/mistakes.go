@@ -111,3 +111,11 @@ func printWarning(cmd *cobra.Command, text string) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+plain(text))
 	}
 }
+
+// warn is printWarning with a next step, which may be empty.
+func warn(cmd *cobra.Command, text, next string) {
+	printWarning(cmd, text)
+	if next != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "  next: "+plain(next))
+	}
+}

@@ -141,7 +141,7 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), published)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "approved %s: %d packages\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%%\n", version, len(draft.Set.Packages), version)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "approved %s: %s\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%%\n", version, counted(len(draft.Set.Packages), "package"), version)
 	return err
 }
 

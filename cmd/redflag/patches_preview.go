@@ -89,7 +89,7 @@ func (p *preview) printPackages(out io.Writer) error {
 	if err := printTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d packages for up to %d of %d machines; %d other updates are left out\n", len(rows), machines, p.Agents, p.Left)
+	fmt.Fprintf(out, "%s for up to %d of %s; %s left out\n", counted(len(rows), "package"), machines, counted(p.Agents, "machine"), counted(p.Left, "other update"))
 	for _, r := range slices.Sorted(maps.Keys(regions)) {
 		fmt.Fprintf(out, "region %s fetches at most %s\n", r, api.Bytes(regions[r]))
 	}
@@ -155,12 +155,7 @@ func (p *preview) planLines(r *api.PatchResult) []string {
 	return append(lines, removedLines("would remove unused ", r.Unused)...)
 }
 
-func machines(n int) string {
-	if n == 1 {
-		return "1 machine"
-	}
-	return strconv.Itoa(n) + " machines"
-}
+func machines(n int) string { return counted(n, "machine") }
 
 // someOf names the first entries of a list.
 func someOf(agents []string) string {

@@ -15,14 +15,6 @@ import (
 	"redflag/trust/signing"
 )
 
-// warn prints what an operator should know although the command goes on.
-func warn(cmd *cobra.Command, message, next string) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "redflag: %s\n", plain(message))
-	if next != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "  next: %s\n", plain(next))
-	}
-}
-
 func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()

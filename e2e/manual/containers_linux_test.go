@@ -28,14 +28,14 @@ func runsContainers(r *reader) {
 	you.fetch(".", repository+"/examples")
 
 	p := r.open("images.md")
-	p.before("sudo", you)
+	require.Contains(r.t, p.through("--allow", you), "nodes may fetch from: docker.io")
 	you.run("redflag mirror origins --allow " + registry.ip) // it is in our own network
 	p.before("prefetch", kiosk)
 	kiosk.run("podman pull --quiet ghcr.io/example/shop:2.1")
-	you.await("redflag logs --agent kiosk-17 --grep content", "from=eu1")
+	you.await("redflag logs --agent kiosk-17 --grep content", `bytes=\d{6,} .*from=eu1`)
 	you.run("redflag rollout create --kind scan --to all")
 	you.await("redflag images ghcr.io/example/shop", "sha256")
-	p.through("prefetch", you)
+	p.with("daily", closedDay()).through("prefetch", you)
 	kiosk.run("podman login --authfile /etc/redflag/docker/config.json --username kiosk --password example ghcr.io")
 	p.rest(kiosk)
 

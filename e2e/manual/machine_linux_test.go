@@ -135,7 +135,7 @@ func (m *machine) fetch(folder string, files ...string) {
 // Readers copy these from the output of a command.
 var (
 	tokenIn       = regexp.MustCompile(`rf1\.[\w.-]+`).FindString
-	rolloutIn     = regexp.MustCompile(`\br-[0-9A-Z]+`).FindString
+	rolloutIn     = regexp.MustCompile(`(?m)^r-[0-9A-Z]+`).FindString
 	correlationIn = regexp.MustCompile(`\b[0-9a-f]{32}\b`).FindString
 	packageLineIn = regexp.MustCompile(`REDFLAG_TOKEN=\S+ redflag .*`).FindString
 	curlLineIn    = regexp.MustCompile(`REDFLAG_TOKEN=.*curl.*`).FindString

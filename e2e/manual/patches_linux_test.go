@@ -19,10 +19,11 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 	version := func(name string) string { return kiosk.run("dpkg-query --show --showformat='${Version}' " + name) }
 
 	release("openssl=3.0.17-1 libssl3=3.0.17-1")
+	kiosk.run("find /var/lib/apt -exec touch --date '30 days ago' {} +")
 	p := r.open("migrating.md")
 	kiosk.run(packageLineIn(p.through("token create", you)) + " --system")
 	you.awaitAgent("kiosk-17")
-	require.Contains(r.t, p.rest(you), "3.0.17-1")
+	require.Regexp(r.t, `(?s)3.0.17-1.*warning: .* old package lists`, p.rest(you))
 	r.open("automatic-updates.md").rest(you)
 	kiosk.run(`apt-config dump APT::Periodic | grep 'Unattended-Upgrade "0"'`)
 
@@ -43,7 +44,7 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 	require.Equal(r.t, "3.0.22-1", version("libssl3"))
 
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
-	p = r.open("patching.md")
+	p = r.open("patching.md").with(`"sat`, `"`+closedDay()).with("mon-fri", closedDay())
 	p.with("ID", rolloutIn(p.through("ring=canary --watch", you)))
 	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
 	you.awaitRollout(p.rest(you))
