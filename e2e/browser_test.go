@@ -69,7 +69,9 @@ func newBrowser(m *mesh, chromium, base string) *browser {
 	axe, err := os.ReadFile(filepath.Join(dashboardDir, "node_modules", "axe-core", "axe.min.js"))
 	require.NoError(t, err, "run make dashboard")
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(chromium), chromedp.NoSandbox, chromedp.WindowSize(1440, 900),
+		chromedp.ExecPath(chromium), chromedp.NoSandbox, chromedp.WindowSize(desktop, 900),
+		// An emulated GPU and animations only cost time.
+		chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-software-rasterizer", true), chromedp.Flag("force-prefers-reduced-motion", true),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("force-color-profile", "srgb"),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
@@ -166,7 +168,7 @@ func call[P, R any](b *browser, cmd cdp.Command[P, R], params P) {
 }
 
 func (b *browser) eval(js string) string {
-	ctx, cancel := context.WithTimeout(b.ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(b.ctx, patience/4)
 	defer cancel()
 	out, err := chromedp.Run(ctx, chromedp.Evaluate[string]("String("+js+")"))
 	if err != nil {
@@ -305,7 +307,7 @@ func (b *browser) key(key, code string) {
 }
 
 // accessible fails on what axe finds to be serious. It is for settled pages.
-func (b *browser) accessible(name string) {
+func (b *browser) accessible(name, options string) {
 	b.t.Helper()
 	type violation struct {
 		ID     string   `json:"id"`
@@ -320,7 +322,7 @@ func (b *browser) accessible(name string) {
 		require.NoError(b.t, err, "axe loads")
 	}
 	found, err := chromedp.Run(ctx, chromedp.Evaluate[[]violation](
-		`axe.run(document, {resultTypes: ['violations']}).then(r => r.violations.map(v => ({id: v.id, impact: v.impact, help: v.help, html: v.nodes.slice(0, 3).map(n => n.html)})))`,
+		`axe.run(document, {resultTypes: ['violations'], `+options+`}).then(r => r.violations.map(v => ({id: v.id, impact: v.impact, help: v.help, html: v.nodes.slice(0, 3).map(n => n.html)})))`,
 		chromedp.EvalAwaitPromise))
 	require.NoError(b.t, err, "axe runs on %s", name)
 	for _, v := range found {
@@ -330,31 +332,59 @@ func (b *browser) accessible(name string) {
 	}
 }
 
-// shoot draws a settled page light and dark, narrow and wide, and lets axe look at both schemes.
+// shoot checks a settled page: it fits a phone, and axe accepts it in both schemes.
 // It takes pictures if the environment says so.
 func (b *browser) shoot(name string) {
 	b.t.Helper()
 	b.settled()
 	b.offers()
-	for _, scheme := range []string{"light", "dark"} {
-		call(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
-			{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
-		}})
-		b.until("the scheme is "+scheme, `document.documentElement.dataset.mantineColorScheme === "`+scheme+`"`)
-		for _, width := range []int64{390, 1440} {
-			call(b, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{
-				Width: width, Height: 900, DeviceScaleFactor: 1, Mobile: width < 500,
-			})
-			if os.Getenv(dashboardTest) == "pictures" {
-				b.shot(fmt.Sprintf("%s-%s-%d", name, scheme, width))
-			} else {
-				b.drawn()
-			}
-		}
-		b.accessible(name + " " + scheme)
+	b.resize(phone)
+	b.eval(`[...document.querySelectorAll("details.rf-card")].slice(0, 5).forEach(d => d.open = true)`)
+	b.fits(name)
+	b.picture(name, "light", phone)
+	b.scheme("dark")
+	b.picture(name, "dark", phone)
+	b.resize(desktop)
+	b.picture(name, "dark", desktop)
+	b.accessible(name+" dark", `runOnly: ["color-contrast", "link-in-text-block"]`) // only colours differ
+	b.scheme("light")
+	b.picture(name, "light", desktop)
+	b.accessible(name+" light", "")
+}
+
+// The widths of the screens, in pixels.
+const phone, desktop = 390, 1440
+
+func (b *browser) resize(width int64) {
+	b.t.Helper()
+	call(b, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{
+		Width: width, Height: 900, DeviceScaleFactor: 1, Mobile: width == phone,
+	})
+	b.drawn()
+}
+
+func (b *browser) scheme(name string) {
+	b.t.Helper()
+	call(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+		{Name: "prefers-color-scheme", Value: name},
+	}})
+	b.until("the scheme is "+name, `document.documentElement.dataset.mantineColorScheme === "`+name+`"`)
+}
+
+// fits fails if the page, a table or a chart has to be scrolled sideways.
+func (b *browser) fits(name string) {
+	b.t.Helper()
+	wide := b.eval(`[...document.querySelectorAll("html, .rf-table")].filter(e => e.scrollWidth > e.clientWidth + 1).map(e => e.ariaLabel ?? "the page")`)
+	if wide != "" {
+		b.t.Errorf("%s: too wide for a phone: %s", name, wide)
 	}
-	call(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{})
-	call(b, emulation.ClearDeviceMetricsOverride, cdp.Empty{})
+}
+
+func (b *browser) picture(name, scheme string, width int) {
+	if os.Getenv(dashboardTest) == "pictures" {
+		b.eval("scrollTo(0, 0)")
+		b.shot(fmt.Sprintf("%s-%s-%d", name, scheme, width))
+	}
 }
 
 // drawn waits until the browser has drawn the page as it is now.
@@ -369,9 +399,9 @@ func (b *browser) drawn() {
 
 func (b *browser) shot(name string) {
 	dir := filepath.Join(dashboardDir, "screenshots")
-	ctx, cancel := context.WithTimeout(b.ctx, 15*time.Second)
+	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
-	beyond := true
+	beyond := b.eval(`document.querySelector('[role="dialog"]')`) == "null"
 	var png []byte
 	res, err := chromedp.Call(ctx, page.CaptureScreenshot, page.CaptureScreenshotParams{
 		Format: page.CaptureScreenshotFormatPng, CaptureBeyondViewport: &beyond,
@@ -386,7 +416,7 @@ func (b *browser) shot(name string) {
 		err = os.WriteFile(filepath.Join(dir, name+".png"), png, 0o600)
 	}
 	if err != nil {
-		b.t.Logf("no screenshot %s: %v", name, err)
+		b.t.Errorf("no screenshot %s: %v", name, err)
 	}
 }
 

@@ -39,6 +39,8 @@ func TestDashboardChanges(t *testing.T) {
 	b.aborts(m)
 	gone.kill()
 	b.open("/nodes")
+	b.see("Remove…")
+	b.shoot("nodes-lost")
 	b.click("Remove…") // only a node that does not answer has it
 	b.confirm("Remove 1 node")
 	m.eventually("the node is removed", func() bool { return !strings.Contains(m.run("nodes"), "n3") })
@@ -116,6 +118,7 @@ func (b *browser) undoesSetting(m *mesh) {
 	m.run("settings", "set", "poll.failing=17s")
 	b.open("/settings?tab=history")
 	b.clickIn("17s", "Undo…")
+	b.see("17s → 2s")
 	b.confirm("Restore 1 setting")
 	m.eventually("the former value is back", func() bool { return !strings.Contains(m.run("settings"), "17s") })
 }
@@ -130,7 +133,7 @@ func (b *browser) allowsOrigin(m *mesh) {
 		return
 	}
 	m.run("settings", "set", "mirror.changelogs=false") // the test fetches nothing from that source
-	b.open("/packages")
+	b.open("/mirror")
 	b.clickIn(origins[0].Host, "Allow…")
 	b.confirm("Allow 1 host")
 	m.eventually("the host is allowed", func() bool { return strings.Contains(m.run("settings"), origins[0].Host) })

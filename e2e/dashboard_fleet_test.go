@@ -46,6 +46,11 @@ func TestDashboardWithFailures(t *testing.T) {
 	b.answersEvents(m, bad)
 	b.asksAboutPackages(m, good, bad)
 	b.exportsAudit(m)
+	b.visit("fleet-mirror", "/packages", "Saved on the WAN") // its former address
+	b.visit("fleet-swarm", "/swarm", "Transfers between regions")
+	b.visit("fleet-command", b.first("/commands?state=any+failure&agent="+bad.agent), "Why it failed")
+	b.visit("fleet-machines", "/patches?by=machine", "is not known on line 1")
+	b.visit("fleet-silent", "/agents/till-paris-1", "Latest log lines")
 	b.requireQuiet()
 }
 

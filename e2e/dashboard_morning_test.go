@@ -45,6 +45,8 @@ func (b *browser) asksAboutPackages(m *mesh, good, bad *privateRoot) {
 	b.shoot("fleet-installed")
 	b.click(bad.agent)
 	b.seeRow(bad.agent, "shop 1.0")
+	b.open("/patches?tab=installed&package=shop&version=2.0") // a version is no number
+	b.see("Installed on 1 of")
 
 	b.open("/patches?tab=compliance")
 	b.fill("Group by label", "site")
@@ -58,6 +60,7 @@ func (b *browser) exportsAudit(m *mesh) {
 	b.open("/audit")
 	b.fill("What", "role=server")
 	b.until("one record for each machine", `document.querySelectorAll("tbody tr").length === 3`)
+	b.run("show a request", chromedp.Click(`(//td//summary)[1]`))
 	b.shoot("fleet-audit")
 	rows, err := csv.NewReader(strings.NewReader(b.download(m, "CSV", "redflag-audit.csv"))).ReadAll()
 	require.NoError(b.t, err)

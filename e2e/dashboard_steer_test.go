@@ -151,7 +151,7 @@ func (b *browser) paints(m *mesh) {
 func (b *browser) viewer(m *mesh) {
 	pages := []string{
 		"/", "/agents", "/agents/kiosk-1", "/rollouts", b.first("/rollouts?state=with+failures"), b.first("/commands?state=rolled_back"),
-		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/swarm", "/patches", "/packages", "/trends", "/nodes", "/logs", "/audit",
+		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/swarm", "/patches", "/mirror", "/trends", "/nodes", "/logs", "/audit",
 	}
 	const changes = `document.querySelectorAll('main [data-changes], main input[role="switch"]:not(:disabled)').length`
 	offered := 0

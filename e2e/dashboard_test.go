@@ -25,7 +25,7 @@ func TestDashboard(t *testing.T) {
 	b.signIn(m)
 	b.shoot("first-run")
 
-	token := m.run("token", "create", "--seats", "6", "--label", "role=kiosk")
+	token := m.run("token", "create", "--seats", "6", "--label", "role=kiosk", "--label", "site=station")
 	for i, region := range []string{"eu", "us", "ap", "eu", "us", "ap"} {
 		id := fmt.Sprintf("kiosk-%d", i+1)
 		procs[id] = m.start(id, "agent", "--id", id, "--region", region, "--data-dir", m.path(id),
@@ -35,6 +35,11 @@ func TestDashboard(t *testing.T) {
 	m.publish("1.1.0", payload(2, 3<<20))
 	b.open("/agents")
 	b.see("6 agents match, 6 online")
+	b.click("Roll out to these…")
+	b.fill("Waves", "1000")
+	b.fill("Spare disk space", "1500")
+	b.see("--to all --wave 1000 ")
+	b.see("--gate disk=1500GiB")
 
 	b.installs(m)
 	b.pausesAndResumes(m, procs["kiosk-1"])
@@ -127,7 +132,7 @@ func (b *browser) rollsBack(m *mesh) {
 	b.open("/agents/kiosk-1")
 	b.see("1.2.0")
 	b.shoot("agent")
-	b.click("Roll back")
+	b.click("Roll back…")
 	b.see("This affects one machine")
 	b.confirm("Roll back 1 agent")
 	b.see("1 of 1 agent finished")
@@ -188,7 +193,6 @@ func (b *browser) everyPage() {
 		{"history-class", "/commands?class=health&since=24h", "guarded 1.0.0"},
 		{"agent-ready", "/agents/kiosk-2", "Latest log lines"},
 		{"swarm", "/swarm", "Transfers between regions"},
-		{"packages", "/packages", "Saved on the WAN"},
 		{"patches", "/patches", "Packages that machines lack"},
 		{"approve-at-node", "/patches/approve", "nodes have no signing keys"},
 		{"metrics", "/trends", "By artifact"},
@@ -205,9 +209,15 @@ func (b *browser) everyPage() {
 		{"lost", "/nonsense", "Page not found"},
 		{"agent-lost", "/agents/nobody", "There is no agent"},
 	} {
-		b.open(p.path)
-		b.see(p.says)
-		b.steady(p.name)
-		b.shoot(p.name)
+		b.visit(p.name, p.path, p.says)
 	}
+}
+
+// visit opens a page, waits for a text, and checks how the page loads and looks.
+func (b *browser) visit(name, path, says string) {
+	b.t.Helper()
+	b.open(path)
+	b.see(says)
+	b.steady(name)
+	b.shoot(name)
 }

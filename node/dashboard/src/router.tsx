@@ -1,5 +1,5 @@
 import { Button, Center, Group, Loader, Stack } from '@mantine/core';
-import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link, type ErrorComponentProps } from '@tanstack/react-router';
+import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link, parseSearchWith, redirect, type ErrorComponentProps } from '@tanstack/react-router';
 import { useState } from 'react';
 import { Login } from './auth/Login';
 import { useEnded, useOperator } from './auth/session';
@@ -81,7 +81,9 @@ export const approveRoute = createRoute({
   ...under, path: '/patches/approve', validateSearch: pick('select', 'security', 'package', 'cve', 'preview'),
   component: lazyRouteComponent(() => import('./pages/Approve'), 'Approve'),
 });
-const packages = createRoute({ ...under, path: '/packages', component: lazyRouteComponent(() => import('./pages/Packages'), 'Packages') });
+const mirror = createRoute({ ...under, path: '/mirror', component: lazyRouteComponent(() => import('./pages/Mirror'), 'Mirror') });
+// Bookmarks can have the former address.
+const oldMirror = createRoute({ ...under, path: '/packages', beforeLoad: () => { throw redirect({ to: '/mirror', replace: true }); } });
 const nodes = createRoute({ ...under, path: '/nodes', component: lazyRouteComponent(() => import('./pages/Nodes'), 'Nodes') });
 export const settingsRoute = createRoute({
   ...under, path: '/settings', validateSearch: pick('tab', 'q', 'layer', 'after'), component: lazyRouteComponent(() => import('./pages/Settings'), 'Settings'),
@@ -115,8 +117,10 @@ function Broken({ error, reset }: ErrorComponentProps) {
 export const router = createRouter({
   routeTree: root.addChildren([
     overview, agentsRoute, agentRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
-    swarmRoute, patchesRoute, approveRoute, packages, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
+    swarmRoute, patchesRoute, approveRoute, mirror, oldMirror, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
   ]),
+  // The default reads every value as JSON, which turns version=1.10 into 1.1.
+  parseSearch: parseSearchWith((value) => (value.startsWith('"') ? JSON.parse(value) : value)),
   defaultNotFoundComponent: Lost,
   defaultErrorComponent: Broken,
   defaultPendingComponent: () => <Center p="xl"><Loader size="sm" aria-label="Loading the page" /></Center>,

@@ -23,7 +23,7 @@ import { RollOut } from '../ui/RollOut';
 import { rolloutName } from '../ui/RolloutTable';
 import { Missing, ScanButton } from '../ui/Scan';
 import { Labels } from '../ui/Selectors';
-import { Settled } from '../ui/Settled';
+import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 
@@ -31,6 +31,7 @@ export function AgentPage() {
   const { id } = agentRoute.useParams();
   const agent = useQuery(queries.agent(id));
   const commands = useQuery(queries.commands({ agent: id, limit: 50 }));
+  if (agent.data === undefined && agent.isError) return <Page title={id} name={id}><ProblemNote error={agent.error} /></Page>;
   return (
     <Page title={id} name={id} actions={<AgentActions id={id} />}>
       <Settled query={agent} what="this agent">
@@ -167,7 +168,7 @@ function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed 
         await navigate({ to: '/rollouts/$id', params: { id } });
       }}
     >
-      Roll back
+      Roll back…
     </ConfirmButton>
   );
 }

@@ -37,7 +37,7 @@ export function Agents() {
   return (
     <Page
       title="Agents" name="Agents"
-      actions={<><CopyCli command={cli} />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ')}>Roll out to these</RollOut>}</>}
+      actions={<><CopyCli command={cli} />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ') || 'all'}>Roll out to these…</RollOut>}</>}
     >
       <Group gap={8}>
         <Filter aria-label="Filter agents" placeholder="Part of a name, or role=kiosk" value={select} apply={(v) => change({ select: v })} />

@@ -48,8 +48,8 @@ export function Commands() {
       actions={<CopyCli command={`redflag commands${Object.entries(filter).map(([k, v]) => (v === undefined ? '' : ` ${v === anyFailure ? '--failed' : `--${k} ${shellQuote(v)}`}`)).join('')}`} />}
     >
       <Group gap={8}>
-        {field('agent', 'Agent id')}
-        {field('rollout', 'Rollout id')}
+        {field('agent', 'Agent ID')}
+        {field('rollout', 'Rollout ID')}
         <Select
           aria-label="State" placeholder="Every state" clearable w={150} value={given.state ?? null} clearButtonProps={{ 'aria-label': 'Every state' }}
           data={[anyFailure, ...states].map((s) => ({ value: s, label: words(s) }))} onChange={(v) => set({ state: v ?? undefined })}

@@ -46,7 +46,7 @@ export function Logs() {
           aria-label="Level" placeholder="Every level" clearable w={130} value={given.level ?? null} clearButtonProps={{ 'aria-label': 'Every level' }}
           data={[{ value: 'error', label: 'error' }, { value: 'warn', label: 'warn and above' }, { value: 'info', label: 'info and above' }]} onChange={(v) => set({ level: v ?? undefined })}
         />
-        <Select aria-label="Time" w={150} placeholder="All time" clearable clearButtonProps={{ 'aria-label': 'All time' }} data={spans} value={since || null} onChange={(v) => set({ since: v ?? undefined })} />
+        <Select aria-label="Time" w={150} placeholder="All time" allowDeselect={false} clearable={given.correlation !== undefined} clearButtonProps={{ 'aria-label': 'All time' }} data={spans} value={since || null} onChange={(v) => set({ since: v ?? undefined })} />
         {Object.values(filter).some((v) => v !== undefined) && <Button variant="subtle" color="gray" leftSection={<IconX size={14} aria-hidden />} onClick={() => void navigate({ search: {} })}>Clear</Button>}
       </Group>
       <Settled query={logs} what="logs">
@@ -85,6 +85,9 @@ function Message({ text, fields }: { text: string; fields: [string, unknown][] }
   return <div className="rf-lines"><b>{text}</b> <span className="rf-calm">{said}</span></div>;
 }
 
+/** timeOf returns the time of a line in UTC, with the date unless that is today. */
+const timeOf = (l: LogLine) => new Date(l.at).toISOString().replace(new Date().toISOString().slice(0, 11), '').replace('T', ' ').slice(0, -1);
+
 function Line({ line: l }: { line: LogLine }) {
   const [open, setOpen] = useState(false);
   const text = (key: string) => (l.line[key] === undefined ? '' : String(l.line[key]));
@@ -97,7 +100,7 @@ function Line({ line: l }: { line: LogLine }) {
           <ActionIcon variant="subtle" color="gray" size="xs" mr={4} aria-expanded={open} aria-label={open ? 'Hide the fields of this line' : 'Show all fields of this line'} onClick={() => setOpen(!open)}>
             {open ? <IconChevronDown size={13} /> : <IconChevronRight size={13} />}
           </ActionIcon>
-          <span title={utc(l.at)}>{new Date(l.at).toISOString().slice(11, 23)}</span>
+          <span title={utc(l.at)}>{timeOf(l)}</span>
         </td>
         <td data-name="Level"><Status state={states[level] ?? 'unknown'} label={level} /></td>
         <td className="rf-nowrap" data-name="Source">{l.source}</td>

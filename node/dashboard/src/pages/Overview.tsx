@@ -25,12 +25,12 @@ export function Overview() {
   const trust = useQuery({ ...queries.trust(), meta: { every: 30_000, still: true }, enabled: useMay('admin') });
   const all = rollouts.data ?? [];
   const running = all.filter(goesOn);
-  const fresh = agents.data?.agents === 0 || artifacts.data?.length === 0;
+  const fresh = trust.data !== undefined && (agents.data?.agents === 0 || artifacts.data?.length === 0); // the steps need an admin
   return (
     <Page title="Overview" name="Overview">
       <Figures nodes={nodes.data} agents={agents.data} active={rollouts.data && running} />
       <Attention />
-      {fresh && <FirstSteps signed={trust.data?.versions?.root !== undefined} agents={agents.data?.agents ?? 0} published={(artifacts.data ?? []).length} />}
+      {fresh && <FirstSteps signed={trust.data.versions?.root !== undefined} agents={agents.data?.agents ?? 0} published={(artifacts.data ?? []).length} />}
       <Card title="Active rollouts" flush actions={<Link to="/rollouts" className="rf-link"><Text size="xs">All rollouts</Text></Link>}>
         <Settled query={rollouts} what="rollouts">
           {() => (running.length > 0

@@ -21,7 +21,7 @@ import { Pager } from '../ui/Pager';
 import { gateTerms, thresholds, WaveTable } from '../ui/Plan';
 import { changed, failures, finished, goesOn, outcome, rolloutName } from '../ui/RolloutTable';
 import { Target } from '../ui/Selectors';
-import { Settled } from '../ui/Settled';
+import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { windowText } from '../ui/window';
@@ -35,6 +35,7 @@ export function RolloutPage() {
   const rollout = useQuery(queries.rollout(id));
   const commands = useQuery(queries.commands({ rollout: id, state, after, limit: 50 }));
   const name = rollout.data ? rolloutName(rollout.data) : id;
+  if (rollout.data === undefined && rollout.isError) return <Page title={id} name={id}><ProblemNote error={rollout.error} /></Page>;
   return (
     <Page
       name={name}
@@ -190,7 +191,7 @@ function Actions({ rollout: r }: { rollout: Rollout }) {
       )}
       {goesOn(r) && (
         <ConfirmButton
-          bounded title={`Abort ${rolloutName(r)}?`} action={`Abort for ${plural(open + busy, 'agent')}`} danger cli={`redflag rollout cancel ${r.id}`} onConfirm={() => change('cancel')}
+          bounded title={`Abort ${rolloutName(r)}?`} action={`Abort for ${plural(open + busy, 'agent')}`} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
           body={<Fates fates={[[open, `waiting in ${regions}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: not affected']]} />}
         >
           Abort…
@@ -228,7 +229,7 @@ function RetryFailed({ rollout: r }: { rollout: Rollout }) {
   };
   return (
     <ConfirmButton
-      bounded title="Retry the agents that failed?" action={`Retry ${plural(failures(r), 'agent')}`} onConfirm={retry}
+      title="Retry the agents that failed?" action={`Retry ${plural(failures(r), 'agent')}`} onConfirm={retry}
       cli={`redflag rollout retry ${r.id}`}
       body={<Fates fates={[[failures(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]} />}
     >

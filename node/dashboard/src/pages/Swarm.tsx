@@ -7,9 +7,9 @@ import { swarmRoute } from '../router';
 import { Card, Fold, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { bytes, count, percent, some } from '../ui/format';
+import { bytes, count, percent, some, utc, words } from '../ui/format';
 import { Page } from '../ui/Page';
-import { rolloutName } from '../ui/RolloutTable';
+import { outcome, rolloutName } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
@@ -21,8 +21,8 @@ import { Sites } from './swarm/Sites';
 /** Flow has the bytes that one region of a rollout received, by source. */
 export interface Flow { region: string; agents: number; peers: number; nodes: number; other: number; wan: number; whole: boolean; origin: boolean; excess: boolean }
 
-/** One copy has to reach each region. tolerated allows for pieces that are sent twice. */
-const tolerated = 1.25;
+/** One copy has to reach each region. tolerated allows for pieces that are sent twice, as api.MaxSiteCopies does. */
+const tolerated = 1.3;
 
 export function flowsOf(r: Rollout, artifact: Artifact | undefined, health: Health[]): Flow[] {
   const fetched = (h: Health) => (artifact ? (h.wan_bytes?.[artifact.info_hash] ?? 0) : 0);
@@ -59,8 +59,8 @@ export function Swarm() {
             <>
               <Group>
                 <Select
-                  data-filter label="Rollout" w={360} maw="100%" value={id} allowDeselect={false} searchable onChange={(v) => void navigate({ search: { rollout: v ?? undefined } })}
-                  data={installs.map((r) => ({ value: r.id, label: `${rolloutName(r)}, ${r.state}, ${r.created_at.slice(0, 16).replace('T', ' ')}` }))}
+                  data-filter label="Rollout" w={420} maw="100%" value={id} allowDeselect={false} searchable onChange={(v) => void navigate({ search: { rollout: v ?? undefined } })}
+                  data={installs.map((r) => ({ value: r.id, label: `${rolloutName(r)}, ${words(outcome(r))}, ${utc(r.created_at).slice(0, 16)} UTC` }))}
                 />
               </Group>
               <One id={id} />
@@ -94,7 +94,7 @@ function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Ar
     <>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="From peers" value={percent(t.from_peers, got)} note={`${bytes(t.from_peers)} of ${bytes(got)}`} />
-        <Stat label="From nodes" value={bytes(t.from_nodes)} note={artifact && `${(t.from_nodes / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
+        <Stat label="From nodes" value={bytes(t.from_nodes)} note={artifact && artifact.name !== 'patches' && `${(t.from_nodes / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
         <Stat label="Over the WAN" value={bytes(wan)} note={excess.length > 0 ? <span className="rf-warn">more than one copy for {some(excess)}</span> : 'one copy for each region is expected'} />
         <Stat label="From other regions, by agents" value={bytes(t.from_other_regions)} note="where no node had the payload" />
       </SimpleGrid>
@@ -104,7 +104,7 @@ function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Ar
           label="Regions" rows={flows} rowKey={(f) => f.region}
           columns={[
             { name: 'Region', cell: (f) => <b>{f.region}</b> },
-            { name: 'Node', cell: (f) => <Status state={f.whole ? 'ok' : 'pending'} label={f.origin ? 'origin' : f.whole ? 'complete' : 'downloading'} /> },
+            { name: 'Node', cell: (f) => <Status state={f.whole ? 'ok' : 'pending'} label={f.origin ? 'origin' : f.whole ? 'complete' : 'no complete copy'} /> },
             { name: 'Over the WAN', right: true, cell: (f) => (f.excess ? <Status state="warn" label={`${bytes(f.wan + f.other)}, more than one copy`} /> : bytes(f.wan + f.other)) },
             { name: 'Agents', right: true, cell: (f) => count(f.agents) },
             { name: 'From nodes', right: true, cell: (f) => bytes(f.nodes) },

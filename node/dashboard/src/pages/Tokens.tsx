@@ -12,7 +12,7 @@ import { Command } from '../ui/Cli';
 import { useNow } from '../ui/clock';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { count } from '../ui/format';
+import { count, plural } from '../ui/format';
 import { Labels } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
@@ -40,7 +40,7 @@ export function Tokens() {
                 { name: 'Token', cell: (t) => <span className="rf-mono">{t.id}</span> },
                 { name: 'State', cell: (t) => <Status state={stateOf(t, now)} /> },
                 { name: 'For', cell: (t) => (t.kind === 'agent' ? 'agents' : 'nodes') },
-                { name: 'Seats', right: true, cell: (t) => `${count(t.used)} of ${count(t.seats)}` },
+                { name: 'Seats used', right: true, cell: (t) => `${count(t.used)} of ${count(t.seats)}` },
                 { name: 'Labels', wide: true, cell: (t) => <Labels labels={t.labels} /> },
                 { name: 'Created', wide: true, right: true, cell: (t) => <Ago at={t.created_at} /> },
                 { name: 'Expires', right: true, cell: (t) => <Ago at={t.expires_at} /> },
@@ -59,7 +59,7 @@ function Revoke({ token: t }: { token: Token }) {
       needs="admin"
       size="compact-xs" danger title={`Revoke token ${t.id}?`} action="Revoke 1 token" cli={`redflag token revoke ${t.id}`}
       onConfirm={() => call('DELETE', `/v1/tokens/${encodeURIComponent(t.id)}`)}
-      body={<Text size="sm">{count(t.seats - t.used)} unused seats become invalid. The {t.kind === 'agent' ? 'agents' : 'nodes'} that enrolled with it ({count(t.used)}) stay enrolled.</Text>}
+      body={<Text size="sm">{plural(t.seats - t.used, 'unused seat becomes', 'unused seats become')} invalid. The {t.kind === 'agent' ? 'agents' : 'nodes'} that enrolled with it ({count(t.used)}) stay enrolled.</Text>}
     >
       Revoke…
     </ConfirmButton>
@@ -99,7 +99,7 @@ function NewToken() {
       <Modal opened={opened} onClose={close} title="New enrolment token" size="lg">
         {create.data ? (
           <Stack gap="sm">
-            <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {count(Number(seats))} {kind === 'agent' ? 'agents' : 'nodes'}. Treat it like a password.</Text></Alert>
+            <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {plural(Number(seats), kind)}. Treat it like a password.</Text></Alert>
             <Command>{encodeToken(create.data)}</Command>
             {create.data.lines && (
               <>
@@ -107,7 +107,7 @@ function NewToken() {
                 <Command>{create.data.lines.package}</Command>
                 <Text size="sm" fw={600}>On a machine that has only curl, as root:</Text>
                 <Command>{create.data.lines.curl}</Command>
-                <Text size="sm">Append <span className="rf-mono">--system</span> if the agent shall install patches, packages or scripts.</Text>
+                <Text size="sm">Append <span className="rf-mono">--system</span> if the agent is to install patches, packages or scripts.</Text>
               </>
             )}
             <Text size="sm" c="dimmed">All of this comes from the node, including the certificate authority and the signing root that the token pins. <span className="rf-mono">redflag token create</span> pins the root of your own keys instead.</Text>

@@ -93,7 +93,7 @@ function Repository({ trust, root }: { trust: TrustStatus; root: number }) {
               ]}
             />
           </Card>
-          <Card title="Cluster"><Facts rows={[['Cluster id', <span key="c" className="rf-mono">{trust.cluster_id}</span>]]} /></Card>
+          <Card title="Cluster"><Facts rows={[['Cluster ID', <span key="c" className="rf-mono">{trust.cluster_id}</span>]]} /></Card>
         </Stack>
       )}
     </Settled>

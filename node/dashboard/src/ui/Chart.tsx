@@ -1,9 +1,9 @@
+import { useElementSize } from '@mantine/hooks';
 import { count, plural, utc } from './format';
 
 /** Column counts the commands that finished in one interval. */
 export interface Column { at: number; good: number; bad: number }
 
-const width = 960;
 const height = 190;
 const left = 40;
 const foot = 22;
@@ -16,16 +16,17 @@ function tidy(n: number): number {
 
 /** Columns draws successes and failures over time as stacked columns. */
 export function Columns({ columns, step, label }: { columns: Column[]; step: number; label: string }) {
+  const { ref, width } = useElementSize();
   const most = tidy(Math.max(2, ...columns.map((c) => c.good + c.bad)));
-  const each = (width - left) / Math.max(1, columns.length);
+  const each = Math.max(0, width - left) / Math.max(1, columns.length);
   const y = (n: number) => (height - foot) * (1 - n / most) + 6 * (n / most);
-  const every = Math.ceil(columns.length / 6);
+  const every = Math.ceil(columns.length / (width < 600 ? 3 : 6));
   const good = columns.reduce((sum, c) => sum + c.good, 0);
   const bad = columns.reduce((sum, c) => sum + c.bad, 0);
   const axis = (t: number) => (step < 86_400_000 / 2 ? utc(t).slice(step < 3 * 3_600_000 ? 11 : 5, 16) : utc(t).slice(5, 10));
   return (
-    <section className="rf-table rf-newest" aria-label={label}>
-      <svg viewBox={`0 0 ${width} ${height}`} style={{ width: '100%', minWidth: 760, display: 'block' }} role="img" aria-label={`${label}: ${count(good)} succeeded, ${count(bad)} failed`}>
+    <section ref={ref} aria-label={label}>
+      <svg width="100%" height={height} display="block" role="img" aria-label={`${label}: ${count(good)} succeeded, ${count(bad)} failed`}>
         <defs>
           <pattern id="chart-bad" width="5" height="5" patternUnits="userSpaceOnUse" patternTransform="rotate(45)">
             <rect width="5" height="5" className="rf-chart-bad" /><rect width="2" height="5" fill="rgb(255 255 255 / 45%)" />

@@ -1,10 +1,11 @@
 import type { Gates, Plan, Rollout, Wave } from '../api/types';
 import { GaugeBar } from './Bar';
 import { bytes, count } from './format';
+import { goesOn } from './RolloutTable';
 import { Status } from './Status';
 import { Table } from './Table';
 
-export const waveText = (w: Wave) => (w.labels ? Object.entries(w.labels).map(([k, v]) => `label:${k}=${v}`).join(' ') : w.percent ? `${w.percent}%` : count(w.agents ?? 0));
+export const waveText = (w: Wave) => (w.labels ? Object.entries(w.labels).map(([k, v]) => `label:${k}=${v}`).join(' ') : w.percent ? `${w.percent}%` : String(w.agents ?? 0));
 
 /** parseWaves parses "label:ring=canary, 10, 25%": the total number of agents that are released once each wave is open. */
 export function parseWaves(text: string): Wave[] | undefined {
@@ -59,8 +60,15 @@ export const GiB = 2 ** 30;
 /** gateTerms renders gates as the command line reads them. */
 export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates = {}): string[] {
   return [
-    disk && `disk=${bytes(disk).replace(/(\.0)? /, '')}`, load && `load=${load}`, g.power && (g.battery ? `battery=${g.battery}` : 'power'), g.package_lock && 'lock', g.unmetered && 'unmetered',
+    disk && `disk=${disk % GiB === 0 ? `${disk / GiB}GiB` : bytes(disk).replace(/(\.0)? /, '')}`, load && `load=${load}`, g.power && (g.battery ? `battery=${g.battery}` : 'power'), g.package_lock && 'lock', g.unmetered && 'unmetered',
   ].filter((t) => typeof t === 'string');
+}
+
+function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
+  if (wave === r.wave && r.state === 'done' && r.open_wave.failed > 0) return <Status state="warn" label={`finished, ${count(r.open_wave.failed)} failed`} />;
+  if (wave < r.wave || r.state === 'done') return <Status state="done" label="finished" />;
+  if (wave === r.wave) return <Status state={r.state} label={r.state === 'running' ? 'open' : undefined} />;
+  return <Status state="pending" label={goesOn(r) ? 'waiting' : 'not opened'} />;
 }
 
 /** WaveTable shows which agents are released, wave by wave. */
@@ -73,7 +81,7 @@ export function WaveTable({ rollout: r }: { rollout: Rollout }) {
       label="Waves" rows={rows} rowKey={(w) => String(w.n)} faded={(w) => w.n > at}
       columns={[
         { name: 'Wave', cell: (w) => <b>{w.n}</b> },
-        { name: 'State', cell: (w) => (w.n < at || r.state === 'done' ? <Status state="done" label="finished" /> : w.n === at ? <Status state={r.state} label={r.state === 'running' ? 'open' : undefined} /> : <Status state="pending" label="waiting" />) },
+        { name: 'State', cell: (w) => <WaveState rollout={r} wave={w.n} /> },
         {
           name: 'Progress', width: '30%', cell: (w) => w.n === at && (
             <GaugeBar good={open.succeeded} bad={open.failed} whole={open.agents} goesOn={r.plan.success_percent || 100} halts={r.plan.max_failure_percent ?? 0} />

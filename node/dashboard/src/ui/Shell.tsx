@@ -1,4 +1,4 @@
-import { ActionIcon, AppShell, Burger, Group, Modal, ScrollArea, Table, Text, Tooltip, useMantineColorScheme } from '@mantine/core';
+import { ActionIcon, AppShell, Burger, Group, Modal, ScrollArea, Table, Text, Tooltip, useComputedColorScheme, useMantineColorScheme } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import {
   IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconChartLine, IconClipboardList, IconDeviceDesktop, IconFileText,
@@ -23,7 +23,7 @@ const places: Place[] = [
   { to: '/commands', name: 'History', icon: IconClipboardList },
   { to: '/swarm', name: 'Swarm', icon: IconBroadcast },
   { to: '/patches', name: 'Patches', icon: IconBandage },
-  { to: '/packages', name: 'Packages', icon: IconPackages },
+  { to: '/mirror', name: 'Mirror', icon: IconPackages },
   { to: '/trends', name: 'Metrics', icon: IconChartLine, group: 'Observe' },
   { to: '/logs', name: 'Logs', icon: IconFileText },
   { to: '/nodes', name: 'Nodes', icon: IconServer },
@@ -56,7 +56,7 @@ export function Shell() {
             <PauseButton />
             <SchemeButton />
             <Tooltip label="Keyboard shortcuts (?)">
-              <ActionIcon variant="subtle" color="gray" onClick={helpModal.open} aria-label="Keyboard shortcuts"><IconKeyboard size={17} /></ActionIcon>
+              <ActionIcon variant="subtle" color="gray" visibleFrom="sm" onClick={helpModal.open} aria-label="Keyboard shortcuts"><IconKeyboard size={17} /></ActionIcon>
             </Tooltip>
             <WhoAmI />
             <Tooltip label="Sign out">
@@ -122,8 +122,8 @@ function PauseButton() {
 }
 
 function SchemeButton() {
-  const { colorScheme, setColorScheme } = useMantineColorScheme();
-  const dark = colorScheme === 'dark' || (colorScheme === 'auto' && window.matchMedia('(prefers-color-scheme: dark)').matches);
+  const { setColorScheme } = useMantineColorScheme();
+  const dark = useComputedColorScheme() === 'dark';
   const label = dark ? 'Light theme' : 'Dark theme';
   return (
     <Tooltip label={label}>

@@ -8,6 +8,7 @@ const listeners = new Set<() => void>();
 function subscribe(l: () => void) {
   listeners.add(l);
   if (timer === 0) {
+    now = Date.now();
     timer = window.setInterval(() => {
       now = Date.now();
       for (const f of listeners) f();

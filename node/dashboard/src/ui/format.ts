@@ -8,7 +8,7 @@ export function bytes(n: number): string {
     v /= 1024;
     u++;
   }
-  const text = u === 0 || v >= 100 ? Math.round(v).toString() : v.toFixed(1);
+  const text = u === 0 ? Math.round(v).toString() : v.toFixed(1);
   return `${n < 0 ? '-' : ''}${text} ${units[u]}`;
 }
 

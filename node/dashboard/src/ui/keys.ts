@@ -3,12 +3,12 @@ import { useEffect } from 'react';
 import { session } from '../auth/session';
 
 const goTo: Record<string, string> = {
-  o: '/', a: '/agents', r: '/rollouts', c: '/rollouts/new', h: '/commands', w: '/swarm', d: '/patches', p: '/packages', m: '/trends', l: '/logs', n: '/nodes', s: '/settings', t: '/trust', u: '/audit',
+  o: '/', a: '/agents', r: '/rollouts', c: '/rollouts/new', h: '/commands', w: '/swarm', d: '/patches', p: '/mirror', m: '/trends', l: '/logs', n: '/nodes', s: '/settings', t: '/trust', u: '/audit',
 };
 
 export const shortcuts: [string, string][] = [
   ['g o', 'Overview'], ['g a', 'Agents'], ['g r', 'Rollouts'], ['g c', 'Create a rollout'], ['g h', 'History of commands'], ['g w', 'Swarm'],
-  ['g d', 'Patches'], ['g p', 'Packages'], ['g m', 'Metrics'], ['g l', 'Logs'], ['g n', 'Nodes'], ['g s', 'Settings'], ['g t', 'Trust'], ['g u', 'Audit'],
+  ['g d', 'Patches'], ['g p', 'Mirror of packages'], ['g m', 'Metrics'], ['g l', 'Logs'], ['g n', 'Nodes'], ['g s', 'Settings'], ['g t', 'Trust'], ['g u', 'Audit'],
   ['/', 'Filter this page'], ['p', 'Pause or resume refreshing'], ['?', 'Show this list'], ['Esc', 'Close a dialog, or leave a field'],
 ];
 
@@ -19,14 +19,14 @@ const inField = (el: EventTarget | null) =>
 export function useKeys(toggleHelp: () => void) {
   const navigate = useNavigate();
   useEffect(() => {
-    let since = 0; // when g was pressed
+    let since = -Infinity; // when g was pressed
     const press = (e: KeyboardEvent) => {
       if (!session.isOpen()) return;
       if (e.key === 'Escape' && inField(e.target)) (e.target as HTMLElement).blur();
       if (e.ctrlKey || e.metaKey || e.altKey || inField(e.target)) return;
       if (document.querySelector('[role="dialog"]') !== null && e.key !== '?') return;
       const going = e.timeStamp - since < 1500;
-      since = 0;
+      since = -Infinity;
       const to = going ? goTo[e.key] : undefined;
       if (to !== undefined) void navigate({ to });
       else if (e.key === 'g') since = e.timeStamp;

@@ -54,6 +54,6 @@ function State({ agent: a }: { agent: Agent }) {
 function Cap({ agent }: { agent: Agent }) {
   const of = useSettingOf();
   const [down = '', up, schedule] = ['agent.download_limit', 'agent.upload_limit', 'agent.schedule'].map((key) => of(key, agent));
-  if (schedule) return <span title={schedule}>hourly</span>;
+  if (schedule) return <span title={schedule}>varies</span>;
   return <span title={`${down} down, ${up} up`}>{down === 'unlimited' ? <span className="rf-calm">none</span> : down}</span>;
 }

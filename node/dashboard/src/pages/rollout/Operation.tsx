@@ -1,5 +1,6 @@
 import { SegmentedControl, Select, Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
+import { Link } from '@tanstack/react-router';
 import { queries } from '../../api/queries';
 import type { Artifact } from '../../api/types';
 import { Card, Facts } from '../../ui/Card';
@@ -51,14 +52,18 @@ function Subject({ draft, set, list }: Fields & { list: Artifact[] }) {
 /** Signed shows the checks and the reboot policy of a version. A rollout cannot set them: a check can run any command, so it needs the signing keys. */
 function Signed({ artifact }: { artifact: Artifact | undefined }) {
   const targets = useQuery(queries.targets()).data;
-  if (artifact === undefined) return null;
+  if (artifact === undefined) return <Text size="xs" c="dimmed">Health checks and the reboot policy are signed with each version, when it is published or approved.</Text>;
   const custom = targets?.[`${artifact.name}/${artifact.version}`]?.custom;
   const checks = custom?.install?.checks?.map((c) => `${c.kind}:${c.target}`).join(', ') ?? 'none';
   const patches = artifact.name === 'patches';
   return (
     <>
-      <Facts rows={[['Health checks', custom ? checks : 'unknown'], ...(patches ? [['Reboot', custom ? custom.install?.reboot ?? 'never' : 'unknown'] as [string, string]] : [])]} />
-      <Text size="xs" c="dimmed">These are signed with the version. To change them, {patches ? 'approve another set' : 'publish another one with --check'}.</Text>
+      <Facts rows={[['Health checks', custom ? checks : 'unknown'], ...(patches || custom?.install?.reboot ? [['Reboot', custom ? custom.install?.reboot ?? 'never' : 'unknown'] as [string, string]] : [])]} />
+      <Text size="xs" c="dimmed">
+        Signed with the version. For other values, {patches
+          ? <Link to="/patches/approve" className="rf-link">approve another set</Link>
+          : <>publish another one with <span className="rf-mono">redflag publish --check{custom?.install?.reboot && ' … --reboot'} …</span></>}
+      </Text>
     </>
   );
 }

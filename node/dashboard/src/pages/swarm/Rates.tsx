@@ -1,4 +1,5 @@
 import { Text } from '@mantine/core';
+import { useElementSize } from '@mantine/hooks';
 import { useQuery } from '@tanstack/react-query';
 import { queries } from '../../api/queries';
 import type { SwarmMember } from '../../api/types';
@@ -43,7 +44,6 @@ function sampled(rollout: string, at: number, members: SwarmMember[]): Sample[] 
   return next;
 }
 
-const width = 960;
 const height = 150;
 const left = 76;
 const foot = 18;
@@ -51,6 +51,7 @@ const foot = 18;
 /** Rates draws the download rate of a swarm and its caps, since this page was loaded. */
 export function Rates({ rollout }: { rollout: string }) {
   const swarm = useQuery(queries.swarm(rollout));
+  const { ref, width } = useElementSize();
   if (swarm.data === undefined) return null;
   const samples = sampled(rollout, swarm.dataUpdatedAt, swarm.data.members ?? []);
   const first = samples[0]?.at ?? 0;
@@ -63,8 +64,8 @@ export function Rates({ rollout }: { rollout: string }) {
   const words = now && `agents download ${rate(now.agents)}${now.cap === undefined ? '' : ` of the ${rate(now.cap)} that their caps allow`}, nodes upload ${rate(now.nodes)}`;
   return (
     <Fold title="Use of the caps over time" note={last > first ? `last ${exactSpan(last - first)}, recorded by this browser` : 'recording has started'}>
-      <section className="rf-table rf-newest" aria-label="Use of the caps over time">
-        <svg viewBox={`0 0 ${width} ${height}`} style={{ width: '100%', minWidth: 640, display: 'block' }} role="img" aria-label={words}>
+      <section ref={ref} aria-label="Use of the caps over time">
+        <svg width="100%" height={height} display="block" role="img" aria-label={words}>
           {[0, top / 2, top].map((n) => (
             <g key={n}>
               <line x1={left} x2={width} y1={y(n)} y2={y(n)} className="rf-chart-line" />

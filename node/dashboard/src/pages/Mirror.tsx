@@ -1,5 +1,6 @@
 import { SimpleGrid, Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
+import { Link } from '@tanstack/react-router';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { MirrorNode, OriginUse, Settings } from '../api/types';
@@ -22,11 +23,14 @@ const sum = (nodes: MirrorNode[], of: (n: MirrorNode) => number) => nodes.reduce
 /** maxLargest is the number of packages to list. */
 const maxLargest = 20;
 
-/** Packages shows how packages of the operating system reach the machines. */
-export function Packages() {
+/** Mirror shows how packages of the operating system reach the machines. */
+export function Mirror() {
   const mirror = useQuery(queries.mirror());
   return (
-    <Page title="Packages" name="Packages" actions={<CopyCli command="redflag mirror" />}>
+    <Page title="Mirror" name="Mirror" actions={<CopyCli command="redflag mirror" />}>
+      <Text size="sm" c="dimmed">
+        Nodes fetch packages and images once and pass them on. For what machines have, see <Link to="/patches" search={{ tab: 'installed' }} className="rf-link">installed packages</Link>.
+      </Text>
       <Settled query={mirror} what="the mirrors">{(nodes) => <Figures nodes={nodes} />}</Settled>
       <Origins />
     </Page>
@@ -111,7 +115,7 @@ function Allow({ origin: o }: { origin: OriginUse }) {
       <ConfirmButton
         needs="admin" size="compact-xs" title={`Allow nodes to fetch from ${o.host}?`} action="Allow 1 host"
         cli={`redflag mirror origins --allow ${o.host}`} onConfirm={allow}
-        body={<Text size="sm">{plural(o.agents, 'machine')} in {o.regions.join(', ')} install packages from there. The nodes of all regions may then fetch from it.</Text>}
+        body={<Text size="sm">It is a package source of {plural(o.agents, 'machine')} in {o.regions.join(', ')}. The nodes of all regions may then fetch from it.</Text>}
       >
         Allow…
       </ConfirmButton>
