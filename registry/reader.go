@@ -13,7 +13,7 @@ import (
 const (
 	// stall is how long a registry may send nothing.
 	stall = 30 * time.Second
-	// readTries is how often a Reader continues after a broken connection.
+	// readTries is how many connections in a row may break before a Reader gets another byte.
 	readTries = 3
 )
 
@@ -46,6 +46,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 			r.at += int64(n)
 		}
 		if n > 0 {
+			r.tries = 0
 			return n, nil
 		}
 		if err == nil {
