@@ -18,6 +18,7 @@ import (
 	"redflag/agent/poll"
 	"redflag/api"
 	"redflag/durable"
+	"redflag/publish/compose"
 )
 
 const (
@@ -49,6 +50,7 @@ func (a *Agent) host(id string, p *poll.Poller, machine *packages.Machine) (inst
 		ModulesDir:    a.cfg.ModulesDir,
 		Contents:      mirror.Socket(a.cfg.DataDir),
 		Machine:       machine,
+		Renew:         compose.Renew,
 		Labels: func() (map[string]string, error) {
 			m, err := identity.Machine(a.cfg.DataDir)
 			return m.Labels, err

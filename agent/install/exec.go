@@ -3,12 +3,16 @@ package install
 import (
 	"context"
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
 
 	"redflag/telemetry"
 )
+
+// dirRenewed has the result of Host.Renew while one of its steps runs.
+const dirRenewed = "renewed"
 
 // execInstaller runs the scripts of a signed bundle. A step is a program at the
 // root of the archive; only install must exist. An interrupted install is
@@ -92,6 +96,19 @@ func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
 	path := x.path(job, step)
 	if path == "" {
 		return nil
+	}
+	if x.host.Renew != nil {
+		dir := x.store.Path(job.New.Name, dirRenewed)
+		if err := os.RemoveAll(dir); err != nil {
+			return fmt.Errorf("cannot run step %s: %w", step, err)
+		}
+		defer os.RemoveAll(dir) //nolint:errcheck // the next step removes it
+		switch renewed, err := x.host.Renew(ctx, job.New.Name, x.store.Files(&job.New), dir); {
+		case err != nil:
+			return fmt.Errorf("cannot run step %s: %w", step, err)
+		case renewed:
+			path = findStep(dir, step)
+		}
 	}
 	return runStep(ctx, x.store, x.host, job, path, &job.out)
 }

@@ -50,6 +50,9 @@ type Host struct {
 	// Labels returns the machine's own labels, which scripts get; nil for none. No node can
 	// change them.
 	Labels func() (map[string]string, error)
+	// Renew replaces scripts that an earlier version of RedFlag has generated. If bundle has such
+	// scripts, it creates dir with the bundle to run instead, and returns true. It may be nil.
+	Renew func(ctx context.Context, artifact, bundle, dir string) (bool, error)
 }
 
 // DefaultModulesDir is the folder of update modules.

@@ -153,7 +153,7 @@ func TestPublishedFilesKeepTheirPermissions(t *testing.T) {
 	for line := range strings.Lines(string(files)) {
 		got = append(got, strings.TrimSpace(line[65:]))
 	}
-	require.Equal(t, []string{"f 0644 compose.yaml", "d 0644 data/seed", "f 0400 key", "f 0777 run", "f 0755 site/run.sh"}, got)
+	require.Equal(t, []string{"f 0644 compose.yaml", "d 0644 data/seed", "u 0400 key", "u 0777 run", "f 0755 site/run.sh"}, got)
 	dirs, err := os.ReadFile(filepath.Join(dir, fileDirs))
 	require.NoError(t, err)
 	require.Equal(t, "0777 data\n0755 site\n", string(dirs))
@@ -188,4 +188,52 @@ func TestParametersAndImagesAreSigned(t *testing.T) {
 	for name, value := range map[string]string{"remove": "false", "takeover": "0", "wait": "5m"} {
 		require.ErrorContains(t, Complete(&api.Install{Params: map[string]string{name: value}}, dir), name)
 	}
+}
+
+func pinsOf(t *testing.T, source string) string {
+	t.Helper()
+	dir := t.TempDir()
+	require.NoError(t, Bundle(t.Context(), "shop", source, dir, byDigest))
+	pins, err := os.ReadFile(filepath.Join(dir, filePins))
+	require.NoError(t, err)
+	return string(pins)
+}
+
+// TestNewConfigurationReplacesTheContainer changes what Compose itself does not compare.
+func TestNewConfigurationReplacesTheContainer(t *testing.T) {
+	for name, rest := range map[string]string{
+		"a file of each site":     "volumes: ['./sites/${REDFLAG_LABEL_site}.conf:/conf:ro']}}",
+		"variables of each site":  "env_file: './sites/${REDFLAG_LABEL_site:?}.conf'}}",
+		"a link in a directory":   "volumes: ['./enabled:/conf:ro']}}",
+		"a config with a content": "configs: [c]}}\nconfigs: {c: {content: 'v${V}'}}",
+	} {
+		t.Run(name, func(t *testing.T) {
+			version := func(v string) string {
+				source := write(t, map[string]string{
+					"compose.yaml": "services: {web: {image: 'web:1', " + rest, ".env": "V=" + v, "sites/berlin.conf": "V=" + v, "enabled/1": "", "enabled/2": "",
+				})
+				require.NoError(t, os.Symlink(v, filepath.Join(source, "enabled/default")))
+				return pinsOf(t, source)
+			}
+			first := version("1")
+			require.Equal(t, first, version("1"))
+			require.NotEqual(t, first, version("2"))
+		})
+	}
+}
+
+func TestMountedImageKeepsItsOptions(t *testing.T) {
+	pins := pinsOf(t, write(t, map[string]string{
+		"compose.yaml": "services: {web: {image: 'web:1', volumes: [{type: image, source: 'site:1', target: /www, image: {subpath: public}}]}}",
+	}))
+	require.Contains(t, pins, "source: site@sha256:1")
+	require.Contains(t, pins, "subpath: public", "an override replaces the whole volume")
+}
+
+func TestTemporaryDirectoryWithinTheProject(t *testing.T) {
+	source := write(t, map[string]string{"compose.yaml": "services: {web: {image: 'web:1'}}"})
+	dir := filepath.Join(source, "tmp")
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	require.NoError(t, Bundle(t.Context(), "shop", source, dir, byDigest))
+	require.NoDirExists(t, filepath.Join(dir, dirProject, "tmp"))
 }

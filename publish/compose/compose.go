@@ -26,12 +26,13 @@ var scripts embed.FS
 
 // Files of a bundle, beside the scripts.
 const (
-	dirProject = "project"   // the published files
-	filePlan   = "plan"      // what the scripts need to know, as variables of the shell
-	fileFiles  = "files"     // the published files: see manifest
-	fileDirs   = "dirs"      // permissions and path of each published directory
-	fileImages = "images"    // one a line
-	filePins   = "pins.yaml" // the last override of the project: images by digest
+	dirProject   = "project"   // the published files
+	filePlan     = "plan"      // what the scripts need to know, as variables of the shell
+	fileFiles    = "files"     // the published files: see manifest
+	fileDirs     = "dirs"      // permissions and path of each published directory
+	fileWritable = "writable"  // the published paths that services can write to, one a line
+	fileImages   = "images"    // one a line
+	filePins     = "pins.yaml" // the last override of the project: images by digest
 )
 
 // Pin returns an image by digest.
@@ -41,6 +42,11 @@ type Pin func(ctx context.Context, image string) (string, error)
 // Compose project as an artifact. source is the project's file, or a directory with it and the
 // files that it needs.
 func Bundle(ctx context.Context, artifact, source, dir string, pin Pin) error {
+	l := loader{artifact: artifact}
+	return l.bundle(ctx, source, dir, pin)
+}
+
+func (l *loader) bundle(ctx context.Context, source, dir string, pin Pin) error {
 	info, err := os.Stat(source)
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%s does not exist", source).WithHint("publish a Compose file, or a directory with one")
@@ -48,7 +54,8 @@ func Bundle(ctx context.Context, artifact, source, dir string, pin Pin) error {
 	if source, err = filepath.Abs(source); err != nil {
 		return err
 	}
-	l := loader{artifact: artifact, source: source, root: filepath.Join(dir, dirProject), perMachine: map[string]bool{}, required: map[string]bool{}}
+	l.source, l.root = source, filepath.Join(dir, dirProject)
+	l.perMachine, l.required = map[string]bool{}, map[string]bool{}
 	if !info.IsDir() {
 		l.source, l.file = filepath.Split(source)
 	}
@@ -60,17 +67,19 @@ func Bundle(ctx context.Context, artifact, source, dir string, pin Pin) error {
 	if err != nil {
 		return err
 	}
-	pins, images, err := pinned(ctx, &l, p, pin)
+	pins, images, err := pinned(ctx, l, p, pin)
 	if err != nil {
 		return err
 	}
-	plan, err := planOf(&l, p)
+	plan, err := planOf(l, p)
 	if err != nil {
 		return err
 	}
-	files, dirs := manifest(entries, writable(&l, p), l.config(p))
+	used, data := l.usedPaths(p)
+	files, dirs := manifest(entries, used, data, l.config(p))
 	for name, text := range map[string]string{
 		filePins: string(pins), fileImages: strings.Join(images, "\n") + "\n", filePlan: plan, fileFiles: files, fileDirs: dirs,
+		fileWritable: strings.Join(data, "\n") + "\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
@@ -136,6 +145,9 @@ func planOf(l *loader, p *types.Project) (string, error) {
 			return "", api.Errorf(api.CodeInvalid, "%s: %.200q cannot be published", v.name, v.value)
 		}
 		fmt.Fprintf(&plan, "%s='%s'\n", v.name, v.value)
+	}
+	if l.early { // such bundles use the containers and volumes that they find
+		plan.WriteString("REDFLAG_PARAM_takeover=yes\n")
 	}
 	return plan.String(), nil
 }

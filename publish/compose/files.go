@@ -50,7 +50,7 @@ func publishFiles(source, file, root string) (entries []entry, err error) {
 			return api.Errorf(api.CodeInvalid, "%q cannot be published", rel).WithHint("rename it")
 		}
 		switch {
-		case d.IsDir() && slices.Contains(ignored, d.Name()):
+		case d.IsDir() && slices.Contains(ignored, d.Name()), path == filepath.Dir(root): // TMPDIR may be in the project
 			return fs.SkipDir
 		case d.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
 			return nil // a socket of a running service
@@ -108,12 +108,15 @@ func unreadable(path string, err error) error {
 }
 
 // manifest returns what the scripts compare and create on a machine. A line of files has the
-// SHA-256, d for data that services can change or f for any other file, the permissions and the
-// path. A line of dirs has the permissions and the path of a directory. data has the paths that
-// services can write to, and config the files that Compose reads.
-func manifest(entries []entry, data, config []string) (files, dirs string) {
-	within := func(path string) bool {
-		return slices.ContainsFunc(data, func(dir string) bool { return dir == "." || path == dir || strings.HasPrefix(path, dir+"/") })
+// SHA-256, the kind, the permissions and the path. A line of dirs has the permissions and the path
+// of a directory. The kinds are:
+//
+//	d  within data, the paths that services can write to
+//	f  within used, the paths that services read, or among config, the files that Compose reads
+//	u  any other file; it stays data on a machine where an earlier version had it as data
+func manifest(entries []entry, used, data, config []string) (files, dirs string) {
+	within := func(paths []string, path string) bool {
+		return slices.ContainsFunc(paths, func(dir string) bool { return dir == "." || path == dir || strings.HasPrefix(path, dir+"/") })
 	}
 	var f, d strings.Builder
 	for _, e := range entries {
@@ -121,9 +124,12 @@ func manifest(entries []entry, data, config []string) (files, dirs string) {
 			fmt.Fprintf(&d, "%04o %s\n", e.mode.Perm(), e.path)
 			continue
 		}
-		kind := "f"
-		if within(e.path) && !slices.Contains(config, e.path) {
+		kind := "u"
+		switch isConfig := slices.Contains(config, e.path); {
+		case within(data, e.path) && !isConfig:
 			kind = "d"
+		case within(used, e.path) || isConfig:
+			kind = "f"
 		}
 		fmt.Fprintf(&f, "%s %s %04o %s\n", e.sum, kind, e.mode.Perm(), e.path)
 	}

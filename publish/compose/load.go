@@ -34,6 +34,7 @@ type loader struct {
 	source   string // the publisher's directory
 	file     string // the only published file of source; empty for all
 	root     string // the copy that is published
+	early    bool   // source is a bundle of an earlier version: see Renew
 	// perMachine has the values that depend on variables which only machines have.
 	perMachine map[string]bool
 	// pinnedVariables are required by names of images, and only the publisher's shell has them.
@@ -59,6 +60,9 @@ func (l *loader) load(ctx context.Context) (*types.Project, error) {
 	}
 	if err := l.addDotEnv(machine, l.root); err != nil {
 		return nil, err
+	}
+	if l.early {
+		return l.loadEarly(ctx, machine)
 	}
 	used := map[string]bool{}
 	p, err := l.read(ctx, all, used)
@@ -135,13 +139,18 @@ func (l *loader) read(ctx context.Context, env map[string]string, used map[strin
 		return nil, l.explain(err)
 	}
 	if env[consts.ComposeProjectName] == "" && !namesProject(o.ConfigPaths) {
-		o.Name = composeloader.NormalizeProjectName(strings.NewReplacer(".", "_", "+", "_").Replace(l.artifact))
+		o.Name = l.defaultName()
 	}
 	p, err := o.LoadProject(ctx)
 	if err != nil {
 		return nil, l.explain(err)
 	}
 	return p, nil
+}
+
+// defaultName returns the name of a project whose files have none.
+func (l *loader) defaultName() string {
+	return composeloader.NormalizeProjectName(strings.NewReplacer(".", "_", "+", "_").Replace(l.artifact))
 }
 
 // chosen returns the Compose files that the publisher has named: as the only file, or with

@@ -1,8 +1,10 @@
 package compose
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -15,12 +17,13 @@ type use struct {
 	path     string
 	required bool // otherwise the service starts without it
 	readOnly bool
+	writable bool // a volume that is not readOnly
 }
 
 func usesOf(p *types.Project, s *types.ServiceConfig) (uses []use) {
 	for _, v := range s.Volumes {
 		if v.Type == types.VolumeTypeBind {
-			uses = append(uses, use{path: v.Source, readOnly: v.ReadOnly})
+			uses = append(uses, use{path: v.Source, readOnly: v.ReadOnly, writable: !v.ReadOnly})
 		}
 	}
 	for _, f := range s.EnvFiles {
@@ -60,8 +63,10 @@ func (l *loader) publishedFor(p *types.Project, s *types.ServiceConfig) (paths [
 		if !ok {
 			continue // a file of the machine
 		}
-		if _, err := os.Stat(u.path); err == nil {
-			paths = append(paths, u.path)
+		if found := l.matching(rel); len(found) > 0 {
+			for _, path := range found {
+				paths = append(paths, filepath.Join(l.root, path))
+			}
 			continue
 		}
 		// The engine would mount an empty directory instead, which is right for data only.
@@ -73,14 +78,32 @@ func (l *loader) publishedFor(p *types.Project, s *types.ServiceConfig) (paths [
 	return paths, nil
 }
 
-// writable returns the published paths that services can write to: they may have data.
-func writable(l *loader, p *types.Project) (paths []string) {
+// matching returns the published paths that a path within the project can mean: several if it
+// depends on a label.
+func (l *loader) matching(rel string) []string {
+	if _, err := os.Stat(filepath.Join(l.root, rel)); err == nil {
+		return []string{filepath.ToSlash(rel)}
+	}
+	found, _ := fs.Glob(os.DirFS(l.root), filepath.ToSlash(rel)) // a wrong pattern matches nothing
+	return found
+}
+
+// usedPaths returns the paths within the project that services use, and those that they can write
+// to: these may have data.
+func (l *loader) usedPaths(p *types.Project) (used, writable []string) {
 	for _, s := range p.AllServices() {
-		for _, v := range s.Volumes {
-			if rel, ok := l.published(v.Source); ok && v.Type == types.VolumeTypeBind && !v.ReadOnly {
-				paths = append(paths, rel)
+		for _, u := range usesOf(p, &s) {
+			rel, ok := l.published(u.path)
+			if !ok {
+				continue
+			}
+			paths := append(l.matching(rel), filepath.ToSlash(rel))
+			used = append(used, paths...)
+			if u.writable {
+				writable = append(writable, paths...)
 			}
 		}
 	}
-	return paths
+	slices.Sort(writable)
+	return used, slices.Compact(writable)
 }

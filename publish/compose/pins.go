@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
@@ -23,16 +24,9 @@ import (
 type pinnedService struct {
 	Image string `yaml:"image"`
 	// PullPolicy lets a rollback work while the registry cannot be reached.
-	PullPolicy string            `yaml:"pull_policy"`
-	Labels     map[string]string `yaml:"labels"`
-	Volumes    []pinnedVolume    `yaml:"volumes,omitempty"`
-}
-
-// pinnedVolume is an image that a service mounts.
-type pinnedVolume struct {
-	Type   string `yaml:"type"`
-	Source string `yaml:"source"`
-	Target string `yaml:"target"`
+	PullPolicy string                      `yaml:"pull_policy"`
+	Labels     map[string]string           `yaml:"labels"`
+	Volumes    []types.ServiceVolumeConfig `yaml:"volumes,omitempty"` // the images that it mounts
 }
 
 // Labels of containers.
@@ -87,11 +81,10 @@ func pinned(ctx context.Context, l *loader, p *types.Project, pin Pin) (override
 			if v.Type != types.VolumeTypeImage {
 				continue
 			}
-			image, err := digest(name, v.Source, on)
-			if err != nil {
+			if v.Source, err = digest(name, v.Source, on); err != nil {
 				return nil, nil, err
 			}
-			out.Volumes = append(out.Volumes, pinnedVolume{v.Type, image, v.Target})
+			out.Volumes = append(out.Volumes, v)
 		}
 		services[name] = out
 	}
@@ -122,16 +115,27 @@ func publishable(s *types.ServiceConfig) error {
 // container when one of them changes. It returns an error if machines would lack a file.
 func (l *loader) uses(p *types.Project, s *types.ServiceConfig) (string, error) {
 	paths, err := l.publishedFor(p, s)
-	if err != nil || len(paths) == 0 {
+	if err != nil {
 		return "", err
 	}
+	var inline strings.Builder // Compose copies these into new containers only
+	for _, r := range s.Configs {
+		inline.WriteString(p.Configs[r.Source].Content)
+	}
+	for _, r := range s.Secrets {
+		inline.WriteString(p.Secrets[r.Source].Content)
+	}
+	if len(paths) == 0 && inline.Len() == 0 {
+		return "", nil
+	}
 	slices.Sort(paths)
-	return l.digest(slices.Compact(paths))
+	return l.digest(inline.String(), slices.Compact(paths))
 }
 
-// digest returns a short digest of files, and of all files in directories.
-func (l *loader) digest(paths []string) (string, error) {
+// digest returns a short digest of a text, of files, and of all files and links in directories.
+func (l *loader) digest(text string, paths []string) (string, error) {
 	sum := sha256.New()
+	sum.Write([]byte(text))
 	root, err := filepath.EvalSymlinks(l.root)
 	if err != nil {
 		return "", err
@@ -143,7 +147,7 @@ func (l *loader) digest(paths []string) (string, error) {
 			}
 		}
 		err := filepath.WalkDir(path, func(name string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() {
+			if err != nil || d.IsDir() {
 				return err
 			}
 			info, err := d.Info()
@@ -152,6 +156,11 @@ func (l *loader) digest(paths []string) (string, error) {
 			}
 			rel, _ := l.published(name)
 			fmt.Fprintf(sum, "%s %v %d\n", rel, info.Mode(), info.Size())
+			if d.Type() == fs.ModeSymlink {
+				target, err := os.Readlink(name)
+				sum.Write([]byte(target))
+				return err
+			}
 			f, err := os.Open(name) //nolint:gosec // a folder of the publisher
 			if err != nil {
 				return err

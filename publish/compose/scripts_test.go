@@ -5,6 +5,7 @@ package compose
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -16,9 +17,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install"
@@ -33,11 +36,12 @@ func TestScripts(t *testing.T) {
 	image := e.Image("tool")
 	for name, test := range map[string]func(*machine){
 		"the example keeps its data": exampleKeepsItsData, "a stack of an earlier version": stackOfAnEarlierVersion, "a stack of somebody else": stackOfSomebodyElse,
-		"services come and go": servicesComeAndGo,
+		"services come and go": servicesComeAndGo, "earlier bundles": earlierBundles, "a stopped stack in a subdirectory": stoppedStackInASubdirectory,
+		"a rollback that does not help": rollbackThatDoesNotHelp, "files of the machine": filesOfTheMachine, "paths change their type": pathsChangeTheirType,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(&machine{t, e, t.TempDir(), "shop", image, free(t)})
+			test(&machine{T: t, Engine: e.For(t), dir: t.TempDir(), name: "shop", image: image, listen: free(t)})
 		})
 	}
 }
@@ -60,6 +64,8 @@ type machine struct {
 	image string // by digest
 	// listen is a free address for the example.
 	listen string
+	// oldAgent runs the scripts of earlier bundles as they are.
+	oldAgent bool
 }
 
 // project writes a project of the publisher with one service.
@@ -94,9 +100,30 @@ func (m *machine) example(file, old, replacement string) string {
 // install publishes a project as the artifact shop, and installs it.
 func (m *machine) install(version, source string, params map[string]string) error {
 	m.Helper()
+	return m.apply(version, m.bundle(source), params)
+}
+
+func (m *machine) bundle(source string) string {
+	m.Helper()
 	dir := m.TempDir()
 	require.NoError(m, Bundle(m.Context(), m.name, source, dir, func(context.Context, string) (string, error) { return m.image, nil }))
-	return m.apply(version, dir, params)
+	return dir
+}
+
+// earlierBundle returns the bundle that earlier versions made of a project.
+func (m *machine) earlierBundle(source string) string {
+	m.Helper()
+	require.NoError(m, os.CopyFS(source, os.DirFS("testdata/early")))
+	return source
+}
+
+// interrupted returns a bundle whose last step does its work, runs a command, and is killed.
+func (m *machine) interrupted(source, command string) string {
+	m.Helper()
+	dir := m.bundle(source)
+	require.NoError(m, os.Rename(filepath.Join(dir, "commit"), filepath.Join(dir, "work")))
+	require.NoError(m, os.WriteFile(filepath.Join(dir, "commit"), []byte("#!/bin/sh\n./work\n"+command+"\nkill -9 $$\n"), 0o755))
+	return dir
 }
 
 // apply installs a bundle as an agent does.
@@ -114,6 +141,9 @@ func (m *machine) apply(version, dir string, params map[string]string) error {
 	e := &install.Engine{Store: store, Host: install.Host{
 		RevertPause: 1, Labels: func() (map[string]string, error) { return map[string]string{"site": "berlin"}, nil },
 	}}
+	if !m.oldAgent {
+		e.Host.Renew = Renew
+	}
 	old, err := store.Current(m.name)
 	require.NoError(m, err)
 	return e.Run(m.Context(), &install.Job{
@@ -180,10 +210,8 @@ func exampleKeepsItsData(m *machine) {
 
 // stackOfAnEarlierVersion updates a stack that the scripts of an earlier version have installed.
 func stackOfAnEarlierVersion(m *machine) {
-	m.name = "early"
-	dir := m.TempDir()
-	require.NoError(m, os.CopyFS(dir, os.DirFS("testdata/early")))
-	require.NoError(m, os.CopyFS(dir, os.DirFS(m.project("webshop", m.image, "sleep, '1000000'"))))
+	m.name, m.oldAgent = "early", true
+	dir := m.earlierBundle(m.project("webshop", m.image, "sleep, '1000000'"))
 	require.NoError(m, m.apply("1", dir, nil))
 	m.Podman("exec", "early-db-1", "sh", "-c", "echo orders > /data/orders; echo paid > /files/invoices")
 	same := func() {
@@ -191,7 +219,7 @@ func stackOfAnEarlierVersion(m *machine) {
 		require.Equal(m, []string{"early-db-1", "orders\npaid"}, []string{m.running("early"), m.Podman("exec", "early-db-1", "cat", "/data/orders", "/files/invoices")})
 	}
 	same()
-	m.rolledBack(m.install("2", m.project("webshop", "tool:1", "'false'"), nil), "service db: exited with code 1")
+	m.rolledBack(m.apply("2", m.interrupted(m.project("webshop", "tool:1", "sleep, '3000000'"), ""), nil), "killed")
 	same()
 	next := m.project("webshop", "tool:1", "sleep, '2000000'")
 	require.NoError(m, m.install("3", next, nil))
@@ -202,14 +230,113 @@ func stackOfAnEarlierVersion(m *machine) {
 	same()
 }
 
+// earlierBundles returns to a bundle whose own scripts would delete the data of any other version.
+func earlierBundles(m *machine) {
+	m.name, m.oldAgent = "twice", true
+	second := m.earlierBundle(m.project("ignored", m.image, "sleep, '2000000'"))
+	require.NoError(m, os.CopyFS(second, os.DirFS(write(m.T, map[string]string{"data/format": "16\n"}))))
+	require.NoError(m, m.apply("2", second, nil))
+	m.Podman("exec", "twice-db-1", "sh", "-c", "echo orders > /data/orders")
+	m.oldAgent = false
+	require.NoError(m, m.apply("1", m.earlierBundle(m.project("ignored", m.image, "sleep, '1000000'")), nil))
+	require.Equal(m, "16\norders\nsleep\x001000000\x00", m.Podman("exec", "twice-db-1", "cat", "/data/format", "/data/orders", "/proc/1/cmdline"))
+}
+
+// byHand runs docker compose in a directory.
+func (m *machine) byHand(dir string, args ...string) {
+	m.Helper()
+	cmd := exec.CommandContext(m.Context(), "docker", append([]string{"compose"}, args...)...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(m, err, string(out))
+}
+
+// stoppedStackInASubdirectory takes over a project at the second try.
+func stoppedStackInASubdirectory(m *machine) {
+	m.name = "stopped"
+	project := func(command string) string {
+		dir := write(m.T, map[string]string{".env": "COMPOSE_FILE=deploy/compose.yaml\n"})
+		require.NoError(m, os.CopyFS(filepath.Join(dir, "deploy"), os.DirFS(m.project("stopped", m.image, command))))
+		return dir
+	}
+	theirs, takeover := project("sleep, '1000000'"), map[string]string{"takeover": "yes"}
+	m.byHand(theirs, "up", "--detach")
+	m.Podman("exec", "stopped-db-1", "sh", "-c", "echo orders > /data/orders")
+	m.byHand(theirs, "stop")
+	m.rolledBack(m.install("1", project("'false'"), takeover), "exited with code 1")
+	require.Empty(m, m.running("stopped"))
+	require.NoError(m, m.install("2", project("sleep, '2000000'"), takeover))
+	require.Equal(m, "orders", m.Podman("exec", "stopped-db-1", "cat", "/data/orders"))
+}
+
+// rollbackThatDoesNotHelp leaves data with which the version before cannot start.
+func rollbackThatDoesNotHelp(m *machine) {
+	m.name = "schema"
+	require.NoError(m, m.install("1", m.project("schema", "tool:1", "sh, -c, 'test ! -e /data/new && sleep 1000000'"), nil))
+	err := m.install("2", m.project("schema", "tool:1", "sh, -c, 'touch /data/new; exit 3'"), nil)
+	require.ErrorContains(m, err, "could not be restored")
+	require.ErrorContains(m, err, "service db: exited with code 1")
+}
+
+// filesOnly are the parameters of an install that starts no container.
+var filesOnly = map[string]string{"remove": "yes"}
+
+// mounting writes a project with files, and a service that has volumes.
+func (m *machine) mounting(volumes string, files map[string]string) string {
+	files["compose.yaml"] = "services: {db: {image: 'tool:1', network_mode: none, volumes: [" + volumes + "]}}"
+	return write(m.T, files)
+}
+
+func (m *machine) state(path string) string {
+	return filepath.Join(m.dir, "artifacts", m.name, versions.DirState, path)
+}
+
+func (m *machine) has(files map[string]string) {
+	m.Helper()
+	for path, want := range files {
+		got, err := os.ReadFile(m.state(path))
+		assert.NoError(m, err)
+		assert.Equal(m, want, string(got), path)
+	}
+}
+
+// filesOfTheMachine publishes files whose paths have contents that only the machine has.
+func filesOfTheMachine(m *machine) {
+	m.name = "files"
+	require.NoError(m, m.install("1", m.mounting("./data:/data", map[string]string{"data/db": "seed"}), filesOnly))
+	owner := cmp.Or(os.Getuid(), 999)
+	require.NoError(m, os.Chown(m.state(".project/data/db"), owner, -1))
+	second := m.mounting("./data:/data", map[string]string{"data/db": "another seed"})
+	m.rolledBack(m.apply("2", m.interrupted(second, `printf sold >"$REDFLAG_STATE_DIR/.project/data/db"`), filesOnly), "killed")
+	m.has(map[string]string{".project/data/db": "seed", ".redflag/replaced/after-2/data/db": "sold"})
+	var written syscall.Stat_t
+	assert.NoError(m, syscall.Stat(m.state(".redflag/replaced/after-2/data/db"), &written))
+	assert.EqualValues(m, owner, written.Uid, "the service can write to the new seed")
+
+	require.NoError(m, os.WriteFile(m.state(".project/data/db"), []byte("orders"), 0o600))
+	require.NoError(m, os.WriteFile(m.state(".project/.env"), []byte("KEY=1"), 0o600))
+	require.NoError(m, m.install("3", m.mounting("", map[string]string{"data/db": "seed", ".env": "TAG=3"}), filesOnly))
+	m.has(map[string]string{".project/data/db": "orders", ".project/.env": "TAG=3", ".redflag/replaced/before-3/.env": "KEY=1"})
+}
+
+// pathsChangeTheirType turns a file and a link into directories, and a directory into a file.
+func pathsChangeTheirType(m *machine) {
+	m.name = "types"
+	first := m.mounting("", map[string]string{"a": "1", "b/c/d": "1", "real/x": "1"})
+	require.NoError(m, os.Symlink("real", filepath.Join(first, "link")))
+	second := m.mounting("", map[string]string{"a/x": "2", "b": "2", "real/x": "1", "link/x": "2"})
+	require.NoError(m, m.install("1", first, filesOnly))
+	m.rolledBack(m.apply("2", m.interrupted(second, ""), filesOnly), "killed")
+	m.has(map[string]string{".project/a": "1", ".project/b/c/d": "1", ".project/link/x": "1"})
+	require.NoError(m, m.install("2", second, filesOnly))
+	m.has(map[string]string{".project/a/x": "2", ".project/b": "2", ".project/link/x": "2", ".project/real/x": "1"})
+}
+
 // stackOfSomebodyElse installs a project whose name is taken on the machine.
 func stackOfSomebodyElse(m *machine) {
 	m.Image("hand")
 	theirs := m.project("theirs", "localhost/hand:latest", "sleep, '1000000'")
-	up := exec.CommandContext(m.Context(), "docker", "compose", "up", "--detach")
-	up.Dir = theirs
-	out, err := up.CombinedOutput()
-	require.NoError(m, err, string(out))
+	m.byHand(theirs, "up", "--detach")
 	m.Podman("exec", "theirs-db-1", "sh", "-c", "echo orders > /data/orders")
 	before := m.Podman("inspect", "--format", "{{.Id}}", "theirs-db-1")
 	bad, good := m.project("theirs", "tool:1", "sh, -c, 'exit 3'"), m.project("theirs", "tool:1", "sleep, '1000000'")
@@ -252,11 +379,14 @@ func TestPodmanCompose(t *testing.T) {
 	}
 	e := composetest.Start(t, "")
 	e.WithoutDocker()
-	m := &machine{t, e, t.TempDir(), "shop", e.Image("tool"), ""}
+	m := &machine{T: t, Engine: e, dir: t.TempDir(), name: "shop", image: e.Image("tool")}
 	version := func(command string) string {
 		return m.services("services: {db: {<<: *tool, network_mode: host, volumes: ['./data:/data'], command: [sh, -c, '" + command + "']}, debug: {<<: *tool, network_mode: host, profiles: [debug]}}")
 	}
 	require.NoError(t, m.install("1", version("trap exit TERM; echo start >>/data/log; sleep 1000000 & wait"), nil))
+	later := t.TempDir() // somebody installs Docker, which has neither the containers nor their volumes
+	require.NoError(t, os.WriteFile(filepath.Join(later, "docker"), []byte("#!/bin/sh\n"), 0o700))
+	t.Setenv("PATH", later+":"+os.Getenv("PATH"))
 	err := m.install("2", version("PASSWORD=secret; exit 3"), nil)
 	m.rolledBack(err, "service db: exited with code 3")
 	require.NotContains(t, err.Error(), "secret")

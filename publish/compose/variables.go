@@ -22,6 +22,9 @@ func (l *loader) substitute(text string, env template.Mapping, used map[string]b
 	label := false
 	lookUp := func(name string) (string, bool) {
 		used[name], label = true, label || strings.HasPrefix(name, labelPrefix)
+		if strings.HasPrefix(name, labelPrefix) && (strings.HasPrefix(text, "./") || strings.HasPrefix(text, "../")) {
+			return "*", true // the path stands for those of all machines: see matching
+		}
 		return env(name)
 	}
 	out, err := template.Substitute(text, lookUp)

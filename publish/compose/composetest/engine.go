@@ -72,6 +72,14 @@ func Start(t *testing.T, registriesConf string) *Engine {
 	return e
 }
 
+// For returns the same engine for a subtest, which its failures then end.
+func (e *Engine) For(t *testing.T) *Engine {
+	t.Helper()
+	same := *e
+	same.tb = t
+	return &same
+}
+
 // podmanScript runs podman without the project's network: podman-compose 1.0.3 adds that whatever
 // network_mode says, and a test must not create a bridge on the machine.
 const podmanScript = `#!/bin/sh
