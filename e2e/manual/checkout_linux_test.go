@@ -66,7 +66,7 @@ func buildsInACheckout(r *reader) {
 	you.awaitNode("ap-south-1", ".*")
 	you.run("kill $(jobs -p); wait; rm -r /tmp/redflag-example; git clean -fdq")
 
-	// The other platforms of a release compile for a quarter of an hour.
+	// The other platforms of a release compile for many minutes.
 	if os.Getenv("REDFLAG_MANUAL") == "release" {
 		you.patience = 30 * time.Minute
 		r.open("docs/release.md").skipTo("make release").rest(you)
