@@ -116,6 +116,7 @@ func (b *browser) actsOnSeveral(m *mesh, good, bad, broken *privateRoot) {
 	b.open("/agents/" + broken.agent)
 	b.see("is not known on line 1")
 	require.NotContains(b.t, b.eval("document.body.innerText"), "up to date")
+	require.NotContains(b.t, b.eval("document.body.innerText"), "never, with package lists")
 	b.shoot("fleet-agent")
 }
 

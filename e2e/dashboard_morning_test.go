@@ -15,6 +15,7 @@ func (b *browser) answersEvents(m *mesh, bad *privateRoot) {
 	b.open("/")
 	b.see("(install patches 2026.10) failed on 1 of 2 agents: " + bad.agent)
 	b.see("silent: till-paris-1")
+	b.see("4 not scanned")
 	b.shoot("fleet-overview")
 	press := func(button string) {
 		b.run(button, chromedp.Click(`//li[contains(., "patches 2026.10")]//button[normalize-space(.)="`+button+`"]`, chromedp.NodeVisible))
@@ -61,6 +62,7 @@ func (b *browser) exportsAudit(m *mesh) {
 	b.fill("What", "role=server")
 	b.until("one record for each machine", `document.querySelectorAll("tbody tr").length === 3`)
 	b.run("show a request", chromedp.Click(`(//td//summary)[1]`))
+	b.see("PATCH /v1/agents/root")
 	b.shoot("fleet-audit")
 	rows, err := csv.NewReader(strings.NewReader(b.download(m, "CSV", "redflag-audit.csv"))).ReadAll()
 	require.NoError(b.t, err)

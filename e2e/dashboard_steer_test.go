@@ -172,7 +172,7 @@ func (b *browser) viewer(m *mesh) {
 		require.Equal(b.t, "0", b.eval(changes), "%s offers a viewer what is refused", page)
 	}
 	b.open("/settings")
-	b.settled()
+	b.seeRow("poll.pending", "300ms") // as text: a disabled field is too pale to read
 	b.shoot("viewer-settings")
 	b.open("/rollouts/new")
 	b.see("This needs the role operator")

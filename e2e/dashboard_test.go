@@ -154,7 +154,7 @@ func (b *browser) makesToken(m *mesh, via *proc) {
 	m.start("fresh", "agent", "--id", "fresh", "--region", "eu", "--data-dir", m.path("fresh"),
 		"--node", via.runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token)
 	b.click("Done")
-	b.see("1 of 10")
+	b.seeRow("1 of 10", "in 3 d")
 }
 
 // keyboard goes about without a mouse.

@@ -16,7 +16,7 @@ import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, isTime, utc, words } from '../ui/format';
+import { bytes, isTime, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
@@ -26,6 +26,7 @@ import { Labels } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
+import { LogTable } from './Logs';
 
 export function AgentPage() {
   const { id } = agentRoute.useParams();
@@ -51,7 +52,7 @@ export function AgentPage() {
       {agent.data && <InFlight agent={agent.data} />}
       {agent.data && (
         <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
-          <Card title="Readiness"><ReadinessFacts agent={agent.data} /></Card>
+          <Card title="Readiness at the last poll"><ReadinessFacts agent={agent.data} /></Card>
           <Card title="Timeline"><Timeline agent={agent.data} commands={commands.data?.items ?? []} /></Card>
         </SimpleGrid>
       )}
@@ -100,7 +101,7 @@ function Scan({ agent }: { agent: Agent }) {
         ['Updates', <span key="u"><Missing agent={agent} />{i.problem && `: ${i.problem}`}</span>],
         ...(i.reboot ? [['Should restart', i.reboot] as [string, ReactNode]] : []),
         ...(i.services?.length ? [['Services with replaced code', i.services.join(', ')] as [string, ReactNode]] : []),
-        ['Scanned', <><Ago at={i.at} />{isTime(i.refreshed) && <>, with package lists from <Ago at={i.refreshed} /></>}</>],
+        [i.problem ? 'Last good scan' : 'Scanned', <><Ago at={i.at} />{isTime(i.at) && isTime(i.refreshed) && <>, with package lists from <Ago at={i.refreshed} /></>}</>],
       ]}
       />
     </Card>
@@ -246,16 +247,7 @@ function LatestLogs({ id }: { id: string }) {
   return (
     <Card title="Latest log lines" flush actions={<Link to="/logs" search={{ agent: id }} className="rf-link"><Text size="xs">All</Text></Link>}>
       <Settled query={logs} what="log lines">
-        {({ items }) => (items.length === 0 ? <Empty title="No log lines in the last 15 minutes">Agents send their log lines when they poll.</Empty> : (
-          <Table
-            label="Latest log lines" rows={items} rowKey={(l) => `${l.spool}-${l.seq}`}
-            columns={[
-              { name: 'Time (UTC)', cell: (l) => <span className="rf-nowrap" title={utc(l.at)}>{new Date(l.at).toISOString().slice(11, 19)}</span> },
-              { name: 'Level', cell: (l) => String(l.line['@level'] ?? '') },
-              { name: 'Message', cell: (l) => <span className="rf-break">{String(l.line['@message'] ?? '')}</span> },
-            ]}
-          />
-        ))}
+        {({ items }) => (items.length === 0 ? <Empty title="No log lines in the last 15 minutes">Agents send their log lines when they poll.</Empty> : <LogTable lines={items} />)}
       </Settled>
     </Card>
   );

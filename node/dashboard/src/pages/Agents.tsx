@@ -40,7 +40,7 @@ export function Agents() {
       actions={<><CopyCli command={cli} />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ') || 'all'}>Roll out to these…</RollOut>}</>}
     >
       <Group gap={8}>
-        <Filter aria-label="Filter agents" placeholder="Part of a name, or role=kiosk" value={select} apply={(v) => change({ select: v })} />
+        <Filter aria-label="Filter agents" placeholder="Name, or role=kiosk" value={select} apply={(v) => change({ select: v })} />
         <Select
           aria-label="Region" placeholder="Every region" clearable w={140} clearButtonProps={{ 'aria-label': 'Every region' }}
           data={regions} value={regions.find((r) => terms.includes(`region:${r}`)) ?? null}

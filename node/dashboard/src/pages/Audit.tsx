@@ -58,7 +58,7 @@ export function Audit() {
               <Table
                 label="Audit log" rows={page.items} rowKey={(r) => String(r.seq)}
                 columns={[
-                  { name: 'No.', right: true, cell: (r) => r.seq },
+                  { name: 'No.', wide: true, right: true, cell: (r) => r.seq },
                   { name: 'Time', cell: (r) => <Ago at={r.at} /> },
                   { name: 'What', fill: true, cell: (r) => (
                     <details>
@@ -83,9 +83,9 @@ function Request({ record: r }: { record: AuditRecord }) {
   return (
     <Stack gap="xs" py="xs">
       <Facts rows={[
-        ['Request', <span key="r" className="rf-mono">{r.action} {r.target}</span>],
+        ['Request', <span key="r" className="rf-mono">{r.target.startsWith('/') ? r.action.replace(/ \/.*/, '') : r.action} {r.target}</span>],
         ['Received by', r.node],
-        ...(r.correlation_id ? [['Correlation', <Correlation key="c" id={r.correlation_id} />] as [string, ReactNode]] : []),
+        ...(r.correlation_id ? [['Correlation', <Correlation short key="c" id={r.correlation_id} />] as [string, ReactNode]] : []),
       ]}
       />
       {r.detail !== '' && <pre className="rf-code">{indented(r.detail)}</pre>}

@@ -63,7 +63,7 @@ function Detail({ command: c }: { command: Command }) {
             ...(isTime(c.not_before) && !isTime(c.ended_at) ? [['Next try', <Ago key="n" at={c.not_before} />] as [string, ReactNode]] : []),
             ...(isTime(c.deadline) && !isTime(c.ended_at) ? [['Deadline', <Ago key="d" at={c.deadline} />] as [string, ReactNode]] : []),
             ...(c.archived ? [['Stored', 'in the archive'] as [string, ReactNode]] : []),
-            ['Correlation', <Correlation key="c" id={c.correlation_id} />],
+            ['Correlation', <Correlation short key="c" id={c.correlation_id} />],
           ]}
           />
         </Card>
@@ -107,12 +107,7 @@ function ExecutionLogCard({ log }: { log: ExecutionLog }) {
   return (
     <Card title="Execution log" actions={log.exit_code !== undefined && <Text size="xs">exit code <b>{log.exit_code}</b></Text>}>
       <Stack gap="sm">
-        {(log.steps ?? []).length > 0 && (
-          <Table
-            label="Steps" rows={log.steps ?? []} rowKey={(s) => `${s.name} ${s.millis}`}
-            columns={[{ name: 'Step', cell: (s) => words(s.name) }, { name: 'Duration', right: true, cell: (s) => exactSpan(s.millis) }]}
-          />
-        )}
+        {log.steps && <Text size="sm">{log.steps.map((s) => `${words(s.name)} ${exactSpan(s.millis)}`).join(' → ')}</Text>}
         {log.stdout && <div><Text size="xs" c="dimmed">Standard output{log.cut ? ', truncated at the start' : ''}</Text><pre className="rf-code">{log.stdout}</pre></div>}
         {log.stderr && <div><Text size="xs" c="dimmed">Standard error{log.cut ? ', truncated at the start' : ''}</Text><pre className="rf-code">{log.stderr}</pre></div>}
       </Stack>

@@ -36,7 +36,7 @@ export function Commands() {
   const filtered = Object.values(filter).some((v) => v !== undefined);
   const field = (key: 'agent' | 'rollout', label: string) => (
     <TextInput
-      key={`${key}-${given[key] ?? ''}`} aria-label={label} placeholder={label} defaultValue={given[key] ?? ''} spellCheck={false} w={200}
+      key={`${key}-${given[key] ?? ''}`} aria-label={label} placeholder={label} defaultValue={given[key] ?? ''} spellCheck={false} w={{ base: 'calc(50% - 4px)', sm: 200 }}
       data-filter={key === 'agent' ? '' : undefined}
       onBlur={(e) => e.currentTarget.value.trim() !== (given[key] ?? '') && set({ [key]: e.currentTarget.value.trim() || undefined })}
       onKeyDown={(e) => e.key === 'Enter' && e.currentTarget.blur()}
@@ -97,7 +97,7 @@ function Classes({ chosen, choose }: { chosen: string | undefined; choose: (c: s
           key={s.name} size="compact-xs" variant={s.name === chosen ? 'filled' : 'default'} aria-pressed={s.name === chosen}
           onClick={() => choose(s.name === chosen ? undefined : s.name)}
         >
-          {words(s.name)} {count(s.n)}
+          {words(s.name)}: {count(s.n)}
         </Button>
       ))}
     </Group>

@@ -29,7 +29,7 @@ export function Logs() {
   const set = (change: typeof filter) => void navigate({ search: (s) => ({ ...s, ...change, after: undefined }) });
   const field = (key: 'grep' | 'correlation' | 'agent', label: string, width: number) => (
     <TextInput
-      key={`${key}-${given[key] ?? ''}`} aria-label={label} placeholder={label} defaultValue={given[key] ?? ''} spellCheck={false} w={width} maw="100%"
+      key={`${key}-${given[key] ?? ''}`} aria-label={label} placeholder={label} defaultValue={given[key] ?? ''} spellCheck={false} w={{ base: 'calc(50% - 4px)', sm: width }}
       data-filter={key === 'grep' ? '' : undefined} leftSection={key === 'grep' ? <IconSearch size={14} aria-hidden /> : undefined}
       onBlur={(e) => e.currentTarget.value.trim() !== (given[key] ?? '') && set({ [key]: e.currentTarget.value.trim() || undefined })}
       onKeyDown={(e) => e.key === 'Enter' && e.currentTarget.blur()}
@@ -62,21 +62,26 @@ function Found({ page, after, go }: { page: LogPage; after: string | undefined; 
     <>
       {silent.length > 0 && <Alert color="yellow" variant="outline" title={`${silent.join(', ')} did not answer`}><Text size="sm">Log lines that only they have are missing.</Text></Alert>}
       <Card flush label="Log lines">
-        {page.items.length === 0 ? <Empty title="No log lines match">Agents send their log lines when they poll, so the newest appear after the next poll.</Empty> : (
-          <section className="rf-table rf-stack rf-log" aria-label="Log lines">
-            <table>
-              <thead><tr><th scope="col">Time (UTC)</th><th scope="col">Level</th><th scope="col">Source</th><th scope="col">Message</th></tr></thead>
-              <tbody>{page.items.map((l) => <Line key={`${l.source}-${l.spool}-${l.seq}`} line={l} />)}</tbody>
-            </table>
-          </section>
-        )}
+        {page.items.length === 0 ? <Empty title="No log lines match">Agents send their log lines when they poll, so the newest appear after the next poll.</Empty> : <LogTable lines={page.items} />}
         <Pager shown={page.items.length} next={page.next} after={after === undefined ? undefined : 'previous page'} go={go} />
       </Card>
     </>
   );
 }
 
-const states: Record<string, string> = { error: 'critical', warn: 'warn', info: 'unknown', debug: 'unknown', trace: 'unknown' };
+/** LogTable shows log lines, each of which opens to all its fields. */
+export function LogTable({ lines }: { lines: LogLine[] }) {
+  return (
+    <section className="rf-table rf-stack rf-log" aria-label="Log lines">
+      <table>
+        <thead><tr><th scope="col">Time (UTC)</th><th scope="col">Level</th><th scope="col">Source</th><th scope="col">Message</th></tr></thead>
+        <tbody>{lines.map((l) => <Line key={`${l.source}-${l.spool}-${l.seq}`} line={l} />)}</tbody>
+      </table>
+    </section>
+  );
+}
+
+const states: Record<string, string> = { error: 'critical', warn: 'warn' };
 const apart = new Set(['@timestamp', '@level', '@message', '@module', 'node', 'region', 'agent', 'correlation_id']);
 
 /** Message shows a message with its fields, in three lines at most. */
@@ -102,7 +107,7 @@ function Line({ line: l }: { line: LogLine }) {
           </ActionIcon>
           <span title={utc(l.at)}>{timeOf(l)}</span>
         </td>
-        <td data-name="Level"><Status state={states[level] ?? 'unknown'} label={level} /></td>
+        <td data-name="Level">{states[level] ? <Status state={states[level]} label={level} /> : <span className="rf-calm">{level}</span>}</td>
         <td className="rf-nowrap" data-name="Source">{l.source}</td>
         <td className="rf-break" data-name="Message"><Message text={text('@message')} fields={rest} /></td>
       </tr>

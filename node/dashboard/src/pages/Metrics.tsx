@@ -112,25 +112,27 @@ function Counted({ metrics, span, shown }: { metrics: UpdateMetrics; span: strin
   const commands = latest.data?.items ?? [];
   const total = sum('all', pointsOf(metrics), [...timesOf(commands, () => 'all').values()].flat());
   const rows = (m: UpdateMetrics | undefined, times: Map<string, number[]>) => (m?.series ?? []).map((s) => sum(s.name, s.points ?? [], times.get(s.name) ?? []));
+  // A rollback is counted under the name of its artifact alone, which reads like a total.
+  const named = (s: Sums) => (commands.some((c) => c.kind === 'rollback' && nameOf(c) === s.name && !c.version) ? { ...s, name: `${s.name} rollback` } : s);
   const got = total.peers + total.nodes;
   const failed = rows(classes.data, new Map()).filter((s) => s.name !== 'none').toSorted((a, b) => b.ended - a.ended);
   return (
     <>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
-        <Stat label="Succeeded" value={percent(total.good, total.good + total.bad)} note={`${count(total.good)} of ${count(total.good + total.bad)} finished`} />
+        <Stat label="Succeeded" value={percent(total.good, total.good + total.bad)} note={`${count(total.good)} of ${count(total.good + total.bad)} commands`} />
         <Stat label="Mean duration" value={total.ended > 0 ? exactSpan((1000 * total.seconds) / total.ended) : '…'} note={total.times.length > 0 && `99 % within ${percentile(total.times, 99)}`} />
         <Stat label="Downloaded" value={bytes(got)} note={`${percent(total.peers, got)} from peers`} />
         <Stat label="From other regions" value={bytes(total.other)} note="by agents" />
       </SimpleGrid>
-      <Card title={`Commands finished in the last ${shown.name.replace(/^1 /, '')}`}>
+      <Card title={`Commands finished in the last ${shown.name.replace(/^1 /, '')}, UTC`}>
         <Columns columns={columnsOf(pointsOf(metrics), shown)} step={shown.each} label="Commands over time" />
       </Card>
-      <Card title="By artifact" flush><ByName rows={rows(artifacts.data, timesOf(commands, nameOf))} name="Artifact" /></Card>
+      <Card title="By artifact" flush><ByName rows={rows(artifacts.data, timesOf(commands, nameOf)).map(named)} name="Artifact" /></Card>
       <Card title="By region" flush><ByName rows={rows(regions.data, timesOf(commands, (c) => c.region ?? ''))} name="Region" /></Card>
       {failed.length > 0 && (
         <Card title="Failures by class" flush>
           <Table
-            label="Failures by class" rows={failed} rowKey={(s) => s.name}
+            label="Failures by class" stack rows={failed} rowKey={(s) => s.name}
             columns={[
               { name: 'Class', cell: (s) => <Link to="/commands" search={{ class: s.name }} className="rf-link rf-nowrap"><b>{words(s.name)}</b></Link> },
               { name: 'Commands', right: true, cell: (s) => count(s.ended) },

@@ -5,7 +5,6 @@ import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { MirrorNode, OriginUse, Settings } from '../api/types';
 import { Ago } from '../ui/Ago';
-import { PartBar } from '../ui/Bar';
 import { Card, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { ConfirmButton } from '../ui/Confirm';
@@ -54,8 +53,8 @@ function Figures({ nodes }: { nodes: MirrorNode[] }) {
           columns={[
             { name: 'Region', cell: (n) => n.region },
             { name: 'Node', cell: (n) => n.node },
-            { name: 'Packages', right: true, cell: (n) => count(n.contents) },
-            { name: 'Disk', cell: (n) => <PartBar part={n.bytes} whole={n.quota} label={`${bytes(n.bytes)} of ${bytes(n.quota)}`} />, width: 120 },
+            { name: 'Files', right: true, cell: (n) => count(n.contents) },
+            { name: 'Disk', cell: (n) => `${bytes(n.bytes)} of ${bytes(n.quota)}`, right: true },
             { name: 'Hits', right: true, cell: (n) => percent(n.hits, n.requests) },
             { name: 'From the WAN', right: true, cell: (n) => bytes(wan(n)) },
             { name: 'Agents from node', right: true, cell: (n) => bytes(n.agents.from_nodes) },
@@ -64,11 +63,11 @@ function Figures({ nodes }: { nodes: MirrorNode[] }) {
         />
       </Card>
       {listed.length > 0 && (
-        <Card title="Largest packages" flush>
+        <Card title="Largest files" flush>
           <Table
-            label="Largest packages" rows={listed} rowKey={(c) => c.sha256}
+            label="Largest files" rows={listed} rowKey={(c) => c.sha256}
             columns={[
-              { name: 'Name', cell: (c) => <span className="rf-break">{c.name ?? c.sha256.slice(0, 12)}</span> },
+              { name: 'Name', cell: (c) => <span className="rf-break">{(c.name ?? c.sha256).replace(/^([\da-f]{12})[\da-f]{52}$/, '$1…')}</span> },
               { name: 'Size', right: true, cell: (c) => bytes(c.bytes) },
               { name: 'Last use', cell: (c) => <Ago at={c.last_use} /> },
             ]}

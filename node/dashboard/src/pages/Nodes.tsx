@@ -70,9 +70,8 @@ function Checks({ label, checks }: { label: string; checks: Health['checks'] }) 
     <Table
       label={label} rows={checks} rowKey={(c) => c.name}
       columns={[
-        { name: 'Check', cell: (c) => c.name },
-        { name: 'Result', cell: (c) => <Status state={c.status} /> },
-        { name: 'Finding', cell: (c) => <><Text size="xs" className="rf-break">{c.detail}{c.status !== 'ok' && isTime(c.since) && <>, since <Ago at={c.since} /></>}</Text>{c.advice && <Text size="xs" c="dimmed" className="rf-break">{c.advice}</Text>}</> },
+        { name: 'Check', cell: (c) => <><div>{c.name}</div><Status state={c.status} /></> },
+        { name: 'Finding', cell: (c) => <><Text size="xs" className="rf-break">{c.detail}{c.status !== 'ok' && isTime(c.since) && <> (began <Ago at={c.since} />)</>}</Text>{c.advice && <Text size="xs" c="dimmed" className="rf-break">{c.advice}</Text>}</> },
       ]}
     />
   );

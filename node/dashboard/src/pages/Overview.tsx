@@ -128,13 +128,19 @@ function Regions({ summary, nodes }: { summary: AgentSummary; nodes: Node[] }) {
   );
 }
 
+/** Verdict names the failing checks, because many of them are about the fleet and not about the node. */
+function Verdict({ health }: { health: Health | undefined }) {
+  const failing = health?.checks.filter((c) => c.status !== 'ok').map((c) => c.name) ?? [];
+  return <><Status state={health?.status ?? 'unknown'} />{failing.length > 0 && `: ${failing.join(', ')}`}</>;
+}
+
 function Nodes({ nodes, health }: { nodes: Node[]; health: Health[] }) {
   return (
     <Table
       label="Nodes" rows={nodes} rowKey={(n) => n.id}
       columns={[
         { name: 'Node', cell: (n) => <b>{n.id}</b> },
-        { name: 'Health', cell: (n) => <Status state={n.alive ? (health.find((h) => h.node === n.id)?.status ?? 'unknown') : 'silent'} /> },
+        { name: 'Health', cell: (n) => (n.alive ? <Verdict health={health.find((h) => h.node === n.id)} /> : <Status state="silent" />) },
         { name: 'Region', cell: (n) => n.region },
         { name: 'Role', cell: (n) => (n.leader ? <b>leader</b> : n.voter ? 'voter' : 'non-voter') },
         { name: 'Version', wide: true, cell: (n) => <span className="rf-mono">{n.version ?? ''}</span> },

@@ -62,7 +62,7 @@ function Figures({ list: l }: { list: PatchList }) {
   return (
     <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
       <Insecure list={l} />
-      <Stat label="Up to date" value={`${count(current)} of ${count(l.scanned)}`} note={l.scanned > 0 && `${percent(current, l.scanned)} of the scanned`} />
+      <Stat label="Up to date" value={l.scanned > 0 ? `${count(current)} of ${count(l.scanned)}` : 'unknown'} note={l.scanned > 0 && `${percent(current, l.scanned)} of the scanned`} />
       <Stat label="Should restart" value={count(l.reboot)} note="to use their updates" />
       <Stat label="Not scanned" value={count(l.agents - l.scanned)} note={l.unknown ? failed : l.scanned > 0 && <>oldest scan <Ago at={l.oldest_scan} /></>} />
     </SimpleGrid>

@@ -57,7 +57,7 @@ export function RolloutPage() {
           {(page) => (
             <>
               {page.items.length === 0
-                ? <Empty title={state === undefined ? 'No agent is in this rollout' : `No agent is ${words(state)}`} />
+                ? <Empty title={state === undefined ? 'There are no commands on this page' : `No agent is ${words(state)}`} />
                 : <CommandTable label="Agents of this rollout" commands={page.items} without={['Command']} />}
               <Pager shown={page.items.length} next={page.next} after={after} go={(a) => void navigate({ search: (s) => ({ ...s, after: a }) })} />
             </>
@@ -119,8 +119,8 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ...(r.plan.region_order?.length ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
             ...(r.plan.windows?.length ? [['Windows', r.plan.windows.map(windowText).join('; ')] as [string, ReactNode]] : []),
             ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
-            ...(isTime(r.expires_at) ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
-            ['Correlation', <Correlation key="o" id={r.correlation_id} />],
+            ...(isTime(r.expires_at) && goesOn(r) ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
+            ['Correlation', <Correlation short key="o" id={r.correlation_id} />],
           ]}
           />
         </Card>

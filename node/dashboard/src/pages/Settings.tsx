@@ -139,7 +139,7 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
           {
             name: 'Default', right: true, cell: (spec) => (here[spec.key] === undefined || changes[spec.key] === '' || !may
               ? <Text size="xs" c="dimmed">{here[spec.key] !== undefined ? spec.default : layer === cluster ? 'in use' : 'not set here'}</Text>
-              : <Button size="compact-xs" variant="subtle" color="gray" onClick={() => change(spec.key, '')}>{layer === cluster && spec.default !== '' ? `Use ${spec.default}` : 'Unset'}</Button>),
+              : <Button size="compact-xs" variant="default" onClick={() => change(spec.key, '')}>{layer === cluster && spec.default !== '' ? `Use ${spec.default}` : 'Unset'}</Button>),
           },
         ]}
       />

@@ -96,7 +96,7 @@ function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Ar
         <Stat label="From peers" value={percent(t.from_peers, got)} note={`${bytes(t.from_peers)} of ${bytes(got)}`} />
         <Stat label="From nodes" value={bytes(t.from_nodes)} note={artifact && artifact.name !== 'patches' && `${(t.from_nodes / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
         <Stat label="Over the WAN" value={bytes(wan)} note={excess.length > 0 ? <span className="rf-warn">more than one copy for {some(excess)}</span> : 'one copy for each region is expected'} />
-        <Stat label="From other regions, by agents" value={bytes(t.from_other_regions)} note="where no node had the payload" />
+        <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />
       </SimpleGrid>
       <Card title="Transfers between regions, nodes and agents"><SwarmPicture flows={flows} /></Card>
       <Fold title="Regions" flush>

@@ -27,10 +27,10 @@ export function Trust() {
     <Page title="Trust" name="Trust" actions={<CopyCli command={{ tokens: 'redflag token list', operators: 'redflag operator list', ca: 'redflag ca status' }[tab] ?? 'redflag keys status'} />}>
       <Tabs value={tab} onChange={(t) => void navigate({ search: { tab: t ?? undefined } })} keepMounted={false}>
         <Tabs.List mb="md" aria-label="Parts of trust">
-          <Tabs.Tab value="keys">Roles and keys</Tabs.Tab>
-          <Tabs.Tab value="tokens">Enrolment tokens</Tabs.Tab>
-          <Tabs.Tab value="operators">Operators</Tabs.Tab>
-          <Tabs.Tab value="ca">Certificates</Tabs.Tab>
+          <Tabs.Tab value="keys" px="sm">Keys</Tabs.Tab>
+          <Tabs.Tab value="tokens" px="sm">Tokens</Tabs.Tab>
+          <Tabs.Tab value="operators" px="sm">Operators</Tabs.Tab>
+          <Tabs.Tab value="ca" px="sm">Certificates</Tabs.Tab>
         </Tabs.List>
         <Tabs.Panel value="keys"><Keys /></Tabs.Panel>
         <Tabs.Panel value="tokens"><Tokens /></Tabs.Panel>
@@ -78,7 +78,7 @@ function Repository({ trust, root }: { trust: TrustStatus; root: number }) {
                 { name: 'Role', cell: (role) => <b>{role}</b> },
                 { name: 'Purpose', wide: true, cell: (role) => about[role] },
                 { name: 'Version', right: true, cell: (role) => v[role] ?? '' },
-                { name: 'Required signatures', right: true, cell: (role) => `${r.signed.roles[role]?.threshold ?? '?'} of ${r.signed.roles[role]?.keyids.length ?? '?'} keys` },
+                { name: 'Required signatures', right: true, cell: (role) => `${r.signed.roles[role]?.threshold ?? '?'} of ${r.signed.roles[role]?.keyids.length ?? '?'}` },
                 { name: 'Expires', right: true, cell: (role) => <Expiry at={files[role]} /> },
               ]}
             />

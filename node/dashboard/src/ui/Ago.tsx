@@ -8,7 +8,7 @@ export function Ago({ at, never = 'never' }: { at: string | number | undefined; 
   if (at === undefined || (typeof at === 'string' && !isTime(at))) return <span className="rf-calm">{never}</span>;
   const t = new Date(at).getTime();
   const ms = now - t;
-  const text = ms >= 1000 ? `${span(ms)} ago` : ms > -1000 ? 'just now' : `in ${span(-ms)}`;
+  const text = ms >= 1000 ? `${span(ms)} ago` : ms > -1000 ? 'just now' : `in ${span(-ms, Math.round)}`;
   return (
     <Tooltip label={utc(t)}>
       <time className="rf-ago" dateTime={new Date(t).toISOString()}>{text}</time>

@@ -52,7 +52,7 @@ export function waveRows(plan: Plan, total: number, inRegion: (region: string) =
 export function thresholds(p: Plan): string {
   const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
   if ((p.waves ?? p.region_order ?? []).length === 0) return failed ? `all agents at once, halts when ${failed}` : 'all agents at once';
-  return `the next wave opens when ${p.success_percent || 100} % have succeeded; the rollout halts when ${failed && `${failed}, or when `}a wave finishes with less`;
+  return `the next wave opens when ${p.success_percent || 100} % have succeeded; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;
 }
 
 export const GiB = 2 ** 30;
@@ -74,7 +74,7 @@ function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
 /** WaveTable shows which agents are released, wave by wave. */
 export function WaveTable({ rollout: r }: { rollout: Rollout }) {
   const there = (region: string) => Object.values(r.regions?.find((g) => g.region === region)?.counts ?? {}).reduce((sum, n) => sum + n, 0);
-  const rows = waveRows(r.plan, r.agents, there);
+  const rows = waveRows(r.plan, r.agents, there).map((w) => (w.n === r.wave ? { ...w, agents: r.open_wave.agents, upTo: r.released } : w));
   const { wave: at, open_wave: open } = r;
   return (
     <Table

@@ -51,7 +51,7 @@ export function Insecure({ list: l }: { list: PatchList | undefined }) {
   const state = l.insecure > 0 ? 'warn' : unknown > 0 || l.scanned === 0 ? 'unknown' : 'ok';
   return (
     <Stat
-      label={label} note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" /></> : unknown > 0 && `${count(unknown)} not scanned`}
+      label={label} note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" />{unknown > 0 && `, ${count(unknown)} not scanned`}</> : unknown > 0 && `${count(unknown)} not scanned`}
       value={(
         <Link to="/patches" search={(s) => ({ select: s.select, security: 'true' })} className="rf-link">
           <Status state={state} label={l.scanned > 0 ? `${count(l.insecure)} of ${count(l.scanned)}` : 'unknown'} />

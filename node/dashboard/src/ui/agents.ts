@@ -28,7 +28,7 @@ function conditions(r: Readiness): string[] {
     metered: r.metered,
     'reboot pending': r.reboot_pending,
     'package manager locked': r.package_lock,
-    busy: (r.load_percent ?? 0) > 100,
+    'high load': (r.load_percent ?? 0) > 100,
   }).filter(([, is]) => is === true).map(([name]) => name);
 }
 

@@ -26,8 +26,8 @@ export function percent(part: number, whole: number): string {
 const steps: [number, string][] = [[86_400_000, 'd'], [3_600_000, 'h'], [60_000, 'min'], [1000, 's']];
 
 /** span renders a duration in its largest unit: "12 s", "3 min", "2 d". */
-export function span(ms: number): string {
-  for (const [size, unit] of steps) if (ms >= size) return `${Math.floor(ms / size)} ${unit}`;
+export function span(ms: number, round = Math.floor): string {
+  for (const [size, unit] of steps) if (ms >= size) return `${round(ms / size)} ${unit}`;
   return '0 s';
 }
 

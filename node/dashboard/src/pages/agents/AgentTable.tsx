@@ -42,12 +42,13 @@ const columns: Column<Agent>[] = [
   { name: 'Last poll', wide: true, right: true, width: 100, cell: (a) => <Ago at={a.presence?.last_poll} /> },
 ];
 
-/** State shows what an agent does. For an idle one it shows what could prevent an update. */
+/** State shows what an agent does. For an idle one it shows what needs an operator; load, for example, does not. */
 function State({ agent: a }: { agent: Agent }) {
   const state = agentState(a, useNow(), useSilence()(a));
   if (a.presence?.copies) return <Status state="warn" label="copied identity" />;
   const all = obstacles(a.presence?.readiness ?? {});
-  return <span title={[state, ...all].join(', ')}>{state === 'idle' && all.length > 0 ? <Status state="warn" label={all[0]} /> : <Status state={state} />}</span>;
+  const shown = obstacles({ ...a.presence?.readiness, load_percent: undefined, window_open: undefined })[0];
+  return <span title={[state, ...all].join(', ')}>{state === 'idle' && shown ? <Status state="warn" label={shown} /> : <Status state={state} />}</span>;
 }
 
 /** Cap shows the download cap that the cluster sets for an agent; the machine's own caps can be stricter. */

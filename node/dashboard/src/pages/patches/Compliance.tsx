@@ -76,7 +76,7 @@ function Trend({ group: g }: { group: ComplianceGroup }) {
 
 function Overdue({ of: c }: { of: Compliance }) {
   return (
-    <Card title={`Overdue for more than ${plural(c.limit_days, 'day')}`} flush>
+    <Card title={`Overdue: lacking a fix for more than ${plural(c.limit_days, 'day')}`} flush>
       {c.overdue.length === 0 ? <Text size="sm" p="sm">No scanned machine has lacked a security update for so long.</Text> : (
         <Table
           label="Overdue machines" stack rows={c.overdue.slice(0, most)} rowKey={(a) => a.agent}

@@ -12,16 +12,17 @@ export function Field({ spec, now, changed, shown, change, disabled }: {
   const [typed, setTyped] = useState<string>(); // while the field has the focus
   // An empty text is a value only if the default is empty; otherwise the user is still typing.
   const set = (v: string) => change(v === now || (v === '' && (now === undefined || spec.default !== '')) ? undefined : v);
+  if (disabled) return <span className="rf-mono rf-break">{shown || 'not set'}</span>;
   if (spec.type === 'bool') {
-    return <Switch aria-label={spec.key} checked={shown === 'true'} label={shown === 'true' ? 'on' : 'off'} disabled={disabled} onChange={(e) => (changed ? change(undefined) : set(String(e.currentTarget.checked)))} />;
+    return <Switch aria-label={spec.key} checked={shown === 'true'} label={shown === 'true' ? 'on' : 'off'} onChange={(e) => (changed ? change(undefined) : set(String(e.currentTarget.checked)))} />;
   }
   return (
     <>
       <TextInput
-        aria-label={spec.key} value={typed ?? shown} placeholder={examples[spec.type] ?? ''} spellCheck={false} w={200} disabled={disabled}
+        aria-label={spec.key} value={typed ?? shown} placeholder={examples[spec.type] ?? ''} spellCheck={false} w={200}
         onChange={(e) => { setTyped(e.currentTarget.value); set(e.currentTarget.value); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
       />
-      {spec.key.endsWith('.schedule') && <PaintButton name={spec.key} value={shown} disabled={disabled} take={(v) => change(v === now ? undefined : v)} />}
+      {spec.key.endsWith('.schedule') && <PaintButton name={spec.key} value={shown} take={(v) => change(v === now ? undefined : v)} />}
     </>
   );
 }
@@ -39,7 +40,7 @@ export function About({ spec, also }: { spec: SettingSpec; also: string[] }) {
 
 export function range(spec: SettingSpec): string {
   if (spec.type === 'bool') return 'on or off';
-  const unit = spec.type === 'int' && spec.unit ? ` ${spec.unit}` : '';
+  const unit = spec.type === 'int' && spec.unit && spec.unit !== 'a whole number' ? ` ${spec.unit}` : '';
   if (spec.min && spec.max) return `${spec.min} to ${spec.max}${unit}`;
   if (spec.min) return `${spec.min} or more${unit}`;
   return spec.max ? `up to ${spec.max}${unit}` : (spec.unit ?? spec.type);

@@ -8,9 +8,8 @@ const days = ['Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday'
 const tones = 6;
 
 /** PaintButton opens an editor in which the user draws the schedule of a week. */
-export function PaintButton({ name, value, disabled, take }: { name: string; value: string; disabled: boolean; take: (v: string) => void }) {
+export function PaintButton({ name, value, take }: { name: string; value: string; take: (v: string) => void }) {
   const [opened, { open, close }] = useDisclosure(false);
-  if (disabled) return null;
   return (
     <>
       <Button size="compact-xs" mt={4} variant="default" onClick={open} leftSection={<IconBrush size={13} aria-hidden />}>Draw {name}…</Button>

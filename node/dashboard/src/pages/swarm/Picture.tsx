@@ -1,5 +1,5 @@
 import { useMediaQuery } from '@mantine/hooks';
-import { bytes, plural } from '../../ui/format';
+import { bytes } from '../../ui/format';
 import type { Flow } from '../Swarm';
 
 const height = 262;
@@ -26,13 +26,13 @@ export function SwarmPicture({ flows }: { flows: Flow[] }) {
     <section className="rf-table" aria-label="Picture of the swarm">
       <svg viewBox={`0 0 ${column * Math.max(1, flows.length)} ${height}`} style={{ minWidth: flows.length * (phone ? 100 : 180), width: '100%', maxHeight: 340, display: 'block' }} role="img" aria-label={words}>
         <defs>
-          <marker id="wan-end" markerWidth="8" markerHeight="8" refX="6" refY="4" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="var(--rf-calm)" /></marker>
-          <marker id="down-end" markerWidth="8" markerHeight="8" refX="6" refY="4" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="var(--rf-busy)" /></marker>
+          <marker id="wan-end" markerWidth="10" markerHeight="18" refX="1" refY="9" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L10 9L0 18z" fill="var(--rf-calm)" /></marker>
+          <marker id="down-end" markerWidth="10" markerHeight="18" refX="1" refY="9" orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L10 9L0 18z" fill="var(--rf-busy)" /></marker>
         </defs>
         {flows.map((f, i) => (i !== origin && f.wan > 0 ? (
           <g key={`wan-${f.region}`}>
             <path
-              d={`M${x(origin)} ${nodeY - 20} C${x(origin)} ${10} ${x(i)} ${10} ${x(i)} ${nodeY - 22}`} fill="none" stroke={f.excess ? 'var(--rf-warn)' : 'var(--rf-calm)'}
+              d={`M${x(origin)} ${nodeY - 20} C${x(origin)} ${10} ${x(i)} ${10} ${x(i)} ${nodeY - 28}`} fill="none" stroke={f.excess ? 'var(--rf-warn)' : 'var(--rf-calm)'}
               strokeWidth={width(f.wan, most)} strokeDasharray={f.whole ? undefined : '7 5'} markerEnd="url(#wan-end)"
             />
             <Label x={phone ? x(i) : (x(origin) + x(i)) / 2 + (i - origin - Math.sign(i - origin)) * 60} y={phone ? 12 : 14} tone={f.excess ? 'warn' : 'calm'}>{`WAN ${bytes(f.wan)}`}</Label>
@@ -40,8 +40,8 @@ export function SwarmPicture({ flows }: { flows: Flow[] }) {
         ) : null))}
         {flows.map((f, i) => (
           <g key={f.region}>
-            {f.nodes > 0 && <line x1={x(i)} y1={nodeY + 18} x2={x(i)} y2={agentsY - 22} stroke="var(--rf-busy)" strokeWidth={width(f.nodes, most)} markerEnd="url(#down-end)" />}
-            {f.nodes > 0 && <Label x={phone ? x(i) : x(i) - 48} y={(nodeY + agentsY) / 2 + 4} tone="busy">{bytes(f.nodes)}</Label>}
+            {f.nodes > 0 && <line x1={x(i)} y1={nodeY + 18} x2={x(i)} y2={agentsY - 34} stroke="var(--rf-busy)" strokeWidth={width(f.nodes, most)} markerEnd="url(#down-end)" />}
+            {f.nodes > 0 && <Label x={phone ? x(i) : x(i) - 48} y={(nodeY + agentsY) / 2 - 4} tone="busy">{bytes(f.nodes)}</Label>}
             {f.peers > 0 && (
               <path d={`M${x(i) + 26} ${agentsY - 10} C${x(i) + loop} ${agentsY - 46} ${x(i) + loop} ${agentsY + 46} ${x(i) + 26} ${agentsY + 10}`} fill="none" stroke="var(--rf-ok)" strokeWidth={width(f.peers, most)} />
             )}
@@ -50,7 +50,7 @@ export function SwarmPicture({ flows }: { flows: Flow[] }) {
             <text x={x(i)} y={nodeY + 4} textAnchor="middle" fontSize={12} fontWeight={600} fill="currentColor">{f.region}</text>
             <circle cx={x(i)} cy={agentsY} r={24} fill="var(--rf-card)" stroke="var(--rf-calm)" strokeWidth={1.5} />
             <text x={x(i)} y={agentsY + 4} textAnchor="middle" fontSize={12} fontWeight={600} fill="currentColor">{f.agents}</text>
-            <text x={x(i)} y={agentsY + 42} textAnchor="middle" fontSize={11} fill="var(--rf-calm)">{plural(f.agents, 'agent')}</text>
+            <text x={x(i)} y={agentsY + 42} textAnchor="middle" fontSize={11} fill="var(--rf-calm)">{f.agents === 1 ? 'agent' : 'agents'}</text>
           </g>
         ))}
       </svg>

@@ -54,6 +54,7 @@ export function Rates({ rollout }: { rollout: string }) {
   const { ref, width } = useElementSize();
   if (swarm.data === undefined) return null;
   const samples = sampled(rollout, swarm.dataUpdatedAt, swarm.data.members ?? []);
+  if (samples.every((s) => s.agents + s.nodes === 0 && s.cap === undefined)) return null;
   const first = samples[0]?.at ?? 0;
   const last = samples.at(-1)?.at ?? 0;
   const top = Math.max(1e5, ...samples.flatMap((s) => [s.agents, s.nodes, s.cap ?? 0]));

@@ -31,5 +31,5 @@ const columns = [
   { name: 'Complete', right: true, cell: (s: SwarmSite) => `${count(s.complete)} of ${count(s.agents)}` },
   { name: 'Copies down its link', right: true, cell: (s: SwarmSite) => <span title={bytes(s.down)}>{s.down_copies.toFixed(2)}</span> },
   { name: 'Copies up', right: true, cell: (s: SwarmSite) => <span title={bytes(s.up)}>{s.up_copies.toFixed(2)}</span> },
-  { name: '', cell: (s: SwarmSite) => (s.warning ? <Status state="warn" label={s.warning} /> : <Status state="ok" />) },
+  { name: 'State', cell: (s: SwarmSite) => (s.warning ? <><Status state="warn" />: {s.warning}</> : <Status state="ok" />) },
 ];
