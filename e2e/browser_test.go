@@ -369,6 +369,7 @@ func (b *browser) scheme(name string) {
 		{Name: "prefers-color-scheme", Value: name},
 	}})
 	b.until("the scheme is "+name, `document.documentElement.dataset.mantineColorScheme === "`+name+`"`)
+	b.until("the colours have stopped fading", `!document.getAnimations().some(a => a instanceof CSSTransition && a.transitionProperty.endsWith("color"))`)
 }
 
 // fits fails if the page, a table or a chart has to be scrolled sideways.
