@@ -3,12 +3,15 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
+
+	"redflag/api"
 )
 
 // here is the last part of the page's path: the id of what it shows.
@@ -124,25 +127,20 @@ func (b *browser) paints(m *mesh) {
 	})
 
 	m.publish("1.3.0", payload(5, size))
-	r := m.rollOut("--version", "1.3.0", "--to", "agent:kiosk-3,kiosk-6")
+	// The others are in another region: what a neighbour passes on does not count against the cap.
+	r := m.rollOut("--version", "1.3.0", "--to", "agent:kiosk-1,kiosk-3,kiosk-4")
 	b.open("/swarm?rollout=" + r.ID)
 	row := func(id string) string {
 		return `[...document.querySelectorAll('section[aria-label="Members of the swarm"] tr')].find(r => r.innerText.startsWith("` + id + `"))?.innerText`
 	}
 	b.until("the cap is that of the hour", `/of [12]mbit/.test(`+row("kiosk-3")+`)`)
-	b.until("another machine has none", `/of unlimited/.test(`+row("kiosk-6")+`)`)
+	b.until("another machine has none", `/of unlimited/.test(`+row("kiosk-4")+`)`)
 	b.shoot("swarm-capped")
-	var swarm struct {
-		Members []struct{ ID, Took string }
-	}
+	var swarm api.Swarm
 	m.runJSON(&swarm, "swarm", "show", r.ID)
-	for _, member := range swarm.Members {
-		took, err := time.ParseDuration(member.Took)
-		require.NoError(b.t, err)
-		if member.ID == "kiosk-3" { // at 2 Mbit/s it takes 4.2 s, some of which a first burst saves
-			require.Greater(b.t, took, 2*time.Second)
-		}
-	}
+	capped := slices.IndexFunc(swarm.Members, func(member api.SwarmMember) bool { return member.ID == "kiosk-3" })
+	require.NotEqual(b.t, -1, capped)
+	require.Greater(b.t, time.Duration(swarm.Members[capped].Took), 3*time.Second, "at 2 Mbit/s it takes 4.2 s")
 	m.run("settings", "unset", "agent.schedule", "--agent", "kiosk-3")
 }
 
