@@ -89,6 +89,14 @@ type Inventory struct {
 // package manager did not answer the last scan. Such a machine never counts as up to date.
 func (i *Inventory) Unknown() bool { return i.Problem != "" }
 
+// SetProblem notes why the package manager has not answered. It marks a text that Trim would cut.
+func (i *Inventory) SetProblem(err error) {
+	const mark = "…"
+	if i.Problem = err.Error(); len(i.Problem) > maxInventoryText {
+		i.Problem = strings.ToValidUTF8(i.Problem[:maxInventoryText-len(mark)], "") + mark
+	}
+}
+
 // MachineImage is a container image on a machine.
 type MachineImage struct {
 	// Name is the registry, the repository and the tag, such as docker.io/library/debian:12.

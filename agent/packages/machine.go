@@ -56,10 +56,10 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 		var err error
 		inv.Manager, inv.Refreshed, inv.SelfUpgrades = manager.Name(), manager.Refreshed(), manager.SelfUpgrades(ctx)
 		if inv.Updates, err = manager.Updates(ctx); err != nil {
-			inv.Problem = err.Error()
+			inv.SetProblem(err)
 		}
 		if inv.Indexes, err = manager.Indexes(ctx); err != nil && inv.Problem == "" {
-			inv.Problem = err.Error()
+			inv.SetProblem(err)
 		}
 		inv.Sources = hosts(inv.Indexes)
 		if installed, err := manager.Packages(ctx); err == nil { // without it, machines are told apart by their updates

@@ -6,6 +6,7 @@
 package process
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -136,11 +137,17 @@ func (t *Tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String returns what is kept.
+// String returns what is kept. Of a line that a program has drawn again and again after a carriage
+// return, such as dpkg's percentages, it has the last state.
 func (t *Tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return string(t.b)
+	var out []byte
+	for line := range bytes.Lines(t.b) {
+		last := bytes.LastIndexByte(bytes.TrimRight(line, " \r\n"), '\r')
+		out = append(out, line[last+1:]...)
+	}
+	return string(out)
 }
 
 // Reset forgets it.

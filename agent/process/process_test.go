@@ -1,0 +1,21 @@
+package process
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestTailHasTheLastStateOfAProgressLine(t *testing.T) {
+	for written, want := range map[string]string{
+		"(Reading database ... \r(Reading database ... 5%\r(Reading database ... 7 files.)\r\nUnpacking\r\n": "(Reading database ... 7 files.)\r\nUnpacking\r\n",
+		"10%\r20%\r":     "20%\r",
+		"failed\r    \n": "failed\r    \n",
+		"a\n\nb":         "a\n\nb",
+	} {
+		var out Tail
+		_, err := out.Write([]byte(written))
+		require.NoError(t, err)
+		require.Equal(t, want, out.String())
+	}
+}
