@@ -255,10 +255,10 @@ func printLog(cmd *cobra.Command, l *api.ExecutionLog) {
 	if l.ExitCode != nil {
 		fmt.Fprintf(out, "  exit code %s\n", strconv.Itoa(*l.ExitCode))
 	}
-	for name, text := range map[string]string{"stdout": l.Stdout, "stderr": l.Stderr} {
-		if text != "" {
-			fmt.Fprintf(out, "  %s:\n", name)
-			for l := range strings.Lines(text) {
+	for _, stream := range []struct{ name, text string }{{"stdout", l.Stdout}, {"stderr", l.Stderr}} {
+		if stream.text != "" {
+			fmt.Fprintf(out, "  %s:\n", stream.name)
+			for l := range strings.Lines(stream.text) {
 				fmt.Fprintln(out, plain(strings.ReplaceAll(strings.TrimSuffix(l, "\n"), "\t", "    ")))
 			}
 		}

@@ -84,9 +84,10 @@ export function LogTable({ lines }: { lines: LogLine[] }) {
 const states: Record<string, string> = { error: 'critical', warn: 'warn' };
 const apart = new Set(['@timestamp', '@level', '@message', '@module', 'node', 'region', 'agent', 'correlation_id']);
 
-/** Message shows a message with its fields, in three lines at most. */
+/** Message shows a message with its error and the other fields that have a value, in three lines at most. */
 function Message({ text, fields }: { text: string; fields: [string, unknown][] }) {
-  const said = fields.map(([k, v]) => `${k}=${typeof v === 'string' ? v : JSON.stringify(v)}`).join(' ');
+  const said = fields.filter(([, v]) => v !== '').toSorted(([a], [b]) => Number(b === 'error') - Number(a === 'error'))
+    .map(([k, v]) => `${k}=${typeof v === 'string' ? v : JSON.stringify(v)}`).join(' ');
   return <div className="rf-lines"><b>{text}</b> <span className="rf-calm">{said}</span></div>;
 }
 

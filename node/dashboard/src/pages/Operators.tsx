@@ -21,7 +21,7 @@ import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 
 const may: Record<string, string> = {
-  viewer: 'read everything', operator: 'also publish, and manage rollouts', admin: 'also manage settings, keys, tokens, nodes and operators',
+  viewer: 'read everything', operator: 'read, publish, and manage rollouts', admin: 'do everything, including settings, keys, tokens, nodes and operators',
 };
 
 function stateOf(o: OperatorInfo, now: number): string {

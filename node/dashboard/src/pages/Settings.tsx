@@ -137,7 +137,7 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
           { name: 'Value', width: 240, cell: (spec) => <Field spec={spec} now={here[spec.key] ?? (layer === cluster ? spec.default : undefined)} changed={changes[spec.key] !== undefined} shown={shown(spec)} change={(v) => change(spec.key, v)} disabled={!may} /> },
           { name: 'Range', wide: true, cell: (spec) => <Text size="xs" c="dimmed">{range(spec)}</Text> },
           {
-            name: 'Default', right: true, cell: (spec) => (here[spec.key] === undefined || changes[spec.key] === '' || !may
+            name: layer === cluster ? 'Default' : 'This layer', right: true, cell: (spec) => (here[spec.key] === undefined || changes[spec.key] === '' || !may
               ? <Text size="xs" c="dimmed">{here[spec.key] !== undefined ? spec.default : layer === cluster ? 'in use' : 'not set here'}</Text>
               : <Button size="compact-xs" variant="default" onClick={() => change(spec.key, '')}>{layer === cluster && spec.default !== '' ? `Use ${spec.default}` : 'Unset'}</Button>),
           },

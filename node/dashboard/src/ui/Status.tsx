@@ -50,7 +50,7 @@ export const toneOf = (state: string): Tone => looks[state]?.[0] ?? 'calm';
 export function Status({ state, label }: { state: string; label?: string }) {
   const [tone, Shape] = looks[state] ?? ['calm', IconCircleDashed];
   return (
-    <span className={`rf-status rf-${tone}`}>
+    <span className={`rf-status rf-${tone}${label === '' ? ' rf-icon' : ''}`}>
       <Shape size={15} stroke={2} aria-hidden />
       {label ?? words(state)}
     </span>

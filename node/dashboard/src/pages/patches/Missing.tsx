@@ -99,7 +99,7 @@ export function Machines() {
     { name: 'Scanned', right: true, wide: true, cell: (a) => <Ago at={a.scanned} /> },
   ];
   return (
-    <Card title={`Machines that lack ${cve ? 'the fix' : named ? `the newest ${named}` : 'packages'}`} flush>
+    <Card title={`Machines that ${agents.data?.items.some((a) => a.problem) ? 'lack or may lack' : 'lack'} ${cve ? 'the fix' : named ? `the newest ${named}` : 'packages'}`} flush>
       <Settled query={agents} what="machines">
         {(page) => (
           <>

@@ -62,7 +62,7 @@ function Signed({ artifact }: { artifact: Artifact | undefined }) {
       <Text size="xs" c="dimmed">
         Signed with the version. For other values, {patches
           ? <Link to="/patches/approve" className="rf-link">approve another set</Link>
-          : <>publish another one with <span className="rf-mono">redflag publish --check{custom?.install?.reboot && ' … --reboot'} …</span></>}
+          : <>publish another one with <span className="rf-mono">redflag publish --check{custom?.install?.reboot && ' … --reboot'}</span></>}
       </Text>
     </>
   );
