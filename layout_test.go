@@ -28,7 +28,7 @@ var layers = [][]string{
 	{"payload"},
 	{"consensus/state"},
 	{"consensus", "p2p", "regions", "registry", "repomd"},
-	{"mirror", "sources"},
+	{"compose", "mirror", "sources"},
 	{"agent", "node"},
 	{"notify", "publish"},
 	{"ceremony"},

@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
 
-	"redflag/publish/compose/composetest"
+	"redflag/compose/composetest"
 )
 
 // pushServer uploads an image whose container serves a text at an address, or ends at once if

@@ -27,7 +27,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/publish/compose/composetest"
+	"redflag/compose/composetest"
 )
 
 // TestScripts installs Compose projects with the agent's installer on a real engine.
@@ -88,7 +88,7 @@ volumes: {files: {}}
 func (m *machine) example(file, old, replacement string) string {
 	m.Helper()
 	dir := m.TempDir()
-	require.NoError(m, os.CopyFS(dir, os.DirFS("../../examples/compose")))
+	require.NoError(m, os.CopyFS(dir, os.DirFS("../examples/compose")))
 	text, err := os.ReadFile(filepath.Join(dir, file))
 	require.NoError(m, err)
 	require.Contains(m, string(text), old)
