@@ -133,7 +133,7 @@ func TestPoolFailsOver(t *testing.T) {
 		return len(pool.Members) == 2 && pool.Members[0].Agent == "a1" && pool.Members[1].Unfit == ""
 	})
 	a1.kill()
-	m.run("pools", "run", "collect_specs", "--region", "eu", "--task-id", "t1")
+	m.run("pools", "run", "collect_logs", "--region", "eu", "--task-id", "t1")
 	m.run("settings", "set", "pool.lease=3s")
 	var tasks []struct {
 		Agent    string `json:"agent"`
@@ -148,8 +148,8 @@ func TestPoolFailsOver(t *testing.T) {
 	m.eventually("nobody waits for the dead one", func() bool {
 		return m.command(rollout{ID: "pool.t1.1"}, "a1").State == "cancelled"
 	})
-	require.Contains(t, m.run("pools", "run", "collect_specs", "--region", "eu", "--task-id", "t1"), "is assigned to a2", "a repeat is harmless")
+	require.Contains(t, m.run("pools", "run", "collect_logs", "--region", "eu", "--task-id", "t1"), "is assigned to a2", "a repeat is harmless")
 	m.run("settings", "unset", "pool.lease")
 	m.run("settings", "set", "pool.policy=pinned:a2")
-	require.Contains(t, m.run("pools", "run", "collect_specs", "--region", "eu", "--task-id", "t2"), "is assigned to a2")
+	require.Contains(t, m.run("pools", "run", "collect_logs", "--region", "eu", "--task-id", "t2"), "is assigned to a2")
 }
