@@ -82,12 +82,7 @@ func TestScanIsSeen(t *testing.T) {
 		_, _, err := m.try("rollout", "create", "--kind", "scan", "--to", "all", "--rollout-id", "s1", "--no-retry")
 		return err == nil
 	})
-	// This machine's own package manager answers, which takes minutes beside other tests.
-	var scan command
-	m.within(6*time.Minute, "the scan ends", func() bool {
-		scan = m.command(rollout{ID: "s1"}, "a1")
-		return scan.State == "succeeded" || scan.State == "failed"
-	})
+	scan := m.awaitScan("s1", "a1")
 	var a agentView
 	m.runJSON(&a, "agents", "show", "a1")
 	require.NotEmpty(t, a.Inventory.OS.ID)
@@ -152,4 +147,15 @@ func TestPoolFailsOver(t *testing.T) {
 	m.run("settings", "unset", "pool.lease")
 	m.run("settings", "set", "pool.policy=pinned:a2")
 	require.Contains(t, m.run("pools", "run", "collect_logs", "--region", "eu", "--task-id", "t2"), "is assigned to a2")
+}
+
+// awaitScan waits for the end of a scan that asks this machine's own package manager. That takes
+// minutes beside other tests, and fails on a machine without lists of packages.
+func (m *mesh) awaitScan(id, agent string) (scan command) {
+	m.t.Helper()
+	m.within(6*time.Minute, "the scan ends", func() bool {
+		scan = m.command(rollout{ID: id}, agent)
+		return scan.State == "succeeded" || scan.State == "failed"
+	})
+	return scan
 }
