@@ -115,18 +115,18 @@ var placeholder = regexp.MustCompile(`^[A-Z][A-Z:]+$`)
 // completions matches a call with values for its placeholders, and with more words before each
 // flag and at the end.
 func completions(call string) *regexp.Regexp {
-	pattern := "redflag"
+	var pattern strings.Builder
 	for _, word := range strings.Fields(call)[1:] {
 		switch {
 		case placeholder.MatchString(word):
-			pattern += ` +\S+`
+			pattern.WriteString(` +\S+`)
 		case strings.HasPrefix(word, "--"):
-			pattern += `( .*)? ` + regexp.QuoteMeta(word)
+			pattern.WriteString(`( .*)? ` + regexp.QuoteMeta(word))
 		default:
-			pattern += ` +` + regexp.QuoteMeta(word)
+			pattern.WriteString(` +` + regexp.QuoteMeta(word))
 		}
 	}
-	return regexp.MustCompile(pattern + `($|[\s);])`)
+	return regexp.MustCompile("redflag" + pattern.String() + `($|[\s);])`)
 }
 
 func TestUntypedCallsAreFound(t *testing.T) {
