@@ -171,6 +171,7 @@ func (b *browser) viewer(m *mesh) {
 	}
 	b.open("/settings")
 	b.seeRow("poll.pending", "300ms") // as text: a disabled field is too pale to read
+	b.seeRow("history.age", "90d")
 	b.shoot("viewer-settings")
 	b.open("/rollouts/new")
 	b.see("This needs the role operator")

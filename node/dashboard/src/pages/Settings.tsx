@@ -14,7 +14,7 @@ import { count, plural } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Settled } from '../ui/Settled';
 import { Table } from '../ui/Table';
-import { About, Field, range } from './settings/Field';
+import { About, Field, range, written } from './settings/Field';
 import { History } from './settings/History';
 import { cluster, elsewhere, holds, reach, valuesOf } from './settings/layers';
 import { Pending, type Changes } from './settings/Pending';
@@ -138,8 +138,8 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
           { name: 'Range', wide: true, cell: (spec) => <Text size="xs" c="dimmed">{range(spec)}</Text> },
           {
             name: layer === cluster ? 'Default' : 'This layer', right: true, cell: (spec) => (here[spec.key] === undefined || changes[spec.key] === '' || !may
-              ? <Text size="xs" c="dimmed">{here[spec.key] !== undefined ? spec.default : layer === cluster ? 'in use' : 'not set here'}</Text>
-              : <Button size="compact-xs" variant="default" onClick={() => change(spec.key, '')}>{layer === cluster && spec.default !== '' ? `Use ${spec.default}` : 'Unset'}</Button>),
+              ? <Text size="xs" c="dimmed">{here[spec.key] !== undefined ? written(spec, spec.default) : layer === cluster ? 'in use' : 'not set here'}</Text>
+              : <Button size="compact-xs" variant="default" onClick={() => change(spec.key, '')}>{layer === cluster && spec.default !== '' ? `Use ${written(spec, spec.default)}` : 'Unset'}</Button>),
           },
         ]}
       />

@@ -5,6 +5,12 @@ import { PaintButton } from './Painter';
 
 const examples: Record<string, string> = { rate: '8mbit, or unlimited', duration: '30s, 5m, 1h', bytes: '512MiB' };
 
+/** written returns a value as the CLI prints it: 90d for 2160h. */
+export function written(spec: SettingSpec, value: string): string {
+  const hours = spec.type === 'duration' ? Number(/^(\d+)h$/.exec(value)?.[1]) : 0;
+  return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : value;
+}
+
 /** Field edits one setting. change(undefined) discards the edit. */
 export function Field({ spec, now, changed, shown, change, disabled }: {
   spec: SettingSpec; now: string | undefined; changed: boolean; shown: string; change: (v: string | undefined) => void; disabled: boolean;
@@ -12,14 +18,14 @@ export function Field({ spec, now, changed, shown, change, disabled }: {
   const [typed, setTyped] = useState<string>(); // while the field has the focus
   // An empty text is a value only if the default is empty; otherwise the user is still typing.
   const set = (v: string) => change(v === now || (v === '' && (now === undefined || spec.default !== '')) ? undefined : v);
-  if (disabled) return <span className="rf-mono rf-break">{shown || 'not set'}</span>;
+  if (disabled) return <span className="rf-mono rf-break">{written(spec, shown) || 'not set'}</span>;
   if (spec.type === 'bool') {
     return <Switch aria-label={spec.key} checked={shown === 'true'} label={shown === 'true' ? 'on' : 'off'} onChange={(e) => (changed ? change(undefined) : set(String(e.currentTarget.checked)))} />;
   }
   return (
     <>
       <TextInput
-        aria-label={spec.key} value={typed ?? shown} placeholder={examples[spec.type] ?? ''} spellCheck={false} w={200}
+        aria-label={spec.key} value={typed ?? written(spec, shown)} placeholder={examples[spec.type] ?? ''} spellCheck={false} w={200}
         onChange={(e) => { setTyped(e.currentTarget.value); set(e.currentTarget.value); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
       />
       {spec.key.endsWith('.schedule') && <PaintButton name={spec.key} value={shown} take={(v) => change(v === now ? undefined : v)} />}
@@ -41,7 +47,7 @@ export function About({ spec, also }: { spec: SettingSpec; also: string[] }) {
 export function range(spec: SettingSpec): string {
   if (spec.type === 'bool') return 'on or off';
   const unit = spec.type === 'int' && spec.unit && spec.unit !== 'a whole number' ? ` ${spec.unit}` : '';
-  if (spec.min && spec.max) return `${spec.min} to ${spec.max}${unit}`;
+  if (spec.min && spec.max) return `${spec.min} to ${written(spec, spec.max)}${unit}`;
   if (spec.min) return `${spec.min} or more${unit}`;
-  return spec.max ? `up to ${spec.max}${unit}` : (spec.unit ?? spec.type);
+  return spec.max ? `up to ${written(spec, spec.max)}${unit}` : (spec.unit ?? spec.type);
 }
