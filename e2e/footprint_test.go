@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/bench/row"
+	"redflag/packaging"
 )
 
 // The footprint that small machines can rely on, in bytes of memory that is the
@@ -27,6 +28,7 @@ func TestIdleFootprint(t *testing.T) {
 	}
 	m := newMesh(t)
 	n1 := m.found()
+	m.env = environmentOf(t, packaging.AgentUnit)
 	a1 := m.agent("a1", "eu", n1)
 	m.publish("1.0.0", payload(1, 4<<20))
 	m.eventually("the agent polls", func() bool { return strings.Contains(m.run("agents"), " idle ") })
@@ -36,6 +38,19 @@ func TestIdleFootprint(t *testing.T) {
 	t.Logf("node %d MiB, agent %d MiB", ownMemory(t, n1)>>20, ownMemory(t, a1)>>20)
 	require.NoError(t, row.Add("idle node, without its binary", float64(ownMemory(t, n1)>>20), "MiB", ""))
 	require.NoError(t, row.Add("idle agent, without its binary", float64(ownMemory(t, a1)>>20), "MiB", ""))
+}
+
+// environmentOf returns the variables that a systemd unit of the package sets.
+func environmentOf(t *testing.T, name string) (env []string) {
+	t.Helper()
+	unit, err := packaging.Unit(name, "redflag")
+	require.NoError(t, err)
+	for line := range strings.Lines(unit) {
+		if variables, ok := strings.CutPrefix(line, "Environment="); ok {
+			env = append(env, strings.Fields(variables)...)
+		}
+	}
+	return env
 }
 
 func ownMemory(t *testing.T, p *proc) int64 {
