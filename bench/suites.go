@@ -86,7 +86,7 @@ var suites = []suite{
 	{
 		id: "caps", title: "Caps on the wire",
 		about: "Bytes at the interface, headers included, over any 5 s: the lowest and the highest result\n" +
-			"with caps of 1, 8 and 50 Mbit/s, for download and upload.",
+			"with caps of 1, 8 and 50 Mbit/s, for download and upload. A run below 93 % is repeated up to twice.",
 		command: `go test -count=1 -run '^TestCapsHoldOnTheWire$' ./ratelimit`,
 		rows:    []string{"lowest share of the cap", "highest share of the cap"},
 	},

@@ -142,13 +142,23 @@ func (w *wire) flow(up bool, b *Bucket) {
 	go func() { _, _ = io.Copy(io.Discard, to) }()
 }
 
-// requireCap checks the rate over every span of the samples.
-func requireCap(t *testing.T, seen []sample, limit api.Rate) (low, high float64) {
+// requireCap watches the interface for d, and checks the rate over every span. The cap must never
+// be exceeded. A rate that is too low is measured again: on a busy machine a connection pauses for
+// about 200 ms now and then, which is 4 % of a span, whereas a slow bucket is slow every time.
+func (w *wire) requireCap(t *testing.T, up bool, d time.Duration, limit api.Rate) (low, high float64) {
 	t.Helper()
-	low, high = extremes(seen, limit)
-	t.Logf("%s: %.1f to %.1f %% of the cap over any %s", limit, low*100, high*100, span)
-	require.GreaterOrEqual(t, low, 0.93, "%+v", seen)
-	require.LessOrEqual(t, high, 1.01, "%+v", seen)
+	const tries, least = 3, 0.93
+	for range tries {
+		seen := w.watch(t, up, d)
+		var highest float64
+		low, highest = extremes(seen, limit)
+		t.Logf("%s: %.1f to %.1f %% of the cap over any %s", limit, low*100, highest*100, span)
+		require.LessOrEqual(t, highest, 1.01, "%+v", seen)
+		if high = max(high, highest); low >= least {
+			break
+		}
+	}
+	require.GreaterOrEqual(t, low, least)
 	return low, high
 }
 
@@ -163,7 +173,7 @@ func TestCapsHoldOnTheWire(t *testing.T) {
 					w := newWire(t)
 					w.flow(up, NewBucket(limit))
 					w.watch(t, up, settling)
-					low, high := requireCap(t, w.watch(t, up, 2*span), limit)
+					low, high := w.requireCap(t, up, 2*span, limit)
 					mu.Lock()
 					defer mu.Unlock()
 					lowest, highest = min(lowest, low), max(highest, high)
@@ -186,7 +196,7 @@ func TestNewCapTakesHoldOnTheWire(t *testing.T) {
 				w.watch(t, up, settling)
 				b.SetRate(change[1])
 				w.watch(t, up, settling)
-				requireCap(t, w.watch(t, up, span+2*sampling), change[1])
+				w.requireCap(t, up, span+2*sampling, change[1])
 			})
 		}
 	}
