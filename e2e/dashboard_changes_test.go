@@ -126,7 +126,7 @@ func (b *browser) undoesSetting(m *mesh) {
 // allowsOrigin lets nodes fetch from a package source of this machine, if it has one.
 func (b *browser) allowsOrigin(m *mesh) {
 	m.run("rollout", "create", "--kind", "scan", "--to", "all", "--rollout-id", "scan", "--no-retry")
-	m.awaitScan("scan", "a1")
+	require.Equal(b.t, "succeeded", m.awaitScan("scan", "a1").State)
 	var origins []struct{ Host string }
 	m.runJSON(&origins, "mirror", "origins")
 	if len(origins) == 0 {

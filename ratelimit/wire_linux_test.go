@@ -144,7 +144,7 @@ func (w *wire) flow(up bool, b *Bucket) {
 
 // requireCap watches the interface for d, and checks the rate over every span. The cap must never
 // be exceeded. A rate that is too low is measured again: on a busy machine a connection pauses for
-// about 200 ms now and then, which is 4 % of a span, whereas a slow bucket is slow every time.
+// about 150 ms now and then, which is 3 % of a span, whereas a slow bucket is slow every time.
 func (w *wire) requireCap(t *testing.T, up bool, d time.Duration, limit api.Rate) (low, high float64) {
 	t.Helper()
 	const tries, least = 3, 0.93
