@@ -67,21 +67,11 @@ func TestCoordinators(t *testing.T) {
 	_, _ = rand.Read(payload)
 	m.publish("1.0.0", payload)
 	copies := func(id string) (across, whole bool) {
-		var all []struct {
-			Node     string           `json:"node"`
-			Seeding  []string         `json:"seeding"`
-			WANBytes map[string]int64 `json:"wan_bytes"`
+		h := m.healthOf(id)
+		for _, b := range h.WANBytes {
+			across = across || b > 0
 		}
-		m.runJSON(&all, "health")
-		for _, h := range all {
-			if h.Node == id {
-				for _, b := range h.WANBytes {
-					across = across || b > 0
-				}
-				return across, len(h.Seeding) > 0
-			}
-		}
-		return false, false
+		return across, len(h.Seeding) > 0
 	}
 	m.eventually("both nodes have the payload", func() bool {
 		_, one := copies("us1")
@@ -90,7 +80,8 @@ func TestCoordinators(t *testing.T) {
 	})
 	across, _ := copies("us1")
 	require.True(t, across, "the coordinator fetches across regions")
-	across, _ = copies("us2")
+	across, whole := copies("us2")
+	require.True(t, whole)
 	require.False(t, across, "and nobody else of its region")
 
 	nodes["us1"].kill()
