@@ -98,8 +98,7 @@ func TestHealthChecksAreTheDocumentedOnes(t *testing.T) {
 	require.Equal(t, api.HealthChecks, names)
 	r.set(map[api.SettingKey]string{api.HealthSwitch("queue"): "false"})
 	require.True(t, eventually(func() bool { return r.check("queue").Name == "" }), "a check can be switched off")
-	r.becomes("raft", api.StatusOK)
-	require.Equal(t, api.StatusOK, r.node.health.Report().Status)
+	require.True(t, eventually(func() bool { return r.node.health.Report().Status == api.StatusOK }), "a new node is healthy")
 }
 
 func TestHealthSeesAnExpiredCertificate(t *testing.T) {

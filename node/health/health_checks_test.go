@@ -9,10 +9,21 @@ import (
 	"redflag/api"
 )
 
-// Slow synced writes on one node delay the whole cluster.
+// Slow synced writes on one node delay the whole cluster. A single one happens on every disk.
 func TestSlowDisk(t *testing.T) {
-	view := &healthView{disk: diskView{free: 1 << 50, fsync: time.Second}}
-	require.Equal(t, api.StatusWarn, checkDisk(nil, view).Status)
-	view.disk.fsync = time.Millisecond
-	require.Equal(t, api.StatusOK, checkDisk(nil, view).Status)
+	const fast, slow = time.Millisecond, time.Second
+	for _, c := range []struct {
+		writes []time.Duration
+		want   api.Status
+	}{
+		{nil, api.StatusOK},
+		{[]time.Duration{slow}, api.StatusOK},
+		{[]time.Duration{slow, slow}, api.StatusWarn},
+		{[]time.Duration{fast, fast, slow}, api.StatusOK},
+		{[]time.Duration{slow, fast, slow}, api.StatusWarn},
+		{[]time.Duration{slow, fast, fast}, api.StatusOK},
+	} {
+		view := &healthView{disk: diskView{free: 1 << 50, fsyncs: c.writes}}
+		require.Equal(t, c.want, checkDisk(nil, view).Status, "%v", c.writes)
+	}
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -51,5 +52,6 @@ func (mon *Monitor) timeDisk() {
 	took := time.Since(began)
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	mon.fsync, mon.fsErr = took, err
+	kept := mon.fsyncs[max(0, len(mon.fsyncs)+1-timedWrites):]
+	mon.fsyncs, mon.fsErr = append(slices.Clone(kept), took), err
 }
