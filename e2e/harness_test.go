@@ -80,6 +80,8 @@ type mesh struct {
 	env []string
 	// lasts makes processes live until all tests have run.
 	lasts bool
+	// extraTime is added to the patience with commands and conditions.
+	extraTime time.Duration
 }
 
 // runner makes commands that run on a machine of a test network.
@@ -116,7 +118,7 @@ func (m *mesh) path(elem ...string) string { return filepath.Join(append([]strin
 // try runs the CLI as an operator and returns what it printed.
 func (m *mesh) try(args ...string) (stdout, stderr string, err error) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), patience+m.extraTime)
 	defer cancel()
 	cmd := commandOn(ctx, m.operator, m.bin, args...)
 	cmd.Env = append(os.Environ(),
@@ -270,7 +272,7 @@ func (m *mesh) log(id string) string {
 
 func (m *mesh) eventually(what string, ok func() bool) {
 	m.t.Helper()
-	m.within(patience, what, ok)
+	m.within(patience+m.extraTime, what, ok)
 }
 
 func (m *mesh) within(limit time.Duration, what string, ok func() bool) {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -42,6 +43,7 @@ func TestPayloadMemory(t *testing.T) {
 func measureMemory(t *testing.T, mib int64) {
 	t.Helper()
 	m := newMesh(t)
+	m.extraTime = time.Duration(mib) * time.Second / 2 // a busy machine hashes 20 MiB a second, several times
 	agent := m.agent("a1", "eu", m.found())
 	file := m.path("app.bin")
 	out, err := os.Create(file)
