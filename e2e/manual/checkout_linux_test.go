@@ -70,6 +70,7 @@ func buildsInACheckout(r *reader) {
 	if os.Getenv("REDFLAG_MANUAL") == "release" {
 		you.patience = 30 * time.Minute
 		r.open("docs/release.md").skipTo("make release").rest(you)
+		you.run("git add e2e/compat/versions/1.0.0 && git -c user.name=reader -c user.email=reader@example.invalid commit -qm 'Record 1.0.0'")
 	} else {
 		you.run("make package VERSION=1.0.0")
 	}
