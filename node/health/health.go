@@ -30,8 +30,6 @@ const (
 	// probeRound is how often a node compares itself with the other nodes, and measures the
 	// duration of a synced write.
 	probeRound = 5 * time.Second
-	// timedWrites is the number of synced writes by which the disk is judged.
-	timedWrites = 3
 )
 
 // healthView is the data for one round of checks.
@@ -49,25 +47,8 @@ type healthView struct {
 
 type diskView struct {
 	free, total int64
-	fsyncs      []time.Duration // the last synced writes, the newest at the end
+	fsyncs      writeTimes
 	err         error
-}
-
-// lastWrite returns the duration of the last synced write, or zero before the first.
-func (d diskView) lastWrite() time.Duration {
-	if len(d.fsyncs) == 0 {
-		return 0
-	}
-	return d.fsyncs[len(d.fsyncs)-1]
-}
-
-// usualWrite returns the median of the last synced writes, so that a single one, which had to wait
-// for another program's large file, raises no alarm. Writes that were not yet made count as fast.
-func (d diskView) usualWrite() time.Duration {
-	all := make([]time.Duration, timedWrites)
-	copy(all, d.fsyncs)
-	slices.Sort(all)
-	return all[timedWrites/2]
 }
 
 // healthCheck is one check. serving says that load balancers must not use the node while the check
@@ -136,7 +117,7 @@ type Monitor struct {
 	probes map[string]probe
 	// unreached counts the rounds in which other nodes did not answer, by node ID.
 	unreached map[string]int
-	fsyncs    []time.Duration
+	fsyncs    writeTimes
 	fsErr     error
 	behind    time.Time // since when payloads are incomplete; zero if none is
 	// alarmed has the last warning that was logged for each expiry.
@@ -183,7 +164,7 @@ func New(cfg Config) *Monitor {
 func (mon *Monitor) Last() ([]api.Check, time.Duration) {
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	return mon.checks, diskView{fsyncs: mon.fsyncs}.lastWrite()
+	return mon.checks, mon.fsyncs[0]
 }
 
 // Run runs the checks until ctx ends.

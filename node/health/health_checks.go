@@ -70,10 +70,10 @@ func checkDisk(_ *Monitor, v *healthView) Finding {
 		return Critical(free, "free disk space: the replicated log must be able to grow")
 	case v.disk.free < 4*least:
 		return Warn(free, "free disk space, or move the data directory to a larger disk")
-	case v.disk.usualWrite() > slow:
-		return Warn(fmt.Sprintf("a synced write took %s", v.disk.usualWrite().Round(time.Millisecond)), "move the data directory to a faster disk, or reduce the load of this one")
+	case v.disk.fsyncs.median() > slow:
+		return Warn(fmt.Sprintf("a synced write took %s", v.disk.fsyncs.median().Round(time.Millisecond)), "move the data directory to a faster disk, or reduce the load of this one")
 	default:
-		return OK(fmt.Sprintf("%s, a synced write takes %s", free, v.disk.lastWrite().Round(100*time.Microsecond)))
+		return OK(fmt.Sprintf("%s, a synced write takes %s", free, v.disk.fsyncs[0].Round(100*time.Microsecond)))
 	}
 }
 

@@ -22,8 +22,12 @@ func TestSlowDisk(t *testing.T) {
 		{[]time.Duration{fast, fast, slow}, api.StatusOK},
 		{[]time.Duration{slow, fast, slow}, api.StatusWarn},
 		{[]time.Duration{slow, fast, fast}, api.StatusOK},
+		{[]time.Duration{slow, slow, fast, fast}, api.StatusOK},
 	} {
-		view := &healthView{disk: diskView{free: 1 << 50, fsyncs: c.writes}}
+		view := &healthView{disk: diskView{free: 1 << 50}}
+		for _, took := range c.writes {
+			view.disk.fsyncs = view.disk.fsyncs.with(took)
+		}
 		require.Equal(t, c.want, checkDisk(nil, view).Status, "%v", c.writes)
 	}
 }

@@ -45,6 +45,17 @@ func (mon *Monitor) probeOthers(ctx context.Context) {
 	mon.countUnreached(all, probes)
 }
 
+// writeTimes are the durations of the last three synced writes, the newest first.
+type writeTimes [3]time.Duration
+
+func (w writeTimes) with(newest time.Duration) writeTimes { return writeTimes{newest, w[0], w[1]} }
+
+// median ignores a single slow write, which any disk has while another program writes a large file.
+func (w writeTimes) median() time.Duration {
+	slices.Sort(w[:])
+	return w[1]
+}
+
 // timeDisk measures the duration of a small synced write, as the Raft log makes them.
 func (mon *Monitor) timeDisk() {
 	began := time.Now()
@@ -52,6 +63,5 @@ func (mon *Monitor) timeDisk() {
 	took := time.Since(began)
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	kept := mon.fsyncs[max(0, len(mon.fsyncs)+1-timedWrites):]
-	mon.fsyncs, mon.fsErr = append(slices.Clone(kept), took), err
+	mon.fsyncs, mon.fsErr = mon.fsyncs.with(took), err
 }
