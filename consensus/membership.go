@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Bootstrap creates a cluster with this node as its only member. It returns
-// ErrBootstrapped if the node already belongs to one.
+// Bootstrap creates a cluster with this node as its only member, which starts its
+// election at once. It returns ErrBootstrapped if the node already belongs to one.
 func (c *Cluster) Bootstrap() error {
 	f := c.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{
 		Suffrage: raft.Voter,
@@ -22,6 +22,19 @@ func (c *Cluster) Bootstrap() error {
 	}
 	if err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
+	}
+	return c.stopAwaitingLeader()
+}
+
+// stopAwaitingLeader makes a node that has never heard from a leader start an election.
+// It would otherwise wait for up to two timeouts, which can be longer than leaderWait. Raft
+// checks for a leader at once when its heartbeat timeout gets shorter.
+func (c *Cluster) stopAwaitingLeader() error {
+	usual := c.raft.ReloadableConfig()
+	shorter := usual
+	shorter.HeartbeatTimeout--
+	if err := errors.Join(c.raft.ReloadConfig(shorter), c.raft.ReloadConfig(usual)); err != nil {
+		return fmt.Errorf("start the first election: %w", err)
 	}
 	return nil
 }
