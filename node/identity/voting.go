@@ -23,6 +23,10 @@ type votingTerms struct {
 	Peers       []string     `json:"peers"`
 }
 
+// firstAnswerTimeout is how long a node without voting.json waits for the other nodes. It
+// allows for a TLS handshake on a slow link, because without an answer nothing is checked.
+const firstAnswerTimeout = 10 * time.Second
+
 // Dial returns a client of the node whose mesh port is at addr.
 type Dial func(addr string) *api.Client
 
@@ -32,7 +36,13 @@ type Dial func(addr string) *api.Client
 // nodes or, if none answers, from voting.json. The caller must check it before it opens
 // Raft, so that a wrongly configured node never votes.
 func (i *Identity) CheckRaftTimeout(ctx context.Context, dial Dial) error {
-	terms := i.readVotingTerms()
+	terms, stored := i.readVotingTerms()
+	patience := nodes.CallTimeout
+	if !stored {
+		patience = firstAnswerTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	required := time.Duration(terms.RaftTimeout)
 	if answer, ok := i.askRaftTimeout(ctx, dial, append(i.FirstNodes(), terms.Peers...)); ok {
 		required = answer
@@ -47,8 +57,6 @@ func (i *Identity) CheckRaftTimeout(ctx context.Context, dial Dial) error {
 // askRaftTimeout asks the nodes at addrs for the required Raft timeout. It returns the
 // answer with the newest settings; ok is false if no node answers.
 func (i *Identity) askRaftTimeout(ctx context.Context, dial Dial, addrs []string) (timeout time.Duration, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, nodes.CallTimeout)
-	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var newest api.NodeProbe
@@ -72,12 +80,13 @@ func (i *Identity) askRaftTimeout(ctx context.Context, dial Dial, addrs []string
 	return time.Duration(newest.WantedTimeout), newest.Node != ""
 }
 
-func (i *Identity) readVotingTerms() votingTerms {
-	var terms votingTerms
-	if b, err := os.ReadFile(i.cfg.Path("voting.json")); err == nil {
-		_ = json.Unmarshal(b, &terms) // a damaged file counts as missing
+// readVotingTerms reads voting.json. A damaged file counts as missing.
+func (i *Identity) readVotingTerms() (terms votingTerms, ok bool) {
+	b, err := os.ReadFile(i.cfg.Path("voting.json"))
+	if err != nil || json.Unmarshal(b, &terms) != nil {
+		return votingTerms{}, false
 	}
-	return terms
+	return terms, true
 }
 
 // SaveVotingTerms writes voting.json if the Raft timeout of the settings or the addresses
