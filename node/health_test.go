@@ -50,7 +50,7 @@ func (r *running) becomes(name string, want api.Status) api.Check {
 }
 
 func eventually(ok func() bool) bool {
-	for end := time.Now().Add(40 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if ok() {
 			return true
 		}
@@ -220,22 +220,22 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	}
 	n1 := startWith(t, patient)
 	clock := &skewedClock{}
-	n2 := n1.join("n2", func(c *Config) { c.Clock, c.RaftTimeout = clock.now, 1500*time.Millisecond })
+	n2 := n1.join("n2", func(c *Config) { c.Clock, c.RaftTimeout = clock.now, 6*time.Second })
 	n3 := n1.join("n3", func(c *Config) { patient(c); c.Version = "v2" })
 
 	for _, n := range []*running{n1, n2, n3} {
 		n.becomes("clock", api.StatusOK)
 		require.Contains(t, n.becomes("version", api.StatusWarn).Detail, "v2 on n3")
 	}
-	require.Contains(t, n1.becomes("config", api.StatusWarn).Detail, "n2 with 1.5s")
+	require.Contains(t, n1.becomes("config", api.StatusWarn).Detail, "n2 with 6s")
 	clock.by.Store(int64(3 * time.Second))
 	n2.becomes("clock", api.StatusWarn)
 	require.Equal(t, api.StatusOK, n1.check("clock").Status, "only the node with the wrong clock warns")
 	clock.by.Store(0)
 	n2.becomes("clock", api.StatusOK)
 
-	n1.set(map[api.SettingKey]string{api.SettingClusterRaftTimeout: "1s"})
-	require.Contains(t, n2.becomes("config", api.StatusCritical).Detail, "the cluster wants 1s")
+	n1.set(map[api.SettingKey]string{api.SettingClusterRaftTimeout: "5s"})
+	require.Contains(t, n2.becomes("config", api.StatusCritical).Detail, "the cluster wants 5s")
 	n2.stop()
 	require.Contains(t, n1.becomes("gossip", api.StatusWarn).Detail, "n2")
 	require.Contains(t, n1.becomes("raft", api.StatusWarn).Detail, "2 of 3 voters")
@@ -244,7 +244,7 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	refused, err := New(n2.node.cfg)
 	require.NoError(t, err)
 	err = refused.Run(t.Context())
-	require.ErrorContains(t, err, "does not vote with --raft-timeout 1.5s")
+	require.ErrorContains(t, err, "does not vote with --raft-timeout 6s")
 	require.Equal(t, api.StatusCritical, worst(ValidateConfig(t.Context(), n2.node.cfg)))
 	corrected := n2.node.cfg
 	patient(&corrected)
@@ -290,7 +290,7 @@ func TestAContradictingNodeDoesNotJoin(t *testing.T) {
 	cfg.Logger = hclog.NewNullLogger()
 	n, err := New(cfg)
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	require.ErrorContains(t, n.Run(ctx), "the cluster wants 200ms")
 	require.Len(t, r.node.replica.Cluster.Status().Voters, 1)

@@ -33,6 +33,12 @@ import (
 // sideBySide is how many tests run at the same time: they wait for nodes more than they work.
 const sideBySide = "8"
 
+// patience bounds every wait for something that must happen.
+const patience = 90 * time.Second
+
+// shortLife is the lifetime of what a test uses first and then sees expire.
+const shortLife = api.Duration(10 * time.Second)
+
 func TestMain(m *testing.M) {
 	flag.Parse()
 	given := false
@@ -82,10 +88,11 @@ func startWith(tb testing.TB, change func(*Config)) *running {
 	return r
 }
 
-// patient sets a Raft timeout with which several nodes keep their leader on busy cores. A node
-// that is alone in its cluster cannot lose the leadership, so the shorter one of testConfig
-// suffices.
-func patient(c *Config) { c.RaftTimeout = time.Second }
+// patient sets a Raft timeout with which several nodes keep their leader on busy cores: a leader
+// steps down after half of it without an answer, and the goroutines of other tests can delay an
+// answer by a second. A node that is alone in its cluster cannot lose the leadership, so the
+// shorter one of testConfig suffices.
+func patient(c *Config) { c.RaftTimeout = 5 * time.Second }
 
 // run starts a node, which stops when the test ends.
 func run(tb testing.TB, cfg Config) *running {
@@ -96,15 +103,16 @@ func run(tb testing.TB, cfg Config) *running {
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
 	r := &running{t: tb, node: n}
-	r.stop = sync.OnceFunc(func() {
+	ended := sync.OnceValue(func() error { return <-done })
+	r.stop = func() {
 		cancel()
-		require.NoError(tb, <-done)
-	})
+		require.NoError(tb, ended())
+	}
 	tb.Cleanup(r.stop)
 	_ = os.Remove(filepath.Join(cfg.DataDir, "runtime.json")) // of the previous run
 	var at identity.Runtime
 	require.Eventually(tb, func() bool { return readJSON(filepath.Join(cfg.DataDir, "runtime.json"), &at) == nil },
-		20*time.Second, 10*time.Millisecond)
+		patience, 10*time.Millisecond)
 	r.mesh, r.api = at.Mesh, at.API
 	return r
 }
@@ -132,7 +140,7 @@ func (r *running) join(id string, change func(*Config)) *running {
 	j.operator = &api.Client{Servers: []string{j.api}, Key: r.operator.Key, HTTP: http.DefaultClient}
 	require.Eventually(r.t, func() bool {
 		return slices.ContainsFunc(r.node.nodes.All(), func(m api.Node) bool { return m.ID == id && m.Voter && m.Alive })
-	}, 30*time.Second, 20*time.Millisecond, "%s does not vote", id)
+	}, patience, 20*time.Millisecond, "%s does not vote", id)
 	return j
 }
 
@@ -161,19 +169,11 @@ func (r *running) meshClient(conf *tls.Config) *api.Client {
 	return &api.Client{Servers: []string{"https://" + r.mesh}, HTTP: &http.Client{Transport: tr}}
 }
 
-// token creates a registration token. On a busy machine the leader may change meanwhile, and the
-// outcome is not known: then it creates another token.
+// token creates a registration token.
 func (r *running) token(req api.CreateTokenRequest) api.CreateTokenResponse {
 	r.t.Helper()
 	var resp api.CreateTokenResponse
-	var err error
-	for range 10 {
-		err = r.operator.Do(r.t.Context(), http.MethodPost, "/v1/tokens", req, &resp)
-		if api.CodeOf(err) != api.CodeIndeterminate {
-			break
-		}
-	}
-	require.NoError(r.t, err)
+	r.do("/v1/tokens", req, &resp)
 	return resp
 }
 
@@ -197,6 +197,13 @@ func (r *running) enrol(id string, token api.CreateTokenResponse) (*pki.Credenti
 }
 
 var agentToken = api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 1, TTL: api.Duration(time.Hour)}
+
+// Without other nodes there is no leader to wait for, however long the timeout is.
+func TestFirstNodeStartsWithALongRaftTimeout(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, func(c *Config) { c.RaftTimeout = time.Minute })
+	require.True(t, r.node.replica.Cluster.IsLeader())
+}
 
 func TestEnrolmentAndPoll(t *testing.T) {
 	t.Parallel()
@@ -424,7 +431,7 @@ func TestLostIdentityDoesNotBootstrap(t *testing.T) {
 	r := start(t)
 	dir := r.node.cfg.DataDir
 	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "identity", "issuer.sealed")); return err == nil },
-		10*time.Second, 10*time.Millisecond, "a new node can renew its certificate too")
+		patience, 10*time.Millisecond, "a new node can renew its certificate too")
 	r.stop()
 	key := filepath.Join(dir, "identity", pki.KeyFile)
 	saved, err := os.ReadFile(key)

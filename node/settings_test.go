@@ -40,7 +40,7 @@ func TestPollsReturnTheSettingsOfTheAgent(t *testing.T) {
 		}
 	}
 	on := map[api.SettingKey]string{api.SettingDebug: "true"}
-	view, err := r.patch(api.SettingsChange{Values: on, Layer: layer(t, "agent:a1"), For: api.Duration(2 * time.Second)})
+	view, err := r.patch(api.SettingsChange{Values: on, Layer: layer(t, "agent:a1"), For: shortLife})
 	require.NoError(t, err)
 	require.Empty(t, view.Values, "Values has the layer of the cluster only")
 	require.Len(t, view.Layers, 1)
@@ -51,7 +51,7 @@ func TestPollsReturnTheSettingsOfTheAgent(t *testing.T) {
 	require.Eventually(t, func() bool {
 		now := polls["a1"](view.Version)
 		return now != nil && !now.Debug
-	}, 20*time.Second, 50*time.Millisecond, "the change is temporary")
+	}, patience, 50*time.Millisecond, "the change is temporary")
 
 	var why []api.SettingExplained
 	_, err = r.patch(api.SettingsChange{Values: map[api.SettingKey]string{api.SettingPollIdle: "7s"}, Layer: layer(t, "region:eu")})

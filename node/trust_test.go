@@ -77,7 +77,7 @@ func TestRoles(t *testing.T) {
 		text, err := json.Marshal(log.Items)
 		require.NoError(t, err)
 		return strings.Contains(string(text), "denied: PATCH /v1/settings") && strings.Contains(string(text), `"who":"ada","action":"DELETE /v1/operators/{id}"`)
-	}, 10*time.Second, 20*time.Millisecond)
+	}, patience, 20*time.Millisecond)
 	require.Nil(t, api.VerifyAudit(log.Items))
 }
 
@@ -138,7 +138,7 @@ func TestRotateCA(t *testing.T) {
 		poll(ctx)
 		require.NoError(t, r.operator.Do(ctx, http.MethodGet, "/v1/ca", nil, &status))
 		return status.Stage == api.CASteady
-	}, 30*time.Second, 50*time.Millisecond)
+	}, patience, 50*time.Millisecond)
 	require.Len(t, status.Authorities, 1)
 	require.NotEqual(t, old, status.Authorities[0].ID)
 	require.Equal(t, status.Authorities[0].ID, creds.Issuer())

@@ -24,6 +24,9 @@ import (
 	"redflag/trust/pki"
 )
 
+// raftTimeout lets several nodes keep their leader on busy cores.
+const raftTimeout = 5 * time.Second
+
 // Node is a running node. Its methods fail the test if they do not succeed.
 type Node struct {
 	Mesh     string // address of its mesh port
@@ -74,17 +77,18 @@ func run(tb testing.TB, id, region string, change func(*node.Config)) *Node {
 	cfg := node.Defaults()
 	cfg.ID, cfg.Region, cfg.DataDir = id, region, tb.TempDir()
 	cfg.MeshListen, cfg.APIListen = "127.0.0.1:0", "127.0.0.1:0"
-	cfg.RaftTimeout, cfg.Logger = time.Second, hclog.NewNullLogger()
+	cfg.RaftTimeout, cfg.Logger = raftTimeout, hclog.NewNullLogger()
 	change(&cfg)
 	n, err := node.New(cfg)
 	require.NoError(tb, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	stop := sync.OnceFunc(func() {
+	ended := sync.OnceValue(func() error { return <-done })
+	stop := func() {
 		cancel()
-		require.NoError(tb, <-done)
-	})
+		require.NoError(tb, ended())
+	}
 	tb.Cleanup(stop)
 	var at identity.Runtime
 	require.Eventually(tb, func() bool { return readJSON(filepath.Join(cfg.DataDir, "runtime.json"), &at) == nil }, time.Minute, 10*time.Millisecond)
