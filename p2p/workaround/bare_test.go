@@ -80,7 +80,8 @@ func newLibrary(t *testing.T, change func(*torrent.ClientConfig)) *library {
 	return l
 }
 
-// close closes the client. Tests that leave it locked do not call it.
+// close closes the client. Tests that leave it locked do not call it, nor do those that leave
+// it a request to read for: see TestLibraryPanicsIfAReadFailsAfterDrop.
 func (l *library) close() { l.client.Close() }
 
 // Accept implements the library's Listener.

@@ -14,7 +14,6 @@ import (
 // stay for as long as the process runs. Guard and TrimHandshake answer this.
 func TestLibraryCountsWhatPeersName(t *testing.T) {
 	p, l := newPayload(t, 1), newLibrary(t, nil)
-	defer l.close()
 	l.seed(p)
 	c := l.mustConnect(p.hash)
 	c.discard()
@@ -39,7 +38,6 @@ func TestLibraryAnswersPeersThatDoNotRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, l := newPayload(t, 1), newLibrary(t, nil)
-			defer l.close()
 			l.seed(p)
 			c := l.mustConnect(p.hash)
 			c.write(extension(0, "d1:md11:ut_metadatai1eee"))
