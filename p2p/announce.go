@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
+	"redflag/p2p/workaround"
 	"redflag/telemetry"
 )
 
@@ -135,7 +136,7 @@ func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 // prioritize requests all pieces, those of this agent's slice first. Otherwise
 // agents with the same view of the swarm would fetch the same pieces.
 func (a *announceLoop) prioritize(t *torrent.Torrent) {
-	if t.Info() == nil || a.prioritized {
+	if !workaround.HasInfo(t) || a.prioritized {
 		return
 	}
 	for i := range t.NumPieces() {

@@ -98,7 +98,7 @@ func (g *fallbackRun) logChange(ctx context.Context, slow bool) {
 // fetchPiece fetches one missing piece, or the info dictionary if there is none.
 func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 	t := g.sh.torrent.Load()
-	if t.Info() == nil {
+	if !workaround.HasInfo(t) {
 		return g.fetchInfo(ctx, t)
 	}
 	i := g.sh.pickMissing(t)

@@ -54,7 +54,7 @@ func (s *Swarm) watchIdle(ctx context.Context) {
 // of which no block is requested. It returns them.
 func (sh *share) wakeIdle() (idle []*torrent.PeerConn) {
 	t := sh.torrent.Load()
-	if t == nil || t.Info() == nil || sh.payload.Err() != nil { // a share is listed before it has its torrent
+	if t == nil || !workaround.HasInfo(t) || sh.payload.Err() != nil { // a share is listed before it has its torrent
 		return nil
 	}
 	var free []uint32 // missing pieces that are not requested

@@ -12,6 +12,7 @@
 //	some messages are counted or answered without bound                Guard, TrimHandshake, Inbound
 //	a failed read for a peer ends the process                          Inbound
 //	a failed write can end the process                                 IgnoreWriteErrors
+//	the info dictionary is shown before its pieces exist               HasInfo
 //	verifying a piece of a closed torrent blocks for ever              VerifyPiece
 //	a connection's writer misses a wake-up               #1070, #1078  Configure
 //	pieces that no peer has use up the request budget    #897, #922    Configure
