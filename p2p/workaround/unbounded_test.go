@@ -42,6 +42,7 @@ func TestLibraryAnswersPeersThatDoNotRead(t *testing.T) {
 			c := l.mustConnect(p.hash)
 			c.write(extension(0, "d1:md11:ut_metadatai1eee"))
 			for range 1 << 15 / 100 {
+				require.NoError(t, c.SetWriteDeadline(time.Now().Add(patience)))
 				_, err := c.Write(bytes.Repeat(request, 100))
 				require.NoError(t, err, "the library stops reading from such a peer: delete the bound")
 			}
