@@ -114,7 +114,8 @@ func (mon *Monitor) logAlarms(ends []expiry, now time.Time) {
 	for _, e := range ends {
 		key := e.what + e.at.String()
 		reached := alarmOf(e.at.Sub(now))
-		if reached == 0 || mon.alarmed[key] == reached || e.what == ownCertificate {
+		last, alarmed := mon.alarmed[key]
+		if reached == 0 || (alarmed && reached >= last) || e.what == ownCertificate {
 			continue
 		}
 		mon.alarmed[key] = reached
