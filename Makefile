@@ -65,15 +65,14 @@ LONGEST := ./consensus ./compose ./trust/attack
 ABSENT = $(shell for p in curl ip nft gpg apt-ftparchive dnf zypper podman skopeo systemctl; do command -v $$p >/dev/null || echo $$p; done)
 
 # The race detector would sleep for a second at the end of each process.
-RUN_TESTS = $(CGO) GORACE=$${GORACE:-atexit_sleep_ms=100} REDFLAG_BINARY=$(CURDIR)/bin/redflag $(GOBIN)/gotestsum --format pkgname -- $(TEST) $(TESTFLAGS)
+RUN_TESTS = $(CGO) GORACE=$${GORACE:-atexit_sleep_ms=100} REDFLAG_BINARY=$(CURDIR)/bin/redflag $(GOBIN)/gotestsum --format $(1) -- $(TEST) $(TESTFLAGS)
 
 # e2e runs alone. Beside its dozens of processes, a package on two cores takes up to nine times
 # as long, and its leases and deadlines expire.
 test: build $(GOBIN)/gotestsum ## Run every test, with real processes
 	@test -z "$(ABSENT)" || echo "Not installed: $(ABSENT). Tests that need these are skipped, and listed with the results."
-	$(RUN_TESTS) $(LONGEST) $$(go list ./... | grep -v '/e2e$$')
-	@echo "The end-to-end tests follow. They print nothing until all have ended."
-	$(RUN_TESTS) ./e2e
+	$(call RUN_TESTS,pkgname) $(LONGEST) $$(go list -e ./... | grep -v '/e2e$$')
+	$(call RUN_TESTS,testname) ./e2e
 
 # The library that controls the browser has data races, so this runs without the race detector.
 test-dashboard: dashboard build ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)

@@ -28,7 +28,8 @@ func (c *Cluster) Bootstrap() error {
 
 // stopAwaitingLeader makes a node that has never heard from a leader start an election.
 // It would otherwise wait for up to two timeouts, which can be longer than leaderWait. Raft
-// checks for a leader at once when its heartbeat timeout gets shorter.
+// checks for a leader at once when its heartbeat timeout gets shorter. Unlike
+// startElection, this needs no connection to the node itself.
 func (c *Cluster) stopAwaitingLeader() error {
 	usual := c.raft.ReloadableConfig()
 	shorter := usual

@@ -64,7 +64,8 @@ func TestConnectionsBeyondTheSetting(t *testing.T) {
 	require.Len(t, *conns, 3)
 	require.True(t, (*conns)[1].ConnectionState().DidResume)
 	require.True(t, (*conns)[2].ConnectionState().DidResume)
-	require.Eventually(t, func() bool { return open() == others }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return open() == others }, 20*time.Second, 10*time.Millisecond,
+		"the connection must close before it would for being idle")
 
 	r.set(map[api.SettingKey]string{api.SettingPollConnections: "1000000"})
 	require.Eventually(t, kept(min(1_000_000, bearable)), patience, 5*time.Millisecond, "the system limits the number of connections")

@@ -133,7 +133,7 @@ func (c Config) validateRaftTimeout(ctx context.Context) health.Finding {
 	if err != nil {
 		return health.OK("not compared with the cluster: the node has not joined yet")
 	}
-	client := &http.Client{Timeout: nodes.CallTimeout, Transport: &http.Transport{
+	client := &http.Client{Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			return (&tls.Dialer{Config: creds.NodeClientTLS(pki.ALPNHTTP)}).DialContext(ctx, network, addr)
 		},
