@@ -67,7 +67,7 @@ var rooms = map[string][][]string{
 
 // tools lists the folders of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
-var tools = []string{"bench", "e2e", "examples", "p2p/swarmbench", "p2p/swarmsim", "payload/deltabench", "trust/attack"}
+var tools = []string{"bench", "e2e", "examples", "internal/tier", "p2p/swarmbench", "p2p/swarmsim", "payload/deltabench", "trust/attack"}
 
 // forbidden lists further dependencies that must not exist, direct or not.
 var forbidden = []struct{ from, to, reason string }{

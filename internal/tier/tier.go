@@ -1,0 +1,73 @@
+// Package tier sorts tests into the three commands that run them. Each command includes the
+// one before it:
+//
+//	make test          go test -short; needs neither root nor other programs
+//	.ci/run            go test
+//	make test-release  go test with REDFLAG_TESTS=release
+//
+// A test that calls nothing of this package runs in all three. The product must never import
+// this package.
+package tier
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+)
+
+// The reasons of tests that were left to another tier begin with these words, so that a report
+// can tell them from tests that this machine cannot run.
+const (
+	LeftToCI      = "left to .ci/run: "
+	LeftToRelease = "left to make test-release: "
+)
+
+func release() bool { return os.Getenv("REDFLAG_TESTS") == "release" }
+
+// CI keeps a test out of make test. why completes the sentence "The test …".
+func CI(tb testing.TB, why string) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip(LeftToCI + why)
+	}
+}
+
+// Release keeps a test out of make test and .ci/run. why completes the sentence "The test …".
+func Release(tb testing.TB, why string) {
+	tb.Helper()
+	if !release() {
+		tb.Skip(LeftToRelease + why)
+	}
+}
+
+// Root keeps a test out of make test, and skips it for users other than root.
+func Root(tb testing.TB) {
+	tb.Helper()
+	CI(tb, "needs root")
+	if os.Geteuid() != 0 {
+		tb.Skip("needs root")
+	}
+}
+
+// Programs keeps a test out of make test, and skips it unless all programs are installed. Go and
+// the POSIX utilities need not be named.
+func Programs(tb testing.TB, names ...string) {
+	tb.Helper()
+	for _, name := range names {
+		CI(tb, "needs "+name)
+		if _, err := exec.LookPath(name); err != nil {
+			tb.Skip(name + " is not installed")
+		}
+	}
+}
+
+// Size returns the value for the tier that runs, such as a number of rounds.
+func Size[T any](quick, ci, long T) T {
+	switch {
+	case testing.Short():
+		return quick
+	case release():
+		return long
+	}
+	return ci
+}
