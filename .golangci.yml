@@ -145,7 +145,7 @@ linters:
         linters: [forbidigo]
       - path: cmd/redflag/ # cobra carries the context in the command
         linters: [contextcheck]
-      - path: _test\.go
+      - path: (_test\.go|e2e/harness/)
         linters: [gosec, noctx, forbidigo, errcheck]
 formatters:
   enable:

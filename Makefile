@@ -15,17 +15,8 @@ VULNCHECK  := v1.11.0
 NFPM       := v2.43.0
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS    := -s -w -X main.version=$(VERSION)
-# The race detector needs a C compiler; without one the tests run plain. The tags leave out C
-# libraries that the static binary does not have either, such as SQLite, which compiles for a
-# minute.
-RACE       := $(shell command -v $${CC:-cc} >/dev/null 2>&1 && echo -race -tags=nosqlite,disable_libutp,pebblegozstd)
-CGO        := CGO_ENABLED=$(if $(RACE),1,0)
-# The linters include all checks of go vet.
-TEST       := $(RACE) -vet=off
-# Tests with several processes take longer than the default timeout allows. Most packages wait
-# more than they work, so more of them run at the same time than there are cores.
-TESTFLAGS  ?= -timeout 45m -p 3
 ARGS       ?=
+comma      := ,
 
 DASHBOARD  := node/dashboard
 # The pages that the binary embeds. `make build NPM=` builds without them.
@@ -34,7 +25,7 @@ PAGES      := $(DASHBOARD)/dist/index.html
 NPM        := $(shell node --version 2>/dev/null | grep -qE '^v[2-9][0-9]' && command -v npm)
 NEEDS_NODE  = Node.js 20 or later with npm (here: $(or $(shell node --version 2>/dev/null),none))
 
-.PHONY: record-release test-upgrade release pages soak sim sim-check fleet bench-go storm help build demo dashboard test test-dashboard lint lint-dashboard fmt bench bench-swarm bench-delta bench-memory fuzz fuzz-ci clean compile cross package vulncheck
+.PHONY: record-release old-binaries release pages soak sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-delta bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -58,51 +49,66 @@ $(PAGES): $(shell find $(DASHBOARD)/src $(DASHBOARD)/public $(DASHBOARD)/*.* -ty
 demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 	@bin/redflag demo $(ARGS)
 
-# go test starts packages in this order: the slowest first.
-LONGEST := ./consensus ./compose ./trust/attack
+# Tests have three tiers: make test, .ci/run and make test-release. See internal/tier.
+#
+# RUN_TESTS takes the flags of go test. The results of each target stay in .bin/results. The linters
+# include all checks of go vet.
+RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag \
+  $(1) $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) -- -vet=off -count=1 $(2) $(ARGS)
+TESTERS  := build $(GOBIN)/gotestsum
 
-# The programs that most of the skipped tests need.
-ABSENT = $(shell for p in curl ip nft gpg apt-ftparchive dnf zypper podman skopeo systemctl; do command -v $$p >/dev/null || echo $$p; done)
+# Most tests wait more than they work, so more packages run at a time than there are cores. go test
+# starts them in the order of its arguments: those that wait longest are first.
+ALL_TESTED = $(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed 's|^$(realpath .)|.|')
+LONGEST    := ./e2e/network ./e2e/packages ./e2e/images ./e2e/upgrade ./e2e/cluster ./e2e/rollouts ./node ./consensus ./trust/attack
+in-order    = $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
+# These folders of e2e have targets of their own.
+APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak
+# A package has concurrency if it starts a goroutine or takes a lock. The processes that e2e tests
+# are not built with the race detector.
+CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
+  grep -lE --exclude='*_test.go' '^[[:space:]]+go [a-z]|"sync(/atomic)?"|/errgroup"' $(ALL_TESTED:%=%/*.go))))))
 
-# The race detector would sleep for a second at the end of each process.
-RUN_TESTS = $(CGO) GORACE=$${GORACE:-atexit_sleep_ms=100} REDFLAG_BINARY=$(CURDIR)/bin/redflag $(GOBIN)/gotestsum --format $(1) -- $(TEST) $(TESTFLAGS)
+.PHONY: test test-race test-full test-dashboard test-manual test-platforms test-upgrade test-release platforms
+test: SUMMARY := --hide-summary=skipped
+test: $(TESTERS) ## Test all packages, and the main job with real processes; needs no root
+	@$(call RUN_TESTS,,-short -p 6 $(call in-order,$(filter-out $(APART),$(ALL_TESTED))))
+	@echo ".ci/run adds the skipped tests (root, other programs, long waits), the race detector, the dashboard, the manual, linters and fuzzing."
+	@echo "make test-release adds the long forms of the matrices, the soak, upgrades and other platforms."
 
-# e2e runs alone. Beside its dozens of processes, a package on two cores takes up to nine times
-# as long, and its leases and deadlines expire.
-test: build $(GOBIN)/gotestsum ## Run every test, with real processes
-	@test -z "$(ABSENT)" || echo "Not installed: $(ABSENT). Tests that need these are skipped, and listed with the results."
-	$(call RUN_TESTS,pkgname) $(LONGEST) $$(go list -e ./... | grep -v '/e2e$$')
-	$(call RUN_TESTS,testname) ./e2e
+# The race detector needs a C compiler, and would sleep for a second at the end of each process. The
+# tags leave out C libraries that the static binary does not have either.
+test-race: $(TESTERS) ## Run all tests of the packages with concurrency, with the race detector
+	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd -p 4 $(call in-order,$(CONCURRENT)))
 
-# The library that controls the browser has data races, so this runs without the race detector.
-test-dashboard: dashboard build ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
-	go test -vet=off ./$(DASHBOARD)
-	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1) go test -vet=off -count=1 -timeout 25m ./e2e -run TestDashboard
+test-full: $(TESTERS) ## Run all tests of the other packages and of e2e (root, and the programs that .ci/run installs)
+	@$(call RUN_TESTS,,-p 3 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(ALL_TESTED))))
 
-.PHONY: test-manual
-test-manual: package $(GOBIN)/gotestsum ## Type the manual on machines with the package (root; RELEASE=1 also builds a release)
-	REDFLAG_MANUAL=$(if $(RELEASE),release,1) $(GOBIN)/gotestsum --format testname -- -vet=off -count=1 -timeout 45m -parallel 4 ./e2e/manual $(ARGS)
+test-dashboard: dashboard $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
+	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),$(if $(PICTURES),-timeout 25m) ./e2e/dashboard)
 
-.PHONY: platforms test-platforms
+test-manual: package $(TESTERS) ## Type the manual on machines with the package (root)
+	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 4 ./e2e/manual)
+
 # Tests replace the version in the file, instead of linking a second binary.
 platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
 	GOOS=windows GOARCH=amd64 go build -ldflags '-s -w -X main.version=1.0.0-platforms' -o bin/platforms/redflag.exe ./cmd/redflag
 	GOOS=linux GOARCH=arm GOARM=7 go build -ldflags '$(LDFLAGS)' -o bin/platforms/redflag-arm ./cmd/redflag
 
-test-platforms: build platforms ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
-	REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms go test -vet=off -count=1 -timeout 25m -v ./e2e -run '^TestPlatform'
+test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
+	@$(call RUN_TESTS,REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms,./e2e/platforms)
+
+test-release: export REDFLAG_TESTS := release
+test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
+	$(MAKE) -j1 test-race test-full test-platforms test-manual soak ARGS='-timeout 45m'
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint
 
-compile: ## Compile all packages for tests and linters
-	$(CGO) go list $(RACE) -test -export ./... >/dev/null
-
-# With the flags of the tests, so that packages are not compiled again. Each checkout has a cache
-# of its own: the linters remember absolute paths, and in a deleted checkout they do not find
-# the comments that excuse a line.
+# Each checkout has a cache of its own: the linters remember absolute paths, and in a deleted
+# checkout they do not find the comments that excuse a line.
 lint: $(GOBIN)/golangci-lint ## Run the linters, and check the format
-	$(CGO) GOLANGCI_LINT_CACHE=$(GOBIN)/linters.cache GOFLAGS="$(GOFLAGS) $(RACE)" $(GOBIN)/golangci-lint run ./...
+	GOLANGCI_LINT_CACHE=$(GOBIN)/linters.cache $(GOBIN)/golangci-lint run ./...
 
 # Without the database there is nothing to compare with, and the check is skipped. It must not
 # take longer than the tests, so it reads the symbols of the binary.
@@ -139,19 +145,19 @@ bench-delta: ## Compare deltas between two Go toolchains with zstd and xdelta3 (
 	@go build -o bin/deltabench ./payload/deltabench && bin/deltabench $(ARGS)
 
 bench-memory: build ## Measure the peak memory of an agent and a node with a payload of 1 GiB
-	@REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_MEMORY_MIB=1024 go test -count=1 ./e2e -run TestPayloadMemory -v | grep -E '^(payload|---|FAIL|ok)'
+	@REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_TESTS=release go test -count=1 ./e2e/scale -run TestPayloadMemory -v | grep -E '^(payload|---|FAIL|ok)'
 
 storm: build ## Test that no log line is lost: 200 agents, 200,000 lines, a killed node
-	REDFLAG_STORM=full REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -count=1 -v -timeout 5m ./e2e -run '^TestLogStorm$$'
+	REDFLAG_TESTS=release REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -count=1 -v -timeout 5m ./e2e/monitoring -run '^TestLogStorm$$'
 
 soak: build ## Test a cluster under load and faults (root; DURATION=10m SEED=7)
-	REDFLAG_SOAK=$(or $(DURATION),10m) REDFLAG_SOAK_SEED=$(SEED) REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 0 ./e2e -run '^TestSoak$$'
+	REDFLAG_SOAK=$(or $(DURATION),10m) REDFLAG_SOAK_SEED=$(SEED) REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 0 ./e2e/soak
 
 bench-consensus: ## Compare the queue with plain Raft, and measure a rollout to 100,000 agents
 	go test -run '^$$' -bench '^BenchmarkConsensus$$' -benchtime 1x -timeout 20m ./consensus
 
 fleet: build ## Run light agents against one node on this machine (AGENTS=100000)
-	REDFLAG_FLEET=$${REDFLAG_FLEET:-$(or $(AGENTS),100000)} REDFLAG_BINARY=$${REDFLAG_BINARY:-$(CURDIR)/bin/redflag} go test -vet=off -count=1 -v -timeout 30m ./e2e -run '^Test(Fleet|PollCost|Herds|SnapshotCrossesThinLink)$$'
+	REDFLAG_FLEET=$${REDFLAG_FLEET:-$(or $(AGENTS),100000)} REDFLAG_BINARY=$${REDFLAG_BINARY:-$(CURDIR)/bin/redflag} go test -vet=off -count=1 -v -timeout 30m ./e2e/scale -run '^Test(Fleet|PollCost|Herds|SnapshotCrossesThinLink)$$'
 
 fuzz: ## Run each fuzz target for FUZZTIME (default 10s)
 	@set -e; for pkg in $$(go list ./...); do \
@@ -197,7 +203,7 @@ record-release: build ## Record what a version offers and stores, for later ones
 	mkdir -p e2e/compat/versions/$(VERSION)
 	export REDFLAG_RECORD=$(CURDIR)/e2e/compat/versions/$(VERSION) REDFLAG_BINARY=$(CURDIR)/bin/redflag; \
 	go test -vet=off -count=1 ./cmd/redflag ./node ./e2e/compat -run '^(TestReleasedCommandLine|TestReleasedAPI|TestExportedIdentifiers)$$' && \
-	go test -vet=off -count=1 ./e2e -run '^TestRecordRelease$$'
+	go test -vet=off -count=1 ./e2e/upgrade -run '^TestRecordRelease$$'
 
 # Folders of released versions have the name of their commit or tag.
 bin/releases/redflag-%:
@@ -205,8 +211,10 @@ bin/releases/redflag-%:
 	git archive "$$(git rev-parse --verify -q "v$*^{commit}" || git rev-parse --verify "$*^{commit}")" | tar -x -C "$$src"; \
 	cd "$$src" && go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag
 
-test-upgrade: build $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Upgrade clusters of all released versions node by node (builds their binaries)
-	REDFLAG_RELEASES=$(CURDIR)/bin/releases REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 20m ./e2e -run '^(TestUpgradeNodeByNode|TestSiteWithOldAgents)$$'
+old-binaries: $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Build the binaries of all released versions from their commits
+
+test-upgrade: old-binaries $(TESTERS) ## Upgrade clusters of all released versions node by node
+	@$(call RUN_TESTS,REDFLAG_TESTS=release,./e2e/upgrade ./e2e/network -run '^(TestUpgradeNodeByNode|TestSiteWithOldAgents)$$')
 
 .PHONY: module-path
 module-path: ## Give the Go module the path under which it is published (MODULE=example.org/owner/redflag)

@@ -56,7 +56,7 @@ var suites = []suite{
 		id: "wan", title: "Copies of a payload over a region's WAN",
 		about: "Three regions with three agents each, behind links of 20 Mbit/s. The payload is published in\n" +
 			"one of them.",
-		command: `go test -count=1 -run '^TestOneCopyCrossesTheWAN$' ./e2e`,
+		command: `REDFLAG_TESTS=release go test -count=1 -run '^TestOneCopyCrossesTheWAN$' ./e2e/network`,
 		rows: []string{
 			"copies into the region with the most", "copies, its node killed while it fetches",
 			"copies, its node killed when it has the whole", "copies, its node lost when it has the whole",
@@ -66,7 +66,7 @@ var suites = []suite{
 		id: "packages", title: "Packages of the operating system behind one link",
 		about: "Eight machines fetch the same 25 packages with apt at the same time, from a source behind\n" +
 			"a link of 20 Mbit/s. apt-cacher-ng runs on a host of its own in the region.",
-		command: `go test -count=1 -run '^TestPackagesBehindOneLink$' ./e2e`,
+		command: `go test -count=1 -run '^TestPackagesBehindOneLink$' ./e2e/packages`,
 		rows: []string{
 			"by the mesh: time", "by the mesh: copies over the WAN", "by apt-cacher-ng: time", "by apt-cacher-ng: copies over the WAN",
 			"each machine by itself: time", "each machine by itself: copies over the WAN",
@@ -77,7 +77,7 @@ var suites = []suite{
 		about: "Eight machines pull the same image of 20 MB with skopeo at the same time, from a registry\n" +
 			"behind a link of 20 Mbit/s. The cache is a docker-registry in the region. Peer-to-peer\n" +
 			"mirrors are not compared: Spegel, Kraken and Dragonfly need Kubernetes or several servers.",
-		command: `go test -count=1 -run '^TestImagesBehindOneLink$' ./e2e`,
+		command: `go test -count=1 -run '^TestImagesBehindOneLink$' ./e2e/images`,
 		rows: []string{
 			"by the mesh: time", "by the mesh: copies over the WAN", "by a registry as cache: time", "by a registry as cache: copies over the WAN",
 			"each machine from the registry: time", "each machine from the registry: copies over the WAN",
@@ -152,7 +152,7 @@ var suites = []suite{
 	},
 	{
 		id: "memory", title: "Memory", about: "Resident memory of real processes.",
-		command: `make bench-memory && REDFLAG_BINARY=$PWD/bin/redflag go test -count=1 -run '^TestIdleFootprint$' ./e2e`,
+		command: `make bench-memory && REDFLAG_BINARY=$PWD/bin/redflag go test -count=1 -run '^TestIdleFootprint$' ./e2e/scale`,
 		rows:    []string{"agent that fetches 1024 MiB, peak", "node that serves it, peak", "idle node, without its binary", "idle agent, without its binary"},
 	},
 	{

@@ -1,4 +1,4 @@
-// Package e2e tests the built binary: real processes, on loopback, driven the
-// way an operator drives them. It owns no code of the product and must never
-// reach into its internals: it sees files, exit codes, logs and the API.
+// Package e2e has the tests of the built binary: real processes, driven as an operator drives
+// them. Each folder has one subject, and all use package harness. The tests own no code of the
+// product, and must never reach into its internals: they see files, exit codes, logs and the API.
 package e2e

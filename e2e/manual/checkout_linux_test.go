@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // copyCheckout copies the files that git knows or would add to $0. The machine has no network, so
@@ -67,7 +69,7 @@ func buildsInACheckout(r *reader) {
 	you.run("kill $(jobs -p); wait; rm -r /tmp/redflag-example; git clean -fdq")
 
 	// The other platforms of a release compile for many minutes.
-	if os.Getenv("REDFLAG_MANUAL") == "release" {
+	if tier.Long() {
 		you.patience = 30 * time.Minute
 		r.open("docs/release.md").skipTo("make release").rest(you)
 		you.run("git add e2e/compat/versions/1.0.0 && git -c user.name=reader -c user.email=reader@example.invalid commit -qm 'Record 1.0.0'")

@@ -15,28 +15,22 @@ import (
 	"testing"
 )
 
-// The reasons of tests that were left to another tier begin with these words, so that a report
-// can tell them from tests that this machine cannot run.
-const (
-	LeftToCI      = "left to .ci/run: "
-	LeftToRelease = "left to make test-release: "
-)
-
-func release() bool { return os.Getenv("REDFLAG_TESTS") == "release" }
+// Long reports whether make test-release runs.
+func Long() bool { return os.Getenv("REDFLAG_TESTS") == "release" }
 
 // CI keeps a test out of make test. why completes the sentence "The test …".
 func CI(tb testing.TB, why string) {
 	tb.Helper()
 	if testing.Short() {
-		tb.Skip(LeftToCI + why)
+		tb.Skip("left to .ci/run: " + why)
 	}
 }
 
 // Release keeps a test out of make test and .ci/run. why completes the sentence "The test …".
 func Release(tb testing.TB, why string) {
 	tb.Helper()
-	if !release() {
-		tb.Skip(LeftToRelease + why)
+	if !Long() {
+		tb.Skip("left to make test-release: " + why)
 	}
 }
 
@@ -66,7 +60,7 @@ func Size[T any](quick, ci, long T) T {
 	switch {
 	case testing.Short():
 		return quick
-	case release():
+	case Long():
 		return long
 	}
 	return ci

@@ -1,0 +1,3 @@
+// Package cluster tests nodes that join, move, fail and are restored, and the rotation of their
+// CA.
+package cluster

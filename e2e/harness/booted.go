@@ -1,0 +1,68 @@
+//go:build linux
+
+package harness
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/systemdtest"
+	"redflag/internal/tier"
+	"redflag/packaging"
+)
+
+// AgentPackage builds the package of the agent, with the units and scripts that the real
+// one has.
+func AgentPackage(t *testing.T, bin, version string) string {
+	t.Helper()
+	tier.Programs(t, "dpkg-deb")
+	dir := filepath.Join(t.TempDir(), "pkg")
+	write := func(name string, content []byte, mode os.FileMode) {
+		path := filepath.Join(dir, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, content, mode))
+	}
+	control := "Package: redflag\nVersion: " + version + "\nArchitecture: all\nMaintainer: nobody <nobody@example.invalid>\nDescription: a test\n"
+	write("DEBIAN/control", []byte(control), 0o644)
+	for script, source := range map[string]string{"postinst": "postinstall.sh", "prerm": "preremove.sh"} {
+		content, err := os.ReadFile(filepath.Join(Repository, "packaging", source))
+		require.NoError(t, err)
+		write("DEBIAN/"+script, content, 0o755)
+	}
+	unit, err := packaging.Unit(packaging.AgentUnit, "/usr/bin/redflag")
+	require.NoError(t, err)
+	write("usr/lib/systemd/system/"+packaging.AgentUnit, []byte(unit), 0o644)
+	drop, err := packaging.Unit(packaging.AgentSystem, "/usr/bin/redflag")
+	require.NoError(t, err)
+	write("usr/share/doc/redflag/"+packaging.AgentSystem, []byte(drop), 0o644)
+	binary, err := os.ReadFile(bin)
+	require.NoError(t, err)
+	write("usr/bin/redflag", binary, 0o755)
+	path := filepath.Join(t.TempDir(), "redflag_"+version+".deb")
+	output, err := exec.Command("dpkg-deb", "-Znone", "--root-owner-group", "--build", dir, path).CombinedOutput()
+	require.NoError(t, err, string(output))
+	return path
+}
+
+// BootPrivateRoot starts a private root whose first process is the real systemd, which runs the
+// agent of a package. It skips the test on a machine where that cannot be had.
+func BootPrivateRoot(t *testing.T, debPath string) *PrivateRoot {
+	t.Helper()
+	NeedPrivateRoots(t)
+	name := "booted" + strconv.Itoa(int(rootsMade.Add(1)))
+	machine := systemdtest.Boot(t, systemdtest.Config{Name: name})
+	r := &PrivateRoot{Mesh: SharedNode(t), Agent: name, holder: machine.Holder, root: machine.Root}
+	r.InstallByHand(debPath)
+	config := fmt.Sprintf("id: %s\nregion: eu\nnode: [%s]\ntoken: %s\nswarm-listen: 127.0.0.1:0\n", r.Agent, r.First.Runtime.Mesh, r.Run("token", "create"))
+	r.Write("/etc/redflag/agent.yaml", config, 0o600)
+	r.Must(`install -D -m 644 /usr/share/doc/redflag/redflag-agent-system.conf /etc/systemd/system/redflag-agent.service.d/system.conf &&
+systemctl daemon-reload && systemctl start redflag-agent`)
+	r.Retry(r.Agent+" is enrolled", "agents", "show", r.Agent)
+	return r
+}

@@ -1,0 +1,35 @@
+//go:build linux
+
+package harness
+
+import (
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
+	"redflag/netlab"
+)
+
+// NewLab returns an empty test network. It skips the test where none can be built.
+func NewLab(t *testing.T) *netlab.Lab {
+	t.Helper()
+	tier.Root(t)
+	lab, err := netlab.New()
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { require.NoError(t, lab.Close()) })
+	return lab
+}
+
+// Listen opens a TCP port on a host of a test network.
+func Listen(t *testing.T, on *netlab.Host, addr string) (ln net.Listener) {
+	t.Helper()
+	require.NoError(t, on.Do(func() (err error) {
+		ln, err = net.Listen("tcp", addr)
+		return err
+	}))
+	return ln
+}

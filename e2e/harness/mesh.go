@@ -1,0 +1,58 @@
+package harness
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// Mesh is a cluster of processes under one folder.
+type Mesh struct {
+	T     *testing.T
+	Bin   string
+	Dir   string
+	First *Proc
+	// Host is where the next process starts, and Operator where the CLI runs;
+	// nil is this machine's own network.
+	Host, Operator Runner
+	// Env is added to the environment of processes and of the CLI.
+	Env []string
+	// lasts makes processes live until all tests have run.
+	lasts bool
+}
+
+// NewMesh returns a mesh that has no processes yet.
+func NewMesh(t *testing.T) *Mesh {
+	t.Helper()
+	return &Mesh{T: t, Bin: Binary(t), Dir: t.TempDir()}
+}
+
+// Path returns a path in the folder of the mesh. Each process has its data in the folder of its ID.
+func (m *Mesh) Path(elem ...string) string { return filepath.Join(append([]string{m.Dir}, elem...)...) }
+
+// Found starts the first node, makes the keys and shortens the waits.
+func (m *Mesh) Found() *Proc {
+	m.T.Helper()
+	return m.FoundBy(m.Node("n1", "eu"))
+}
+
+// FoundBy makes a cluster of the first node.
+func (m *Mesh) FoundBy(first *Proc) *Proc {
+	m.T.Helper()
+	m.First = first
+	m.Retry("the first node founds a cluster", "keys", "init")
+	m.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.failing=300ms", "poll.installing=300ms", "poll.degraded=1s",
+		"cluster.promote_after=1s")
+	return m.First
+}
+
+// Node starts a node, and waits until it listens.
+func (m *Mesh) Node(id, region string, extra ...string) *Proc {
+	m.T.Helper()
+	args := append([]string{
+		"node", "--id", id, "--region", region, "--data-dir", m.Path(id),
+		"--mesh-listen", "127.0.0.1:0", "--api-listen", "127.0.0.1:0",
+	}, extra...)
+	p := m.Start(id, args...)
+	m.Eventually("node "+id+" starts", func() bool { return ReadJSON(m.Path(id, "runtime.json"), &p.Runtime) == nil })
+	return p
+}

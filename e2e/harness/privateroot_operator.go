@@ -1,0 +1,81 @@
+//go:build linux
+
+package harness
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Publish publishes the file of this machine at path, and returns what the
+// command printed.
+func (r *PrivateRoot) Publish(path, name, version string, flags ...string) string {
+	r.T.Helper()
+	out, err := r.TryPublish(path, name, version, flags...)
+	require.NoError(r.T, err, out)
+	return out
+}
+
+// TryPublish is Publish for a command that may fail.
+func (r *PrivateRoot) TryPublish(path, name, version string, flags ...string) (string, error) {
+	r.T.Helper()
+	shared.signing.Lock()
+	defer shared.signing.Unlock()
+	out, errOut, err := r.Try(append([]string{"publish", path, "--name", name, "--version", version}, flags...)...)
+	return out + errOut, err
+}
+
+// Payload writes a file to publish, on this machine.
+func (r *PrivateRoot) Payload(content string) string {
+	r.T.Helper()
+	path := filepath.Join(r.T.TempDir(), "payload.bin")
+	require.NoError(r.T, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+// RollOut rolls a version out to the agent, without retries, and returns the
+// command when it is finished.
+func (r *PrivateRoot) RollOut(name, version string, flags ...string) Command {
+	r.T.Helper()
+	made := r.Finish(append([]string{"rollout", "create", name, "--version", version, "--to", "agent:" + r.Agent, "--no-retry"}, flags...)...)
+	return r.CommandOf(made, r.Agent)
+}
+
+// Succeeds rolls a version out to the agent, which must end well.
+func (r *PrivateRoot) Succeeds(name, version string) Command {
+	r.T.Helper()
+	c := r.RollOut(name, version)
+	require.Equal(r.T, "succeeded", c.State, "%s %s: %+v", name, version, c.Failure)
+	return c
+}
+
+// WantState fails the test with the command's reason.
+func (r *PrivateRoot) WantState(state string, c Command) {
+	r.T.Helper()
+	require.Equal(r.T, state, c.State, "%+v", c.Failure)
+}
+
+// Allow lets nodes fetch from a host. Tests that share the node change its settings at the same time.
+func (r *PrivateRoot) Allow(host string) {
+	r.T.Helper()
+	r.Retry(host+" is allowed", "mirror", "origins", "--allow", host)
+}
+
+// Scan has the agent look at its machine.
+func (r *PrivateRoot) Scan() {
+	r.T.Helper()
+	made := r.Finish("rollout", "create", "--kind", "scan", "--to", "agent:"+r.Agent, "--no-retry")
+	r.WantState("succeeded", r.CommandOf(made, r.Agent))
+}
+
+// Approve approves a patch set, and returns what the command printed.
+func (r *PrivateRoot) Approve(version string, flags ...string) string {
+	r.T.Helper()
+	shared.signing.Lock()
+	defer shared.signing.Unlock()
+	out, errOut, err := r.Try(append([]string{"patches", "approve", version, "--yes"}, flags...)...)
+	require.NoError(r.T, err, "%s%s", out, errOut)
+	return out + errOut
+}

@@ -1,0 +1,83 @@
+package harness
+
+import (
+	"os"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// Publish signs payload as version of "app".
+func (m *Mesh) Publish(version string, payload []byte) {
+	m.T.Helper()
+	file := m.Path("app.bin")
+	require.NoError(m.T, os.WriteFile(file, payload, 0o600))
+	m.Run("publish", file, "--name", "app", "--version", version)
+}
+
+// Rollout is a part of what redflag rollout show prints.
+type Rollout struct {
+	ID            string         `json:"id"`
+	State         string         `json:"state"`
+	Counts        map[string]int `json:"counts"`
+	CorrelationID string         `json:"correlation_id"`
+}
+
+// Command is a part of what redflag commands show prints.
+type Command struct {
+	State   string `json:"state"`
+	Failure *struct {
+		Class   string `json:"class"`
+		Message string `json:"message"`
+	} `json:"failure"`
+	Log struct {
+		Stdout  string          `json:"stdout"`
+		Patches api.PatchResult `json:"patches"`
+	} `json:"log"`
+}
+
+// RollOut creates a rollout of "app" and waits for its end.
+func (m *Mesh) RollOut(args ...string) Rollout {
+	m.T.Helper()
+	return m.Finish(append([]string{"rollout", "create", "app"}, args...)...)
+}
+
+// Finish runs a command that creates a rollout, and waits for the end of the rollout.
+func (m *Mesh) Finish(args ...string) (r Rollout) {
+	m.T.Helper()
+	m.RunJSON(&r, args...)
+	return m.AwaitRollout(r.ID)
+}
+
+// AwaitRollout waits for the end of a rollout.
+func (m *Mesh) AwaitRollout(id string) (r Rollout) {
+	m.T.Helper()
+	m.Eventually("rollout "+id+" ends", func() bool {
+		m.RunJSON(&r, "rollout", "show", id)
+		return r.State == "done"
+	})
+	return r
+}
+
+// CommandOf returns the command of a rollout for one agent.
+func (m *Mesh) CommandOf(r Rollout, agent string) Command {
+	m.T.Helper()
+	var c Command
+	m.RunJSON(&c, "commands", r.ID+":"+agent)
+	return c
+}
+
+// Installed returns the bytes that an agent runs.
+func (m *Mesh) Installed(agent string) string {
+	m.T.Helper()
+	b, err := os.ReadFile(m.Path(agent, "artifacts", "app", "current", "app.bin"))
+	require.NoError(m.T, err)
+	return string(b)
+}
+
+// Has reports whether the installed "app" of an agent has this content.
+func (m *Mesh) Has(agent, content string) bool {
+	b, err := os.ReadFile(m.Path(agent, "artifacts", "app", "current", "app.bin"))
+	return err == nil && string(b) == content
+}

@@ -1,0 +1,28 @@
+package harness
+
+import "time"
+
+// Patience bounds every wait for something that must happen.
+const Patience = 120 * time.Second
+
+// The pause between two looks at a condition grows from firstPause to longestPause. Most looks
+// start a process, so short pauses during a long wait would take the processor from what is tested.
+const firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
+
+// Eventually waits until ok returns true, and fails the test if it does not within Patience.
+func (m *Mesh) Eventually(what string, ok func() bool) {
+	m.T.Helper()
+	m.Within(Patience, what, ok)
+}
+
+// Within is Eventually with another limit. ok runs in the test's goroutine, so it may fail the test.
+func (m *Mesh) Within(limit time.Duration, what string, ok func() bool) {
+	m.T.Helper()
+	deadline := time.Now().Add(limit)
+	for pause := firstPause; !ok(); pause = min(pause*3/2, longestPause) {
+		if time.Now().After(deadline) {
+			m.T.Fatalf("not within %s: %s", limit, what)
+		}
+		time.Sleep(pause)
+	}
+}

@@ -1,0 +1,92 @@
+//go:build linux
+
+package images
+
+import (
+	"archive/tar"
+	"bytes"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
+	"testing"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+	"github.com/stretchr/testify/require"
+
+	"redflag/compose/composetest"
+	"redflag/e2e/harness"
+	"redflag/internal/tier"
+)
+
+// pushServer uploads an image whose container serves a text at an address, or ends at once if
+// the text is empty.
+func pushServer(r *harness.ImageRegistry, ref, busybox, addr, text string) {
+	r.T.Helper()
+	program, err := os.ReadFile(busybox)
+	require.NoError(r.T, err)
+	var files bytes.Buffer
+	w := tar.NewWriter(&files)
+	for name, content := range map[string][]byte{"busybox": program, "index.html": []byte(text)} {
+		require.NoError(r.T, w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(content))}))
+		_, err := w.Write(content)
+		require.NoError(r.T, err)
+	}
+	require.NoError(r.T, w.Close())
+	command := []string{"/busybox", "httpd", "-f", "-p", addr, "-h", "/"}
+	if text == "" {
+		command = []string{"/busybox", "false"}
+	}
+	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
+		Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{Entrypoint: command},
+	})
+	require.NoError(r.T, err)
+	img = mutate.ConfigMediaType(mutate.MediaType(img, types.OCIManifestSchema1), types.OCIConfigJSON)
+	img, err = mutate.AppendLayers(img, static.NewLayer(files.Bytes(), types.OCIUncompressedLayer))
+	require.NoError(r.T, err)
+	r.Write(ref, img)
+}
+
+// TestComposeReturnsToThePreviousImages rolls out a Compose file, and then one whose service does
+// not become healthy. Both name the same tag.
+func TestComposeReturnsToThePreviousImages(t *testing.T) {
+	tier.Programs(t, "busybox")
+	busybox := harness.Must(exec.LookPath("busybox"))
+	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	m := harness.NewMesh(t)
+	addr := harness.FreeAddr(t)
+	pushServer(r, "web:latest", busybox, addr, "one")
+	composetest.Start(t, harness.PlainHTTP(t, r.Host)) // the agent's scripts find its docker
+	m.Found()
+	m.Agent("a1", "eu", m.First)
+	require.NoError(t, os.WriteFile(m.Path("compose.yaml"), []byte("services:\n  web:\n    image: "+r.Host+"/web\n    network_mode: host\n"), 0o600))
+	rollOut := func(version string) string {
+		t.Helper()
+		m.Run("publish", m.Path("compose.yaml"), "--name", "shop", "--version", version, "--type", "compose", "--check", "http:http://"+addr, "--check-within", "10s", "--param", "wait=10")
+		made := m.Finish("rollout", "create", "shop", "--version", version, "--to", "all", "--no-retry")
+		c := m.CommandOf(made, "a1")
+		t.Logf("%s: %+v", version, c)
+		return c.State
+	}
+	served := func() string {
+		resp, err := http.Get("http://" + addr)
+		if err != nil {
+			return err.Error()
+		}
+		defer resp.Body.Close()
+		return string(harness.Must(io.ReadAll(resp.Body)))
+	}
+	require.Equal(t, "succeeded", rollOut("1"))
+	require.Equal(t, "one", served())
+	pushServer(r, "web:latest", busybox, addr, "")
+	require.Equal(t, "rolled_back", rollOut("2"))
+	m.Eventually("the previous image runs", func() bool { return served() == "one" })
+	pushServer(r, "web:latest", busybox, addr, "three")
+	require.Equal(t, "succeeded", rollOut("3"))
+	require.Equal(t, "three", served())
+}

@@ -1,0 +1,2 @@
+// Package monitoring tests logs, their export, and notifications.
+package monitoring

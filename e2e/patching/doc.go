@@ -1,0 +1,2 @@
+// Package patching tests scans, inventories and patch sets with the real package managers.
+package patching

@@ -1,0 +1,127 @@
+//go:build linux
+
+package patching
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/harness"
+)
+
+// managed is a machine with one package manager, and a package source.
+type managed struct {
+	*harness.PrivateRoot
+	// publish adds a version of packages to the source.
+	publish func(version string, names ...string)
+	// requests returns the user agents that have fetched a version of a package.
+	requests func(name, version string) []string
+	set      string // version of the patch set
+	kernels  string // that the machine has after the second one was installed
+	// Scripts of the machine's administrator.
+	install, refresh, lock, installed string
+}
+
+// managers has a machine for each package manager. Another one needs a line here.
+var managers = map[string]func(*testing.T) managed{
+	"apt": func(t *testing.T) managed {
+		t.Helper()
+		r := harness.NewPrivateRoot(t)
+		s := harness.NewPatchSource(t, r)
+		s.Release("1.0")
+		s.Use(r)
+		return managed{
+			PrivateRoot: r, requests: s.Requests, set: "2028.1", kernels: "kernel-2.0",
+			publish: func(version string, names ...string) {
+				var all []harness.Deb
+				for _, name := range names {
+					all = append(all, harness.Deb{Name: name, Fields: relations(version, "Depends")[name]})
+				}
+				s.Release(version, all...)
+			},
+			install: "apt-get -qy install", refresh: "apt-get -q update", lock: "apt-mark hold",
+			installed: "dpkg-query --show --showformat='${Package}-${Version}\n'",
+		}
+	},
+	"dnf": func(t *testing.T) managed {
+		t.Helper()
+		return rpmMachine(t, "2028.2", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query", "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
+	},
+	"zypper": func(t *testing.T) managed {
+		t.Helper()
+		return rpmMachine(t, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
+			"zypper --non-interactive install", "zypper --non-interactive --gpg-auto-import-keys refresh", "zypper addlock")
+	},
+}
+
+// relations returns the lines that relate packages of a version to others, by their names. needs is
+// the package format's word for a dependency.
+func relations(version, needs string) map[string]string {
+	if version != "2.0" {
+		return map[string]string{}
+	}
+	return map[string]string{"shop": needs + ": added\nConflicts: allowed\n", "rival": "Conflicts: tool\n"}
+}
+
+func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) managed {
+	t.Helper()
+	s := harness.NewRPMSource(t)
+	r := harness.NewPrivateRoot(t)
+	s.Use(r)
+	r.Must(prepare)
+	r.Allow(s.Host)
+	return managed{
+		PrivateRoot: r, requests: func(name, version string) []string { return s.Requests(s.RPM(name, version)) },
+		publish: func(version string, names ...string) {
+			sizes := map[string]int{}
+			s.Preamble = relations(version, "Requires")
+			s.Preamble["kernel"] = "Provides: multiversion(kernel)\n"
+			for _, name := range names {
+				sizes[name] = 1
+			}
+			s.Publish(version, sizes)
+		},
+		kernels: "kernel-1.0 kernel-2.0", set: set, install: install, refresh: refresh, lock: lock,
+		installed: "rpm --query --all --queryformat '%{NAME}-%{VERSION}\\n' | grep -v gpg-pubkey",
+	}
+}
+
+// TestPackageManagers has what every package manager must do: fetch packages by the mesh, tell
+// what the machine lacks, install exactly what was approved, and return to the versions before.
+func TestPackageManagers(t *testing.T) {
+	for name, machine := range managers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := machine(t)
+			versions := func() string { return m.Must("{ " + m.installed + "; } | sort | xargs") }
+			all := []string{"kernel", "later", "locked", "rival", "shop"}
+			m.publish("1.0", append(all, "allowed", "tool")...)
+			m.Must(m.refresh + " && " + m.install + " kernel later locked rival shop && redflag agent packages enable")
+			m.publish("2.0", append(all, "added")...)
+			m.Must(m.refresh)
+			m.Scan()
+			m.Must(m.install + " allowed tool")
+			require.Equal(t, []string{"redflag"}, m.requests("tool", "1.0"), "the node has fetched it for the machine")
+
+			require.Contains(t, m.Approve(m.set, "--to", "agent:"+m.Agent, "--except", "later", "--allow-remove", "allowed"), "would remove allowed 1.0")
+			m.publish("3.0", "shop")
+			m.Must(m.lock + " locked")
+			done := m.RollOut("patches", m.set)
+			m.WantState("kept_back", done)
+			require.Equal(t, "added-2.0 "+m.kernels+" later-1.0 locked-1.0 rival-1.0 shop-2.0 tool-1.0", versions())
+			require.Equal(t, 3, done.Log.Patches.Installed)
+			kept := map[string]api.KeptCause{}
+			for _, k := range done.Log.Patches.Kept {
+				kept[k.Name] = k.Cause
+			}
+			require.Equal(t, map[string]api.KeptCause{"locked": api.KeptHold, "rival": api.KeptRemoves}, kept, done.Log.Patches.Kept)
+			require.Regexp(t, `(?m)^shop +2\.0`, m.Run("packages", "--agent", m.Agent), "the inventory follows")
+
+			rollBackPatches(m.PrivateRoot)
+			require.Contains(t, versions(), " later-1.0 locked-1.0 rival-1.0 shop-1.0 tool-1.0")
+			m.Must("redflag agent packages disable")
+		})
+	}
+}

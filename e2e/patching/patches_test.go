@@ -1,0 +1,140 @@
+//go:build linux
+
+package patching
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+)
+
+// TestPatchSetWithABrokenPackage halts the rollout at the canary. That has a working package
+// manager afterwards, and the other machine has changed nothing.
+func TestPatchSetWithABrokenPackage(t *testing.T) {
+	t.Parallel()
+	canary, rest := harness.NewPrivateRoot(t), harness.NewPrivateRoot(t)
+	s := harness.NewPatchSource(t, canary)
+	s.Release("1.0", harness.Deb{Name: "fragile"}, harness.Deb{Name: "solid"})
+	for _, r := range []*harness.PrivateRoot{canary, rest} {
+		s.Use(r)
+		r.Must("apt-get -q update && apt-get -qy install fragile solid")
+	}
+	// Both versions are on offer, as with a distribution's main and security archives.
+	s.Release("2.0", harness.Deb{Name: "fragile", Postinst: "echo no good; exit 1"}, harness.Deb{Name: "solid"})
+	for _, r := range []*harness.PrivateRoot{canary, rest} {
+		r.Must("apt-get -q update")
+		r.Scan()
+	}
+	s.Approve("2026.10", "--to", "agent:"+canary.Agent, "--to", "agent:"+rest.Agent)
+	var made harness.Rollout
+	canary.RunJSON(&made, "rollout", "create", "2026.10", "--to", "agent:"+canary.Agent, "--to", "agent:"+rest.Agent, "--wave", "1", "--max-failure-ratio", "10", "--no-retry")
+	canary.Eventually("the rollout halts", func() bool {
+		canary.RunJSON(&made, "rollout", "show", made.ID)
+		return made.State == "halted"
+	})
+	first, second := canary, rest
+	if rest.Dpkg("solid") != "1.0 install ok installed" { // the wave takes either of them
+		first, second = rest, canary
+	}
+	got := first.CommandOf(made, first.Agent)
+	require.Equal(t, "failed", got.State)
+	require.Contains(t, got.Failure.Message, "no good")
+	require.Equal(t, "1.0 install ok installed", first.Dpkg("fragile"), "%+v", got.Failure)
+	require.Equal(t, "2.0 install ok installed", first.Dpkg("solid"))
+	require.Empty(t, first.Must("dpkg --audit"))
+	require.Equal(t, "1.0 install ok installed", second.Dpkg("fragile"))
+	require.Equal(t, "1.0 install ok installed", second.Dpkg("solid"))
+}
+
+// TestPatchSetThatBreaksAService installs a set twice, as a retry does. A service that has not
+// worked since the first install fails the second one too, until the service works again.
+func TestPatchSetThatBreaksAService(t *testing.T) {
+	t.Parallel()
+	r := harness.NewPrivateRoot(t)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "web"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install web")
+	s.Release("2.0", harness.Deb{Name: "web", Postinst: "touch /root/broken"})
+	r.Must("apt-get -q update")
+	r.Scan()
+	s.Approve("2026.11", "--to", "agent:"+r.Agent)
+	r.Write("/usr/local/sbin/systemctl", "#!/bin/sh\ntest ! -e /root/broken || echo web.service loaded failed failed\n", 0o755)
+	r.Must("mkdir -p /run/systemd/system")
+	for range 2 {
+		got := r.RollOut("patches", "2026.11")
+		require.Equal(t, "failed", got.State)
+		require.Contains(t, got.Failure.Message, "services have failed since the install: web.service")
+		require.Equal(t, "2.0 install ok installed", r.Dpkg("web"))
+	}
+	r.Must("rm /root/broken")
+	r.WantState("succeeded", r.RollOut("patches", "2026.11"))
+	rollBackPatches(r)
+	require.Equal(t, "1.0 install ok installed", r.Dpkg("web"))
+}
+
+// TestPatchSetNeedsBothSignatures approves packages that the machine's own keys do not sign,
+// and installs an older set after a newer one.
+func TestPatchSetNeedsBothSignatures(t *testing.T) {
+	t.Parallel()
+	r := harness.NewPrivateRoot(t)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "safe"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install safe")
+	s.Release("2.0", harness.Deb{Name: "safe"})
+	r.Must("apt-get -q update")
+	r.Scan()
+	s.Approve("2026.5", "--to", "agent:"+r.Agent, "--rehearse-within", "0s")
+	s.Release("2.1", harness.Deb{Name: "safe"})
+	r.Must("apt-get -q update")
+	r.Scan()
+	s.Approve("2026.8", "--to", "agent:"+r.Agent, "--rehearse-within", "0s")
+	s.NewKey()
+	s.Index()
+	s.Approve("2026.9", "--to", "agent:"+r.Agent)
+	got := r.RollOut("patches", "2026.9")
+	require.Equal(t, "failed", got.State)
+	require.Contains(t, got.Failure.Message, "signatures")
+	require.EqualValues(t, "verify", got.Failure.Class, "another try would not help")
+	require.Equal(t, "1.0 install ok installed", r.Dpkg("safe"))
+
+	r.WantState("succeeded", r.RollOut("patches", "2026.8"))
+	require.Equal(t, "2.1 install ok installed", r.Dpkg("safe"))
+	r.WantState("succeeded", r.RollOut("patches", "2026.5")) // sets have no order, and its package is there in a newer version
+	require.Equal(t, "2.1 install ok installed", r.Dpkg("safe"))
+}
+
+// TestPatchSetRollback fetches a patch set ahead, installs it, and returns to the versions before.
+func TestPatchSetRollback(t *testing.T) {
+	t.Parallel()
+	r := harness.NewPrivateRoot(t)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "tool"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install tool")
+	s.Release("2.0", harness.Deb{Name: "tool"})
+	r.Must("apt-get -q update")
+	r.Scan()
+	s.Approve("2026.7", "--to", "agent:"+r.Agent)
+	ahead := r.Finish("patches", "prefetch", "2026.7", "--to", "agent:"+r.Agent, "--no-retry")
+	r.WantState("succeeded", r.CommandOf(ahead, r.Agent))
+	require.Equal(t, "1.0 install ok installed", r.Dpkg("tool"))
+	sum, err := exec.Command("sha256sum", s.Pool("tool", "2.0")).Output()
+	require.NoError(t, err)
+	require.NotEmpty(t, r.Must("find /var/lib/redflag-agent/mirror -name '"+string(sum[:64])+"*'"))
+	r.WantState("succeeded", r.RollOut("patches", "2026.7"))
+	require.Equal(t, "2.0 install ok installed", r.Dpkg("tool"))
+	rollBackPatches(r)
+	require.Equal(t, "1.0 install ok installed", r.Dpkg("tool"))
+}
+
+// rollBackPatches returns the machine to the versions before its patch set.
+func rollBackPatches(r *harness.PrivateRoot) {
+	r.T.Helper()
+	made := r.Finish("rollout", "create", "patches", "--rollback", "--to", "agent:"+r.Agent, "--no-retry")
+	r.WantState("succeeded", r.CommandOf(made, r.Agent))
+}

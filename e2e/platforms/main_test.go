@@ -1,0 +1,9 @@
+package platforms
+
+import (
+	"testing"
+
+	"redflag/e2e/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }

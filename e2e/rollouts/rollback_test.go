@@ -1,0 +1,84 @@
+package rollouts
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+)
+
+// TestRollbackReachesEveryMachine: a version turns out to be bad. A machine that was added since
+// has it too, and never had the one before. Another one is off during the rollback.
+func TestRollbackReachesEveryMachine(t *testing.T) {
+	t.Parallel()
+	m := harness.NewMesh(t)
+	n1 := m.Found()
+	m.Run("settings", "set", "rollout.offline_after=3s", "poll.idle=1s")
+	agents, start := m.Agents(n1, 2, "role=till")
+	for _, version := range []string{"1.0.0", "2.0.0"} {
+		m.Publish(version, []byte(version))
+		require.Contains(t, m.Run("rollout", "create", "app", "--version", version, "--to", "all", "--rollout-id", "r"+version[:1], "--watch"), "2 succeeded of 2")
+	}
+	start("added")
+	m.Eventually("the new machine has the version", func() bool { return m.Has("added", "2.0.0") })
+	m.Eventually("its node knows", func() bool { return strings.Count(m.Run("agents"), "app 2.0.0") == 3 })
+	agents["a2"].Kill()
+
+	out := m.Run("rollout", "rollback", "r2", "--rollout-id", "b2", "--watch")
+	require.Contains(t, out, "1 still have app 2.0.0: a2")
+	require.True(t, m.Has("a1", "1.0.0") && m.Has("added", "1.0.0"), out)
+	start("late")
+	m.Eventually("no other machine gets the version", func() bool { return m.Has("late", "1.0.0") })
+	agents["a2"].Start()
+	m.Eventually("the machine that was off returns", func() bool { return m.Has("a2", "1.0.0") })
+	m.Eventually("the rollback says so", func() bool {
+		return strings.Contains(m.Run("rollout", "show", "b2"), "no agent has app 2.0.0 any more")
+	})
+
+	// There is no version before the first one: every machine keeps it, and a new one gets it.
+	out, _, _ = m.Try("rollout", "rollback", "r1", "--rollout-id", "b1", "--no-retry", "--watch")
+	require.Contains(t, out, "there is no version of app before the current one")
+	require.Contains(t, out, "4 still have app 1.0.0: a1, a2, added, late")
+	start("last")
+	m.Eventually("the version is still assigned", func() bool { return m.Has("last", "1.0.0") })
+}
+
+// TestMistypedNames: a name that nobody has is refused, or there is a warning. An agent that has
+// enrolled in a mistyped region is moved, and nothing changes on its machine.
+func TestMistypedNames(t *testing.T) {
+	t.Parallel()
+	m := harness.NewMesh(t)
+	n1 := m.Found() // in the region eu
+	m.Run("settings", "set", "poll.idle=1s")
+	_, start := m.Agents(n1, 1, "site=berlin")
+	wrong := start("wrong", "--region", "ue")
+	m.Eventually("it polls", func() bool { return strings.Contains(m.Run("agents"), "wrong ") })
+	require.Contains(t, m.Log("wrong"), "the region ue has no node and no other agent")
+	m.Publish("1.0.0", []byte("1.0.0"))
+
+	_, problem, err := m.Try("rollout", "create", "app", "--version", "1.0.0", "--to", "all", "--region-order", "eus")
+	require.Error(t, err)
+	require.Contains(t, problem, "there is no such region")
+	for name, args := range map[string][]string{
+		"site=berlni": {"settings", "set", "debug=true", "--label", "site=berlni"},
+		"region ru":   {"rollout", "create", "app", "--version", "1.0.0", "--to", "region:eu,ru", "--watch"},
+		"site=paris":  {"operator", "create", "otto", "--role", "operator", "--scope", "label:site=berlin", "--scope", "label:site=paris", "--out", m.Path("otto.json")},
+	} {
+		_, problem, err := m.Try(args...)
+		require.NoError(t, err, problem)
+		require.Regexp(t, "warning: no agent .*"+name, problem)
+	}
+
+	require.False(t, m.Has("wrong", "1.0.0"), "it misses the rollouts of its region")
+	require.Contains(t, m.Run("agents", "move", "wrong", "eu"), "is in the region eu")
+	m.Eventually("it gets what its region has", func() bool { return m.Has("wrong", "1.0.0") })
+	m.Eventually("its certificate is for the region", func() bool {
+		return strings.Contains(m.Log("wrong"), `agent started: agent=wrong region=eu`) || strings.Contains(m.Log("wrong"), `"region":"eu"`)
+	})
+	wrong.Kill()
+	wrong.Start() // with the mistyped region on its command line
+	m.Publish("2.0.0", []byte("2.0.0"))
+	require.Contains(t, m.Run("rollout", "create", "app", "--version", "2.0.0", "--to", "region:eu", "--watch"), "2 succeeded of 2")
+}

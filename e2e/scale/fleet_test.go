@@ -1,0 +1,268 @@
+package scale
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+	"redflag/internal/tier"
+)
+
+// The values of REDFLAG_FLEET that choose another measurement than that of a rollout.
+const (
+	pollCost = "polls"
+	herds    = "herds"
+	thinLink = "snapshot"
+)
+
+// fleetRun is how large a fleet is and what it does. REDFLAG_FLEET sets the
+// number of agents for a measurement; the small run shows that the parts work.
+type fleetRun struct {
+	agents   int
+	interval time.Duration // of idle polls
+	steady   time.Duration // how long they are measured
+}
+
+func fleetSize(t *testing.T) fleetRun {
+	t.Helper()
+	s := os.Getenv("REDFLAG_FLEET")
+	switch s {
+	case pollCost, herds, thinLink:
+		t.Skip("something else is measured")
+	case "":
+		tier.CI(t, "runs hundreds of agents")
+		return fleetRun{agents: tier.Size(0, 300, 1000), interval: 2 * time.Second, steady: 2 * time.Second}
+	}
+	n, err := strconv.Atoi(s)
+	require.NoError(t, err)
+	return fleetRun{agents: n, interval: time.Minute, steady: time.Minute}
+}
+
+// TestFleet: a node bears a fleet that polls over TLS sessions of its own, and
+// a rollout to all of it completes.
+func TestFleet(t *testing.T) {
+	run := fleetSize(t)
+	if os.Getenv("REDFLAG_FLEET") != "" { // a test alone leaves the system as it is
+		hugePages(t)
+	}
+	m := harness.NewMesh(t)
+	// As docs/scaling.md has it for a node with few cores.
+	m.Env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}
+	n1 := m.Found()
+	busy := min(run.interval, 5*time.Second).String()
+	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.pending="+busy, "poll.installing="+busy,
+		"poll.budget=5000", "poll.connections=1000", "enrol.budget=5000")
+	m.Publish("1.0.0", harness.Random(1, 1<<10))
+
+	f := startFleet(m, run, n1)
+	enrolled := f.enrolled()
+	t.Logf("%d agents enrolled in %.1f s", run.agents, enrolled)
+	// The first polls bring confirmations, which a fleet that runs does not.
+	f.windows(run.interval)
+	idle := f.windows(run.steady)
+	idle.log(t, "idle")
+	require.Empty(t, idle.Errors)
+	require.Zero(t, idle.Paced)
+	harness.LeaveRow(t, "enrolments per second", float64(run.agents)/enrolled, "", "")
+	harness.LeaveRow(t, "idle polls in a minute, none with an error", float64(idle.Polls), "", "")
+	harness.LeaveRow(t, "polls that took over 250 ms", 100*float64(idle.Slow)/float64(idle.Polls), "%", "≤ 1")
+	harness.LeaveRow(t, "poll, worst second, p99", idle.P99, "ms", "")
+	harness.LeaveRow(t, "processor time of an idle poll", idle.NodeCPU, "µs", "")
+
+	began := time.Now()
+	var r harness.Rollout
+	m.RunJSON(&r, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
+	var rolling fleetWindow
+	m.Within(10*time.Minute, "the rollout ends", func() bool {
+		rolling.add(f.until(time.Now()))
+		r.Counts = nil
+		m.RunJSON(&r, "rollout", "show", r.ID)
+		return r.State == "done"
+	})
+	rolling.log(t, "rollout")
+	took := time.Since(began)
+	t.Logf("rollout to %d agents done in %s", run.agents, took.Round(100*time.Millisecond))
+	require.Equal(t, run.agents, r.Counts["succeeded"])
+	require.Empty(t, rolling.Errors)
+	harness.LeaveRow(t, "rollout to all of them", took.Seconds(), "s", "")
+	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 5")
+	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
+	harness.LeaveRow(t, "the same / that of an idle poll", rolling.NodeCPU/idle.NodeCPU, "", "≤ 1.2")
+	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
+}
+
+// TestPollCost measures what a poll costs a node, over a connection that is
+// kept, and over one that resumes its TLS session.
+func TestPollCost(t *testing.T) {
+	if os.Getenv("REDFLAG_FLEET") != pollCost {
+		t.Skip("make bench measures it")
+	}
+	run := fleetRun{agents: 10_000, interval: 6 * time.Second, steady: 20 * time.Second}
+	m := harness.NewMesh(t)
+	n1 := m.Found()
+	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.budget=5000", "enrol.budget=5000")
+	for _, way := range []struct{ name, prefix, connections string }{
+		{"connection kept", "kept", "1000000"},
+		{"TLS session resumed", "resumed", "0"},
+	} {
+		m.Run("settings", "set", "poll.connections="+way.connections)
+		f := startFleet(m, run, n1, "--prefix", way.prefix)
+		f.enrolled()
+		f.windows(2 * run.interval)
+		w := f.windows(run.steady)
+		w.log(t, way.name)
+		require.Empty(t, w.Errors)
+		require.Equal(t, way.connections == "0", w.Resumed > w.Polls/2)
+		harness.LeaveRow(t, "processor time of the node, "+way.name, w.NodeCPU, "µs", "")
+		harness.LeaveRow(t, "agents per core at 60 s, "+way.name, time.Minute.Seconds()*1e6/w.NodeCPU, "", "")
+		f.stop()
+	}
+}
+
+// hugePages has the kernel hand out memory in large pages for the time of a
+// test, where it may be told: on virtual machines a fault of a small one is dear.
+func hugePages(t *testing.T) {
+	t.Helper()
+	const file = "/sys/kernel/mm/transparent_hugepage/enabled"
+	before, err := os.ReadFile(file)
+	_, mode, _ := strings.Cut(string(before), "[")
+	mode, _, marked := strings.Cut(mode, "]")
+	if err == nil && marked {
+		err = os.WriteFile(file, []byte("always"), 0)
+	}
+	if err != nil {
+		t.Logf("large pages are as the system has them: %v", err)
+		return
+	}
+	t.Cleanup(func() { require.NoError(t, os.WriteFile(file, []byte(mode), 0)) })
+}
+
+// fleet is the running process of the fleet.
+type fleet struct {
+	t       *testing.T
+	process *os.Process
+	out     *bufio.Scanner
+	stop    func() // what a fleet does as its time ends
+}
+
+// fleetWindow is what a fleet says about a stretch of time. See examples/fleet.
+type fleetWindow struct {
+	Seconds    float64        `json:"seconds"`
+	Enrolled   int            `json:"enrolled"`
+	Polls      int            `json:"polls"`
+	Busiest    int            `json:"-"` // most polls in one line
+	OldestPoll time.Time      `json:"oldest_poll"`
+	P50        float64        `json:"p50_ms"`
+	P99        float64        `json:"p99_ms"`
+	Max        float64        `json:"max_ms"`
+	Slow       int            `json:"over_250_ms"`
+	Handshook  int            `json:"handshakes"`
+	Resumed    int            `json:"resumed"`
+	Paced      int            `json:"paced"`
+	Lost       int            `json:"lost"`
+	Errors     map[string]int `json:"errors"`
+	NodeCPU    float64        `json:"node_cpu_us_per_poll"`
+	NodeCores  float64        `json:"node_cores"`
+	End        time.Time      `json:"end"`
+	MaxRSS     int64          `json:"node_max_rss"`
+}
+
+func startFleet(m *harness.Mesh, run fleetRun, node *harness.Proc, extra ...string) *fleet {
+	m.T.Helper()
+	tier.CI(m.T, "builds and runs a fleet of light agents")
+	bin := harness.Build(m.T, "redflag/examples/fleet")
+	token := m.Run("token", "create", "--seats", strconv.Itoa(run.agents))
+	cmd := harness.CommandOn(context.Background(), m.Operator, bin, append([]string{
+		"--node", node.Runtime.Mesh, "--agents", strconv.Itoa(run.agents), "--enrol-rate", "3000",
+		"--spread", run.interval.String(), "--for", "0", "--workers", "1024", "--every", "1s", "--json", "--pid", strconv.Itoa(node.Cmd.Process.Pid),
+	}, extra...)...)
+	// The processor is for the node beside it. With more, the fleet would take
+	// pages that it never used before all through the run.
+	cmd.Env = append(os.Environ(), "REDFLAG_TOKEN="+token, "GOGC=800", "GOMEMLIMIT=off")
+	cmd.Stderr = os.Stderr
+	pipe, err := cmd.StdoutPipe()
+	require.NoError(m.T, err)
+	require.NoError(m.T, cmd.Start())
+	stop := sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(os.Interrupt)
+		_, _ = io.Copy(io.Discard, pipe)
+		require.NoError(m.T, cmd.Wait())
+	})
+	m.T.Cleanup(stop)
+	return &fleet{m.T, cmd.Process, bufio.NewScanner(pipe), stop}
+}
+
+// enrolled waits until all agents are members, and returns how many seconds
+// that took.
+func (f *fleet) enrolled() float64 {
+	f.t.Helper()
+	w := f.line()
+	for ; w.Enrolled == 0; w = f.line() {
+	}
+	return w.Seconds
+}
+
+// line waits for the next figures.
+func (f *fleet) line() (w fleetWindow) {
+	f.t.Helper()
+	for w.Seconds == 0 { // until then it counts enrolments
+		require.True(f.t, f.out.Scan(), "the fleet has ended")
+		require.NoError(f.t, json.Unmarshal(f.out.Bytes(), &w))
+	}
+	return w
+}
+
+// windows adds up the figures of a stretch of time, at least one line.
+func (f *fleet) windows(span time.Duration) (all fleetWindow) {
+	f.t.Helper()
+	for all.add(f.line()); all.Seconds < span.Seconds(); {
+		all.add(f.line())
+	}
+	return all
+}
+
+// until adds up the figures up to a moment, at least one line.
+func (f *fleet) until(end time.Time) (all fleetWindow) {
+	f.t.Helper()
+	for all.End.Before(end) {
+		all.add(f.line())
+	}
+	return all
+}
+
+// add joins two stretches; of their quantiles the worse one counts.
+func (w *fleetWindow) add(o fleetWindow) {
+	if w.Errors == nil {
+		w.Errors = map[string]int{}
+	}
+	for k, n := range o.Errors {
+		w.Errors[k] += n
+	}
+	polls := float64(max(1, w.Polls+o.Polls))
+	w.NodeCPU = (w.NodeCPU*float64(w.Polls) + o.NodeCPU*float64(o.Polls)) / polls
+	span := w.Seconds + o.Seconds
+	w.NodeCores = (w.NodeCores*w.Seconds + o.NodeCores*o.Seconds) / span
+	w.Seconds, w.Polls = span, w.Polls+o.Polls
+	w.Handshook, w.Resumed = w.Handshook+o.Handshook, w.Resumed+o.Resumed
+	w.Paced, w.Lost = w.Paced+o.Paced, w.Lost+o.Lost
+	w.P50, w.P99, w.Max = max(w.P50, o.P50), max(w.P99, o.P99), max(w.Max, o.Max)
+	w.Slow += o.Slow
+	w.Busiest, w.OldestPoll, w.End = max(w.Busiest, o.Polls), o.OldestPoll, o.End
+	w.MaxRSS = max(w.MaxRSS, o.MaxRSS)
+}
+
+func (w *fleetWindow) log(t *testing.T, what string) {
+	t.Helper()
+	t.Logf("%s: %d polls in %.0f s, worst second p50 %.1f ms, p99 %.1f ms, max %.0f ms; %d over 250 ms; %d handshakes, %d resumed; %d paced; errors %v; node %.0f µs a poll, %.2f cores, %d MiB at most",
+		what, w.Polls, w.Seconds, w.P50, w.P99, w.Max, w.Slow, w.Handshook, w.Resumed, w.Paced, w.Errors, w.NodeCPU, w.NodeCores, w.MaxRSS>>20)
+}

@@ -1,0 +1,2 @@
+// Package signing tests keys, delegations and bundles, and standard TUF clients.
+package signing

@@ -1,0 +1,3 @@
+// Package upgrade tests today's binary with the data and the binaries of released versions, and
+// records a release.
+package upgrade

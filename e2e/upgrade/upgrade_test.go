@@ -1,0 +1,106 @@
+package upgrade
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/compat"
+	"redflag/e2e/harness"
+	"redflag/internal/tier"
+)
+
+// TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
+// one with waves, and one that halts. Afterwards all nodes have the same state, row by row.
+func TestUpgradeNodeByNode(t *testing.T) {
+	t.Parallel()
+	for _, version := range compat.Versions() {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			old := harness.ReleasedBinary(t, version)
+			r := newReleased(t, version) // old binaries open recorded data only on its machine, until it expires
+			for i := range r.nodes {
+				r.nodes[i].mesh, r.nodes[i].api = harness.FreeAddr(t), harness.FreeAddr(t)
+			}
+			today := r.Bin
+			r.Bin = old
+			nodes, agents := r.create()
+			r.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.installing=300ms", "poll.failing=300ms")
+			r.rollOutTwice(1, old)
+			for i, n := range nodes {
+				n.Stop()
+				n.Bin = today
+				n.Start()
+				r.Retry(n.ID+" is back", "nodes", "--server", "http://"+r.nodes[i].api)
+				for j, cli := range []string{old, today} {
+					if tier.Long() || j == i%2 { // the short form alternates between the two
+						r.rollOutTwice(2*i+2+j, cli)
+					}
+				}
+			}
+			for _, a := range agents {
+				a.Stop()
+				a.Bin = today
+				a.Start()
+			}
+			r.rollOutTwice(9, today)
+			r.checkEqualStates()
+		})
+	}
+}
+
+// rollOutTwice publishes and installs a version with a CLI, and then one whose check fails.
+func (r released) rollOutTwice(number int, cli string) {
+	r.T.Helper()
+	version, bad := fmt.Sprintf("%d.0.0", number), fmt.Sprintf("%d.0.1", number)
+	r.Bin = cli
+	file := r.Path("upgrade.txt")
+	require.NoError(r.T, os.WriteFile(file, []byte(version), 0o600))
+	r.Run("publish", file, "--name", "upgrade", "--version", version, "--deltas", "0")
+	r.Run("rollout", "create", "upgrade", "--version", version, "--to", "label:site=lab", "--wave", "1", "--watch")
+	for _, agent := range []string{"kiosk-1", "kiosk-2"} {
+		got, err := os.ReadFile(r.Path(agent, "artifacts", "upgrade", "current", "upgrade.txt"))
+		require.NoError(r.T, err)
+		require.Equal(r.T, version, string(got), agent)
+	}
+	r.Run("publish", file, "--name", "upgrade", "--version", bad, "--deltas", "0", "--check", "command:false", "--check-within", "1s")
+	_, _, err := r.Try("rollout", "create", "upgrade", "--version", bad, "--to", "label:site=lab", "--wave", "1", "--watch")
+	require.Error(r.T, err, "the rollout halts")
+}
+
+// checkEqualStates compares the states of all nodes, without the rows that change with each
+// request: saving a snapshot is one.
+func (r released) checkEqualStates() {
+	r.T.Helper()
+	var different []string
+	r.Within(30*time.Second, "all nodes have the same state", func() bool {
+		var first map[string]string
+		different = nil
+		for _, n := range r.nodes {
+			file := r.Path(n.id + ".snapshot")
+			_ = os.Remove(file) // of the previous look
+			r.Run("snapshot", "save", file, "--server", "http://"+n.api)
+			b, err := os.ReadFile(file)
+			require.NoError(r.T, err)
+			_, rows, err := compat.Rows(b)
+			require.NoError(r.T, err)
+			if first == nil {
+				first = rows
+			}
+			for _, key := range compat.Differences(first, rows) {
+				if !busyRow.MatchString(key) {
+					different = append(different, fmt.Sprintf("%s: row %q: %.200q, %.200q", n.id, key, first[key], rows[key]))
+				}
+			}
+		}
+		r.T.Log(different)
+		return len(different) == 0
+	})
+}
+
+// busyRow matches the keys of the audit log, of remembered requests, of the clock and of the index.
+var busyRow = regexp.MustCompile("^(?s:\x01(applied|audit_head|tick|request_head)|[\x41\x50\x5a\x5b])")
