@@ -76,7 +76,8 @@ func requireEqualStates(t *testing.T, c *consensustest.Cluster, nodes ...int) {
 }
 
 func TestElectProposeForward(t *testing.T) {
-	c := consensustest.NewCluster(t, 3)
+	t.Parallel()
+	c := consensustest.NewCluster(t, 3, consensustest.Steady)
 	for i := range 3 {
 		write(t, c.Node(i), int64(i+1)) // two of these are forwarded
 	}
@@ -102,6 +103,7 @@ func TestElectProposeForward(t *testing.T) {
 }
 
 func TestLeaderIsKilled(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 3)
 	n := int64(0)
 	for range 2 {
@@ -170,6 +172,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 }
 
 func TestRestartOfAll(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 3)
 	for n := int64(1); n <= 10; n++ {
 		write(t, c.Node(0), n)
@@ -185,6 +188,7 @@ func TestRestartOfAll(t *testing.T) {
 }
 
 func TestWithoutMajority(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 3)
 	leader := c.Leader()
 	other := (leader + 1) % 3
@@ -211,7 +215,8 @@ func TestWithoutMajority(t *testing.T) {
 }
 
 func TestGracefulStopHandsOver(t *testing.T) {
-	c := consensustest.NewCluster(t, 3)
+	t.Parallel()
+	c := consensustest.NewCluster(t, 3, consensustest.Steady)
 	old := c.Leader()
 	c.Stop(old)
 	next := c.Leader()
@@ -224,6 +229,7 @@ func TestGracefulStopHandsOver(t *testing.T) {
 }
 
 func TestRunOnLeader(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 3)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running, runs atomic.Int32
@@ -262,6 +268,7 @@ func TestRunOnLeader(t *testing.T) {
 }
 
 func TestRunOnLeaderEndsWithTheCluster(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 1)
 	ended := make(chan error, 1)
 	node := c.Node(0)
@@ -273,6 +280,7 @@ func TestRunOnLeaderEndsWithTheCluster(t *testing.T) {
 }
 
 func TestHandleForwardRefusesGarbage(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 1)
 	node := c.Node(0)
 	last := node.Status().LastIndex
@@ -289,7 +297,8 @@ func TestHandleForwardRefusesGarbage(t *testing.T) {
 // A change that the state machine could not decode is refused before it reaches the log, on the
 // leader and on followers. It does not affect others that share a batch with it.
 func TestProposeRefusesWhatCannotBeApplied(t *testing.T) {
-	c := consensustest.NewCluster(t, 3)
+	t.Parallel()
+	c := consensustest.NewCluster(t, 3, consensustest.Steady)
 	for _, node := range []*consensus.Cluster{c.Node(c.Leader()), c.Node(c.Follower())} {
 		var wg sync.WaitGroup
 		for i := range 20 {
@@ -321,6 +330,7 @@ func TestOpenNeedsItsParts(t *testing.T) {
 // Concurrent writers on all nodes, one role each: every acknowledged write is in
 // the state of every node.
 func TestConcurrentProposals(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 3)
 	var wg sync.WaitGroup
 	for i := range 3 {
@@ -346,6 +356,7 @@ func TestConcurrentProposals(t *testing.T) {
 }
 
 func TestStaleBeforeTheFirstTick(t *testing.T) {
+	t.Parallel()
 	c := consensustest.NewCluster(t, 3)
 	for i := range 3 {
 		c.Kill(i)

@@ -45,6 +45,9 @@ type Config struct {
 	// the longest round trip between voters; the default is 1 s. The leader's lease
 	// is half of it.
 	Timeout time.Duration
+	// SuperviseEvery is how often Supervise checks the other nodes; it promotes or
+	// removes them at every second check. The default is Timeout.
+	SuperviseEvery time.Duration
 	// SnapshotThreshold is the number of new log entries after which Raft takes a
 	// snapshot, 16,384 by default. Four times as many entries are kept behind the
 	// snapshot; a follower that is further behind receives the snapshot.
@@ -88,6 +91,9 @@ func (c Config) withDefaults() (Config, error) {
 func (c Config) filled() Config {
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
+	}
+	if c.SuperviseEvery == 0 {
+		c.SuperviseEvery = c.Timeout
 	}
 	if c.SnapshotThreshold == 0 {
 		c.SnapshotThreshold = defaultSnapshotThreshold

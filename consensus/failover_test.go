@@ -17,6 +17,7 @@ import (
 	"redflag/bench/row"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/tier"
 )
 
 // prepare creates agents and an artifact, so that the test can create rollouts and
@@ -97,14 +98,33 @@ func (w *writers) after(t *testing.T, do func()) time.Duration {
 }
 
 // TestFailover repeatedly kills the leader's process under load. No acknowledged
-// write may be lost, and writes must continue soon. With REDFLAG_FAILOVER=timeout
-// only the timeout detects the dead leader, as after a loss of power.
+// write may be lost, and writes must continue. How soon they do says little on a busy
+// machine, so only make bench and the release tier have a limit for it.
 func TestFailover(t *testing.T) {
-	if testing.Short() {
-		t.Skip("kills twenty leaders")
+	tier.CI(t, "kills processes under load")
+	measuring := tier.Size(false, false, true) || os.Getenv(row.Env) != ""
+	if !measuring {
+		failOver(t, 3, false)
+		return
 	}
-	const nodes, kills, clients, timeout = 3, 20, 8, time.Second
-	byTimeout := os.Getenv("REDFLAG_FAILOVER") == "timeout"
+	acked, median, most := failOver(t, 20, false)
+	require.NoError(t, row.Add("writes acknowledged meanwhile, each found again", float64(acked), "", ""))
+	require.NoError(t, row.Add("time to the next committed write, in election timeouts, median", median, "", "≤ 2"))
+	require.NoError(t, row.Add("the same, at most", most, "", ""))
+	require.LessOrEqual(t, median, 2.0)
+}
+
+// Only the timeout detects the dead leader, as after a loss of power.
+func TestFailoverByTimeout(t *testing.T) {
+	tier.Release(t, "waits for ten elections")
+	failOver(t, 10, true)
+}
+
+// failOver kills leaders. It returns the number of acknowledged writes, and the times to the
+// next write in election timeouts.
+func failOver(t *testing.T, kills int, byTimeout bool) (acked int, median, most float64) {
+	t.Helper()
+	const nodes, clients, timeout = 3, 8, time.Second
 	p := consensustest.StartProcesses(t, consensustest.Options{Nodes: nodes, Timeout: timeout, NoHint: byTimeout})
 	prepare(p, "a1")
 	ctx, stop := context.WithCancel(t.Context())
@@ -128,16 +148,11 @@ func TestFailover(t *testing.T) {
 	requireAcknowledged(t, p, w.acked, nodes)
 
 	slices.Sort(ratios)
-	median := (ratios[kills/2-1] + ratios[kills/2]) / 2
+	median = (ratios[(kills-1)/2] + ratios[kills/2]) / 2
 	t.Logf("%d kills of the leader under load, %d writes acknowledged, 0 lost", kills, len(w.acked))
 	t.Logf("time to the next committed write, in election timeouts: min %.2f, median %.2f, max %.2f; all %.2f",
 		ratios[0], median, ratios[kills-1], ratios)
-	if !byTimeout {
-		require.NoError(t, row.Add("writes acknowledged meanwhile, each found again", float64(len(w.acked)), "", ""))
-		require.NoError(t, row.Add("time to the next committed write, in election timeouts, median", median, "", "≤ 2"))
-		require.NoError(t, row.Add("the same, at most", ratios[kills-1], "", ""))
-		require.LessOrEqual(t, median, 2.0)
-	}
+	return len(w.acked), median, ratios[kills-1]
 }
 
 // requireAcknowledged checks that every node has every acknowledged write.

@@ -3,6 +3,7 @@
 package consensus_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -20,10 +21,11 @@ import (
 	"redflag/api"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/tier"
 )
 
 var (
-	faultTime = flag.Duration("faults", time.Minute, "how long TestLinearizable injects faults")
+	faultTime = flag.Duration("faults", 0, "how long TestLinearizable injects faults at least; 0 leaves it to the tier")
 	faultSeed = flag.Uint64("fault-seed", 0, "seed of TestLinearizable's faults; 0 draws one")
 )
 
@@ -39,9 +41,8 @@ const (
 // order of events must explain every response: then no acknowledged write is lost,
 // each command reaches one terminal state, and no running command is leased again.
 func TestLinearizable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("injects faults for a minute")
-	}
+	t.Parallel()
+	least := cmp.Or(*faultTime, tier.Size(0, 0, time.Minute))
 	seed := *faultSeed
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -52,7 +53,7 @@ func TestLinearizable(t *testing.T) {
 		agents[i] = fmt.Sprintf("a%d", i)
 	}
 	prepare(p, agents...)
-	t.Logf("faults for %s with -fault-seed=%d", *faultTime, seed)
+	t.Logf("each kind of fault, for at least %s, with -fault-seed=%d", least, seed)
 
 	h := &history{began: time.Now()}
 	ctx, stop := context.WithCancel(t.Context())
@@ -61,7 +62,8 @@ func TestLinearizable(t *testing.T) {
 	for client := range linClients {
 		wg.Go(func() { h.work(ctx, p, client, rand.New(rand.NewPCG(seed, uint64(client)))) })
 	}
-	faults := inject(t, p, rand.New(rand.NewPCG(seed, 1<<32)))
+	faults := inject(t, p, rand.New(rand.NewPCG(seed, 1<<32)), least)
+	require.Eventually(t, func() bool { return h.counts()["done"] > 100 }, 30*time.Second, 50*time.Millisecond, "the cluster did next to nothing")
 	stop()
 	wg.Wait()
 	h.readAll(t, p)
@@ -69,7 +71,6 @@ func TestLinearizable(t *testing.T) {
 	counts := h.counts()
 	t.Logf("faults: %v", faults)
 	t.Logf("operations: %v", counts)
-	require.Greater(t, counts["done"], 100, "the cluster did next to nothing")
 	began := time.Now()
 	verdict, info := porcupine.CheckOperationsVerbose(commandModel, h.ops, 2*time.Minute)
 	t.Logf("history of %d operations on %d commands checked in %s: %s", len(h.ops), len(h.commands), time.Since(began).Round(time.Millisecond), verdict)
@@ -80,19 +81,25 @@ func TestLinearizable(t *testing.T) {
 	}
 }
 
-// inject causes failures for a while, repairs them all, and returns how many of
-// each kind there were.
-func inject(t *testing.T, p *consensustest.Processes, r *rand.Rand) map[string]int {
+// inject causes one failure of each kind, and then random ones until least has passed. It
+// repairs them all, and returns how many of each kind there were.
+func inject(t *testing.T, p *consensustest.Processes, r *rand.Rand, least time.Duration) map[string]int {
 	t.Helper()
 	done := map[string]int{}
 	rest := func(lo, hi time.Duration) { time.Sleep(lo + time.Duration(r.Int64N(int64(hi-lo)))) }
-	for end := time.Now().Add(*faultTime); time.Now().Before(end); {
+	const kinds = 6
+	first := r.Perm(kinds)
+	for end := time.Now().Add(least); len(first) > 0 || time.Now().Before(end); {
+		fault := r.IntN(kinds)
+		if len(first) > 0 {
+			fault, first = first[0], first[1:]
+		}
 		node := r.IntN(linNodes)
 		if leader := p.Leader(); leader >= 0 && r.IntN(2) == 0 {
 			node = leader // the most harmful target
 		}
 		other := (node + 1 + r.IntN(linNodes-1)) % linNodes
-		switch fault := r.IntN(6); fault {
+		switch fault {
 		case 0:
 			done["kill -9"]++
 			p.Kill(node)
@@ -251,6 +258,8 @@ func (h *history) readAll(t *testing.T, p *consensustest.Processes) {
 }
 
 func (h *history) counts() map[string]int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	counts := map[string]int{}
 	for _, op := range h.ops {
 		in, out := op.Input.(opInput), op.Output.(opOutput)

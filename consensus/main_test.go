@@ -3,6 +3,7 @@
 package consensus_test
 
 import (
+	"flag"
 	"os"
 	"testing"
 
@@ -11,5 +12,7 @@ import (
 
 func TestMain(m *testing.M) {
 	consensustest.RunChild() // does not return in a process that is to be a node
+	// The tests wait for timers more than they work. The command line overrides this.
+	_ = flag.Set("test.parallel", "6")
 	os.Exit(m.Run())
 }

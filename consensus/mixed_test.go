@@ -71,12 +71,13 @@ func install(t *testing.T, c *consensus.Cluster, agent string) {
 // starts to use the new entries automatically, and a downgrade is no longer
 // possible.
 func TestMixedVersions(t *testing.T) {
+	t.Parallel()
 	const agents = 96
 	var version sync.Map // node to level
 	for i := range 3 {
 		version.Store(fmt.Sprintf("n%d", i), 1)
 	}
-	c := consensustest.NewCluster(t, 3, func(cfg *consensus.Config) {
+	c := consensustest.NewCluster(t, 3, consensustest.Steady, func(cfg *consensus.Config) {
 		level, _ := version.Load(cfg.NodeID)
 		cfg.Level = level.(int)
 	})

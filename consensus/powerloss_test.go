@@ -64,6 +64,7 @@ func requireRoots(t *testing.T, c *Cluster, to int64) {
 // When Raft truncates the log after a snapshot, the state on disk must include the
 // snapshot: a loss of power right after it must lose nothing.
 func TestPowerLossAfterSnapshot(t *testing.T) {
+	t.Parallel()
 	dir, fs := t.TempDir(), vfs.NewCrashableMem()
 	c := openAlone(t, dir, fs)
 	require.NoError(t, c.Bootstrap())
@@ -84,6 +85,7 @@ func TestPowerLossAfterSnapshot(t *testing.T) {
 
 // A state that is older than the snapshot, or missing, is restored from it.
 func TestLostStateComesBackFromSnapshot(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := openAlone(t, dir, vfs.NewMem())
 	require.NoError(t, c.Bootstrap())
@@ -101,6 +103,7 @@ func TestLostStateComesBackFromSnapshot(t *testing.T) {
 
 // Entries that were flushed are not applied again after a restart.
 func TestRestartReplaysNothingBelowApplied(t *testing.T) {
+	t.Parallel()
 	dir, fs := t.TempDir(), vfs.NewMem()
 	c := openAlone(t, dir, fs)
 	require.NoError(t, c.Bootstrap())
@@ -117,6 +120,7 @@ func TestRestartReplaysNothingBelowApplied(t *testing.T) {
 
 // An entry that this version does not know stops the node visibly.
 func TestUnknownEntryStopsTheNode(t *testing.T) {
+	t.Parallel()
 	c := openAlone(t, t.TempDir(), vfs.NewMem())
 	require.NoError(t, c.Bootstrap())
 	writeRoots(t, c, 1, 3)

@@ -15,6 +15,7 @@ import (
 
 // A node whose majority is permanently lost leads again, with all of its data.
 func TestRecoverFromLostMajority(t *testing.T) {
+	t.Parallel()
 	for name, snapshot := range map[string]bool{"from the log": false, "from a snapshot and the log": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -46,6 +47,7 @@ func TestRecoverFromLostMajority(t *testing.T) {
 // A restored snapshot is a cluster again, with indexes beyond all that were ever
 // used.
 func TestRestoreBeginsAnEpoch(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := openAlone(t, filepath.Join(dir, "old"), vfs.Default)
 	require.NoError(t, c.Bootstrap())

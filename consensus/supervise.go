@@ -78,8 +78,8 @@ func (c *Cluster) Supervise(ctx context.Context, s Supervision) {
 	p := &pilot{cluster: c, Supervision: s, since: time.Now(), health: map[raft.ServerID]health{}, answered: map[raft.ServerID]time.Time{}}
 	pilot := autopilot.New(c.raft, p,
 		autopilot.WithPromoter(p),
-		autopilot.WithUpdateInterval(c.cfg.Timeout),
-		autopilot.WithReconcileInterval(2*c.cfg.Timeout),
+		autopilot.WithUpdateInterval(c.cfg.SuperviseEvery),
+		autopilot.WithReconcileInterval(2*c.cfg.SuperviseEvery),
 		autopilot.WithLogger(quiet{c.cfg.Logger}),
 	)
 	pilot.Start(ctx)

@@ -3,6 +3,7 @@ package consensus_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -31,9 +32,10 @@ type crew struct {
 }
 
 // supervised starts n voters. Each node's region has the node's name.
-func supervised(t *testing.T, n int, policy consensus.Policy) *crew {
+func supervised(t *testing.T, n int, policy consensus.Policy, options ...func(*consensus.Config)) *crew {
 	t.Helper()
-	f := &crew{Cluster: consensustest.NewCluster(t, n), t: t, members: map[string]*consensus.Member{}}
+	options = slices.Insert(options, 0, consensustest.Steady)
+	f := &crew{Cluster: consensustest.NewCluster(t, n, options...), t: t, members: map[string]*consensus.Member{}}
 	f.policy.Store(&policy)
 	for i := range n {
 		f.enrol(i, false)
@@ -101,7 +103,7 @@ func (f *crew) supervision(ctx context.Context, i int) consensus.Supervision {
 	}
 }
 
-// look waits until the leader has checked all members a few times more.
+// look waits until the leader has checked all members for longer than any policy of these tests waits.
 func (f *crew) look() {
 	f.t.Helper()
 	until := f.rounds.Load() + 40
@@ -126,7 +128,7 @@ func (f *crew) votes(i int) bool {
 // A new node becomes a voter after it was healthy for long enough, and not before.
 func TestPromotionWaitsForStability(t *testing.T) {
 	t.Parallel()
-	const promoteAfter = 1500 * time.Millisecond
+	const promoteAfter = 500 * time.Millisecond
 	f := supervised(t, 3, consensus.Policy{PromoteAfter: promoteAfter})
 	silent, sound := f.Add(), f.Add()
 	f.Isolate(silent)
@@ -169,7 +171,11 @@ func TestDeadNodesAreRemovedButNotTheQuorum(t *testing.T) {
 // promoted and never leads.
 func TestNonVoterServesAndNeverVotes(t *testing.T) {
 	t.Parallel()
-	f := supervised(t, 3, consensus.Policy{})
+	f := supervised(t, 3, consensus.Policy{}, func(cfg *consensus.Config) {
+		if cfg.NodeID == consensustest.Name(3) {
+			cfg.Timeout = 300 * time.Millisecond // the non-voter misses its leader soon
+		}
+	})
 	replica := f.Add()
 	f.enrol(replica, true)
 	require.NoError(t, f.Node(f.Leader()).JoinNonVoter(t.Context(), consensustest.Name(replica), consensustest.Name(replica)))
@@ -219,21 +225,10 @@ func TestLeaderMovesToItsRegion(t *testing.T) {
 	prefer(wanted)
 	f.eventually(func() bool { return f.Leader() == wanted }, "the leader stays where it was")
 	write(t, f.Node(wanted), 1)
-	staysMovedBack := func() bool {
-		f.eventually(func() bool {
-			if leader := f.Leader(); leader != old {
-				_ = f.Node(leader).TransferLeadership(t.Context(), consensustest.Name(old)) // tried again
-			}
-			return f.Leader() == old
-		}, "an operator moves it back")
-		f.look()
-		return f.Leader() == old
-	}
-	stays := false
-	for range 3 { // on a busy machine an election can move it too, but not each time
-		stays = stays || staysMovedBack()
-	}
-	require.True(t, stays, "this node has given it away within the hour")
+	require.NoError(t, f.Node(wanted).TransferLeadership(t.Context(), consensustest.Name(old)))
+	f.eventually(func() bool { return f.Leader() == old }, "an operator moves it back")
+	f.look()
+	require.Equal(t, old, f.Leader(), "this node has given it away within the hour")
 }
 
 // seedRollout creates one agent with one command.

@@ -58,6 +58,12 @@ func NewCluster(tb testing.TB, n int, options ...func(*consensus.Config)) *Clust
 	return c
 }
 
+// Steady is an option of NewCluster for tests that need no election. The leader then keeps its
+// place on a busy machine, on which an answer can take a second.
+func Steady(cfg *consensus.Config) {
+	cfg.Timeout, cfg.SuperviseEvery = 5*time.Second, 100*time.Millisecond
+}
+
 // Add starts another node and returns its number. The test must join it.
 func (c *Cluster) Add() int {
 	c.t.Helper()

@@ -6,12 +6,13 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // Namespaces is one network namespace per node, all connected by one bridge. A
@@ -25,12 +26,8 @@ type Namespaces struct {
 // NewNamespaces creates the namespaces. They are removed when the test ends.
 func NewNamespaces(tb testing.TB, nodes int) *Namespaces {
 	tb.Helper()
-	if os.Geteuid() != 0 {
-		tb.Skip("network namespaces need root: run the tests as root, as CI does")
-	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		tb.Skip("network namespaces need the ip command of iproute2")
-	}
+	tier.Root(tb)
+	tier.Programs(tb, "ip")
 	b := make([]byte, 2)
 	_, _ = rand.Read(b)
 	n := &Namespaces{tb: tb, tag: hex.EncodeToString(b), nodes: nodes}

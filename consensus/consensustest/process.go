@@ -49,12 +49,13 @@ type Options struct {
 // StartProcesses starts a cluster. TestMain must call RunChild.
 func StartProcesses(tb testing.TB, o Options) *Processes {
 	tb.Helper()
+	p := &Processes{tb: tb, procs: make([]*exec.Cmd, o.Nodes)}
+	if o.Namespaces {
+		p.net = NewNamespaces(tb, o.Nodes) // it may skip the test, so nothing else must exist yet
+	}
 	dir, err := os.MkdirTemp("", "rfc") //nolint:usetesting // the path of a socket may have about 100 bytes
 	require.NoError(tb, err)
-	p := &Processes{tb: tb, dir: dir, procs: make([]*exec.Cmd, o.Nodes)}
-	if o.Namespaces {
-		p.net = NewNamespaces(tb, o.Nodes)
-	}
+	p.dir = dir
 	tb.Cleanup(p.close)
 	for i := range o.Nodes {
 		cfg := childConfig{ID: name(i), Dir: dir, Host: "127.0.0.1", Timeout: o.Timeout, NoHint: o.NoHint}
