@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -48,99 +49,128 @@ func carry(from io.Writer, to io.Reader, size int) error {
 	return g.Wait()
 }
 
-// ratio returns the measured rate divided by the cap.
-func ratio(size int, took time.Duration, limit api.Rate) float64 {
-	return float64(size) / took.Seconds() / limit.BytesPerSecond()
+// pipe returns the two ends of a connection in memory, for tests with the clock of synctest.
+func pipe(tb testing.TB) (client, server *Conn) {
+	tb.Helper()
+	c, s := net.Pipe()
+	client, server = NewConn(c), NewConn(s)
+	tb.Cleanup(func() {
+		client.Close()
+		server.Close()
+	})
+	return client, server
+}
+
+// requireRate requires that size bytes and their headers have passed at the cap since start.
+func requireRate(tb testing.TB, limit api.Rate, size int, start time.Time) {
+	tb.Helper()
+	require.InEpsilon(tb, limit.BytesPerSecond(), float64(onWire(size))/time.Since(start).Seconds(), 0.02)
 }
 
 func TestCapHolds(t *testing.T) {
-	const limit, size = api.Rate(40_000_000), 5_000_000
 	for name, limited := range map[string]func(client, server *Conn, b *Bucket){
 		"write": func(c, _ *Conn, b *Bucket) { c.Limit(nil, []*Bucket{b}) },
 		"read":  func(_, s *Conn, b *Bucket) { s.Limit([]*Bucket{b}, nil) },
 		"chain": func(c, _ *Conn, b *Bucket) {
-			c.Limit(nil, []*Bucket{NewBucket(10 * limit), b, NewBucket(api.Unlimited)})
+			c.Limit(nil, []*Bucket{NewBucket(10 * b.Rate()), b, NewBucket(api.Unlimited)})
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			client, server := pair(t)
-			limited(client, server, NewBucket(limit))
-			start := time.Now()
-			require.NoError(t, carry(client, server, size))
-			got := ratio(size, time.Since(start), limit)
-			require.Less(t, got, 1.1)
-			t.Logf("achieved / cap = %.3f", got)
-		})
+		for _, limit := range []api.Rate{1_000_000, 40_000_000} {
+			t.Run(name+"/"+limit.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					client, server := pipe(t)
+					limited(client, server, NewBucket(limit))
+					size, start := int(5*limit.BytesPerSecond()), time.Now()
+					require.NoError(t, carry(client, server, size))
+					requireRate(t, limit, size, start)
+				})
+			})
+		}
 	}
+}
+
+// A capped reader of a real socket also sets the size of the kernel's buffer.
+func TestCapHoldsOnASocket(t *testing.T) {
+	const limit, size = api.Rate(8_000_000), 300_000
+	client, server := pair(t)
+	b := NewBucket(limit)
+	server.Limit([]*Bucket{b}, nil)
+	start := time.Now()
+	require.NoError(t, carry(client, server, size))
+	require.LessOrEqual(t, float64(size-b.depth()-b.quantum()), time.Since(start).Seconds()*limit.BytesPerSecond())
+	b.SetRate(api.Unlimited)
+	require.NoError(t, carry(client, server, size))
 }
 
 func TestManyConnectionsShareOneBucket(t *testing.T) {
-	const limit, conns, size = api.Rate(40_000_000), 5, 1_000_000
-	b := NewBucket(limit)
-	var g errgroup.Group
-	start := time.Now()
-	for range conns {
-		client, server := pair(t)
-		client.Limit(nil, []*Bucket{b})
-		g.Go(func() error { return carry(client, server, size) })
-	}
-	require.NoError(t, g.Wait())
-	got := ratio(conns*size, time.Since(start), limit)
-	require.Less(t, got, 1.1)
-	t.Logf("achieved / cap = %.3f", got)
+	synctest.Test(t, func(t *testing.T) {
+		const limit, conns, size = api.Rate(8_000_000), 5, 1_000_000
+		b := NewBucket(limit)
+		var g errgroup.Group
+		start := time.Now()
+		for range conns {
+			client, server := pipe(t)
+			client.Limit(nil, []*Bucket{b})
+			g.Go(func() error { return carry(client, server, size) })
+		}
+		require.NoError(t, g.Wait())
+		requireRate(t, limit, conns*size, start)
+	})
 }
 
 func TestSetRateIsFeltByWaiters(t *testing.T) {
-	client, server := pair(t)
-	b := NewBucket(8_000) // 1 kB/s: the transfer would take an hour
-	client.Limit(nil, []*Bucket{b})
-	done := make(chan error, 1)
-	go func() { done <- carry(client, server, 4_000_000) }()
-	require.Eventually(t, func() bool { _, n := client.Bytes(); return n > 0 }, 5*time.Second, time.Millisecond)
-	b.SetRate(api.Unlimited)
-	require.Equal(t, api.Unlimited, b.Rate())
-	select {
-	case err := <-done:
-		require.NoError(t, err)
-	case <-time.After(10 * time.Second):
-		t.Fatal("waiters did not notice the new rate")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const size = 5_000_000
+		client, server := pipe(t)
+		b := NewBucket(8_000) // 1 kB/s: the transfer would take an hour
+		client.Limit(nil, []*Bucket{b})
+		done := make(chan error, 1)
+		go func() { done <- carry(client, server, size) }()
+		time.Sleep(time.Minute)
+		b.SetRate(api.Unlimited)
+		require.Equal(t, api.Unlimited, b.Rate())
+		start := time.Now()
+		require.NoError(t, <-done)
+		require.Less(t, time.Since(start), 2*time.Second, "a waiter notices the new rate after one quantum")
 
-	b.SetRate(40_000_000)
-	start := time.Now()
-	require.NoError(t, carry(client, server, 2_000_000))
-	require.Less(t, ratio(2_000_000, time.Since(start), b.Rate()), 1.2)
+		b.SetRate(8_000_000)
+		start = time.Now()
+		require.NoError(t, carry(client, server, size))
+		requireRate(t, b.Rate(), size, start)
+	})
 }
 
 func TestLimitMayComeLater(t *testing.T) {
-	client, server := pair(t)
-	require.NoError(t, carry(client, server, 1_000_000))
-	client.Limit(nil, []*Bucket{NewBucket(40_000_000)})
-	start := time.Now()
-	require.NoError(t, carry(client, server, 4_000_000))
-	require.Less(t, ratio(4_000_000, time.Since(start), 40_000_000), 1.1)
-	_, written := client.Bytes()
-	read, _ := server.Bytes()
-	require.EqualValues(t, 5_000_000, written)
-	require.Equal(t, written, read)
+	synctest.Test(t, func(t *testing.T) {
+		client, server := pipe(t)
+		require.NoError(t, carry(client, server, 1_000_000))
+		client.Limit(nil, []*Bucket{NewBucket(8_000_000)})
+		start := time.Now()
+		require.NoError(t, carry(client, server, 4_000_000))
+		requireRate(t, 8_000_000, 4_000_000, start)
+		_, written := client.Bytes()
+		read, _ := server.Bytes()
+		require.EqualValues(t, 5_000_000, written)
+		require.Equal(t, written, read)
+	})
 }
 
 func TestCloseEndsWait(t *testing.T) {
-	client, server := pair(t)
-	slow := []*Bucket{NewBucket(8)}
-	client.Limit(nil, slow)
-	server.Limit(slow, nil)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		_, err := client.Write(make([]byte, 100_000))
-		require.ErrorIs(t, err, net.ErrClosed)
+	synctest.Test(t, func(t *testing.T) {
+		client, server := pipe(t)
+		client.Limit(nil, []*Bucket{NewBucket(8)})
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			_, err := client.Write(make([]byte, 100_000))
+			require.ErrorIs(t, err, net.ErrClosed)
+		})
+		synctest.Wait()
+		start := time.Now()
+		require.NoError(t, client.Close())
+		wg.Wait()
+		require.Zero(t, time.Since(start))
 	})
-	require.Eventually(t, func() bool { _, n := client.Bytes(); return n > 0 }, 5*time.Second, time.Millisecond)
-	start := time.Now()
-	require.NoError(t, client.Close())
-	wg.Wait()
-	require.Less(t, time.Since(start), 5*time.Second)
 }
 
 func TestDeadlineEndsWaitAndLosesNothing(t *testing.T) {

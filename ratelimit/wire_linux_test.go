@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/bench/row"
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -30,15 +31,16 @@ type wire struct {
 
 func newWire(t *testing.T) *wire {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("measures for half a minute")
-	}
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc")
 	lab, err := netlab.New()
 	if err != nil {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
-	raisePriority(t)
+	if measures() {
+		raisePriority(t)
+	}
 	hub, err := lab.Switch(nil, netlab.Link{})
 	require.NoError(t, err)
 	// A shaped link splits large packets before it counts them, as a network card
@@ -68,6 +70,11 @@ func newWire(t *testing.T) *wire {
 	})
 	return w
 }
+
+// measures reports whether the tests also require that a connection reaches its cap. That says more
+// about the machine than about the bucket unless the machine is idle. TestCapHolds shows it with a
+// clock that no load disturbs.
+func measures() bool { return tier.Size(false, false, true) }
 
 // raisePriority lets this process run before the tests of other packages. A sender that waits for
 // the processor stays below its cap, which says nothing about the bucket.
@@ -103,7 +110,7 @@ func (w *wire) watch(t *testing.T, up bool, d time.Duration) (seen []sample) {
 	t.Helper()
 	ticker := time.NewTicker(sampling)
 	defer ticker.Stop()
-	for start := time.Now(); len(seen) == 0 || time.Since(start) < d; <-ticker.C {
+	for ; len(seen) == 0 || seen[len(seen)-1].at.Sub(seen[0].at) < d; <-ticker.C {
 		at, rx, tx, err := netlab.Dated(w.host.Counters)
 		require.NoError(t, err)
 		if up {
@@ -142,38 +149,34 @@ func (w *wire) flow(up bool, b *Bucket) {
 	go func() { _, _ = io.Copy(io.Discard, to) }()
 }
 
-// requireCap watches the interface for d, and checks the rate over every span. The cap must never
-// be exceeded. A rate that is too low is measured again: on a busy machine a connection pauses for
-// about 150 ms now and then, which is 3 % of a span, whereas a slow bucket is slow every time.
+// requireCap watches the interface for d, and checks the rate over every span.
 func (w *wire) requireCap(t *testing.T, up bool, d time.Duration, limit api.Rate) (low, high float64) {
 	t.Helper()
-	const tries, least = 3, 0.93
-	for range tries {
-		seen := w.watch(t, up, d)
-		var highest float64
-		low, highest = extremes(seen, limit)
-		t.Logf("%s: %.1f to %.1f %% of the cap over any %s", limit, low*100, highest*100, span)
-		require.LessOrEqual(t, highest, 1.01, "%+v", seen)
-		if high = max(high, highest); low >= least {
-			break
-		}
+	seen := w.watch(t, up, d)
+	low, high = extremes(seen, limit)
+	t.Logf("%s: %.1f to %.1f %% of the cap over any %s", limit, low*100, high*100, span)
+	require.Positive(t, high)
+	require.LessOrEqual(t, high, 1.01, "%+v", seen)
+	if measures() {
+		require.GreaterOrEqual(t, low, 0.93)
 	}
-	require.GreaterOrEqual(t, low, least)
 	return low, high
 }
 
 func TestCapsHoldOnTheWire(t *testing.T) {
+	tier.Root(t)
+	limits := tier.Size(nil, []api.Rate{8_000_000}, []api.Rate{1_000_000, 8_000_000, 50_000_000})
 	var mu sync.Mutex
 	lowest, highest := math.Inf(1), 0.0
 	t.Run("all", func(t *testing.T) {
 		for _, up := range []bool{true, false} {
-			for _, limit := range []api.Rate{1_000_000, 8_000_000, 50_000_000} {
+			for _, limit := range limits {
 				t.Run(fmt.Sprintf("up=%v/%s", up, limit), func(t *testing.T) {
 					t.Parallel()
 					w := newWire(t)
 					w.flow(up, NewBucket(limit))
 					w.watch(t, up, settling)
-					low, high := w.requireCap(t, up, 2*span, limit)
+					low, high := w.requireCap(t, up, tier.Size(span, span, 2*span), limit)
 					mu.Lock()
 					defer mu.Unlock()
 					lowest, highest = min(lowest, low), max(highest, high)
@@ -186,8 +189,10 @@ func TestCapsHoldOnTheWire(t *testing.T) {
 }
 
 func TestNewCapTakesHoldOnTheWire(t *testing.T) {
+	tier.Root(t)
+	lower, higher := [2]api.Rate{20_000_000, 2_000_000}, [2]api.Rate{2_000_000, 20_000_000}
 	for _, up := range []bool{true, false} {
-		for _, change := range [][2]api.Rate{{20_000_000, 2_000_000}, {2_000_000, 20_000_000}} {
+		for _, change := range tier.Size(nil, [][2]api.Rate{lower}, [][2]api.Rate{lower, higher}) {
 			t.Run(fmt.Sprintf("up=%v/%s to %s", up, change[0], change[1]), func(t *testing.T) {
 				t.Parallel()
 				w := newWire(t)
@@ -196,7 +201,7 @@ func TestNewCapTakesHoldOnTheWire(t *testing.T) {
 				w.watch(t, up, settling)
 				b.SetRate(change[1])
 				w.watch(t, up, settling)
-				w.requireCap(t, up, span+2*sampling, change[1])
+				w.requireCap(t, up, span, change[1])
 			})
 		}
 	}
