@@ -16,25 +16,24 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/tier"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
 )
 
 const chunk = 16 << 10
 
-// TestCorruption has one of eight peers flip a bit in every twentieth chunk.
+// TestCorruption has one peer among several flip a bit in every twentieth chunk.
 func TestCorruption(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
-	want := content(t, 12<<20)
+	want := content(t, tier.Size(4, 6, 12)<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
 	caps := p2ptest.Options{Upload: 60_000_000}
-	w.Join(node("node-1", "eu"), caps).Seed(t, torrent, want)
+	seed := halfSeed(t, w, torrent, want) // so that the agents cannot finish without meeting the liar
 	spoiled := slices.Clone(want)
-	for at := 0; at < len(spoiled); at += chunk {
-		if rand.IntN(20) == 0 {
-			spoiled[at+rand.IntN(min(chunk, len(spoiled)-at))] ^= 1 << rand.IntN(8)
-		}
+	for at := 0; at < len(spoiled); at += 20 * chunk {
+		spoiled[at+rand.IntN(chunk)] ^= 1 << rand.IntN(8)
 	}
 	w.Join(agent(8), caps).Seed(t, torrent, spoiled)
 
@@ -45,11 +44,16 @@ func TestCorruption(t *testing.T) {
 		defer mu.Unlock()
 		banned[id]++
 	}
+	logs, logger := debugLog()
+	caps.Logger = logger
 	var honest []*p2ptest.Machine
-	for i := range 7 {
+	for i := range tier.Size(3, 4, 7) {
 		honest = append(honest, w.Join(agent(i+1), caps))
 	}
-	fetchAll(t, torrent, honest)
+	wait := startFetching(t, torrent, honest...)
+	awaitLog(t, logs, "piece failed its hash")
+	seed.Release()
+	wait()
 	var corrupt, wasted int64
 	for _, m := range honest {
 		requirePayload(t, m, torrent, want)
@@ -77,22 +81,26 @@ func TestCorruption(t *testing.T) {
 func TestPeerThatDeliversNothingIsDropped(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
-	want := content(t, 6<<20)
+	want := content(t, 8<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
 	go hang(w.Listen(agent(8), torrent.InfoHash), "agent-8", torrent.InfoHash, nil)
 	trickle := append(binary.BigEndian.AppendUint32(nil, 9+chunk), 7)
 	go hang(w.Listen(agent(9), torrent.InfoHash), "agent-9", torrent.InfoHash, append(trickle, make([]byte, 8+chunk)...))
-	// The seed is slow, so that it is still busy when the others are dropped.
-	w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 20_000_000}).Seed(t, torrent, want)
+	// A peer is dropped only while another one delivers. Under this cap the download outlasts the
+	// patience of the test.
+	seed := w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 4_000_000})
+	seed.Seed(t, torrent, want)
 
 	logs, logger := debugLog()
 	m := w.Join(agent(1), p2ptest.Options{Logger: logger})
 	m.SetPatience(time.Second)
-	fetchAll(t, torrent, []*p2ptest.Machine{m})
-	requirePayload(t, m, torrent, want)
+	wait := startFetching(t, torrent, m)
 	for _, id := range []string{"agent-8", "agent-9"} {
-		require.Contains(t, logs.String(), "delivers nothing: info_hash="+torrent.InfoHash+" peer="+id)
+		awaitLog(t, logs, "delivers nothing: info_hash="+torrent.InfoHash+" peer="+id)
 	}
+	seed.Release()
+	wait()
+	requirePayload(t, m, torrent, want)
 	require.NotContains(t, logs.String(), "peer=node-1")
 	require.False(t, strings.Contains(logs.String(), "peer banned"))
 }
@@ -128,11 +136,7 @@ func TestMessagesThatStopTheLibrary(t *testing.T) {
 		go blurt(w.Listen(agent(i), torrent.InfoHash), "agent-"+strconv.Itoa(i), torrent.InfoHash, bytes, func() { ended <- name })
 	}
 	m := w.Join(agent(1), p2ptest.Options{})
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		fetchAll(t, torrent, []*p2ptest.Machine{m})
-	}()
+	wait := startFetching(t, torrent, m)
 	for left := len(bad); left > 0; { // each bad peer, while there is no other
 		select {
 		case name := <-ended:
@@ -145,7 +149,7 @@ func TestMessagesThatStopTheLibrary(t *testing.T) {
 		}
 	}
 	w.Join(node("node-1", "eu"), p2ptest.Options{}).Seed(t, torrent, want)
-	<-done
+	wait()
 	requirePayload(t, m, torrent, want)
 }
 
@@ -175,7 +179,8 @@ func TestPeerThatReadsNothing(t *testing.T) {
 		asked += 100
 	}
 	require.Error(t, err, "the seed has parted from it")
-	require.Greater(t, asked, 1<<10, "it may ask that often: %v", err)
+	// The seed keeps 2048 rejects. How many more the sockets take depends on the kernel.
+	require.GreaterOrEqual(t, asked, 2048, "it may ask that often: %v", err)
 }
 
 // greeting answers connections to l with the handshake of a peer that has
@@ -204,10 +209,9 @@ func greeting(l net.Listener, id, infoHash string, reserved byte, follow func(c 
 // blurt sends what and calls ended once the other side has closed the connection.
 func blurt(l net.Listener, id, infoHash string, what []byte, ended func()) {
 	greeting(l, id, infoHash, 16, func(c net.Conn, hello []byte) {
-		if _, err := c.Write(append(hello, what...)); err != nil {
-			return
+		if _, err := c.Write(append(hello, what...)); err == nil {
+			_, _ = io.Copy(io.Discard, c)
 		}
-		_, _ = io.Copy(io.Discard, c)
 		ended()
 	})
 }

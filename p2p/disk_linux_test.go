@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/p2ptest"
@@ -19,9 +20,10 @@ import (
 // smallDisk mounts a file system of its own.
 func smallDisk(t *testing.T, options string) string {
 	t.Helper()
+	tier.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
-		t.Skipf("mounting a small disk needs root: %v", err)
+		t.Skipf("this machine mounts no tmpfs: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir
@@ -53,9 +55,10 @@ func TestReadOnlyDiskKeepsWhatWasFetched(t *testing.T) {
 	w := p2ptest.NewWorld(t)
 	want := content(t, 4<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 16_000_000}).Seed(t, torrent, want)
+	seed := halfSeed(t, w, torrent, want)
 	m := w.Join(agent(1), p2ptest.Options{Dir: disk})
 	half := fetchSome(t, m, torrent)
+	seed.Release()
 	require.NoError(t, unix.Mount("", disk, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 	_, err := m.Fetch(t.Context(), m.Spec(torrent), nil)
 	require.ErrorIs(t, err, p2p.ErrDisk)
@@ -73,11 +76,12 @@ func TestVanishedFolderEndsFetch(t *testing.T) {
 	w := p2ptest.NewWorld(t)
 	want := content(t, 4<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 16_000_000}).Seed(t, torrent, want)
+	seed := halfSeed(t, w, torrent, want)
 	m := w.Join(agent(1), p2ptest.Options{})
 	_, err := m.Fetch(t.Context(), m.Spec(torrent), func(p api.Transfer) {
 		if p.Done > 0 {
 			require.NoError(t, os.RemoveAll(filepath.Join(m.Dir, torrent.InfoHash)))
+			seed.Release()
 		}
 	})
 	require.ErrorIs(t, err, p2p.ErrDisk)

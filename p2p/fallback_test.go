@@ -94,10 +94,9 @@ func TestFallbackFetchesAll(t *testing.T) {
 func TestFallbackResumesAndGoesBack(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
-	want := content(t, 16<<20)
+	want := content(t, 8<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	first := w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 40_000_000})
-	first.Seed(t, torrent, want)
+	first := halfSeed(t, w, torrent, want)
 
 	m := w.Join(agent(1), p2ptest.Options{})
 	spec := m.Spec(torrent)

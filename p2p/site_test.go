@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"redflag/internal/tier"
 	"redflag/p2p/p2ptest"
 	"redflag/p2p/peers"
 )
@@ -43,6 +44,7 @@ func TestOneCopyEntersASite(t *testing.T) {
 // The machines of a site exchange nothing with other sites, and an old connection to one ends.
 func TestSitesSpareTheirUplinks(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "sends two copies through a narrow link")
 	w := p2ptest.NewWorld(t)
 	want := content(t, 6<<20)
 	torrent := p2ptest.MakeTorrent(t, want)

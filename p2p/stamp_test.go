@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/tier"
 	"redflag/p2p/p2ptest"
 	"redflag/p2p/peers"
 )
@@ -221,7 +222,7 @@ func TestKilledBetweenWriteAndStamp(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
 	stamped, hashed := 0, 0
-	for round := range 6 {
+	for round := range tier.Size(2, 6, 12) {
 		dir := t.TempDir()
 		child := exec.Command(os.Args[0], "-test.run=^TestKilledBetweenWriteAndStamp$")
 		child.Env = append(os.Environ(), crashDir+"="+dir, "TMPDIR="+t.TempDir()) // a killed test removes nothing

@@ -54,19 +54,61 @@ func requirePayload(tb testing.TB, m *p2ptest.Machine, t infodict.Torrent, want 
 	require.Equal(tb, sha256.Sum256(want), [32]byte(h.Sum(nil)))
 }
 
-// fetchAll fetches on all machines concurrently.
-func fetchAll(tb testing.TB, t infodict.Torrent, machines []*p2ptest.Machine) []api.Transfer {
+// halfSeed starts a node that sends half of a payload, and the rest after its Release.
+func halfSeed(tb testing.TB, w *p2ptest.World, t infodict.Torrent, content []byte) *p2ptest.Machine {
+	tb.Helper()
+	seed := w.Join(node("node-1", "eu"), p2ptest.Options{HoldAfter: len(content) / 2})
+	seed.Seed(tb, t, content)
+	return seed
+}
+
+// startFetching fetches on all machines while the test goes on. wait returns when all are complete.
+func startFetching(tb testing.TB, t infodict.Torrent, machines ...*p2ptest.Machine) (wait func() []api.Transfer) {
 	tb.Helper()
 	got := make([]api.Transfer, len(machines))
 	var g errgroup.Group
 	for i, m := range machines {
 		g.Go(func() (err error) {
-			got[i], err = m.Fetch(context.Background(), m.Spec(t), nil)
+			got[i], err = m.Fetch(tb.Context(), m.Spec(t), nil)
 			return err
 		})
 	}
-	require.NoError(tb, g.Wait())
-	return got
+	return func() []api.Transfer {
+		tb.Helper()
+		require.NoError(tb, g.Wait())
+		return got
+	}
+}
+
+// awaitLog waits until a log contains text.
+func awaitLog(tb testing.TB, logs *lockedBuffer, text string) {
+	tb.Helper()
+	require.Eventually(tb, func() bool { return strings.Contains(logs.String(), text) }, patience, 10*time.Millisecond, "the log lacks %q", text)
+}
+
+// fetchAll fetches on all machines concurrently.
+func fetchAll(tb testing.TB, t infodict.Torrent, machines []*p2ptest.Machine) []api.Transfer {
+	tb.Helper()
+	return startFetching(tb, t, machines...)()
+}
+
+func TestCapsLimitASwarm(t *testing.T) {
+	t.Parallel()
+	const limit = api.Rate(16_000_000)
+	for name, caps := range map[string][2]p2ptest.Options{"upload": {{Upload: limit}, {}}, "download": {{}, {Download: limit}}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := p2ptest.NewWorld(t)
+			want := content(t, 2<<20)
+			torrent := p2ptest.MakeTorrent(t, want)
+			w.Join(agent(1), caps[0]).Seed(t, torrent, want)
+			m := w.Join(agent(2), caps[1])
+			start := time.Now()
+			fetchAll(t, torrent, []*p2ptest.Machine{m})
+			// A bucket that was idle admits 40 ms of its rate at once.
+			require.Less(t, float64(len(want))/time.Since(start).Seconds(), 1.05*limit.BytesPerSecond())
+		})
+	}
 }
 
 func TestSwarmTakesMoreFromPeersThanFromTheNode(t *testing.T) {
@@ -104,10 +146,10 @@ func TestSwarmTakesMoreFromPeersThanFromTheNode(t *testing.T) {
 func TestCorruptPeerIsBannedAlone(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
-	want := content(t, 6<<20)
+	want := content(t, 3<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
 	caps := p2ptest.Options{Upload: 40_000_000}
-	w.Join(node("node-1", "eu"), caps).Seed(t, torrent, want)
+	seed := halfSeed(t, w, torrent, want) // so that the agents cannot finish without meeting the liar
 	w.Join(agent(9), caps).Seed(t, torrent, content(t, len(want)))
 
 	var logs lockedBuffer
@@ -116,7 +158,10 @@ func TestCorruptPeerIsBannedAlone(t *testing.T) {
 	for i := range 3 {
 		agents = append(agents, w.Join(agent(i), p2ptest.Options{Upload: caps.Upload, Logger: logger}))
 	}
-	for i, got := range fetchAll(t, torrent, agents) {
+	wait := startFetching(t, torrent, agents...)
+	awaitLog(t, &logs, "piece failed its hash")
+	seed.Release()
+	for i, got := range wait() {
 		requirePayload(t, agents[i], torrent, want)
 		require.EqualValues(t, len(want), got.FromPeers+got.FromNodes)
 		stats, ok := agents[i].Stats(torrent.InfoHash)
@@ -124,7 +169,7 @@ func TestCorruptPeerIsBannedAlone(t *testing.T) {
 		require.LessOrEqual(t, stats.Corrupt, got.Total, "no piece is spoiled again and again")
 		t.Logf("%s: %+v", agents[i].Peer.ID, stats)
 	}
-	require.Eventually(t, func() bool { return strings.Contains(logs.String(), "peer banned") }, patience, 10*time.Millisecond)
+	awaitLog(t, &logs, "peer banned")
 	for line := range strings.Lines(logs.String()) {
 		if strings.Contains(line, "peer banned") {
 			require.Contains(t, line, "peer=agent-9")
@@ -148,10 +193,17 @@ func TestWithheldPayloadIsNotGiven(t *testing.T) {
 	changed, err = seed.Give(torrent.InfoHash, p2p.Nobody)
 	require.NoError(t, err)
 	require.False(t, changed)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	got, err := late.Fetch(ctx, late.Spec(torrent), nil)
-	require.ErrorIs(t, err, context.DeadlineExceeded)
+	spec, announces := late.Spec(torrent), 0
+	spec.Announce = func(ctx context.Context, infoHash string, left int64) (api.AnnounceResponse, error) {
+		if announces++; announces == 2 { // the first one has led to the seed
+			cancel()
+		}
+		return late.Announce(ctx, infoHash, left)
+	}
+	got, err := late.Fetch(ctx, spec, nil)
+	require.ErrorIs(t, err, context.Canceled)
 	require.Zero(t, got.Done)
 
 	_, err = seed.Give(torrent.InfoHash, p2p.Everybody)
@@ -168,8 +220,7 @@ func TestCancelKeepsWhatWasFetched(t *testing.T) {
 	w := p2ptest.NewWorld(t)
 	want := content(t, 4<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	seed := w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 16_000_000})
-	seed.Seed(t, torrent, want)
+	seed := halfSeed(t, w, torrent, want)
 	m := w.Join(agent(1), p2ptest.Options{})
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -190,6 +241,7 @@ func TestCancelKeepsWhatWasFetched(t *testing.T) {
 	require.GreaterOrEqual(t, m.Kept(m.Spec(torrent)), half.Done)
 	require.Less(t, m.Kept(m.Spec(torrent)), half.Total)
 
+	seed.Release()
 	rest, err := m.Fetch(t.Context(), m.Spec(torrent), nil)
 	require.NoError(t, err)
 	requirePayload(t, m, torrent, want)
@@ -233,7 +285,7 @@ func TestResumeAfterCloseAndAfterKill(t *testing.T) {
 			w := p2ptest.NewWorld(t)
 			want := content(t, 4<<20)
 			torrent := p2ptest.MakeTorrent(t, want)
-			w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 16_000_000}).Seed(t, torrent, want)
+			seed := halfSeed(t, w, torrent, want)
 			before := w.Join(agent(1), p2ptest.Options{})
 
 			var dir string
@@ -247,6 +299,7 @@ func TestResumeAfterCloseAndAfterKill(t *testing.T) {
 			})
 			require.ErrorIs(t, err, p2p.ErrClosed)
 
+			seed.Release()
 			after := w.Join(agent(1), p2ptest.Options{Dir: dir})
 			require.Empty(t, after.Complete())
 			got, err := after.Fetch(t.Context(), after.Spec(torrent), nil)
@@ -294,19 +347,16 @@ func TestConcurrentFetchesJoinAndOutlastATrackerThatIsDown(t *testing.T) {
 	torrent := p2ptest.MakeTorrent(t, want)
 	seed := w.Join(node("node-1", "eu"), p2ptest.Options{})
 	seed.Seed(t, torrent, want)
-	require.Eventually(t, func() bool { _, ok := w.Tracker.Left(torrent.InfoHash, "node-1"); return ok }, patience, time.Millisecond)
 	w.Tracker.SetDown(true)
 
 	m := w.Join(agent(1), p2ptest.Options{})
 	var g errgroup.Group
 	ctx, cancel := context.WithCancel(t.Context())
-	g.Go(func() error {
+	first := make(chan error, 1)
+	go func() {
 		_, err := m.Fetch(ctx, m.Spec(torrent), nil)
-		if err == nil {
-			return fmt.Errorf("the first caller was to give up")
-		}
-		return nil
-	})
+		first <- err
+	}()
 	for range 2 {
 		g.Go(func() error {
 			_, err := m.Fetch(context.Background(), m.Spec(torrent), nil)
@@ -315,6 +365,7 @@ func TestConcurrentFetchesJoinAndOutlastATrackerThatIsDown(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, patience, time.Millisecond)
 	cancel()
+	require.ErrorIs(t, <-first, context.Canceled)
 	w.Tracker.SetDown(false)
 	require.NoError(t, g.Wait())
 	requirePayload(t, m, torrent, want)

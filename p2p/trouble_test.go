@@ -98,7 +98,6 @@ func TestPeerUnderAnotherAddressIsNotTrusted(t *testing.T) {
 	torrent := p2ptest.MakeTorrent(t, want)
 	seed := w.Join(node("node-1", "eu"), p2ptest.Options{})
 	seed.Seed(t, torrent, want)
-	require.Eventually(t, func() bool { _, ok := w.Tracker.Left(torrent.InfoHash, "node-1"); return ok }, patience, time.Millisecond)
 
 	logs, logger := debugLog()
 	m := w.Join(agent(1), p2ptest.Options{Logger: logger})

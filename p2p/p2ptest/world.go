@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -44,6 +45,9 @@ type Options struct {
 	Upload, Download api.Rate
 	Logger           hclog.Logger
 	Banned           func(peerID string)
+	// HoldAfter, if not zero, is how many bytes the machine sends before Release. It counts the
+	// connections that peers open, which are all that a seed has.
+	HoldAfter int
 }
 
 // Machine is a member of a World. It is closed when the test ends.
@@ -53,6 +57,8 @@ type Machine struct {
 	Dir      string
 	Addr     string
 	Announce p2p.Announcer
+	// Release lifts the upload cap and Options.HoldAfter. It may be called more than once.
+	Release func()
 }
 
 // Join starts a machine.
@@ -67,13 +73,19 @@ func (w *World) Join(peer peers.Peer, o Options) *Machine {
 	inner, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a test harness
 	require.NoError(w.tb, err)
 	settings := w.ca.issue(w.tb, peer)
+	upload, h := ratelimit.NewBucket(o.Upload), &hold{released: make(chan struct{})}
+	h.left.Store(int64(o.HoldAfter))
+	ln := limited{Listener: inner}
+	if o.HoldAfter > 0 {
+		ln.hold = h
+	}
 	s, err := p2p.New(p2p.Config{
 		Dir:      o.Dir,
 		Self:     peer,
-		Listener: tls.NewListener(limited{inner}, settings),
+		Listener: tls.NewListener(ln, settings),
 		Dial:     dial(settings),
 		Identify: identify,
-		Upload:   ratelimit.NewBucket(o.Upload),
+		Upload:   upload,
 		Download: ratelimit.NewBucket(o.Download),
 		Banned:   o.Banned,
 		Logger:   o.Logger,
@@ -86,6 +98,10 @@ func (w *World) Join(peer peers.Peer, o Options) *Machine {
 		Dir:      o.Dir,
 		Addr:     inner.Addr().String(),
 		Announce: w.Tracker.Announcer(peer, inner.Addr().String()),
+		Release: sync.OnceFunc(func() {
+			upload.SetRate(api.Unlimited)
+			close(h.released)
+		}),
 	}
 }
 
@@ -118,6 +134,10 @@ func (m *Machine) Seed(tb testing.TB, t infodict.Torrent, content []byte) {
 	require.NoError(tb, os.WriteFile(path, content, 0o600))
 	require.NoError(tb, m.Import(t, path))
 	require.NoError(tb, m.Swarm.Seed(t.InfoHash, m.Announce))
+	// The swarm announces in the background. A peer that came before it would wait a second for
+	// its next announce.
+	_, err := m.Announce(tb.Context(), t.InfoHash, 0)
+	require.NoError(tb, err)
 }
 
 // Spec returns the arguments with which the machine fetches t.
@@ -134,13 +154,19 @@ func MakeTorrent(tb testing.TB, content []byte) infodict.Torrent {
 }
 
 // limited returns connections that are counted and can be capped.
-type limited struct{ net.Listener }
+type limited struct {
+	net.Listener
+	hold *hold // nil for none
+}
 
 // Accept implements net.Listener.
 func (l limited) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
+	}
+	if l.hold != nil {
+		c = &heldConn{Conn: c, hold: l.hold, closed: make(chan struct{})}
 	}
 	return socket.Wrap(c), nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 func small() world {
@@ -22,7 +23,7 @@ func TestSmallSwarms(t *testing.T) {
 	t.Parallel()
 	for _, links := range []string{"even", "mixed", "wide"} {
 		for _, churn := range []float64{0, 0.5} {
-			for _, agents := range []int{6, 50, 300} {
+			for _, agents := range []int{6, 50, tier.Size(120, 300, 300)} {
 				t.Run(fmt.Sprintf("%s, churn %v, %d agents", links, churn, agents), func(t *testing.T) {
 					t.Parallel()
 					w := small()

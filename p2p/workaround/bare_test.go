@@ -68,6 +68,7 @@ func newLibrary(t *testing.T, change func(*torrent.ClientConfig)) *library {
 	c.DisableWebtorrent, c.DisableWebseeds, c.NoDefaultPortForwarding, c.DisableAcceptRateLimiting = true, true, true, true
 	c.HeaderObfuscationPolicy = torrent.HeaderObfuscationPolicy{RequirePreferred: true}
 	c.Seed = true
+	c.KeepAliveTimeout = 100 * time.Millisecond // see TestLibraryMissesWakeUps
 	c.DefaultStorage = storage.NewFileWithCompletion(l.dir, storage.NewMapPieceCompletion())
 	c.Slogger = slog.New(slog.DiscardHandler)
 	if change != nil {
@@ -171,8 +172,8 @@ func (l *library) mustConnect(hash metainfo.Hash) *peer {
 // read returns the next message, and false if none comes within d.
 func (p *peer) read(d time.Duration) (kind pp.MessageType, body []byte, ok bool) {
 	p.t.Helper()
+	_ = p.SetReadDeadline(time.Now().Add(d))
 	for {
-		_ = p.SetReadDeadline(time.Now().Add(d))
 		var size [4]byte
 		if _, err := io.ReadFull(p, size[:]); err != nil {
 			return 0, nil, false

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/anacrolix/torrent"
@@ -14,13 +15,16 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // TestLibraryMissesWakeUps has a peer send the next request as soon as it has an
 // answer. Sooner or later the library forgets one until the next keep-alive.
 // Configure answers this.
 func TestLibraryMissesWakeUps(t *testing.T) {
-	p, l := newPayload(t, 1), newLibrary(t, nil)
+	tier.Release(t, "tries for up to a minute to hit a race in the library")
+	p, l := newPayload(t, 1), newLibrary(t, func(c *torrent.ClientConfig) { c.KeepAliveTimeout = time.Minute })
 	defer l.close()
 	l.seed(p)
 	c := l.mustConnect(p.hash)
@@ -45,81 +49,87 @@ func TestLibraryMissesWakeUps(t *testing.T) {
 // TestLibraryWaitsForPiecesThatNoPeerHas has a budget of four pieces, and a peer
 // with one of 64. Configure answers this.
 func TestLibraryWaitsForPiecesThatNoPeerHas(t *testing.T) {
-	p, l := newPayload(t, 64), newLibrary(t, func(c *torrent.ClientConfig) { c.MaxUnverifiedBytes = 4 * blockSize })
-	defer l.close()
-	l.fetch(p)
-	c := l.mustConnect(p.hash)
-	go c.write(message(byte(pp.HaveNone)), numbers(pp.Have, 7), message(byte(pp.Unchoke)))
-	_, ok := c.await(pp.Request, time.Second)
-	require.False(t, ok, "the library requests the piece: leave MaxUnverifiedBytes as it is")
+	synctest.Test(t, func(t *testing.T) {
+		p, l := newPayload(t, 64), newLibrary(t, func(c *torrent.ClientConfig) { c.MaxUnverifiedBytes = 4 * blockSize })
+		defer l.close()
+		l.fetch(p)
+		c := l.mustConnect(p.hash)
+		go c.write(message(byte(pp.HaveNone)), numbers(pp.Have, 7), message(byte(pp.Unchoke)))
+		_, ok := c.await(pp.Request, time.Second)
+		require.False(t, ok, "the library requests the piece: leave MaxUnverifiedBytes as it is")
+	})
 }
 
 // TestHaveMessageClosesTheRequestWindow lets the library's window of requests grow,
 // and then sends have messages in the middle of one. Inbound answers this.
 func TestHaveMessageClosesTheRequestWindow(t *testing.T) {
-	p, l := newPayload(t, 1024), newLibrary(t, nil)
-	defer l.close()
-	l.fetch(p)
-	c := l.mustConnect(p.hash)
-	go func() {
-		c.write(message(byte(pp.HaveNone)))
-		for i := range uint32(512) {
-			c.write(numbers(pp.Have, i))
-		}
-		c.write(message(byte(pp.Unchoke)))
-	}()
-	// window returns the requests that arrive until there is a pause. The first may
-	// take longer, because the library checks the hashes of earlier pieces.
-	window := func(first time.Duration) (requests [][]byte) {
-		for pause := first; ; pause = 300 * time.Millisecond {
-			r, ok := c.await(pp.Request, pause)
-			if !ok {
-				return requests
-			}
-			requests = append(requests, r)
-		}
-	}
-	answer := func(requests [][]byte) {
+	synctest.Test(t, func(t *testing.T) {
+		p, l := newPayload(t, 1024), newLibrary(t, nil)
+		defer l.close()
+		l.fetch(p)
+		c := l.mustConnect(p.hash)
 		go func() {
-			for _, r := range requests {
-				c.write(p.piece(r))
+			c.write(message(byte(pp.HaveNone)))
+			for i := range uint32(512) {
+				c.write(numbers(pp.Have, i))
 			}
+			c.write(message(byte(pp.Unchoke)))
 		}()
-	}
-	var open [][]byte
-	for start := time.Now(); len(open) < 16; open = window(2 * time.Second) {
-		require.Less(t, time.Since(start), 60*time.Second, "the window does not grow")
-		answer(open)
-		if len(open) == 0 {
-			go c.write(message(byte(pp.Interested))) // TestLibraryMissesWakeUps
+		// window returns the requests that arrive until there is a pause. The first may
+		// take longer, because the library checks the hashes of earlier pieces.
+		window := func(first time.Duration) (requests [][]byte) {
+			for pause := first; ; pause = 300 * time.Millisecond {
+				r, ok := c.await(pp.Request, pause)
+				if !ok {
+					return requests
+				}
+				requests = append(requests, r)
+			}
 		}
-	}
-	for i := range uint32(4) {
-		go c.write(numbers(pp.Have, 600+i))
-		open = append(open, window(300*time.Millisecond)...)
-	}
-	answer(open)
-	next := window(2 * time.Second)
-	t.Logf("%d requests were open, then %d", len(open), len(next))
-	require.Less(t, len(next), len(open)/4, "the window stays open: delete what holds have messages back")
+		answer := func(requests [][]byte) {
+			go func() {
+				for _, r := range requests {
+					c.write(p.piece(r))
+				}
+			}()
+		}
+		var open [][]byte
+		for start := time.Now(); len(open) < 16; open = window(2 * time.Second) {
+			require.Less(t, time.Since(start), 60*time.Second, "the window does not grow")
+			answer(open)
+			if len(open) == 0 {
+				go c.write(message(byte(pp.Interested))) // TestLibraryMissesWakeUps
+			}
+		}
+		for i := range uint32(4) {
+			go c.write(numbers(pp.Have, 600+i))
+			open = append(open, window(300*time.Millisecond)...)
+		}
+		answer(open)
+		next := window(2 * time.Second)
+		t.Logf("%d requests were open, then %d", len(open), len(next))
+		require.Less(t, len(next), len(open)/4, "the window stays open: delete what holds have messages back")
+	})
 }
 
 // TestRejectEndsTheRequests rejects the only request of a connection, although the peer has
 // more pieces. Wake answers this.
 func TestRejectEndsTheRequests(t *testing.T) {
-	p, l := newPayload(t, 8), newLibrary(t, nil)
-	defer l.close()
-	added := l.fetch(p)
-	c := l.mustConnect(p.hash)
-	go c.write(message(byte(pp.HaveAll)), message(byte(pp.Unchoke)))
-	request, ok := c.await(pp.Request, patience)
-	require.True(t, ok)
-	go c.write(message(append([]byte{byte(pp.Reject)}, request...)...))
-	_, ok = c.await(pp.Request, time.Second)
-	require.False(t, ok, "the library goes on by itself: delete Wake")
-	require.True(t, Wake(added, 3))
-	_, ok = c.await(pp.Request, patience)
-	require.True(t, ok)
+	synctest.Test(t, func(t *testing.T) {
+		p, l := newPayload(t, 8), newLibrary(t, nil)
+		defer l.close()
+		added := l.fetch(p)
+		c := l.mustConnect(p.hash)
+		go c.write(message(byte(pp.HaveAll)), message(byte(pp.Unchoke)))
+		request, ok := c.await(pp.Request, patience)
+		require.True(t, ok)
+		go c.write(message(append([]byte{byte(pp.Reject)}, request...)...))
+		_, ok = c.await(pp.Request, time.Second)
+		require.False(t, ok, "the library goes on by itself: delete Wake")
+		require.True(t, Wake(added, 3))
+		_, ok = c.await(pp.Request, patience)
+		require.True(t, ok)
+	})
 }
 
 // TestLibraryTakesAFalseInfo offers the info dictionary of another payload.
@@ -155,24 +165,26 @@ func (s strict) OpenTorrent(ctx context.Context, info *metainfo.Info, h metainfo
 // TestFalseInfoKeepsOutTheRightOne offers a false info dictionary, which the
 // storage refuses, and then the right one. Package p2p opens the torrent anew.
 func TestFalseInfoKeepsOutTheRightOne(t *testing.T) {
-	p, l := newPayload(t, 2), newLibrary(t, nil)
-	defer l.close()
-	right, err := (&metainfo.MetaInfo{InfoBytes: p.info}).UnmarshalInfo()
-	require.NoError(t, err)
-	s := strict{l.storage(p, false), &right, make(chan struct{})}
-	added := l.add(p.hash, nil, s)
-	lie := append([]byte(nil), p.info...)
-	lie[len(lie)-2]++ // in the last hash
-	offerInfo(t, l.mustConnect(p.hash), lie)
-	<-s.refused
-	honest, err := l.connect(1001, p.hash)
-	require.NoError(t, err)
-	offerInfo(t, honest, p.info)
-	select {
-	case <-added.GotInfo():
-		t.Fatal("the library takes the right info dictionary: delete Swarm.reopen")
-	case <-time.After(time.Second):
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p, l := newPayload(t, 2), newLibrary(t, nil)
+		defer l.close()
+		right, err := (&metainfo.MetaInfo{InfoBytes: p.info}).UnmarshalInfo()
+		require.NoError(t, err)
+		s := strict{l.storage(p, false), &right, make(chan struct{})}
+		added := l.add(p.hash, nil, s)
+		lie := append([]byte(nil), p.info...)
+		lie[len(lie)-2]++ // in the last hash
+		offerInfo(t, l.mustConnect(p.hash), lie)
+		<-s.refused
+		honest, err := l.connect(1001, p.hash)
+		require.NoError(t, err)
+		offerInfo(t, honest, p.info)
+		select {
+		case <-added.GotInfo():
+			t.Fatal("the library takes the right info dictionary: delete Swarm.reopen")
+		case <-time.After(time.Second):
+		}
+	})
 }
 
 // offerInfo answers requests for an info dictionary of one part, until the
