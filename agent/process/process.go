@@ -19,6 +19,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -28,6 +29,9 @@ const (
 	outputDelay = time.Second
 	// tailSize is what a Tail keeps unless it says otherwise, in bytes.
 	tailSize = 4 << 10
+	// A program whose file is open for writing is tried busyTries times, busyPause apart.
+	busyTries = 100
+	busyPause = 10 * time.Millisecond
 )
 
 // Command is a program to run.
@@ -54,29 +58,22 @@ type Command struct {
 func Run(ctx context.Context, c Command) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-	cmd.Dir = c.Dir
 	stdout, err := capture(c.Out)
 	if err != nil {
 		return err
 	}
 	defer stdout.close()
-	cmd.Stdout, cmd.Stderr = stdout.w, stdout.w
+	stderr := stdout
 	if c.Err != nil {
-		stderr, err := capture(c.Err)
-		if err != nil {
+		if stderr, err = capture(c.Err); err != nil {
 			return err
 		}
 		defer stderr.close()
-		cmd.Stderr = stderr.w
 	}
-	cmd.Env = Env(c.Env...)
-	isolate(cmd)
-	appendRaw(cmd, c.RawArgs)
-	cmd.Cancel = func() error { return killGroup(cmd.Process) }
 	runtime.LockOSThread() // the death signal is tied to the thread that starts the process
 	defer runtime.UnlockOSThread()
-	if err := cmd.Start(); err != nil {
+	cmd, err := c.start(ctx, stdout, stderr)
+	if err != nil {
 		return err
 	}
 	if c.Started != nil {
@@ -90,6 +87,24 @@ func Run(ctx context.Context, c Command) error {
 		return fmt.Errorf("%s: %w", filepath.Base(c.Argv[0]), err)
 	}
 	return nil
+}
+
+// start starts the program. A script that the agent has just written can be busy for a moment: a
+// process that another goroutine forked meanwhile keeps the file open until it executes its own
+// program.
+func (c Command) start(ctx context.Context, stdout, stderr *output) (*exec.Cmd, error) {
+	for try := 1; ; try++ {
+		cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
+		cmd.Dir, cmd.Env = c.Dir, Env(c.Env...)
+		cmd.Stdout, cmd.Stderr = stdout.w, stderr.w
+		isolate(cmd)
+		appendRaw(cmd, c.RawArgs)
+		cmd.Cancel = func() error { return killGroup(cmd.Process) }
+		if err := cmd.Start(); !errors.Is(err, syscall.ETXTBSY) || try == busyTries {
+			return cmd, err
+		}
+		time.Sleep(busyPause)
+	}
 }
 
 // passedOn names the variables of the agent that programs get as well.

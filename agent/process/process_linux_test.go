@@ -47,3 +47,16 @@ func TestEnvironment(t *testing.T) {
 	require.Regexp(t, `(?m)^PATH=/`, out.String())
 	require.NotContains(t, out.String(), "secret")
 }
+
+func TestScriptThatIsStillOpen(t *testing.T) {
+	f, err := os.OpenFile(filepath.Join(t.TempDir(), "script"), os.O_CREATE|os.O_WRONLY, 0o700)
+	require.NoError(t, err)
+	_, err = f.WriteString("#!/bin/sh\necho ran\n")
+	require.NoError(t, err)
+	closed := make(chan error, 1)
+	time.AfterFunc(5*busyPause, func() { closed <- f.Close() })
+	var out Tail
+	require.NoError(t, Run(t.Context(), Command{Argv: []string{f.Name()}, Timeout: time.Minute, Out: &out}))
+	require.Equal(t, "ran\n", out.String())
+	require.NoError(t, <-closed)
+}
