@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -21,6 +22,8 @@ const dialTimeout = 500 * time.Millisecond
 // TestRouterHidesItsMachines has two sites with the same private addresses, as most have.
 func TestRouterHidesItsMachines(t *testing.T) {
 	t.Parallel()
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc", "nft")
 	lab, err := netlab.New()
 	if err != nil {
 		t.Skip(err)
@@ -110,4 +113,32 @@ func call(t *testing.T, from *netlab.Host, ip string) (name, seen string) {
 		return err
 	})
 	return name, seen
+}
+
+// TestLowerSwitchCountsItsCable has a site without a router, whose machines share one cable.
+func TestLowerSwitchCountsItsCable(t *testing.T) {
+	t.Parallel()
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc")
+	lab, err := netlab.New()
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { require.NoError(t, lab.Close()) })
+	hub, err := lab.Switch(nil, netlab.Link{})
+	require.NoError(t, err)
+	site, err := lab.Switch(hub, netlab.Link{Up: 2_000_000, Down: 8_000_000})
+	require.NoError(t, err)
+	server, err := hub.Host(netlab.Link{})
+	require.NoError(t, err)
+	machine, err := site.Host(netlab.Link{})
+	require.NoError(t, err)
+
+	answer(t, server, "server")
+	name, seen := call(t, machine, server.IP)
+	require.Equal(t, []string{"server", machine.IP}, []string{name, seen})
+	received, sent, err := site.Counters()
+	require.NoError(t, err)
+	require.Positive(t, received)
+	require.Positive(t, sent)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/netlab"
 	"redflag/ratelimit"
 )
@@ -20,9 +21,9 @@ import (
 // TestSiteBudgetHoldsOnTheWire divides the bandwidth of a site among six agents that
 // start one after the other, and measures the traffic on their shared link.
 func TestSiteBudgetHoldsOnTheWire(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures for a quarter of a minute")
-	}
+	tier.Release(t, "measures for a quarter of a minute")
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc")
 	t.Parallel()
 	const (
 		agents   = 6

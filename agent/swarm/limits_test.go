@@ -1,13 +1,22 @@
 package swarm
 
 import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/yield"
 	"redflag/api"
+	"redflag/backoff"
 	"redflag/ratelimit"
 )
 
@@ -33,18 +42,18 @@ func TestLimitsFollowTheSchedule(t *testing.T) {
 }
 
 func TestScheduleEdgeIsFeltWithinTwoSeconds(t *testing.T) {
-	t.Parallel()
-	edge := time.Date(2026, 7, 6, 18, 0, 0, 0, time.UTC)
-	l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
-	shift := time.Until(edge.Add(-time.Second))
-	l.now = func() time.Time { return time.Now().Add(shift) }
-	l.Apply(api.NewAgentSettings(api.Settings{Values: map[api.SettingKey]string{
-		api.SettingAgentSchedule: "mon-fri 08:00-18:00 UTC down=2mbit; mon-fri 18:00-24:00 UTC down=20mbit",
-	}}))
-	require.Equal(t, api.Rate(2_000_000), l.download.Rate())
-	go func() { _ = l.Run(t.Context()) }()
-	require.Eventually(t, func() bool { return l.download.Rate() == 20_000_000 }, 10*time.Second, 10*time.Millisecond)
-	require.Less(t, l.now().Sub(edge), 2*time.Second)
+	synctest.Test(t, func(t *testing.T) {
+		edge := time.Date(2026, 7, 6, 18, 0, 0, 0, time.UTC)
+		time.Sleep(time.Until(edge.Add(-time.Second / 2))) // the clock of synctest starts in 2000
+		l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
+		l.Apply(api.NewAgentSettings(api.Settings{Values: map[api.SettingKey]string{
+			api.SettingAgentSchedule: "mon-fri 08:00-18:00 UTC down=2mbit; mon-fri 18:00-24:00 UTC down=20mbit",
+		}}))
+		require.Equal(t, api.Rate(2_000_000), l.download.Rate())
+		go func() { _ = l.Run(t.Context()) }()
+		time.Sleep(time.Until(edge.Add(2 * time.Second)))
+		require.Equal(t, api.Rate(20_000_000), l.download.Rate())
+	})
 }
 
 func TestLimitsHoldASiteBudget(t *testing.T) {
@@ -57,4 +66,108 @@ func TestLimitsHoldASiteBudget(t *testing.T) {
 	require.Equal(t, api.Rate(4_000_000), l.download.Rate())
 	l.refresh(now.Add(time.Hour + time.Second))
 	require.Equal(t, ratelimit.Trickle, l.download.Rate(), "nor after it has ended")
+}
+
+// endless is a connection that delivers at a rate, for tests with the clock of synctest.
+type endless struct {
+	net.Conn
+	rate api.Rate
+}
+
+func (e endless) Read(p []byte) (int, error) {
+	time.Sleep(time.Duration(float64(len(p)) / e.rate.BytesPerSecond() * float64(time.Second)))
+	return len(p), nil
+}
+
+// download reads from a link within the limits of l until the test ends.
+func download(t *testing.T, l *Limits, link api.Rate) {
+	t.Helper()
+	unused, _ := net.Pipe()
+	c := ratelimit.NewConn(endless{unused, link})
+	c.Limit([]*ratelimit.Bucket{l.download}, nil)
+	var reader sync.WaitGroup
+	reader.Go(func() {
+		for b := make([]byte, 16<<10); t.Context().Err() == nil; {
+			_, _ = c.Read(b)
+		}
+	})
+	t.Cleanup(reader.Wait)
+}
+
+// TestSiteBudgetHolds divides the bandwidth of a site among six agents that start one after the
+// other. Later one of them loses its node. TestSiteBudgetHoldsOnTheWire does it on a real link.
+func TestSiteBudgetHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const agents, total, renewal, lease, span = 6, api.Rate(20_000_000), time.Second, 5 * time.Second / 2, 5 * time.Second
+		budget := ratelimit.NewBudget()
+		var all []*Limits
+		var away atomic.Bool
+		for i := range agents {
+			l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
+			l.Apply(api.NewAgentSettings(api.Settings{Values: map[api.SettingKey]string{api.SettingSiteDownload: total.String()}}))
+			all = append(all, l)
+			download(t, l, 10*total)
+			go func() { _ = l.Run(t.Context()) }()
+			go func() {
+				for wait := time.Duration(i) * renewal / 2; backoff.Sleep(t.Context(), wait) && (i > 0 || !away.Load()); wait = renewal {
+					share := budget.Lease("site", strconv.Itoa(i), total, lease, time.Now())
+					l.setLease(api.Lease{Download: share, For: api.Duration(lease)}, time.Now())
+				}
+			}()
+		}
+		passed := func() (sum int64) {
+			for _, l := range all {
+				sum += l.download.Passed()
+			}
+			return sum
+		}
+		used := func() float64 {
+			before := passed()
+			time.Sleep(span)
+			return float64(passed()-before) / span.Seconds() / total.BytesPerSecond()
+		}
+		require.Less(t, used(), 1.03, "while the agents join")
+		require.InDelta(t, 1, used(), 0.03)
+		away.Store(true)
+		require.Less(t, used(), 1.03, "while a lease ends")
+		require.InDelta(t, 1, used(), 0.03, "the others divide the share of the silent agent")
+		require.Equal(t, ratelimit.Trickle, all[0].Download())
+	})
+}
+
+// TestLimitsYield connects the controller of package yield with the setting and the caps. Other
+// traffic fills the queue of the link for a while. TestYieldOnTheWire does it on a real link.
+func TestLimitsYield(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const link = api.Rate(8_000_000)
+		l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
+		set := func(on string) {
+			l.Apply(api.NewAgentSettings(api.Settings{Values: map[api.SettingKey]string{api.SettingAgentYield: on}}))
+		}
+		var queue atomic.Int64
+		set("true")
+		go func() {
+			_ = yield.Run(t.Context(), yield.Link{
+				On: l.yields, Own: l.transferred, Set: l.setOtherTraffic,
+				Interface: func() (string, yield.Bytes, error) { return "", yield.Bytes{}, errors.ErrUnsupported },
+				RTT: func(context.Context) (string, time.Duration, error) {
+					return "n1", 5*time.Millisecond + time.Duration(queue.Load()), nil
+				},
+			})
+		}()
+		download(t, l, link)
+		yieldsAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			return l.Download() != api.Unlimited && l.Download() < link/2
+		}
+		require.False(t, yieldsAfter(10*time.Second), "the transfer is alone")
+		queue.Store(int64(200 * time.Millisecond))
+		require.True(t, yieldsAfter(12*time.Second))
+		queue.Store(0)
+		require.False(t, yieldsAfter(time.Minute), "the transfer comes back")
+		queue.Store(int64(200 * time.Millisecond))
+		require.True(t, yieldsAfter(12*time.Second))
+		set("false")
+		require.False(t, yieldsAfter(2*time.Second), "the setting is off")
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/bench/row"
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -20,9 +21,9 @@ import (
 // and one foreground connection. It compares what the foreground connection gets without
 // and with agent.yield.
 func TestYieldOnTheWire(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures for a minute")
-	}
+	tier.Release(t, "measures for a minute")
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc")
 	t.Parallel()
 	const (
 		connections = 4
