@@ -3,6 +3,7 @@ package execute
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -146,40 +147,46 @@ func TestCancelTooLate(t *testing.T) {
 
 // A command stops at its deadline, and does not start after it.
 func TestDeadlineOnTheAgent(t *testing.T) {
-	m := newMachine(t, "1.0")
-	m.shelf.onFetch = func(ctx context.Context, _ func(api.Transfer)) error {
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	cmd := command(1)
-	cmd.Kind, cmd.Version = api.KindInstall, "1.0"
-	cmd.Deadline = time.Now().Add(200 * time.Millisecond)
-	accept(t, m.journal, cmd)
-	end := m.work()
-	require.Equal(t, api.StateFailed, end.State)
-	require.Equal(t, api.ErrorDeadline, end.Failure.Class)
-	require.Equal(t, 1, m.shelf.fetches)
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, "1.0")
+		m.shelf.onFetch = func(ctx context.Context, _ func(api.Transfer)) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		cmd := command(1)
+		cmd.Kind, cmd.Version = api.KindInstall, "1.0"
+		cmd.Deadline = time.Now().Add(200 * time.Millisecond)
+		accept(t, m.journal, cmd)
+		end := m.work()
+		require.Equal(t, api.StateFailed, end.State)
+		require.Equal(t, api.ErrorDeadline, end.Failure.Class)
+		require.Equal(t, 1, m.shelf.fetches)
 
-	late := command(2)
-	late.Kind, late.Version, late.Deadline = api.KindInstall, "1.0", time.Now().Add(-time.Second)
-	accept(t, m.journal, late)
-	require.Equal(t, api.ErrorDeadline, m.work().Failure.Class)
-	require.Equal(t, 1, m.shelf.fetches)
+		late := command(2)
+		late.Kind, late.Version, late.Deadline = api.KindInstall, "1.0", time.Now().Add(-time.Second)
+		accept(t, m.journal, late)
+		require.Equal(t, api.ErrorDeadline, m.work().Failure.Class)
+		require.Equal(t, 1, m.shelf.fetches)
+	})
 }
 
 // A deadline that passes during the health checks does not end them: they have a limit of their
 // own, and the version is well.
 func TestDeadlineDuringHealthChecks(t *testing.T) {
-	m := newMachine(t, "1.0")
-	target := m.shelf.signed["app/1.0"]
-	target.Custom.Install = &api.Install{Checks: []api.HealthCheck{{Kind: api.CheckCommand, Target: "sleep 1"}}}
-	m.shelf.signed["app/1.0"] = target
-	cmd := command(1)
-	cmd.Deadline = time.Now().Add(700 * time.Millisecond)
-	accept(t, m.journal, cmd)
-	end := m.work()
-	require.Equal(t, api.StateSucceeded, end.State, "%v", end.Failure)
-	require.True(t, time.Now().After(cmd.Deadline))
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, "1.0")
+		target := m.shelf.signed["app/1.0"]
+		// The check passes in the second round, which begins a second after the first.
+		check := "cd " + m.dir + " && { test -e checked || { : > checked; exit 1; }; }"
+		target.Custom.Install = &api.Install{Checks: []api.HealthCheck{{Kind: api.CheckCommand, Target: check}}}
+		m.shelf.signed["app/1.0"] = target
+		cmd := command(1)
+		cmd.Deadline = time.Now().Add(700 * time.Millisecond)
+		accept(t, m.journal, cmd)
+		end := m.work()
+		require.Equal(t, api.StateSucceeded, end.State, "%v", end.Failure)
+		require.True(t, time.Now().After(cmd.Deadline))
+	})
 }
 
 func TestStepsAreTimed(t *testing.T) {

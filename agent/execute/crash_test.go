@@ -22,6 +22,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/trust/trusttest"
 )
 
@@ -104,34 +105,35 @@ func (c *crashes) add(step string, well bool, end string) {
 	c.ends[step][column] = end
 }
 
-// TestCrashMatrix kills an agent with SIGKILL at every durable step of every installer
+// TestCrashMatrix kills an agent with SIGKILL at the durable steps of every installer
 // and starts it again, both with a healthy new version and with one that fails its health
 // checks. Afterwards the machine has exactly one version, and the report says which.
 func TestCrashMatrix(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it kills some hundred processes")
-	}
-	// Build the child without the race detector: its start would take longer than the
-	// install.
-	child := filepath.Join(t.TempDir(), "agent.test")
-	build := exec.Command("go", "test", "-c", "-race=false", "-o", child, ".")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	output, err := build.CombinedOutput()
-	require.NoError(t, err, string(output))
-
 	found := make([]crashes, len(subjects))
 	t.Run("kill", func(t *testing.T) {
 		for i, s := range subjects {
 			found[i].ends = map[string]*[2]string{}
 			t.Run(string(s.kind), func(t *testing.T) {
 				t.Parallel()
+				if s.kind != api.InstallFile && s.kind != api.InstallExec { // one can repeat its steps, the other cannot
+					tier.CI(t, "kills an agent ten times for each installer")
+				}
 				for _, well := range []bool{true, false} {
-					s.matrix(t, child, well, &found[i])
+					s.matrix(t, well, &found[i])
 				}
 			})
 		}
 	})
 	printCrashes(t, found)
+}
+
+// killsAt reports whether the matrix kills an agent at a step. The long form kills at every step.
+// The short form kills where the work of a stage is done and the journal does not know yet, and
+// before the machine changes. With a version that is not well it begins at the rollback.
+// TestStoreCrashMatrix has the steps of the store.
+func killsAt(step string, well, reverting bool) bool {
+	short := (well || reverting) && (strings.HasPrefix(step, "before ") || step == string(install.StageApplying)+" journalled")
+	return tier.Size(short, short, true)
 }
 
 func printCrashes(t *testing.T, found []crashes) {
@@ -153,7 +155,7 @@ func printCrashes(t *testing.T, found []crashes) {
 	t.Log(table.String())
 }
 
-func (s subject) matrix(t *testing.T, child string, well bool, found *crashes) {
+func (s subject) matrix(t *testing.T, well bool, found *crashes) {
 	t.Helper()
 	origin := installtest.Box{Dir: filepath.Join(t.TempDir(), "origin")}
 	require.NoError(t, os.Mkdir(origin.Dir, 0o700))
@@ -173,7 +175,7 @@ func (s subject) matrix(t *testing.T, child string, well bool, found *crashes) {
 		b := installtest.Box{Dir: filepath.Join(t.TempDir(), "box")}
 		output, err := exec.Command("cp", "-a", origin.Dir, b.Dir).CombinedOutput()
 		require.NoError(t, err, string(output))
-		step, killed := s.killed(t, child, b, well, n)
+		step, killed := s.killed(t, b, well, n)
 		if !killed {
 			break
 		}
@@ -187,7 +189,7 @@ func (s subject) matrix(t *testing.T, child string, well bool, found *crashes) {
 		found.add(step, well, end)
 		require.NoError(t, os.RemoveAll(b.Dir))
 	}
-	require.Greater(t, kills, 8)
+	require.Greater(t, kills, tier.Size(2, 2, 8))
 }
 
 // order adds the command to install a version to the journal.
@@ -262,9 +264,9 @@ func (s subject) start(t *testing.T, b installtest.Box, shelf *shelf, step func(
 
 // killed runs the test in a child process. It reports whether that process was killed at
 // its nth step, and the step's name.
-func (s subject) killed(t *testing.T, child string, b installtest.Box, well bool, n int) (step string, killed bool) {
+func (s subject) killed(t *testing.T, b installtest.Box, well bool, n int) (step string, killed bool) {
 	t.Helper()
-	cmd := exec.Command(child, "-test.run=^TestCrashChild$", "-test.v=false")
+	cmd := exec.Command(os.Args[0], "-test.run=^TestCrashChild$", "-test.v=false")
 	kind := string(s.kind)
 	if !well {
 		kind += "/unwell"
@@ -284,7 +286,7 @@ func (s subject) killed(t *testing.T, child string, b installtest.Box, well bool
 func TestCrashChild(t *testing.T) {
 	b := installtest.Box{Dir: os.Getenv(envCrashBox)}
 	if b.Dir == "" {
-		t.Skip("it is run by the crash matrix")
+		return // only the crash matrix sets it
 	}
 	last, err := strconv.Atoi(os.Getenv(envCrashStep))
 	require.NoError(t, err)
@@ -297,6 +299,9 @@ func TestCrashChild(t *testing.T) {
 		}
 		s.work(t, b, !unwell, func(step string) error {
 			seen[step]++
+			if !killsAt(step, !unwell, seen["before "+string(install.StageReverting)+" is journalled"] > 0) {
+				return nil
+			}
 			if n++; n == last {
 				if seen[step] > 1 {
 					step = fmt.Sprintf("%s (%d)", step, seen[step])

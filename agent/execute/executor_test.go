@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -222,17 +223,19 @@ func TestFailureClasses(t *testing.T) {
 		}, api.ErrorVerify},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newMachine(t, "1.0", "2.0")
-			m.networkTimeout = 50 * time.Millisecond
-			require.Equal(t, api.StateSucceeded, m.install("1.0").State)
-			tc.spoil(m.shelf)
-			r := m.install("2.0")
-			require.Equal(t, api.StateFailed, r.State)
-			require.Equal(t, tc.want, r.Failure.Class, r.Failure.Message)
-			require.Equal(t, "payload 1.0", running(t, m.versions.Dir))
-			require.Equal(t, []string{"current", "versions"}, names(t, filepath.Join(m.dir, "artifacts", "app")))
-			activity, _ := m.Activity()
-			require.Equal(t, api.ActivityFailing, activity)
+			synctest.Test(t, func(t *testing.T) {
+				m := newMachine(t, "1.0", "2.0")
+				m.networkTimeout = 50 * time.Millisecond
+				require.Equal(t, api.StateSucceeded, m.install("1.0").State)
+				tc.spoil(m.shelf)
+				r := m.install("2.0")
+				require.Equal(t, api.StateFailed, r.State)
+				require.Equal(t, tc.want, r.Failure.Class, r.Failure.Message)
+				require.Equal(t, "payload 1.0", running(t, m.versions.Dir))
+				require.Equal(t, []string{"current", "versions"}, names(t, filepath.Join(m.dir, "artifacts", "app")))
+				activity, _ := m.Activity()
+				require.Equal(t, api.ActivityFailing, activity)
+			})
 		})
 	}
 }
@@ -265,16 +268,18 @@ func TestInterruptedDownloadGoesOn(t *testing.T) {
 }
 
 func TestStalledDownloadFails(t *testing.T) {
-	m := newMachine(t, "1.0")
-	m.networkTimeout = 50 * time.Millisecond
-	m.shelf.onFetch = func(ctx context.Context, progress func(api.Transfer)) error {
-		progress(api.Transfer{Total: 10})
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	r := m.install("1.0")
-	require.Equal(t, api.ErrorNetwork, r.Failure.Class)
-	require.Contains(t, r.Failure.Message, "no data received for 50ms")
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, "1.0")
+		m.networkTimeout = 50 * time.Millisecond
+		m.shelf.onFetch = func(ctx context.Context, progress func(api.Transfer)) error {
+			progress(api.Transfer{Total: 10})
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		r := m.install("1.0")
+		require.Equal(t, api.ErrorNetwork, r.Failure.Class)
+		require.Contains(t, r.Failure.Message, "no data received for 50ms")
+	})
 }
 
 func TestShutdownLeavesTheCommandHeld(t *testing.T) {

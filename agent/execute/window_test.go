@@ -1,7 +1,9 @@
 package execute
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -19,4 +21,18 @@ func TestRestartNeedsAllWindows(t *testing.T) {
 		monday := time.Date(2026, 1, 5, hour, 30, 0, 0, time.UTC)
 		require.Equal(t, want, e.mayRestart(cmd, monday), monday)
 	}
+}
+
+func TestRestartWaitsForTheWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, midnight := newMachine(t), time.Now().UTC() // the clock of synctest starts at midnight
+		var err error
+		m.windows, err = api.ParseWindows("daily 00:10-04:00 UTC")
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorIs(t, m.awaitWindow(ctx, m.log, api.Command{}), context.DeadlineExceeded)
+		require.NoError(t, m.awaitWindow(t.Context(), m.log, api.Command{}))
+		require.WithinRange(t, time.Now(), midnight.Add(10*time.Minute), midnight.Add(10*time.Minute+time.Second))
+	})
 }
