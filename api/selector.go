@@ -79,13 +79,13 @@ var termGap = regexp.MustCompile(`([^\s,:=])\s+([^\s,:=]+[:=])`)
 func SplitTerms(texts ...string) []string {
 	var terms []string
 	for _, text := range texts {
-		for i, part := range strings.Split(termGap.ReplaceAllString(text, "$1,$2"), ",") {
-			if i == 0 || strings.ContainsAny(part, ":=") || strings.TrimSpace(part) == "all" {
-				terms = append(terms, part)
-			} else {
-				terms[len(terms)-1] += "," + part
+		parts, from := strings.Split(termGap.ReplaceAllString(text, "$1,$2"), ","), 0
+		for i, part := range parts {
+			if i > 0 && (strings.ContainsAny(part, ":=") || strings.TrimSpace(part) == "all") {
+				terms, from = append(terms, strings.Join(parts[from:i], ",")), i
 			}
 		}
+		terms = append(terms, strings.Join(parts[from:], ","))
 	}
 	return terms
 }
