@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // bundleOf packs files, whose modes are 0755 unless their name ends in "-".
@@ -68,9 +69,7 @@ func TestNamesThatModulesCannotGetAreRefused(t *testing.T) {
 // debOf builds a package with the machine's own dpkg-deb.
 func debOf(t *testing.T, arch, packer string) string {
 	t.Helper()
-	if _, err := exec.LookPath("dpkg-deb"); err != nil {
-		t.Skip("dpkg-deb is not on this machine")
-	}
+	tier.Programs(t, "dpkg-deb")
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "pkg", "DEBIAN"), 0o755))
 	control := "Package: probe\nVersion: 1:1.0~rc1-2\nArchitecture: " + arch + "\nMaintainer: nobody <nobody@example.invalid>\nDescription: a probe\n"

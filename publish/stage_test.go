@@ -21,8 +21,9 @@ func TestStagingKeepsWhatIsStaged(t *testing.T) {
 	target := func(version string) []trust.Target {
 		return []trust.Target{trusttest.Target("app", version, "app", []byte(version), "0123456789abcdef0123456789abcdef01234567", 1<<18)}
 	}
+	now := time.Now()
 	stage := func(ts []trust.Target) error {
-		file, err := repo.Keys().AddTargets(trust.RoleTargets, nil, ts, time.Now())
+		file, err := repo.Keys().AddTargets(trust.RoleTargets, nil, ts, now)
 		require.NoError(t, err)
 		return p.stage(file, ts, signing.ErrIncomplete)
 	}
@@ -30,7 +31,7 @@ func TestStagingKeepsWhatIsStaged(t *testing.T) {
 	require.ErrorIs(t, stage(target("1.0.0")), signing.ErrIncomplete)
 	first, err := signing.ReadStaged(dir)
 	require.NoError(t, err)
-	time.Sleep(time.Second) // a repeat has another date
+	now = now.Add(time.Second) // a repeat has another date
 	require.ErrorIs(t, stage(target("1.0.0")), signing.ErrIncomplete)
 	require.Equal(t, api.CodeConflict, api.CodeOf(stage(target("2.0.0"))))
 	still, err := signing.ReadStaged(dir)

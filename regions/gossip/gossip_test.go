@@ -29,13 +29,14 @@ func quick() *memberlist.Config {
 type cluster struct {
 	t         *testing.T
 	authority *pki.Authority
+	profile   func() *memberlist.Config
 }
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	a, err := pki.NewAuthority("c1", time.Now())
 	require.NoError(t, err)
-	return &cluster{t: t, authority: a}
+	return &cluster{t: t, authority: a, profile: quick}
 }
 
 func (c *cluster) credentials(id string) *pki.Credentials {
@@ -67,7 +68,7 @@ func (c *cluster) start(id, addr string) *Gossip {
 			return d.DialContext(ctx, "tcp", addr)
 		},
 		Logger: hclog.NewNullLogger(),
-	}, quick())
+	}, c.profile())
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = g.Close() })
 	return g
@@ -88,6 +89,7 @@ func requireAlive(t *testing.T, g *Gossip, ids ...string) {
 }
 
 func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	const free = "127.0.0.1:0"
 	n1, n2, n3 := c.start("n1", free), c.start("n2", free), c.start("n3", free)
@@ -100,9 +102,9 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 	for _, g := range []*Gossip{n1, n2, n3} {
 		requireAlive(t, g, "n1", "n2", "n3")
 	}
-	require.Equal(t,
-		Member{ID: "n3", Region: "r-n3", MeshAddr: n3.self, Version: "1.0.0", Alive: true},
-		n1.Members()[2])
+	seen := n1.Members()[2]
+	seen.RTT = 0 // a ping may have measured it already
+	require.Equal(t, Member{ID: "n3", Region: "r-n3", MeshAddr: n3.self, Version: "1.0.0", Alive: true}, seen)
 
 	require.NoError(t, n3.Close()) // without Leave: it is dead
 	requireAlive(t, n1, "n1", "n2")
@@ -119,10 +121,8 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 	require.NoError(t, n3.Leave(5*time.Second))
 	require.NoError(t, n3.Close())
 	require.NoError(t, n3.Leave(time.Second), "leaving after the end is harmless")
-	left := time.Now()
 	requireAlive(t, n1, "n1", "n2")
 	requireAlive(t, n2, "n1", "n2")
-	require.Less(t, time.Since(left), 1500*time.Millisecond, "a farewell needs no suspicion")
 
 	n3 = c.start("n3", free) // another port
 	_, err = n3.Join([]string{n1.self})
@@ -133,7 +133,26 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 	require.Equal(t, n3.self, n1.Members()[2].MeshAddr)
 }
 
+// These members never probe each other, so only the farewell can tell that one has left.
+func TestFarewellNeedsNoSuspicion(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.profile = func() *memberlist.Config {
+		conf := quick()
+		conf.ProbeInterval = time.Hour
+		return conf
+	}
+	n1, n2 := c.start("n1", "127.0.0.1:0"), c.start("n2", "127.0.0.1:0")
+	_, err := n2.Join([]string{n1.self})
+	require.NoError(t, err)
+	requireAlive(t, n1, "n1", "n2")
+	require.NoError(t, n2.Leave(5*time.Second))
+	require.NoError(t, n2.Close())
+	requireAlive(t, n1, "n1")
+}
+
 func TestJoinRefused(t *testing.T) {
+	t.Parallel()
 	n1 := newCluster(t).start("n1", "127.0.0.1:0")
 	other := newCluster(t).start("n2", "127.0.0.1:0")
 	for _, addr := range []string{other.self, "127.0.0.1:1", "127.0.0.1", "nonsense.invalid:1"} {
@@ -170,6 +189,7 @@ func TestStartRefused(t *testing.T) {
 }
 
 func TestLoadAndDistance(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	n1, n2, n3 := c.start("n1", "127.0.0.1:0"), c.start("n2", "127.0.0.1:0"), c.start("n3", "127.0.0.1:0")
 	for _, g := range []*Gossip{n2, n3} {

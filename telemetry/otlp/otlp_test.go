@@ -76,6 +76,7 @@ func (r *rig) heard(text string) []otlptest.Line {
 }
 
 func TestExport(t *testing.T) {
+	t.Parallel()
 	r := startExporter(t, func(*Config, *httptest.Server) {})
 	r.say("hello")
 	r.Lines("redflag-agent", "kiosk", [][]byte{[]byte("no JSON \xff")})
@@ -108,6 +109,7 @@ func TestExport(t *testing.T) {
 }
 
 func TestCollectorDownAndBack(t *testing.T) {
+	t.Parallel()
 	r := startExporter(t, func(*Config, *httptest.Server) {})
 	down := func(string) int { return http.StatusServiceUnavailable }
 	r.got.Answer(down)
@@ -126,6 +128,7 @@ func TestCollectorDownAndBack(t *testing.T) {
 
 // A collector behind a queue answers 202. The items have arrived, and are not sent again.
 func TestCollectorAnswers202(t *testing.T) {
+	t.Parallel()
 	r := startExporter(t, func(*Config, *httptest.Server) {})
 	r.got.Answer(func(string) int { return http.StatusAccepted })
 	r.say("queued")
@@ -137,6 +140,7 @@ func TestCollectorAnswers202(t *testing.T) {
 // While the collector accepts nothing, callers are not blocked, and items that do
 // not fit in the queue are counted.
 func TestFullQueueDrops(t *testing.T) {
+	t.Parallel()
 	r := startExporter(t, func(*Config, *httptest.Server) {})
 	r.got.Answer(func(string) int { return http.StatusServiceUnavailable })
 	long := strings.Repeat("x", 64<<10)
@@ -148,6 +152,7 @@ func TestFullQueueDrops(t *testing.T) {
 }
 
 func TestStrangersCertificateIsRefused(t *testing.T) {
+	t.Parallel()
 	r := startExporter(t, func(c *Config, _ *httptest.Server) { c.CAs = x509.NewCertPool() })
 	r.say("hello")
 	require.Eventually(t, func() bool { return r.counts[Logs].failing.Load() }, patience, 10*time.Millisecond)
@@ -155,6 +160,7 @@ func TestStrangersCertificateIsRefused(t *testing.T) {
 }
 
 func TestNothingIsExportedWithoutAnEndpoint(t *testing.T) {
+	t.Parallel()
 	e := New(Config{Target: func() Target { return Target{} }})
 	e.Lines("redflag-node", "n1", [][]byte{[]byte("{}")})
 	e.Span(Span{Trace: trace})
