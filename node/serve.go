@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -33,12 +34,30 @@ func (n *Node) serveAPI(ctx context.Context, ln net.Listener) error {
 }
 
 func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, watch func(net.Conn, http.ConnState)) error {
+	var unused sync.Map // connections that have carried no request yet
 	srv := &http.Server{
 		Handler: h, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: web.BodyTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog:    n.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
-		ConnContext: web.WithWire, ConnState: watch,
+		ConnContext: web.WithWire,
+		ConnState: func(c net.Conn, s http.ConnState) {
+			if s == http.StateNew {
+				unused.Store(c, nil)
+			} else {
+				unused.Delete(c)
+			}
+			if watch != nil {
+				watch(c, s)
+			}
+		},
 	}
+	// HTTP clients keep spare connections. Shutdown would wait five seconds for their first
+	// request, and then not serve it.
+	srv.RegisterOnShutdown(func() {
+		for c := range unused.Range {
+			_ = c.(net.Conn).Close()
+		}
+	})
 	failed := make(chan error, 1)
 	go func() { failed <- srv.Serve(ln) }()
 	select {
