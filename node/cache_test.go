@@ -51,7 +51,7 @@ func TestCacheQuota(t *testing.T) {
 	t.Parallel()
 	const size = 1 << 20
 	n1 := startWith(t, patient)
-	n2 := n1.join("n2", patient)
+	n2 := n1.join("n2", nonVoter)
 	_, err := n1.enrol("a1", n1.token(agentToken))
 	require.NoError(t, err)
 	var all []api.Artifact
@@ -86,7 +86,7 @@ func TestCacheQuota(t *testing.T) {
 		require.True(t, eventually(func() bool { return len(n.node.payloads.Swarm.Complete()) == want }), "%s keeps %d: %v", id, want, n.node.payloads.Swarm.Complete())
 		require.True(t, n.node.payloads.Swarm.Has(old.InfoHash), "%s keeps what a rollout needs", id)
 		if kept[id]*size > quota {
-			require.Contains(t, n.becomes("swarm", api.StatusWarn).Detail, "more than node.cache_quota")
+			n.says("swarm", api.StatusWarn, "more than node.cache_quota")
 		} else {
 			n.becomes("swarm", api.StatusOK)
 		}

@@ -66,8 +66,13 @@ type Config struct {
 	OTLPHeaders, OTLPCA string
 	// Clock returns the time for health checks, time.Now by default.
 	Clock func() time.Time
+	// Speedup divides the pauses between the rounds of background tasks, such as the health
+	// checks, so that tests need not wait for them. It changes no timeout. 0 counts as 1.
+	Speedup int
 	// Logger is the root logger of the process.
 	Logger hclog.Logger
+
+	leaderClock func() time.Time // stamps log entries; replaced by tests that let something expire
 }
 
 // Defaults returns the Config of a single node that only this machine can reach.

@@ -31,7 +31,7 @@ func (r *running) event(kind api.EventKind, state api.EventState) api.FleetEvent
 // fails makes the agent's command of a rollout fail.
 func (m *member) fails(rollout string) {
 	m.t.Helper()
-	require.True(m.t, eventually(func() bool { return len(m.poll(api.PollRequest{}).Commands) > 0 }))
+	m.awaitCommand()
 	require.Nil(m.t, m.sends(api.Report{
 		ID: rollout, CommandID: api.CommandID(rollout, m.id), State: api.StateRolledBack, At: time.Now(),
 		Failure: &api.Failure{Class: api.ErrorHealth, Message: "exit 3"},
@@ -52,7 +52,7 @@ func TestHealthAgreesWithRollouts(t *testing.T) {
 	require.Contains(t, string(metrics), `redflag_events{kind="rollout_failed",state="open"} 1`)
 	r.do(fmt.Sprintf("/v1/events/%d/acknowledge", e.ID), nil, &e)
 	require.Equal(t, api.Founder, e.AcknowledgedBy)
-	require.Contains(t, r.becomes("rollouts", api.StatusOK).Detail, "acknowledged: rollout failed")
+	r.says("rollouts", api.StatusOK, "acknowledged: rollout failed")
 
 	r.order("halted", api.Plan{MaxFailurePercent: 10}, m.id, other.id)
 	m.fails("halted")
@@ -71,7 +71,7 @@ func TestRestartLoopIsInHealthAndFeeds(t *testing.T) {
 		m.poll(api.PollRequest{})
 	}
 	const summary = "1 agent in eu is restarting in a loop: a1"
-	require.Equal(t, summary, r.becomes("agents", api.StatusWarn).Detail)
+	require.Equal(t, summary, r.says("agents", api.StatusWarn, summary).Detail)
 
 	_, b := r.ask(http.MethodGet, "/v1/events", nil)
 	r.document().allows("get", "/v1/events", "200", "application/json", b)
@@ -106,7 +106,7 @@ func TestOverdueSecurityUpdate(t *testing.T) {
 	m := r.member("a1")
 	scans := func(id string, updates ...api.PackageUpdate) {
 		r.order(id, api.Plan{}, m.id)
-		require.True(t, eventually(func() bool { return len(m.poll(api.PollRequest{}).Commands) > 0 }))
+		m.awaitCommand()
 		require.Nil(t, m.sends(api.Report{ID: id, CommandID: api.CommandID(id, m.id), State: api.StateSucceeded, At: time.Now(), Inventory: &api.Inventory{
 			At: time.Now(), Manager: "apt", Pending: len(updates), Security: len(updates), Updates: updates,
 		}}))

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/node/replica"
 	"redflag/telemetry/logstore"
 	"redflag/trust/pki"
@@ -21,9 +22,7 @@ import (
 // that the test unmounts it after the node has stopped.
 func mount(t *testing.T, dir, size string) (ends func(r *running)) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root may mount a file system of its own to fill")
-	}
+	tier.Root(t)
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
 		t.Skipf("no file system can be mounted here: %v", err)
@@ -62,7 +61,7 @@ func TestHealthSeesALogThatCannotBeKept(t *testing.T) {
 		return err
 	}
 	require.True(t, eventually(func() bool { return add() != nil }), "a full disk takes no lines")
-	require.Contains(t, r.becomes("logs", api.StatusWarn).Detail, "lines cannot be kept")
+	r.says("logs", api.StatusWarn, "lines cannot be kept")
 	require.NoError(t, os.Remove(filler))
 	require.NoError(t, add(), "the agent sends the lines again, because no node has confirmed them")
 	r.becomes("logs", api.StatusOK)

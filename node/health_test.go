@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/tier"
 	"redflag/node/replica"
 )
 
@@ -36,9 +37,16 @@ func (r *running) check(name string) api.Check {
 // becomes waits until a health check has a status.
 func (r *running) becomes(name string, want api.Status) api.Check {
 	r.t.Helper()
+	return r.says(name, want, "")
+}
+
+// says waits until a health check has a status, and a text in its detail. On a busy machine the
+// check may have the status for another reason first.
+func (r *running) says(name string, want api.Status, text string) api.Check {
+	r.t.Helper()
 	var c api.Check
-	if !eventually(func() bool { c = r.check(name); return c.Status == want }) {
-		require.Failf(r.t, "the check does not change", "%s of %s is %s (%s), not %s", name, r.node.cfg.ID, c.Status, c.Detail, want)
+	if !eventually(func() bool { c = r.check(name); return c.Status == want && strings.Contains(c.Detail, text) }) {
+		require.Failf(r.t, "the check does not change", "%s of %s is %s (%s), not %s (%s)", name, r.node.cfg.ID, c.Status, c.Detail, want, text)
 	}
 	if want == api.StatusOK {
 		require.Empty(r.t, c.Advice)
@@ -204,8 +212,9 @@ func TestHealthSeesDiskTrouble(t *testing.T) {
 	r.becomes("disk", api.StatusOK)
 
 	probe := r.node.replica.Path("health.probe")
-	require.NoError(t, os.RemoveAll(probe))
-	require.NoError(t, os.MkdirAll(filepath.Join(probe, "x"), 0o700)) // the rename at the end of the write fails
+	require.True(t, eventually(func() bool { // the node may write the file again between the two steps
+		return os.RemoveAll(probe) == nil && os.MkdirAll(filepath.Join(probe, "x"), 0o700) == nil
+	}), "a folder makes the rename at the end of the write fail")
 	r.becomes("disk", api.StatusCritical)
 	require.NoError(t, os.RemoveAll(probe))
 	r.becomes("disk", api.StatusOK)
@@ -215,9 +224,7 @@ func TestHealthSeesDiskTrouble(t *testing.T) {
 // another version.
 func TestHealthSeesTheOthers(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("three nodes need time to elect and to find out who is silent")
-	}
+	tier.CI(t, "waits for three nodes to lose their leader and elect another")
 	n1 := startWith(t, patient)
 	clock := &skewedClock{}
 	n2 := n1.join("n2", func(c *Config) { c.Clock, c.RaftTimeout = clock.now, 6*time.Second })
@@ -225,20 +232,20 @@ func TestHealthSeesTheOthers(t *testing.T) {
 
 	for _, n := range []*running{n1, n2, n3} {
 		n.becomes("clock", api.StatusOK)
-		require.Contains(t, n.becomes("version", api.StatusWarn).Detail, "v2 on n3")
+		n.says("version", api.StatusWarn, "v2 on n3")
 	}
-	require.Contains(t, n1.becomes("config", api.StatusWarn).Detail, "n2 with 6s")
+	n1.says("config", api.StatusWarn, "n2 with 6s")
 	clock.by.Store(int64(3 * time.Second))
 	n2.becomes("clock", api.StatusWarn)
-	require.Equal(t, api.StatusOK, n1.check("clock").Status, "only the node with the wrong clock warns")
+	n1.becomes("clock", api.StatusOK) // only the node with the wrong clock warns
 	clock.by.Store(0)
 	n2.becomes("clock", api.StatusOK)
 
 	n1.set(map[api.SettingKey]string{api.SettingClusterRaftTimeout: "5s"})
-	require.Contains(t, n2.becomes("config", api.StatusCritical).Detail, "the cluster wants 5s")
+	n2.says("config", api.StatusCritical, "the cluster wants 5s")
 	n2.stop()
-	require.Contains(t, n1.becomes("gossip", api.StatusWarn).Detail, "n2")
-	require.Contains(t, n1.becomes("raft", api.StatusWarn).Detail, "2 of 3 voters")
+	n1.says("gossip", api.StatusWarn, "n2")
+	n1.says("raft", api.StatusWarn, "2 of 3 voters")
 
 	// With the wrong Raft timeout the node refuses to start, and says so in the validation.
 	refused, err := New(n2.node.cfg)
@@ -250,7 +257,7 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	patient(&corrected)
 	require.NotEqual(t, api.StatusCritical, worst(ValidateConfig(t.Context(), corrected)))
 	n3.stop()
-	require.Contains(t, n1.becomes("raft", api.StatusCritical).Detail, "no leader")
+	n1.says("raft", api.StatusCritical, "no leader")
 	require.False(t, n1.node.health.Report().Serving)
 
 	// Both start again with the right configuration and version.
@@ -265,9 +272,10 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	}
 	require.True(t, n1.node.health.Report().Serving)
 
-	var all []api.Health
-	require.NoError(t, n3.operator.Do(t.Context(), http.MethodGet, "/v1/cluster/health", nil, &all))
-	require.Len(t, all, 3)
+	require.True(t, eventually(func() bool { // n3 may still be catching up
+		var all []api.Health
+		return n3.operator.Do(t.Context(), http.MethodGet, "/v1/cluster/health", nil, &all) == nil && len(all) == 3
+	}))
 }
 
 func worst(checks []api.Check) api.Status {
@@ -313,7 +321,7 @@ func TestHealthSeesTheQueue(t *testing.T) {
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodPost, "/v1/rollouts", req, nil))
 	r.becomes("queue", api.StatusOK)
 	clock.by.Store(int64(25 * time.Hour))
-	require.Contains(t, r.becomes("queue", api.StatusWarn).Detail, "r1")
+	r.says("queue", api.StatusWarn, "r1")
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodPost, "/v1/rollouts/r1/cancel", nil, nil))
 	r.becomes("queue", api.StatusOK)
 }

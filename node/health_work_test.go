@@ -41,13 +41,13 @@ func TestHealthSeesAMissingPayload(t *testing.T) {
 	require.True(t, eventually(func() bool { return r.node.payloads.Incomplete() == 1 }))
 	r.becomes("swarm", api.StatusOK)
 	clock.by.Store(int64(2 * payloads.FetchPatience))
-	require.Contains(t, r.becomes("swarm", api.StatusWarn).Detail, "1 payloads are not complete")
+	r.says("swarm", api.StatusWarn, "1 payloads are not complete")
 
 	file := filepath.Join(t.TempDir(), "payload")
 	require.NoError(t, os.WriteFile(file, payload, 0o600))
 	require.NoError(t, r.node.payloads.Swarm.Remove(torrent.InfoHash)) // the node is fetching it
 	require.NoError(t, r.node.payloads.Swarm.Import(torrent, file))
-	require.Contains(t, r.becomes("swarm", api.StatusOK).Detail, "seeding 1 payloads")
+	r.says("swarm", api.StatusOK, "seeding 1 payloads")
 }
 
 // The queue check warns about a failing rollout until it is aborted.
@@ -57,12 +57,12 @@ func TestHealthSeesAFailingRollout(t *testing.T) {
 	m, other := r.member("a1"), r.member("a2")
 	r.order("r1", api.Plan{}, m.id, other.id)
 	r.becomes("queue", api.StatusOK)
-	require.True(t, eventually(func() bool { return len(m.poll(api.PollRequest{Activity: api.ActivityIdle}).Commands) == 1 }))
+	m.awaitCommand()
 	require.Nil(t, m.sends(api.Report{
 		ID: "x", CommandID: api.CommandID("r1", m.id), State: api.StateRolledBack, At: time.Now(),
 		Failure: &api.Failure{Class: api.ErrorHealth, Message: "exit 3"},
 	}))
-	require.Contains(t, r.becomes("queue", api.StatusWarn).Detail, "rollout r1 fails: 1 of 1")
+	r.says("queue", api.StatusWarn, "rollout r1 fails: 1 of 1")
 	r.do("/v1/rollouts/r1/cancel", nil, nil)
 	r.becomes("queue", api.StatusOK)
 }
@@ -78,7 +78,7 @@ func TestHealthSeesLostLines(t *testing.T) {
 	})
 	r.becomes("logs", api.StatusOK)
 	r.node.log.Info(strings.Repeat("x", api.MaxLogLine))
-	require.Contains(t, r.becomes("logs", api.StatusWarn).Detail, "1 lines of this node were lost")
+	r.says("logs", api.StatusWarn, "1 lines of this node were lost")
 	clock.by.Store(int64(time.Hour + time.Minute))
 	r.becomes("logs", api.StatusOK)
 }

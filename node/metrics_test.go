@@ -19,6 +19,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/tier"
 )
 
 // scrape returns the page that Prometheus scrapes.
@@ -58,7 +59,7 @@ func busy(t *testing.T) *running {
 		Name: "app", Version: "1", Length: 1, SHA256: strings.Repeat("a", 64),
 		InfoHash: strings.Repeat("b", 40), PieceLength: 1 << 18, OriginNode: "gone",
 	}, meta)
-	require.True(t, eventually(func() bool { return r.node.replica.State().Level() == state.Level }), "the cluster does not accept all entries of this version")
+	r.becomes("raft", api.StatusOK) // the metrics have the results of the last checks
 	for i, rep := range []api.Report{
 		{State: api.StateRolledBack, Failure: &api.Failure{Class: api.ErrorHealth, Message: "exit 3"}, Transfer: &api.Transfer{FromPeers: 70, FromNodes: 30, FromOtherRegions: 10}},
 		{State: api.StateSucceeded, Transfer: &api.Transfer{FromPeers: 900, FromNodes: 100}},
@@ -66,7 +67,7 @@ func busy(t *testing.T) *running {
 		m := r.member(fmt.Sprint("a", i))
 		id := fmt.Sprint("r", i)
 		r.do("/v1/rollouts", api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1", Selector: api.Selector{Agents: []string{m.id}}}, nil)
-		require.True(t, eventually(func() bool { return len(m.poll(api.PollRequest{Activity: api.ActivityIdle}).Commands) == 1 }))
+		m.awaitCommand()
 		rep.ID, rep.CommandID, rep.At = "x", id+":"+m.id, time.Now()
 		require.Nil(t, m.sends(rep))
 	}
@@ -142,12 +143,9 @@ func (r *running) testMetricsAreDocumented(t *testing.T) {
 
 // promtool accepts the page and the files in examples/monitoring.
 func (r *running) testPromtool(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed; the lint of client_golang has run")
-	}
+	tier.Programs(t, "promtool")
 	run := func(stdin string, args ...string) {
-		cmd := exec.CommandContext(t.Context(), promtool, args...)
+		cmd := exec.CommandContext(t.Context(), "promtool", args...)
 		cmd.Dir, cmd.Stdin = "../examples/monitoring", bytes.NewBufferString(stdin)
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "promtool %v\n%s", args, out)

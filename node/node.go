@@ -159,7 +159,7 @@ func (n *Node) listen(ctx context.Context) (meshLn, apiLn net.Listener, err erro
 		_ = meshLn.Close()
 		return nil, nil, portError("API", "--api-listen", err)
 	}
-	n.self = replica.Self{ID: n.cfg.ID, Region: n.cfg.Region, Version: n.cfg.Version, DataDir: n.cfg.DataDir}
+	n.self = replica.Self{ID: n.cfg.ID, Region: n.cfg.Region, Version: n.cfg.Version, DataDir: n.cfg.DataDir, Speedup: n.cfg.Speedup}
 	if n.self.MeshAddr, err = n.cfg.advertised(meshLn.Addr()); err != nil {
 		return nil, nil, err
 	}

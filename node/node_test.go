@@ -34,18 +34,10 @@ import (
 const sideBySide = "8"
 
 // patience bounds every wait for something that must happen.
-const patience = 90 * time.Second
-
-// shortLife is the lifetime of what a test uses first and then sees expire.
-const shortLife = api.Duration(10 * time.Second)
+const patience = 30 * time.Second
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		_ = flag.Set("test.parallel", sideBySide)
-	}
+	_ = flag.Set("test.parallel", sideBySide) // m.Run parses the command line, which overrides it
 	os.Exit(m.Run())
 }
 
@@ -72,7 +64,7 @@ func testConfig(tb testing.TB) Config {
 	cfg := Defaults()
 	cfg.ID, cfg.Region, cfg.DataDir = "n1", "eu", tb.TempDir()
 	cfg.MeshListen, cfg.APIListen = "127.0.0.1:0", "127.0.0.1:0"
-	cfg.RaftTimeout, cfg.Logger = 200*time.Millisecond, hclog.NewNullLogger()
+	cfg.RaftTimeout, cfg.Speedup, cfg.Logger = 200*time.Millisecond, 10, hclog.NewNullLogger()
 	return cfg
 }
 
@@ -85,7 +77,31 @@ func startWith(tb testing.TB, change func(*Config)) *running {
 	var cred identity.Credential
 	require.NoError(tb, readJSON(filepath.Join(cfg.DataDir, "operator.json"), &cred))
 	r.operator = &api.Client{Servers: cred.Servers, Key: cred.Key, HTTP: http.DefaultClient}
+	r.awaitCluster()
 	return r
+}
+
+// awaitCluster waits until the node has heard from a leader, and the cluster accepts all entries
+// of this version.
+func (r *running) awaitCluster() {
+	r.t.Helper()
+	rp := r.node.replica
+	require.Eventually(r.t, func() bool { return rp.Cluster.Stale() < replica.MaxStale && rp.State().Level() == state.Level },
+		patience, 5*time.Millisecond, "%s does not catch up with its cluster", rp.ID)
+}
+
+// startWithClock is start with a function that sets the leader's clock ahead, and returns when
+// the replicated state has seen the new time.
+func startWithClock(tb testing.TB) (r *running, advance func(time.Duration)) {
+	tb.Helper()
+	clock := &skewedClock{}
+	r = startWith(tb, func(c *Config) { c.leaderClock = clock.now })
+	return r, func(d time.Duration) {
+		tb.Helper()
+		clock.by.Add(int64(d))
+		_, err := r.node.replica.Cluster.Propose(tb.Context(), state.TypeTick, state.Tick{})
+		require.NoError(tb, err)
+	}
 }
 
 // patient sets a Raft timeout with which several nodes keep their leader on busy cores: a leader
@@ -93,6 +109,10 @@ func startWith(tb testing.TB, change func(*Config)) *running {
 // answer by a second. A node that is alone in its cluster cannot lose the leadership, so the
 // shorter one of testConfig suffices.
 func patient(c *Config) { c.RaftTimeout = 5 * time.Second }
+
+// nonVoter is for the second node of a test that is not about Raft. The first node remains the
+// only voter, so it cannot lose the leadership.
+func nonVoter(c *Config) { patient(c); c.NonVoter = true }
 
 // run starts a node, which stops when the test ends.
 func run(tb testing.TB, cfg Config) *running {
@@ -128,7 +148,7 @@ func registrationToken(resp api.CreateTokenResponse) string {
 	return pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority}.Encode()
 }
 
-// join starts another node of the cluster and waits until it votes.
+// join starts another node of the cluster and waits until it has caught up and, if it may, votes.
 func (r *running) join(id string, change func(*Config)) *running {
 	r.t.Helper()
 	resp := r.token(api.CreateTokenRequest{Kind: api.TokenNode, Seats: 1, TTL: api.Duration(time.Hour)})
@@ -136,11 +156,13 @@ func (r *running) join(id string, change func(*Config)) *running {
 	cfg.ID, cfg.Join = id, []string{r.mesh}
 	cfg.JoinToken = registrationToken(resp)
 	change(&cfg)
+	r.set(map[api.SettingKey]string{api.SettingPromoteAfter: "0s"})
 	j := run(r.t, cfg)
 	j.operator = &api.Client{Servers: []string{j.api}, Key: r.operator.Key, HTTP: http.DefaultClient}
 	require.Eventually(r.t, func() bool {
-		return slices.ContainsFunc(r.node.nodes.All(), func(m api.Node) bool { return m.ID == id && m.Voter && m.Alive })
-	}, patience, 20*time.Millisecond, "%s does not vote", id)
+		return slices.ContainsFunc(r.node.nodes.All(), func(m api.Node) bool { return m.ID == id && m.Voter != cfg.NonVoter && m.Alive })
+	}, patience, 20*time.Millisecond, "%s does not join", id)
+	j.awaitCluster()
 	return j
 }
 
@@ -263,8 +285,8 @@ func TestMeshRefusesStrangersAndRoles(t *testing.T) {
 
 	creds, err := r.enrol("a1", r.token(agentToken))
 	require.NoError(t, err)
-	stays := func(c *pki.Credentials, proto string) bool {
-		conn, err := tls.Dial("tcp", r.mesh, c.NodeClientTLS(proto))
+	stays := func(proto string) bool {
+		conn, err := tls.Dial("tcp", r.mesh, r.node.identity.Credentials().NodeClientTLS(proto))
 		require.NoError(t, err)
 		defer conn.Close()
 		require.NoError(t, conn.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
@@ -272,8 +294,8 @@ func TestMeshRefusesStrangersAndRoles(t *testing.T) {
 		return os.IsTimeout(err)
 	}
 	for _, proto := range []string{pki.ALPNRaft, pki.ALPNGossip} {
-		require.False(t, stays(creds, proto), "an agent may not speak %s", proto)
-		require.True(t, stays(r.node.identity.Credentials(), proto), "a node may speak %s", proto)
+		require.True(t, r.refused(creds, proto), "an agent may not speak %s", proto)
+		require.True(t, stays(proto), "a node may speak %s", proto)
 	}
 }
 

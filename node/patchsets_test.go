@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // packageSource serves one file at every path. Until open is called it refuses all requests.
@@ -54,14 +55,42 @@ func (r *running) patchSet() (s api.PatchSetStatus) {
 	return s
 }
 
+// awaitRegion waits until a region has as many files of the approved set as want, and a problem if
+// want has one.
+func (r *running) awaitRegion(want api.PatchRegionStatus) {
+	r.t.Helper()
+	require.True(r.t, eventually(func() bool {
+		return slices.ContainsFunc(r.patchSet().Regions, func(got api.PatchRegionStatus) bool {
+			return got.Here == want.Here && (got.Problem != "") == (want.Problem != "")
+		})
+	}), "%+v", r.patchSet())
+}
+
+func TestPatchSetSaysWhyAFileIsMissing(t *testing.T) {
+	t.Parallel()
+	const index = "the index of a package source"
+	source, open := packageSource(t, index)
+	r := start(t)
+	r.set(map[api.SettingKey]string{api.SettingMirrorOrigins: source.Listener.Addr().String()})
+	r.approve(source, index)
+	r.awaitRegion(api.PatchRegionStatus{Problem: "not found"})
+	t.Run("until the source has it", func(t *testing.T) {
+		tier.Release(t, "waits until the mirror has forgotten a failure")
+		r.t = t
+		open()
+		r.awaitRegion(api.PatchRegionStatus{Here: 1})
+	})
+}
+
 // A region that has not received a patch set yet lacks its files: the set is not complete, or an
 // operator would start the rollout too early.
 func TestPatchSetWaitsForEveryRegion(t *testing.T) {
 	t.Parallel()
 	const index = "the index of a package source"
 	source, open := packageSource(t, index)
+	open()
 	eu := startWith(t, patient)
-	us := eu.join("n2", func(c *Config) { patient(c); c.Region = "us" })
+	us := eu.join("n2", func(c *Config) { nonVoter(c); c.Region = "us" })
 	eu.set(map[api.SettingKey]string{api.SettingMirrorOrigins: source.Listener.Addr().String()})
 	quota := func(size string) {
 		_, err := eu.patch(api.SettingsChange{Values: map[api.SettingKey]string{api.SettingNodeCacheQuota: size}, Layer: layer(t, "node:n2")})
@@ -71,17 +100,7 @@ func TestPatchSetWaitsForEveryRegion(t *testing.T) {
 	quota("1B") // n2 fetches no payload
 
 	eu.approve(source, index)
-	becomes := func(want api.PatchRegionStatus) {
-		t.Helper()
-		require.True(t, eventually(func() bool {
-			return slices.ContainsFunc(eu.patchSet().Regions, func(r api.PatchRegionStatus) bool {
-				return r.Here == want.Here && (r.Problem != "") == (want.Problem != "")
-			})
-		}), "%+v", eu.patchSet())
-	}
-	becomes(api.PatchRegionStatus{Problem: "not found"})
-	open()
-	becomes(api.PatchRegionStatus{Here: 1})
+	eu.awaitRegion(api.PatchRegionStatus{Here: 1})
 	s := eu.patchSet()
 	require.False(t, s.Complete(), "%+v", s)
 	require.Equal(t, []api.PatchRegionStatus{{Region: "eu", Here: 1, Total: 1}, {Region: "us", Total: 1}}, s.Regions)

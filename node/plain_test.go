@@ -102,5 +102,5 @@ func TestNodeStopsInPlainMode(t *testing.T) {
 	r := startWith(t, func(c *Config) { c.PlainListen = "127.0.0.1:0" })
 	r.set(map[api.SettingKey]string{api.SettingSwarmPlain: "true"})
 	require.True(t, eventually(func() bool { return r.node.payloads.PlainTracker() != "" }))
-	require.Eventually(t, func() bool { r.stop(); return true }, time.Minute, time.Millisecond, "the node stops")
+	require.Eventually(t, func() bool { r.stop(); return true }, patience, time.Millisecond, "the node stops")
 }

@@ -39,6 +39,18 @@ func (m *member) poll(req api.PollRequest) (resp api.PollResponse) {
 	return resp
 }
 
+// pollPause keeps a test that polls again and again below the ten polls per second that a node
+// allows an agent.
+const pollPause = 125 * time.Millisecond
+
+// awaitCommand polls until the agent gets a command.
+func (m *member) awaitCommand() {
+	m.t.Helper()
+	for end := time.Now().Add(patience); len(m.poll(api.PollRequest{Activity: api.ActivityIdle}).Commands) == 0; time.Sleep(pollPause) {
+		require.True(m.t, time.Now().Before(end), "%s gets no command", m.id)
+	}
+}
+
 // reports sends one report. It returns the error if the node refuses the report.
 func (m *member) reports(id, command string, s api.State) *api.Error {
 	m.t.Helper()
@@ -238,11 +250,12 @@ func TestAgentCannotCompleteAnothersCommand(t *testing.T) {
 // it does not send the report again.
 func TestReportAfterDeadline(t *testing.T) {
 	t.Parallel()
-	r := start(t)
+	r, advance := startWithClock(t)
 	a := r.member("a1")
-	r.order("r1", api.Plan{Timeout: shortLife}, "a1")
+	r.order("r1", api.Plan{Timeout: api.Duration(time.Minute)}, "a1")
 	require.Len(t, a.poll(api.PollRequest{}).Commands, 1)
 	require.Nil(t, a.reports("p1", "r1:a1", api.StateRunning))
+	advance(time.Minute)
 	require.Eventually(t, func() bool { return r.show("r1:a1").State == api.StateTimedOut }, patience, 50*time.Millisecond)
 	ended := r.show("r1:a1")
 	require.Equal(t, api.ErrorDeadline, ended.Failure.Class)

@@ -26,7 +26,7 @@ func layer(t *testing.T, s string) api.SettingsLayer {
 // Polls return the effective settings of the agent that sends them.
 func TestPollsReturnTheSettingsOfTheAgent(t *testing.T) {
 	t.Parallel()
-	r := start(t)
+	r, advance := startWithClock(t)
 	token := r.token(api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 2, TTL: api.Duration(time.Hour)})
 	polls := map[string]func(version uint64) *api.AgentSettings{}
 	for _, id := range []string{"a1", "a2"} {
@@ -40,7 +40,7 @@ func TestPollsReturnTheSettingsOfTheAgent(t *testing.T) {
 		}
 	}
 	on := map[api.SettingKey]string{api.SettingDebug: "true"}
-	view, err := r.patch(api.SettingsChange{Values: on, Layer: layer(t, "agent:a1"), For: shortLife})
+	view, err := r.patch(api.SettingsChange{Values: on, Layer: layer(t, "agent:a1"), For: api.Duration(time.Minute)})
 	require.NoError(t, err)
 	require.Empty(t, view.Values, "Values has the layer of the cluster only")
 	require.Len(t, view.Layers, 1)
@@ -48,10 +48,10 @@ func TestPollsReturnTheSettingsOfTheAgent(t *testing.T) {
 	require.Equal(t, "true", polls["a1"](0).Values[api.SettingDebug])
 	require.False(t, polls["a2"](0).Debug)
 	require.Nil(t, polls["a1"](view.Version), "the agent already has this version")
-	require.Eventually(t, func() bool {
-		now := polls["a1"](view.Version)
-		return now != nil && !now.Debug
-	}, patience, 50*time.Millisecond, "the change is temporary")
+	advance(time.Minute)
+	after := polls["a1"](view.Version)
+	require.NotNil(t, after, "the change is temporary")
+	require.False(t, after.Debug)
 
 	var why []api.SettingExplained
 	_, err = r.patch(api.SettingsChange{Values: map[api.SettingKey]string{api.SettingPollIdle: "7s"}, Layer: layer(t, "region:eu")})

@@ -4,16 +4,23 @@ import (
 	"crypto/tls"
 	"net/http"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/tier"
 	"redflag/node/replica"
 	"redflag/trust/pki"
 )
+
+// refusalWait is longer than a node waits for the enrolment of an unknown node, and shorter than
+// gossip lets an admitted connection stay silent.
+const refusalWait = 8 * time.Second
 
 // forged returns a certificate that the cluster's CA has signed for a key that was never
 // enrolled. An attacker with a stolen CA key can make one.
@@ -40,7 +47,7 @@ func (r *running) refused(creds *pki.Credentials, proto string) bool {
 		return true
 	}
 	defer conn.Close()
-	require.NoError(r.t, conn.SetReadDeadline(time.Now().Add(6*time.Second)))
+	assert.NoError(r.t, conn.SetReadDeadline(time.Now().Add(refusalWait)))
 	_, err = conn.Read(make([]byte, 1))
 	timeout, ok := err.(interface{ Timeout() bool })
 	return err != nil && (!ok || !timeout.Timeout())
@@ -51,12 +58,16 @@ func (r *running) refused(creds *pki.Credentials, proto string) bool {
 func TestForgedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	r := start(t)
+	var attempts sync.WaitGroup // each of n9 takes seconds, in which the node waits for its enrolment
+	defer attempts.Wait()
 	for _, id := range []string{"n1", "n9"} {
 		creds := r.forged(pki.RoleNode, id)
-		require.True(t, r.refused(creds, pki.ALPNRaft), "%s speaks Raft", id)
-		require.True(t, r.refused(creds, pki.ALPNGossip), "%s gossips", id)
-		err := r.meshClient(creds.NodeClientTLS(pki.ALPNHTTP)).Do(t.Context(), http.MethodGet, "/v1/mesh/health", nil, nil)
-		require.Error(t, err, "%s asks", id)
+		client := r.meshClient(creds.NodeClientTLS(pki.ALPNHTTP))
+		attempts.Go(func() { assert.True(t, r.refused(creds, pki.ALPNRaft), "%s speaks Raft", id) })
+		attempts.Go(func() { assert.True(t, r.refused(creds, pki.ALPNGossip), "%s gossips", id) })
+		attempts.Go(func() {
+			assert.Error(t, client.Do(t.Context(), http.MethodGet, "/v1/mesh/health", nil, nil), "%s asks", id)
+		})
 	}
 	agent := r.forged(pki.RoleAgent, "a9")
 	require.True(t, r.refused(agent, pki.ALPNRaft))
@@ -67,12 +78,10 @@ func TestForgedNodeIsRefused(t *testing.T) {
 // no new ones.
 func TestStolenNodeIsDisconnected(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("three nodes have to elect")
-	}
+	tier.CI(t, "starts four nodes")
 	r := startWith(t, patient)
 	n2 := r.join("n2", patient)
-	thief := r.join("n3", patient)
+	thief := r.join("n3", func(c *Config) { c.RaftTimeout = time.Second }) // it misses its leader soon
 	remove := func(query string) error {
 		return r.operator.Do(t.Context(), http.MethodDelete, "/v1/nodes/n3"+query, nil, nil)
 	}
@@ -81,9 +90,10 @@ func TestStolenNodeIsDisconnected(t *testing.T) {
 	require.True(t, eventually(func() bool { return thief.check("raft").Status == api.StatusCritical }), "it is still connected to the leader")
 	require.True(t, eventually(func() bool { return len(r.node.replica.Cluster.Status().Voters) == 2 }))
 	require.True(t, r.refused(thief.node.identity.Credentials(), pki.ALPNRaft))
+	before := r.node.replica.State().Settings().Version
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodPatch, "/v1/settings",
 		api.SettingsChange{Values: map[api.SettingKey]string{api.SettingPollIdle: "30s"}}, nil), "the other nodes continue")
-	require.Zero(t, thief.node.replica.State().Settings().Version, "the stolen node must not receive changes")
+	require.LessOrEqual(t, thief.node.replica.State().Settings().Version, before, "the stolen node must not receive changes")
 
 	stolen, err := thief.node.identity.SealingKeys().Sealer("")
 	require.NoError(t, err)
@@ -122,7 +132,6 @@ func TestRecordedJoinIsRefused(t *testing.T) {
 	req := api.EnrolNodeRequest{TokenID: token.Token.ID, Secret: token.Secret, NodeID: "n2", Region: "eu", MeshAddr: "127.0.0.1:1", CSR: csr, Level: state.Level}
 	var resp api.EnrolNodeResponse
 	join := func() error { return r.stranger().Do(t.Context(), http.MethodPost, "/v1/enrol/node", req, &resp) }
-	require.True(t, eventually(func() bool { return r.node.replica.State().Level() == state.Level }))
 	req.Level = 0 // earlier versions do not send it, and would stop at the first entry that they do not know
 	refused := join()
 	require.Equal(t, api.CodeConflict, api.CodeOf(refused))

@@ -138,7 +138,7 @@ func TestRotateCA(t *testing.T) {
 		poll(ctx)
 		require.NoError(t, r.operator.Do(ctx, http.MethodGet, "/v1/ca", nil, &status))
 		return status.Stage == api.CASteady
-	}, patience, 50*time.Millisecond)
+	}, patience, pollPause)
 	require.Len(t, status.Authorities, 1)
 	require.NotEqual(t, old, status.Authorities[0].ID)
 	require.Equal(t, status.Authorities[0].ID, creds.Issuer())

@@ -202,7 +202,7 @@ func (a *Audit) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(auditEvery):
+		case <-time.After(a.replica.Pause(auditEvery)):
 		}
 		if _, err := a.writeAuditBatch(ctx); err != nil && ctx.Err() == nil {
 			a.log.Warn("audit events not replicated yet", telemetry.KeyError, err)

@@ -38,13 +38,13 @@ func (ev *Events) Watch(ctx context.Context) {
 		lost                nodeWatch
 		nextFleet, nextScan time.Time
 	)
-	for backoff.Sleep(ctx, round) {
+	for backoff.Sleep(ctx, ev.cfg.Replica.Pause(round)) {
 		st, now := ev.cfg.Replica.State(), time.Now()
 		if !Recorded(st) {
 			continue
 		}
 		if now.After(nextFleet) {
-			nextFleet = now.Add(min(st.Settings().Duration(api.SettingPollIdle)/3, maxFleetRound))
+			nextFleet = now.Add(ev.cfg.Replica.Pause(min(st.Settings().Duration(api.SettingPollIdle)/3, maxFleetRound)))
 			seen := ev.gather(ctx)
 			rollouts.noteActivity(st, seen, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))

@@ -113,7 +113,7 @@ type Monitor struct {
 
 	mu     sync.Mutex
 	checks []api.Check
-	ran    time.Time // time of the last round
+	ran    time.Time // when the last round began
 	probes map[string]probe
 	// unreached counts the rounds in which other nodes did not answer, by node ID.
 	unreached map[string]int
@@ -172,7 +172,7 @@ func (mon *Monitor) Run(ctx context.Context) error {
 	nextProbe := time.Time{}
 	for {
 		if now := time.Now(); now.After(nextProbe) {
-			nextProbe = now.Add(probeRound)
+			nextProbe = now.Add(mon.replica.Pause(probeRound))
 			mon.probeOthers(ctx)
 			mon.timeDisk()
 			mon.cfg.SaveVotingTerms()
@@ -181,7 +181,7 @@ func (mon *Monitor) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(healthRound):
+		case <-time.After(mon.replica.Pause(healthRound)):
 		}
 	}
 }
@@ -201,7 +201,7 @@ func (mon *Monitor) view() *healthView {
 
 // runChecks runs all checks that are not turned off, and logs changes of their status.
 func (mon *Monitor) runChecks() []api.Check {
-	v := mon.view()
+	began, v := time.Now(), mon.view()
 	checks := make([]api.Check, 0, len(healthChecks))
 	for _, c := range healthChecks {
 		if !v.settings.Bool(api.HealthSwitch(c.name)) {
@@ -212,6 +212,9 @@ func (mon *Monitor) runChecks() []api.Check {
 	}
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
+	if began.Before(mon.ran) { // a round that began later has finished first, and knows better
+		return slices.Clone(mon.checks)
+	}
 	for i := range checks {
 		c := &checks[i]
 		k := slices.IndexFunc(mon.checks, func(o api.Check) bool { return o.Name == c.Name })
@@ -223,7 +226,7 @@ func (mon *Monitor) runChecks() []api.Check {
 			mon.log.Info("health changed", "check", c.Name, "status", string(c.Status), "detail", c.Detail)
 		}
 	}
-	mon.checks, mon.ran = checks, time.Now()
+	mon.checks, mon.ran = checks, began
 	return slices.Clone(checks)
 }
 

@@ -61,7 +61,7 @@ func (l *Leader) Lead(ctx context.Context) error {
 	supervision.Go(func() { l.presence.TellOffline(ctx) })
 	supervision.Go(func() { l.events.Watch(ctx) })
 	defer supervision.Wait()
-	ticker := time.NewTicker(500 * time.Millisecond)
+	ticker := time.NewTicker(l.replica.Pause(500 * time.Millisecond))
 	defer ticker.Stop()
 	nextRefresh := time.Now()
 	for {

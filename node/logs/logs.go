@@ -162,7 +162,7 @@ func (l *Logs) Trim(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(logTrimRound):
+		case <-time.After(l.replica.Pause(logTrimRound)):
 		}
 		s := l.replica.Settings()
 		if l.spool != nil {

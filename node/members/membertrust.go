@@ -140,7 +140,7 @@ func (m *Members) ProposeConfirmations(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(confirmEvery):
+		case <-time.After(m.replica.Pause(confirmEvery)):
 		}
 		entry := m.confirmed.take()
 		if len(entry.Members) == 0 {

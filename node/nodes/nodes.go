@@ -81,7 +81,7 @@ func (n *Nodes) AliveByID() []gossip.Member {
 // is necessary at the start, and after a partition that lasted longer than memberlist
 // remembers dead nodes.
 func (n *Nodes) KeepGossiping(ctx context.Context) error {
-	for wait := time.Duration(0); ; wait = 2 * time.Second {
+	for wait := time.Duration(0); ; wait = n.replica.Pause(2 * time.Second) {
 		select {
 		case <-ctx.Done():
 			return nil

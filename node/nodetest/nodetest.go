@@ -27,6 +27,9 @@ import (
 // raftTimeout lets several nodes keep their leader on busy cores.
 const raftTimeout = 5 * time.Second
 
+// speedup makes the background tasks of a node run more often, so that tests need not wait for them.
+const speedup = 10
+
 // Node is a running node. Its methods fail the test if they do not succeed.
 type Node struct {
 	Mesh     string // address of its mesh port
@@ -77,7 +80,7 @@ func run(tb testing.TB, id, region string, change func(*node.Config)) *Node {
 	cfg := node.Defaults()
 	cfg.ID, cfg.Region, cfg.DataDir = id, region, tb.TempDir()
 	cfg.MeshListen, cfg.APIListen = "127.0.0.1:0", "127.0.0.1:0"
-	cfg.RaftTimeout, cfg.Logger = raftTimeout, hclog.NewNullLogger()
+	cfg.RaftTimeout, cfg.Speedup, cfg.Logger = raftTimeout, speedup, hclog.NewNullLogger()
 	change(&cfg)
 	n, err := node.New(cfg)
 	require.NoError(tb, err)

@@ -87,7 +87,7 @@ func (p *PatchSets) Pinned(sha256 string) bool {
 func (p *PatchSets) Run(ctx context.Context) error {
 	var work sync.WaitGroup
 	defer work.Wait()
-	ticker := time.NewTicker(lookInterval)
+	ticker := time.NewTicker(p.Replica.Pause(lookInterval))
 	defer ticker.Stop()
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
 	for {

@@ -134,7 +134,7 @@ func (p *Store) keepQuota(ctx context.Context, quota int64, needed map[string]bo
 		p.mu.Unlock()
 		return
 	}
-	pause := now.Sub(p.cache.failed) < evictPause
+	pause := now.Sub(p.cache.failed) < p.replica.Pause(evictPause)
 	p.mu.Unlock()
 	if pause {
 		return

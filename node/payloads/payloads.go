@@ -205,7 +205,7 @@ func (p *Store) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(500 * time.Millisecond):
+		case <-time.After(p.replica.Pause(500 * time.Millisecond)):
 		}
 	}
 }
@@ -263,7 +263,7 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 		log.Warn("payload fetch interrupted", telemetry.KeyError, err, "done", transfer.Done)
 		select {
 		case <-ctx.Done():
-		case <-time.After(fetchPause):
+		case <-time.After(p.replica.Pause(fetchPause)):
 		}
 	}
 }

@@ -33,6 +33,14 @@ type Self struct {
 	DataDir string
 	// MeshAddr is the host:port at which other machines reach this node's mesh port.
 	MeshAddr string
+	// Speedup divides the pauses of background tasks. It is 0, which counts as 1, except in tests.
+	Speedup int
+}
+
+// Pause returns how long a background task waits between two rounds: usual, unless a test has
+// set Speedup. Timeouts must not use it, because a busy machine answers no faster in a test.
+func (s Self) Pause(usual time.Duration) time.Duration {
+	return usual / time.Duration(max(s.Speedup, 1))
 }
 
 // settle is the minimum time between two calls of Follow's function after a change.
@@ -43,6 +51,7 @@ const settle = 200 * time.Millisecond
 // settle, so that look runs at most five times a second. After every period of limit without
 // a change it calls look too, for conditions that also depend on the time.
 func (rp *Replica) Follow(ctx context.Context, limit time.Duration, look func() (done bool)) error {
+	limit = rp.Pause(limit)
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	for {
@@ -61,7 +70,7 @@ func (rp *Replica) Follow(ctx context.Context, limit time.Duration, look func() 
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(settle):
+		case <-time.After(rp.Pause(settle)):
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (ro *Rollouts) KeepHistory(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(archiveEvery):
+		case <-time.After(ro.replica.Pause(archiveEvery)):
 		}
 	}
 }
