@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/ceremony"
+	"redflag/internal/tier"
 	"redflag/node/nodetest"
 	"redflag/publish"
 	"redflag/trust"
@@ -69,6 +70,7 @@ func TestChangesOfKeys(t *testing.T) {
 // interrupted between the signature and the cluster, it continues when it is repeated.
 func TestStolenNode(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "replaces the CA of two nodes")
 	n := nodetest.Start(t)
 	n.Join("n2", "eu")
 	k := trusted(t, n, signing.Plan{})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
+	"github.com/ProtonMail/go-crypto/openpgp/packet"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -90,7 +91,7 @@ func (n *lyingNode) source(t *testing.T, key *openpgp.Entity, packages ...string
 
 func newKey(t *testing.T, name string) *openpgp.Entity {
 	t.Helper()
-	key, err := openpgp.NewEntity(name, "", name+"@example.org", nil)
+	key, err := openpgp.NewEntity(name, "", name+"@example.org", &packet.Config{Algorithm: packet.PubKeyAlgoEdDSA}) // RSA keys take long to make
 	require.NoError(t, err)
 	return key
 }

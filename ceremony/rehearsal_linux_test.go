@@ -3,7 +3,6 @@ package ceremony
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"redflag/agent/packages/apt/apttest"
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 func origins(urls ...string) string {
@@ -26,14 +26,12 @@ func namesIn(d *Draft) (names []string) {
 	return names
 }
 
-// TestRehearsalOfAFleet rehearses on machines of several combinations. With REDFLAG_FULL_FLEET=1
+// TestRehearsalOfAFleet rehearses on machines of several combinations. In the release tier
 // there are 400 machines of 12 combinations, which poll every ten seconds.
 func TestRehearsalOfAFleet(t *testing.T) {
 	t.Parallel()
-	agents, combinations, idle := 16, 4, "1s"
-	if os.Getenv("REDFLAG_FULL_FLEET") != "" {
-		agents, combinations, idle = 400, 12, "10s"
-	}
+	tier.Programs(t, "apt-get")
+	agents, combinations, idle := tier.Size(16, 16, 400), tier.Size(4, 4, 12), tier.Size("1s", "1s", "10s")
 	source := apttest.Source(t, "Suite: stable", "libssl3 2; Source: openssl; Depends: libnew", "openssl 2", "libnew 1", "binding 2; Depends: libssl3 (= 2)", "db 2")
 	f := newFleet(t, map[api.SettingKey]string{api.SettingPollIdle: idle, api.SettingMirrorOrigins: origins(source)})
 	installed := [][]string{
@@ -61,7 +59,9 @@ func TestRehearsalOfAFleet(t *testing.T) {
 	r, err := a.Rehearse(t.Context(), d)
 	require.NoError(t, err)
 	t.Logf("%d machines of %d combinations have answered after %s", agents, combinations, time.Since(began).Round(time.Second))
-	require.Less(t, time.Since(began), time.Minute)
+	if tier.Size(false, false, true) { // the limit is about a large fleet
+		require.Less(t, time.Since(began), time.Minute)
+	}
 	require.ElementsMatch(t, []string{"libssl3", "openssl", "libnew", "binding"}, namesIn(d))
 	require.Len(t, r.Answers, combinations)
 	got := map[string]api.KeptCause{}
@@ -80,6 +80,7 @@ func TestRehearsalOfAFleet(t *testing.T) {
 // TestScansAreHints approves for a machine, and for one whose scan is wrong in every field.
 func TestScansAreHints(t *testing.T) {
 	t.Parallel()
+	tier.Programs(t, "apt-get")
 	all := []string{apttest.Source(t, "Suite: stable", "db 2"), apttest.Source(t, "Suite: stable-security", "openssl 2")}
 	f := newFleet(t, map[api.SettingKey]string{api.SettingMirrorOrigins: origins(all...)})
 	honest := newKind(t, all, "db 1", "openssl 1").scan
@@ -118,6 +119,7 @@ func TestScansAreHints(t *testing.T) {
 // The lists of the canary are older than one of the updates, so that its scan finds nothing.
 func TestCanaryHasTestedOnlyWhatItHas(t *testing.T) {
 	t.Parallel()
+	tier.Programs(t, "apt-get")
 	source := apttest.Source(t, "Suite: stable", "tested 2", "fresh 2")
 	f := newFleet(t, map[api.SettingKey]string{api.SettingMirrorOrigins: strings.TrimPrefix(source, "http://")})
 	scan := newKind(t, []string{source}, "tested 1", "fresh 1").scan

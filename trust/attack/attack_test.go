@@ -19,6 +19,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/p2p"
 	"redflag/trust"
 	"redflag/trust/pki"
@@ -32,6 +33,12 @@ type attackCase struct {
 	do     func(*world)
 	class  string // of the incident that the agent reports for the audit log
 	detail string // part of the incident's text
+}
+
+// waits reports whether the agent takes seconds to call this an attack, because a node that is
+// behind or a slow link looks the same at first.
+func (tc attackCase) waits() bool {
+	return tc.class == "withheld" || tc.detail == "older" || tc.detail == "no such target"
 }
 
 func evil() trust.Target {
@@ -246,11 +253,10 @@ var payloadAttacks = []attackCase{
 // TestAttackMatrix runs a real agent against each attack, from each place where it
 // can come from. Afterwards the old version must be running and the agent must have
 // reported an incident. A real node receives these reports; the table says
-// "audited" if the incident is in its audit log.
+// "audited" if the incident is in its audit log. Only payloads take another way from
+// another region, so the rest of that column is left to the release tier.
 func TestAttackMatrix(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about a minute")
-	}
+	t.Parallel()
 	base := honest(t)
 	var mu sync.Mutex
 	table := map[string]map[string]api.Incident{} // by row and column
@@ -270,9 +276,9 @@ func TestAttackMatrix(t *testing.T) {
 			}
 		}
 		all := slices.Concat(metadataAttacks, orderAttacks, payloadAttacks)
-		run("node", "eu", false, all)
-		run("other region", "us", false, all)
-		run("peer", "eu", true, payloadAttacks)
+		run("node", "eu", false, tier.Size(slices.DeleteFunc(slices.Clone(all), attackCase.waits), all, all))
+		run("other region", "us", false, tier.Size(nil, payloadAttacks, all))
+		run("peer", "eu", true, tier.Size(nil, payloadAttacks, payloadAttacks))
 	})
 	printTable(t, table, audited(t, table))
 }
@@ -287,7 +293,10 @@ func (w *world) attack(t *testing.T, region string, fromPeer bool, tc attackCase
 	stop := c.start()
 	c.order("c2", "2.0.0")
 	var incident api.Incident
-	c.until("the attack is noticed", func() (ok bool) { incident, ok = c.incident(); return ok })
+	c.until("the attack is noticed", func() (ok bool) {
+		incident, ok = c.incident(tc.detail)
+		return ok || c.reported("c2") == api.StateSucceeded
+	})
 	stop()
 	require.Equal(t, "genuine 1.0.0", c.running(), "the old version runs")
 	require.Equal(t, tc.class, incident.Class, incident.Detail)

@@ -20,6 +20,7 @@ import (
 // TestAttackByLocalUser lets an ordinary user of a machine look for files of a real agent
 // that it can change or read, and changes a version that is kept for a rollback.
 func TestAttackByLocalUser(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS == "windows" {
 		t.Skip("files have no permission bits")
 	}

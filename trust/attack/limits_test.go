@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/telemetry"
 )
 
@@ -29,9 +30,6 @@ import (
 // agent, or with none. The attacker must get no more than it was given, and the operator and the
 // other agents must not notice it.
 func TestAttackOnOthers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about a minute")
-	}
 	n := startNode(t)
 	for _, tc := range []struct {
 		name   string
@@ -59,10 +57,13 @@ func TestAttackOnOthers(t *testing.T) {
 func wrongTokens(t *testing.T, n *realNode) {
 	t.Helper()
 	guess := api.Client{Servers: n.operator.Servers, HTTP: n.operator.HTTP, Bearer: "guess"}
-	for range 40 {
-		require.Error(t, guess.Do(t.Context(), http.MethodGet, "/v1/nodes", nil, nil))
+	var refusals []api.Code
+	for range 41 {
+		err := guess.Do(t.Context(), http.MethodGet, "/v1/nodes", nil, nil)
+		require.Error(t, err)
+		refusals = append(refusals, api.CodeOf(err))
 	}
-	require.Equal(t, api.CodeRateLimited, api.CodeOf(guess.Do(t.Context(), http.MethodGet, "/v1/nodes", nil, nil)))
+	require.Contains(t, refusals, api.CodeRateLimited) // not always the last one: the budget refills
 	require.NoError(t, n.operator.Do(t.Context(), http.MethodGet, "/v1/nodes", nil, nil))
 	_, err := n.enrol(n.token(1), "after-guesses", nil)
 	require.NoError(t, err)
@@ -107,6 +108,7 @@ func rebinding(t *testing.T, n *realNode) {
 // the node closes some unread. Meanwhile it connects from the address of the operator.
 func manyConnections(t *testing.T, n *realNode) {
 	t.Helper()
+	tier.CI(t, "opens thousands of connections")
 	connect := func(from string) (refused bool, err error) {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: 5 * time.Second}
 		conn, err := d.DialContext(t.Context(), "tcp", n.mesh)
@@ -211,6 +213,7 @@ func (n *realNode) upload(agent *api.Client, id string, first int, lines ...stri
 
 func logFlood(t *testing.T, n *realNode) {
 	t.Helper()
+	tier.CI(t, "stores 24 MB of log lines")
 	token := n.token(2)
 	quiet, err := n.enrol(token, "quiet", nil)
 	require.NoError(t, err)
@@ -238,7 +241,7 @@ func logFlood(t *testing.T, n *realNode) {
 		}
 		return page.Items[0].Seq
 	}
-	require.Eventually(t, func() bool { return oldest("flood") != 1 }, time.Minute, 500*time.Millisecond, "the store is trimmed")
+	require.Eventually(t, func() bool { return oldest("flood") != 1 }, time.Minute, 50*time.Millisecond, "the store is trimmed")
 	require.EqualValues(t, 1, oldest("quiet"))
 }
 

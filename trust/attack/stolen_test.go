@@ -22,6 +22,7 @@ import (
 	"redflag/agent"
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/tier"
 	"redflag/node/replica"
 	"redflag/publish"
 	"redflag/trust"
@@ -132,11 +133,11 @@ func runAgent(t *testing.T, cfg agent.Config) (stop func()) {
 // TestAttackWithStolenNode steals one of three real nodes. The thief lies to a real agent, and
 // uses every key of the node before and after the ceremony of redflag nodes remove --stolen.
 func TestAttackWithStolenNode(t *testing.T) {
+	t.Parallel()
+	tier.CI(t, "replaces the CA of three nodes and an agent")
 	whole := t
-	if testing.Short() {
-		t.Skip("starts three nodes")
-	}
 	n1 := startNode(t)
+	n1.set(api.SettingPromoteAfter, "0s")
 	n1.join("n2", "eu")
 	n3 := n1.join("n3", "ap")
 	n1.set(api.SettingPollIdle, "1s")

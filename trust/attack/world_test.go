@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -422,13 +423,17 @@ func (w *world) diagnose() {
 	w.t.Logf("polls %d, incidents %+v, reports %+v, running %q", w.polls, w.incidents, w.reports, w.running())
 }
 
-func (w *world) incident() (api.Incident, bool) {
+// incident returns the first incident. An agent with little patience may also give up on an
+// honest answer of a busy machine, so then it is the first one that contains detail.
+func (w *world) incident(detail string) (api.Incident, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.incidents) == 0 {
-		return api.Incident{}, false
+	for _, i := range w.incidents {
+		if w.patience == 0 || i.Class != "withheld" || strings.Contains(i.Detail, detail) {
+			return i, true
+		}
 	}
-	return w.incidents[0], true
+	return api.Incident{}, false
 }
 
 func (w *world) until(what string, ok func() bool) {
