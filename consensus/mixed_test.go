@@ -83,6 +83,14 @@ func TestMixedVersions(t *testing.T) {
 	})
 	restart := func(i, level int) {
 		version.Store(fmt.Sprintf("n%d", i), level)
+		// Stop tries only once to transfer the leadership, and an election takes long.
+		require.Eventually(t, func() bool {
+			if c.Node(i).IsLeader() {
+				_ = c.Node(i).TransferLeadership(t.Context(), "") // tried again
+			}
+			leader := c.Node(i).Status().LeaderID
+			return leader != "" && leader != consensustest.Name(i)
+		}, 15*time.Second, 10*time.Millisecond)
 		c.Stop(i)
 		c.Restart(i)
 	}
