@@ -2,9 +2,11 @@ package install
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"redflag/agent/install/checks"
+	"redflag/agent/process"
 	"redflag/api"
 )
 
@@ -31,9 +33,15 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 	}
 	gate, stop := context.WithTimeout(ctx, within)
 	defer stop()
+	var err error
 	for {
-		job.out.Reset()
-		err := checks.Run(gate, wanted, &job.out.Tail) // not into the report of a successful install
+		out := process.Tail{Keep: job.out.Keep}
+		// A round that the end of the gate cuts short says less than the one before it.
+		if round := checks.Run(gate, wanted, &out); round == nil || err == nil || gate.Err() == nil {
+			err = round
+			job.out.Reset()
+			_, _ = io.WriteString(&job.out.Tail, out.String()) // not into the report of a successful install
+		}
 		if err == nil {
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -42,23 +43,37 @@ func TestDebFirstInstallGoesBackToNothing(t *testing.T) {
 	b.NeedDpkg(t)
 	payload := installtest.Deb(t, "1.0")
 	r := recordFor(api.InstallDeb, "1.0", payload)
-	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "echo the reason; exit 1"}}, api.Duration(50*time.Millisecond)
+	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(50*time.Millisecond)
 	err := b.install(t, r, payload)
 	var back *RolledBackError
 	require.ErrorAs(t, err, &back)
 	require.Equal(t, api.ErrorHealth, back.Class())
-	require.Contains(t, back.Cause.Message, "the reason", "the report carries the output")
 	require.Equal(t, "none", b.DpkgVersion(t))
 }
 
 // TestGateWaitsForAService passes once a service that is slow has come up.
 func TestGateWaitsForAService(t *testing.T) {
-	b := newBox(t)
-	r := recordFor(api.InstallFile, "1.0", []byte("x"))
-	r.Install.CheckWithin = api.Duration(20 * time.Second)
-	r.Install.Checks = []api.HealthCheck{{Kind: api.CheckCommand, Target: "cd " + b.Dir + " && { test -e second || { test -e first && : > second; : > first; exit 1; }; }"}}
-	require.NoError(t, b.install(t, r, []byte("x")))
-	require.FileExists(t, b.Path("second"))
+	synctest.Test(t, func(t *testing.T) {
+		b := newBox(t)
+		r := recordFor(api.InstallFile, "1.0", []byte("x"))
+		r.Install.CheckWithin = api.Duration(20 * time.Second)
+		r.Install.Checks = []api.HealthCheck{{Kind: api.CheckCommand, Target: "cd " + b.Dir + " && { test -e second || { test -e first && : > second; : > first; exit 1; }; }"}}
+		require.NoError(t, b.install(t, r, []byte("x")))
+		require.FileExists(t, b.Path("second"))
+	})
+}
+
+// The last round of the checks begins as the gate ends, and has no time to print anything.
+func TestGateReportsTheLastWholeRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for range 4 { // the order of two timers of the same instant is random
+			r := recordFor(api.InstallFile, "1.0", []byte("x"))
+			r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "echo no; echo licence; exit 1"}}, api.Duration(4*gateEvery)
+			var back *RolledBackError
+			require.ErrorAs(t, newBox(t).install(t, r, []byte("x")), &back)
+			require.Regexp(t, `no\slicence`, back.Cause.Message)
+		}
+	})
 }
 
 func TestFileFirstInstallGoesBackToNothing(t *testing.T) {
