@@ -116,7 +116,7 @@ func TestPatchSetRollbackAfterARollback(t *testing.T) {
 func TestPatchSetRollbackOverARestart(t *testing.T) {
 	b := patchBox(t)
 	r, set := patchSet(t)
-	b.Offer(t, "fragile", "1.0", namedDeb(t, "fragile", "1.0", ": > "+b.Path("returning")+"; sleep 2"))
+	b.Offer(t, "fragile", "1.0", namedDeb(t, "fragile", "1.0", ": > "+b.Path("returning")+"; until test -e "+b.Path("restarted")+"; do sleep 0.05; done; sleep 0.5"))
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
 	stop := make(chan struct{})
 	go func() {
@@ -132,6 +132,7 @@ func TestPatchSetRollbackOverARestart(t *testing.T) {
 		Progress: Progress{New: r}, Save: b.save, Log: hclog.NewNullLogger(), Stop: stop,
 		Fill: func(w io.Writer) error { _, err := w.Write(set); return err },
 	}), transaction.ErrDetached)
+	b.set(t, "restarted", "")
 	requireRolledBack(t, b.work(t, set, nil))
 	require.Equal(t, allOld, b.packages(t))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,13 +15,12 @@ import (
 	"redflag/agent/packages/apt"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // TestOnlyChangesCrossTheLink follows a machine with dpkg through a day.
 func TestOnlyChangesCrossTheLink(t *testing.T) {
-	if _, err := exec.LookPath("dpkg-query"); err != nil {
-		t.Skip(err)
-	}
+	tier.Programs(t, "dpkg-query")
 	root, now := t.TempDir(), time.Now()
 	setLast := func(status string) {
 		var b strings.Builder

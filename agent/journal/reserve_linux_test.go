@@ -10,13 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // Another program fills the disk while a command runs.
 func TestFullDiskLeavesRoomForTheJournal(t *testing.T) {
+	tier.Root(t)
 	disk := t.TempDir()
 	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=4m"); err != nil {
-		t.Skipf("mounting a small disk needs root: %v", err)
+		t.Skipf("this machine mounts no tmpfs: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 	path := filepath.Join(disk, "journal.db")

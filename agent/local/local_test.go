@@ -1,23 +1,35 @@
 package local
 
 import (
+	"context"
+	"io"
 	"net"
+	"net/http"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
 func TestSilentAgentCostsSeconds(t *testing.T) {
-	t.Parallel()
-	socket := filepath.Join(t.TempDir(), "socket")
-	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", socket) // it accepts, and never answers
-	require.NoError(t, err)
-	defer ln.Close()
-	a, began := New(socket), time.Now()
-	_, err = a.Limit(t.Context())
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer far.Close()
+		go func() { _, _ = io.Copy(io.Discard, far) }() // it reads, and never answers
+		a, began := New(""), time.Now()
+		a.client.HTTP.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return near, nil }}
+		_, err := a.Limit(t.Context())
+		require.Error(t, err)
+		require.True(t, a.Silent())
+		require.Equal(t, firstAnswer, time.Since(began))
+	})
+}
+
+func TestStoppedAgentIsSilent(t *testing.T) {
+	a := New(filepath.Join(t.TempDir(), "socket"))
+	_, err := a.Limit(t.Context())
 	require.Error(t, err)
 	require.True(t, a.Silent())
-	require.Less(t, time.Since(began), 2*firstAnswer)
 }

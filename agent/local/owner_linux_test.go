@@ -8,15 +8,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // The user to whom apt's folder belongs can put links into it. A transport that runs as root must
 // not write where they lead.
 func TestPlantedLinksAreNotFollowed(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, as apt does")
-	}
+	tier.Root(t)
 	const apt = 12345 // any user without rights
 	folder, secret := t.TempDir(), filepath.Join(t.TempDir(), "shadow")
 	for dir := folder; dir != "/" && dir != os.TempDir(); dir = filepath.Dir(dir) {

@@ -16,16 +16,15 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // aptRoot is a private root with version 1.0 of a package, and a source of the
 // machine's own that has the given one; the real apt works on it.
 func aptRoot(t *testing.T, version string) (*Machine, installtest.Box) {
 	t.Helper()
+	tier.Programs(t, "apt-get")
 	s := Of(&system.System{})
-	if s.Program("apt-get") == "" {
-		t.Skip("there is no apt on this machine")
-	}
 	b := installtest.Box{Dir: t.TempDir()}
 	b.NeedDpkg(t)
 	require.NoError(t, os.Chmod(b.Dir, 0o755))

@@ -15,7 +15,7 @@ const envHold = "REDFLAG_HOLD_LOCK"
 func TestHoldLock(t *testing.T) {
 	path := os.Getenv(envHold)
 	if path == "" {
-		t.Skip("it is run by TestPackageLocked")
+		return // only TestPackageLocked sets it
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // root lays out files below a folder of their own; a file in a folder named bin
@@ -140,13 +141,11 @@ func TestScanParsesAptAndDnf(t *testing.T) {
 
 // TestScanOfThisMachine asks the real package manager, which changes nothing.
 func TestScanOfThisMachine(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the real package manager takes seconds")
-	}
-	s := Of(&system.System{})
-	if s.Program("apt-get") == "" {
-		t.Skip("there is no apt on this machine")
-	}
+	tier.Release(t, "takes the longer the more updates this machine lacks")
+	tier.Programs(t, "apt-get")
+	// Containers switch off the cache of apt, and every call then reads all lists.
+	cache := []string{"-o", "Dir::Cache::pkgcache=" + filepath.Join(t.TempDir(), "pkgcache.bin")}
+	s := Of(&system.System{Apt: cache})
 	if lists, _ := filepath.Glob("/var/lib/apt/lists/*_Packages*"); len(lists) == 0 {
 		t.Skip("apt has no lists on this machine")
 	}
@@ -155,7 +154,7 @@ func TestScanOfThisMachine(t *testing.T) {
 	require.Equal(t, "apt", inv.Manager)
 	require.NotEmpty(t, inv.OS.ID)
 	require.NotNil(t, s.PackageLocked())
-	output, err := exec.Command("apt-get", "--simulate", "--ignore-hold", "-o", "Debug::NoLocking=true", "dist-upgrade").Output()
+	output, err := exec.Command("apt-get", append(cache, "--simulate", "--ignore-hold", "-o", "Debug::NoLocking=true", "dist-upgrade")...).Output()
 	require.NoError(t, err)
 	want := 0
 	for line := range strings.Lines(string(output)) {

@@ -9,13 +9,15 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // A machine whose disk is full of seeded payloads gets commands: the first one removes them.
 func TestSeededPayloadsDoNotDegrade(t *testing.T) {
+	tier.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4m"); err != nil {
-		t.Skipf("mounting a small disk needs root: %v", err)
+		t.Skipf("this machine mounts no tmpfs: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	require.Contains(t, Readiness(t.Context(), dir, 0, packages.Of(&system.System{}), nil).Degraded, "the disk is full")

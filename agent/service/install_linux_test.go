@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // TestFiles has the program that reads each kind of file check it. The tests of make test-platforms
@@ -23,8 +25,8 @@ func TestFiles(t *testing.T) {
 			require.NoError(t, err)
 			require.Contains(t, string(text), "/data/redflag")
 			require.NotRegexp(t, "/var/lib|StateDirectory|/usr/bin/redflag", string(text))
-			if !onPath(check[0]) {
-				t.Skip(check[0] + " is not on this machine")
+			if check[0] != "sh" {
+				tier.Programs(t, check[0])
 			}
 			output, err := exec.Command(check[0], append(check[1:], files[0])...).CombinedOutput()
 			require.Empty(t, string(output))

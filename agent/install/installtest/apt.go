@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // aptOnBox runs a program of apt on the machine to which the job in its arguments belongs. The
@@ -24,8 +25,11 @@ set -e
 program=PROGRAM
 test "$1" = --config-file || exec $program "$@"
 box=$(realpath "$(dirname "$2")/../../..")
-mkdir -p "$box/etc/preferences.d"
+mkdir -p "$box/etc/preferences.d" "$box/etc/apt.conf.d"
 echo "deb [trusted=yes] SERVER${box#TEMP}/pool ./" > "$box/etc/sources.list"
+# The hooks of this machine's apt take most of the time of a call, and work outside the box.
+export APT_CONFIG="$box/etc/first.conf"
+echo "Dir::Etc \"$box/etc\";" > "$APT_CONFIG"
 case "$*" in *update*) (cd "$box/pool" && apt-ftparchive packages . > Packages) ;; esac
 exec $program "$@" -o Dir::Etc="$box/etc" -o Dir::Etc::sourceparts=- -o Dir::Bin::Methods::http=/usr/lib/apt/methods/http \
   -o Dir::State::status="$box/root/var/lib/dpkg/status" -o Dir::State::extended_states="$box/extended" -o Dir::Log="$box" -o APT::Sandbox::User=root \
@@ -55,11 +59,7 @@ func UseApt(tb testing.TB) {
 // NeedApt makes the private root that UseApt's apt works on.
 func (b Box) NeedApt(tb testing.TB) {
 	tb.Helper()
-	for _, name := range []string{"apt-get", "apt-ftparchive"} {
-		if _, err := exec.LookPath(name); err != nil {
-			tb.Skip(err)
-		}
-	}
+	tier.Programs(tb, "apt-get", "apt-ftparchive")
 	b.NeedDpkg(tb)
 }
 

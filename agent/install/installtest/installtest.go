@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/packages/transaction"
+	"redflag/internal/tier"
 )
 
 // Package managers run in a helper process, which is this binary again: here a test.
@@ -76,6 +77,7 @@ func DebWith(tb testing.TB, version string, files map[string]string) []byte {
 // DebNamed is DebWith for a package of another name.
 func DebNamed(tb testing.TB, name, version string, files map[string]string) []byte {
 	tb.Helper()
+	tier.Programs(tb, "dpkg-deb")
 	dir := tb.TempDir()
 	write := func(name, content string) {
 		path := filepath.Join(dir, "pkg", name)
@@ -109,12 +111,8 @@ func (b Box) Dpkg(tb testing.TB, args ...string) {
 // NeedDpkg makes the private root that dpkg works on, below root.
 func (b Box) NeedDpkg(tb testing.TB) {
 	tb.Helper()
-	if _, err := exec.LookPath("dpkg-deb"); err != nil {
-		tb.Skip("dpkg is not on this machine")
-	}
-	if os.Getuid() != 0 {
-		tb.Skip("dpkg with a root of its own needs root")
-	}
+	tier.Programs(tb, "dpkg", "dpkg-deb")
+	tier.Root(tb)
 	for _, dir := range []string{"root/var/lib/dpkg/info", "root/var/lib/dpkg/updates", "root/var/log"} {
 		require.NoError(tb, os.MkdirAll(b.Path(dir), 0o755))
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// killAfter is how long a program that is told to end may take for it.
-const killAfter = 5 * time.Second
+// killAfter is how long a program that is told to end may take for it. Tests shorten it.
+var killAfter = 5 * time.Second
 
 // watchdog ends programs that hang below a package manager: the script of a package
 // first, so that the package manager can undo or finish its work by itself. The

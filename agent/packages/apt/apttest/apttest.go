@@ -26,6 +26,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // Parse reads a package of the form "NAME[:ARCH] VERSION[; FIELD: VALUE]...".
@@ -89,9 +90,7 @@ Acquire::Languages "none";
 // fields "Auto: yes" and "Hold: yes".
 func NewMachine(tb testing.TB, sources []string, installed ...string) *Machine {
 	tb.Helper()
-	if _, err := exec.LookPath("apt-get"); err != nil {
-		tb.Skip(err)
-	}
+	tier.Programs(tb, "apt-get")
 	dir := tb.TempDir()
 	m := &Machine{tb: tb, System: &system.System{Root: dir, Apt: []string{"-c", filepath.Join(dir, Config)}}}
 	m.Append(Config, fmt.Sprintf(config, dir))
