@@ -11,6 +11,7 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 const list = `Package: libssl3
@@ -50,29 +51,36 @@ func TestPackagesInAllForms(t *testing.T) {
 	_, err = x.Write([]byte(list))
 	require.NoError(t, err)
 	require.NoError(t, x.Close())
-	forms := []string{list, zipped.String(), xzed.String()}
-	if path, err := exec.LookPath("bzip2"); err == nil {
-		cmd := exec.CommandContext(t.Context(), path)
-		cmd.Stdin = strings.NewReader(list)
-		out, err := cmd.Output()
-		require.NoError(t, err)
-		forms = append(forms, string(out))
-	}
-	for _, form := range forms {
-		var got []Package
-		require.NoError(t, readList(strings.NewReader(form), func(p Package) { got = append(got, p) }))
-		require.Equal(t, []Package{
-			{
-				Name: "libssl3", Arch: "amd64", Version: "3.0.17-1~deb12u2", Source: "openssl", Depends: []string{"libc6"}, Size: 2022588,
-				File: "pool/main/o/openssl/libssl3_3.0.17-1~deb12u2_amd64.deb", SHA256: strings.Repeat("a", 64),
-			},
-			{
-				Name: "bash", Arch: "amd64", Version: "5.2.15-2+b2", Source: "bash", Size: 1491244,
-				File: "pool/main/b/bash/bash_5.2.15-2+b2_amd64.deb", SHA256: strings.Repeat("b", 64),
-			},
-		}, got)
+	for _, form := range []string{list, zipped.String(), xzed.String()} {
+		requireList(t, form)
 	}
 	require.Error(t, readList(strings.NewReader(xzed.String()[:xzed.Len()/2]), func(Package) {}))
+}
+
+func TestPackagesInBzip2(t *testing.T) {
+	tier.Programs(t, "bzip2") // the standard library only decompresses
+	cmd := exec.CommandContext(t.Context(), "bzip2")
+	cmd.Stdin = strings.NewReader(list)
+	out, err := cmd.Output()
+	require.NoError(t, err)
+	requireList(t, string(out))
+}
+
+// requireList reads list in one of its forms.
+func requireList(t *testing.T, form string) {
+	t.Helper()
+	var got []Package
+	require.NoError(t, readList(strings.NewReader(form), func(p Package) { got = append(got, p) }))
+	require.Equal(t, []Package{
+		{
+			Name: "libssl3", Arch: "amd64", Version: "3.0.17-1~deb12u2", Source: "openssl", Depends: []string{"libc6"}, Size: 2022588,
+			File: "pool/main/o/openssl/libssl3_3.0.17-1~deb12u2_amd64.deb", SHA256: strings.Repeat("a", 64),
+		},
+		{
+			Name: "bash", Arch: "amd64", Version: "5.2.15-2+b2", Source: "bash", Size: 1491244,
+			File: "pool/main/b/bash/bash_5.2.15-2+b2_amd64.deb", SHA256: strings.Repeat("b", 64),
+		},
+	}, got)
 }
 
 func TestAddressOfAFile(t *testing.T) {

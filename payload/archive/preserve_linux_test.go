@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // capNetBind is the capability to bind low ports, as Linux keeps it on disk.
@@ -30,40 +32,42 @@ func TestPermissionsOnDisk(t *testing.T) {
 		{Name: "spool/deep/file", Typeflag: tar.TypeReg, Mode: 0o640, Uname: "daemon", Gname: "daemon"},
 	}
 	path := write(t, makeTar(t, headers))
-	for _, preserve := range []bool{false, true} {
-		if preserve && os.Geteuid() != 0 {
-			t.Skip("owners need root")
-		}
-		size, err := Measure(path, preserve)
-		require.NoError(t, err)
-		dir := t.TempDir()
-		var list bytes.Buffer
-		require.NoError(t, Unpack(path, dir, Options{Limits: size.Limits, Preserve: preserve}, &list))
-		require.NoError(t, Check(dir, bytes.NewReader(list.Bytes())))
-		modes, owners := map[string]fs.FileMode{}, map[string][2]int{}
-		for _, name := range []string{"open", "run", "helper", "drop", "spool", "spool/deep", "spool/deep/file"} {
-			info, err := os.Lstat(filepath.Join(dir, name))
+	for name, preserve := range map[string]bool{"dropped": false, "preserved": true} {
+		t.Run(name, func(t *testing.T) {
+			if preserve {
+				tier.Root(t)
+			}
+			size, err := Measure(path, preserve)
 			require.NoError(t, err)
-			modes[name], owners[name] = info.Mode(), ownerOf(info)
-		}
-		want := map[string]fs.FileMode{
-			"open": 0o644, "run": 0o755, "helper": 0o755, "drop": fs.ModeDir | 0o755,
-			"spool": fs.ModeDir | 0o755, "spool/deep": fs.ModeDir | 0o755, "spool/deep/file": 0o640,
-		}
-		if !preserve {
+			dir := t.TempDir()
+			var list bytes.Buffer
+			require.NoError(t, Unpack(path, dir, Options{Limits: size.Limits, Preserve: preserve}, &list))
+			require.NoError(t, Check(dir, bytes.NewReader(list.Bytes())))
+			modes, owners := map[string]fs.FileMode{}, map[string][2]int{}
+			for _, name := range []string{"open", "run", "helper", "drop", "spool", "spool/deep", "spool/deep/file"} {
+				info, err := os.Lstat(filepath.Join(dir, name))
+				require.NoError(t, err)
+				modes[name], owners[name] = info.Mode(), ownerOf(info)
+			}
+			want := map[string]fs.FileMode{
+				"open": 0o644, "run": 0o755, "helper": 0o755, "drop": fs.ModeDir | 0o755,
+				"spool": fs.ModeDir | 0o755, "spool/deep": fs.ModeDir | 0o755, "spool/deep/file": 0o640,
+			}
+			if !preserve {
+				require.Equal(t, want, modes)
+				require.Equal(t, owners["open"], owners["spool"])
+				require.True(t, size.Preservable)
+				require.Contains(t, size.Dropped, "spool (sticky, writable by everybody, owner daemon:daemon)")
+				return
+			}
+			want["helper"] |= fs.ModeSetuid
+			want["spool"] = fs.ModeDir | fs.ModeSticky | 0o777
 			require.Equal(t, want, modes)
-			require.Equal(t, owners["open"], owners["spool"])
-			require.True(t, size.Preservable)
-			require.Contains(t, size.Dropped, "spool (sticky, writable by everybody, owner daemon:daemon)")
-			continue
-		}
-		want["helper"] |= fs.ModeSetuid
-		want["spool"] = fs.ModeDir | fs.ModeSticky | 0o777
-		require.Equal(t, want, modes)
-		require.Equal(t, [2]int{1, 1}, owners["spool"], "daemon has this number everywhere")
-		require.Equal(t, [2]int{1, 1}, owners["spool/deep/file"])
-		require.Equal(t, []byte(capNetBind), xattr(filepath.Join(dir, "helper"), "security.capability"))
-		require.Contains(t, size.Dropped, "helper (attribute system.posix_acl_access)")
+			require.Equal(t, [2]int{1, 1}, owners["spool"], "daemon has this number everywhere")
+			require.Equal(t, [2]int{1, 1}, owners["spool/deep/file"])
+			require.Equal(t, []byte(capNetBind), xattr(filepath.Join(dir, "helper"), "security.capability"))
+			require.Contains(t, size.Dropped, "helper (attribute system.posix_acl_access)")
+		})
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/tier"
 	"redflag/payload/delta"
 )
 
@@ -154,6 +155,7 @@ func (h *heapPeak) look() {
 // Applying a patch never holds a payload in memory: memory use does not grow with
 // its size.
 func TestApplyUsesBoundedMemory(t *testing.T) {
+	tier.CI(t, "makes a patch of 48 MiB")
 	const size = 48 << 20
 	dir := t.TempDir()
 	old, fresh := filepath.Join(dir, "old"), filepath.Join(dir, "new")

@@ -11,15 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 	"redflag/repomd"
 )
 
 // build runs a script that writes the file "package" with a tool.
 func build(tb testing.TB, tool, script, input string) []byte {
 	tb.Helper()
-	if _, err := exec.LookPath(tool); err != nil {
-		tb.Skip(err)
-	}
+	tier.Programs(tb, tool)
 	cmd := exec.Command("sh", "-ec", script)
 	cmd.Dir, cmd.Stdin = tb.TempDir(), strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
