@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,12 +29,14 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/compose/composetest"
+	"redflag/internal/tier"
 )
 
 // TestScripts installs Compose projects with the agent's installer on a real engine.
 func TestScripts(t *testing.T) {
 	e := composetest.Start(t, "")
 	image := e.Image("tool")
+	long := []string{"a stack of an earlier version", "services come and go", "a stopped stack in a subdirectory"}
 	for name, test := range map[string]func(*machine){
 		"the example keeps its data": exampleKeepsItsData, "a stack of an earlier version": stackOfAnEarlierVersion, "a stack of somebody else": stackOfSomebodyElse,
 		"services come and go": servicesComeAndGo, "earlier bundles": earlierBundles, "a stopped stack in a subdirectory": stoppedStackInASubdirectory,
@@ -41,6 +44,9 @@ func TestScripts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if slices.Contains(long, name) {
+				tier.Release(t, "starts containers for ten seconds or more")
+			}
 			test(&machine{T: t, Engine: e.For(t), dir: t.TempDir(), name: "shop", image: image, listen: free(t)})
 		})
 	}
@@ -168,8 +174,8 @@ func (m *machine) running(project string) string {
 	return strings.ReplaceAll(m.Podman("ps", "--format", "{{.Names}}", "--sort", "names", "--filter", "label=com.docker.compose.project="+project), "\n", " ")
 }
 
-// exampleKeepsItsData takes the example of the manual through an install, an update, a failed update, a
-// repair, a removal and another install.
+// exampleKeepsItsData takes the example of the manual through an install, an update and a failed update.
+// The long form goes on with a repair, a removal and another install.
 func exampleKeepsItsData(m *machine) {
 	orders := func(more string) string {
 		method := http.MethodGet
@@ -195,6 +201,9 @@ func exampleKeepsItsData(m *machine) {
 	require.Equal(m, "site berlin-two\n"+data, orders(""))
 	m.rolledBack(m.install("3", m.example("migrate.sh", "set -e", "echo no such column; exit 3"), nil), "no such column")
 	require.Equal(m, "site berlin-two\n"+data, orders(""))
+	if tier.Size(true, true, false) {
+		return
+	}
 
 	m.Podman("rm", "--force", "--time", "0", "shop-orders-1")
 	require.NoError(m, m.install("2", second, nil))
@@ -374,9 +383,7 @@ func servicesComeAndGo(m *machine) {
 // TestPodmanCompose installs with podman-compose, which neither replaces containers nor reports
 // failures.
 func TestPodmanCompose(t *testing.T) {
-	if _, err := exec.LookPath("podman-compose"); err != nil {
-		t.Skip(err)
-	}
+	tier.Programs(t, "podman-compose")
 	e := composetest.Start(t, "")
 	e.WithoutDocker()
 	m := &machine{T: t, Engine: e, dir: t.TempDir(), name: "shop", image: e.Image("tool")}

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // Engine is a running engine.
@@ -32,16 +34,16 @@ type Engine struct {
 // cannot run containers here.
 func Start(t *testing.T, registriesConf string) *Engine {
 	t.Helper()
+	tier.Programs(t, "podman", "docker", "busybox")
 	var tools []string
 	for _, tool := range []string{"podman", "docker", "busybox"} {
 		path, err := exec.LookPath(tool)
-		if err != nil {
-			t.Skip(err)
-		}
+		require.NoError(t, err)
 		tools = append(tools, path)
 	}
-	if out, err := exec.CommandContext(t.Context(), "docker", "compose", "version").CombinedOutput(); err != nil {
-		t.Skipf("docker compose is not installed: %s", out)
+	version, err := exec.CommandContext(t.Context(), "docker", "compose", "version").CombinedOutput()
+	if err != nil {
+		t.Skipf("docker compose is not installed: %s", version)
 	}
 	dir, err := os.MkdirTemp("", "rf-") //nolint:usetesting // podman wants a path of 50 characters at most
 	require.NoError(t, err)
@@ -66,11 +68,22 @@ func Start(t *testing.T, registriesConf string) *Engine {
 		_ = service.Wait()
 	})
 	require.NoError(t, os.Mkdir(e.path("bin"), 0o700))
-	docker := fmt.Sprintf("#!/bin/sh\nexport DOCKER_HOST=unix://%s\nexec %s \"$@\"\n", e.path("socket"), tools[1])
+	docker := fmt.Sprintf(dockerScript, e.path("version"), e.path("socket"), tools[1])
+	require.NoError(t, os.WriteFile(e.path("version"), version, 0o600))
+	// No test cuts the power, and sync would wait for all that other tests have written.
+	require.NoError(t, os.WriteFile(e.path("bin", "sync"), []byte("#!/bin/sh\n"), 0o700))
 	require.NoError(t, os.WriteFile(e.path("bin", "docker"), []byte(docker), 0o700))
 	t.Setenv("PATH", e.path("bin")+":"+os.Getenv("PATH"))
 	return e
 }
+
+// dockerScript runs docker with the engine. Every script of a bundle asks for the version of the
+// plugin, which takes two large programs to tell.
+const dockerScript = `#!/bin/sh
+test "$*" != "compose version" || exec cat %s
+export DOCKER_HOST=unix://%s
+exec %s "$@"
+`
 
 // For returns the same engine for a subtest, which its failures then end.
 func (e *Engine) For(t *testing.T) *Engine {
