@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // publishAndImport gives a copy of this checkout a module path, and builds a program of another
@@ -51,11 +53,10 @@ go run .
 
 func TestOtherModulesImportTheAPI(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "compiles another module")
+	tier.Programs(t, "bash", "git", "make", "tar")
 	if _, err := os.Stat("../.git"); err != nil {
 		t.Skip("this is no checkout of git")
-	}
-	if _, err := exec.LookPath("make"); err != nil {
-		t.Skip(err)
 	}
 	output, err := exec.CommandContext(t.Context(), "bash", "-ec", publishAndImport, "bash", t.TempDir()).CombinedOutput()
 	require.NoError(t, err, string(output))

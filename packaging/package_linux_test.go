@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // rpmArchitectures has the names of architectures that rpm does not share with Go.
@@ -28,6 +30,7 @@ var brought = []string{
 // build. They empty dist/ first.
 func built(t *testing.T, format string) string {
 	t.Helper()
+	tier.CI(t, "needs the packages that make package builds")
 	arch := runtime.GOARCH
 	if format == "rpm" {
 		arch = cmp.Or(rpmArchitectures[arch], arch)
@@ -67,14 +70,8 @@ find . -mindepth 1 ! -type d | sort
 // it: nothing is left but the state of the agent.
 func TestPackageInstallsAndLeaves(t *testing.T) {
 	deb := built(t, "deb")
-	if os.Getuid() != 0 {
-		t.Skip("dpkg needs root")
-	}
-	for _, tool := range []string{"dpkg", "unshare", "systemd-analyze"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(tool + " is not on this machine")
-		}
-	}
+	tier.Root(t)
+	tier.Programs(t, "dpkg", "unshare", "systemd-analyze")
 	script := `
 rm -f /var/lib/man-db/auto-update
 dpkg --path-include='*' --install /mnt/` + filepath.Base(deb) + ` >/dev/null
@@ -127,10 +124,7 @@ func TestPackageForRPMIsBuilt(t *testing.T) {
 	_, err = f.Read(head)
 	require.NoError(t, err)
 	require.Equal(t, "\xED\xAB\xEE\xDB", string(head), "the magic of an RPM package")
-	if _, err := exec.LookPath("rpm"); err != nil {
-		t.Log("rpm is not on this machine: only its magic was looked at")
-		return
-	}
+	tier.Programs(t, "rpm")
 	files, err := exec.Command("rpm", "--query", "--list", "--package", rpm).Output()
 	require.NoError(t, err)
 	for _, want := range brought {
@@ -146,9 +140,8 @@ func TestImageFromScratch(t *testing.T) {
 	require.Contains(t, string(docker), "\nFROM scratch\nCOPY bin/redflag /redflag\n")
 	require.Contains(t, string(docker), `ENTRYPOINT ["/redflag"]`)
 	deb := built(t, "deb") // which holds what make build has made
-	if os.Getuid() != 0 {
-		t.Skip("a root of its own needs root")
-	}
+	tier.Root(t)
+	tier.Programs(t, "dpkg-deb", "chroot")
 	root := t.TempDir()
 	output, err := exec.Command("dpkg-deb", "--extract", deb, root).CombinedOutput()
 	require.NoError(t, err, string(output))
@@ -165,9 +158,7 @@ func TestPackagesPassLint(t *testing.T) {
 		"rpm": {"rpmlint", "--strict", "--config", "rpmlint.toml"},
 	} {
 		t.Run(format, func(t *testing.T) {
-			if _, err := exec.LookPath(linter[0]); err != nil {
-				t.Skip(linter[0] + " is not on this machine")
-			}
+			tier.Programs(t, linter[0])
 			cmd := exec.CommandContext(t.Context(), linter[0], append(linter[1:], built(t, format))...)
 			cmd.Env = append(os.Environ(), "PATH="+relativeCpio(t)+":"+os.Getenv("PATH"))
 			output, err := cmd.CombinedOutput()
@@ -182,10 +173,9 @@ func TestPackagesPassLint(t *testing.T) {
 func relativeCpio(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
+	tier.Programs(t, "cpio")
 	cpio, err := exec.LookPath("cpio")
-	if err != nil {
-		t.Skip("cpio is not on this machine")
-	}
+	require.NoError(t, err)
 	script := "#!/bin/sh\nexec " + cpio + " --no-absolute-filenames \"$@\"\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "cpio"), []byte(script), 0o755))
 	return dir

@@ -8,14 +8,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // TestUnitsVerify has systemd read the units. The binary is another one: the
 // units name one that only an installed package brings.
 func TestUnitsVerify(t *testing.T) {
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("systemd-analyze is not on this machine")
-	}
+	tier.Programs(t, "systemd-analyze")
 	for _, name := range []string{AgentUnit, NodeUnit, NotifyUnit} {
 		unit, err := Unit(name, "/bin/true")
 		require.NoError(t, err)

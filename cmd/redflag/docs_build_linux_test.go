@@ -16,9 +16,6 @@ import (
 // as dry runs: benchmarks take hours. The package e2e/manual runs those that build.
 func TestDocumentsBuildWhatThereIs(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("make"); err != nil {
-		t.Skip(err)
-	}
 	dryMake, dryGo := []string{"make", "--dry-run", "--old-file=sim-check"}, []string{"go", "list", "-find"} // make would run that one
 	for path, text := range pages(t) {
 		lines := append(codeLines(text), regexp.MustCompile("`(make|go test|go run) [^`]+`").FindAllString(text, -1)...)

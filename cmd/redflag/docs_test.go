@@ -130,7 +130,8 @@ func redflagOf(command []string) ([]string, bool) {
 // parse fails for a call of a command or a flag that does not exist, and for
 // arguments that the command does not take.
 func parse(args []string) error {
-	cmd, rest, err := newRoot().Find(withListing(newRoot(), args))
+	root := newRoot()
+	cmd, rest, err := root.Find(withListing(root, args))
 	if err != nil {
 		return err
 	}
@@ -164,8 +165,13 @@ func TestDocumentsCallWhatThereIs(t *testing.T) {
 		}
 	}
 	require.Greater(t, calls, 150)
+	seen := map[string]bool{}          // a new tree of commands for each call takes most of the time
 	for path, text := range pages(t) { // what stands in a sentence may lack arguments, but not be something else
 		for _, m := range regexp.MustCompile("`(redflag [^`]+)`").FindAllStringSubmatch(text, -1) {
+			if seen[m[1]] {
+				continue
+			}
+			seen[m[1]] = true
 			for _, command := range words(strings.Join(strings.Fields(m[1]), " ")) {
 				if args, ok := redflagOf(command); ok && !slices.Contains(args, "--help") {
 					args = slices.DeleteFunc(args, func(arg string) bool { return arg == "…" })
