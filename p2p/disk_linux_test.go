@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -59,7 +60,8 @@ func TestReadOnlyDiskKeepsWhatWasFetched(t *testing.T) {
 	m := w.Join(agent(1), p2ptest.Options{Dir: disk})
 	half := fetchSome(t, m, torrent)
 	seed.Release()
-	require.NoError(t, unix.Mount("", disk, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	// The kernel refuses while a file is open for writing, as for a write that is still under way.
+	require.Eventually(t, func() bool { return unix.Mount("", disk, "", unix.MS_REMOUNT|unix.MS_RDONLY, "") == nil }, patience, time.Millisecond)
 	_, err := m.Fetch(t.Context(), m.Spec(torrent), nil)
 	require.ErrorIs(t, err, p2p.ErrDisk)
 	require.ErrorIs(t, err, syscall.EROFS)
