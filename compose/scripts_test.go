@@ -16,7 +16,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -36,7 +35,6 @@ import (
 func TestScripts(t *testing.T) {
 	e := composetest.Start(t, "")
 	image := e.Image("tool")
-	long := []string{"a stack of an earlier version", "services come and go", "a stopped stack in a subdirectory"}
 	for name, test := range map[string]func(*machine){
 		"the example keeps its data": exampleKeepsItsData, "a stack of an earlier version": stackOfAnEarlierVersion, "a stack of somebody else": stackOfSomebodyElse,
 		"services come and go": servicesComeAndGo, "earlier bundles": earlierBundles, "a stopped stack in a subdirectory": stoppedStackInASubdirectory,
@@ -44,9 +42,6 @@ func TestScripts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if slices.Contains(long, name) {
-				tier.Release(t, "starts containers for ten seconds or more")
-			}
 			test(&machine{T: t, Engine: e.For(t), dir: t.TempDir(), name: "shop", image: image, listen: free(t)})
 		})
 	}
@@ -201,9 +196,6 @@ func exampleKeepsItsData(m *machine) {
 	require.Equal(m, "site berlin-two\n"+data, orders(""))
 	m.rolledBack(m.install("3", m.example("migrate.sh", "set -e", "echo no such column; exit 3"), nil), "no such column")
 	require.Equal(m, "site berlin-two\n"+data, orders(""))
-	if tier.Size(true, true, false) {
-		return
-	}
 
 	m.Podman("rm", "--force", "--time", "0", "shop-orders-1")
 	require.NoError(m, m.install("2", second, nil))
