@@ -98,9 +98,10 @@ platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
 test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
 	@$(call RUN_TESTS,REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms,./e2e/platforms)
 
+# One package at a time, because the long forms also require rates.
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
-	$(MAKE) -j1 test-race test-full test-platforms test-manual soak ARGS='-timeout 45m'
+	$(MAKE) -j1 test-race test-full test-platforms test-manual soak ARGS='-p 1 -timeout 45m'
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint

@@ -86,8 +86,8 @@ var suites = []suite{
 	{
 		id: "caps", title: "Caps on the wire",
 		about: "Bytes at the interface, headers included, over any 5 s: the lowest and the highest result\n" +
-			"with caps of 1, 8 and 50 Mbit/s, for download and upload. A run below 93 % is repeated up to twice.",
-		command: `go test -count=1 -run '^TestCapsHoldOnTheWire$' ./ratelimit`,
+			"with caps of 1, 8 and 50 Mbit/s, for download and upload.",
+		command: `REDFLAG_TESTS=release go test -count=1 -run '^TestCapsHoldOnTheWire$' ./ratelimit`,
 		rows:    []string{"lowest share of the cap", "highest share of the cap"},
 	},
 	{
@@ -141,7 +141,7 @@ var suites = []suite{
 	{
 		id: "failover", title: "Failover",
 		about:   "The leader's process is killed under load, twenty times.",
-		command: `go test -count=1 -run '^TestFailover$' ./consensus`,
+		command: `REDFLAG_TESTS=release go test -count=1 -run '^TestFailover$' ./consensus`,
 		rows:    []string{"writes acknowledged meanwhile, each found again", "time to the next committed write, in election timeouts, median", "the same, at most"},
 	},
 	{

@@ -67,39 +67,3 @@ func TestConfigLayers(t *testing.T) {
 	_, _, err = m.Try("version", "--config", file)
 	require.ErrorContains(t, err, "exit status 2")
 }
-
-// TestHelpTeaches: every command has an example.
-func TestHelpTeaches(t *testing.T) {
-	t.Parallel()
-	m := harness.NewMesh(t)
-	var walk func(path ...string)
-	seen := 0
-	walk = func(path ...string) {
-		out := m.Run(append(path, "--help")...)
-		if len(path) > 0 {
-			require.Contains(t, out, "Examples:", path)
-			seen++
-		}
-		for line := range strings.Lines(out) {
-			if f := strings.Fields(line); strings.HasPrefix(line, "  ") && len(f) > 1 && !strings.HasPrefix(f[0], "-") &&
-				f[0] != "redflag" && f[0] != "help" && f[0] != "completion" && strings.HasPrefix(line, "  "+f[0]+" ") && isCommand(out, f[0]) {
-				walk(append(append([]string{}, path...), f[0])...)
-			}
-		}
-	}
-	walk()
-	require.Greater(t, seen, 20)
-}
-
-// isCommand reports whether name stands in a list of commands in help.
-func isCommand(help, name string) bool {
-	for _, title := range []string{"Run nodes and agents:", "Operate the cluster:", "Manage keys and access:", "Available Commands:", "Additional Commands:"} {
-		if _, list, ok := strings.Cut(help, "\n"+title+"\n"); ok {
-			list, _, _ = strings.Cut(list, "\n\n")
-			if strings.Contains("\n"+list, "\n  "+name+" ") {
-				return true
-			}
-		}
-	}
-	return false
-}

@@ -59,7 +59,7 @@ func refusedInARow(m *harness.Mesh, id string, skip int) (longest int) {
 // certificates of their own while a payload comes in over capped links. Every
 // command succeeds, and no agent misses two polls in a row.
 func TestCARollsOverUnderARollout(t *testing.T) {
-	tier.CI(t, "three nodes and six agents need half a minute")
+	tier.CI(t, "runs three nodes and six agents")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	procs := m.Cluster()

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // TestLeaderComesBackElsewhere: the leader is killed; the others elect another
@@ -47,6 +48,7 @@ func TestLeaderComesBackElsewhere(t *testing.T) {
 // --join names the new ones.
 func TestAllNodesMove(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "starts a cluster of three, twice")
 	m := harness.NewMesh(t)
 	procs := m.Cluster()
 	var join []string

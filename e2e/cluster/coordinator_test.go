@@ -25,7 +25,7 @@ type region struct {
 // TestCoordinators pins a region's coordinator while everything runs, kills the
 // one that has it, and at last the whole region.
 func TestCoordinators(t *testing.T) {
-	tier.CI(t, "runs four processes")
+	tier.CI(t, "waits for leases of coordinators")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	first := m.Found() // n1, in eu

@@ -183,7 +183,9 @@ Acquire::Languages "none";
 #clear APT::Update::Post-Invoke;
 `, "ROOT", a.Dir)
 	if method != "" {
-		write("method", "#!/bin/sh\nexec "+method+"\n")
+		// The transport asks apt-get for the sources, and passes no APT_CONFIG on.
+		write("bin/apt-get", "#!/bin/sh\nAPT_CONFIG="+a.Dir+"/apt.conf exec /usr/bin/apt-get \"$@\"\n")
+		write("method", "#!/bin/sh\nPATH="+a.Dir+"/bin:$PATH exec "+method+"\n")
 		conf += fmt.Sprintf("Dir::Bin::Methods::http %q;\n", filepath.Join(a.Dir, "method"))
 	}
 	write("apt.conf", conf)

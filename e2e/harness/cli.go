@@ -24,7 +24,8 @@ func (m *Mesh) Try(args ...string) (stdout, stderr string, err error) {
 	cmd := CommandOn(ctx, m.Operator, m.Bin, args...)
 	cmd.Env = append(os.Environ(),
 		"REDFLAG_CREDENTIAL="+m.Path("n1", "operator.json"), "REDFLAG_KEYS="+m.Path("keys"), "REDFLAG_PLAIN_KEYS=true",
-		"XDG_CACHE_HOME="+m.Path("cache"))
+		"XDG_CACHE_HOME="+m.Path("cache"),
+		"GOGC=400") // or a third of a short command's time is its first garbage collection
 	cmd.Env = append(cmd.Env, m.Env...)
 	var out, errOut bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errOut

@@ -22,8 +22,8 @@ import (
 )
 
 // PrivateRoot is a machine of its own for one test: an agent that runs as root
-// in an overlay copy of this machine, with an empty dpkg database. What an
-// install does there touches nothing else. All private roots share one node.
+// in an overlay copy of this machine, with an empty dpkg database and no package sources.
+// What an install does there touches nothing else. All private roots share one node.
 //
 // Mounts and processes live in namespaces that end with the test, also when the
 // test binary is killed: the first process of the root reads a pipe of ours.
@@ -53,7 +53,7 @@ mount --bind dpkg root/var/lib/dpkg
 : > root/usr/local/bin/redflag
 mount --bind "$2" root/usr/local/bin/redflag
 mount -t tmpfs -o mode=1777 none root/tmp
-rm -f root/var/cache/apt/archives/*.deb
+rm -rf root/var/cache/apt/archives/*.deb root/var/lib/apt/lists/* root/etc/apt/sources.list root/etc/apt/sources.list.d/*
 shift 2
 exec chroot root /bin/sh -c '
 cd /root

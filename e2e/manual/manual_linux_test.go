@@ -120,7 +120,7 @@ func (r *reader) bareMachine(name string, shared ...string) *machine {
 	m := &machine{reader: r, name: name, ip: host.IP, patience: patience}
 	m.Machine = systemdtest.Boot(r.t, systemdtest.Config{Name: name, Network: "/run/netns/" + host.NS, Shared: shared})
 	m.logIn()
-	m.run(`rm -rf /etc/apt/{sources.list,{sources.list,apt.conf}.d/*} /var/lib/apt/lists/* /etc/dpkg/dpkg.cfg.d/* /etc/{resolv.conf,environment}
+	m.run(`rm -rf /etc/apt/apt.conf.d/* /etc/dpkg/dpkg.cfg.d/* /etc/{resolv.conf,environment}
 echo 'hosts: files' >/etc/nsswitch.conf`)
 	r.machines = append(r.machines, m)
 	r.resolve(m, name+".example.org")

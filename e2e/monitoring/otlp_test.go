@@ -36,7 +36,7 @@ func (l *asleep) Accept() (net.Conn, error) {
 // and finds one rollout there by its correlation id: in the lines of the node
 // and of the agent, and as a trace.
 func TestExportToACollector(t *testing.T) {
-	tier.CI(t, "runs two processes")
+	tier.CI(t, "waits for the retries of the export")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	headers := m.Path("headers")

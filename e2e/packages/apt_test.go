@@ -34,7 +34,7 @@ func TestAptKeepsTheLimitInTotal(t *testing.T) {
 		r.Write(path, string(key), 0o644)
 		sources = append(sources, strings.Replace(s.Line(path), "127.0.0.1", host, 1))
 	}
-	r.Must("rm -rf /etc/apt/sources.list.d/*; printf '%s\\n' '" + strings.Join(sources, "' '") + "' > /etc/apt/sources.list")
+	r.Must("printf '%s\\n' '" + strings.Join(sources, "' '") + "' > /etc/apt/sources.list")
 	r.Run("settings", "set", "agent.download_limit=4mbit", "--agent", r.Agent)
 	r.Must("redflag agent packages enable && apt-get -q update")
 	r.Eventually("the agent has the limit", func() bool {
@@ -87,7 +87,7 @@ func TestAptFetchesByTheAgent(t *testing.T) {
 	key, err := os.ReadFile(s.Key)
 	require.NoError(t, err)
 	r.Write("/etc/apt/keyrings/test.gpg", string(key), 0o644)
-	r.Must("rm -rf /etc/apt/sources.list.d/*; echo '" + s.Line("/etc/apt/keyrings/test.gpg") + "' > /etc/apt/sources.list")
+	r.Must("echo '" + s.Line("/etc/apt/keyrings/test.gpg") + "' > /etc/apt/sources.list")
 	const config = "/etc/apt/apt.conf.d/95redflag"
 
 	r.Run("settings", "set", "agent.packages=on", "--agent", r.Agent)

@@ -15,7 +15,7 @@ import (
 // TestWrongMachinesRefuse: what the operator signed for other machines is
 // refused, whatever the rollout selects, and the refusal is in the audit log.
 func TestWrongMachinesRefuse(t *testing.T) {
-	tier.CI(t, "eight rollouts with real processes")
+	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()

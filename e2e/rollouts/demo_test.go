@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"encoding/json"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,7 +25,12 @@ func TestDemo(t *testing.T) {
 		AgentKilled                 bool               `json:"agent_killed"`
 		Failures                    []string
 	}
-	out, progress, err := m.Try("demo", "--once", "--json", "--chaos")
+	args := []string{"demo", "--once", "--json", "--chaos"}
+	if testing.Short() { // a small payload, under a cap that leaves time for the faults
+		require.NoError(t, os.WriteFile(m.Path("app.bin"), harness.Random(1, 4<<20), 0o600))
+		args = append(args, "--payload", m.Path("app.bin"), "--limit", "4mbit")
+	}
+	out, progress, err := m.Try(args...)
 	require.NoError(t, err, progress)
 	require.NoError(t, json.Unmarshal([]byte(out), &s), out)
 	require.Equal(t, []int{12, 12, 12}, []int{s.Agents, s.Installed, s.Verified}, "%v\n%s", s.Failures, progress)

@@ -16,7 +16,7 @@ import (
 // way to it, and are installed there under its own keys; a bundle that somebody
 // changed on the way is refused before anything is signed.
 func TestBundle(t *testing.T) {
-	tier.CI(t, "two clusters of real processes")
+	tier.CI(t, "starts two clusters")
 	t.Parallel()
 	here, there := harness.NewMesh(t), harness.NewMesh(t)
 	here.Found()

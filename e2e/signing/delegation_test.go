@@ -19,7 +19,7 @@ import (
 // it; outside its paths the node refuses it, and taken away it counts no more. That
 // an agent refuses the same from a node that lets it in is a row of trust/attack.
 func TestDelegation(t *testing.T) {
-	tier.CI(t, "several rollouts with real processes")
+	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()

@@ -24,7 +24,8 @@ else
   mount -t cgroup2 none sys/fs/cgroup
 fi
 
-rm -rf var/cache/apt/archives/*.deb etc/systemd/system/* usr/lib/systemd/system/*.wants \
+rm -rf var/cache/apt/archives/*.deb var/lib/apt/lists/* etc/apt/sources.list etc/apt/sources.list.d/* \
+  etc/systemd/system/* usr/lib/systemd/system/*.wants \
   usr/bin/redflag usr/local/bin/redflag etc/redflag var/lib/redflag-* var/lib/private/redflag-* etc/hostname
 tr -d - </proc/sys/kernel/random/uuid >etc/machine-id
 for target in sysinit basic test; do printf '[Unit]\n' >etc/systemd/system/$target.target; done

@@ -22,6 +22,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // firewall passes connections on to a node, but for those that speak the swarm's
@@ -124,6 +125,7 @@ func blocks(dir string) (n int64) {
 
 func TestFallbackBehindAFirewall(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "sends large payloads under a cap")
 	m := harness.NewMesh(t)
 	wall := newFirewall(t)
 	behind := harness.FreeAddr(t)

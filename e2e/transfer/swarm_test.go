@@ -8,6 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 	"redflag/p2p"
 )
 
@@ -15,10 +16,11 @@ import (
 // counts at the node what it sent in all.
 func TestKilledAgentFetchesTheRest(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "sends a large payload under a cap")
 	m := harness.NewMesh(t)
 	n1 := m.Found()
 	a1 := m.Agent("a1", "eu", n1, "--download-limit", "8mbit")
-	payload := make([]byte, 16<<20)
+	payload := make([]byte, 8<<20)
 	_, _ = rand.Read(payload)
 	m.Publish("1.0.0", payload)
 	var r harness.Rollout

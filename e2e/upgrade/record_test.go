@@ -27,7 +27,8 @@ func TestRecordRelease(t *testing.T) {
 		recordData(t, version)
 	}
 	r := unpackReleased(t, version)
-	r.open()
+	r.openNodes()
+	r.openAgents()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metrics.txt"), []byte(strings.Join(r.metrics(), "\n")+"\n"), 0o644))
 	r.recordRequests(dir)
 	r.recordExitCodes(dir)
@@ -85,9 +86,9 @@ func recordData(t *testing.T, version string) {
 // recordListings writes what the version before listed, as today's version lists it.
 func (r released) recordListings() {
 	require.NoError(r.T, os.MkdirAll(r.Path("dump"), 0o700))
-	for name := range strings.FieldsSeq(`agents agents-outdated nodes artifacts rollout-list commands settings settings-history
-		token-list operator-list audit regions metrics-updates keys-status ca-status pools health version desired events
-		artifact-app artifact-run agent-kiosk-1 agent-kiosk-2 explain-kiosk-1 explain-kiosk-2`) {
+	for _, name := range append(strings.Fields(`agents agents-outdated nodes artifacts rollout-list commands settings settings-history
+		token-list operator-list audit regions metrics-updates keys-status ca-status pools health version desired
+		artifact-app artifact-run agent-kiosk-1 agent-kiosk-2 explain-kiosk-1 explain-kiosk-2`), "events --state resolved") {
 		out, errOut, _ := r.Try(append(commandOf(name), "--json")...) // health has an exit code of its own
 		require.True(r.T, json.Valid([]byte(out)), "%s: %s%s", name, out, errOut)
 		require.NoError(r.T, os.WriteFile(r.Path("dump", name+".json"), []byte(out), 0o600))
@@ -101,6 +102,7 @@ func (r released) recordRequests(dir string) {
 	recorder := compat.NewRecorder(node)
 	proxy := httptest.NewServer(recorder)
 	defer proxy.Close()
+	defer func(direct []string) { r.Env = direct }(r.Env)
 	r.Env = append(r.Env, "REDFLAG_SERVER="+proxy.URL)
 	require.NoError(r.T, os.MkdirAll(r.Path("in"), 0o700))
 	require.NoError(r.T, os.WriteFile(r.Path("in", "app.bin"), []byte("a third version"), 0o600))

@@ -83,12 +83,21 @@ func (r released) startAgent(id string, extra ...string) *harness.Proc {
 	}, extra...)...)
 }
 
-// open starts the cluster, and waits until both agents have polled it.
-func (r released) open() {
+// openNodes starts the nodes, and waits until they have a leader.
+func (r released) openNodes() {
 	r.T.Helper()
 	for _, n := range r.nodes {
 		r.startNode(n)
 	}
+	r.Eventually("the nodes reach each other", func() bool {
+		out, _, _ := r.Try("health", "--json") // warnings cause an exit code
+		return strings.Count(out, `"serving": true`) == len(r.nodes) && !strings.Contains(out, `"alive": false`)
+	})
+}
+
+// openAgents starts both agents, and waits until they have polled.
+func (r released) openAgents() {
+	r.T.Helper()
 	r.startAgent("kiosk-1")
 	r.startAgent("kiosk-2")
 	r.Eventually("the agents of "+r.version+" poll", func() bool {
@@ -98,10 +107,6 @@ func (r released) open() {
 	r.Eventually("the leader chooses a coordinator for each region", func() bool {
 		out, _, err := r.Try("regions", "--json")
 		return err == nil && strings.Count(out, `"coordinator"`) == len(r.nodes)
-	})
-	r.Eventually("the nodes reach each other", func() bool {
-		out, _, _ := r.Try("health", "--json") // warnings cause an exit code
-		return strings.Count(out, `"serving": true`) == len(r.nodes) && !strings.Contains(out, `"alive": false`)
 	})
 }
 
@@ -113,8 +118,10 @@ func TestReleasedVersions(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			r := unpackReleased(t, version)
 			shift := r.returnToRecording()
-			r.open()
-			r.checkListings()
+			r.openNodes()
+			r.checkListings(true)
+			r.openAgents()
+			r.checkListings(false)
 			r.checkMetrics()
 			r.checkFiles()
 			r.replayRequests(shift)
@@ -128,28 +135,33 @@ func TestReleasedVersions(t *testing.T) {
 // commandOf returns the command whose JSON output a file of dump/ contains.
 func commandOf(file string) []string {
 	name := strings.TrimSuffix(file, ".json")
+	if strings.Contains(name, " ") {
+		return strings.Fields(name)
+	}
 	kind, id, _ := strings.Cut(name, "-")
 	switch kind {
 	case "artifact":
 		return []string{"artifacts", "show", id, "1.0.0"}
 	case "agent":
 		return []string{"agents", "show", id}
-	case "events":
-		return []string{"events", "--all"}
 	case "explain":
 		return []string{"settings", "explain", "--agent", id}
 	}
 	return strings.Split(name, "-")
 }
 
-// checkListings compares each value that the released version listed.
-func (r released) checkListings() {
+// checkListings compares each value that the released version listed. A file whose name is a whole
+// command has something that agents would report anew, so it is compared before they start.
+func (r released) checkListings(beforeAgents bool) {
 	files, err := filepath.Glob(r.Path("dump", "*.json"))
 	require.NoError(r.T, err)
 	require.Greater(r.T, len(files), 20)
 	var all sync.WaitGroup
 	two := make(chan struct{}, 2)
 	for _, file := range files {
+		if strings.Contains(filepath.Base(file), " ") != beforeAgents {
+			continue
+		}
 		recording, err := os.ReadFile(file)
 		require.NoError(r.T, err)
 		old, err := compat.Values(recording)
