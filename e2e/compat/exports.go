@@ -186,6 +186,9 @@ func renamer(today []string) func(string) string {
 		})
 	}
 	return func(line string) string {
+		if slices.Contains(today, line) { // such as the line of an alias itself
+			return line
+		}
 		for _, rule := range rules {
 			line = rule(line)
 		}

@@ -12,9 +12,9 @@ import (
 )
 
 // promised lists the folders whose Go packages other programs may import.
-var promised = []string{"api", "trust", "payload", "ratelimit"}
+var promised = []string{"api", "trust", "payload", "ratelimit", "publish"}
 
-// What Go programs use of api, trust, payload and ratelimit is still there.
+// What Go programs use of these packages is still there.
 func TestExportedIdentifiers(t *testing.T) {
 	const root = "../.."
 	var folders []string
@@ -54,6 +54,7 @@ func TestMissing(t *testing.T) {
 func TestAliasKeepsAName(t *testing.T) {
 	rename := renamer([]string{"api type Order = SignedCommand"})
 	for was, is := range map[string]string{
+		"api type Order = SignedCommand":                   "api type Order = SignedCommand",
 		"api field Order.ID string":                        "api field SignedCommand.ID string",
 		"api field Poll.Order []Order":                     "api field Poll.Order []SignedCommand",
 		"trust/pki func Verify(api.SignedCommand) (error)": "trust/pki func Verify(api.SignedCommand) (error)",

@@ -21,6 +21,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 	"redflag/trust"
 )
 
@@ -114,6 +115,7 @@ func (r released) openAgents() {
 // for them get their answers.
 func TestReleasedVersions(t *testing.T) {
 	t.Parallel()
+	tier.CI(t, "links a binary for each version")
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
 			r := unpackReleased(t, version)
