@@ -64,10 +64,11 @@ LONGEST    := ./e2e/network ./e2e/packages ./e2e/images ./e2e/upgrade ./e2e/clus
 in-order    = $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These folders of e2e have targets of their own.
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak
-# A package has concurrency if it starts a goroutine or takes a lock. The processes that e2e tests
-# are not built with the race detector.
+# A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
+# is not built with the race detector.
+STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
 CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
-  grep -lE --exclude='*_test.go' '^[[:space:]]+go [a-z]|"sync(/atomic)?"|/errgroup"' $(ALL_TESTED:%=%/*.go))))))
+  grep -lE $(STARTS_GO) $(ALL_TESTED:%=%/*.go))))))
 
 .PHONY: test test-race test-full test-dashboard test-manual test-platforms test-upgrade test-release platforms
 test: SUMMARY := --hide-summary=skipped

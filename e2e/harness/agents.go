@@ -1,13 +1,15 @@
 package harness
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 )
 
-// Agent starts an agent that enrols at a node. It does not wait for the enrolment.
+// Agent starts an agent that enrols at a node, and waits until it has started or ended.
 func (m *Mesh) Agent(id, region string, via *Proc, extra ...string) *Proc {
 	m.T.Helper()
 	create := []string{"token", "create"}
@@ -17,7 +19,25 @@ func (m *Mesh) Agent(id, region string, via *Proc, extra ...string) *Proc {
 			create = append(create, "--allow-label", key)
 		}
 	}
-	token := m.Run(create...)
+	starts := func() int {
+		log, _ := os.ReadFile(m.Path(id + ".log")) // there is none before the first start
+		return bytes.Count(log, []byte(`"agent started"`))
+	}
+	before := starts()
+	p := m.startAgent(id, region, via, m.Run(create...), extra)
+	m.Eventually(id+" starts", func() bool {
+		select {
+		case <-p.Done:
+			return true
+		default:
+			return starts() > before
+		}
+	})
+	return p
+}
+
+func (m *Mesh) startAgent(id, region string, via *Proc, token string, extra []string) *Proc {
+	m.T.Helper()
 	return m.Start(id, append([]string{
 		"agent", "--id", id, "--region", region, "--data-dir", m.Path(id),
 		"--node", via.Runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token,
@@ -28,12 +48,7 @@ func (m *Mesh) Agent(id, region string, via *Proc, extra ...string) *Proc {
 func (m *Mesh) Agents(via *Proc, n int, label string) (map[string]*Proc, func(id string, extra ...string) *Proc) {
 	m.T.Helper()
 	token := m.Run("token", "create", "--seats", "100", "--label", label)
-	start := func(id string, extra ...string) *Proc {
-		return m.Start(id, append([]string{
-			"agent", "--id", id, "--region", "eu", "--data-dir", m.Path(id),
-			"--node", via.Runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token,
-		}, extra...)...)
-	}
+	start := func(id string, extra ...string) *Proc { return m.startAgent(id, "eu", via, token, extra) }
 	all := map[string]*Proc{}
 	for i := range n {
 		id := fmt.Sprintf("a%d", i+1)

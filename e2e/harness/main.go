@@ -14,7 +14,7 @@ import (
 const Repository = "../.."
 
 // sideBySide is how many tests of a package run at the same time: they wait more than they work.
-const sideBySide = "6"
+const sideBySide = "4"
 
 // Main runs the tests of a package, and removes what they have shared. TestMain must call it.
 func Main(m *testing.M) {

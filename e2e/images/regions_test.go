@@ -22,7 +22,7 @@ import (
 // behind the regions' WAN cables; then another one while an agent is killed.
 func TestImagesByTheMesh(t *testing.T) {
 	t.Parallel()
-	const machines = 4
+	machines := tier.Size(0, 3, 4)
 	regions := []string{"eu", "us"}
 	m := harness.NewWideMeshOf(t, regions, machines, nil)
 	host, err := m.WAN.Host(netlab.Link{})

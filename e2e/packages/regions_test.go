@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -25,7 +26,7 @@ import (
 // serves wrong bytes and the indexes change.
 func TestUpgradeByTheMesh(t *testing.T) {
 	t.Parallel()
-	const machines = 4
+	machines := tier.Size(0, 3, 4)
 	regions := []string{"eu", "us"}
 	m := harness.NewWideMeshOf(t, regions, machines, nil)
 	origin, err := m.WAN.Host(netlab.Link{})

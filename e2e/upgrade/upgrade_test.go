@@ -22,7 +22,8 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			old := harness.ReleasedBinary(t, version)
-			r := newReleased(t, version) // old binaries open recorded data only on its machine, until it expires
+			r := newReleased(t, version)                                            // old binaries open recorded data only on its machine, until it expires
+			r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
 			for i := range r.nodes {
 				r.nodes[i].mesh, r.nodes[i].api = harness.FreeAddr(t), harness.FreeAddr(t)
 			}

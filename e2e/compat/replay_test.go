@@ -1,4 +1,4 @@
-package consensus_test
+package compat_test
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ func TestReleasedLogs(t *testing.T) {
 	t.Parallel()
 	for _, version := range compat.Versions() {
 		dir := t.TempDir()
-		require.NoError(t, compat.Unpack(filepath.Join("..", "e2e", "compat", "versions", version, "data.tar.xz"), dir))
+		require.NoError(t, compat.Unpack(filepath.Join("versions", version, "data.tar.xz"), dir))
 		recorded, err := os.ReadFile(filepath.Join(dir, "old.snapshot"))
 		require.NoError(t, err)
 		last, old, err := compat.Rows(recorded)
