@@ -59,16 +59,19 @@ TESTERS  := build $(GOBIN)/gotestsum
 
 # Most tests wait more than they work, so more packages run at a time than there are cores. go test
 # starts them in the order of its arguments: those that wait longest are first.
-ALL_TESTED = $(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed 's|^$(realpath .)|.|')
-LONGEST    := ./e2e/network ./e2e/packages ./e2e/images ./e2e/upgrade ./e2e/cluster ./e2e/rollouts ./node ./consensus ./trust/attack
-in-order    = $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
+RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
+ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
+LONGEST    := ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./compose ./node ./consensus ./trust/attack
+in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These folders of e2e have targets of their own.
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
 STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
 CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
-  grep -lE $(STARTS_GO) $(ALL_TESTED:%=%/*.go))))))
+  grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))
+# make test runs all tests of the packages that are not among these.
+TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
 
 .PHONY: test test-race test-full test-dashboard test-manual test-platforms test-upgrade test-release platforms
 test: SUMMARY := --hide-summary=skipped
@@ -82,8 +85,8 @@ test: $(TESTERS) ## Test all packages, and the main job with real processes; nee
 test-race: $(TESTERS) ## Run all tests of the packages with concurrency, with the race detector
 	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd -p 4 $(call in-order,$(CONCURRENT)))
 
-test-full: $(TESTERS) ## Run all tests of the other packages and of e2e (root, and the programs that .ci/run installs)
-	@$(call RUN_TESTS,,-p 3 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(ALL_TESTED))))
+test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)
+	@$(call RUN_TESTS,,-p 4 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(filter $(TIERED),$(ALL_TESTED)))))
 
 test-dashboard: dashboard $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
 	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),$(if $(PICTURES),-timeout 25m) ./e2e/dashboard)
@@ -102,7 +105,7 @@ test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and
 # One package at a time, because the long forms also require rates.
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
-	$(MAKE) -j1 test-race test-full test-platforms test-manual soak ARGS='-p 1 -timeout 45m'
+	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak ARGS='-p 1 -timeout 45m'
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint

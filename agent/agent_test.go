@@ -114,7 +114,7 @@ func TestInstallRefusals(t *testing.T) {
 	c.repo.Publish("app", "5.0", "app.bin", good, torrent.InfoHash, torrent.PieceLength)
 	c.repo.Tamper("timestamp.json")
 	refused("5.0", api.ErrorVerify, "not signed by the trusted keys")
-	if tier.Size(true, false, false) {
+	if tier.Short() {
 		return // the agent gives a node with old metadata five seconds to catch up
 	}
 	c.repo.RollBackTo(3) // when 2.0 was the newest version

@@ -59,7 +59,7 @@ func TestRehearsalOfAFleet(t *testing.T) {
 	r, err := a.Rehearse(t.Context(), d)
 	require.NoError(t, err)
 	t.Logf("%d machines of %d combinations have answered after %s", agents, combinations, time.Since(began).Round(time.Second))
-	if tier.Size(false, false, true) { // the limit is about a large fleet
+	if tier.Long() { // the limit is about a large fleet
 		require.Less(t, time.Since(began), time.Minute)
 	}
 	require.ElementsMatch(t, []string{"libssl3", "openssl", "libnew", "binding"}, namesIn(d))

@@ -169,8 +169,8 @@ func (m *machine) running(project string) string {
 	return strings.ReplaceAll(m.Podman("ps", "--format", "{{.Names}}", "--sort", "names", "--filter", "label=com.docker.compose.project="+project), "\n", " ")
 }
 
-// exampleKeepsItsData takes the example of the manual through an install, an update and a failed update.
-// The long form goes on with a repair, a removal and another install.
+// exampleKeepsItsData takes the example of the manual through an install, an update, a failed update, a
+// repair, a removal and another install.
 func exampleKeepsItsData(m *machine) {
 	orders := func(more string) string {
 		method := http.MethodGet

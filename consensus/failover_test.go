@@ -102,7 +102,7 @@ func (w *writers) after(t *testing.T, do func()) time.Duration {
 // machine, so only make bench and the release tier have a limit for it.
 func TestFailover(t *testing.T) {
 	tier.CI(t, "kills processes under load")
-	measuring := tier.Size(false, false, true) || os.Getenv(row.Env) != ""
+	measuring := tier.Long() || os.Getenv(row.Env) != ""
 	if !measuring {
 		failOver(t, 3, false)
 		return

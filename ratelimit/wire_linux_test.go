@@ -38,7 +38,7 @@ func newWire(t *testing.T) *wire {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
-	if measures() {
+	if tier.Long() {
 		raisePriority(t)
 	}
 	hub, err := lab.Switch(nil, netlab.Link{})
@@ -70,11 +70,6 @@ func newWire(t *testing.T) *wire {
 	})
 	return w
 }
-
-// measures reports whether the tests also require that a connection reaches its cap. That says more
-// about the machine than about the bucket unless the machine is idle. TestCapHolds shows it with a
-// clock that no load disturbs.
-func measures() bool { return tier.Size(false, false, true) }
 
 // raisePriority lets this process run before the tests of other packages. A sender that waits for
 // the processor stays below its cap, which says nothing about the bucket.
@@ -157,7 +152,7 @@ func (w *wire) requireCap(t *testing.T, up bool, d time.Duration, limit api.Rate
 	t.Logf("%s: %.1f to %.1f %% of the cap over any %s", limit, low*100, high*100, span)
 	require.Positive(t, high)
 	require.LessOrEqual(t, high, 1.01, "%+v", seen)
-	if measures() {
+	if tier.Long() {
 		require.GreaterOrEqual(t, low, 0.93)
 	}
 	return low, high

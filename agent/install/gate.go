@@ -33,11 +33,15 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 	}
 	gate, stop := context.WithTimeout(ctx, within)
 	defer stop()
+	pause := min(gateEvery, within/4)
 	var err error
 	for {
-		out := process.Tail{Keep: job.out.Keep}
-		// A round that the end of the gate cuts short says less than the one before it.
-		if round := checks.Run(gate, wanted, &out); round == nil || err == nil || gate.Err() == nil {
+		began, out := time.Now(), process.Tail{Keep: job.out.Keep}
+		round := checks.Run(gate, wanted, &out)
+		// A round that had hardly begun when the gate ended says less than the one before it.
+		// One that ran for longer names the check that hangs.
+		cutShort := round != nil && gate.Err() != nil && time.Since(began) < pause
+		if err == nil || !cutShort {
 			err = round
 			job.out.Reset()
 			_, _ = io.WriteString(&job.out.Tail, out.String()) // not into the report of a successful install
@@ -48,7 +52,7 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 		select {
 		case <-gate.Done():
 			return api.Failf(api.ErrorHealth, "the health checks did not pass within %s: %w", within, err)
-		case <-time.After(min(gateEvery, within/4)):
+		case <-time.After(pause):
 		}
 	}
 }

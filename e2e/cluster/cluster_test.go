@@ -31,7 +31,8 @@ func TestLeaderComesBackElsewhere(t *testing.T) {
 	leader.Kill()
 	m.Retry("the others take a write", "settings", "set", "poll.idle=7s", "--server", other.Runtime.API)
 
-	leader.Start() // on any free port
+	leader.Args = append(leader.Args, "--mesh-listen", "127.0.0.1:0", "--api-listen", "127.0.0.1:0")
+	leader.Start()
 	m.Eventually("it is back under its new address", func() bool {
 		return harness.ReadJSON(m.Path(leader.ID, "runtime.json"), &leader.Runtime) == nil && leader.Runtime.Mesh != old
 	})

@@ -45,6 +45,5 @@ func TestRootRestoresForTheService(t *testing.T) {
 		require.DirExists(t, filepath.Join(kept[0], "state"))
 		require.NoError(t, os.RemoveAll(kept[0]))
 	}
-	n1.ListenAgain()
 	n1.Start()
 }

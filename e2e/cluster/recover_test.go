@@ -38,7 +38,6 @@ func TestRecoveredNodeServes(t *testing.T) {
 	require.Error(t, err, "it asks first")
 	require.Contains(t, errOut, "pass --yes")
 	require.Contains(t, m.Run("node", "recover", "--data-dir", m.Path("n1"), "--yes"), "only voter")
-	procs["n1"].ListenAgain()
 	procs["n1"].Start()
 	m.Eventually("n1 leads alone", func() bool {
 		out, _, err := m.Try("nodes", "--json")

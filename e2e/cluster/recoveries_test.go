@@ -151,7 +151,6 @@ func lostNodes(t *testing.T, m *harness.Mesh) {
 	command := advice(m, "raft")
 	m.First.Stop()
 	m.Run(append(command, "--yes")...)
-	m.First.ListenAgain()
 	m.First.Start()
 	m.Retry("the cluster accepts changes", "settings", "set", "poll.idle=2s")
 }

@@ -79,7 +79,6 @@ func TestSnapshotBringsAClusterBack(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, kept, 1, "what was there is moved aside")
 
-	procs["n1"].ListenAgain()
 	procs["n1"].Start()
 	m.Eventually("n1 leads alone", func() bool {
 		out, _, err := m.Try("nodes", "--json")

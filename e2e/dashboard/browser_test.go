@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,6 +26,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // dashboardDir is where the pages' source, their build and the screenshots are.
@@ -333,25 +335,35 @@ func (b *browser) accessible(name, options string) {
 	}
 }
 
-// shoot checks a settled page: it fits a phone, and axe accepts it in both schemes.
-// It takes pictures if the environment says so.
+// shoot checks a settled page: it fits a phone, and axe accepts it. The long form also checks the
+// dark scheme, as does every run that takes pictures.
 func (b *browser) shoot(name string) {
 	b.t.Helper()
 	b.settled()
 	b.offers()
+	b.scheme("light")
 	b.resize(phone)
 	b.eval(`[...document.querySelectorAll("details.rf-card")].slice(0, 5).forEach(d => d.open = true)`)
 	b.fits(name)
 	b.picture(name, "light", phone)
-	b.scheme("dark")
-	b.picture(name, "dark", phone)
+	if tier.Long() || takesPictures() || slices.Contains(alwaysDark, name) {
+		b.scheme("dark")
+		b.picture(name, "dark", phone)
+		b.resize(desktop)
+		b.picture(name, "dark", desktop)
+		b.accessible(name+" dark", `runOnly: ["color-contrast", "link-in-text-block"]`) // only colours differ
+		b.scheme("light")
+	}
 	b.resize(desktop)
-	b.picture(name, "dark", desktop)
-	b.accessible(name+" dark", `runOnly: ["color-contrast", "link-in-text-block"]`) // only colours differ
-	b.scheme("light")
 	b.picture(name, "light", desktop)
 	b.accessible(name+" light", "")
 }
+
+// alwaysDark lists the views that the short form checks in the dark scheme too. Together they have
+// tables, forms, charts, a dialog, and the colours of each state.
+var alwaysDark = []string{"overview", "new-rollout", "confirm", "rollout-failed", "metrics", "fleet-agents"}
+
+func takesPictures() bool { return os.Getenv(dashboardTest) == "pictures" }
 
 // The widths of the screens, in pixels.
 const phone, desktop = 390, 1440
@@ -383,7 +395,7 @@ func (b *browser) fits(name string) {
 }
 
 func (b *browser) picture(name, scheme string, width int) {
-	if os.Getenv(dashboardTest) == "pictures" {
+	if takesPictures() {
 		b.eval("scrollTo(0, 0)")
 		b.shot(fmt.Sprintf("%s-%s-%d", name, scheme, width))
 	}

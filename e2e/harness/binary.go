@@ -31,7 +31,7 @@ func ReleasedBinary(t *testing.T, version string) string {
 	path, err := filepath.Abs(filepath.Join(Repository, "bin", "releases", "redflag-"+version))
 	require.NoError(t, err)
 	if _, err := os.Stat(path); err != nil {
-		t.Skip("needs the binary of " + version + ": make old-binaries")
+		tier.Missing(t, "needs the binary of "+version+": make old-binaries")
 	}
 	return path
 }

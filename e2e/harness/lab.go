@@ -18,7 +18,7 @@ func NewLab(t *testing.T) *netlab.Lab {
 	tier.Root(t)
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	return lab

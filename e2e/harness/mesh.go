@@ -45,12 +45,12 @@ func (m *Mesh) FoundBy(first *Proc) *Proc {
 	return m.First
 }
 
-// Node starts a node, and waits until it listens.
+// Node starts a node, and waits until it listens. After a restart it has the same addresses.
 func (m *Mesh) Node(id, region string, extra ...string) *Proc {
 	m.T.Helper()
 	args := append([]string{
 		"node", "--id", id, "--region", region, "--data-dir", m.Path(id),
-		"--mesh-listen", "127.0.0.1:0", "--api-listen", "127.0.0.1:0",
+		"--mesh-listen", FreeAddr(m.T), "--api-listen", FreeAddr(m.T),
 	}, extra...)
 	p := m.Start(id, args...)
 	m.Eventually("node "+id+" starts", func() bool { return ReadJSON(m.Path(id, "runtime.json"), &p.Runtime) == nil })

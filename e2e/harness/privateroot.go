@@ -86,7 +86,7 @@ func NeedPrivateRoots(t *testing.T) {
 	tier.Root(t)
 	tier.Programs(t, "unshare", "nsenter", "chroot", "mount")
 	if why := noPrivateRoots(); why != "" {
-		t.Skip("private roots need overlayfs: " + why)
+		tier.Missing(t, "private roots need overlayfs: "+why)
 	}
 }
 

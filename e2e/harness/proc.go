@@ -4,8 +4,6 @@ import (
 	"context"
 	"os"
 	"os/exec"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -106,10 +104,4 @@ func Tail(path string) string {
 		b = b[len(b)-6000:]
 	}
 	return string(b)
-}
-
-// ListenAgain has the next start use the ports of this one.
-func (p *Proc) ListenAgain() {
-	p.Args[slices.Index(p.Args, "--mesh-listen")+1] = p.Runtime.Mesh
-	p.Args[slices.Index(p.Args, "--api-listen")+1] = strings.TrimPrefix(p.Runtime.API, "http://")
 }

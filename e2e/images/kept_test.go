@@ -83,7 +83,6 @@ func TestPublishedImagesOutliveTheirRegistry(t *testing.T) {
 	deleteFrom(r, "app", "manifests", harness.Must(app.Digest()).String())
 	deleteFrom(r, "app", "blobs", appLayers...)
 	m.First.Kill() // it forgets what the registry has granted
-	m.First.ListenAgain()
 	m.First.Start()
 	m.Retry("the node answers", "nodes")
 	m.Agent("a2", "eu", m.First)

@@ -23,7 +23,7 @@ func (r *reader) checkout() *machine {
 	r.t.Helper()
 	r.needs("git", "make")
 	if _, err := os.Stat(repository + "/.git"); err != nil {
-		r.t.Skip("this is no checkout of git")
+		tier.Missing(r.t, "this is no checkout of git")
 	}
 	out, err := exec.CommandContext(r.t.Context(), "go", "env", "GOROOT", "GOCACHE", "GOMODCACHE", "GOFLAGS").Output()
 	require.NoError(r.t, err)

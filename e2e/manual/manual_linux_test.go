@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/systemdtest"
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -94,7 +95,7 @@ func newReader(t *testing.T, m *manual) *reader {
 	r.needs("apt", "sudo", "curl")
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	r.network, err = lab.Switch(nil, netlab.Link{})
@@ -107,7 +108,7 @@ func (r *reader) needs(programs ...string) {
 	r.t.Helper()
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
-			r.t.Skip(name + " is not on this machine")
+			tier.Missing(r.t, name+" is not on this machine")
 		}
 	}
 }

@@ -24,6 +24,7 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -37,7 +38,7 @@ func newOffice(t *testing.T) (m *harness.Mesh, internet, site *netlab.Switch) {
 	require.NoError(t, err)
 	site, err = internet.Router(netlab.Link{})
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	m = harness.NewMesh(t)
 	m.Host, m.Operator = server, server

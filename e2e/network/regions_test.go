@@ -25,7 +25,7 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 	// The nodes' own talk is counted too: it must not be that of a busy second.
 	m.Run("settings", "set", "poll.idle=2s", "poll.pending=2s", "poll.downloading=2s", "poll.installing=2s",
 		"publish.deltas=0", "publish.zstd_level=0") // random bytes do not shrink
-	size := tier.Size[int64](0, 10<<20, 20<<20)
+	const size = 20 << 20
 	bring := func(version string, meanwhile func(before harness.Traffic, published <-chan struct{}), steered func()) map[string]float64 {
 		payload := make([]byte, size)
 		_, _ = rand.Read(payload)
@@ -46,8 +46,8 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 		m.RequireInstalled(payload)
 		after, copies := m.Traffic(), map[string]float64{}
 		for region := range m.Nodes {
-			wire := float64(after.In[region]-before.In[region]) / float64(size)
-			given := float64(after.Out[region]-before.Out[region]) / float64(size)
+			wire := float64(after.In[region]-before.In[region]) / size
+			given := float64(after.Out[region]-before.Out[region]) / size
 			copies[region] = (wire - harness.Acked*given) / harness.Framing
 			t.Logf("version %s: region %s took %.3f payloads over its WAN, %.3f with frames, in %.1f s",
 				version, region, copies[region], wire, time.Since(began).Seconds())
@@ -67,7 +67,7 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 			return m.Traffic().In["us"]-before.In["us"] > size/4
 		})
 		m.Nodes["us"].Kill()
-		require.Less(t, m.Traffic().In["us"]-before.In["us"], size, "it is killed before it has the whole")
+		require.Less(t, m.Traffic().In["us"]-before.In["us"], int64(size), "it is killed before it has the whole")
 		time.Sleep(2 * time.Second) // how long a machine takes to start
 		m.Nodes["us"].Start()
 	}, nothing)

@@ -18,6 +18,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 	"redflag/netlab"
 )
 
@@ -56,7 +57,7 @@ func (m *siteMesh) site(name string, link netlab.Link, machines int) {
 	m.T.Helper()
 	router, err := m.internet.Router(link)
 	if errors.Is(err, netlab.ErrUnavailable) {
-		m.T.Skip(err)
+		tier.Missing(m.T, err)
 	}
 	require.NoError(m.T, err)
 	m.sites[name] = router

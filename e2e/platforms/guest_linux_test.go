@@ -46,7 +46,7 @@ func newGuest(t *testing.T) *guest {
 	t.Helper()
 	root := cmp.Or(os.Getenv("REDFLAG_DEBIAN13"), "/var/cache/redflag-tests/debian13")
 	if _, err := os.Stat(filepath.Join(root, ".packages")); err != nil || os.Getuid() != 0 {
-		t.Skip("this test needs root, and the root file system that .ci/debian13 makes")
+		tier.Missing(t, "this test needs root, and the root file system that .ci/debian13 makes")
 	}
 	g := &guest{Mesh: harness.NewMesh(t), root: root}
 	g.powerOn()

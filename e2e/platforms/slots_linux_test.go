@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // slotDevice is a guest with two slots. RAUC, SWUpdate and U-Boot's tools are real, and a script
@@ -98,7 +99,7 @@ func (d *slotDevice) updatesAndFallsBack() {
 
 func TestPlatformRAUC(t *testing.T) {
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
-		t.Skip("RAUC needs loop devices")
+		tier.Missing(t, "RAUC needs loop devices")
 	}
 	newSlotDevice(t, "rauc", ".raucb").updatesAndFallsBack()
 }

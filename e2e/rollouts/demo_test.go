@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // TestDemo is the main job end to end, with the leader and an agent killed on
@@ -26,7 +27,7 @@ func TestDemo(t *testing.T) {
 		Failures                    []string
 	}
 	args := []string{"demo", "--once", "--json", "--chaos"}
-	if testing.Short() { // a small payload, under a cap that leaves time for the faults
+	if tier.Short() { // a small payload, under a cap that leaves time for the faults
 		require.NoError(t, os.WriteFile(m.Path("app.bin"), harness.Random(1, 4<<20), 0o600))
 		args = append(args, "--payload", m.Path("app.bin"), "--limit", "4mbit")
 	}

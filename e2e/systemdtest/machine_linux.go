@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	_ "embed" // for boot.sh
+	_ "embed"
 	"errors"
 	"os"
 	"os/exec"
@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 //go:embed boot.sh
@@ -46,7 +48,7 @@ type Machine struct {
 func Boot(t *testing.T, c Config) *Machine {
 	t.Helper()
 	if _, err := os.Stat("/usr/lib/systemd/systemd"); err != nil || os.Geteuid() != 0 {
-		t.Skip("this test needs root and systemd")
+		tier.Missing(t, "this test needs root and systemd")
 	}
 	dir := t.TempDir()
 	m := &Machine{Root: filepath.Join(dir, "root")}
@@ -70,11 +72,11 @@ func Boot(t *testing.T, c Config) *Machine {
 		_ = m.Holder.Wait()
 	})
 	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Skip("this test needs namespaces, and overlayfs above the root file system")
+		tier.Missing(t, "this test needs namespaces, and overlayfs above the root file system")
 	}
 	for start := time.Now(); m.Command(t.Context(), "systemctl", "is-active", "test.target").Run() != nil; time.Sleep(50 * time.Millisecond) {
 		if time.Since(start) > patience {
-			t.Skip("systemd does not boot in a namespace of this machine")
+			tier.Missing(t, "systemd does not boot in a namespace of this machine")
 		}
 	}
 	return m
@@ -106,7 +108,7 @@ func controlGroup(t *testing.T) string {
 	}
 	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is no folder for files
 	if err != nil {
-		t.Skip("no control group can be made: ", err)
+		tier.Missing(t, "no control group can be made: "+err.Error())
 	}
 	t.Cleanup(func() {
 		// The processes of the namespace end a little after its first one.

@@ -15,13 +15,16 @@ import (
 	"testing"
 )
 
+// Short reports whether make test runs.
+func Short() bool { return testing.Short() }
+
 // Long reports whether make test-release runs.
 func Long() bool { return os.Getenv("REDFLAG_TESTS") == "release" }
 
 // CI keeps a test out of make test. why completes the sentence "The test …".
 func CI(tb testing.TB, why string) {
 	tb.Helper()
-	if testing.Short() {
+	if Short() {
 		tb.Skip("left to .ci/run: " + why)
 	}
 }
@@ -39,7 +42,7 @@ func Root(tb testing.TB) {
 	tb.Helper()
 	CI(tb, "needs root")
 	if os.Geteuid() != 0 {
-		tb.Skip("needs root")
+		Missing(tb, "needs root")
 	}
 }
 
@@ -50,15 +53,25 @@ func Programs(tb testing.TB, names ...string) {
 	for _, name := range names {
 		CI(tb, "needs "+name)
 		if _, err := exec.LookPath(name); err != nil {
-			tb.Skip(name + " is not installed")
+			Missing(tb, name+" is not installed")
 		}
 	}
+}
+
+// Missing skips a test because this machine lacks something. A release must pass every test, so
+// there it fails instead.
+func Missing(tb testing.TB, why any) {
+	tb.Helper()
+	if Long() {
+		tb.Fatal(why)
+	}
+	tb.Skip(why)
 }
 
 // Size returns the value for the tier that runs, such as a number of rounds.
 func Size[T any](quick, ci, long T) T {
 	switch {
-	case testing.Short():
+	case Short():
 		return quick
 	case Long():
 		return long

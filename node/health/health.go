@@ -113,8 +113,9 @@ type Monitor struct {
 
 	mu     sync.Mutex
 	checks []api.Check
-	ran    time.Time // when the last round began
-	probes map[string]probe
+	// began and ran are the start and the end of the round that checks is from.
+	began, ran time.Time
+	probes     map[string]probe
 	// unreached counts the rounds in which other nodes did not answer, by node ID.
 	unreached map[string]int
 	fsyncs    writeTimes
@@ -212,7 +213,7 @@ func (mon *Monitor) runChecks() []api.Check {
 	}
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	if began.Before(mon.ran) { // a round that began later has finished first, and knows better
+	if began.Before(mon.began) { // a round that began later has finished first, and knows better
 		return slices.Clone(mon.checks)
 	}
 	for i := range checks {
@@ -226,7 +227,7 @@ func (mon *Monitor) runChecks() []api.Check {
 			mon.log.Info("health changed", "check", c.Name, "status", string(c.Status), "detail", c.Detail)
 		}
 	}
-	mon.checks, mon.ran = checks, began
+	mon.checks, mon.began, mon.ran = checks, began, time.Now()
 	return slices.Clone(checks)
 }
 
