@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // Paths in a guest that runs Wine.
@@ -138,6 +139,7 @@ func (w *windowsPC) runsBundles() {
 // TestPlatformWindowsInstallers installs the service without the MSI, and then packages that wixl
 // has built and setup programs of NSIS.
 func TestPlatformWindowsInstallers(t *testing.T) {
+	tier.Release(t, "builds and runs many installers under Wine")
 	w := newWindowsPC(t)
 	exe := w.binary("1.0.0")
 	w.wine(exe, "agent", "install-service", "--node", w.First.Runtime.Mesh, "--region", "eu", "--id", "a1", "--token", w.Run("token", "create"))
