@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -25,6 +26,10 @@ func TestVerifyCommand(t *testing.T) {
 	require.ErrorIs(t, err, ErrSignedCommand)
 	_, _, err = agent.VerifyCommand(order, now.Add(-clockSkew-time.Second))
 	require.ErrorIs(t, err, ErrSignedCommand)
+	changed := *order
+	changed.Payload = bytes.Replace(order.Payload, []byte(cmd.ID), []byte("r2:agent1"), 1)
+	_, _, err = agent.VerifyCommand(&changed, now)
+	require.ErrorContains(t, err, "its signature is wrong")
 	stranger := enrol(t, newAuthorityFor(t, "c1"), RoleNode)
 	forged, err := stranger.SignCommand(cmd, now)
 	require.NoError(t, err)
