@@ -1,10 +1,14 @@
 package execute
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
 )
@@ -31,4 +35,29 @@ func TestScansDoNotPileUpWithoutALink(t *testing.T) {
 	last, err := m.journal.LastScan()
 	require.NoError(t, err)
 	require.True(t, last.Equal(reports[0].At))
+}
+
+func TestIdleAgentScansOncePerInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		m.system = fakeSystem(t)
+		m.settings = func() api.Settings { return api.Settings{} } // a scan each day
+		var scans atomic.Int32
+		m.onScan = func(context.Context, *api.Inventory) { scans.Add(1) }
+		ctx, stop := context.WithCancel(t.Context())
+		var running errgroup.Group
+		running.Go(func() error { return m.Run(ctx) })
+		after := func(d time.Duration) int {
+			time.Sleep(d)
+			synctest.Wait()
+			return int(scans.Load())
+		}
+		require.Equal(t, 0, after(scanDelay-time.Second), "the machines of a site start together")
+		require.Equal(t, 1, after(scanDelay+time.Second))
+		require.Equal(t, 1, after(23*time.Hour))
+		require.Equal(t, 2, after(time.Hour))
+		stop()
+		require.NoError(t, running.Wait())
+		require.Equal(t, "bash", outbox(t, m.journal)[0].Inventory.Updates[0].Name)
+	})
 }
