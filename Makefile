@@ -61,7 +61,7 @@ TESTERS  := build $(GOBIN)/gotestsum
 # starts them in the order of its arguments: those that wait longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./compose ./node ./consensus ./trust/attack
+LONGEST    := ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These folders of e2e have targets of their own.
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak
@@ -137,17 +137,17 @@ bench-go: ## Run the benchmarks of the Go packages; compare ratios within one ru
 	go test -run '^$$' -bench . -benchmem ./...
 
 bench-swarm: ## Compare the swarm with the physical limit (root; ARGS="-sites 3x4" or ARGS="-agents 16,32 -links mixed -copies 0")
-	@go build -o bin/swarmbench ./p2p/swarmbench && bin/swarmbench $(ARGS)
+	@go build -o bin/swarmbench ./bench/swarmbench && bin/swarmbench $(ARGS)
 
 sim: ## Simulate a swarm that is too large for one machine (ARGS="-agents 10000,100000 -links wide -churn 0.1")
-	@go build -o bin/swarmsim ./p2p/swarmsim && bin/swarmsim $(ARGS)
+	@go build -o bin/swarmsim ./bench/swarmsim && bin/swarmsim $(ARGS)
 
 sim-check: ## Compare the simulation with real swarms of 16 and 32 agents (root)
-	@rows=$$(mktemp) && trap 'rm -f "$$rows"' EXIT && go build -o bin/swarmsim ./p2p/swarmsim && \
+	@rows=$$(mktemp) && trap 'rm -f "$$rows"' EXIT && go build -o bin/swarmsim ./bench/swarmsim && \
 	REDFLAG_BENCH_ROWS=$$rows $(MAKE) -s bench-swarm ARGS="-agents 16,32 -mib 64 -links even,mixed -rate 8mbit -runs 1 -http=false" && bin/swarmsim -rate 8mbit -against "$$rows"
 
 bench-delta: ## Compare deltas between two Go toolchains with zstd and xdelta3 (ARGS="-old A -new B")
-	@go build -o bin/deltabench ./payload/deltabench && bin/deltabench $(ARGS)
+	@go build -o bin/deltabench ./bench/deltabench && bin/deltabench $(ARGS)
 
 bench-memory: build ## Measure the peak memory of an agent and a node with a payload of 1 GiB
 	@REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_TESTS=release go test -count=1 ./e2e/scale -run TestPayloadMemory -v | grep -E '^(payload|---|FAIL|ok)'
@@ -174,11 +174,11 @@ fuzz: ## Run each fuzz target for FUZZTIME (default 10s)
 # nodes to agents. Each runs a number of inputs, which takes seconds. With a time limit
 # instead, slow machines fail with "context deadline exceeded" (golang/go#75804, until
 # Go 1.27).
-FUZZ_CI := repomd:FuzzParseIndex:100000 repomd:FuzzPackages:20000 sources:FuzzRelease:100000 sources:FuzzPackages:50000 api:FuzzPatchSet:100000 api:FuzzStrangersBody:100000 api:FuzzContent:100000 api:FuzzImageObject:100000 api:FuzzCorrelation:100000 \
-  api:FuzzSignatureOf:100000 registry:FuzzManifest:20000 api:FuzzOperatorKey:100000 api:FuzzValues:20000 \
-  api:FuzzPackageReport:20000 repomd:FuzzAdvisories:20000 sources/changelog:FuzzDeb:10000 sources/changelog:FuzzRPM:20000 \
+FUZZ_CI := internal/sources/repomd:FuzzParseIndex:100000 internal/sources/repomd:FuzzPackages:20000 internal/sources:FuzzRelease:100000 internal/sources:FuzzPackages:50000 api:FuzzPatchSet:100000 api:FuzzStrangersBody:100000 api:FuzzContent:100000 api:FuzzImageObject:100000 api:FuzzCorrelation:100000 \
+  api:FuzzSignatureOf:100000 internal/registry:FuzzManifest:20000 api:FuzzOperatorKey:100000 api:FuzzValues:20000 \
+  api:FuzzPackageReport:20000 internal/sources/repomd:FuzzAdvisories:20000 internal/sources/changelog:FuzzDeb:10000 internal/sources/changelog:FuzzRPM:20000 \
   trust/pki:FuzzParseRegistrationToken:100000 trust/pki:FuzzSign:100000 \
-  trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 notify:FuzzMail:5000 \
+  trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 internal/notify:FuzzMail:5000 \
   agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
   agent/install/slots:FuzzOutput:20000 \
   publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
@@ -226,7 +226,7 @@ module-path: ## Give the Go module the path under which it is published (MODULE=
 	@packaging/module-path.sh '$(MODULE)'
 
 cross: ## Check that the binary compiles for the other platforms of agents
-	go run ./packaging/platforms windows/amd64 darwin/arm64 linux/arm64 linux/riscv64
+	go run ./packaging/cross windows/amd64 darwin/arm64 linux/arm64 linux/riscv64
 
 clean: ## Remove all build results
 	rm -rf bin dist .bin $(DASHBOARD)/dist/* $(DASHBOARD)/node_modules

@@ -21,17 +21,17 @@ import (
 // layers lists the folders of the product, the lowest layer first. A package may depend on
 // its own folder and on lower layers, and not on other folders of its layer.
 var layers = [][]string{
-	{"api", "backoff", "packaging"},
-	{"durable", "netlab", "outbound", "ratelimit"},
-	{"telemetry"},
+	{"api", "internal/backoff", "packaging"},
+	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
+	{"internal/telemetry"},
 	{"trust"},
 	{"payload"},
 	{"consensus/state"},
-	{"consensus", "p2p", "regions", "registry", "repomd"},
-	{"compose", "mirror", "sources"},
+	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
+	{"internal/compose"},
 	{"agent", "node"},
-	{"notify", "publish"},
-	{"ceremony"},
+	{"internal/notify", "publish"},
+	{"publish/ceremony"},
 	{"cmd"},
 }
 
@@ -51,14 +51,14 @@ var rooms = map[string][][]string{
 		{"poll"},
 	},
 	"node": {
-		{"archive", "dashboard", "web"},
+		{"commandarchive", "dashboard", "web"},
 		{"mesh", "observed", "replica"},
 		{"access", "metadata"},
-		{"inventory", "nodes", "settings"},
+		{"nodes", "patching/inventory", "settings"},
 		{"identity", "logs", "payloads", "presence"},
 		{"events", "mirror"},
-		{"advisories", "images", "patchsets"},
-		{"compliance", "patches"},
+		{"images", "patching/advisories", "patching/patchsets"},
+		{"patching/compliance", "patching/patches"},
 		{"agents", "health", "members", "snapshots", "swarms"},
 		{"metrics", "polls", "rollouts"},
 		{"leader"},
@@ -67,7 +67,7 @@ var rooms = map[string][][]string{
 
 // tools lists the folders of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
-var tools = []string{"bench", "e2e", "examples", "internal/tier", "p2p/swarmbench", "p2p/swarmsim", "payload/deltabench", "trust/attack"}
+var tools = []string{"bench", "e2e", "examples", "internal/tier", "trust/attack"}
 
 // forbidden lists further dependencies that must not exist, direct or not.
 var forbidden = []struct{ from, to, reason string }{
@@ -75,8 +75,8 @@ var forbidden = []struct{ from, to, reason string }{
 	{"agent", "trust/signing", "an agent must not be able to sign what may be installed"},
 	{"agent", "trust/online", "an agent must not be able to sign metadata"},
 	{"agent", "consensus", "an agent has no replicated state"},
-	{"node", "netlab", "a node must not change networks"},
-	{"agent", "netlab", "an agent must not change networks"},
+	{"node", "internal/netlab", "a node must not change networks"},
+	{"agent", "internal/netlab", "an agent must not change networks"},
 	{"trust/pki", "trust/signing", "members have no offline keys"},
 	{"trust/online", "trust/signing", "nodes have no offline keys"},
 	{"consensus/state", "github.com/hashicorp", "the state machine must not know Raft, and must not log"},
@@ -185,7 +185,7 @@ func TestRules(t *testing.T) {
 		require.Empty(t, checkAll(allowed[0], allowed[1]))
 	}
 	for _, refused := range [][2]string{
-		{"api", "redflag/telemetry"},
+		{"api", "redflag/internal/telemetry"},
 		{"agent", "redflag/node"},
 		{"node/replica", "redflag/agent/nodes"},
 		{"consensus", "redflag/p2p/plan"},

@@ -26,9 +26,9 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/registry"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
 

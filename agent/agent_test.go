@@ -19,9 +19,9 @@ import (
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/internal/tier"
-	"redflag/p2p"
-	"redflag/telemetry"
+	"redflag/p2p/infodict"
 	"redflag/trust"
 	"redflag/trust/pki"
 )
@@ -104,7 +104,7 @@ func TestInstallRefusals(t *testing.T) {
 
 	// A target whose signature is for other bytes than the swarm has.
 	evil := payload(9, 300<<10)
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(evil), int64(len(evil)))
+	torrent, err := infodict.Make(bytes.NewReader(evil), int64(len(evil)))
 	require.NoError(t, err)
 	c.seed(torrent, evil)
 	c.repo.Publish("app", "4.0", "app.bin", payload(4, 300<<10), torrent.InfoHash, torrent.PieceLength)

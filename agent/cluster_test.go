@@ -21,6 +21,7 @@ import (
 	"redflag/agent/swarm"
 	"redflag/api"
 	"redflag/p2p"
+	"redflag/p2p/infodict"
 	"redflag/ratelimit"
 	"redflag/trust"
 	"redflag/trust/pki"
@@ -133,13 +134,13 @@ func (n *fakeNode) stop() { _ = n.server.Close() }
 // publish signs a payload and seeds it on every node.
 func (c *cluster) publish(name, version string, payload []byte) trust.Target {
 	c.t.Helper()
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(payload), int64(len(payload)))
+	torrent, err := infodict.Make(bytes.NewReader(payload), int64(len(payload)))
 	require.NoError(c.t, err)
 	c.seed(torrent, payload)
 	return c.repo.Publish(name, version, name+".bin", payload, torrent.InfoHash, torrent.PieceLength)
 }
 
-func (c *cluster) seed(torrent p2p.Torrent, payload []byte) {
+func (c *cluster) seed(torrent infodict.Torrent, payload []byte) {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		path := filepath.Join(c.t.TempDir(), "payload")

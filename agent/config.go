@@ -9,7 +9,7 @@ import (
 	"redflag/agent/execute"
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
 

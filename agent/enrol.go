@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/identity"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust/pki"
 )
 

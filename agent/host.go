@@ -17,8 +17,8 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/poll"
 	"redflag/api"
-	"redflag/compose"
-	"redflag/durable"
+	"redflag/internal/compose"
+	"redflag/internal/durable"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // errLocked says that another process has locked the data directory.

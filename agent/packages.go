@@ -10,7 +10,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/swarm"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 // packagesTick is how often the agent looks at the setting agent.packages.

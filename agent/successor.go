@@ -12,7 +12,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/service"
 	"redflag/agent/versions"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Restart replaces this process by the binary that the machine's service starts. That one

@@ -26,7 +26,7 @@ import (
 	"time"
 
 	"redflag/bench/row"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 const (

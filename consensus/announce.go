@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/backoff"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 )
 
 // announcePause is the delay between two attempts to announce.

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"redflag/consensus/state"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 // Cluster is this node's member of the Raft cluster. All methods are safe for

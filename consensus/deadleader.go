@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/backoff"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 )
 
 // A follower normally waits one to three timeouts before it suspects a silent

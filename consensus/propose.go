@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"redflag/api"
-	"redflag/backoff"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"redflag/consensus/state"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // A snapshot file consists of a magic number, the length of the header (4 bytes,

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/payloads"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 )
 
 // publish publishes a version of app at this node, without signatures. It returns the payload.
@@ -23,7 +23,7 @@ func (r *running) publish(version string, size int) (api.Artifact, []byte) {
 	r.t.Helper()
 	content := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte([]byte(fmt.Sprintf("%32s", version)))).Read(content)
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(content), int64(size))
+	torrent, err := infodict.Make(bytes.NewReader(content), int64(size))
 	require.NoError(r.t, err)
 	file := filepath.Join(r.node.replica.Path("swarm"), "upload")
 	require.NoError(r.t, os.WriteFile(file, content, 0o600))

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/telemetry/otlp"
 	"redflag/node/replica"
-	"redflag/telemetry/otlp"
 )
 
 // maxHeadersFile is the maximum size of the file of --otlp-headers in bytes.

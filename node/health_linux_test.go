@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/telemetry/logstore"
 	"redflag/internal/tier"
 	"redflag/node/replica"
-	"redflag/telemetry/logstore"
 	"redflag/trust/pki"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/payloads"
-	"redflag/p2p"
-	"redflag/telemetry"
+	"redflag/p2p/infodict"
 	"redflag/trust"
 )
 
@@ -29,7 +29,7 @@ func TestHealthSeesAMissingPayload(t *testing.T) {
 	r := startWith(t, func(c *Config) { c.Clock = clock.now })
 	payload := bytes.Repeat([]byte("payload "), 10_000)
 	sum := sha256.Sum256(payload)
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(payload), int64(len(payload)))
+	torrent, err := infodict.Make(bytes.NewReader(payload), int64(len(payload)))
 	require.NoError(t, err)
 	target := trust.Target{Length: torrent.Length, SHA256: hex.EncodeToString(sum[:])}
 	target.Custom.InfoHash, target.Custom.PieceLength = torrent.InfoHash, torrent.PieceLength

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/node/archive"
+	"redflag/node/commandarchive"
 	"redflag/node/web"
 )
 
@@ -28,7 +28,7 @@ func TestEndedCommandsAreArchived(t *testing.T) {
 		ID: "p1", CommandID: "r1:a1", State: api.StateSucceeded, At: time.Now(),
 		Log: &api.ExecutionLog{Stdout: "all is well", Steps: []api.Step{{Name: "scan", Millis: 7}}},
 	}))
-	var got struct{ Records []archive.Record }
+	var got struct{ Records []commandarchive.Record }
 	require.Eventually(t, func() bool {
 		page, err := r.node.rollouts.MeshArchive(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{"limit":10}`)))
 		require.NoError(t, err)
@@ -54,9 +54,9 @@ func TestEndedCommandsAreArchived(t *testing.T) {
 	old.Command.ID, old.Command.RolloutID = "r0:a1", "r0"
 	key := r.operator.Key
 	r.stop()
-	history, err := archive.Open(t.Context(), filepath.Join(r.node.cfg.DataDir, "archive"), hclog.NewNullLogger())
+	history, err := commandarchive.Open(t.Context(), filepath.Join(r.node.cfg.DataDir, "archive"), hclog.NewNullLogger())
 	require.NoError(t, err)
-	require.NoError(t, history.Append(t.Context(), []archive.Record{old}, 1<<30))
+	require.NoError(t, history.Append(t.Context(), []commandarchive.Record{old}, 1<<30))
 	require.NoError(t, history.Close())
 	r = run(t, r.node.cfg)
 	r.operator = &api.Client{Servers: []string{r.api}, Key: key, HTTP: http.DefaultClient}

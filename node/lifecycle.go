@@ -16,9 +16,10 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/agents"
-	"redflag/node/archive"
+	"redflag/node/commandarchive"
 	"redflag/node/events"
 	"redflag/node/health"
 	"redflag/node/identity"
@@ -31,7 +32,7 @@ import (
 	"redflag/node/metrics"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
-	"redflag/node/patchsets"
+	"redflag/node/patching/patchsets"
 	"redflag/node/payloads"
 	"redflag/node/polls"
 	"redflag/node/presence"
@@ -43,7 +44,6 @@ import (
 	"redflag/node/web"
 	"redflag/p2p"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 
@@ -90,7 +90,7 @@ func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *id
 		return err
 	}
 	defer n.closing(ctx, "cluster", cluster.Close)
-	history, err := archive.Open(ctx, n.self.Path("archive"), n.log)
+	history, err := commandarchive.Open(ctx, n.self.Path("archive"), n.log)
 	if err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func (n *Node) openGossip() (*gossip.Gossip, error) {
 }
 
 // compose creates the parts in the order of their dependencies. It starts none of them.
-func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *archive.Archive) {
+func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandarchive.Archive) {
 	guesses := &web.Guesses{}
 	n.audit = access.NewAudit(n.replica, n.log)
 	n.nodes = nodes.New(nodes.Config{

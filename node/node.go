@@ -14,7 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry/otlp"
 	"redflag/node/access"
 	"redflag/node/agents"
 	"redflag/node/events"
@@ -29,8 +30,8 @@ import (
 	"redflag/node/metrics"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
-	"redflag/node/patches"
-	"redflag/node/patchsets"
+	"redflag/node/patching/patches"
+	"redflag/node/patching/patchsets"
 	"redflag/node/payloads"
 	"redflag/node/polls"
 	"redflag/node/presence"
@@ -40,10 +41,9 @@ import (
 	"redflag/node/snapshots"
 	"redflag/node/swarms"
 	"redflag/node/web"
-	"redflag/p2p"
+	"redflag/p2p/tracker"
 	"redflag/ratelimit"
 	"redflag/regions/gossip"
-	"redflag/telemetry/otlp"
 )
 
 // Node is the server of one region. It connects the parts, each of which has a package of its
@@ -58,7 +58,7 @@ type Node struct {
 	metrics          *metrics.Metrics
 	export           *otlp.Exporter
 	upload, download *ratelimit.Bucket // this node's caps
-	tracker          *p2p.Tracker      // lists the agents of each swarm
+	tracker          *tracker.Tracker  // lists the agents of each swarm
 
 	identity *identity.Identity
 	port     *mesh.Port
@@ -101,7 +101,7 @@ func New(cfg Config) (*Node, error) {
 		cfg.Clock = time.Now
 	}
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, startedAt: time.Now().UTC(), metrics: metrics.New(), tracker: p2p.NewTracker(),
+		cfg: cfg, log: cfg.Logger, startedAt: time.Now().UTC(), metrics: metrics.New(), tracker: tracker.New(),
 		upload: ratelimit.NewBucket(api.Unlimited), download: ratelimit.NewBucket(api.Unlimited),
 	}
 	n.web = web.NewServer(cfg.ID, n.log, n.metrics.Observe)

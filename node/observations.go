@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/node/advisories"
-	"redflag/node/compliance"
-	"redflag/node/inventory"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 	"redflag/node/observed"
-	"redflag/node/patches"
-	"redflag/telemetry"
+	"redflag/node/patching/advisories"
+	"redflag/node/patching/compliance"
+	"redflag/node/patching/inventory"
+	"redflag/node/patching/patches"
 )
 
 // copyTimeout bounds a request for records. A kernel's changelog needs a minute at 64 kbit/s.

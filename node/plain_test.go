@@ -17,13 +17,13 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 )
 
 // published publishes an artifact at this node, without signatures.
 func (r *running) published(name, version string, content []byte) api.Artifact {
 	r.t.Helper()
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(content), int64(len(content)))
+	torrent, err := infodict.Make(bytes.NewReader(content), int64(len(content)))
 	require.NoError(r.t, err)
 	path := filepath.Join(r.node.replica.Path("uploads"), torrent.InfoHash)
 	require.NoError(r.t, os.WriteFile(path, content, 0o600))

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 )
 
 // settingsEvery is how often a node looks at its settings without a change: a

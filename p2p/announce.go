@@ -10,10 +10,10 @@ import (
 	"github.com/anacrolix/torrent"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
 	"redflag/p2p/workaround"
-	"redflag/telemetry"
 )
 
 // Announcer announces this machine to the tracker of a swarm. left is how many

@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
+	"redflag/internal/telemetry"
 	"redflag/p2p/peers"
-	"redflag/telemetry"
 )
 
 // dialStagger is how long an address may take before the next one of the same peer is tried

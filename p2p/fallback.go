@@ -11,10 +11,10 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/p2p/infodict"
 	"redflag/p2p/workaround"
-	"redflag/telemetry"
 )
 
 // Source is an HTTPS server with payloads: a node. What it returns is verified

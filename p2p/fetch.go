@@ -8,8 +8,8 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/p2p/infodict"
-	"redflag/telemetry"
 )
 
 // progressInterval is the time between two calls of a Fetch's progress function.

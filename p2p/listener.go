@@ -6,9 +6,9 @@ import (
 	"net"
 	"time"
 
-	"redflag/backoff"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/p2p/peers"
-	"redflag/telemetry"
 )
 
 // maxHandshakes bounds the incoming connections that are not identified yet.

@@ -12,7 +12,7 @@ import (
 	"unicode"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust"
 )
 

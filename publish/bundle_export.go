@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust"
 )
 

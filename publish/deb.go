@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/sources/deb"
+	"redflag/internal/sources/deb"
 )
 
 // debArch maps Debian's names of architectures to Go's, where they differ.

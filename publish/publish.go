@@ -22,7 +22,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 	"redflag/payload/archive"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -179,7 +179,7 @@ func (p *Publisher) describe(path, name, version string) (trust.Target, error) {
 	}
 	defer f.Close()
 	sum := sha256.New()
-	t, err := p2p.MakeTorrent(io.TeeReader(p.watch(StepHash, f, length), sum), length)
+	t, err := infodict.Make(io.TeeReader(p.watch(StepHash, f, length), sum), length)
 	if err != nil {
 		return trust.Target{}, fmt.Errorf("hash %s: %w", path, err)
 	}

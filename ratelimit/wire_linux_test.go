@@ -17,8 +17,8 @@ import (
 
 	"redflag/api"
 	"redflag/bench/row"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // wire is two hosts with one connection, and the counters of the first host's

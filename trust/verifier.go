@@ -14,7 +14,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // FetchFunc returns the metadata file with this name, such as "timestamp.json" or

@@ -10,7 +10,7 @@ import (
 
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/payload/delta"
 	"redflag/payload/pack"
 	"redflag/trust"

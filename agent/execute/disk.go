@@ -9,8 +9,8 @@ import (
 
 	"redflag/agent/install"
 	"redflag/agent/journal"
-	"redflag/backoff"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 )
 
 // fullPause is the longest time between two attempts while the disk is full.

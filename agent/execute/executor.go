@@ -19,8 +19,8 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/trust"
 )
 

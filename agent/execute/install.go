@@ -14,8 +14,8 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/p2p"
-	"redflag/telemetry"
 	"redflag/trust"
 )
 

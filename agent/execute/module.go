@@ -11,7 +11,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 	"redflag/trust"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"redflag/agent/install"
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 )
 
 // progressError wraps a failure after some data had arrived. The network timeout starts

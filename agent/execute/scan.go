@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/journal"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 // scan collects the inventory of the machine, which is sent with the final report.

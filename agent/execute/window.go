@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 // waitsForWindow is what operators see while a restart is delayed.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // clockInterval is how far time moves on before the lower bound is written again.

@@ -21,9 +21,9 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/trust"
 	"redflag/trust/pki"
 )

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/durable"
-	"redflag/outbound"
+	"redflag/internal/durable"
+	"redflag/internal/outbound"
 	"redflag/trust/pki"
 )
 

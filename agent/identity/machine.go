@@ -14,7 +14,7 @@ import (
 	"runtime"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust/pki"
 )
 

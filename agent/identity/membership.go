@@ -18,8 +18,8 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
 

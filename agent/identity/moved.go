@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // fileLeft has the region that the machine's configuration names although an operator has moved

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/registry"
+	"redflag/internal/registry"
 )
 
 const (

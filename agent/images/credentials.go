@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/durable"
-	"redflag/registry"
-	"redflag/telemetry"
+	"redflag/internal/durable"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
 )
 
 // CredentialsFile returns the file whose first line names the file with the credentials for private

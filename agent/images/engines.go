@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Engine is a program that pulls images.

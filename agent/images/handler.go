@@ -17,8 +17,8 @@ import (
 
 	"redflag/agent/mirror"
 	"redflag/api"
-	"redflag/registry"
-	"redflag/telemetry"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
 )
 
 // promiseTTL is how long a pull may take after its first manifest.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/registry"
-	"redflag/telemetry"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
 )
 
 // meshWait is how long the mesh may take to bring a manifest, which has some kilobytes, before its

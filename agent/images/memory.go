@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 )
 
 const (

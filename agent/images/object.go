@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/registry"
+	"redflag/internal/registry"
 )
 
 func enablePodman(root, addr string, registries []string) (p Plan, err error) {

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/mirror"
-	"redflag/registry"
-	"redflag/telemetry"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
 )
 
 // Prefetch gets the image of a manifest or, for an index, the images that this machine can run.
@@ -92,7 +92,7 @@ func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 		h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
 		return file.Close()
 	}
-	if errors.Is(err, mirror.ErrNoRoom) || ctx.Err() != nil || b.Object.SHA256() == "" {
+	if errors.Is(err, contentstore.ErrNoRoom) || ctx.Err() != nil || b.Object.SHA256() == "" {
 		return err
 	}
 	telemetry.For(ctx, h.log).Info("fetching from the registry, because the mesh fails", "object", b.Object.URL(), telemetry.KeyError, err)
@@ -108,7 +108,7 @@ func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 // classified says whether the command is worth another try.
 func classified(err error) error {
 	switch code := api.CodeOf(err); {
-	case errors.Is(err, mirror.ErrNoRoom):
+	case errors.Is(err, contentstore.ErrNoRoom):
 		return api.Failf(api.ErrorDisk, "%w; raise the setting %s", err, api.SettingAgentMirror)
 	case code == api.CodeNotFound, code == api.CodeDenied, code == api.CodeInvalid:
 		return api.Failf(api.ErrorRefused, "%w", err)

@@ -18,7 +18,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // box is a machine in a folder with a store and a journal of one job.

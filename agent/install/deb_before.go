@@ -15,8 +15,8 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 )
 
 const (

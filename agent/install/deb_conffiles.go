@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"redflag/agent/packages/dpkg"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // maxConffile bounds a configuration file that is kept, in bytes.

@@ -13,7 +13,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 // dirRenewed has the result of Host.Renew while one of its steps runs.

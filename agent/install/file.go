@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"redflag/agent/versions"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/payload/archive"
 )
 

@@ -14,7 +14,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // recordBefore makes job.Old a patch set of the versions that the install will replace. If the

@@ -8,7 +8,7 @@ import (
 
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 // revertStage does the work of one stage of a rollback.

@@ -11,7 +11,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 const (

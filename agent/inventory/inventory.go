@@ -17,9 +17,9 @@ import (
 
 	"redflag/agent/packages"
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 const (
@@ -96,16 +96,16 @@ func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
 // of bytes that have reached this machine, while it waits for more. The file at path does not change
 // until the content is complete, and then has the time of the origin's file.
 func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress func(done int64)) error {
-	state, err := mirror.Await(ctx, a.client, c, patience, func(done int64) {
+	state, err := contentstore.Await(ctx, a.client, c, patience, func(done int64) {
 		if done > 0 {
 			progress(min(done, c.Size-1))
 		}
 	})
-	if err != nil && strings.Contains(err.Error(), mirror.ErrNoRoom.Error()) { // the agent answers with a text
+	if err != nil && strings.Contains(err.Error(), contentstore.ErrNoRoom.Error()) { // the agent answers with a text
 		return api.Failf(api.ErrorDisk, "%w", err)
 	}
 	if err != nil {
-		if errors.Is(err, mirror.ErrStalled) {
+		if errors.Is(err, contentstore.ErrStalled) {
 			a.silent.Store(true)
 		}
 		return err
@@ -120,7 +120,7 @@ func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress fu
 	defer cancel()
 	watch := time.AfterFunc(patience, func() { a.silent.Store(true); cancel() })
 	defer watch.Stop()
-	return a.client.Download(ctx, mirror.PathContents+"/"+c.SHA256, func(body io.Reader, size int64) error {
+	return a.client.Download(ctx, contentstore.PathContents+"/"+c.SHA256, func(body io.Reader, size int64) error {
 		if size != c.Size {
 			return fmt.Errorf("the agent sends %d bytes of %d", size, c.Size)
 		}

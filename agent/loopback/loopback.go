@@ -20,8 +20,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/durable"
-	"redflag/telemetry"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 )
 
 // tick is how often a Listener looks at its file.

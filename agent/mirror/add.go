@@ -10,7 +10,7 @@ import (
 	"os"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 // Quota returns the disk space of the mirror in bytes.
@@ -31,10 +31,10 @@ func (m *Mirror) Add(ctx context.Context, c api.Content, from io.Reader) error {
 	sum := sha256.New()
 	n, err := io.Copy(io.MultiWriter(file, sum), io.LimitReader(from, c.Size+1))
 	if err == nil && (n != c.Size || hex.EncodeToString(sum.Sum(nil)) != c.SHA256) {
-		err = fmt.Errorf("%w: %s", mirror.ErrCorrupt, c.SHA256)
+		err = fmt.Errorf("%w: %s", contentstore.ErrCorrupt, c.SHA256)
 	}
 	if err = errors.Join(err, ctx.Err(), file.Sync(), file.Close()); err == nil && !m.Has(c) {
-		return m.store.AddFile(file.Name(), mirror.ItemOf(c))
+		return m.store.AddFile(file.Name(), contentstore.ItemOf(c))
 	}
 	return errors.Join(err, os.Remove(file.Name()))
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 // imageWait is how long nodes may take to describe an object: container engines wait ten
@@ -25,7 +25,7 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 			continue
 		}
 		client := &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}
-		err = client.Do(ctx, http.MethodPost, mirror.PathImages, o, &d)
+		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 // publicTime is how long an agent remembers whether a registry gives an object to everybody.
@@ -34,12 +34,12 @@ type verdict struct {
 func (l *lending) handler() http.Handler {
 	l.verdicts = map[string]verdict{}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+mirror.PathContents, func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST "+contentstore.PathContents, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
 		state, err := l.lend(r)
 		answer(w, state, err)
 	})
-	mux.HandleFunc("GET "+mirror.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
 		item, ok := l.store.Get(r.PathValue("sha256"))
 		c := api.Content{SHA256: item.SHA256, Size: item.Size, Origins: r.URL.Query()["origin"]}
 		if !ok || !l.lendable(r.Context(), c) {

@@ -17,19 +17,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 // Neighbours get small content that is here or that this machine can get, but nothing of private
 // images.
 func TestWhatNeighboursGet(t *testing.T) {
 	log := hclog.NewNullLogger()
-	store, err := mirror.Open(mirror.Config{
+	store, err := contentstore.Open(contentstore.Config{
 		Dir: t.TempDir(), Quota: func() int64 { return 1 << 20 }, Free: func() int64 { return 1 << 30 }, Logger: log,
 	})
 	require.NoError(t, err)
 	m := &Mirror{store: store, log: log}
-	m.fetches = mirror.NewFetches(mirror.FetchesConfig{Store: store, Logger: log, Fetch: func(context.Context, api.Content, *mirror.Progress) (string, error) {
+	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Logger: log, Fetch: func(context.Context, api.Content, *contentstore.Progress) (string, error) {
 		return "n1", errors.New("the node is away")
 	}})
 	t.Cleanup(m.fetches.Close)
@@ -39,7 +39,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 	}
 	here := content("here")
 	require.NoError(t, os.WriteFile(store.Partial(here.SHA256), []byte("here"), 0o600))
-	require.NoError(t, store.AddFile(store.Partial(here.SHA256), mirror.ItemOf(here)))
+	require.NoError(t, store.AddFile(store.Partial(here.SHA256), contentstore.ItemOf(here)))
 
 	handler := (&lending{Mirror: m, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 		if o.Repository != "public" {
@@ -54,21 +54,21 @@ func TestWhatNeighboursGet(t *testing.T) {
 		handler.ServeHTTP(w, httptest.NewRequest(method, path, bytes.NewReader(body)))
 		return w.Code, w.Body.String()
 	}
-	code, _ := request(http.MethodPost, mirror.PathContents+"?have=true", here)
+	code, _ := request(http.MethodPost, contentstore.PathContents+"?have=true", here)
 	require.Equal(t, http.StatusOK, code)
-	code, body := request(http.MethodGet, mirror.PathContents+"/"+here.SHA256, here)
+	code, body := request(http.MethodGet, contentstore.PathContents+"/"+here.SHA256, here)
 	require.Equal(t, http.StatusOK, code)
 	require.Equal(t, "here", body)
 
 	away, large := content("away"), content("large")
 	large.Size = api.SmallContent + 1
 	for _, c := range []api.Content{away, large} {
-		code, _ = request(http.MethodPost, mirror.PathContents+"?have=true", c)
+		code, _ = request(http.MethodPost, contentstore.PathContents+"?have=true", c)
 		require.Equal(t, http.StatusNotFound, code)
 	}
-	code, _ = request(http.MethodPost, mirror.PathContents, away)
+	code, _ = request(http.MethodPost, contentstore.PathContents, away)
 	require.NotEqual(t, http.StatusOK, code)
-	code, _ = request(http.MethodPost, mirror.PathContents+"?have=true", away)
+	code, _ = request(http.MethodPost, contentstore.PathContents+"?have=true", away)
 	require.Equal(t, http.StatusNotFound, code, "a fetch counts only while it is with a node")
 
 	layer := content("layer")
@@ -78,15 +78,15 @@ func TestWhatNeighboursGet(t *testing.T) {
 	}
 	layer.Origins = []string{in("private", layer)}
 	require.NoError(t, os.WriteFile(store.Partial(layer.SHA256), []byte("layer"), 0o600))
-	require.NoError(t, store.AddFile(store.Partial(layer.SHA256), mirror.ItemOf(layer)))
+	require.NoError(t, store.AddFile(store.Partial(layer.SHA256), contentstore.ItemOf(layer)))
 	for origin, want := range map[string]int{
 		in("public", layer): http.StatusOK, in("private", layer): http.StatusNotFound,
 		in("public", here): http.StatusNotFound, here.Origins[0]: http.StatusNotFound,
 	} {
 		layer.Origins = []string{origin}
-		code, _ = request(http.MethodPost, mirror.PathContents, layer)
+		code, _ = request(http.MethodPost, contentstore.PathContents, layer)
 		require.Equal(t, want, code, origin)
-		code, _ = request(http.MethodGet, mirror.PathContents+"/"+layer.SHA256+"?origin="+url.QueryEscape(origin), layer)
+		code, _ = request(http.MethodGet, contentstore.PathContents+"/"+layer.SHA256+"?origin="+url.QueryEscape(origin), layer)
 		require.Equal(t, want, code, origin)
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
 	"redflag/p2p"
+	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
-	"redflag/registry"
-	"redflag/telemetry"
 )
 
 const (
@@ -61,8 +61,8 @@ type Mirror struct {
 	neighbours *http.Client
 	fromNodes  sync.Map // the SHA-256 of contents that are being fetched from a node
 
-	store   *mirror.Store
-	fetches *mirror.Fetches
+	store   *contentstore.Store
+	fetches *contentstore.Fetches
 
 	mu     sync.Mutex
 	silent map[string]time.Time // until when nodes and neighbours are not used, by address
@@ -77,7 +77,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m.http = cfg.Swarm.HTTPClient(maxConns)
 	m.http.Transport = watched{m.http.Transport, m.pause}
 	var err error
-	m.store, err = mirror.Open(mirror.Config{
+	m.store, err = contentstore.Open(contentstore.Config{
 		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: shared{cfg.Swarm}, Quota: func() int64 { return cfg.Limits.Settings().Bytes(api.SettingAgentMirror) },
 		Free: cfg.Free, Logger: m.log,
 	})
@@ -89,7 +89,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 		kept = append(kept, item.SHA256)
 	}
 	cfg.Swarm.Spare(func(infoHash string) bool { _, ok := m.store.Shared(infoHash); return ok })
-	m.fetches = mirror.NewFetches(mirror.FetchesConfig{Store: m.store, Fetch: m.fetch, Logger: m.log})
+	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: m.store, Fetch: m.fetch, Logger: m.log})
 	cfg.Swarm.ServeContent((&lending{Mirror: m, describe: m.Image}).handler())
 	if err := cfg.Swarm.Resume(ctx, kept); err != nil {
 		m.Close()
@@ -106,7 +106,7 @@ func (m *Mirror) Close() {
 }
 
 // fetch gets content from a node of the region, or with its help from the swarm.
-func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (from string, err error) {
+func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
 	release, err := m.store.Reserve(c.SHA256, c.Size)
 	if err != nil {
 		return "", err
@@ -124,7 +124,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (
 			continue
 		}
 		var got api.Transfer
-		got, err = m.store.Pull(ctx, mirror.Source{
+		got, err = m.store.Pull(ctx, contentstore.Source{
 			Client: &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}, Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
 		}, c, p)
 		if err == nil {
@@ -232,10 +232,10 @@ func (w watched) CloseIdleConnections() {
 // shared is the agent's swarm as the store uses it.
 type shared struct{ *swarm.Swarm }
 
-// Fetch implements mirror.Swarm.
+// Fetch implements contentstore.Swarm.
 func (s shared) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
 	return s.FetchShared(ctx, spec, progress)
 }
 
-// Open implements mirror.Swarm.
+// Open implements contentstore.Swarm.
 func (s shared) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }

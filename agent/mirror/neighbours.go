@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )
 
@@ -29,7 +29,7 @@ const (
 )
 
 // fromNeighbour gets small content from a neighbour. ok is false if this machine has to fetch it.
-func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, p *mirror.Progress) (id string, ok bool) {
+func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, p *contentstore.Progress) (id string, ok bool) {
 	neighbours := m.cfg.Swarm.Neighbours(ctx)
 	if c.Size > api.SmallContent {
 		return "", false
@@ -40,7 +40,7 @@ func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, p *mirror.Pro
 	}
 	ctx, cancel := context.WithTimeout(ctx, lendTime)
 	defer cancel()
-	_, err := m.store.Pull(ctx, mirror.Source{Client: m.neighbour(neighbours[id]), Patience: patience}, c, p)
+	_, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(neighbours[id]), Patience: patience}, c, p)
 	return id, err == nil
 }
 
@@ -79,7 +79,7 @@ func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err := m.neighbour(addr).Do(ctx, http.MethodPost, mirror.PathContents+"?have=true", c, nil)
+	err := m.neighbour(addr).Do(ctx, http.MethodPost, contentstore.PathContents+"?have=true", c, nil)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound && time.Since(began) > neighbourWait/2 {
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/mirror"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
 )
 
 const (
@@ -50,8 +50,8 @@ func (m *Mirror) Run(ctx context.Context) error {
 		return nil
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+mirror.PathContents, m.request)
-	mux.HandleFunc("GET "+mirror.PathContents+"/{sha256}", m.data)
+	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
+	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
 	mux.HandleFunc("POST "+local.PathLimit, m.slow)
 	srv := &http.Server{

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/outbound"
-	"redflag/telemetry"
+	"redflag/internal/outbound"
+	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 const (

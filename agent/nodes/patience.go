@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/outbound"
+	"redflag/internal/outbound"
 )
 
 const (

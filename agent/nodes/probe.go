@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 // probeInterval is the mean time between two probes. It is long because 100,000 agents

@@ -14,7 +14,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 const (

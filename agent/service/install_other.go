@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/packaging"
 )
 

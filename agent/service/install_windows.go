@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/durable"
+	"redflag/internal/backoff"
+	"redflag/internal/durable"
 )
 
 // The configuration inherits the access list of its folder: the system and administrators.

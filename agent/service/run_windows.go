@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/durable"
+	"redflag/internal/backoff"
+	"redflag/internal/durable"
 )
 
 // stopWait is how long the agent may take to finish the current step of an install.

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Name is the name of the service on every system.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 	"redflag/ratelimit"
 )
 

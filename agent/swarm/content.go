@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"redflag/p2p"
+	"redflag/internal/telemetry"
+	"redflag/p2p/socket"
 	"redflag/ratelimit"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 
@@ -134,7 +134,7 @@ func (s *Swarm) NeighbourClient() *http.Client {
 			if err != nil {
 				return nil, err
 			}
-			wire := p2p.Wire(raw)
+			wire := socket.Wrap(raw)
 			wire.Limit([]*ratelimit.Bucket{limits.siteDownload}, []*ratelimit.Bucket{limits.siteUpload})
 			conn := tls.Client(wire, creds.PeerClientTLS(pki.ALPNHTTP))
 			if err := conn.HandshakeContext(ctx); err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/p2p"
-	"redflag/telemetry"
 )
 
 // Agents find each other in the local network without a node, so that a site that is cut off

@@ -10,8 +10,8 @@ import (
 
 	"redflag/agent/yield"
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/ratelimit"
-	"redflag/telemetry"
 )
 
 // Limits holds the bandwidth limits and applies settings while the agent runs. Settings

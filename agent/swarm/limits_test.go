@@ -16,7 +16,7 @@ import (
 
 	"redflag/agent/yield"
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 	"redflag/ratelimit"
 )
 

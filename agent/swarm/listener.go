@@ -6,8 +6,9 @@ import (
 	"errors"
 	"net"
 
-	"redflag/outbound"
+	"redflag/internal/outbound"
 	"redflag/p2p"
+	"redflag/p2p/socket"
 	"redflag/trust/pki"
 )
 
@@ -29,7 +30,7 @@ func (l swarmListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tls.Server(p2p.Wire(raw), l.conf), nil
+	return tls.Server(socket.Wrap(raw), l.conf), nil
 }
 
 // Dial returns a function that connects to a swarm peer. isNode reports whether an address is
@@ -46,7 +47,7 @@ func Dial(creds *pki.Credentials, isNode func(addr string) bool) func(context.Co
 		if err != nil {
 			return nil, err
 		}
-		return tls.Client(p2p.Wire(raw), creds.PeerClientTLS(pki.ALPNSwarm)), nil
+		return tls.Client(socket.Wrap(raw), creds.PeerClientTLS(pki.ALPNSwarm)), nil
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/p2p"
-	"redflag/telemetry"
 )
 
 const (

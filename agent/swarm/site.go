@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 // An agent knows its neighbours from its node, which lists the machines of each site, and from the

@@ -10,8 +10,9 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/outbound"
+	"redflag/internal/outbound"
 	"redflag/p2p"
+	"redflag/p2p/socket"
 	"redflag/ratelimit"
 	"redflag/trust/pki"
 )
@@ -37,7 +38,7 @@ func newSource(list *nodes.List, client *http.Client, limits *Limits) *source {
 
 // capped limits the traffic of a connection.
 func capped(raw net.Conn, limits *Limits) net.Conn {
-	wire := p2p.Wire(raw)
+	wire := socket.Wrap(raw)
 	wire.Limit([]*ratelimit.Bucket{limits.download}, []*ratelimit.Bucket{limits.upload})
 	return wire
 }

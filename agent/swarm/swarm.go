@@ -22,9 +22,9 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/outbound"
+	"redflag/internal/outbound"
+	"redflag/internal/telemetry"
 	"redflag/p2p"
-	"redflag/telemetry"
 	"redflag/trust"
 	"redflag/trust/pki"
 )

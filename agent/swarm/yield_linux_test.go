@@ -13,8 +13,8 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/bench/row"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // TestYieldOnTheWire shares a link of 20 Mbit/s between a transfer with four connections

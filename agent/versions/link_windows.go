@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // filePointer contains the path of the current version's folder. Symlinks need a privilege on

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // fileRan contains the newest version that was run.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 func testStore(t *testing.T, dir string) *Store {

@@ -14,7 +14,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/service"
 	"redflag/api"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 )
 
 func newAgentCommand() *cobra.Command {

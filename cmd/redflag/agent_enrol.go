@@ -17,7 +17,7 @@ import (
 	"redflag/agent"
 	"redflag/agent/service"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/packaging"
 )
 

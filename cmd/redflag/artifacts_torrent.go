@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 func newArtifactTorrentCommand() *cobra.Command {

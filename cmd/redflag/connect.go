@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
+	"redflag/internal/outbound"
 	"redflag/node/identity"
-	"redflag/outbound"
 	"redflag/trust/pki"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/node/identity"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/notify"
+	"redflag/internal/backoff"
+	"redflag/internal/notify"
 )
 
 const eventsLong = `Show what needs attention: rollouts that have halted or failed, agents that are silent, broken or

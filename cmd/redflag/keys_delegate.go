@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/ceremony"
+	"redflag/publish/ceremony"
 	"redflag/trust/signing"
 )
 

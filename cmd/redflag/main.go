@@ -16,7 +16,7 @@ import (
 	"syscall"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // version is set at link time.

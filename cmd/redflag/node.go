@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/node"
-	"redflag/telemetry"
 )
 
 func newNodeCommand() *cobra.Command {

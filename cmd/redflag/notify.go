@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/notify"
-	"redflag/telemetry"
+	"redflag/internal/notify"
+	"redflag/internal/telemetry"
 )
 
 const notifyLong = `Pass events on: by mail, to Alertmanager, or to a command.

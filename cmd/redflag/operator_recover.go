@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/ceremony"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/node/identity"
+	"redflag/publish/ceremony"
 	"redflag/trust/pki"
 	"redflag/trust/signing"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/ceremony"
 	"redflag/publish"
+	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
 )

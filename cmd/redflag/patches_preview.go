@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/ceremony"
+	"redflag/publish/ceremony"
 )
 
 // preview is what an operator sees before signing a patch set.

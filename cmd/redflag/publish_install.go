@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/api"
-	"redflag/compose"
-	"redflag/durable"
+	"redflag/internal/compose"
+	"redflag/internal/durable"
 )
 
 // maxMetaData is the maximum size of the file of --meta-data, in bytes. The limit for

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 func newReportCommand() *cobra.Command {

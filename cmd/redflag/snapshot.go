@@ -16,7 +16,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/node/snapshots"
 )
 

@@ -23,8 +23,8 @@ func TestExportedIdentifiers(t *testing.T) {
 			if err != nil || !d.IsDir() {
 				return err
 			}
-			if name := d.Name(); name == "testdata" || strings.HasSuffix(name, "test") || name == "attack" || strings.HasSuffix(name, "bench") {
-				return filepath.SkipDir // only for tests and measurements
+			if name := d.Name(); name == "testdata" || strings.HasSuffix(name, "test") || name == "attack" || name == "ceremony" {
+				return filepath.SkipDir // only for tests, or for the CLI
 			}
 			folders = append(folders, path)
 			return nil

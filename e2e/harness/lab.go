@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // NewLab returns an empty test network. It skips the test where none can be built.

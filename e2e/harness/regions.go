@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/netlab"
+	"redflag/internal/netlab"
 )
 
 const (

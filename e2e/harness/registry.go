@@ -27,8 +27,8 @@ import (
 
 	"redflag/agent/images"
 	"redflag/agent/loopback"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // ImageRegistry is a running docker-registry.

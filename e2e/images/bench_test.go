@@ -13,7 +13,7 @@ import (
 	"redflag/agent/images"
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/netlab"
+	"redflag/internal/netlab"
 )
 
 // TestImagesBehindOneLink measures how long the machines of one site need for the same image:

@@ -19,8 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
 
-	"redflag/compose/composetest"
 	"redflag/e2e/harness"
+	"redflag/internal/compose/composetest"
 	"redflag/internal/tier"
 )
 

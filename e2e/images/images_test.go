@@ -22,11 +22,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/images"
-	agentmirror "redflag/agent/mirror"
+	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 // guarded serves a registry at another port, where everything below private/ needs a
@@ -124,7 +124,7 @@ func TestImagesOfOneMachine(t *testing.T) {
 	// An agent that knows only the digest does not get it from the node.
 	neighbour := &api.Client{Servers: []string{"http://agent"}, HTTP: &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", agentmirror.Socket(m.Path("a2")))
+			return (&net.Dialer{}).DialContext(ctx, "unix", mirror.Socket(m.Path("a2")))
 		},
 	}}}
 	manifest, err := img.Manifest()
@@ -133,7 +133,7 @@ func TestImagesOfOneMachine(t *testing.T) {
 		content := api.Content{SHA256: layer.Digest.Hex, Size: layer.Size}
 		for _, origins := range [][]string{nil, {"https://" + registry + "/v2/private/app/blobs/" + layers[i]}} {
 			content.Origins = origins
-			err := neighbour.Do(t.Context(), http.MethodPost, mirror.PathContents, content, nil)
+			err := neighbour.Do(t.Context(), http.MethodPost, contentstore.PathContents, content, nil)
 			require.Equal(t, api.CodeNotFound, api.CodeOf(err), "%v", err)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // TestImagesByTheMesh pulls an image on all machines of two regions at once, from a registry

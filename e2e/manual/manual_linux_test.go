@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/systemdtest"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // readers are the ways through the manual, the longest first. Each has a network of its own.

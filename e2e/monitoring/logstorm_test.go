@@ -21,9 +21,9 @@ import (
 	"redflag/agent"
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/telemetry"
 	"redflag/internal/tier"
 	"redflag/node/identity"
-	"redflag/telemetry"
 )
 
 const (

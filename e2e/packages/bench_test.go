@@ -19,7 +19,7 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/netlab"
+	"redflag/internal/netlab"
 )
 
 // TestPackagesBehindOneLink measures how long the machines of one site need for the same

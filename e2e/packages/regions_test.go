@@ -17,8 +17,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // TestUpgradeByTheMesh upgrades all machines of two regions at once, from a package source

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/netlab"
+	"redflag/internal/netlab"
 )
 
 // TestHerds: after a restart of the node, and after one of all agents, every agent polls again

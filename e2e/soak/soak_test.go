@@ -22,8 +22,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
-	"redflag/durable"
 	"redflag/e2e/harness"
+	"redflag/internal/durable"
 	"redflag/node/identity"
 )
 

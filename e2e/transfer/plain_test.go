@@ -23,8 +23,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/netlab"
 	"redflag/internal/tier"
-	"redflag/netlab"
 )
 
 // btClient is a BitTorrent client that is not ours.

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 )
 
 // TestKilledAgentFetchesTheRest kills an agent in the middle of a download, and
@@ -50,7 +50,7 @@ func TestKilledAgentFetchesTheRest(t *testing.T) {
 	m.Eventually("the agent tells that it is complete", func() bool { _, agent := swarm(); return agent.Complete() })
 
 	node, agent := swarm()
-	piece := p2p.PieceLengthFor(int64(len(payload)))
+	piece := infodict.PieceLengthFor(int64(len(payload)))
 	extra := node.Transfer.ToPeers - int64(len(payload))
 	t.Logf("the node sent %d bytes more than the payload, %.1f pieces", extra, float64(extra)/float64(piece))
 	require.LessOrEqual(t, extra, 2*piece, "a killed agent fetches two pieces again at most")

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 )
 
 // badPiece is what an agent logs when a piece is not what was signed.
@@ -27,7 +27,7 @@ func corrupt(m *harness.Mesh, id string, good []byte) {
 		if !bytes.Equal(b, good) {
 			continue
 		}
-		for i := 0; i < len(b); i += int(p2p.PieceLengthFor(int64(len(b)))) {
+		for i := 0; i < len(b); i += int(infodict.PieceLengthFor(int64(len(b)))) {
 			b[i] ^= 1
 		}
 		require.NoError(m.T, os.WriteFile(file, b, 0o600))

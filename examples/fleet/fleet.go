@@ -18,7 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 	"redflag/trust/pki"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 const (

@@ -7,12 +7,12 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/metadata"
 	"redflag/node/nodes"
 	"redflag/node/presence"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // Agents answers operators. It is safe for concurrent use.

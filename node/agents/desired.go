@@ -8,11 +8,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/presence"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // maxExplained is the number of an agent's latest commands in which a failure is looked up.

@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/backoff"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
-	"redflag/telemetry"
 )
 
 const (

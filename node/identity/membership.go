@@ -21,9 +21,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/durable"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
-	"redflag/telemetry"
 	"redflag/trust/online"
 	"redflag/trust/pki"
 )

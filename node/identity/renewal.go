@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 

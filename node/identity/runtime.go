@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Runtime has the addresses of a running node. The node writes it to runtime.json in its

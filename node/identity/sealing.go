@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust/pki"
 )
 

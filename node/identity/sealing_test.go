@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust/pki"
 )
 

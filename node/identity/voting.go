@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/node/nodes"
-	"redflag/telemetry"
 )
 
 // votingTerms is the content of voting.json: the Raft timeout that the cluster requires of

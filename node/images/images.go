@@ -15,12 +15,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/durable"
+	"redflag/internal/backoff"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/node/metadata"
 	"redflag/node/mirror"
 	"redflag/node/replica"
-	"redflag/telemetry"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/registry"
+	"redflag/internal/registry"
 )
 
 const (

@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/events"
 	"redflag/node/members"
 	"redflag/node/metadata"
@@ -18,7 +19,6 @@ import (
 	"redflag/node/presence"
 	"redflag/node/replica"
 	"redflag/node/rollouts"
-	"redflag/telemetry"
 )
 
 // Leader runs the tasks of the cluster's leader.

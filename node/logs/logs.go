@@ -14,12 +14,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/durable/sqlite"
+	"redflag/internal/durable/sqlite"
+	"redflag/internal/telemetry"
+	"redflag/internal/telemetry/logstore"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/replica"
-	"redflag/telemetry"
-	"redflag/telemetry/logstore"
 )
 
 const (

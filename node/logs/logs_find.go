@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/telemetry/logstore"
 	"redflag/node/nodes"
 	"redflag/node/web"
-	"redflag/telemetry/logstore"
 )
 
 // logsTimeout is the time that the other nodes have for a search.

@@ -9,9 +9,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 

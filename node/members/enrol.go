@@ -10,13 +10,13 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/identity"
 	"redflag/node/mesh"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/consensus/state"
-	"redflag/telemetry"
+	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/web"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 

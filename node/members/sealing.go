@@ -8,11 +8,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/identity"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 	"redflag/trust/pki"
 )
 

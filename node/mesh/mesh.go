@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/node/web"
-	"redflag/p2p"
+	"redflag/p2p/socket"
 	"redflag/trust/pki"
 )
 
@@ -154,7 +154,7 @@ func (m *Port) handshakes(ctx context.Context, raw net.Conn, conf *tls.Config) {
 
 func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config) {
 	tracked := m.live.track(raw)
-	conn := tls.Server(p2p.Wire(tracked), conf)
+	conn := tls.Server(socket.Wrap(tracked), conf)
 	// A deadline is cheaper than a context with a timeout, which needs a goroutine and a
 	// timer for each handshake.
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -249,7 +249,7 @@ func (m *Port) Dial(ctx context.Context, addr, proto string) (*tls.Conn, error) 
 		conf = m.creds.PeerClientTLS(proto)
 	}
 	tracked := m.live.track(raw)
-	conn := tls.Client(p2p.Wire(tracked), conf)
+	conn := tls.Client(socket.Wrap(tracked), conf)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = tracked.Close()
 		return nil, fmt.Errorf("handshake with %s: %w", addr, err)

@@ -13,8 +13,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
-	"redflag/telemetry"
 	"redflag/trust/online"
 	"redflag/trust/pki"
 )

@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/web"
 	"redflag/p2p"
+	"redflag/p2p/contentstore"
 	"redflag/ratelimit"
 	"redflag/regions/gossip"
-	"redflag/registry"
-	"redflag/telemetry"
 )
 
 const (
@@ -56,7 +56,7 @@ func (a authorizing) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // fetch gets content from the first source that has it: the node of this region that is
 // responsible for the content, other regions if the settings say so, and the origins.
-func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (from string, err error) {
+func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
 	release, err := m.reserve(c.SHA256, c.Size)
 	if err != nil {
 		return "", err
@@ -91,7 +91,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *mirror.Progress) (
 }
 
 // fromOtherRegion gets content from the nearest node of another region that has it.
-func (m *Mirror) fromOtherRegion(ctx context.Context, c api.Content, p *mirror.Progress) (from string, ok bool) {
+func (m *Mirror) fromOtherRegion(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, ok bool) {
 	holder, ok := m.elsewhere(ctx, c)
 	if !ok {
 		return "", false
@@ -110,7 +110,7 @@ func (m *Mirror) reserve(sha256 string, size int64) (release func(), err error) 
 			WithHint("raise the setting %s", api.SettingPayloadMax)
 	}
 	release, err = m.store.Reserve(sha256, size)
-	if errors.Is(err, mirror.ErrNoRoom) {
+	if errors.Is(err, contentstore.ErrNoRoom) {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)
 	}
 	return release, err
@@ -145,8 +145,8 @@ func (m *Mirror) elsewhere(ctx context.Context, c api.Content) (gossip.Member, b
 }
 
 // fromNode gets content from another node, which may have to fetch it first.
-func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Content, p *mirror.Progress, count *counter) error {
-	got, err := m.store.Pull(ctx, mirror.Source{
+func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Content, p *contentstore.Progress, count *counter) error {
+	got, err := m.store.Pull(ctx, contentstore.Source{
 		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience,
 	}, c, p)
 	count.Add(got.FromNodes)

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/web"
-	"redflag/registry"
 	"redflag/trust/pki"
 )
 

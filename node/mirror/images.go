@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/web"
-	"redflag/registry"
 )
 
 // Image describes an object of a container registry to an agent, if the registry gives it to

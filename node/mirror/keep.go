@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // keepTick is the time between two looks at content that is being fetched.

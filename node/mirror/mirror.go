@@ -10,14 +10,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/internal/registry"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/replica"
 	"redflag/node/web"
 	"redflag/p2p"
+	"redflag/p2p/contentstore"
+	"redflag/p2p/tracker"
 	"redflag/ratelimit"
-	"redflag/registry"
 )
 
 // Mirror keeps contents for the agents of its region. It is safe for concurrent use.
@@ -25,7 +26,7 @@ type Mirror struct {
 	replica    *replica.Replica
 	nodes      *nodes.Nodes
 	payloads   *payloads.Store
-	members    *p2p.Tracker
+	members    *tracker.Tracker
 	reach      *reach
 	origins    *http.Client
 	registries *registry.Client
@@ -36,8 +37,8 @@ type Mirror struct {
 	published  func(api.ImageObject) (PublishedPart, bool)
 	log        hclog.Logger
 
-	store   *mirror.Store
-	fetches *mirror.Fetches
+	store   *contentstore.Store
+	fetches *contentstore.Fetches
 	slots   chan struct{} // limits the concurrent transfers from other regions and origins
 
 	ctx      context.Context //nolint:containedctx // of the operators' fetches and checks, which outlive their requests
@@ -57,7 +58,7 @@ type Config struct {
 	Nodes    *nodes.Nodes
 	Payloads *payloads.Store
 	// Members lists the agents of each swarm.
-	Members *p2p.Tracker
+	Members *tracker.Tracker
 	// Dial connects to the mesh port of another node, for HTTP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Upload and Download are this node's caps.
@@ -90,7 +91,7 @@ func New(cfg Config) *Mirror {
 // Open opens the contents on the disk. The swarm must be open. The caller must call Close
 // before it closes the swarm.
 func (m *Mirror) Open() error {
-	store, err := mirror.Open(mirror.Config{
+	store, err := contentstore.Open(contentstore.Config{
 		Dir: m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
 		Quota: func() int64 { return m.replica.Settings().Bytes(api.SettingNodeMirror) },
 		Free:  m.freeDisk, Pinned: m.pinned,
@@ -98,7 +99,7 @@ func (m *Mirror) Open() error {
 	if err != nil {
 		return err
 	}
-	m.fetches = mirror.NewFetches(mirror.FetchesConfig{Store: store, Fetch: m.fetch, Early: true, Logger: m.log})
+	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Fetch: m.fetch, Early: true, Logger: m.log})
 	m.store = store
 	m.work.Go(func() { store.Run(m.ctx) })
 	return nil
@@ -138,20 +139,20 @@ func (m *Mirror) freeDisk() int64 {
 // swarm is the node's swarm as the store uses it.
 type swarm struct{ payloads *payloads.Store }
 
-// Has implements mirror.Swarm.
+// Has implements contentstore.Swarm.
 func (s swarm) Has(infoHash string) bool { return s.payloads.Swarm.Has(infoHash) }
 
-// Fetch implements mirror.Swarm.
+// Fetch implements contentstore.Swarm.
 func (s swarm) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
 	return s.payloads.Swarm.Fetch(ctx, spec, progress)
 }
 
-// Open implements mirror.Swarm.
+// Open implements contentstore.Swarm.
 func (s swarm) Open(infoHash string) (io.ReadSeekCloser, error) {
 	return s.payloads.Swarm.Open(infoHash)
 }
 
-// Remove implements mirror.Swarm.
+// Remove implements contentstore.Swarm.
 func (s swarm) Remove(infoHash string) error {
 	if s.payloads.Knows(infoHash) { // the same bytes are published
 		return nil

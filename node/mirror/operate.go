@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 	"redflag/node/web"
+	"redflag/p2p/contentstore"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 // Origins returns the hosts from which machines install packages and pull images, as their last scans have
@@ -189,7 +189,7 @@ func (m *Mirror) startCheck() api.MirrorCheck {
 	if !m.check.Running && m.ctx.Err() == nil {
 		m.check = api.MirrorCheck{Running: true, Contents: len(m.store.Items()), Started: time.Now().UTC()}
 		m.work.Go(func() {
-			_ = m.store.Verify(m.ctx, func(item mirror.Item, err error) { // it ends with the node
+			_ = m.store.Verify(m.ctx, func(item contentstore.Item, err error) { // it ends with the node
 				m.mu.Lock()
 				defer m.mu.Unlock()
 				m.check.Checked++

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
-	"redflag/telemetry"
 )
 
 const (
@@ -192,7 +192,7 @@ func (r *originReader) close() {
 }
 
 // fromOrigins gets content from the first origin that has it.
-func (m *Mirror) fromOrigins(ctx context.Context, c api.Content, p *mirror.Progress) error {
+func (m *Mirror) fromOrigins(ctx context.Context, c api.Content, p *contentstore.Progress) error {
 	err := error(api.Errorf(api.CodeNotFound, "content %s has no origin", c.SHA256))
 	for _, origin := range c.Origins {
 		err = m.fromOrigin(ctx, c, origin, p)
@@ -220,7 +220,7 @@ var errNoRange = errors.New("the origin does not continue files")
 
 // fromOrigin gets content from one origin. It continues with the part that an earlier
 // attempt has left on the disk, and makes the torrent of large content while that arrives.
-func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, origin string, p *mirror.Progress) error {
+func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, origin string, p *contentstore.Progress) error {
 	path := m.store.Partial(c.SHA256)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -273,7 +273,7 @@ func receive(r io.Reader, size int64) (t infodict.Torrent, err error) {
 
 // keep moves a complete file into the store, and shares large content in the swarm.
 func (m *Mirror) keep(c api.Content, path string, torrent infodict.Torrent) error {
-	item := mirror.ItemOf(c)
+	item := contentstore.ItemOf(c)
 	if torrent.InfoHash == "" {
 		return m.store.AddFile(path, item)
 	}

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/outbound"
-	"redflag/p2p"
+	"redflag/internal/outbound"
+	"redflag/p2p/socket"
 	"redflag/ratelimit"
 )
 
@@ -42,7 +42,7 @@ func newOutward(allowed func() api.Origins, reach *reach, download, upload *rate
 				if err != nil {
 					return nil, err
 				}
-				wire := p2p.Wire(raw)
+				wire := socket.Wrap(raw)
 				wire.Limit([]*ratelimit.Bucket{download}, []*ratelimit.Bucket{upload})
 				return wire, nil
 			},

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/outbound"
+	"redflag/internal/outbound"
 )
 
 const (

@@ -2,17 +2,17 @@ package mirror
 
 import (
 	"redflag/api"
-	"redflag/mirror"
 	"redflag/node/web"
+	"redflag/p2p/contentstore"
 )
 
 // Routes returns the routes of this package.
 func (m *Mirror) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST /v1/mirror/usage", web.Agents, m.Report),
-		web.On("POST "+mirror.PathImages, web.Agents, m.Image),
-		web.On("POST "+mirror.PathContents, web.Members, m.Request),
-		web.On("GET "+mirror.PathContents+"/{sha256}", web.Members, m.Data),
+		web.On("POST "+contentstore.PathImages, web.Agents, m.Image),
+		web.On("POST "+contentstore.PathContents, web.Members, m.Request),
+		web.On("GET "+contentstore.PathContents+"/{sha256}", web.Members, m.Data),
 		web.On("GET /v1/mesh/contents/{sha256}", web.Nodes, m.Has),
 		web.On("GET /v1/mesh/mirror", web.Nodes, m.MeshState),
 		web.On("POST /v1/mesh/mirror/fetch", web.Nodes, m.Fetch),

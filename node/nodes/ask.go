@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"redflag/internal/telemetry"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 // Request is a request to the mesh ports of all other nodes.

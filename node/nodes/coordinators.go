@@ -10,9 +10,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/web"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 const (

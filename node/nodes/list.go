@@ -10,10 +10,10 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/web"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 // All returns the nodes of the replicated state, with their present condition as

@@ -11,11 +11,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/replica"
 	"redflag/regions"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 // Nodes knows the other nodes of the cluster and sends requests to them. It is safe for

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/backoff"
-	"redflag/telemetry"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 )
 
 const (

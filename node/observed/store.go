@@ -16,8 +16,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/durable/sqlite"
-	"redflag/telemetry"
+	"redflag/internal/durable/sqlite"
+	"redflag/internal/telemetry"
 )
 
 const schema = `

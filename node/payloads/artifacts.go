@@ -19,13 +19,14 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/durable"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/metadata"
 	"redflag/node/replica"
 	"redflag/node/web"
 	"redflag/p2p"
-	"redflag/telemetry"
+	"redflag/p2p/infodict"
 	"redflag/trust"
 )
 
@@ -80,7 +81,7 @@ func (p *Store) store(ctx context.Context, body io.Reader, length int64, want st
 	defer os.Remove(tmp.Name()) //nolint:errcheck // after the rename the file is gone
 	defer tmp.Close()
 	sum := sha256.New()
-	torrent, err := p2p.MakeTorrent(io.TeeReader(body, io.MultiWriter(tmp, sum)), length)
+	torrent, err := infodict.Make(io.TeeReader(body, io.MultiWriter(tmp, sum)), length)
 	if err != nil {
 		if ctx.Err() != nil || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, os.ErrDeadlineExceeded) {
 			return api.Upload{}, api.Errorf(api.CodeInvalid, "the upload ended early")
@@ -102,7 +103,7 @@ func (p *Store) store(ctx context.Context, body io.Reader, length int64, want st
 
 // keepUpload moves a finished upload to the place where Publish looks for it. The
 // torrent is written first, so that a payload never lacks one.
-func (p *Store) keepUpload(tmp, sum string, t p2p.Torrent) error {
+func (p *Store) keepUpload(tmp, sum string, t infodict.Torrent) error {
 	b, err := json.Marshal(t)
 	if err != nil {
 		return err
@@ -256,7 +257,7 @@ func (p *Store) seedUpload(t trust.Target) error {
 	if err != nil {
 		return fmt.Errorf("open upload: %w", err)
 	}
-	var torrent p2p.Torrent
+	var torrent infodict.Torrent
 	if err := json.Unmarshal(b, &torrent); err != nil {
 		return fmt.Errorf("read torrent of upload: %w", err)
 	}

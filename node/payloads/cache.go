@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 	"redflag/p2p/plan"
-	"redflag/telemetry"
 )
 
 // With the setting node.cache_quota a node evicts payloads when they exceed the quota,

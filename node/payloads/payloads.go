@@ -13,14 +13,16 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/metadata"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 	"redflag/p2p"
+	"redflag/p2p/infodict"
+	"redflag/p2p/tracker"
 	"redflag/ratelimit"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 const (
@@ -48,7 +50,7 @@ type Store struct {
 	nodes            *nodes.Nodes
 	metadata         *metadata.Metadata
 	audit            *access.Audit
-	tracker          *p2p.Tracker
+	tracker          *tracker.Tracker
 	upload, download *ratelimit.Bucket
 	plain            *plainMode
 	log              hclog.Logger
@@ -66,7 +68,7 @@ type Store struct {
 // Swarm is what a node needs of p2p.Swarm. Packages that refer to a Store would otherwise
 // compile the generic types of the BitTorrent library again, each for several seconds.
 type Swarm interface {
-	Import(t p2p.Torrent, path string) error
+	Import(t infodict.Torrent, path string) error
 	Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error)
 	Kept(spec p2p.FetchSpec) (bytes int64)
 	Seed(infoHash string, announce p2p.Announcer) error
@@ -92,7 +94,7 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Audit    *access.Audit
 	// Tracker lists the agents of each swarm.
-	Tracker *p2p.Tracker
+	Tracker *tracker.Tracker
 	// Upload and Download are this node's caps.
 	Upload, Download *ratelimit.Bucket
 	// PlainListen is the host:port for standard BitTorrent clients. If it is empty,

@@ -11,10 +11,10 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/node/replica"
 	"redflag/p2p/infodict"
 	"redflag/p2p/plain"
-	"redflag/telemetry"
 )
 
 // plainPause is how long a node waits before it tries again to listen.

@@ -6,8 +6,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/presence"
-	"redflag/telemetry"
 )
 
 // Time between two follow-ups for the same artifact on the same agent. The first one comes at

@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/members"
 	"redflag/node/metadata"
@@ -19,7 +20,6 @@ import (
 	"redflag/node/replica"
 	"redflag/node/swarms"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/nodes"
-	"redflag/telemetry"
 )
 
 // offlineRound is how often the leader looks for agents that hold up a rollout.

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/telemetry/otlp"
+	"redflag/internal/telemetry/otlp"
 )
 
 // Replica gives access to the replicated state. It is safe for concurrent use.

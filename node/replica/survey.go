@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry/otlp"
 	"redflag/node/web"
-	"redflag/telemetry/otlp"
 )
 
 // The service names of nodes and agents in OpenTelemetry.

@@ -6,11 +6,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
-	"redflag/node/archive"
+	"redflag/node/commandarchive"
 	"redflag/node/presence"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // ListCommands returns a page of commands. Those that are only in the archive follow after all
@@ -29,7 +29,7 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		items, next, err := ro.archived(r.Context(), archive.Query{Filter: filter, Before: before, Limit: limit})
+		items, next, err := ro.archived(r.Context(), commandarchive.Query{Filter: filter, Before: before, Limit: limit})
 		return web.Page[api.Command]{Items: append([]api.Command{}, items...), Next: next}, err
 	}
 	items := ro.replica.State().Commands(filter, after, limit)

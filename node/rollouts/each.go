@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"redflag/api"
-	"redflag/node/archive"
+	"redflag/node/commandarchive"
 	"redflag/node/web"
 )
 
@@ -20,7 +20,7 @@ func (ro *Rollouts) EachCommand(ctx context.Context, filter api.CommandList, f f
 	for page := st.Commands(filter, "", web.MaxPage); len(page) > 0; page = st.Commands(filter, page[len(page)-1].ID, web.MaxPage) {
 		each(page)
 	}
-	for q := (archive.Query{Filter: filter, Limit: web.MaxPage}); ; {
+	for q := (commandarchive.Query{Filter: filter, Limit: web.MaxPage}); ; {
 		page, next, err := ro.archived(ctx, q)
 		if err != nil {
 			return err

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/node/archive"
+	"redflag/internal/telemetry"
+	"redflag/node/commandarchive"
 	"redflag/node/nodes"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 const (
@@ -50,9 +50,9 @@ func (ro *Rollouts) KeepHistory(ctx context.Context) error {
 // archiveFrom archives one batch of commands after cursor, and returns the next cursor.
 func (ro *Rollouts) archiveFrom(ctx context.Context, cursor string) (string, error) {
 	ended, next := ro.replica.State().EndedAfter(cursor, archiveBatch)
-	records := make([]archive.Record, 0, len(ended))
+	records := make([]commandarchive.Record, 0, len(ended))
 	for _, e := range ended {
-		records = append(records, archive.Record{Cursor: e.Cursor, Index: e.Index, Command: e.Command})
+		records = append(records, commandarchive.Record{Cursor: e.Cursor, Index: e.Index, Command: e.Command})
 	}
 	if err := ro.archive.Append(ctx, records, ro.replica.Settings().Bytes(api.SettingArchiveSize)); err != nil {
 		return cursor, err
@@ -61,14 +61,14 @@ func (ro *Rollouts) archiveFrom(ctx context.Context, cursor string) (string, err
 }
 
 // archiveHere returns a page of this node's archive.
-func (ro *Rollouts) archiveHere(ctx context.Context, q archive.Query) (archive.Page, error) {
+func (ro *Rollouts) archiveHere(ctx context.Context, q commandarchive.Query) (commandarchive.Page, error) {
 	q.Limit = min(max(q.Limit, 1), web.MaxPage)
 	return ro.archive.Find(ctx, q)
 }
 
 // MeshArchive returns a page of this node's archive to another node.
 func (ro *Rollouts) MeshArchive(r *http.Request) (any, error) {
-	var q archive.Query
+	var q commandarchive.Query
 	if err := web.Body(r, &q); err != nil {
 		return nil, err
 	}
@@ -77,13 +77,13 @@ func (ro *Rollouts) MeshArchive(r *http.Request) (any, error) {
 
 // archived returns a page of commands that are no longer in the replicated state, from the archives
 // of all living nodes, and the cursor of the next page.
-func (ro *Rollouts) archived(ctx context.Context, q archive.Query) (found []api.Command, next string, err error) {
+func (ro *Rollouts) archived(ctx context.Context, q commandarchive.Query) (found []api.Command, next string, err error) {
 	own, err := ro.archiveHere(ctx, q)
 	if err != nil {
 		return nil, "", err
 	}
-	pages := []archive.Page{own}
-	for _, a := range nodes.Ask[archive.Page](ctx, ro.nodes, nodes.Request{Path: "/v1/mesh/archive", Body: q}) {
+	pages := []commandarchive.Page{own}
+	for _, a := range nodes.Ask[commandarchive.Page](ctx, ro.nodes, nodes.Request{Path: "/v1/mesh/archive", Body: q}) {
 		pages = append(pages, a.Value)
 	}
 	records, bound, more := mergeArchives(pages)
@@ -101,20 +101,20 @@ func (ro *Rollouts) archived(ctx context.Context, q archive.Query) (found []api.
 
 // mergeArchives merges pages of several nodes, the newest records first and without duplicates. If
 // a page is incomplete, records older than its end are left for the next page.
-func mergeArchives(pages []archive.Page) (all []archive.Record, bound uint64, more bool) {
+func mergeArchives(pages []commandarchive.Page) (all []commandarchive.Record, bound uint64, more bool) {
 	for _, p := range pages {
 		all = append(all, p.Records...)
 		if p.More {
 			bound, more = max(bound, p.Next), true
 		}
 	}
-	slices.SortFunc(all, func(a, b archive.Record) int {
+	slices.SortFunc(all, func(a, b commandarchive.Record) int {
 		return cmp.Or(cmp.Compare(b.Index, a.Index), cmp.Compare(a.Command.ID, b.Command.ID))
 	})
-	all = slices.CompactFunc(all, func(a, b archive.Record) bool {
+	all = slices.CompactFunc(all, func(a, b commandarchive.Record) bool {
 		return a.Index == b.Index && a.Command.ID == b.Command.ID
 	})
-	return slices.DeleteFunc(all, func(r archive.Record) bool { return r.Index < bound }), bound, more
+	return slices.DeleteFunc(all, func(r commandarchive.Record) bool { return r.Index < bound }), bound, more
 }
 
 // archiveCursor parses a cursor of archived. ok is false if it is a cursor in the replicated state.
@@ -136,7 +136,7 @@ func (ro *Rollouts) fromArchive(ctx context.Context, id string) (api.Command, bo
 	if !ok {
 		return api.Command{}, false
 	}
-	q := archive.Query{ID: id, Filter: api.CommandList{Rollout: rollout, Agent: agent}, Limit: 1}
+	q := commandarchive.Query{ID: id, Filter: api.CommandList{Rollout: rollout, Agent: agent}, Limit: 1}
 	for {
 		found, next, err := ro.archived(ctx, q)
 		if err != nil || (len(found) == 0 && next == "") {

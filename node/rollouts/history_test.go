@@ -6,18 +6,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/node/archive"
+	"redflag/node/commandarchive"
 )
 
 func TestMergeArchives(t *testing.T) {
-	rec := func(i uint64, id string) archive.Record {
-		return archive.Record{Index: i, Command: api.Command{ID: id}}
+	rec := func(i uint64, id string) commandarchive.Record {
+		return commandarchive.Record{Index: i, Command: api.Command{ID: id}}
 	}
-	all, bound, more := mergeArchives([]archive.Page{
-		{Records: []archive.Record{rec(9, "b"), rec(7, "a")}, Next: 7, More: true},
-		{Records: []archive.Record{rec(9, "b"), rec(8, "c"), rec(3, "d")}},
+	all, bound, more := mergeArchives([]commandarchive.Page{
+		{Records: []commandarchive.Record{rec(9, "b"), rec(7, "a")}, Next: 7, More: true},
+		{Records: []commandarchive.Record{rec(9, "b"), rec(8, "c"), rec(3, "d")}},
 	})
-	require.Equal(t, []archive.Record{rec(9, "b"), rec(8, "c"), rec(7, "a")}, all, "records below 7 are for the next page")
+	require.Equal(t, []commandarchive.Record{rec(9, "b"), rec(8, "c"), rec(7, "a")}, all, "records below 7 are for the next page")
 	require.Equal(t, uint64(7), bound)
 	require.True(t, more)
 }

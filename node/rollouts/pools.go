@@ -10,10 +10,10 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/presence"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 const (

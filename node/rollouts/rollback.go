@@ -8,9 +8,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/presence"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // maxNamed is the number of agents that a rollback names of those that still have the version.

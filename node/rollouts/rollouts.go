@@ -12,13 +12,13 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
-	"redflag/node/archive"
+	"redflag/node/commandarchive"
 	"redflag/node/nodes"
 	"redflag/node/presence"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // Rollouts has the handlers for rollouts, commands and pool tasks. It is safe for concurrent use.
@@ -27,7 +27,7 @@ type Rollouts struct {
 	nodes    *nodes.Nodes
 	gate     *access.Gate
 	presence *presence.Registry
-	archive  *archive.Archive
+	archive  *commandarchive.Archive
 	log      hclog.Logger
 }
 
@@ -37,7 +37,7 @@ type Config struct {
 	Nodes    *nodes.Nodes
 	Gate     *access.Gate
 	Presence *presence.Registry
-	Archive  *archive.Archive
+	Archive  *commandarchive.Archive
 	Logger   hclog.Logger
 }
 

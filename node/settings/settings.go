@@ -8,10 +8,10 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // Settings has the handlers of the routes under /v1/settings.

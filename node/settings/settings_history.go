@@ -6,9 +6,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/web"
-	"redflag/telemetry"
 )
 
 // Explain returns, for an agent or a node, the value of each setting and the layers that

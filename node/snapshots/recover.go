@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/node/identity"
 )
 

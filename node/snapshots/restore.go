@@ -17,7 +17,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/node/identity"
 	"redflag/node/replica"
 	"redflag/trust/pki"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/p2p"
+	"redflag/p2p/peers"
 	"redflag/trust/pki"
 )
 
@@ -60,11 +60,11 @@ func networkOf(addr string, local []string) string {
 	host, _, err := net.SplitHostPort(addr)
 	ip, parseErr := netip.ParseAddr(host)
 	if err != nil || parseErr != nil || ip.IsLoopback() || len(local) == 0 {
-		return p2p.SiteOf(addr)
+		return peers.SiteOf(addr)
 	}
 	ip = ip.Unmap().WithZone("")
 	if ip.Is6() || slices.Contains(local, ip.String()) {
-		return p2p.SiteOf(addr)
+		return peers.SiteOf(addr)
 	}
 	return ip.String()
 }

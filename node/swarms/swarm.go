@@ -15,7 +15,7 @@ import (
 	"redflag/node/payloads"
 	"redflag/node/replica"
 	"redflag/node/web"
-	"redflag/p2p"
+	"redflag/p2p/tracker"
 	"redflag/ratelimit"
 )
 
@@ -26,7 +26,7 @@ type Tracker struct {
 	nodes    *nodes.Nodes
 	payloads *payloads.Store
 	mirror   *mirror.Mirror
-	members  *p2p.Tracker
+	members  *tracker.Tracker
 	upload   *ratelimit.Bucket
 	download *ratelimit.Bucket
 	log      hclog.Logger
@@ -46,7 +46,7 @@ type Config struct {
 	// Mirror has the packages that agents share.
 	Mirror *mirror.Mirror
 	// Members lists the agents of each swarm.
-	Members *p2p.Tracker
+	Members *tracker.Tracker
 	// Upload and Download are this node's caps.
 	Upload, Download *ratelimit.Bucket
 	Logger           hclog.Logger

@@ -10,11 +10,12 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/telemetry"
 	"redflag/node/payloads"
 	"redflag/node/web"
 	"redflag/p2p"
+	"redflag/p2p/tracker"
 	"redflag/regions/gossip"
-	"redflag/telemetry"
 )
 
 // Normally only nodes fetch payloads from other regions, and agents fetch them from the
@@ -171,8 +172,8 @@ func (t *Tracker) forward(ctx context.Context, to gossip.Member, hash string, a 
 }
 
 // member returns the tracker's entry for an agent.
-func (a *forwardedAnnounce) member() p2p.Member {
-	return p2p.Member{
+func (a *forwardedAnnounce) member() tracker.Member {
+	return tracker.Member{
 		ID: a.ID, Region: a.Region, Site: a.Site, Addr: a.Addr, Left: a.Left,
 		Local: a.Local, Divides: a.Divides, Neighbours: a.Neighbours, Exchange: a.Exchange, Lasting: a.Lasting,
 	}

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/p2p/infodict"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/p2p/infodict"
 )
 

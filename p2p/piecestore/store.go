@@ -12,7 +12,7 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 	"github.com/anacrolix/torrent/storage"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/p2p/infodict"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/backoff"
+	"redflag/internal/backoff"
 	"redflag/ratelimit"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Limits bound what an archive may become. Both must be set.

@@ -20,7 +20,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/tier"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 	"redflag/trust"
 	"redflag/trust/pki"
 	"redflag/trust/trusttest"
@@ -178,7 +178,7 @@ var orderAttacks = []attackCase{
 		// The queue contains a payload and a command, neither of which the operator
 		// has signed.
 		evil := []byte("evil 2.0.0")
-		torrent, err := p2p.MakeTorrent(bytes.NewReader(evil), int64(len(evil)))
+		torrent, err := infodict.Make(bytes.NewReader(evil), int64(len(evil)))
 		require.NoError(w.t, err)
 		w.seed(torrent, evil)
 	}, "verify", "no such target"},

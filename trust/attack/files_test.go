@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/p2p"
+	"redflag/p2p/infodict"
 	"redflag/trust/trusttest"
 )
 
@@ -86,7 +86,7 @@ func (w *world) publishArchive(version string, modes map[string]int64) {
 		require.NoError(w.t, err)
 	}
 	require.NoError(w.t, out.Close())
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(b.Bytes()), int64(b.Len()))
+	torrent, err := infodict.Make(bytes.NewReader(b.Bytes()), int64(b.Len()))
 	require.NoError(w.t, err)
 	target := trusttest.Target("app", version, "app.tar", b.Bytes(), torrent.InfoHash, torrent.PieceLength)
 	target.Custom.Install = &api.Install{Type: api.InstallArchive, UnpackedSize: 1 << 10, UnpackedFiles: len(modes)}

@@ -22,8 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 	"redflag/internal/tier"
-	"redflag/telemetry"
 )
 
 // TestAttackOnOthers attacks a real node with the credentials of another node, of an

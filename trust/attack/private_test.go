@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/mirror"
+	"redflag/p2p/contentstore"
 )
 
 // privateLayer requests a layer of an image that has become private, with the certificate of a stolen
@@ -48,7 +48,7 @@ func requestPrivateLayer(t *testing.T, n *realNode, machine, courier *api.Client
 	host := strings.TrimPrefix(registry.URL, "http://")
 	n.set(api.SettingMirrorOrigins, host)
 	request := func(c *api.Client, origin string) (state api.ContentState, err error) {
-		err = c.Do(t.Context(), http.MethodPost, mirror.PathContents, api.Content{SHA256: digest, Size: int64(len(layer)), Origins: []string{origin}}, &state)
+		err = c.Do(t.Context(), http.MethodPost, contentstore.PathContents, api.Content{SHA256: digest, Size: int64(len(layer)), Origins: []string{origin}}, &state)
 		return state, err
 	}
 	require.Eventually(t, func() bool {
@@ -63,7 +63,7 @@ func requestPrivateLayer(t *testing.T, n *realNode, machine, courier *api.Client
 	for name, caller := range map[string]*api.Client{"a machine": machine, "a node": courier} {
 		_, err := request(caller, "http://"+host+"/pool/bash.deb")
 		require.Equal(t, api.CodeNotFound, api.CodeOf(err), name)
-		_, err = caller.Raw(t.Context(), mirror.PathContents+"/"+digest, api.SmallContent)
+		_, err = caller.Raw(t.Context(), contentstore.PathContents+"/"+digest, api.SmallContent)
 		require.Equal(t, api.CodeNotFound, api.CodeOf(err), name)
 	}
 }

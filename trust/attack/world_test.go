@@ -25,6 +25,8 @@ import (
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/p2p"
+	"redflag/p2p/infodict"
+	"redflag/p2p/socket"
 	"redflag/ratelimit"
 	"redflag/trust"
 	"redflag/trust/pki"
@@ -222,7 +224,7 @@ func (w *world) publish(version string, payload []byte) { w.publishAs(version, p
 // were broken.
 func (w *world) publishAs(version string, payload, served []byte) {
 	w.t.Helper()
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(served), int64(len(served)))
+	torrent, err := infodict.Make(bytes.NewReader(served), int64(len(served)))
 	require.NoError(w.t, err)
 	w.repo.Publish("app", version, "app.bin", payload, torrent.InfoHash, torrent.PieceLength)
 	w.seed(torrent, served)
@@ -238,7 +240,7 @@ func (w *world) seeder() (pki.Role, string) {
 }
 
 // seed seeds a payload and returns the folder from which it is served.
-func (w *world) seed(torrent p2p.Torrent, payload []byte) (dir string) {
+func (w *world) seed(torrent infodict.Torrent, payload []byte) (dir string) {
 	w.t.Helper()
 	role, id := w.seeder()
 	creds := w.member(role, id, "eu")
@@ -278,7 +280,7 @@ func (w *world) meet(addr string) {
 // poison publishes a payload and then changes the seeded file.
 func (w *world) poison(version string, payload []byte) {
 	w.t.Helper()
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(payload), int64(len(payload)))
+	torrent, err := infodict.Make(bytes.NewReader(payload), int64(len(payload)))
 	require.NoError(w.t, err)
 	w.repo.Publish("app", version, "app.bin", payload, torrent.InfoHash, torrent.PieceLength)
 	dir := w.seed(torrent, payload)
@@ -291,7 +293,7 @@ func (w *world) poison(version string, payload []byte) {
 // dribble publishes a payload that is served very slowly, one byte at a time.
 func (w *world) dribble(version string, payload []byte) {
 	w.t.Helper()
-	torrent, err := p2p.MakeTorrent(bytes.NewReader(payload), int64(len(payload)))
+	torrent, err := infodict.Make(bytes.NewReader(payload), int64(len(payload)))
 	require.NoError(w.t, err)
 	w.repo.Publish("app", version, "app.bin", payload, torrent.InfoHash, torrent.PieceLength)
 	role, id := w.seeder()
@@ -339,7 +341,7 @@ func (l tlsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tls.Server(p2p.Wire(raw), l.conf), nil
+	return tls.Server(socket.Wrap(raw), l.conf), nil
 }
 
 // kill restarts the agent from a copy of its files at this moment, as after a loss

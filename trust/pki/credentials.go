@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // The files of a member's credentials.

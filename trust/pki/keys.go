@@ -13,7 +13,7 @@ import (
 	"runtime"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 const (

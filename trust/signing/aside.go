@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // SetAside moves a key to the directory recovery, with copies of the metadata, so that the

@@ -20,7 +20,7 @@ import (
 	"filippo.io/age/armor"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust/internal/tufsign"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 	"redflag/trust"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // ownUpgradeCode is that of packaging/redflag.wxs.

@@ -18,7 +18,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/backoff"
+	"redflag/internal/backoff"
 )
 
 // State is what a machine has of a product.

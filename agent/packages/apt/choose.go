@@ -9,7 +9,7 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/sources/pkgversion"
+	"redflag/internal/sources/pkgversion"
 )
 
 // choice is an update of the set that suits the machine.

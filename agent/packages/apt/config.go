@@ -13,7 +13,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Files in the folder of a job.

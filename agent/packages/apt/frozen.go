@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // maxRelease bounds the index of a package source, in bytes.

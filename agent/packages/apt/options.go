@@ -13,7 +13,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 const kibibyte = 1024

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Priorities of package versions, see apt_preferences(5).

@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/packages/rpm"
 	"redflag/api"
-	"redflag/durable"
-	"redflag/repomd"
+	"redflag/internal/durable"
+	"redflag/internal/sources/repomd"
 )
 
 func readIndex(dir string) ([]repomd.File, error) {

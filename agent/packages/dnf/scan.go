@@ -15,7 +15,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Manager is dnf on one machine.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/agent/process"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Control is what a .deb file says of itself.

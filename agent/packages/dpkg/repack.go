@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // placeholder stands in a rebuilt package for a configuration file that an

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // suffixPlan is that of the file with the plan, beside that with the patch set.

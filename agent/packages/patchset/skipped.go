@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/sources"
+	"redflag/internal/sources"
 )
 
 // NotFrozen returns why the set lacks a package source of the machine. url is that of its index,

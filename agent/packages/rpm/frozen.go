@@ -17,8 +17,8 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/durable"
-	"redflag/repomd"
+	"redflag/internal/durable"
+	"redflag/internal/sources/repomd"
 )
 
 // frozenHost is the host in the URLs of frozen repositories. No DNS has it.

@@ -13,7 +13,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/repomd"
+	"redflag/internal/sources/repomd"
 )
 
 // Packages has the installed versions of each package by NAME.ARCH. A kernel can have several.

@@ -14,8 +14,8 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/durable"
-	"redflag/repomd"
+	"redflag/internal/durable"
+	"redflag/internal/sources/repomd"
 )
 
 const (

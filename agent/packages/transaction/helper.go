@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/agent/process"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // managers are the programs that package managers consist of, by the name that the

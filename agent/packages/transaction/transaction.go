@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // Command is one call of a package manager.

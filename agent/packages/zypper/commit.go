@@ -18,8 +18,8 @@ import (
 	"redflag/agent/packages/rpm"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/durable"
-	"redflag/repomd"
+	"redflag/internal/durable"
+	"redflag/internal/sources/repomd"
 )
 
 const (

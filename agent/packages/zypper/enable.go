@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/durable"
+	"redflag/internal/durable"
 )
 
 // pluginFile is the plugin, which zypper starts for each installation.

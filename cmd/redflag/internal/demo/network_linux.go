@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/netlab"
+	"redflag/internal/netlab"
 )
 
 // network has a site behind a router for each region, and outside of them the nodes. The zero

@@ -1,0 +1,129 @@
+// Package sqlite opens SQLite files that survive a crash at any moment, and keeps
+// them within a size.
+//
+// It must never know what the tables contain.
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"time"
+
+	"modernc.org/sqlite" // the driver; it needs no cgo
+	sqlite3 "modernc.org/sqlite/lib"
+
+	"redflag/internal/durable"
+)
+
+// ErrDamaged means that a file is not an SQLite file, or is damaged.
+var ErrDamaged = errors.New("the database is damaged")
+
+// IsBusy reports whether a write failed because another one held the lock for too long. It
+// changed nothing, and can succeed when it is repeated.
+func IsBusy(err error) bool {
+	code := codeOf(err)
+	return code == sqlite3.SQLITE_BUSY || code == sqlite3.SQLITE_LOCKED
+}
+
+// codeOf returns the primary result code of SQLite, 0 for any other error.
+func codeOf(err error) int {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok {
+		return e.Code() & 0xff
+	}
+	return 0
+}
+
+// MaxLog is the size of the write-ahead log beside each file, in bytes. It can be larger
+// for a short time.
+const MaxLog = 4 << 20
+
+// settings apply to each connection. Committed transactions survive a loss of power,
+// and readers do not block the writer.
+var settings = []string{
+	"journal_mode(WAL)", "synchronous(FULL)", "busy_timeout(5000)", "cache_size(-4096)", "auto_vacuum(INCREMENTAL)",
+	fmt.Sprintf("journal_size_limit(%d)", MaxLog),
+}
+
+// format is the user_version of every file. Raise it when an older binary would misread or damage
+// one of them. Files of the first versions have 0.
+const format = 1
+
+// headerFormat is where SQLite stores the user_version in a file.
+const headerFormat = 60
+
+// checkFormat refuses a file of a newer version, without opening the database: that would change
+// the file.
+func checkFormat(path string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var number [4]byte
+	if _, err := f.ReadAt(number[:], headerFormat); err != nil {
+		return nil // SQLite says what is wrong with a file that is too short
+	}
+	if have := binary.BigEndian.Uint32(number[:]); have <= 1<<16 { // more is no number, but damage
+		return durable.Format{Number: int(have)}.Check(path, format)
+	}
+	return nil
+}
+
+// Open opens a file, which is created if needed, and runs schema, which must not fail
+// on a file that has it already. It returns an ErrDamaged error if opening the file
+// again cannot help.
+func Open(ctx context.Context, path, schema string) (*sql.DB, error) {
+	// A writer takes the lock when its transaction begins. If it read first, and
+	// another writer committed in the meantime, the transaction would fail
+	// regardless of the timeout.
+	if err := checkFormat(path); err != nil {
+		return nil, err
+	}
+	q := url.Values{"_txlock": {"immediate"}, "_pragma": settings}
+	db, err := sql.Open("sqlite", "file:"+path+"?"+q.Encode())
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(4)
+	if _, err := db.ExecContext(ctx, schema+fmt.Sprintf(";PRAGMA user_version = %d", format)); err != nil {
+		if code := codeOf(err); code == sqlite3.SQLITE_CORRUPT || code == sqlite3.SQLITE_NOTADB {
+			err = fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}
+
+// SetAside renames a damaged file, so that a new one can take its place, and returns
+// the new name.
+func SetAside(path string) (aside string, err error) {
+	aside = path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
+	for _, suffix := range []string{"-wal", "-shm", ""} {
+		if e := os.Rename(path+suffix, aside+suffix); e != nil && !errors.Is(e, os.ErrNotExist) {
+			err = errors.Join(err, e)
+		}
+	}
+	return aside, err
+}
+
+// Size returns the size of the content in bytes, without free pages.
+func Size(ctx context.Context, db *sql.DB) (int64, error) {
+	var pages, free, page int64
+	err := db.QueryRowContext(ctx, `SELECT page_count, freelist_count, page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&pages, &free, &page)
+	return (pages - free) * page, err
+}
+
+// Shrink returns some of the free pages to the file system. It takes a small step, so
+// that writers do not have to wait.
+func Shrink(ctx context.Context, db *sql.DB) error {
+	_, err := db.ExecContext(ctx, `PRAGMA incremental_vacuum(1000)`)
+	return err
+}

@@ -1,0 +1,144 @@
+//go:build linux
+
+package netlab_test
+
+import (
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/internal/netlab"
+	"redflag/internal/tier"
+)
+
+// dialTimeout is short: in these networks an answer takes less than a millisecond, and some
+// of the attempts must fail.
+const dialTimeout = 500 * time.Millisecond
+
+// TestRouterHidesItsMachines has two sites with the same private addresses, as most have.
+func TestRouterHidesItsMachines(t *testing.T) {
+	t.Parallel()
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc", "nft")
+	lab, err := netlab.New()
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { require.NoError(t, lab.Close()) })
+	internet, err := lab.Switch(nil, netlab.Link{})
+	require.NoError(t, err)
+	server, err := internet.Host(netlab.Link{})
+	require.NoError(t, err)
+	var sites [2]*netlab.Switch
+	var machines [2][2]*netlab.Host
+	for i := range sites {
+		sites[i], err = internet.Router(netlab.Link{Up: 2_000_000, Down: 8_000_000})
+		if errors.Is(err, netlab.ErrUnavailable) {
+			t.Skip(err)
+		}
+		require.NoError(t, err)
+		for k := range machines[i] {
+			machines[i][k], err = sites[i].Host(netlab.Link{})
+			require.NoError(t, err)
+		}
+	}
+	require.Equal(t, machines[0][0].IP, machines[1][0].IP)
+
+	answer(t, server, "server")
+	answer(t, machines[0][1], "neighbour")
+	name, seen := call(t, machines[0][0], server.IP)
+	require.Equal(t, "server", name)
+	_, other := call(t, machines[1][0], server.IP)
+	require.NotEqual(t, seen, other, "each site has an outer address of its own")
+	name, _ = call(t, machines[0][0], machines[0][1].IP)
+	require.Equal(t, "neighbour", name)
+	name, _ = call(t, machines[1][0], machines[0][1].IP)
+	require.Empty(t, name, "this address belongs to a machine of its own site, which does not listen")
+	received, _, err := sites[0].Counters()
+	require.NoError(t, err)
+	require.Positive(t, received)
+
+	require.NoError(t, sites[0].Isolate())
+	name, _ = call(t, machines[0][0], machines[0][1].IP)
+	require.Empty(t, name, "clients are isolated")
+	require.NoError(t, sites[0].Cut(true))
+	name, _ = call(t, machines[0][0], server.IP)
+	require.Empty(t, name, "the link is cut")
+}
+
+// answer makes a host send its name, and the caller's address as it sees it.
+func answer(t *testing.T, h *netlab.Host, name string) {
+	t.Helper()
+	require.NoError(t, h.Do(func() error {
+		ln, err := net.Listen("tcp", h.IP+":80")
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { _ = ln.Close() })
+		go func() {
+			for {
+				c, err := ln.Accept()
+				if err != nil {
+					return
+				}
+				host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+				_, _ = io.WriteString(c, name+" "+host)
+				_ = c.Close()
+			}
+		}()
+		return nil
+	}))
+}
+
+// call returns who answers at an address, and how the caller looks from there.
+func call(t *testing.T, from *netlab.Host, ip string) (name, seen string) {
+	t.Helper()
+	_ = from.Do(func() error {
+		c, err := net.DialTimeout("tcp", ip+":80", dialTimeout)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		var b []byte
+		b, err = io.ReadAll(c)
+		for i, x := range b {
+			if x == ' ' {
+				name, seen = string(b[:i]), string(b[i+1:])
+			}
+		}
+		return err
+	})
+	return name, seen
+}
+
+// TestLowerSwitchCountsItsCable has a site without a router, whose machines share one cable.
+func TestLowerSwitchCountsItsCable(t *testing.T) {
+	t.Parallel()
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc")
+	lab, err := netlab.New()
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { require.NoError(t, lab.Close()) })
+	hub, err := lab.Switch(nil, netlab.Link{})
+	require.NoError(t, err)
+	site, err := lab.Switch(hub, netlab.Link{Up: 2_000_000, Down: 8_000_000})
+	require.NoError(t, err)
+	server, err := hub.Host(netlab.Link{})
+	require.NoError(t, err)
+	machine, err := site.Host(netlab.Link{})
+	require.NoError(t, err)
+
+	answer(t, server, "server")
+	name, seen := call(t, machine, server.IP)
+	require.Equal(t, []string{"server", machine.IP}, []string{name, seen})
+	received, sent, err := site.Counters()
+	require.NoError(t, err)
+	require.Positive(t, received)
+	require.Positive(t, sent)
+}

@@ -1,0 +1,105 @@
+package notify
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+const maxRecord = 32 << 20 // bytes
+
+// record says what one destination has received.
+type record struct {
+	Destination string `json:"destination"`
+	Cluster     string `json:"cluster"`
+	// Start is the end of the feed at the first poll, and Seq the position up to which the feed has
+	// been passed on.
+	Start uint64 `json:"start"`
+	Seq   uint64 `json:"seq"`
+	// Unresolved has the delivered events whose end is not delivered yet, by keyOf.
+	Unresolved map[string]api.FleetEvent `json:"unresolved"`
+	// FailingSince is the time of the first poll that failed after the last one that did not.
+	FailingSince time.Time `json:"failing_since,omitzero"`
+	// BehindSince is the time since which the feed has ended before Seq or Start.
+	BehindSince time.Time `json:"behind_since,omitzero"`
+
+	path  string
+	lock  *flock.Flock
+	saved []byte
+}
+
+// keyOf identifies an event. The ID alone does not: a cluster counts on from its restored backup.
+func keyOf(e *api.FleetEvent) string { return fmt.Sprintf("%d %s %s", e.ID, e.Kind, e.Subject) }
+
+// digest returns a short name for a text.
+func digest(s string) string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(s))) }
+
+// openRecord locks and reads the record of a destination.
+func openRecord(dir, destination string) (*record, error) {
+	base := filepath.Join(dir, digest(destination))
+	r := &record{Destination: destination, Unresolved: map[string]api.FleetEvent{}, path: base + ".json", lock: flock.New(base + ".lock")}
+	locked, err := false, os.MkdirAll(dir, 0o700)
+	if err == nil {
+		locked, err = r.lock.TryLock()
+	}
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "cannot use the state directory: %v", err).WithHint("choose another one with --state-dir")
+	}
+	if !locked {
+		return nil, api.Errorf(api.CodeConflict, "redflag notify is already running for %s", destination).
+			WithHint("name each destination once; for a second cluster, choose another --state-dir")
+	}
+	if err := r.load(); err != nil {
+		return nil, errors.Join(api.Errorf(api.CodeInvalid, "cannot read %s: %v", r.path, err).
+			WithHint("delete it: the unresolved events are then passed on again"), r.lock.Unlock())
+	}
+	return r, nil
+}
+
+func (r *record) load() error {
+	b, err := durable.ReadFile(r.path, maxRecord)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(b, r)
+	}
+	if err == nil && r.Unresolved == nil {
+		err = errors.New("the unresolved events are missing")
+	}
+	return err
+}
+
+// note adds a delivered event.
+func (r *record) note(e *api.FleetEvent) {
+	r.Seq = max(r.Seq, e.Seq)
+	if e.State == api.EventResolved {
+		delete(r.Unresolved, keyOf(e))
+	} else {
+		r.Unresolved[keyOf(e)] = *e
+	}
+}
+
+// save writes the record durably if it has changed.
+func (r *record) save() error {
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil || bytes.Equal(b, r.saved) {
+		return err
+	}
+	if err := durable.WriteFile(r.path, b, 0o600); err != nil {
+		return fmt.Errorf("record what was passed on: %w", err)
+	}
+	r.saved = b
+	return nil
+}

@@ -1,0 +1,124 @@
+// Package changelog reads which CVEs the versions of a package fix, from the changelog in a .deb or
+// .rpm file and from the advisories of a repository.
+//
+// It must never conclude that a version is vulnerable: a changelog only says what was fixed.
+package changelog
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/sources/pkgversion"
+	"redflag/internal/sources/repomd"
+)
+
+// Limits of one changelog. A longer one counts as cut. That of a kernel has some megabytes, and
+// thousands of CVEs.
+const (
+	maxText    = 32 << 20 // bytes
+	maxEntries = 1000
+	maxCVEs    = 20_000
+)
+
+// Log is the history of one version of a package. Nodes store it.
+type Log struct {
+	Kind    api.PackageKind `cbor:"1,keyasint"`
+	Version string          `cbor:"2,keyasint"`
+	// Source and SourceVersion name the source package of a Debian package. Entries have its
+	// versions.
+	Source        string  `cbor:"3,keyasint,omitempty"`
+	SourceVersion string  `cbor:"4,keyasint,omitempty"`
+	Entries       []Entry `cbor:"5,keyasint,omitempty"` // the newest first
+	Advisories    []Entry `cbor:"6,keyasint,omitempty"`
+	// Link names the package that has the changelog, if this one only has a link to it.
+	Link string `cbor:"7,keyasint,omitempty"`
+	// Unread says that the package could not be read, so that there are only Advisories.
+	Unread bool `cbor:"8,keyasint,omitempty"`
+
+	cves int // in all entries, while they are read
+}
+
+// Entry is what a changelog or an advisory says about one version.
+type Entry struct {
+	Version  string          `cbor:"1,keyasint"`
+	Severity api.FixSeverity `cbor:"2,keyasint,omitempty"`
+	CVEs     []string        `cbor:"3,keyasint,omitempty"`
+}
+
+// Since returns what the package fixes for a machine that has the installed version.
+func (l *Log) Since(installed string) (fixes api.Fixes) {
+	since := l.debSince
+	if l.Kind == api.PackageRPM {
+		since = l.rpmSince
+	}
+	entries, whole := since(installed)
+	var found api.Fixes
+	for _, e := range entries {
+		if len(e.CVEs) > 0 { // otherwise the urgency is not about security
+			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
+		}
+	}
+	for _, e := range l.Advisories {
+		if pkgversion.Older(l.Kind, installed, e.Version) {
+			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
+			whole = whole || len(l.Entries) == 0 // SUSE has advisories instead of versions in changelogs
+		}
+	}
+	switch {
+	case strings.HasPrefix(l.Source, "linux-meta"):
+		found.Incomplete = "Ubuntu names the kernel's CVEs only in the new packages that this one installs"
+	case l.Unread:
+		found.Incomplete = "the nodes could read the advisories, but not the changelog"
+	case whole:
+	case len(l.Entries) > 0:
+		found.Incomplete = "the changelog does not reach back to the installed version"
+	case l.Link != "":
+		found.Incomplete = "the changelog is in the package " + l.Link
+	default:
+		found.Incomplete = "the package has no changelog"
+	}
+	fixes.Add(found)
+	return fixes
+}
+
+// Advise adds an advisory that a version of the package resolves, unless that version is newer.
+func (l *Log) Advise(version string, a *repomd.Advisory) {
+	if pkgversion.Older(l.Kind, l.Version, version) || len(l.Advisories) == maxEntries {
+		return
+	}
+	e := Entry{Version: version, CVEs: l.findCVEs(strings.Join(a.References, "\n"))}
+	if a.Security {
+		e.Severity = severities[strings.ToLower(a.Severity)]
+		if len(e.CVEs) == 0 {
+			e.CVEs = l.findCVEs(a.Text)
+		}
+	}
+	l.Advisories = append(l.Advisories, e)
+}
+
+// severities translates the words of Debian, Red Hat and SUSE.
+var severities = map[string]api.FixSeverity{
+	"low": api.FixLow, "medium": api.FixMedium, "moderate": api.FixMedium, "high": api.FixHigh, "important": api.FixHigh,
+	"critical": api.FixCritical, "emergency": api.FixCritical,
+}
+
+// cvePattern matches CVE-2024-3094, and the short form CVE-2023-{4911,4527}.
+var cvePattern = regexp.MustCompile(`(CVE-\d{4}-)(\d{4,9}|\{\d{4,9}(?:, ?\d{4,9}){0,50}\})`)
+
+// findCVEs returns the CVEs that a text names, as far as the log has room for them.
+func (l *Log) findCVEs(text string) (ids []string) {
+	for _, m := range cvePattern.FindAllStringSubmatch(strings.ToUpper(text), maxCVEs) {
+		for number := range strings.SplitSeq(m[2], ",") {
+			ids = append(ids, m[1]+strings.Trim(number, "{ }"))
+		}
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	ids = ids[:min(len(ids), maxCVEs-l.cves)]
+	l.cves += len(ids)
+	return ids
+}
+
+func (l *Log) full() bool { return len(l.Entries) == maxEntries || l.cves == maxCVEs }

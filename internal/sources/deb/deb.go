@@ -1,0 +1,117 @@
+// Package deb reads Debian packages as a stream: first the control file, then the files that the
+// package installs.
+//
+// It must never write a file, nor decide whether a package is genuine.
+package deb
+
+import (
+	"archive/tar"
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strconv"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/sources/repomd"
+)
+
+// Limits of the unpacked parts of a package, in bytes.
+const (
+	maxControlFile    = 1 << 20
+	maxControlArchive = 16 << 20
+	maxDataArchive    = 4 << 30
+)
+
+// Package is a package that is being read.
+type Package struct {
+	// Control has the first line of each field of the control file.
+	Control map[string]string
+
+	in   *bufio.Reader
+	rest io.LimitedReader // of the present member of the ar archive
+	pad  int64            // bytes after that member
+}
+
+// Open reads a package up to its control file.
+func Open(r io.Reader) (*Package, error) {
+	p := &Package{in: bufio.NewReader(r), Control: map[string]string{}}
+	magic := make([]byte, 8)
+	if _, err := io.ReadFull(p.in, magic); err != nil || string(magic) != "!<arch>\n" {
+		return nil, errors.New("it does not begin as one")
+	}
+	if err := p.walk("control.tar", maxControlArchive, p.readControl); err != nil {
+		return nil, err
+	}
+	for _, key := range []string{"Package", "Version", "Architecture"} {
+		if !api.ValidID(strings.NewReplacer("~", "", ":", "").Replace(p.Control[key])) {
+			return nil, fmt.Errorf("its control file has no valid field %s", key)
+		}
+	}
+	return p, nil
+}
+
+func (p *Package) readControl(h *tar.Header, content io.Reader) (done bool, err error) {
+	if h.Name != "/control" {
+		return false, nil
+	}
+	text, err := io.ReadAll(io.LimitReader(content, maxControlFile))
+	for line := range strings.Lines(string(text)) {
+		if key, value, ok := strings.Cut(line, ":"); ok && !strings.HasPrefix(key, " ") {
+			p.Control[key] = strings.TrimSpace(value)
+		}
+	}
+	return true, err
+}
+
+// Visit is called with a file of a package. The name in h is absolute and clean.
+type Visit func(h *tar.Header, content io.Reader) (done bool, err error)
+
+// Files visits the files that the package installs until visit is done. It can be called once.
+func (p *Package) Files(visit Visit) error { return p.walk("data.tar", maxDataArchive, visit) }
+
+func (p *Package) walk(member string, limit int64, visit Visit) error {
+	if err := p.skipTo(member); err != nil {
+		return err
+	}
+	plain, release, err := repomd.Unpack(&p.rest)
+	if err != nil {
+		return fmt.Errorf("unpack its %s: %w", member, err)
+	}
+	defer release()
+	for files := tar.NewReader(io.LimitReader(plain, limit)); ; {
+		h, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read its %s: %w", member, err)
+		}
+		h.Name = path.Clean("/" + h.Name)
+		if done, err := visit(h, files); done || err != nil {
+			return err
+		}
+	}
+}
+
+// skipTo advances to the member of the ar archive whose name begins with prefix.
+func (p *Package) skipTo(prefix string) error {
+	for head := make([]byte, 60); ; {
+		if _, err := io.CopyN(io.Discard, p.in, p.rest.N+p.pad); err != nil {
+			return errors.New("it is cut off")
+		}
+		if _, err := io.ReadFull(p.in, head); err != nil {
+			return fmt.Errorf("it has no %s", prefix)
+		}
+		size, err := strconv.ParseInt(strings.TrimSpace(string(head[48:58])), 10, 64)
+		if err != nil || size < 0 {
+			return errors.New("it is damaged")
+		}
+		p.rest, p.pad = io.LimitedReader{R: p.in, N: size}, size%2
+		if strings.HasPrefix(string(head), prefix) {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package sources
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"path"
+	"strconv"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/sources/repomd"
+)
+
+// Package is a version of a package, as a list describes it.
+type Package struct {
+	Name, Arch, Version string
+	// Source is the source package from which this one was built, if the list says so.
+	Source string
+	// Depends, Breaks and Provides have names of other packages. Breaks includes conflicts.
+	Depends, Breaks, Provides []string
+	// File is the path of the file below the root of the package source.
+	File   string
+	SHA256 string
+	Size   int64
+}
+
+// maxList bounds an unpacked list of packages, in bytes.
+const maxList = 2 << 30
+
+// readList calls each with the packages of a list for apt, which may be compressed. It leaves out
+// packages without a SHA-256: apt of today refuses them too.
+func readList(r io.Reader, each func(Package)) error {
+	plain, done, err := repomd.Unpack(r)
+	if err != nil {
+		return fmt.Errorf("unpack the list of packages: %w", err)
+	}
+	defer done()
+	lines := bufio.NewScanner(io.LimitReader(plain, maxList))
+	lines.Buffer(make([]byte, 64<<10), maxLine)
+	var p Package
+	flush := func() {
+		if p.valid() {
+			each(p)
+		}
+		p = Package{}
+	}
+	for lines.Scan() {
+		key, value, _ := strings.Cut(lines.Text(), ":")
+		value = strings.TrimSpace(value)
+		switch key {
+		case "":
+			flush()
+		case "Package":
+			p.Name, p.Source = value, cmp.Or(p.Source, value)
+		case "Source": // some name the version too, such as "glibc (2.36-9)"
+			p.Source, _, _ = strings.Cut(value, " ")
+		case "Depends", "Pre-Depends":
+			p.Depends = appendNames(p.Depends, value)
+		case "Breaks", "Conflicts":
+			p.Breaks = appendNames(p.Breaks, value)
+		case "Provides":
+			p.Provides = appendNames(p.Provides, value)
+		case "Architecture":
+			p.Arch = value
+		case "Version":
+			p.Version = value
+		case "Filename":
+			p.File = value
+		case "SHA256":
+			p.SHA256 = value
+		case "Size":
+			p.Size, _ = strconv.ParseInt(value, 10, 64) // valid refuses 0
+		}
+	}
+	if err := lines.Err(); err != nil {
+		return fmt.Errorf("read the list of packages: %w", err)
+	}
+	flush()
+	return nil
+}
+
+// appendNames adds the packages of a relation such as "libc6 (>= 2.34), python3:any | pypy3".
+func appendNames(names []string, relation string) []string {
+	for one := range strings.FieldsFuncSeq(relation, func(r rune) bool { return r == ',' || r == '|' }) {
+		one = strings.TrimSpace(one)
+		if end := strings.IndexAny(one, " (:"); end >= 0 {
+			one = one[:end]
+		}
+		names = append(names, one)
+	}
+	return names
+}
+
+// maxFile is the largest length of a path in a package source, in bytes.
+const maxFile = 1 << 10
+
+func (p *Package) valid() bool {
+	_, err := url.Parse("http://localhost/" + p.File)
+	return err == nil && len(escaper.Replace(p.File)) <= maxFile && api.ValidPackage(p.Name) && api.ValidPackage(p.Arch) && api.ValidPackageVersion(p.Version) &&
+		api.ValidSHA256(p.SHA256) && p.Size > 0 && p.File != ""
+}
+
+// Root returns the URL below which a package source has its packages. index is that of its index.
+func Root(index string) string {
+	if root, _, ok := strings.Cut(index, "/dists/"); ok {
+		return root + "/"
+	}
+	if root, ok := strings.CutSuffix(index, repomd.IndexPath); ok {
+		return root
+	}
+	return strings.TrimSuffix(index[:strings.LastIndexByte(index, '/')+1], "./")
+}
+
+// urls returns where a file of a package source for apt can be. Without the folder "dists" the
+// index can be in the folder from which the paths count, or in one below.
+func urls(index, file string) []string {
+	root, file := Root(index), strings.TrimPrefix(path.Clean("/"+file), "/")
+	own := root + escaper.Replace(file)
+	for dir := path.Dir(file); dir != "." && !strings.Contains(index, "/dists/"); dir = path.Dir(dir) {
+		if above, ok := strings.CutSuffix(root, "/"+dir+"/"); ok && !strings.HasSuffix(above, "/") {
+			return []string{above + "/" + escaper.Replace(file), own}
+		}
+	}
+	return []string{own}
+}
+
+// escaper writes the name of a file as apt requests it. S3 takes a plus for a blank.
+var escaper = strings.NewReplacer("%", "%25", "+", "%2b", " ", "%20")

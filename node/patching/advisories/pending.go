@@ -1,0 +1,93 @@
+package advisories
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/sources/pkgversion"
+	"redflag/node/web"
+)
+
+// maxIndexes is the number of repositories in which a node looks for one RPM package.
+const maxIndexes = 64
+
+// claim identifies an update. It includes the size, because a false one makes the fetch fail.
+type claim struct {
+	id   string
+	size int64
+}
+
+func (u *update) claim() claim { return claim{u.id, u.Size} }
+
+// update is an update that machines lack.
+type update struct {
+	api.PackageUpdate
+
+	id      string
+	kind    api.PackageKind
+	regions []string // of these machines
+	urls    []string // of the file with apt, otherwise of the indexes of the machines' repositories
+}
+
+// pending returns the updates in the last scans: security updates first, then small ones.
+func pending(st *state.Machine) []*update {
+	type source struct {
+		patch   *state.Patch
+		region  string
+		indexes *api.PackageIndex // machines with the same system and sources share them
+	}
+	found, seen := map[claim]*update{}, map[source]bool{}
+	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
+		a, _, _ := st.Member(agent)
+		from := source{region: a.Region}
+		if len(inv.Indexes) > 0 {
+			from.indexes = &inv.Indexes[0]
+		}
+		for _, p := range patches {
+			if from.patch = p; seen[from] {
+				continue
+			}
+			seen[from] = true
+			id := ID(inv, &p.PackageUpdate)
+			if id == "" {
+				continue
+			}
+			key := claim{id, p.Size}
+			if found[key] == nil {
+				found[key] = &update{PackageUpdate: p.PackageUpdate, id: id, kind: pkgversion.KindOf(inv.Manager)}
+			}
+			found[key].add(a.Region, inv, p)
+		}
+	})
+	return slices.SortedFunc(maps.Values(found), func(a, b *update) int {
+		return cmp.Or(cmp.Compare(web.Btoi(b.Security), web.Btoi(a.Security)), cmp.Compare(a.Size, b.Size), cmp.Compare(a.id, b.id))
+	})
+}
+
+func (u *update) add(region string, inv *api.Inventory, p *state.Patch) {
+	u.Security, u.Installed = u.Security || p.Security, cmp.Or(u.Installed, p.Installed)
+	if !slices.Contains(u.regions, region) {
+		u.regions = append(u.regions, region)
+	}
+	if u.kind == api.PackageDeb {
+		u.addURL(p.URL, api.MaxContentOrigins)
+		return
+	}
+	for _, index := range inv.Indexes {
+		u.addURL(index.URL, maxIndexes)
+	}
+}
+
+func (u *update) addURL(url string, limit int) {
+	if len(u.urls) < limit && !slices.Contains(u.urls, url) {
+		u.urls = append(u.urls, url)
+	}
+}
+
+// file returns the file of an update for apt.
+func (u *update) file() api.Content {
+	return api.Content{SHA256: u.SHA256, Size: u.Size, Origins: u.urls}
+}

@@ -1,0 +1,155 @@
+package advisories
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
+
+	"redflag/api"
+	"redflag/internal/sources/changelog"
+	"redflag/internal/telemetry"
+	"redflag/node/mirror"
+	"redflag/node/nodes"
+	"redflag/node/observed"
+	"redflag/node/replica"
+)
+
+const (
+	// turn is how long a node leaves an update to the node before it.
+	turn = 5 * time.Minute
+	// After a failure the pause doubles from firstPause to lastPause.
+	firstPause = time.Minute
+	lastPause  = 6 * time.Hour
+)
+
+// Reader reads the changelogs of pending updates. Every exported field is required.
+type Reader struct {
+	Advisories *Advisories
+	Replica    *replica.Replica
+	Nodes      *nodes.Nodes
+	Mirror     *mirror.Mirror
+	Logger     hclog.Logger
+
+	tries    map[claim]*try
+	settings string        // those under which the tries were made
+	volume   *rate.Limiter // bytes fetched
+}
+
+// try is the progress of this node with one update.
+type try struct {
+	done  bool
+	next  time.Time
+	pause time.Duration
+	here  bool // the mirror had the file at the last look
+}
+
+// Run reads changelogs until ctx ends.
+func (rd *Reader) Run(ctx context.Context) error {
+	var all []*update
+	rd.Replica.Survey(ctx, func() { all = pending(rd.Replica.State()) }, func() {
+		if err := rd.readDue(ctx, all); err != nil && ctx.Err() == nil {
+			rd.Logger.Warn("changelogs not stored", telemetry.KeyError, err)
+		}
+	})
+	return nil
+}
+
+func (rd *Reader) readDue(ctx context.Context, all []*update) error {
+	due, err := rd.due(ctx, all)
+	if err != nil {
+		return err
+	}
+	p, tried := newPass(rd, all, due), map[string]bool{}
+	for _, u := range due {
+		t := rd.tries[u.claim()]
+		if tried[u.id] { // with another size, and the mirror remembers a failure for a moment
+			t.next = time.Now().Add(firstPause / 2)
+			continue
+		}
+		tried[u.id] = true
+		t.pause = min(max(firstPause, 2*t.pause), lastPause)
+		t.next = time.Now().Add(t.pause)
+		log, err := p.read(ctx, u)
+		switch {
+		case ctx.Err() != nil:
+			err = ctx.Err()
+		case err != nil:
+			err = rd.noteProblem(ctx, u, err)
+		default:
+			err = rd.noteLog(ctx, u, log)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// due returns the updates that no node has read, and that this node should try now.
+func (rd *Reader) due(ctx context.Context, all []*update) (due []*update, err error) {
+	before := rd.tries
+	if settings := rd.Advisories.settingsOf(rd.Replica.Region); settings != rd.settings {
+		before, rd.settings = nil, settings
+	}
+	rd.tries = map[claim]*try{}
+	for _, u := range all {
+		t := before[u.claim()]
+		if t == nil {
+			t = &try{next: time.Now().Add(time.Duration(rd.place(u)) * turn)}
+		}
+		rd.tries[u.claim()] = t
+		arrived := !t.here && rd.Mirror.Complete(u.file())
+		t.here = t.here || arrived
+		if t.done || u.New() || (time.Now().Before(t.next) && !arrived) {
+			continue
+		}
+		r, err := rd.Advisories.store.Get(ctx, keyLog+u.id)
+		if err != nil {
+			return nil, err
+		}
+		var log changelog.Log
+		if t.done = r.Decode(&log) && !log.Unread; !t.done {
+			due = append(due, u)
+		}
+	}
+	return due, nil
+}
+
+// place returns how many nodes try an update before this one. Nodes of the regions that lack it
+// come first, because they will need the file anyway.
+func (rd *Reader) place(u *update) int {
+	var first, later []string
+	for _, n := range rd.Nodes.AliveByID() {
+		fetches := rd.Replica.State().SettingsFor(api.SettingsTarget{Node: n.ID, Region: n.Region}).Bool(api.SettingChangelogs)
+		if fetches && slices.Contains(u.regions, n.Region) {
+			first = append(first, n.ID)
+		} else {
+			later = append(later, n.ID)
+		}
+	}
+	return max(0, slices.Index(append(first, later...), rd.Replica.ID))
+}
+
+// noteLog stores a log. One without its changelog replaces no other.
+func (rd *Reader) noteLog(ctx context.Context, u *update, log *changelog.Log) error {
+	if r, err := rd.Advisories.store.Get(ctx, keyLog+u.id); err != nil || (log.Unread && r.Key != "") {
+		return err
+	}
+	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyLog + u.id, Value: log})
+}
+
+// noteProblem stores why an update was not read, for the operators.
+func (rd *Reader) noteProblem(ctx context.Context, u *update, cause error) error {
+	words := strings.FieldsFunc(fmt.Sprintf("not read: %.300s", strings.ToValidUTF8(cause.Error(), "")), unicode.IsControl)
+	text := strings.Join(words, " ")
+	if rd.Advisories.unread(ctx, u.id).Incomplete == text {
+		return nil
+	}
+	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyProblem + u.id, Value: problem{text, rd.Replica.Region, rd.settings}})
+}

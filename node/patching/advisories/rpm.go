@@ -1,0 +1,125 @@
+package advisories
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/sources/changelog"
+	"redflag/internal/sources/repomd"
+)
+
+var errNotOffered = errors.New("no repository of the machines has this version any more")
+
+// repository is what a repository for dnf or zypper says about the packages that are due.
+type repository struct {
+	files      map[string]api.Content // by repomd.Spec
+	advisories map[[2]string][]advice // by name and architecture
+	err        error
+}
+
+// advice is an advisory with the version of a package that resolves it.
+type advice struct {
+	version  string
+	advisory *repomd.Advisory
+}
+
+// readRPM reads the advisories of the repository that has an update, and its changelog. Fedora
+// keeps only the latest advisory of a package, and CentOS Stream has none.
+func (p *pass) readRPM(ctx context.Context, u *update) (*changelog.Log, error) {
+	var problem error
+	for _, url := range u.urls {
+		repo := p.repository(ctx, url)
+		file, ok := repo.files[repomd.Spec(u.Name, u.Candidate, u.Arch)]
+		if problem = cmp.Or(problem, repo.err); !ok || repo.err != nil {
+			continue
+		}
+		log := &changelog.Log{Kind: api.PackageRPM, Version: u.Candidate}
+		for _, a := range repo.advisories[[2]string{u.Name, u.Arch}] {
+			log.Advise(a.version, a.advisory)
+		}
+		err := p.open(ctx, file, u.Security, log.ReadRPM)
+		if len(log.Advisories) > 0 {
+			log.Unread = err != nil
+			return log, nil // they are a part of the answer without the changelog too
+		}
+		return log, err
+	}
+	return nil, cmp.Or(problem, errNotOffered)
+}
+
+// repository returns the repository with the index at url. Mirrors with the same index are read once.
+func (p *pass) repository(ctx context.Context, url string) *repository {
+	if repo := p.repositories[url]; repo != nil {
+		return repo
+	}
+	repo := &repository{files: map[string]api.Content{}, advisories: map[[2]string][]advice{}}
+	index, err := p.latest(ctx, url)
+	switch same := p.repositories[index.SHA256]; {
+	case err != nil:
+		repo.err = err
+	case same != nil && same.err == nil:
+		repo = same
+	default:
+		repo.err = p.readRepository(ctx, repo, strings.TrimSuffix(url, repomd.IndexPath), index)
+		p.repositories[index.SHA256] = repo
+	}
+	p.repositories[url] = repo
+	return repo
+}
+
+func (p *pass) latest(ctx context.Context, url string) (api.Content, error) {
+	if !strings.HasSuffix(url, repomd.IndexPath) {
+		return api.Content{}, repomd.ErrIndex
+	}
+	if err := p.mayUse(url); err != nil {
+		return api.Content{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTime)
+	defer cancel()
+	return p.Mirror.Latest(ctx, url)
+}
+
+func (p *pass) readRepository(ctx context.Context, repo *repository, base string, c api.Content) error {
+	var index *repomd.Index
+	err := p.open(ctx, c, true, func(r io.Reader) (err error) {
+		index, err = repomd.ReadIndex(r)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, f := range index.Used() { // the list of packages comes first
+		switch {
+		case f.Kind == repomd.KindPrimary:
+			err = p.open(ctx, f.At(base), true, func(r io.Reader) error { return repo.readFiles(r, base, p.names) })
+		case f.Kind == repomd.KindUpdateinfo && len(repo.files) > 0:
+			err = p.open(ctx, f.At(base), true, func(r io.Reader) error { return repo.readAdvisories(r, p.names) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (repo *repository) readFiles(r io.Reader, base string, names map[string]bool) error {
+	return repomd.Packages(r, func(x repomd.Package) {
+		if names[x.Name] {
+			repo.files[x.Spec()] = x.At(base)
+		}
+	})
+}
+
+func (repo *repository) readAdvisories(r io.Reader, names map[string]bool) error {
+	return repomd.Advisories(r, func(a *repomd.Advisory) {
+		for _, x := range a.Packages {
+			if key := [2]string{x.Name, x.Arch}; names[x.Name] {
+				repo.advisories[key] = append(repo.advisories[key], advice{x.Version, a})
+			}
+		}
+	})
+}

@@ -1,0 +1,151 @@
+// Package compliance records since when machines have lacked which security updates, and makes
+// figures and the auditor's report of that history.
+//
+// The leader compares each new scan with the one before, and node/observed copies the result to all
+// nodes. This package must never count a machine as compliant without a recent scan that says so.
+package compliance
+
+import (
+	"context"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/node/observed"
+	"redflag/node/patching/advisories"
+	"redflag/node/patching/inventory"
+	"redflag/node/replica"
+	"redflag/node/web"
+)
+
+const (
+	maxReaders  = 2
+	defaultDays = 90
+	maxDays     = int(observed.Retention / (day * time.Second))
+)
+
+// Compliance records and serves the history. Every exported field is required. It is safe for
+// concurrent use.
+type Compliance struct {
+	Replica    *replica.Replica
+	Store      *observed.Store
+	Inventory  *inventory.Inventory
+	Advisories *advisories.Advisories
+	// Current reports whether Store has what earlier leaders have recorded.
+	Current func() bool
+	// Commands calls f with the selected commands, including archived ones.
+	Commands func(ctx context.Context, filter api.CommandList, f func(*api.Command)) error
+	Logger   hclog.Logger
+
+	approved sync.Map // keys of the approvals that are stored
+
+	once    sync.Once
+	readers chan struct{} // one element for each request that reads the history
+}
+
+// awaitTurn waits until fewer than maxReaders requests read the history. The caller calls done.
+func (c *Compliance) awaitTurn(ctx context.Context) (done func(), err error) {
+	c.once.Do(func() { c.readers = make(chan struct{}, maxReaders) })
+	select {
+	case c.readers <- struct{}{}:
+		return func() { <-c.readers }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Routes returns the routes of this package.
+func (c *Compliance) Routes() []web.Route {
+	return []web.Route{
+		{Pattern: "GET /v1/compliance", Caller: web.Operators, Handler: c.Show, Doc: web.Doc{
+			ID: "getCompliance", Summary: "The machines without missing security updates on each day, how long fixes took, and the machines beyond the limit",
+			Out: api.Compliance{}, Query: []string{"select", "by", "days", "month", "limit_days"},
+		}},
+		{Pattern: "GET /v1/report", Caller: web.Operators, Handler: c.Report, Doc: web.Doc{
+			ID: "getReport", Summary: "A report for auditors as a file: what was patched, what is missing and since when, who approved, and what failed",
+			Media: "application/octet-stream", Query: []string{"select", "by", "days", "month", "limit_days", "format"},
+		}},
+	}
+}
+
+// Show returns the figures of a period.
+func (c *Compliance) Show(r *http.Request) (any, error) {
+	q, err := c.queryOf(r, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	done, err := c.awaitTurn(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	machines, err := c.machines(r.Context(), q)
+	return summarize(q, machines), err
+}
+
+// period begins with a day in UTC, and includes its last second.
+type period struct{ from, to int64 }
+
+func (p period) has(at int64) bool { return p.from <= at && at <= p.to }
+
+func utc(at int64) time.Time { return time.Unix(at, 0).UTC() }
+
+// query is what a request wants to know.
+type query struct {
+	period
+	now       time.Time
+	selector  api.Selector
+	label     string // by which machines are grouped; empty for their region
+	limitDays int
+}
+
+func (c *Compliance) queryOf(r *http.Request, now time.Time) (q query, err error) {
+	q.now = now
+	if q.selector, err = web.SelectorOf(r); err != nil {
+		return q, err
+	}
+	if by := r.URL.Query().Get("by"); by != "" && by != "region" {
+		if q.label = strings.TrimPrefix(by, "label:"); q.label == by || !api.ValidID(q.label) {
+			return q, api.Errorf(api.CodeInvalid, "machines cannot be grouped by %.40q", by).WithHint("use region or label:KEY")
+		}
+	}
+	limit := c.Replica.Settings().Duration(api.SettingSecurityAfter)
+	if q.limitDays, err = daysOf(r, "limit_days", int(math.Ceil(limit.Seconds()/day))); err != nil {
+		return q, err
+	}
+	if month := r.URL.Query().Get("month"); month != "" {
+		q.period, err = monthOf(month, now)
+		return q, err
+	}
+	days, err := daysOf(r, "days", defaultDays)
+	q.period = period{from: (now.Unix()/day - int64(days-1)) * day, to: now.Unix()}
+	return q, err
+}
+
+func daysOf(r *http.Request, name string, otherwise int) (int, error) {
+	s := r.URL.Query().Get(name)
+	if s == "" {
+		return otherwise, nil
+	}
+	n, err := strconv.Atoi(s)
+	if err != nil || n < 1 || n > maxDays {
+		return 0, api.Errorf(api.CodeInvalid, "%s %.40q is out of range", name, s).WithHint("use 1 to %d", maxDays)
+	}
+	return n, nil
+}
+
+// monthOf returns a month, as far as it has passed.
+func monthOf(s string, now time.Time) (period, error) {
+	const layout = "2006-01"
+	first, err := time.Parse(layout, s)
+	if err != nil || first.After(now) || now.Sub(first) > observed.Retention {
+		return period{}, api.Errorf(api.CodeInvalid, "%.40q is not a month of the last %d days", s, maxDays).WithHint("write such as %s", now.UTC().Format(layout))
+	}
+	return period{from: first.Unix(), to: min(now.Unix(), first.AddDate(0, 1, 0).Unix()-1)}, nil
+}

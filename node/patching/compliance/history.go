@@ -1,0 +1,167 @@
+package compliance
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/sources/pkgversion"
+	"redflag/node/observed"
+	"redflag/node/patching/advisories"
+)
+
+// The kinds of records.
+const (
+	keyStanding = "standing/" // and an agent's ID
+	keySet      = "fixes/"    // and gap.Set
+	keyClosed   = "closed/"   // and a random text: gaps that ended together, by agent
+	keyApproval = "approval/" // and the version of a patch set
+)
+
+// history has stored records in memory.
+type history struct {
+	sets      map[string][]fix
+	standings map[string]standing
+	closed    map[string][]gap
+}
+
+// load reads all standings, and the gaps that have ended since a time.
+func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error) {
+	h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
+	err := errors.Join( // in the reverse order of writing, so that no record is missing for another
+		c.Store.Each(ctx, keyStanding, func(r observed.Record) {
+			if s := (standing{}); r.Decode(&s) {
+				h.standings[strings.TrimPrefix(r.Key, keyStanding)] = s
+			}
+		}),
+		c.Store.EachSince(ctx, keyClosed, since, func(r observed.Record) {
+			var byAgent map[string][]gap
+			if r.Decode(&byAgent) {
+				for agent, gaps := range byAgent {
+					h.addClosed(agent, gaps)
+				}
+			}
+		}),
+		c.Store.Each(ctx, keySet, func(r observed.Record) {
+			if fixes := []fix(nil); r.Decode(&fixes) {
+				h.sets[strings.TrimPrefix(r.Key, keySet)] = fixes
+			}
+		}),
+	)
+	h.eachGap(func(g *gap) { g.fixes = h.sets[g.Set] })
+	return h, err
+}
+
+func (h *history) eachGap(f func(*gap)) {
+	for agent, s := range h.standings {
+		for _, gaps := range [][]gap{s.Open, h.closed[agent]} {
+			for i := range gaps {
+				f(&gaps[i])
+			}
+		}
+	}
+}
+
+// addClosed adds each gap once: a new leader may end it a second time.
+func (h *history) addClosed(agent string, gaps []gap) {
+	for _, g := range gaps {
+		if !slices.ContainsFunc(h.closed[agent], func(o gap) bool { return o.Set == g.Set && o.Since == g.Since }) {
+			h.closed[agent] = append(h.closed[agent], g)
+		}
+	}
+}
+
+// put replaces the standing of an agent, and adds the gaps that have ended.
+func (h *history) put(agent string, s standing, closed []gap) {
+	h.share(s.Open)
+	h.share(closed)
+	h.addClosed(agent, closed)
+	h.standings[agent] = s
+}
+
+// share names the sets of gaps, and keeps each set in memory once.
+func (h *history) share(gaps []gap) {
+	for i := range gaps {
+		g, sum := &gaps[i], sha256.New()
+		for _, f := range g.fixes {
+			fmt.Fprintln(sum, f.Name, f.Arch, f.Installed, f.Needed, f.Version, f.ID)
+		}
+		if g.Set = base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]); h.sets[g.Set] == nil {
+			h.sets[g.Set] = g.fixes
+		}
+		g.fixes = h.sets[g.Set]
+	}
+}
+
+// catchUp adds the scans of the replicated state that the history lacks, and returns their agents.
+func (c *Compliance) catchUp(h *history, now time.Time) (changed []string) {
+	st := c.Replica.State()
+	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
+		before := h.standings[agent]
+		if before.Scan == stampOf(inv) && !before.Doubt {
+			return
+		}
+		a, _, _ := st.Member(agent)
+		next, closed := before.advance(c.scanOf(&a, inv, patches), now.Unix())
+		if next.Scan != before.Scan || len(closed) > 0 {
+			h.put(agent, next, closed)
+			changed = append(changed, agent)
+		}
+	})
+	return changed
+}
+
+// stampOf returns a number that changes with each scan, and when scans begin to fail.
+func stampOf(inv *api.Inventory) int64 {
+	if inv.Unknown() {
+		return -inv.At.UnixMicro()
+	}
+	return inv.At.UnixMicro()
+}
+
+func (c *Compliance) scanOf(a *api.Agent, inv *api.Inventory, patches []*state.Patch) *scan {
+	enrolled := a.EnrolledAt.Unix()
+	sc := &scan{
+		stamp: stampOf(inv), at: max(inv.At.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), kind: pkgversion.KindOf(inv.Manager),
+		newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
+	}
+	for _, p := range patches {
+		if p.New() {
+			continue
+		}
+		o := offer{security: p.Security, since: max(p.Since.Unix(), enrolled)}
+		o.fix = fix{Name: p.Name, Arch: p.Arch, Installed: p.Installed, Needed: p.Candidate, Version: p.Candidate, ID: advisories.ID(inv, &p.PackageUpdate)}
+		if p.Since.IsZero() {
+			o.since = sc.at
+		}
+		sc.offers = append(sc.offers, o)
+	}
+	return sc
+}
+
+// Expire deletes the history beyond observed.Retention.
+func (c *Compliance) Expire(ctx context.Context, now time.Time) error {
+	before := now.Add(-observed.Retention)
+	h, err := c.load(ctx, before)
+	if err != nil {
+		return err
+	}
+	used := map[string]bool{}
+	h.eachGap(func(g *gap) { used[keySet+g.Set] = true })
+	return errors.Join(
+		c.Store.Expire(ctx, keyClosed, before, nil),
+		c.Store.Expire(ctx, keyApproval, before, nil),
+		c.Store.Expire(ctx, keySet, now.Add(-2*setRefresh), func(key string) bool { return used[key] }),
+		c.Store.Expire(ctx, keyStanding, before, func(key string) bool {
+			a, _, ok := c.Replica.State().Member(strings.TrimPrefix(key, keyStanding))
+			return ok && (a.RevokedAt.IsZero() || a.RevokedAt.After(before))
+		}),
+	)
+}

@@ -1,0 +1,98 @@
+package compliance
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"time"
+
+	"redflag/internal/telemetry"
+	"redflag/node/observed"
+)
+
+const (
+	// batchSize is the number of machines in one write.
+	batchSize = 50
+	// setRefresh is the age at which a set is written again for a new gap, because nodes delete old
+	// sets that no gap uses.
+	setRefresh = 7 * 24 * time.Hour
+	// reloadAfter is how long the leader keeps the history in memory, with the sets it no longer needs.
+	reloadAfter = 24 * time.Hour
+)
+
+// Run records the history while this node is the leader, until ctx ends.
+func (c *Compliance) Run(ctx context.Context) error {
+	var (
+		h       *history // nil unless this node records
+		loaded  time.Time
+		changed []string
+	)
+	c.Replica.Survey(ctx, func() {
+		if h != nil {
+			changed = c.catchUp(h, time.Now())
+		}
+	}, func() {
+		var err error
+		switch {
+		case !c.Replica.Cluster.IsLeader() || !c.Current():
+			h = nil
+		case h == nil || time.Since(loaded) > reloadAfter:
+			loaded = time.Now()
+			h, err = c.load(ctx, loaded)
+		default:
+			err = c.save(ctx, h, changed)
+		}
+		if err != nil && ctx.Err() == nil {
+			c.Logger.Warn("compliance history not recorded", telemetry.KeyError, err)
+			h = nil
+		}
+	})
+	return nil
+}
+
+// save stores what has changed for some agents, and new approvals.
+func (c *Compliance) save(ctx context.Context, h *history, agents []string) error {
+	for batch := range slices.Chunk(agents, batchSize) {
+		var standings []observed.Entry
+		var gaps []gap
+		closed := map[string][]gap{}
+		for _, agent := range batch {
+			standings = append(standings, observed.Entry{Key: keyStanding + agent, Value: h.standings[agent]})
+			gaps = slices.Concat(gaps, h.standings[agent].Open, h.closed[agent])
+			if len(h.closed[agent]) > 0 {
+				closed[agent] = h.closed[agent]
+			}
+		}
+		entries, err := c.missingSets(ctx, gaps)
+		if err != nil {
+			return err
+		}
+		if len(closed) > 0 {
+			entries = append(entries, observed.Entry{Key: keyClosed + rand.Text(), Value: closed})
+		}
+		if err := c.Store.Put(ctx, append(entries, standings...)...); err != nil {
+			return err
+		}
+	}
+	clear(h.closed)
+	return c.saveApprovals(ctx)
+}
+
+// missingSets returns the sets that have to be stored for some gaps.
+func (c *Compliance) missingSets(ctx context.Context, gaps []gap) (entries []observed.Entry, err error) {
+	seen := map[string]bool{}
+	for _, g := range gaps {
+		if seen[g.Set] {
+			continue
+		}
+		seen[g.Set] = true
+		r, err := c.Store.Get(ctx, keySet+g.Set)
+		if err != nil {
+			return nil, err
+		}
+		if time.Since(r.Time()) > setRefresh {
+			entries = append(entries, observed.Entry{Key: keySet + g.Set, Value: g.fixes})
+		}
+	}
+	return entries, nil
+}

@@ -1,0 +1,158 @@
+// Package inventory knows every installed package of every machine, and answers who has what.
+//
+// A dictionary names each package once, and a machine's list is a set of positions in it. Each node
+// writes to a dictionary of its own, so nodes need not agree on positions, and node/observed copies
+// dictionaries and lists to all of them. This package must never write to the replicated log.
+package inventory
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/sources/pkgversion"
+	"redflag/node/observed"
+	"redflag/node/replica"
+	"redflag/node/web"
+)
+
+// The kinds of records.
+const (
+	keyPage = "dictionary/" // and the dictionary's ID, a slash and the first position
+	keyList = "packages/"   // and the agent's ID
+)
+
+// page is a part of a dictionary. It never changes.
+type page struct {
+	Dictionary string   `cbor:"1,keyasint"`
+	First      int      `cbor:"2,keyasint"`
+	Lines      []string `cbor:"3,keyasint"`
+}
+
+// list has the packages of a machine. It is replaced, and never changed.
+type list struct {
+	Dictionary string  `cbor:"1,keyasint"`
+	Packages   numbers `cbor:"2,keyasint"`
+	Digest     string  `cbor:"3,keyasint"`
+
+	changed time.Time
+	seq     int64 // of its record
+}
+
+// Inventory has all lists in memory. It is safe for concurrent use.
+type Inventory struct {
+	replica *replica.Replica
+	store   *observed.Store
+	copied  func(seq int64) bool
+
+	reports, novelties web.Sources // limit each agent
+	writer             writer
+
+	mu           sync.RWMutex
+	dictionaries map[string][]api.Package // only appended to
+	lists        map[string]*list         // by agent
+	byDigest     map[string]*list         // the latest list with each digest
+}
+
+// New returns an Inventory that is empty until Load. copied reports whether another node has a record.
+func New(rp *replica.Replica, store *observed.Store, copied func(seq int64) bool) *Inventory {
+	inv := &Inventory{
+		replica: rp, store: store, copied: copied,
+		dictionaries: map[string][]api.Package{}, lists: map[string]*list{}, byDigest: map[string]*list{},
+	}
+	store.Watch(inv.add)
+	return inv
+}
+
+// Load reads the stored lists. Nothing may write to the store meanwhile.
+func (inv *Inventory) Load(ctx context.Context) error {
+	return errors.Join(inv.store.Each(ctx, keyPage, inv.add), inv.store.Each(ctx, keyList, inv.add))
+}
+
+func (inv *Inventory) add(r observed.Record) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	var p page
+	if strings.HasPrefix(r.Key, keyPage) && r.Decode(&p) && p.First == len(inv.dictionaries[p.Dictionary]) {
+		for _, line := range p.Lines {
+			x, _ := api.ParsePackage(line) // a malformed line keeps its position
+			inv.dictionaries[p.Dictionary] = append(inv.dictionaries[p.Dictionary], x)
+		}
+	}
+	l := &list{changed: r.Time(), seq: r.Seq}
+	if agent, ok := strings.CutPrefix(r.Key, keyList); ok && r.Decode(l) {
+		inv.forget(agent)
+		inv.lists[agent], inv.byDigest[l.Digest] = l, l
+	}
+}
+
+// forget removes the list of an agent. The caller holds mu.
+func (inv *Inventory) forget(agent string) {
+	if l := inv.lists[agent]; l != nil && inv.byDigest[l.Digest] == l {
+		delete(inv.byDigest, l.Digest)
+	}
+	delete(inv.lists, agent)
+}
+
+// listOf returns the list of an agent with its dictionary, or nil.
+func (inv *Inventory) listOf(agent string) (*list, []api.Package) {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	if l := inv.lists[agent]; l != nil {
+		return l, inv.dictionaries[l.Dictionary]
+	}
+	return nil, nil
+}
+
+// Newest returns the newest version that a machine has of a package of the operating system, or "".
+func (inv *Inventory) Newest(agent, name, arch string) (version string) {
+	l, dictionary := inv.listOf(agent)
+	if l == nil {
+		return ""
+	}
+	for i := range l.Packages.below(len(dictionary)) {
+		p := &dictionary[i]
+		if p.Name == name && p.Arch == arch && (version == "" || pkgversion.Older(p.Kind, version, p.Version)) {
+			version = p.Version
+		}
+	}
+	return version
+}
+
+// Expire deletes old lists of agents that have left, and old dictionaries that no list uses.
+func (inv *Inventory) Expire(ctx context.Context, now time.Time) error {
+	before := now.Add(-2 * dictionaryLife) // no node writes to a dictionary with a page of this age
+	err := inv.store.Expire(ctx, keyList, before, func(key string) bool {
+		agent := strings.TrimPrefix(key, keyList)
+		if a, _, ok := inv.replica.State().Member(agent); ok && a.RevokedAt.IsZero() {
+			return true
+		}
+		inv.mu.Lock()
+		defer inv.mu.Unlock()
+		inv.forget(agent)
+		return false
+	})
+	used := inv.usedDictionaries()
+	return errors.Join(err, inv.store.Expire(ctx, keyPage, before, func(key string) bool {
+		id, _, _ := strings.Cut(strings.TrimPrefix(key, keyPage), "/")
+		if !used[id] {
+			inv.mu.Lock()
+			defer inv.mu.Unlock()
+			delete(inv.dictionaries, id)
+		}
+		return used[id]
+	}))
+}
+
+func (inv *Inventory) usedDictionaries() map[string]bool {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	used := map[string]bool{}
+	for _, l := range inv.lists {
+		used[l.Dictionary] = true
+	}
+	return used
+}

@@ -1,0 +1,195 @@
+package patches
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/patching/advisories"
+	"redflag/node/replica"
+	"redflag/node/web"
+)
+
+// Patches serves the listings. It is safe for concurrent use.
+type Patches struct {
+	replica    *replica.Replica
+	advisories *advisories.Advisories
+}
+
+// New returns Patches of a node.
+func New(rp *replica.Replica, a *advisories.Advisories) *Patches { return &Patches{rp, a} }
+
+// missing is a patch that some machines lack, whatever version they have installed.
+type missing struct {
+	api.Patch
+	installed map[string]int
+	last      int // the machine that was counted last: it may lack the package for two architectures
+}
+
+// tally counts the machines with one update.
+type tally struct {
+	*state.Patch
+	machines int
+	in       *missing // nil if the filter leaves it out
+}
+
+// List returns a page of the patches that the selected machines lack.
+func (p *Patches) List(r *http.Request) (any, error) {
+	selector, err := web.SelectorOf(r)
+	if err != nil {
+		return nil, err
+	}
+	limit, err := web.PageLimit(r)
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := p.filterOf(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	after, err := parseCursor(r.URL.Query().Get("after"))
+	if err != nil {
+		return nil, err
+	}
+	out := api.PatchList{Items: []api.Patch{}}
+	for _, n := range p.replica.CountAgents(selector) {
+		out.Agents += n
+	}
+	tallies := map[*state.Patch]*tally{}
+	found := map[[2]string]*missing{} // by name and candidate
+	p.each(selector, func(_ *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
+		count(&out.PatchCounts, inv)
+		for _, u := range lacks {
+			t := tallies[u]
+			if t == nil {
+				t = &tally{Patch: u}
+				if v := wanted.judge(r.Context(), inv, u); v.matches {
+					t.in = missingOf(found, u)
+					t.in.Add(v.fixes)
+				}
+				tallies[u] = t
+			}
+			t.machines++
+			if t.in != nil && t.in.last != out.Scanned+out.Unknown {
+				t.in.last = out.Scanned + out.Unknown
+				t.in.Agents++
+				t.in.Held += web.Btoi(u.Held)
+			}
+		}
+	})
+	for _, t := range tallies {
+		if t.Security {
+			out.InsecureSince = earlier(out.InsecureSince, t.Since)
+		}
+		if t.in != nil && !t.New() {
+			t.in.installed[t.Installed] += t.machines
+		}
+	}
+	out.Unsure, out.Unread = wanted.doubts()
+	for _, m := range found {
+		if wanted.name == "" {
+			m.CVEs = m.CVEs[:min(len(m.CVEs), maxCVEs)]
+		}
+		m.Installed = mostFrequent(m.installed)
+		if after == nil || compare(*after, m.Patch) < 0 {
+			out.Items = append(out.Items, m.Patch)
+		}
+	}
+	slices.SortFunc(out.Items, compare)
+	if len(out.Items) > limit {
+		out.Items = out.Items[:limit]
+		out.Next = cursor(out.Items[limit-1])
+	}
+	return out, nil
+}
+
+// each calls f for the last scan of each selected machine, sorted by agent.
+func (p *Patches) each(selector api.Selector, f func(*api.Agent, *api.Inventory, []*state.Patch)) {
+	st := p.replica.State()
+	st.EachScan(func(id string, inv *api.Inventory, lacks []*state.Patch) {
+		a, _, ok := st.Member(id)
+		if ok && a.RevokedAt.IsZero() && selector.Matches(&a) {
+			f(&a, inv, lacks)
+		}
+	})
+}
+
+func missingOf(found map[[2]string]*missing, u *state.Patch) *missing {
+	key := [2]string{u.Name, u.Candidate}
+	if found[key] == nil {
+		found[key] = &missing{Patch: api.Patch{Package: u.Name, Candidate: u.Candidate}, installed: map[string]int{}}
+	}
+	m := found[key]
+	m.Security, m.Since = m.Security || u.Security, earlier(m.Since, u.Since)
+	return m
+}
+
+// count adds a machine to the counts.
+func count(c *api.PatchCounts, inv *api.Inventory) {
+	c.SelfUpgrading += web.Btoi(inv.SelfUpgrades != "")
+	if inv.Unknown() {
+		c.Unknown++
+		return
+	}
+	c.Scanned++
+	c.Outdated += web.Btoi(inv.Pending > 0)
+	c.Insecure += web.Btoi(inv.Security > 0)
+	c.Reboot += web.Btoi(inv.Reboot != "")
+	c.OldestScan, c.OldestLists = earlier(c.OldestScan, inv.At), earlier(c.OldestLists, inv.Refreshed)
+}
+
+// earlier returns the earlier of two times. Zero is unknown.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
+		return b
+	}
+	return a
+}
+
+// maxCVEs is the number of CVEs that a patch lists, unless the request names its package.
+const maxCVEs = 100
+
+// maxInstalled is the number of installed versions that a patch lists.
+const maxInstalled = 5
+
+func mostFrequent(counts map[string]int) []string {
+	out := make([]string, 0, len(counts))
+	for v := range counts {
+		out = append(out, v)
+	}
+	slices.SortFunc(out, func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) })
+	return out[:min(len(out), maxInstalled)]
+}
+
+// compare sorts security updates first, then the patches that most agents lack.
+func compare(a, b api.Patch) int {
+	return cmp.Or(
+		cmp.Compare(web.Btoi(b.Security), web.Btoi(a.Security)), cmp.Compare(b.Agents, a.Agents),
+		cmp.Compare(a.Package, b.Package), cmp.Compare(a.Candidate, b.Candidate),
+	)
+}
+
+// cursor encodes the place of a patch in the order of the listing.
+func cursor(p api.Patch) string {
+	return strings.Join([]string{strconv.FormatBool(p.Security), strconv.Itoa(p.Agents), p.Package, p.Candidate}, " ")
+}
+
+func parseCursor(s string) (*api.Patch, error) {
+	if s == "" {
+		return nil, nil
+	}
+	f := strings.Split(s, " ")
+	if len(f) == 4 {
+		security, err := strconv.ParseBool(f[0])
+		agents, err2 := strconv.Atoi(f[1])
+		if err == nil && err2 == nil {
+			return &api.Patch{Security: security, Agents: agents, Package: f[2], Candidate: f[3]}, nil
+		}
+	}
+	return nil, api.Errorf(api.CodeInvalid, "after %.100q is not the end of a page", s).WithHint("send the field next of the last page")
+}

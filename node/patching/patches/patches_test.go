@@ -1,0 +1,124 @@
+package patches
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/patching/advisories"
+	"redflag/node/replica/replicatest"
+	"redflag/node/web"
+)
+
+func serve(tb testing.TB) (*replicatest.Replica, *api.Client) {
+	tb.Helper()
+	r := replicatest.New(tb)
+	p := New(r.Replica, advisories.New(r.Replica, r.Observed()))
+	return r, replicatest.Serve(tb, map[string]web.Handler{"GET /v1/patches": p.List, "GET /v1/patches/agents": p.ListAgents})
+}
+
+// scan enrols an agent, if needed, and stores a scan of its machine.
+func scan(tb testing.TB, r *replicatest.Replica, agent string, inv api.Inventory) {
+	tb.Helper()
+	if _, ok := r.State().Agent(agent); !ok {
+		r.Enrol(agent)
+	}
+	id := fmt.Sprintf("scan%d", r.State().Applied())
+	command := api.CommandID(id, agent)
+	inv.At = time.Now().UTC()
+	for _, u := range inv.Updates {
+		inv.Pending += web.Btoi(!u.New())
+		inv.Security += web.Btoi(!u.New() && u.Security)
+	}
+	r.Must(state.TypeCreateRollout, state.CreateRollout{ID: id, Kind: api.KindScan, Selector: api.Selector{Agents: []string{agent}}})
+	r.Must(state.TypeLease, state.Lease{AgentID: agent, CommandIDs: []string{command}, NodeID: r.ID, Duration: time.Minute})
+	r.Must(state.TypeReports, state.Reports{Agents: []state.AgentReports{{AgentID: agent, Reports: []api.Report{
+		{ID: "done", CommandID: command, State: api.StateSucceeded, Inventory: &inv},
+	}}}})
+}
+
+func get[T any](t *testing.T, c *api.Client, path string) (out T) {
+	t.Helper()
+	require.NoError(t, c.Do(t.Context(), http.MethodGet, path, nil, &out))
+	return out
+}
+
+func names(list api.PatchList) (out []string) {
+	for _, p := range list.Items {
+		out = append(out, fmt.Sprintf("%s %v→%s %d", p.Package, p.Installed, p.Candidate, p.Agents))
+	}
+	return out
+}
+
+// TestPatches asks the questions of an operator on patch day.
+func TestPatches(t *testing.T) {
+	r, c := serve(t)
+	openssl := func(installed string) api.PackageUpdate {
+		return api.PackageUpdate{Name: "openssl", Arch: "amd64", Installed: installed, Candidate: "1:3.0.17-1~deb12u2", Security: true}
+	}
+	bash := api.PackageUpdate{Name: "bash", Arch: "amd64", Installed: "5.1", Candidate: "5.2", Held: true}
+	foreign := bash
+	foreign.Arch = "i386"
+	kernel := api.PackageUpdate{Name: "linux-image-9", Arch: "amd64", Candidate: "9.1", Auto: true}
+	scan(t, r, "a1", api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{openssl("1:3.0.15-1"), bash, foreign}})
+	scan(t, r, "a2", api.Inventory{Manager: "apt", Reboot: "a new kernel", Updates: []api.PackageUpdate{openssl("1:3.0.16-1"), bash, kernel}})
+	scan(t, r, "a3", api.Inventory{Manager: "apt"})
+	scan(t, r, "a4", api.Inventory{Manager: "dnf", Updates: []api.PackageUpdate{{Name: "openssl", Installed: "1:3.0.9-2.el9", Candidate: "1:3.0.17-1.el9"}}})
+	r.Enrol("a5")
+
+	all := get[api.PatchList](t, c, "/v1/patches")
+	require.Equal(t, []string{
+		"openssl [1:3.0.15-1 1:3.0.16-1]→1:3.0.17-1~deb12u2 2", "bash [5.1]→5.2 2",
+		"linux-image-9 []→9.1 1", "openssl [1:3.0.9-2.el9]→1:3.0.17-1.el9 1",
+	}, names(all))
+	require.Equal(t, 2, all.Items[1].Held)
+	require.False(t, all.Items[0].Since.IsZero())
+	require.Equal(t, all.Items[0].Since, all.InsecureSince)
+	require.Equal(t, []int{5, 4, 3, 2, 1}, []int{all.Agents, all.Scanned, all.Outdated, all.Insecure, all.Reboot})
+
+	var paged []string
+	for after := ""; ; {
+		page := get[api.PatchList](t, c, "/v1/patches?limit=1&after="+after)
+		paged = append(paged, names(page)...)
+		if page.Next == "" {
+			break
+		}
+		after = url.QueryEscape(page.Next)
+	}
+	require.Equal(t, names(all), paged)
+
+	require.Len(t, get[api.PatchList](t, c, "/v1/patches?security=true").Items, 1)
+	require.Equal(t, []string{"bash [5.1]→5.2 1"}, names(get[api.PatchList](t, c, "/v1/patches?select=agent:a1"))[1:])
+	for below, want := range map[string][]string{
+		"3.0.16": {"a1", "a4"}, "3.0.17": {"a1", "a2", "a4"}, "1:3.0.16-1": {"a1", "a4"}, "3.0.10": {"a4"}, "3.0.1": nil,
+	} {
+		var found []string
+		for _, a := range get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents?package=openssl&below="+below).Items {
+			require.NotEmpty(t, a.Installed)
+			found = append(found, a.Agent)
+		}
+		require.Equal(t, want, found, "openssl below %s", below)
+	}
+	for _, wrong := range []string{"below=1", "package=-x", "package=a&below=$", "after=x", "limit=0", "select=x"} {
+		err := c.Do(t.Context(), http.MethodGet, "/v1/patches?"+wrong, nil, nil)
+		require.Equal(t, api.CodeInvalid, api.CodeOf(err), wrong)
+	}
+}
+
+func TestBrokenMachineIsNotUpToDate(t *testing.T) {
+	r, c := serve(t)
+	scan(t, r, "a1", api.Inventory{Manager: "apt"})
+	scan(t, r, "a2", api.Inventory{Manager: "apt"})
+	scan(t, r, "a2", api.Inventory{Manager: "apt", Problem: "E: Malformed entry"})
+	all := get[api.PatchList](t, c, "/v1/patches")
+	require.Equal(t, []int{2, 1, 1}, []int{all.Agents, all.Scanned, all.Unknown})
+	listed := get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents").Items
+	require.Len(t, listed, 1)
+	require.Equal(t, "E: Malformed entry", listed[0].Problem)
+}

@@ -1,0 +1,184 @@
+package patchsets
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"redflag/api"
+	"redflag/internal/sources"
+	"redflag/internal/telemetry"
+	"redflag/node/web"
+)
+
+const (
+	// draftTTL is how long a finished draft is remembered, and draftTime how long the
+	// fetches for it may take.
+	draftTTL  = 10 * time.Minute
+	draftTime = 2 * time.Hour
+	// maxDrafts bounds the number of drafts that are made or remembered.
+	maxDrafts = 8
+)
+
+// draft is a draft that is being made.
+type draft struct {
+	out      api.PatchDraft
+	err      error
+	finished time.Time // zero while it is being made
+}
+
+// Draft freezes the package sources of machines. It returns the progress: the operator
+// repeats the request until the draft is ready.
+func (p *PatchSets) Draft(r *http.Request) (any, error) {
+	var req api.PatchDraftRequest
+	if err := web.Body(r, &req); err != nil {
+		return nil, err
+	}
+	if err := api.CheckID("draft", req.ID); err != nil {
+		return nil, err
+	}
+	if err := req.Selector.Validate(); err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := p.drafts[req.ID]
+	if d == nil {
+		if !p.forgetDrafts() {
+			return nil, api.Errorf(api.CodeRateLimited, "node %s prepares %d patch sets already", p.Replica.ID, maxDrafts).WithHint("try again when one of them is ready")
+		}
+		d = &draft{}
+		p.drafts[req.ID] = d
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), draftTime) // it keeps the correlation ID
+		go func() {
+			defer cancel()
+			out, err := p.make(ctx, req, func(done, total int) {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				d.out.Done, d.out.Total = done, total
+			})
+			if err != nil {
+				telemetry.For(ctx, p.Logger).Warn("package sources not frozen", telemetry.KeyError, err)
+			}
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			d.out, d.err, d.finished = out, err, time.Now()
+		}()
+	}
+	return d.out, d.err
+}
+
+// forgetDrafts removes finished drafts that are old, and the oldest one if there are too many. It
+// returns false if as many as possible are being made.
+func (p *PatchSets) forgetDrafts() bool {
+	oldest := ""
+	for id, d := range p.drafts {
+		switch {
+		case d.finished.IsZero():
+		case time.Since(d.finished) > draftTTL:
+			delete(p.drafts, id)
+		case oldest == "" || d.finished.Before(p.drafts[oldest].finished):
+			oldest = id
+		}
+	}
+	if len(p.drafts) >= maxDrafts {
+		delete(p.drafts, oldest)
+	}
+	return len(p.drafts) < maxDrafts
+}
+
+// make fetches the indexes that the selected machines use, and lists their updates.
+func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progress func(done, total int)) (api.PatchDraft, error) {
+	lacks := p.lacking(req.Selector)
+	out := api.PatchDraft{
+		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
+		Failed: lacks.failed, SelfUpgrading: lacks.selfUpgrading,
+	}
+	if req.Tested != nil {
+		if err := p.markUntested(lacks, *req.Tested); err != nil {
+			return out, err
+		}
+	}
+	if len(lacks.sources) == 0 {
+		return out, api.Errorf(api.CodeConflict, "the package sources of these machines are not known").
+			WithHint("scan the machines first: redflag rollout create --kind scan --to all")
+	}
+	out.Set = api.PatchSet{Frozen: time.Now().UTC(), Packages: []api.PatchPackage{}}
+	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, lacks, progress)
+	if ctx.Err() != nil {
+		return out, ctx.Err()
+	}
+	if len(out.Set.Indexes) == 0 {
+		first := out.Set.Skipped[0]
+		return out, api.Errorf(api.CodeUnavailable, "none of %d package sources can be fetched, such as %s: %s", len(out.Set.Skipped), first.URL, first.Reason)
+	}
+	for _, u := range lacks.sorted() {
+		if u.file.SHA256 == "" {
+			if !fromSkipped(u, out.Set.Skipped) {
+				out.Superseded = append(out.Superseded, u.Name+" "+u.Candidate)
+			}
+			continue
+		}
+		out.Set.Packages = append(out.Set.Packages, api.PatchPackage{
+			Name: u.Name, Arch: u.Arch, Version: u.Candidate, Security: u.Security,
+			Content: u.file,
+		})
+		out.Pending = append(out.Pending, u.PatchPending)
+	}
+	out.Groups = lacks.groupsOf(p.Presence.OnlineIDs(ctx))
+	return out, out.Set.Validate()
+}
+
+// fromSkipped reports whether a source without an index may have the update.
+func fromSkipped(u *update, skipped []api.SkippedSource) bool {
+	return slices.ContainsFunc(skipped, func(s api.SkippedSource) bool { return u.URL == "" || strings.HasPrefix(u.URL, sources.Root(s.URL)) })
+}
+
+// maxFreezing is the number of package sources that are fetched at the same time: a dead one must
+// not hold up the others.
+const maxFreezing = 8
+
+var errTooMany = fmt.Errorf("a patch set has the %d package sources that most machines use; approve for fewer machines", api.MaxPatchIndexes)
+
+// freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
+// be fetched are skipped: their packages stay as they are.
+func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
+	var work errgroup.Group
+	work.SetLimit(maxFreezing)
+	var mu sync.Mutex
+	done := 0
+	for rank, url := range lacks.mostUsed() {
+		work.Go(func() error {
+			var index api.FrozenIndex
+			var lists []api.SkippedSource
+			err := errTooMany
+			if rank < api.MaxPatchIndexes {
+				index, lists, err = p.freeze(ctx, url, lacks.sources[url])
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				err = sources.Offers(&index, p.Mirror.Content, lacks.offer)
+			}
+			if err == nil {
+				frozen, skipped = append(frozen, index), append(skipped, lists...)
+			} else {
+				telemetry.For(ctx, p.Logger).Warn("package source not frozen", "url", url, telemetry.KeyError, err)
+				skipped = append(skipped, api.SkippedSource{URL: url, Reason: err.Error(), Agents: lacks.sources[url].named})
+			}
+			done++
+			progress(done, len(lacks.sources))
+			return nil
+		})
+	}
+	_ = work.Wait() // it returns no error
+	slices.SortFunc(frozen, func(a, b api.FrozenIndex) int { return strings.Compare(a.Origins[0], b.Origins[0]) })
+	slices.SortFunc(skipped, func(a, b api.SkippedSource) int { return strings.Compare(a.URL, b.URL) })
+	return frozen, skipped
+}

@@ -1,0 +1,297 @@
+// Package patchsets freezes the package sources of machines, so that an operator can approve
+// a set of updates, and keeps the files of the approved sets in each region: later the
+// sources may have replaced them.
+//
+// It must never decide what is approved: operators sign that.
+package patchsets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/internal/telemetry"
+	"redflag/node/mirror"
+	"redflag/node/nodes"
+	"redflag/node/payloads"
+	"redflag/node/presence"
+	"redflag/node/replica"
+	"redflag/payload/pack"
+)
+
+const (
+	// The nodes keep the files of a set for keptFor, and those of the last keptSets for as
+	// long as there is no newer one.
+	keptFor  = 30 * 24 * time.Hour
+	keptSets = 2
+	// lookInterval is the time between two looks for new sets and missing files.
+	lookInterval = 2 * time.Second
+	// maxWorkers is the number of files that a node requests at the same time.
+	maxWorkers = 8
+)
+
+// PatchSets is the part of a node that works on patch sets. It is safe for concurrent use.
+type PatchSets struct {
+	Config
+
+	mu     sync.Mutex
+	kept   []*keptSet
+	pinned map[string]bool // contents of kept, by SHA-256
+	// problems has the errors of files that could not be fetched at the last try, by SHA-256.
+	problems map[string]string
+	drafts   map[string]*draft
+}
+
+// Config configures PatchSets. Every field is required.
+type Config struct {
+	Replica  *replica.Replica
+	Nodes    *nodes.Nodes
+	Presence *presence.Registry
+	Payloads *payloads.Store
+	Mirror   *mirror.Mirror
+	// Installed returns the newest version that an agent has of a package, or "".
+	Installed func(agent, name, arch string) string
+	Logger    hclog.Logger
+}
+
+// keptSet is an approved set whose files this node helps to keep.
+type keptSet struct {
+	artifact api.Artifact
+	set      *api.PatchSet
+	contents []api.Content
+}
+
+// New returns PatchSets. The caller must call Run.
+func New(cfg Config) *PatchSets {
+	cfg.Logger = cfg.Logger.Named("patchsets")
+	return &PatchSets{Config: cfg, pinned: map[string]bool{}, problems: map[string]string{}, drafts: map[string]*draft{}}
+}
+
+// Pinned reports whether an approved set needs a content.
+func (p *PatchSets) Pinned(sha256 string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.pinned[sha256]
+}
+
+// Run fetches the files of approved sets for which this node is responsible, until ctx ends.
+func (p *PatchSets) Run(ctx context.Context) error {
+	var work sync.WaitGroup
+	defer work.Wait()
+	ticker := time.NewTicker(p.Replica.Pause(lookInterval))
+	defer ticker.Stop()
+	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
+	for {
+		p.refresh()
+		for _, k := range p.sets() {
+			for _, c := range k.contents {
+				if p.Mirror.Complete(c) || !p.Mirror.Responsible(c) {
+					continue
+				}
+				if _, busy := active.LoadOrStore(c.SHA256, true); busy {
+					continue
+				}
+				work.Go(func() {
+					defer active.Delete(c.SHA256)
+					select {
+					case slots <- struct{}{}:
+						defer func() { <-slots }()
+					case <-ctx.Done():
+						return
+					}
+					if err := p.Mirror.Keep(ctx, c); ctx.Err() == nil {
+						p.note(c, err)
+					}
+				})
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+	}
+}
+
+func (p *PatchSets) sets() []*keptSet {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.kept)
+}
+
+// note remembers why a file is missing, until it is fetched. The mirror has logged it.
+func (p *PatchSets) note(c api.Content, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil {
+		delete(p.problems, c.SHA256)
+		return
+	}
+	p.problems[c.SHA256] = err.Error()
+}
+
+func (p *PatchSets) problemOf(c api.Content) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.problems[c.SHA256]
+}
+
+// refresh reads the newest approved sets whose payloads are on this node.
+func (p *PatchSets) refresh() {
+	known := map[string]*keptSet{}
+	for _, k := range p.sets() {
+		known[k.artifact.SHA256] = k
+	}
+	var kept []*keptSet
+	for i, a := range p.approved() {
+		if i >= keptSets && time.Since(a.PublishedAt) > keptFor {
+			break
+		}
+		k := known[a.SHA256]
+		if k == nil {
+			var err error
+			if k, err = p.read(a); err != nil {
+				p.Logger.Debug("patch set not read", "version", a.Version, telemetry.KeyError, err)
+				continue
+			}
+			p.Logger.Info("keeping the files of a patch set", "version", a.Version, "files", len(k.contents))
+		}
+		kept = append(kept, k)
+	}
+	pinned := map[string]bool{}
+	for _, k := range kept {
+		for _, c := range k.contents {
+			pinned[c.SHA256] = true
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.kept, p.pinned = kept, pinned
+	maps.DeleteFunc(p.problems, func(sha256, _ string) bool { return !pinned[sha256] })
+}
+
+// approved returns the published sets, the last one first.
+func (p *PatchSets) approved() []api.Artifact {
+	all := slices.DeleteFunc(p.Replica.State().Artifacts(), func(a api.Artifact) bool { return a.Name != api.PatchesArtifact })
+	slices.SortFunc(all, func(a, b api.Artifact) int { return b.PublishedAt.Compare(a.PublishedAt) })
+	return all
+}
+
+// read reads a set from its payload.
+func (p *PatchSets) read(a api.Artifact) (*keptSet, error) {
+	if !p.Payloads.Swarm.Has(a.InfoHash) {
+		return nil, errors.New("the payload is not here yet")
+	}
+	f, err := p.Payloads.Swarm.Open(a.InfoHash)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	in := io.Reader(f)
+	if a.Coding != nil {
+		z, err := pack.NewReader(f, a.Coding.Length)
+		if err != nil {
+			return nil, err
+		}
+		defer z.Close() //nolint:errcheck // it has nothing to lose
+		in = z
+	}
+	set, err := api.ReadPatchSet(in)
+	if err != nil {
+		return nil, err
+	}
+	return &keptSet{artifact: a, set: set, contents: set.Contents()}, nil
+}
+
+// List returns the approved sets that the nodes keep, and how far each region has their
+// files.
+func (p *PatchSets) List(r *http.Request) (any, error) {
+	return p.status(r.Context()), nil
+}
+
+func (p *PatchSets) status(ctx context.Context) []api.PatchSetStatus {
+	out := []api.PatchSetStatus{}
+	for _, k := range p.sets() {
+		s := api.PatchSetStatus{Version: k.artifact.Version, Packages: len(k.set.Packages), Approved: k.artifact.PublishedAt, By: k.artifact.PublishedBy}
+		for _, c := range k.contents {
+			s.Bytes += c.Size
+		}
+		out = append(out, s)
+	}
+	regions := map[string]map[string]api.PatchRegionStatus{} // by version and region
+	add := func(region string, states []nodeStatus) {
+		for _, n := range states {
+			if regions[n.Version] == nil {
+				regions[n.Version] = map[string]api.PatchRegionStatus{}
+			}
+			sum := regions[n.Version][region]
+			sum.Region, sum.Here, sum.Total, sum.Problem = region, sum.Here+n.Here, sum.Total+n.Total, cmp.Or(sum.Problem, n.Problem)
+			regions[n.Version][region] = sum
+		}
+	}
+	add(p.Replica.Region, p.here())
+	others := map[string][]nodeStatus{}
+	for _, a := range nodes.Ask[[]nodeStatus](ctx, p.Nodes, nodes.Request{Path: "/v1/mesh/patchsets"}) {
+		others[a.ID] = a.Value
+	}
+	for _, m := range p.Nodes.AliveByID() {
+		if m.ID == p.Replica.ID {
+			continue
+		}
+		states := others[m.ID]
+		for _, s := range out { // a node that has not received a set does not list it, but lacks its files
+			if !slices.ContainsFunc(states, func(n nodeStatus) bool { return n.Version == s.Version }) {
+				states = append(states, nodeStatus{Version: s.Version, Total: 1})
+			}
+		}
+		add(m.Region, states)
+	}
+	for i := range out {
+		out[i].Regions = []api.PatchRegionStatus{}
+		for _, r := range regions[out[i].Version] {
+			out[i].Regions = append(out[i].Regions, r)
+		}
+		slices.SortFunc(out[i].Regions, func(a, b api.PatchRegionStatus) int { return cmp.Compare(a.Region, b.Region) })
+	}
+	return out
+}
+
+// nodeStatus counts the files of a set for which one node is responsible.
+type nodeStatus struct {
+	Version string `json:"version"`
+	Here    int    `json:"here"`
+	Total   int    `json:"total"`
+	Problem string `json:"problem,omitempty"`
+}
+
+// MeshState returns the state of this node to another one.
+func (p *PatchSets) MeshState(*http.Request) (any, error) { return p.here(), nil }
+
+func (p *PatchSets) here() []nodeStatus {
+	out := []nodeStatus{}
+	for _, k := range p.sets() {
+		s := nodeStatus{Version: k.artifact.Version}
+		for _, c := range k.contents {
+			if !p.Mirror.Responsible(c) {
+				continue
+			}
+			s.Total++
+			if p.Mirror.Complete(c) {
+				s.Here++
+			} else {
+				s.Problem = cmp.Or(s.Problem, p.problemOf(c))
+			}
+		}
+		out = append(out, s)
+	}
+	return out
+}

@@ -1,0 +1,61 @@
+package patchsets
+
+import (
+	"maps"
+	"slices"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/sources/pkgversion"
+)
+
+// markUntested marks the updates that canaries still lack. It returns an error unless all of these
+// have said what they lack: a machine that says nothing has tested nothing.
+func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
+	silent := p.selected(canaries)
+	if len(silent) == 0 {
+		return api.Errorf(api.CodeConflict, "--from selects no machine, so nothing is tested").WithHint("redflag agents lists the machines and their labels")
+	}
+	byName := map[string][]*update{}
+	for _, u := range lacks.updates {
+		byName[u.Name] = append(byName[u.Name], u)
+	}
+	scans := map[string]api.Inventory{}
+	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
+		if silent[id] == "" || inv.Unknown() {
+			return
+		}
+		delete(silent, id)
+		scans[id] = *inv
+		for _, lacked := range patches {
+			for _, u := range byName[lacked.Name] {
+				// A canary with older or newer lists has another candidate, and lacks this one too.
+				behind := lacked.Installed != u.Candidate && slices.Contains(u.systems, systemOf(inv))
+				u.Untested = u.Untested || lacked.Arch == u.Arch && (lacked.Candidate == u.Candidate || behind)
+			}
+		}
+	})
+	for id, inv := range scans {
+		p.markOlder(lacks, id, &inv)
+	}
+	if len(silent) == 0 {
+		return nil
+	}
+	first := slices.Min(slices.Collect(maps.Keys(silent)))
+	return api.Errorf(api.CodeConflict, "it is unknown what %d of the machines in --from have tested, such as %s: they have no scan, or the last one failed", len(silent), first).
+		WithHint("redflag agents show %s says why; scan them again, or leave them out of --from", first)
+}
+
+// markOlder marks the updates of which a canary has an older version. Its scan does not list them if
+// its lists are older than the update, or if a pin or a phased update keeps them away.
+func (p *PatchSets) markOlder(lacks *lacking, canary string, inv *api.Inventory) {
+	for _, u := range lacks.updates {
+		if !u.Untested && slices.Contains(u.systems, systemOf(inv)) {
+			have := p.Installed(canary, u.Name, u.Arch)
+			u.Untested = have != "" && pkgversion.Older(pkgversion.KindOf(inv.Manager), have, u.Candidate)
+		}
+	}
+}
+
+// systemOf returns the release of a machine's operating system.
+func systemOf(inv *api.Inventory) string { return inv.OS.ID + " " + inv.OS.Version }

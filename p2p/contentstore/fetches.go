@@ -1,0 +1,174 @@
+package contentstore
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/internal/telemetry"
+)
+
+const (
+	// failureTTL is how long a failed fetch is remembered, so that not every caller
+	// starts another one.
+	failureTTL = 15 * time.Second
+	// maxFetches bounds the fetches that run or wait, and the failures remembered.
+	maxFetches = 4096
+)
+
+// Fetches runs at most one fetch of each content, whatever the number of callers that need
+// it. It is safe for concurrent use.
+type Fetches struct {
+	cfg   FetchesConfig
+	moved atomic.Int64 // grows with every byte of every fetch
+
+	ctx     context.Context //nolint:containedctx // of all fetches, which outlive the requests for them
+	stop    context.CancelFunc
+	work    sync.WaitGroup
+	mu      sync.Mutex
+	running map[string]*Progress // by SHA-256
+}
+
+// FetchesConfig configures Fetches. Every field is required, except Early.
+type FetchesConfig struct {
+	Store *Store
+	// Fetch gets content and adds it to Store. It returns the source for the log.
+	Fetch func(ctx context.Context, c api.Content, p *Progress) (from string, err error)
+	// Early says that large content is ready for callers as soon as its torrent is known,
+	// because they join the swarm.
+	Early  bool
+	Logger hclog.Logger
+}
+
+// NewFetches returns Fetches. The caller must call Close.
+func NewFetches(cfg FetchesConfig) *Fetches {
+	f := &Fetches{cfg: cfg, running: map[string]*Progress{}}
+	f.ctx, f.stop = context.WithCancel(context.Background())
+	return f
+}
+
+// Close ends all fetches and waits for them. Partial files stay, and the next fetch
+// continues with them.
+func (f *Fetches) Close() {
+	f.stop()
+	f.work.Wait()
+}
+
+// Progress is the state of one fetch.
+type Progress struct {
+	all   *Fetches
+	ready chan struct{}
+	once  sync.Once
+	done  atomic.Int64 // bytes of this content
+	err   error        // valid once ready is closed; nil if the content can be used
+}
+
+// Add records that work was done: n bytes have arrived, for example.
+func (p *Progress) Add(n int64) {
+	p.all.moved.Add(n)
+	p.done.Add(n)
+}
+
+// Settle ends the wait of all callers: with an error, or because the content can be used.
+// Only the first call has an effect.
+func (p *Progress) Settle(err error) {
+	p.once.Do(func() {
+		p.err = err
+		close(p.ready)
+	})
+}
+
+// State returns the state of content, and whether it is ready.
+func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
+	item, ok := f.cfg.Store.Get(c.SHA256)
+	if !ok || item.Size != c.Size {
+		return api.ContentState{}, false
+	}
+	if !f.cfg.Store.Ready(item) && (!f.cfg.Early || !f.Runs(c.SHA256)) {
+		return api.ContentState{}, false
+	}
+	f.cfg.Store.Use(c.SHA256)
+	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength, Modified: f.cfg.Store.modified(c.SHA256)}, true
+}
+
+// Runs reports whether content is being fetched, or could not be fetched a moment ago.
+func (f *Fetches) Runs(sha256 string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.running[sha256] != nil
+}
+
+// Obtain starts a fetch if content is neither here nor being fetched. It returns when the
+// content is ready or, after wait, the progress. The fetch continues when ctx ends.
+func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration) (api.ContentState, error) {
+	if state, ok := f.State(c); ok {
+		return state, nil
+	}
+	p, err := f.start(ctx, c)
+	if err != nil {
+		return api.ContentState{}, err
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-p.ready:
+		if p.err != nil {
+			return api.ContentState{}, p.err
+		}
+		if state, ok := f.State(c); ok {
+			return state, nil
+		}
+		return api.ContentState{}, api.Errorf(api.CodeUnavailable, "content %s was evicted", c.SHA256)
+	case <-timer.C:
+		// While this content waits for its turn, the others show that work is done.
+		return api.ContentState{Progress: f.moved.Load(), Done: min(p.done.Load(), c.Size)}, nil
+	case <-ctx.Done():
+		return api.ContentState{}, ctx.Err()
+	}
+}
+
+// start returns the running fetch of content, or starts one.
+func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p := f.running[c.SHA256]; p != nil {
+		return p, nil
+	}
+	if len(f.running) >= maxFetches || f.ctx.Err() != nil {
+		return nil, api.Errorf(api.CodeRateLimited, "too many contents are being fetched")
+	}
+	p := &Progress{all: f, ready: make(chan struct{})}
+	f.running[c.SHA256] = p
+	work, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it keeps the correlation ID
+	stop := context.AfterFunc(f.ctx, cancel)                       //nolint:contextcheck // the work outlives the request, not the mirror
+	f.work.Go(func() {
+		defer cancel()
+		defer stop()
+		f.run(work, c, p)
+	})
+	return p, nil
+}
+
+// run fetches content and logs the result.
+func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
+	log, began := telemetry.For(ctx, f.cfg.Logger).With("name", ItemOf(c).Name, "sha256", c.SHA256, "bytes", c.Size), time.Now()
+	from, err := f.cfg.Fetch(ctx, c, p)
+	if err == nil { // before the callers look, so that they find it
+		log.Info("content fetched", "from", from, "ms", time.Since(began).Milliseconds())
+	}
+	p.Settle(err)
+	if err != nil && ctx.Err() == nil {
+		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
+		select {
+		case <-time.After(failureTTL):
+		case <-ctx.Done():
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.running, c.SHA256)
+}

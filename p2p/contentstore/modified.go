@@ -1,0 +1,27 @@
+package contentstore
+
+import (
+	"os"
+	"time"
+)
+
+// modifiedSuffix names an empty file whose time is the Last-Modified of a content's origin. The
+// time of the content's own file is that of its last use.
+const modifiedSuffix = ".modified"
+
+// SetModified records when the origin last changed a content, unless at is zero. Failures are
+// ignored: a package manager then gives the file the time of its download.
+func (s *Store) SetModified(sha256 string, at time.Time) {
+	if path := s.path(sha256 + modifiedSuffix); !at.IsZero() && os.WriteFile(path, nil, 0o600) == nil {
+		_ = os.Chtimes(path, at, at)
+	}
+}
+
+// modified returns what SetModified has recorded, or zero.
+func (s *Store) modified(sha256 string) time.Time {
+	info, err := os.Stat(s.path(sha256 + modifiedSuffix))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime().UTC()
+}

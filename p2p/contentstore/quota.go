@@ -1,0 +1,185 @@
+package contentstore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/telemetry"
+)
+
+// Reserve makes room for content of a size, within the quota and on the disk. The content is
+// not evicted before the caller calls release, which it must do once the content is complete, or
+// is given up. Reserve returns ErrNoRoom if the rest of the store cannot be evicted or the
+// content is larger than the quota.
+func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
+	reserve := func(size int64) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.change(sha256, func() {
+			if s.reserved[sha256] += size; s.reserved[sha256] == 0 {
+				delete(s.reserved, sha256)
+			}
+		})
+	}
+	reserve(size)
+	release = sync.OnceFunc(func() {
+		reserve(-size)
+		s.countPartial(sha256)
+	})
+	if err := s.makeRoom(size); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// trimInterval is the time between two calls of trim.
+const trimInterval = 10 * time.Second
+
+// Run keeps the store within the quota and the free disk space until ctx ends: both change.
+func (s *Store) Run(ctx context.Context) {
+	ticker := time.NewTicker(trimInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			s.trim()
+		}
+	}
+}
+
+// trim evicts contents that exceed a lowered quota, or take disk space that others need since
+// they were stored. It also removes partial files that nobody continues.
+func (s *Store) trim() {
+	s.removePartial()
+	s.countPartial()
+	if err := s.makeRoom(0); err != nil {
+		s.log.Debug("nothing more to evict", telemetry.KeyError, err)
+	}
+}
+
+// removePartial removes partial files that were not written to for keepPartial.
+func (s *Store) removePartial() {
+	files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
+	for _, f := range files {
+		if !strings.HasSuffix(f.Name(), partialSuffix) {
+			continue
+		}
+		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > keepPartial {
+			_ = os.Remove(s.path(f.Name()))
+		}
+	}
+}
+
+// countPartial notes the sizes of these partial files, which count against the quota; without names
+// that of all.
+func (s *Store) countPartial(names ...string) {
+	if len(names) == 0 {
+		files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
+		for _, f := range files {
+			if name, ok := strings.CutSuffix(f.Name(), partialSuffix); ok {
+				names = append(names, name)
+			}
+		}
+		s.mu.Lock()
+		names = slices.AppendSeq(names, maps.Keys(s.partial)) // those that are gone
+		s.mu.Unlock()
+	}
+	for _, name := range names {
+		size := int64(0)
+		content, _, created := strings.Cut(name, ".") // by CreatePartial: its reservation counts
+		if info, err := os.Stat(s.Partial(name)); err == nil && (!created || !s.isReserved(content)) {
+			size = info.Size()
+		}
+		s.mu.Lock()
+		s.change(name, func() {
+			if s.partial[name] = size; size == 0 {
+				delete(s.partial, name)
+			}
+		})
+		s.mu.Unlock()
+	}
+}
+
+// dropPartial deletes the partial files that nobody continues, the largest first, until nothing is
+// missing: they are worth less than complete contents.
+func (s *Store) dropPartial(missing func() int64) {
+	s.mu.Lock()
+	sizes := maps.Clone(s.partial)
+	s.mu.Unlock()
+	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Compare(sizes[b], sizes[a]) })
+	for _, name := range names {
+		if missing() <= 0 {
+			return
+		}
+		if !s.isReserved(name) {
+			_ = os.Remove(s.Partial(name))
+			s.countPartial(name)
+		}
+	}
+}
+
+// change runs f, which changes the item or the reservation of content, and keeps s.used correct.
+// The caller holds mu, or nobody else has the store yet.
+func (s *Store) change(sha256 string, f func()) {
+	bytes := func() int64 {
+		if item := s.items[sha256]; item != nil {
+			return item.Size // also while it is being fetched
+		}
+		return max(s.reserved[sha256], s.partial[sha256])
+	}
+	before := bytes()
+	f()
+	s.used += bytes() - before
+}
+
+func (s *Store) isReserved(sha256 string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reserved[sha256] > 0
+}
+
+// makeRoom evicts the least recently used contents until the store is within its quota and
+// size more bytes fit on the disk.
+func (s *Store) makeRoom(size int64) error {
+	quota := s.cfg.Quota()
+	if size > quota {
+		return fmt.Errorf("%w: %s, and the quota is %s", ErrNoRoom, api.Bytes(size), api.Bytes(quota))
+	}
+	missing := func() int64 {
+		used, _ := s.Used()
+		return max(used-quota, size-s.cfg.Free())
+	}
+	if s.dropPartial(missing); missing() <= 0 {
+		return nil
+	}
+	items := s.Items()
+	slices.SortFunc(items, func(a, b Item) int { return a.LastUse.Compare(b.LastUse) })
+	for _, item := range items {
+		if s.isReserved(item.SHA256) || (s.cfg.Pinned != nil && s.cfg.Pinned(item.SHA256)) {
+			continue
+		}
+		if err := s.Remove(item.SHA256); err != nil {
+			s.log.Warn("content not evicted", "sha256", item.SHA256, telemetry.KeyError, err)
+			continue
+		}
+		s.mu.Lock()
+		s.evicted++
+		s.mu.Unlock()
+		s.log.Info("content evicted", "sha256", item.SHA256, "bytes", item.Size, "last_use", item.LastUse)
+		if missing() <= 0 {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: %s more are needed", ErrNoRoom, api.Bytes(missing()))
+}

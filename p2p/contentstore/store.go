@@ -1,0 +1,315 @@
+package contentstore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
+	"redflag/p2p"
+)
+
+// Errors of a Store.
+var (
+	// ErrNotFound means that the store does not have the content.
+	ErrNotFound = errors.New("content is not in the mirror")
+	// ErrCorrupt means that bytes do not have the SHA-256 that names them.
+	ErrCorrupt = errors.New("content does not have its SHA-256")
+	// ErrNoRoom means that content does not fit into the quota or on the disk.
+	ErrNoRoom = errors.New("no room for content in the mirror")
+)
+
+// Swarm shares the large contents with peers.
+type Swarm interface {
+	// Has reports whether a payload is complete.
+	Has(infoHash string) bool
+	// Fetch gets a payload from peers. See p2p.Swarm.
+	Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error)
+	// Open opens a complete payload. The caller closes it.
+	Open(infoHash string) (io.ReadSeekCloser, error)
+	// Remove deletes a payload. It is no error if there is none.
+	Remove(infoHash string) error
+}
+
+// Config configures a Store. Every field is required, except Pinned.
+type Config struct {
+	// Dir is the folder of the store, on the file system of the swarm's payloads.
+	Dir   string
+	Swarm Swarm
+	// Quota returns the number of bytes that the store may use. It is called repeatedly,
+	// because settings change.
+	Quota func() int64
+	// Free returns the number of bytes that the store may still write to the disk.
+	Free func() int64
+	// Pinned reports whether content is needed and must not be evicted; nil for none.
+	Pinned func(sha256 string) bool
+	Logger hclog.Logger
+}
+
+// Store keeps contents within a quota and evicts the least recently used first. It is safe
+// for concurrent use.
+type Store struct {
+	cfg Config
+	log hclog.Logger
+
+	mu     sync.Mutex
+	items  map[string]*Item // by SHA-256
+	byInfo map[string]*Item // large contents by info hash
+	// reserved has the sizes of contents that are being fetched, by SHA-256. A large one
+	// is an item, too.
+	reserved map[string]int64
+	// partial has the sizes of partial files that nobody continues now, by SHA-256.
+	partial map[string]int64
+	used    int64 // bytes of all items, of reservations without one, and of partial files
+	evicted int64 // number of contents since the start
+}
+
+// Item describes content in a Store.
+type Item struct {
+	SHA256 string `json:"sha256"`
+	Size   int64  `json:"size"`
+	// Name is the last element of the URL, for people. It may be empty.
+	Name string `json:"name,omitempty"`
+	// InfoHash and PieceLength describe the torrent of large content.
+	InfoHash    string `json:"info_hash,omitempty"`
+	PieceLength int64  `json:"piece_length,omitempty"`
+	// Restricted says that the content's origin decides who may have it.
+	Restricted bool      `json:"restricted,omitempty"`
+	LastUse    time.Time `json:"-"`
+
+	verified time.Time // when all of it was last read and had its SHA-256
+}
+
+// ItemOf returns the item for content, without a torrent.
+func ItemOf(c api.Content) Item {
+	item := Item{SHA256: c.SHA256, Size: c.Size, Restricted: c.Restricted()}
+	if len(c.Origins) > 0 {
+		if u, err := url.Parse(c.Origins[0]); err == nil {
+			name := path.Base(u.Path)
+			item.Name = strings.ToValidUTF8(name[:min(len(name), maxName)], "")
+		}
+	}
+	return item
+}
+
+const (
+	maxName       = 128 // bytes
+	recordSuffix  = ".json"
+	partialSuffix = ".partial"
+	// restrictedSuffix marks small content that is restricted.
+	restrictedSuffix = ".restricted"
+	maxRecord        = 4 << 10 // bytes
+	keepPartial      = 24 * time.Hour
+	// useInterval is how precisely the time of the last use is stored.
+	useInterval = time.Minute
+)
+
+// Open opens the store in cfg.Dir, which it creates if necessary.
+func Open(cfg Config) (*Store, error) {
+	s := &Store{cfg: cfg, log: cfg.Logger, items: map[string]*Item{}, byInfo: map[string]*Item{}, reserved: map[string]int64{}, partial: map[string]int64{}}
+	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+		return nil, fmt.Errorf("create mirror: %w", err)
+	}
+	files, err := os.ReadDir(cfg.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("open mirror: %w", err)
+	}
+	for _, f := range files {
+		if item, ok := s.load(f); ok {
+			s.put(item)
+		}
+	}
+	s.countPartial()
+	return s, nil
+}
+
+// load reads one file of the store. Files that it does not know are ignored.
+func (s *Store) load(f fs.DirEntry) (*Item, bool) {
+	info, err := f.Info()
+	if err != nil || !info.Mode().IsRegular() {
+		return nil, false
+	}
+	if sum, restricted := strings.CutSuffix(f.Name(), restrictedSuffix); api.ValidSHA256(sum) {
+		return &Item{SHA256: sum, Size: info.Size(), LastUse: info.ModTime(), Restricted: restricted}, true
+	}
+	sum, ok := strings.CutSuffix(f.Name(), recordSuffix)
+	if !ok || !api.ValidSHA256(sum) {
+		return nil, false
+	}
+	item := &Item{LastUse: info.ModTime()}
+	b, err := durable.ReadFile(s.path(f.Name()), maxRecord)
+	if err == nil {
+		err = json.Unmarshal(b, item)
+	}
+	if err != nil || item.SHA256 != sum || item.Size <= 0 || item.InfoHash == "" {
+		s.log.Warn("unreadable record removed from the mirror", "file", f.Name(), telemetry.KeyError, err)
+		_ = os.Remove(s.path(f.Name()))
+		return nil, false
+	}
+	return item, true
+}
+
+func (s *Store) path(name string) string { return filepath.Join(s.cfg.Dir, name) }
+
+// put adds an item; the caller holds mu, or nobody else has the store yet.
+func (s *Store) put(item *Item) {
+	s.change(item.SHA256, func() { s.items[item.SHA256] = item })
+	if item.InfoHash != "" {
+		s.byInfo[item.InfoHash] = item
+	}
+}
+
+// file returns the file that represents an item: the content itself, or its record.
+func (s *Store) file(item *Item) string {
+	switch {
+	case item.InfoHash != "":
+		return s.path(item.SHA256 + recordSuffix)
+	case item.Restricted:
+		return s.path(item.SHA256 + restrictedSuffix)
+	}
+	return s.path(item.SHA256)
+}
+
+// Partial returns the path of a file for content that is being fetched. AddFile moves it
+// into the store. The caller may continue with it after a crash. Run deletes it if it was not
+// written to for a day.
+func (s *Store) Partial(sha256 string) string { return s.path(sha256 + partialSuffix) }
+
+// Get returns the item with a SHA-256.
+func (s *Store) Get(sha256 string) (Item, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if item := s.items[sha256]; item != nil {
+		return *item, true
+	}
+	return Item{}, false
+}
+
+// Ready reports whether all of an item is on the disk.
+func (s *Store) Ready(item Item) bool { return item.InfoHash == "" || s.cfg.Swarm.Has(item.InfoHash) }
+
+// Shared returns the item whose payload in the swarm has this info hash.
+func (s *Store) Shared(infoHash string) (Item, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if item := s.byInfo[infoHash]; item != nil {
+		return *item, true
+	}
+	return Item{}, false
+}
+
+// Items returns all contents, in no order.
+func (s *Store) Items() []Item {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := make([]Item, 0, len(s.items))
+	for _, item := range s.items {
+		all = append(all, *item)
+	}
+	return all
+}
+
+// Used returns the size of all contents in bytes, and how many were evicted since the
+// start.
+func (s *Store) Used() (bytes, evicted int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.used, s.evicted
+}
+
+// Use records that content was used now.
+func (s *Store) Use(sha256 string) {
+	now := time.Now()
+	s.mu.Lock()
+	item := s.items[sha256]
+	if item == nil || now.Sub(item.LastUse) < useInterval {
+		s.mu.Unlock()
+		return
+	}
+	item.LastUse = now
+	file := s.file(item)
+	s.mu.Unlock()
+	_ = os.Chtimes(file, now, now) // only the order of eviction depends on it
+}
+
+// AddFile moves a file with verified content into the store. The path is one of Partial.
+func (s *Store) AddFile(path string, item Item) error {
+	if err := durable.Rename(path, s.file(&item)); err != nil {
+		return fmt.Errorf("add content to mirror: %w", err)
+	}
+	item.LastUse = time.Now()
+	s.add(&item)
+	return nil
+}
+
+// AddShared records content whose payload is, or is about to be, in the swarm. To record it
+// first means that no payload is forgotten on the disk after a crash.
+func (s *Store) AddShared(item Item) error {
+	b, err := json.Marshal(item)
+	if err != nil {
+		return err
+	}
+	if err := durable.WriteFile(s.path(item.SHA256+recordSuffix), b, 0o600); err != nil {
+		return fmt.Errorf("add content to mirror: %w", err)
+	}
+	item.LastUse = time.Now()
+	s.add(&item)
+	return nil
+}
+
+func (s *Store) add(item *Item) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old := s.items[item.SHA256]; old != nil {
+		s.forget(old)
+	}
+	s.put(item)
+}
+
+func (s *Store) forget(item *Item) {
+	s.change(item.SHA256, func() { delete(s.items, item.SHA256) })
+	delete(s.byInfo, item.InfoHash)
+}
+
+// Remove deletes content.
+func (s *Store) Remove(sha256 string) error {
+	s.mu.Lock()
+	item := s.items[sha256]
+	if item != nil {
+		s.forget(item)
+	}
+	s.mu.Unlock()
+	if item == nil {
+		return nil
+	}
+	_ = os.Remove(s.path(sha256 + modifiedSuffix)) // not all have one
+	if item.InfoHash != "" {                       // the record goes last, so that a crash leaves no payload without one
+		if err := s.cfg.Swarm.Remove(item.InfoHash); err != nil {
+			return fmt.Errorf("remove content from swarm: %w", err)
+		}
+	}
+	if err := os.Remove(s.file(item)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove content from mirror: %w", err)
+	}
+	return nil
+}
+
+// CreatePartial creates a file for content that the caller has reserved. Unlike that of Partial, no
+// other fetch uses it, and nobody continues it after a crash.
+func (s *Store) CreatePartial(sha256 string) (*os.File, error) {
+	return os.CreateTemp(s.cfg.Dir, sha256+".*"+partialSuffix)
+}

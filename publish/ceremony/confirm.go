@@ -1,0 +1,96 @@
+package ceremony
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ProtonMail/go-crypto/openpgp"
+
+	"redflag/api"
+	"redflag/internal/sources/repomd"
+)
+
+// originTime is how long a package source may take to confirm its index.
+const originTime = 15 * time.Second
+
+var (
+	errOtherIndex  = errors.New("the source itself has another index than the node sent: try again in some minutes, and if this stays, check the node")
+	errUnconfirmed = errors.New("this computer neither has its key nor reaches it: name the key with --keyring")
+)
+
+// checkSources keeps the indexes of a set that pass checkSource, and returns an error if none does.
+func (a *Approval) checkSources(ctx context.Context, set *api.PatchSet) (good []Source, err error) {
+	keys, err := vendorKeys(a.Keyrings)
+	if err != nil {
+		return nil, err
+	}
+	indexes := set.Indexes
+	found, problems := make([]Source, len(indexes)), make([]error, len(indexes))
+	var work sync.WaitGroup
+	for i := range indexes {
+		work.Go(func() { found[i], problems[i] = a.checkSource(ctx, &indexes[i], keys) })
+	}
+	work.Wait()
+	set.Indexes = nil
+	for i, s := range found {
+		if problems[i] != nil {
+			set.Skipped = append(set.Skipped, api.SkippedSource{URL: s.URL, Reason: problems[i].Error()})
+			continue
+		}
+		good, set.Indexes = append(good, s), append(set.Indexes, indexes[i])
+	}
+	if len(good) == 0 {
+		return nil, api.Errorf(api.CodeUnavailable, "no package source can be approved: %s: %v", found[0].URL, problems[0])
+	}
+	return good, ctx.Err()
+}
+
+// checkSource looks for a proof that an index is the source's, and not the node's own: a
+// signature with a known key, or else the same file at the source itself.
+func (a *Approval) checkSource(ctx context.Context, index *api.FrozenIndex, keys openpgp.KeyRing) (Source, error) {
+	s, err := a.signerOf(index, keys)
+	if s.Confirmed = s.Signer != ""; err != nil || s.Confirmed {
+		return s, err
+	}
+	sum, answered := a.askOrigin(ctx, index.Content)
+	switch {
+	case answered && sum != index.SHA256:
+		return s, errOtherIndex
+	case !answered && a.ConfirmedOnly:
+		return s, errUnconfirmed
+	}
+	s.Confirmed = answered
+	return s, nil
+}
+
+// askOrigin returns the SHA-256 of the index that a package source has now, "" if it has none.
+func (a *Approval) askOrigin(ctx context.Context, index api.Content) (sum string, answered bool) {
+	ctx, cancel := context.WithTimeout(ctx, originTime)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, index.Origins[0], nil)
+	if err != nil || !strings.HasSuffix(req.URL.Path, "Release") && !strings.HasSuffix(req.URL.Path, repomd.IndexPath) {
+		return "", true // the node must not make this computer request anything else
+	}
+	if a.Origins == nil {
+		return "", false
+	}
+	req.Header.Set("Cache-Control", "max-age=0")
+	resp, err := a.Origins.Do(req)
+	if err != nil {
+		return "", false
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return "", resp.StatusCode == http.StatusNotFound
+	}
+	hash := sha256.New()
+	_, err = io.Copy(hash, io.LimitReader(resp.Body, index.Size+1))
+	return hex.EncodeToString(hash.Sum(nil)), err == nil
+}

@@ -1,0 +1,115 @@
+package ceremony
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+// readSources fetches the frozen indexes by their hash and reads what they offer. So no node and
+// no machine can put a version, a hash or an address into the set that its source does not have.
+// It moves the sources that do not pass checkSource to the skipped ones.
+func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []Source, err error) {
+	if err := set.Validate(); err != nil {
+		return nil, fmt.Errorf("the node sent a malformed draft: %w", err)
+	}
+	a.prune()
+	files := set.IndexFiles()
+	for i, c := range files {
+		err := a.fetchFile(ctx, c)
+		if api.CodeOf(err) == api.CodeNotFound {
+			err = api.Errorf(api.CodeUnavailable, "the node does not send %s", c.Origins[0]).
+				WithHint("try again; a node of an earlier version needs an upgrade first, or the redflag of its own version")
+		}
+		if err != nil {
+			return nil, err
+		}
+		a.Progress("package lists", int64(i+1), int64(len(files)))
+	}
+	if all, err = a.checkSources(ctx, set); err != nil {
+		return nil, err
+	}
+	a.offered = newOffered()
+	for i := range set.Indexes {
+		if err := a.offered.read(&set.Indexes[i], a.open); err != nil {
+			return nil, fmt.Errorf("read a package source: %w", err)
+		}
+	}
+	return all, nil
+}
+
+// fetchFile gets a file of a package source from the node that has frozen it, unless the cache
+// has it.
+func (a *Approval) fetchFile(ctx context.Context, c api.Content) error {
+	if r, err := a.open(c); err == nil {
+		return r.Close()
+	}
+	if err := os.MkdirAll(a.Cache, 0o700); err != nil {
+		return fmt.Errorf("create the cache for package lists: %w", err)
+	}
+	return a.Client.Download(ctx, "/v1/patchsets/files/"+c.SHA256, func(body io.Reader, _ int64) error {
+		tmp, err := os.CreateTemp(a.Cache, "*.partial")
+		if err != nil {
+			return err
+		}
+		defer os.Remove(tmp.Name()) //nolint:errcheck // it has been renamed
+		defer tmp.Close()
+		sum := sha256.New()
+		n, err := io.Copy(io.MultiWriter(tmp, sum), io.LimitReader(body, c.Size+1))
+		if err != nil {
+			return fmt.Errorf("fetch a package list: %w", err)
+		}
+		if n != c.Size || hex.EncodeToString(sum.Sum(nil)) != c.SHA256 {
+			return api.Errorf(api.CodeInternal, "the node sent another file than the one with SHA-256 %s", c.SHA256).
+				WithHint("try another node with --server, and check this one")
+		}
+		if err := tmp.Close(); err != nil { // Windows cannot rename an open file
+			return err
+		}
+		return durable.Rename(tmp.Name(), a.path(c))
+	})
+}
+
+// cacheTime is how long the cache keeps a file. Security updates come with new lists each day.
+const cacheTime = 7 * 24 * time.Hour
+
+// prune removes old files from the cache.
+func (a *Approval) prune() {
+	entries, _ := os.ReadDir(a.Cache) // there is none before the first approval
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > cacheTime {
+			_ = os.Remove(filepath.Join(a.Cache, e.Name()))
+		}
+	}
+}
+
+func (a *Approval) path(c api.Content) string { return filepath.Join(a.Cache, c.SHA256) }
+
+// open opens a file in the cache, and reads all of it first: the disk may have changed it.
+func (a *Approval) open(c api.Content) (io.ReadCloser, error) {
+	f, err := os.Open(a.path(c))
+	if err != nil {
+		return nil, err
+	}
+	sum := sha256.New()
+	if _, err = io.Copy(sum, f); err == nil && hex.EncodeToString(sum.Sum(nil)) != c.SHA256 {
+		err = errors.New("a package list in the cache is damaged")
+	}
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		_ = f.Close()
+		return nil, err
+	}
+	return f, nil
+}

@@ -1,0 +1,93 @@
+package ceremony
+
+import (
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/sources"
+	"redflag/internal/sources/pkgversion"
+	"redflag/internal/sources/repomd"
+)
+
+// offered has the packages of the frozen package sources, as the operator's machine has read them.
+type offered struct {
+	// files has each file of a version: two vendors, or two releases, can build the same one.
+	files map[string][]offer
+	// fixes has the versions that the sources call security updates, by the name of the package.
+	fixes map[string][]string
+}
+
+type offer struct {
+	sources.Offer
+
+	rpm bool
+}
+
+func newOffered() *offered {
+	return &offered{files: map[string][]offer{}, fixes: map[string][]string{}}
+}
+
+// read adds the packages of a source.
+func (o *offered) read(index *api.FrozenIndex, open sources.Open) error {
+	rpm := strings.HasSuffix(index.Origins[0], repomd.IndexPath)
+	fix := func(name, version string) { o.fixes[name] = append(o.fixes[name], version) }
+	security, _ := sources.Fixes(index, open, fix) // damaged advisories stop nothing: Draft.NoFix names what they lack
+	return sources.Offers(index, open, func(x sources.Offer) {
+		o.add(offer{x, rpm})
+		if security {
+			fix(x.Name, x.Version)
+		}
+	})
+}
+
+// add adds a file, or another mirror's address of a known one.
+func (o *offered) add(x offer) {
+	key := repomd.Spec(x.Name, x.Version, x.Arch)
+	i := slices.IndexFunc(o.files[key], func(known offer) bool { return known.File.SHA256 == x.File.SHA256 && known.File.Size == x.File.Size })
+	if i < 0 {
+		o.files[key] = append(o.files[key], x)
+		return
+	}
+	file := &o.files[key][i].File
+	for _, origin := range x.File.Origins {
+		if len(file.Origins) < api.MaxContentOrigins && !slices.Contains(file.Origins, origin) {
+			file.Origins = append(file.Origins, origin)
+		}
+	}
+}
+
+// find returns the files of a version.
+func (o *offered) find(p api.PatchPackage) []offer {
+	return o.files[repomd.Spec(p.Name, p.Version, p.Arch)]
+}
+
+// security reports whether an update is a security update. A scan's claim counts if the sources
+// have a fix that is newer than one of the installed versions.
+func (o *offered) security(x offer, claimed bool, installed []string) bool {
+	if claimed && len(installed) == 0 { // a new package comes only with an update that needs it
+		return true
+	}
+	kind := api.PackageDeb
+	if x.rpm {
+		kind = api.PackageRPM
+	}
+	return slices.ContainsFunc(o.fixes[x.Name], func(fix string) bool {
+		return fix == x.Version || claimed && slices.ContainsFunc(installed, func(have string) bool { return pkgversion.Older(kind, have, fix) })
+	})
+}
+
+// sibling reports whether two packages were built together.
+func (x offer) sibling(other offer) bool {
+	return x.Source != "" && x.Source == other.Source && (x.rpm || x.Version == other.Version) // the name of a source RPM has the version
+}
+
+// related reports whether one of two packages can make the other necessary. For RPM packages that
+// is not known.
+func (x offer) related(other offer) bool {
+	return x.rpm && other.rpm || x.Source == other.Source || x.names(other) || other.names(x)
+}
+
+func (x offer) names(other offer) bool {
+	return slices.ContainsFunc(slices.Concat(x.Depends, x.Breaks), func(name string) bool { return name == other.Name || slices.Contains(other.Provides, name) })
+}

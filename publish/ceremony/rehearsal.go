@@ -1,0 +1,184 @@
+package ceremony
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"redflag/api"
+	"redflag/internal/backoff"
+)
+
+const (
+	// maxRounds bounds how often machines are asked. What comes along in one round can need more
+	// in the next.
+	maxRounds = 4
+	// maxAsked is the number of groups of machines that rehearse.
+	maxAsked = 300
+	// look is the time between two looks at the answers.
+	look = time.Second
+	// cancelTime is how long the end of a rehearsal may take.
+	cancelTime = 10 * time.Second
+)
+
+// Rehearsal is what machines would do with a proposed patch set.
+type Rehearsal struct {
+	Answers []Answer `json:"answers"`
+	// Added are packages that joined the set, because updates in it need them.
+	Added []api.PackageChange `json:"added,omitempty"`
+	// Unasked counts the machines of groups for which no machine has answered.
+	Unasked int `json:"unasked,omitempty"`
+}
+
+// Answer is that of one machine, for all machines of its group.
+type Answer struct {
+	api.PatchGroup
+
+	Agent string `json:"agent,omitempty"` // that has answered
+	// Problem is why there is no result.
+	Problem string           `json:"problem,omitempty"`
+	Result  *api.PatchResult `json:"result,omitempty"`
+}
+
+// Rehearse has one machine of each group plan the installation of a draft, and changes nothing on
+// it. What the updates need joins the draft, unless the rule excludes it, and machines are asked
+// again. So the answers are those for the set that is signed.
+func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
+	out := &Rehearsal{Answers: make([]Answer, min(len(d.Groups), maxAsked))}
+	var asked []*Answer
+	for i := range out.Answers {
+		if out.Answers[i] = (Answer{PatchGroup: d.Groups[i], Problem: "no machine of this kind is online"}); len(d.Groups[i].Online) > 0 {
+			asked = append(asked, &out.Answers[i])
+		}
+	}
+	for round := 1; len(asked) > 0; round++ {
+		if err := a.ask(ctx, &d.Set, asked); err != nil {
+			return nil, err
+		}
+		asked = slices.DeleteFunc(asked, func(answer *Answer) bool { return answer.Result == nil })
+		if round == maxRounds || !a.joinAll(d, out, asked) {
+			break
+		}
+	}
+	for i, g := range d.Groups {
+		if i >= maxAsked || out.Answers[i].Result == nil {
+			out.Unasked += g.Agents
+		}
+	}
+	return out, nil
+}
+
+// joinAll adds to the draft what machines need, and reports whether there was something.
+func (a *Approval) joinAll(d *Draft, out *Rehearsal, answers []*Answer) bool {
+	before := len(out.Added)
+	for _, answer := range answers {
+		out.Added = append(out.Added, a.join(&d.PatchDraft, *answer)...)
+	}
+	d.Left = a.left(&d.PatchDraft)
+	return len(out.Added) > before
+}
+
+// ask has machines rehearse a set, and fills in their answers. Several machines of a group get the
+// command: the first one with a plan answers.
+func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer) error {
+	var agents []string
+	for _, answer := range answers {
+		answer.Result, answer.Problem = nil, "no answer within "+a.Within.String()
+		agents = append(agents, answer.Online...)
+	}
+	id, err := a.start(ctx, set, agents)
+	if code := api.CodeOf(err); err != nil && (code == api.CodeUnavailable || code == api.CodeDenied) {
+		for _, answer := range answers { // nodes are being upgraded, or this operator may only publish
+			answer.Problem = "not asked: " + err.Error()
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer a.finish(ctx, id)
+	waiting := slices.Clone(answers)
+	for until := time.Now().Add(a.Within); len(waiting) > 0 && time.Now().Before(until); {
+		if !backoff.Sleep(ctx, look) {
+			return ctx.Err()
+		}
+		commands, _ := api.List[api.Command](ctx, a.Client, "/v1/commands", url.Values{"rollout": {id}}, len(agents)) // the next look tries again
+		waiting = slices.DeleteFunc(waiting, func(answer *Answer) bool { return a.look(ctx, commands, answer) })
+		a.Progress("rehearsal", int64(len(answers)-len(waiting)), int64(len(answers)))
+	}
+	return nil
+}
+
+// start creates the rollout of a rehearsal, and returns its ID.
+func (a *Approval) start(ctx context.Context, set *api.PatchSet, agents []string) (string, error) {
+	b, err := json.Marshal(set)
+	if err != nil {
+		return "", err
+	}
+	var proposal api.Content
+	if err := a.Client.Upload(ctx, "/v1/patchsets/proposal", bytes.NewReader(b), int64(len(b)), &proposal); err != nil {
+		return "", err
+	}
+	req := api.CreateRolloutRequest{
+		ID: "rehearsal-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact, Version: api.ProposalVersion(proposal),
+		Selector: api.Selector{Agents: agents},
+		// A failure is an answer: the operator does not wait for retries.
+		Plan: api.Plan{Expiry: api.Duration(max(a.Within, time.Minute)), Retries: api.RetryPolicy{"none": {Tries: 1}}},
+	}
+	_, err = a.Client.CreateRollout(ctx, req)
+	return req.ID, err
+}
+
+// finish cancels the commands that are no longer needed, also after Ctrl-C. If that fails, they
+// expire.
+func (a *Approval) finish(ctx context.Context, rollout string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
+	defer cancel()
+	_ = a.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+rollout+"/cancel", nil, nil)
+}
+
+// look reads the answer of a group in the commands of a rehearsal. It returns false while one of
+// its machines may still bring a plan.
+func (a *Approval) look(ctx context.Context, commands []api.Command, into *Answer) bool {
+	open := len(into.Online)
+	for _, c := range commands {
+		if !slices.Contains(into.Online, c.AgentID) {
+			continue
+		}
+		if c.State == api.StateSucceeded {
+			if a.Client.Do(ctx, http.MethodGet, "/v1/commands/"+url.PathEscape(c.ID), nil, &c) != nil {
+				continue
+			}
+			if c.Log != nil && c.Log.Patches != nil {
+				into.Agent, into.Result, into.Problem = c.AgentID, c.Log.Patches, ""
+				return true
+			}
+		}
+		if problem := problemOf(c); problem != "" {
+			into.Agent, into.Problem, open = c.AgentID, problem, open-1
+		}
+	}
+	return open == 0
+}
+
+// problemOf returns why a command brings no plan, or "" while it may.
+func problemOf(c api.Command) string {
+	switch {
+	case c.Failure != nil && strings.Contains(c.Failure.Message, string(api.KindRehearsePatches)):
+		return "the agent is too old to compare its plan with the set, and may remove packages: update it before the rollout"
+	case c.Failure != nil:
+		return c.Failure.Message
+	case c.State.Terminal():
+		return "it has not answered: " + string(c.State)
+	case strings.HasPrefix(c.Waiting, "the machine"): // its own policy, or it is degraded
+		return c.Waiting
+	}
+	return ""
+}
