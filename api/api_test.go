@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -162,4 +163,18 @@ func FuzzUnits(f *testing.F) {
 			t.Fatalf("size %q is negative: %d", s, b)
 		}
 	})
+}
+
+// A count that is added to Transfer must not be missing in sums.
+func TestTransferAddsEveryField(t *testing.T) {
+	var one, two Transfer
+	for i := range reflect.TypeFor[Transfer]().NumField() {
+		reflect.ValueOf(&one).Elem().Field(i).SetInt(int64(i + 1))
+		reflect.ValueOf(&two).Elem().Field(i).SetInt(int64(2 * (i + 1)))
+	}
+	sum := one
+	sum.Add(one)
+	require.Equal(t, two, sum)
+	sum.Sub(one)
+	require.Equal(t, one, sum)
 }

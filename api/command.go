@@ -221,6 +221,23 @@ type Transfer struct {
 	Saved int64 `json:"saved,omitempty" cbor:"8,keyasint,omitempty"`
 }
 
+// Add adds each count of other to t.
+func (t *Transfer) Add(other Transfer) { t.add(other, 1) }
+
+// Sub subtracts each count of other from t.
+func (t *Transfer) Sub(other Transfer) { t.add(other, -1) }
+
+func (t *Transfer) add(other Transfer, sign int64) {
+	t.FromPeers += sign * other.FromPeers
+	t.FromNodes += sign * other.FromNodes
+	t.ToPeers += sign * other.ToPeers
+	t.Total += sign * other.Total
+	t.Done += sign * other.Done
+	t.FromOtherRegions += sign * other.FromOtherRegions
+	t.FromFallback += sign * other.FromFallback
+	t.Saved += sign * other.Saved
+}
+
 // Command is one agent's part of a rollout, as both agents and operators see it.
 type Command struct {
 	ID        string `json:"id"`

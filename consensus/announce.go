@@ -16,6 +16,9 @@ const announcePause = time.Second
 // as the node belongs to a cluster. If the cluster already uses newer entries, it
 // refuses, and the node stops before it has to apply one.
 func (c *Cluster) announce() {
+	if c.cfg.Level > state.LevelUnproven {
+		c.awaitEnrolment()
+	}
 	for c.ctx.Err() == nil {
 		if c.State().LevelOfNode(c.cfg.NodeID) == c.cfg.Level {
 			return
@@ -33,6 +36,21 @@ func (c *Cluster) announce() {
 			return
 		default:
 			return
+		}
+	}
+}
+
+// awaitEnrolment waits until the replicated state has the key of this node, which proves its
+// announcement. The first node starts before its key is committed.
+func (c *Cluster) awaitEnrolment() {
+	for c.ctx.Err() == nil {
+		changed := c.Changed()
+		if _, ok := c.State().Node(c.cfg.NodeID); ok {
+			return
+		}
+		select {
+		case <-changed:
+		case <-c.ctx.Done():
 		}
 	}
 }

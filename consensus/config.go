@@ -55,8 +55,8 @@ type Config struct {
 	// Level is the newest entry level that this node announces; the cluster uses a
 	// level once every node has announced it. The default is state.Level.
 	Level int
-	// Sign signs a text with the key of this node, and returns the public key (PKIX DER). It is
-	// nil if the node has none: then it cannot announce levels above 9.
+	// Sign signs a text with the key of this node, and returns the public key (PKIX DER). Without
+	// it, the node announces at most state.LevelUnproven.
 	Sign func(text []byte) (publicKey, signature []byte)
 	// Now is the clock that stamps entries on the leader. The default is time.Now.
 	Now func() time.Time
@@ -100,6 +100,9 @@ func (c Config) filled() Config {
 	}
 	if c.Level == 0 {
 		c.Level = state.Level
+	}
+	if c.Sign == nil {
+		c.Level = min(c.Level, state.LevelUnproven)
 	}
 	if c.Now == nil {
 		c.Now = time.Now

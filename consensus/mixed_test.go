@@ -113,14 +113,14 @@ func TestMixedVersions(t *testing.T) {
 		return c.Node(c.Leader()).Status().LastIndex - before
 	}
 	for i := range 2 {
-		restart(i, state.Level)
-		announced(i, state.Level)
+		restart(i, state.LevelUnproven)
+		announced(i, state.LevelUnproven)
 	}
 	const half = agents / 2
 	require.GreaterOrEqual(t, entries(0, half), uint64(3*half), "one entry each, since n2 knows no other")
-	restart(2, state.Level)
+	restart(2, state.LevelUnproven)
 	for i := range 3 {
-		require.Eventually(t, func() bool { return c.Node(i).State().Level() == state.Level }, 15*time.Second, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return c.Node(i).State().Level() == state.LevelUnproven }, 15*time.Second, 10*time.Millisecond)
 	}
 	require.Less(t, entries(half, agents), uint64(3*half), "they share entries")
 	requireEqualStates(t, c, 0, 1, 2)

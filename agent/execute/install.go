@@ -226,13 +226,10 @@ func (e *Executor) fetch(ctx context.Context, t trust.Target, before api.Transfe
 // addTransfers adds the traffic of two attempts. Total and Done are the larger of the
 // two, since both attempts work on the same file.
 func addTransfers(before, now api.Transfer) api.Transfer {
-	now.Total, now.Done = max(before.Total, now.Total), max(before.Done, now.Done)
-	now.FromPeers += before.FromPeers
-	now.FromNodes += before.FromNodes
-	now.ToPeers += before.ToPeers
-	now.FromOtherRegions += before.FromOtherRegions
-	now.FromFallback += before.FromFallback
-	return now
+	sum := before
+	sum.Add(now)
+	sum.Total, sum.Done, sum.Saved = max(before.Total, now.Total), max(before.Done, now.Done), now.Saved
+	return sum
 }
 
 // startInstall installs the downloaded payload. The engine copies it out of the swarm's

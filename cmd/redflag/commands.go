@@ -271,7 +271,7 @@ func commandRow(c api.Command) []string {
 		state = string(c.Phase)
 	}
 	if c.Transfer != nil {
-		peers, nodes = api.Bytes(c.Transfer.FromPeers).String(), api.Bytes(c.Transfer.FromNodes).String()
+		peers, nodes = api.Bytes(c.Transfer.FromPeers).String(), fromNodes(*c.Transfer).String()
 	}
 	if c.Log.KeptBack() {
 		reason = keptReason(c.Log.Patches)

@@ -98,3 +98,6 @@ func counted(n int, noun string) string {
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
+
+// fromNodes returns the bytes that came from nodes, in the swarm or over HTTPS.
+func fromNodes(t api.Transfer) api.Bytes { return api.Bytes(t.FromNodes + t.FromFallback) }

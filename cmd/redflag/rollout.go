@@ -266,7 +266,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	fmt.Fprintf(out, "%s  %s  to %s\n%s: %s\n", r.ID, what, r.Selector, r.Outcome(), countText(r))
 	printReasons(cmd, r)
 	fmt.Fprintf(out, "correlation %s\n", r.CorrelationID)
-	fmt.Fprintf(out, "from peers %s, from nodes %s\n", api.Bytes(r.Transfer.FromPeers), api.Bytes(r.Transfer.FromNodes))
+	fmt.Fprintf(out, "from peers %s, from nodes %s\n", api.Bytes(r.Transfer.FromPeers), fromNodes(r.Transfer))
 	printPlan(cmd, r)
 	if r.Remaining != nil {
 		fmt.Fprintln(out, remainingText(r))

@@ -39,7 +39,7 @@ func (s *regionScreen) draw(r api.Rollout) {
 		s.waiting = r.Waiting
 		if now := countText(r); now != s.last {
 			s.last = now
-			fmt.Fprintf(s.out, "%s: %s; from peers %s, from nodes %s\n", cmp.Or(r.Artifact, string(r.Kind)), now, api.Bytes(r.Transfer.FromPeers), api.Bytes(r.Transfer.FromNodes))
+			fmt.Fprintf(s.out, "%s: %s; from peers %s, from nodes %s\n", cmp.Or(r.Artifact, string(r.Kind)), now, api.Bytes(r.Transfer.FromPeers), fromNodes(r.Transfer))
 		}
 		return
 	}
@@ -84,5 +84,5 @@ func regionLine(r api.RegionCounts) string {
 		done, total = 1, 1
 	}
 	return fmt.Sprintf("%-12s %s %d of %d  %s; from peers %s, from nodes %s", r.Region, cells(done, total), finished, agents,
-		strings.Join(parts, ", "), api.Bytes(r.Transfer.FromPeers), api.Bytes(r.Transfer.FromNodes))
+		strings.Join(parts, ", "), api.Bytes(r.Transfer.FromPeers), fromNodes(r.Transfer))
 }

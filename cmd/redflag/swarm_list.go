@@ -104,7 +104,7 @@ func printSwarms(cmd *cobra.Command, list []swarmRow) error {
 		}
 		rows = append(rows, []string{
 			s.Rollout, artifactText(s.Artifact, s.Version), s.State, cells(int64(s.Complete), int64(s.Agents)), fmt.Sprintf("%d of %d", s.Complete, s.Agents),
-			api.Bytes(s.Transfer.FromPeers).String(), api.Bytes(s.Transfer.FromNodes).String(), rateOf(s.Download), left,
+			api.Bytes(s.Transfer.FromPeers).String(), fromNodes(s.Transfer).String(), rateOf(s.Download), left,
 		})
 	}
 	if err := printTable(cmd.OutOrStdout(), "No payload has been distributed yet. A rollout distributes one: redflag rollout create",

@@ -14,7 +14,7 @@ import (
 func held(tb testing.TB, n int) *rig {
 	tb.Helper()
 	r := town(tb, n)
-	r.must(Announce{NodeID: "n1", Level: Level}, artifact("app", "2.0.0", 2))
+	r.must(firstNode, announce("n1", Level), artifact("app", "2.0.0", 2))
 	return r
 }
 
@@ -251,7 +251,7 @@ func TestRolloutOfAnEarlierVersionEnds(t *testing.T) {
 	r.must(planned(rollout("r1", api.Selector{All: true}), api.Plan{Waves: []api.Wave{{Agents: 1}}}),
 		planned(rollout("dynamic", api.Selector{All: true}), api.Plan{Dynamic: true, Expiry: api.Duration(time.Hour)}))
 	require.Equal(t, "nothing", r.desired(0, ""))
-	r.must(Announce{NodeID: "n1", Level: Level})
+	r.must(firstNode, announce("n1", Level))
 	r.reopened()
 	r.ends(0, api.StateSucceeded)
 	require.Contains(t, r.desired(3, ""), "1.0.0 by r1")

@@ -1,10 +1,6 @@
 package state
 
 import (
-	"crypto/ed25519"
-	"crypto/sha256"
-	"crypto/x509"
-	"encoding/hex"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -110,11 +106,7 @@ func TestLevels(t *testing.T) {
 
 	// A version that knows less than the cluster uses stops when the level rises,
 	// and cannot open such a state.
-	next := func(id string) Announce {
-		e := Announce{NodeID: id, Level: Level + 1, PublicKey: nodeKeys[id].public}
-		e.Signature = ed25519.Sign(nodeKeys[id].private, LevelClaim(id, e.Level))
-		return e
-	}
+	next := func(id string) Announce { return announce(id, Level+1) }
 	r.must(next("n1"), next("n2"))
 	for name, forged := range map[string]Announce{
 		"unsigned":           {NodeID: "n3", Level: Level + 1},
@@ -143,23 +135,3 @@ func TestLevels(t *testing.T) {
 	r.must(RemoveNode{ID: "n2"})
 	require.Equal(t, 2, r.Level())
 }
-
-// nodeKey is the key of a node, with the ID that the state knows.
-type nodeKey struct {
-	private ed25519.PrivateKey
-	public  []byte
-	id      string
-}
-
-var nodeKeys = func() map[string]nodeKey {
-	keys := map[string]nodeKey{}
-	for _, id := range []string{"n1", "n2", "n3"} {
-		seed := sha256.Sum256([]byte(id))
-		k := nodeKey{private: ed25519.NewKeyFromSeed(seed[:])}
-		k.public, _ = x509.MarshalPKIXPublicKey(k.private.Public())
-		sum := sha256.Sum256(k.public)
-		k.id = hex.EncodeToString(sum[:])
-		keys[id] = k
-	}
-	return keys
-}()

@@ -132,7 +132,7 @@ func BenchmarkReturn(b *testing.B) {
 func BenchmarkFailures(b *testing.B) {
 	const agents = 50_000
 	r := crowd(b, agents)
-	r.must(Announce{NodeID: "n1", Level: Level})
+	r.must(firstNode, announce("n1", Level))
 	id, next := "", agents
 	for n := 0; b.Loop(); n++ {
 		b.StopTimer()

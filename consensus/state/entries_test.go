@@ -95,7 +95,7 @@ func TestTokenLimitsWhatMachinesChoose(t *testing.T) {
 	limited := token("t1", api.TokenAgent, 9, map[string]string{"site": "a"})
 	limited.Token.AllowLabels, limited.Token.Region, limited.Token.IDPrefix = []string{"floor"}, "eu", "kiosk-"
 	r.must(limited, token("t2", api.TokenNode, 9, nil), enrol("old", "us", "t1", map[string]string{"pool": "server"}))
-	r.must(PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: "n1:7420", KeyID: hexDigest("n1")}}, Announce{NodeID: "n1", Level: Level})
+	r.must(firstNode, announce("n1", Level))
 
 	r.refuses(api.CodeDenied, enrol("kiosk-1", "eu", "t1", map[string]string{"pool": "server"}))
 	r.refuses(api.CodeDenied, enrol("kiosk-1", "us", "t1", nil))

@@ -23,10 +23,10 @@ type Announce struct {
 	Signature []byte `cbor:"4,keyasint,omitempty"`
 }
 
-// levelUnproven is the highest level that a node can announce without a signature, because the
+// LevelUnproven is the highest level that a node can announce without a signature, because the
 // versions that know it cannot sign. Every node stops at a level that it does not know, so a stolen
 // leader must not announce one for others.
-const levelUnproven = 9
+const LevelUnproven = 9
 
 // LevelClaim returns the text that a node signs with its key to announce a level.
 func LevelClaim(nodeID string, level int) []byte {
@@ -61,7 +61,7 @@ func (e Announce) apply(t *tx) []*api.Error {
 		return single(api.Errorf(api.CodeConflict, "node %s knows entries of level %d, and the cluster uses level %d", e.NodeID, e.Level, row.Level).
 			WithHint("run the version that the other nodes run: see redflag nodes"))
 	}
-	if e.Level > levelUnproven && !e.proven(t) {
+	if e.Level > LevelUnproven && !e.proven(t) {
 		return single(api.Errorf(api.CodeDenied, "level %d is not announced by node %s itself", e.Level, e.NodeID))
 	}
 	row.Nodes[e.NodeID] = e.Level
@@ -104,6 +104,9 @@ func (t *tx) putLevels(row levelsRow) {
 	t.put(keyLevels, row)
 	if before < levelCodes && row.Level >= levelCodes {
 		t.migrate(before)
+	}
+	if before < levelTotals && row.Level >= levelTotals {
+		t.migrateTotals()
 	}
 }
 

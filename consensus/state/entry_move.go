@@ -69,9 +69,7 @@ func (t *tx) moveCommands(ordinal uint32, from, to string) {
 			delete(p.Regions[from].Counts, state)
 		}
 		p.Regions[to].Counts[state]++
-		if row != nil {
-			p.Regions[from].sum(row.Transfer, -1)
-			p.Regions[to].sum(row.Transfer, 1)
-		}
+		p.Regions[from].Transfer.Sub(t.counted(row))
+		p.Regions[to].Transfer.Add(t.counted(row))
 	}
 }

@@ -119,13 +119,14 @@ func (t *tx) putExecution(c *command, row executionRow) {
 		t.countAgain(c.active, p, c.ordinal)
 	}
 	p.move(c.region, c.rollout.stateOf(c.row), row.State)
-	p.Regions[c.region].addTransfer(c.row, &row)
+	p.Regions[c.region].Transfer.Sub(t.counted(c.row))
+	p.Regions[c.region].Transfer.Add(t.counted(&row))
 	t.moveDeadline(c, &row)
 	if row.State.Terminal() {
 		row.End = t.index
 		t.addToHistory(c, &row)
 		t.settle(c, &row)
-		t.outcomes = append(t.outcomes, outcomeOf(c, &row))
+		t.outcomes = append(t.outcomes, t.outcomeOf(c, &row))
 	}
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 	c.active.update(c.ordinal, &row)
@@ -149,22 +150,21 @@ func (t *tx) moveDeadline(c *command, row *executionRow) {
 	}
 }
 
-// addTransfer replaces the command's contribution to the sums of its region.
-func (r *regionRow) addTransfer(before, now *executionRow) {
-	if before != nil {
-		r.sum(before.Transfer, -1)
+// counted returns the bytes that a command contributes to sums. row may be nil.
+func (t *tx) counted(row *executionRow) (x api.Transfer) {
+	if row == nil || row.Transfer == nil {
+		return x
 	}
-	r.sum(now.Transfer, 1)
+	x = *row.Transfer
+	x.FromFallback, x.Saved = 0, 0
+	if t.uses(levelTotals) {
+		x.Add(newlyCounted(row.Transfer))
+	}
+	return x
 }
 
-func (r *regionRow) sum(t *api.Transfer, sign int64) {
-	if t == nil {
-		return
-	}
-	r.Transfer.FromPeers += sign * t.FromPeers
-	r.Transfer.FromNodes += sign * t.FromNodes
-	r.Transfer.ToPeers += sign * t.ToPeers
-	r.Transfer.Total += sign * t.Total
-	r.Transfer.Done += sign * t.Done
-	r.Transfer.FromOtherRegions += sign * t.FromOtherRegions
+// newlyCounted returns the counts that sums include from levelTotals on. It limits them, because
+// checkTransfer accepts any value for them.
+func newlyCounted(x *api.Transfer) api.Transfer {
+	return api.Transfer{FromFallback: min(max(x.FromFallback, 0), maxTransfer), Saved: min(max(x.Saved, 0), maxTransfer)}
 }

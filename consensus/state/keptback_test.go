@@ -17,7 +17,7 @@ func TestKeptBackIsAResultOfItsOwn(t *testing.T) {
 	}{"new cluster": {Level, api.StateKeptBack}, "with an older node": {levelPatches - 1, api.StateSucceeded}} {
 		t.Run(name, func(t *testing.T) {
 			r := town(t, 2)
-			r.must(Announce{NodeID: "n1", Level: tc.level})
+			r.must(firstNode, announce("n1", tc.level))
 			r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}}))
 			i := r.due(2)[0]
 			id := api.CommandID("r1", agentName(i))

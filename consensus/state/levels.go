@@ -15,7 +15,7 @@ package state
 
 // Level is the level of this version. It is raised once for each released version, by the
 // first change that needs it.
-const Level = 9
+const Level = 10
 
 // The levels from which something applies. Each has a name, so that the code says what it asks.
 const (
@@ -36,6 +36,8 @@ const (
 	levelEvents       = 9 // the leader records events
 	levelCodes        = 9 // the state has codes for why something halted or timed out, and no sentences
 	levelDerived      = 9 // every field of a change follows from the operator's request, see requests
+
+	levelTotals = 10 // sums of transfers include the bytes that came over HTTPS, and those that were saved
 
 	// LevelNames is the level from which nodes know the routes of today's names. Below it they
 	// request the old ones.

@@ -1,6 +1,10 @@
 package state
 
-import "redflag/api"
+import (
+	"encoding/binary"
+
+	"redflag/api"
+)
 
 // migrate rewrites rows of earlier versions once the cluster uses levelCodes. It runs at the same
 // entry on every node, so it also makes states equal in which versions stored different words.
@@ -59,6 +63,26 @@ func (t *tx) migrateTokens() {
 	for _, row := range tokens {
 		row.Token.AllowLabels = []string{api.AnyLabel}
 		t.put(idKey(keyToken, row.Token.ID), row)
+	}
+}
+
+// migrateTotals completes the sums of unfinished rollouts. A later report replaces what its
+// command has contributed, and would otherwise subtract bytes that were never added.
+func (t *tx) migrateTotals() {
+	x := t.machine.index
+	for _, a := range x.active {
+		p, prefix := t.progressOf(a.row.ID), executionPrefix(a.row.ID)
+		if t.err != nil {
+			return
+		}
+		t.err = scanRows(t.batch, prefix, prefixEnd(prefix), func(key, value []byte) (bool, error) {
+			var row executionRow
+			err := unmarshal(value, &row)
+			if region := p.Regions[x.agents[binary.BigEndian.Uint32(key[len(prefix):])].region]; region != nil && row.Transfer != nil {
+				region.Transfer.Add(newlyCounted(row.Transfer))
+			}
+			return true, err
+		})
 	}
 }
 

@@ -19,7 +19,7 @@ func TestHaltReasonsBecomeCodes(t *testing.T) {
 			r.ends(i, api.StateFailed)
 		}
 		require.Equal(t, api.RolloutHalted, r.rolloutState("r1"), name)
-		r.must(Announce{NodeID: "n1", Level: Level})
+		r.must(firstNode, announce("n1", Level))
 		r.reopened()
 		got, _ := r.Rollout("r1")
 		require.Equal(t, reason, got.Reason, name)
@@ -37,7 +37,7 @@ func TestHaltReasonsBecomeCodes(t *testing.T) {
 func TestOldTokensAllowLabels(t *testing.T) {
 	r := newRig(t)
 	mine := map[string]string{"floor": "3"}
-	r.must(Announce{NodeID: "n1", Level: LevelTokenLimits - 2}, token("old", api.TokenAgent, 5, nil), Announce{NodeID: "n1", Level: Level}, token("new", api.TokenAgent, 5, nil))
+	r.must(Announce{NodeID: "n1", Level: LevelTokenLimits - 2}, token("old", api.TokenAgent, 5, nil), firstNode, announce("n1", Level), token("new", api.TokenAgent, 5, nil))
 	r.must(enrol("a1", "eu", "old", mine))
 	r.refuses(api.CodeDenied, enrol("a2", "eu", "new", mine))
 	got, _ := r.Agent("a1")

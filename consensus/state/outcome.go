@@ -20,10 +20,10 @@ type Outcome struct {
 	Transfer api.Transfer
 }
 
-func outcomeOf(c *command, row *executionRow) Outcome {
+func (t *tx) outcomeOf(c *command, row *executionRow) Outcome {
 	o := Outcome{
 		Kind: c.rollout.Kind, Artifact: c.rollout.Artifact, Version: c.rollout.Version,
-		Region: c.region, State: row.State,
+		Region: c.region, State: row.State, Transfer: t.counted(row),
 	}
 	if row.Failure != nil && row.State.Failed() {
 		if o.Class = row.Failure.Class; !slices.Contains(api.ErrorClasses, o.Class) {
@@ -36,9 +36,6 @@ func outcomeOf(c *command, row *executionRow) Outcome {
 	}
 	if !began.IsZero() {
 		o.Took = row.EndedAt.Sub(began)
-	}
-	if row.Transfer != nil {
-		o.Transfer = *row.Transfer
 	}
 	return o
 }

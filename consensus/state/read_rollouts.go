@@ -89,15 +89,13 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 	if a := m.index.byID[id]; a != nil {
 		out.Offline = a.setAside()
 	}
-	var total regionRow
 	for _, name := range slices.Sorted(maps.Keys(p.Regions)) {
 		r := p.Regions[name]
 		out.Regions = append(out.Regions, api.RegionCounts{Region: name, Counts: r.Counts, Transfer: r.Transfer})
 		for state, n := range r.Counts {
 			out.Counts[state] += n
 		}
-		total.sum(&r.Transfer, 1)
+		out.Transfer.Add(r.Transfer)
 	}
-	out.Transfer = total.Transfer
 	return out, true
 }

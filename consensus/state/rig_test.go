@@ -1,7 +1,9 @@
 package state
 
 import (
+	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"fmt"
 	"testing"
@@ -158,4 +160,33 @@ func fleet(tb testing.TB) *rig {
 		rollout("r1", api.Selector{All: true}),
 	)
 	return r
+}
+
+// nodeKey is the key of a node, with the ID that the state knows.
+type nodeKey struct {
+	private ed25519.PrivateKey
+	public  []byte
+	id      string
+}
+
+var nodeKeys = func() map[string]nodeKey {
+	keys := map[string]nodeKey{}
+	for _, id := range []string{"n1", "n2", "n3"} {
+		seed := sha256.Sum256([]byte(id))
+		k := nodeKey{private: ed25519.NewKeyFromSeed(seed[:])}
+		k.public, _ = x509.MarshalPKIXPublicKey(k.private.Public())
+		sum := sha256.Sum256(k.public)
+		k.id = hex.EncodeToString(sum[:])
+		keys[id] = k
+	}
+	return keys
+}()
+
+// firstNode enrols n1 in a cluster without nodes.
+var firstNode = PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: "n1:7420", KeyID: nodeKeys["n1"].id}}
+
+// announce returns the announcement of a level, signed by the node.
+func announce(id string, level int) Announce {
+	key := nodeKeys[id]
+	return Announce{NodeID: id, Level: level, PublicKey: key.public, Signature: ed25519.Sign(key.private, LevelClaim(id, level))}
 }

@@ -200,7 +200,7 @@ func TestRollbackBelowItsLevel(t *testing.T) {
 	}
 	r.undo("b1", "r2", everybody, agentName(0), agentName(1))
 	require.Equal(t, "1.0.0 by r1: its command is not finished", r.desired(0, "2.0.0"))
-	r.must(Announce{NodeID: "n1", Level: Level})
+	r.must(firstNode, announce("n1", Level))
 	r.finishes("b1", 0, api.StateSucceeded, "")
 	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"), "one step back, not two")
 	r.reopened()

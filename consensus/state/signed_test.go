@@ -26,10 +26,10 @@ func govern(tb testing.TB) *governed {
 	g := &governed{fleet(tb), api.NewOperatorKey("c1", api.Founder)}
 	g.must(
 		token("tn", api.TokenNode, 5, nil),
-		PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: "n1:7420", KeyID: hexDigest("n1")}},
-		PutNode{Node: api.Node{ID: "n2", Region: "us", MeshAddr: "n2:7420", KeyID: hexDigest("n2")}, TokenID: "tn", TokenSecretHash: digest("tn")},
+		firstNode,
+		PutNode{Node: api.Node{ID: "n2", Region: "us", MeshAddr: "n2:7420", KeyID: nodeKeys["n2"].id}, TokenID: "tn", TokenSecretHash: digest("tn")},
 		InitCluster{ClusterID: "c1", Authorities: []byte("pem"), FounderKey: g.founder.Public()},
-		Announce{NodeID: "n1", Level: Level}, Announce{NodeID: "n2", Level: Level},
+		announce("n1", Level), announce("n2", Level),
 	)
 	require.Equal(tb, Level, g.Level())
 	return g
@@ -356,10 +356,10 @@ func TestUpgradeOperators(t *testing.T) {
 	r := newRig(t)
 	r.must(
 		InitCluster{ClusterID: "c1", OperatorTokenHash: digest("founder")},
-		PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: "n1:7420", KeyID: hexDigest("n1")}},
+		firstNode,
 		PutOperator{Operator: api.Operator{ID: "ci", Role: api.OperatorRuns, ExpiresAt: epoch.Add(time.Hour)}, SecretHash: digest("ci")},
 		PutOperator{Operator: api.Operator{ID: "prometheus", Role: api.OperatorViewer}, SecretHash: digest("prometheus")},
-		Announce{NodeID: "n1", Level: Level},
+		announce("n1", Level),
 		token("t1", api.TokenAgent, 1, nil),
 	)
 	lacking := func() []string {

@@ -30,7 +30,7 @@ func TestUnknownNames(t *testing.T) {
 // An agent that has enrolled in a wrong region is moved, with the commands that it has.
 func TestMoveAgent(t *testing.T) {
 	r := fleet(t)
-	r.must(Announce{NodeID: "n1", Level: Level})
+	r.must(firstNode, announce("n1", Level))
 	r.refuses(api.CodeNotFound, MoveAgent{"a9", "us"})
 	r.refuses(api.CodeInvalid, MoveAgent{"a1", "u s"})
 	r.must(lease("a1", "r1:a1"), MoveAgent{"a1", "us"}, MoveAgent{"a2", "asia"})

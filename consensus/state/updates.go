@@ -78,7 +78,7 @@ func (r *updatesRow) add(o Outcome) {
 		sum.Millis += o.Took.Milliseconds()
 	}
 	sum.FromPeers += o.Transfer.FromPeers
-	sum.FromNodes += o.Transfer.FromNodes
+	sum.FromNodes += o.Transfer.FromNodes + o.Transfer.FromFallback
 	sum.FromOtherRegions += o.Transfer.FromOtherRegions
 }
 

@@ -16,8 +16,8 @@ func counted(t *testing.T, agents int) *rig {
 	r := newRig(t)
 	r.must(
 		token("nodes", api.TokenNode, 1, nil), token("t1", api.TokenAgent, agents, nil),
-		PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: "h:1", KeyID: hexDigest("k"), EnrolledAt: epoch}},
-		Announce{NodeID: "n1", Level: Level},
+		firstNode,
+		announce("n1", Level),
 	)
 	for i := range agents {
 		r.must(enrol(fmt.Sprintf("a%03d", i), "eu", "t1", nil))

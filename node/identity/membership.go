@@ -261,6 +261,14 @@ func (i *Identity) CommitBootstrap(ctx context.Context, r *replica.Replica, b *B
 	if err != nil {
 		return fmt.Errorf("commit first node: %w", err)
 	}
+	// The operator's first request may need the level, which the node can announce only now.
+	for changed := r.Cluster.Changed(); r.State().LevelOfNode(i.cfg.ID) == 0; changed = r.Cluster.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	if err := i.writeCredential(Credential{Key: &b.founder}, b.Authorities); err != nil {
 		return err
 	}

@@ -137,7 +137,7 @@ func (m *Metrics) count(o *state.Outcome, newest map[string]bool) {
 	nodes := max(0, o.Transfer.FromNodes-wan)
 	peers := max(0, o.Transfer.FromPeers+o.Transfer.FromNodes-wan-nodes)
 	m.updateBytes.WithLabelValues(sourcePeer).Add(float64(peers))
-	m.updateBytes.WithLabelValues(sourceNode).Add(float64(nodes))
+	m.updateBytes.WithLabelValues(sourceNode).Add(float64(nodes + o.Transfer.FromFallback))
 	m.updateBytes.WithLabelValues(sourceWAN).Add(float64(wan))
 }
 

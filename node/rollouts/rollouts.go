@@ -166,24 +166,15 @@ func (ro *Rollouts) Show(r *http.Request) (any, error) {
 			if !ok || c.RolloutID != rollout.ID || c.State.Terminal() {
 				continue
 			}
-			addTransfer(&rollout.Transfer, progress.Transfer)
+			rollout.Transfer.Add(progress.Transfer)
 			if t := byRegion[c.Region]; t != nil {
-				addTransfer(t, progress.Transfer)
+				t.Add(progress.Transfer)
 			}
 		}
 	}
 	ro.explainWaiting(r.Context(), &rollout)
 	ro.addRemaining(r.Context(), &rollout)
 	return rollout, nil
-}
-
-func addTransfer(sum *api.Transfer, t api.Transfer) {
-	sum.FromPeers += t.FromPeers
-	sum.FromNodes += t.FromNodes
-	sum.ToPeers += t.ToPeers
-	sum.Total += t.Total
-	sum.Done += t.Done
-	sum.FromOtherRegions += t.FromOtherRegions
 }
 
 // Cancel aborts a rollout.

@@ -5,7 +5,9 @@
 package replicatest
 
 import (
+	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"net/http"
 	"net/http/httptest"
@@ -16,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
 	"redflag/node/observed"
@@ -39,16 +42,23 @@ type Replica struct {
 // New starts a cluster of one node, which stops when the test ends.
 func New(tb testing.TB) *Replica {
 	tb.Helper()
+	public, private, err := ed25519.GenerateKey(nil)
+	require.NoError(tb, err)
+	der, err := x509.MarshalPKIXPublicKey(public)
+	require.NoError(tb, err)
+	withKey := func(cfg *consensus.Config) {
+		cfg.Sign = func(text []byte) ([]byte, []byte) { return der, ed25519.Sign(private, text) }
+	}
 	r := &Replica{t: tb, Token: pki.NewSecret(), Replica: &replica.Replica{
 		Self:    replica.Self{ID: consensustest.Name(0), Region: Region, DataDir: tb.TempDir(), MeshAddr: "127.0.0.1:7420"},
-		Cluster: consensustest.NewCluster(tb, 1).Node(0),
+		Cluster: consensustest.NewCluster(tb, 1, withKey).Node(0),
 	}}
 	ca, err := pki.NewAuthority("rf-test", time.Now())
 	require.NoError(tb, err)
 	r.Must(state.TypeInitCluster, state.InitCluster{
 		ClusterID: "rf-test", Authorities: ca.CertificatePEM(), OperatorTokenHash: pki.HashSecret(r.Token),
 	})
-	r.Must(state.TypePutNode, state.PutNode{Node: api.Node{ID: r.ID, Region: r.Region, MeshAddr: r.MeshAddr, KeyID: keyID(r.ID)}})
+	r.Must(state.TypePutNode, state.PutNode{Node: api.Node{ID: r.ID, Region: r.Region, MeshAddr: r.MeshAddr, KeyID: keyID(string(der))}})
 	require.Eventually(tb, func() bool { return r.State().Level() == state.Level }, 20*time.Second, 5*time.Millisecond,
 		"the cluster does not accept all entries of this version")
 	return r

@@ -191,7 +191,7 @@ func (m *Mesh) count(ctx context.Context, r api.Rollout, a api.Artifact, s *Summ
 		}
 		if c.Transfer != nil {
 			s.BytesFromPeers += c.Transfer.FromPeers
-			s.BytesFromNodes += c.Transfer.FromNodes
+			s.BytesFromNodes += c.Transfer.FromNodes + c.Transfer.FromFallback
 			wan[c.Region] += c.Transfer.FromOtherRegions
 		}
 	}

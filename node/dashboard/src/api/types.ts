@@ -39,7 +39,7 @@ export interface Health {
 }
 
 export interface Transfer {
-  from_peers: number; from_nodes: number; to_peers: number; total: number; done: number; from_other_regions: number;
+  from_peers: number; from_nodes: number; to_peers: number; total: number; done: number; from_other_regions: number; from_fallback?: number;
 }
 
 export interface Installed { name: string; version: string; sha256: string; previous?: string }

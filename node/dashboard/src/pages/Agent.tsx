@@ -16,7 +16,7 @@ import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, isTime, words } from '../ui/format';
+import { bytes, fromNodes, isTime, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
@@ -184,7 +184,7 @@ function InFlight({ agent }: { agent: Agent }) {
           <div key={p.command_id}>
             <Text size="sm" mb={4}>
               <Status state={p.phase} /> <Link to="/commands/$id" params={{ id: p.command_id }} className="rf-link rf-mono">{p.command_id}</Link>
-              {' '}{bytes(p.transfer.done)} of {bytes(p.transfer.total)}; {bytes(p.transfer.from_peers)} from peers, {bytes(p.transfer.from_nodes)} from nodes
+              {' '}{bytes(p.transfer.done)} of {bytes(p.transfer.total)}; {bytes(p.transfer.from_peers)} from peers, {bytes(fromNodes(p.transfer))} from nodes
             </Text>
             <PartBar part={p.transfer.done} whole={p.transfer.total} label="Verified on disk" />
           </div>

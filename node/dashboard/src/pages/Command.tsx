@@ -14,7 +14,7 @@ import { CopyCli } from '../ui/Cli';
 import { took } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Correlation } from '../ui/Correlation';
-import { bytes, exactSpan, isTime, percent, plural, sentence, words } from '../ui/format';
+import { bytes, exactSpan, fromNodes, isTime, percent, plural, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Retry } from '../ui/Retry';
 import { rolloutName } from '../ui/RolloutTable';
@@ -75,7 +75,7 @@ function Detail({ command: c }: { command: Command }) {
             <PartBar part={c.transfer.done} whole={c.transfer.total} label="Verified on disk" />
             <Text size="sm">
               {bytes(c.transfer.done)} of {bytes(c.transfer.total)} verified on disk. Received {bytes(c.transfer.from_peers)} from peers
-              {' '}({percent(c.transfer.from_peers, c.transfer.from_peers + c.transfer.from_nodes)}) and {bytes(c.transfer.from_nodes)} from nodes;
+              {' '}({percent(c.transfer.from_peers, c.transfer.from_peers + fromNodes(c.transfer))}) and {bytes(fromNodes(c.transfer))} from nodes;
               {' '}{bytes(c.transfer.from_other_regions)} of that came from other regions. Uploaded {bytes(c.transfer.to_peers)} to peers.
             </Text>
           </Stack>

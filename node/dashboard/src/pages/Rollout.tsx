@@ -15,7 +15,7 @@ import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Correlation } from '../ui/Correlation';
 import { Empty } from '../ui/Empty';
-import { bytes, count, isTime, percent, plural, sentence, words } from '../ui/format';
+import { bytes, count, fromNodes, isTime, percent, plural, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, thresholds, WaveTable } from '../ui/Plan';
@@ -70,7 +70,7 @@ export function RolloutPage() {
 
 function Progress({ rollout: r }: { rollout: Rollout }) {
   const t = r.transfer;
-  const got = t.from_peers + t.from_nodes;
+  const got = t.from_peers + fromNodes(t);
   return (
     <Stack gap="md">
       {(r.state === 'paused' || r.state === 'halted') && (
@@ -102,7 +102,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
               { name: 'Region', cell: (g) => <b>{g.region}</b> },
               { name: 'Commands', width: '30%', cell: (g) => <CountsBar counts={g.counts} total={Object.values(g.counts).reduce((a, b) => a + b, 0)} /> },
               { name: 'Bytes', width: '25%', cell: (g) => <PartBar part={g.transfer.done} whole={g.transfer.total} label={`${bytes(g.transfer.done)} of ${bytes(g.transfer.total)}`} /> },
-              { name: 'From peers', right: true, cell: (g) => percent(g.transfer.from_peers, g.transfer.from_peers + g.transfer.from_nodes) },
+              { name: 'From peers', right: true, cell: (g) => percent(g.transfer.from_peers, g.transfer.from_peers + fromNodes(g.transfer)) },
             ]}
           />
         </Card>

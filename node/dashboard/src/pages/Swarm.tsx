@@ -7,7 +7,7 @@ import { swarmRoute } from '../router';
 import { Card, Fold, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { bytes, count, percent, some, utc, words } from '../ui/format';
+import { bytes, count, fromNodes, percent, some, utc, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { outcome, rolloutName } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
@@ -37,7 +37,7 @@ export function flowsOf(r: Rollout, artifact: Artifact | undefined, health: Heal
     const other = g?.transfer.from_other_regions ?? 0;
     return {
       region, agents: Object.values(g?.counts ?? {}).reduce((a, b) => a + b, 0),
-      peers: g?.transfer.from_peers ?? 0, nodes: g?.transfer.from_nodes ?? 0, other, wan, excess: wan + other > tolerated * copy,
+      peers: g?.transfer.from_peers ?? 0, nodes: g ? fromNodes(g.transfer) : 0, other, wan, excess: wan + other > tolerated * copy,
       whole: artifact !== undefined && here.some((h) => h.seeding?.includes(artifact.info_hash)),
       origin: here.some((h) => h.node === artifact?.origin_node),
     };
@@ -87,14 +87,14 @@ function One({ id }: { id: string }) {
 
 function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Artifact | undefined; flows: Flow[] }) {
   const t = r.transfer;
-  const got = t.from_peers + t.from_nodes;
+  const got = t.from_peers + fromNodes(t);
   const excess = flows.filter((f) => f.excess).map((f) => f.region);
   const wan = flows.reduce((sum, f) => sum + f.wan, 0);
   return (
     <>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="From peers" value={percent(t.from_peers, got)} note={`${bytes(t.from_peers)} of ${bytes(got)}`} />
-        <Stat label="From nodes" value={bytes(t.from_nodes)} note={artifact && artifact.name !== 'patches' && `${(t.from_nodes / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
+        <Stat label="From nodes" value={bytes(fromNodes(t))} note={artifact && artifact.name !== 'patches' && `${(fromNodes(t) / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
         <Stat label="Over the WAN" value={bytes(wan)} note={excess.length > 0 ? <span className="rf-warn">more than one copy for {some(excess)}</span> : 'one copy for each region is expected'} />
         <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />
       </SimpleGrid>

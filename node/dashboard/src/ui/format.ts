@@ -1,3 +1,5 @@
+import type { Transfer } from '../api/types';
+
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 
 /** bytes renders a size in binary units, as the command line does. */
@@ -64,3 +66,6 @@ export function some(names: string[], total = names.length, most = 3): string {
   const shown = names.slice(0, most);
   return shown.join(', ') + (total > shown.length ? ` and ${count(total - shown.length)} more` : '');
 }
+
+/** fromNodes returns the bytes that came from nodes, in the swarm or over HTTPS. */
+export const fromNodes = (t: Transfer) => t.from_nodes + (t.from_fallback ?? 0);

@@ -6,7 +6,7 @@ import type { SwarmMember, SwarmRate } from '../../api/types';
 import { PartBar } from '../../ui/Bar';
 import { Fold } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
-import { bytes, count, plural } from '../../ui/format';
+import { bytes, count, fromNodes, plural } from '../../ui/format';
 import { Settled } from '../../ui/Settled';
 import { Table } from '../../ui/Table';
 
@@ -39,7 +39,7 @@ const columns = [
   { name: 'Region', cell: (m: SwarmMember) => <span className="rf-nowrap">{m.region}</span> },
   { name: 'Progress', width: '16%', cell: (m: SwarmMember) => <PartBar part={m.transfer.done} whole={m.transfer.total} label={`${bytes(m.transfer.done)} of ${bytes(m.transfer.total)}`} /> },
   { name: 'From peers', right: true, cell: (m: SwarmMember) => bytes(m.transfer.from_peers) },
-  { name: 'From nodes', right: true, cell: (m: SwarmMember) => bytes(m.transfer.from_nodes) },
+  { name: 'From nodes', right: true, cell: (m: SwarmMember) => bytes(fromNodes(m.transfer)) },
   { name: 'Uploaded', right: true, cell: (m: SwarmMember) => bytes(m.transfer.to_peers) },
   { name: 'Peers', wide: true, right: true, cell: (m: SwarmMember) => count(m.peers) },
   { name: 'Main sources', wide: true, extra: true, cell: (m: SwarmMember) => (m.sources ?? []).slice(0, 2).map((s) => <div key={s.id} className="rf-nowrap">{s.id}: {bytes(s.bytes)}</div>) },
