@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -69,7 +70,12 @@ func clientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error
 	if err != nil {
 		return nil, err
 	}
-	client.OnWarning = func(text string) { printWarning(cmd, text) }
+	var printed sync.Map // a command that repeats its request prints each warning once
+	client.OnWarning = func(text string) {
+		if _, known := printed.LoadOrStore(text, true); !known {
+			printWarning(cmd, text)
+		}
+	}
 	return client, nil
 }
 

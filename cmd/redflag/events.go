@@ -110,7 +110,6 @@ func followEvents(cmd *cobra.Command, client *api.Client, q url.Values, state ap
 	if err != nil {
 		return err
 	}
-	client.OnWarning = nil // once is enough
 	earlier, err := api.List[api.FleetEvent](ctx, client, "/v1/events", q, limitOf(cmd))
 	if err != nil {
 		return err

@@ -56,6 +56,10 @@ func TestDashboard(t *testing.T) {
 	b.requireQuiet()
 
 	b.excuse("ERR_CONNECTION_REFUSED")
+	b.open("/agents")
+	procs["n3"].Kill()
+	b.see("No answer from n3")
+	b.shoot("incomplete")
 	b.open("/nodes")
 	b.see("n3")
 	procs["n1"].Kill()

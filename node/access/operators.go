@@ -52,11 +52,10 @@ func (g *Gate) CreateOperator(r *http.Request) (any, error) {
 	if key != nil {
 		return api.CreateOperatorResponse{Operator: op.Operator, Token: key.APIToken()}, nil
 	}
-	out := web.Warned{Value: op.Operator}
 	if req.Scope != nil {
-		out.Warnings = g.replica.State().Unknown(*req.Scope)
+		web.Warn(r.Context(), g.replica.State().Unknown(*req.Scope)...)
 	}
-	return out, nil
+	return op.Operator, nil
 }
 
 // RecoverOperator creates an admin that the offline root keys have signed. The caller needs no

@@ -65,7 +65,8 @@ func (ag *Agents) MoveAgent(r *http.Request) (any, error) {
 	}
 	agent, _ := ag.replica.State().Agent(id)
 	telemetry.For(r.Context(), ag.log).Info("agent moved", telemetry.KeyAgent, id, telemetry.KeyRegion, req.Region)
-	return web.Warned{Value: agent, Warnings: ag.replica.State().UnknownRegion(req.Region, id)}, nil
+	web.Warn(r.Context(), ag.replica.State().UnknownRegion(req.Region, id)...)
+	return agent, nil
 }
 
 // LabelAgent changes the labels of an agent. Only admins may do it, because the scope of an

@@ -61,7 +61,7 @@ func (ag *Agents) MeshDesired(r *http.Request) (any, error) {
 	return ag.desiredHere(selector), nil
 }
 
-// desiredEverywhere adds the results of all nodes. Nodes that do not answer are left out.
+// desiredEverywhere adds the results of all nodes.
 func (ag *Agents) desiredEverywhere(ctx context.Context, selector api.Selector) DesiredHere {
 	all := ag.desiredHere(selector)
 	for _, a := range nodes.Ask[DesiredHere](ctx, ag.nodes, nodes.Request{Path: "/v1/mesh/desired", Body: selector}) {

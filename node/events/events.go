@@ -117,11 +117,10 @@ func (ev *Events) List(r *http.Request) (any, error) {
 	if strings.HasPrefix(r.Header.Get("Accept"), mediaAtom) {
 		return ev.Feed(r)
 	}
-	list, err := ev.list(r)
-	if err == nil && !Recorded(ev.cfg.Replica.State()) {
-		return web.Warned{Value: list, Warnings: []string{"no events are recorded until all nodes run this version: see redflag nodes"}}, nil
+	if !Recorded(ev.cfg.Replica.State()) {
+		web.Warn(r.Context(), "no events are recorded until all nodes run this version: see redflag nodes")
 	}
-	return list, err
+	return ev.list(r)
 }
 
 func (ev *Events) list(r *http.Request) (api.EventList, error) {

@@ -28,18 +28,13 @@ func (l *Logs) Find(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answers, silent := []api.LogAnswer{own}, []string{}
-	answered := map[string]bool{l.replica.ID: true}
-	for _, a := range nodes.Ask[api.LogAnswer](r.Context(), l.nodes, nodes.Request{Path: "/v1/mesh/logs", Body: q, Within: logsTimeout}) {
-		answers, answered[a.ID] = append(answers, a.Value), true
-	}
-	for _, m := range l.replica.State().Nodes() {
-		if !answered[m.ID] {
-			silent = append(silent, m.ID)
-		}
+	answers := []api.LogAnswer{own}
+	others := nodes.Ask[api.LogAnswer](r.Context(), l.nodes, nodes.Request{Path: "/v1/mesh/logs", Body: q, Within: logsTimeout, Quiet: true})
+	for _, a := range others {
+		answers = append(answers, a.Value)
 	}
 	lines, more := mergeLogs(answers, q)
-	page := api.LogPage{Items: lines, Silent: silent}
+	page := api.LogPage{Items: lines, Silent: nodes.Silent(l.nodes, others)}
 	if more && len(lines) > 0 {
 		page.Next = cursorOf(lines[len(lines)-1])
 	}

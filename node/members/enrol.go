@@ -148,10 +148,11 @@ func (m *Members) EnrolAgent(r *http.Request) (any, error) {
 	m.audit.Later(r, "agent "+req.AgentID, "enrolled", req.AgentID, "token "+req.TokenID)
 	root, _ := m.replica.State().TrustFile("1.root.json")
 	telemetry.For(r.Context(), m.log).Info("agent enrolled", telemetry.KeyAgent, req.AgentID, telemetry.KeyRegion, req.Region, "index", res.Index)
-	return web.Warned{Warnings: m.replica.State().UnknownRegion(enrolled.Region, req.AgentID), Value: api.EnrolAgentResponse{
+	web.Warn(r.Context(), m.replica.State().UnknownRegion(enrolled.Region, req.AgentID)...)
+	return api.EnrolAgentResponse{
 		Labels: enrolled.Labels, ClusterID: cluster.ID, Certificate: cert, Authorities: cluster.Authorities,
 		Root: root, Nodes: m.nodes.NodesFor(enrolled.Region), Region: enrolled.Region,
-	}}, nil
+	}, nil
 }
 
 // EnrolNode admits a node that has a registration token.
@@ -324,7 +325,8 @@ func (m *Members) CreateToken(r *http.Request) (any, error) {
 		return resp, nil
 	}
 	m.addLines(&resp)
-	return web.Warned{Value: resp, Warnings: m.replica.State().UnknownRegion(req.Region, "")}, nil
+	web.Warn(r.Context(), m.replica.State().UnknownRegion(req.Region, "")...)
+	return resp, nil
 }
 
 // RevokeToken makes a registration token invalid.

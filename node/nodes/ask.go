@@ -5,10 +5,12 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"redflag/internal/telemetry"
+	"redflag/node/web"
 	"redflag/regions/gossip"
 )
 
@@ -18,8 +20,11 @@ type Request struct {
 	Path string
 	// Body is sent as JSON with POST; nil sends GET.
 	Body any
-	// Within is the time in which the nodes must answer, CallTimeout by default.
+	// Within is the time in which a node must answer, CallTimeout by default. A distant node also
+	// gets the time that its round trips take.
 	Within time.Duration
+	// Quiet leaves out the warning about missing answers, for callers that name these nodes themselves.
+	Quiet bool
 }
 
 // Answer is the answer of one node.
@@ -30,40 +35,55 @@ type Answer[T any] struct {
 	At time.Time
 }
 
-// Ask sends a request to all other living nodes concurrently, and returns their answers,
-// sorted by node ID. Nodes that do not answer in time are left out: for a listing it is
-// better to miss the data of one node than to wait.
+const (
+	// roundTrips is how many a request may need: TCP, TLS, the request, and two for a long answer.
+	roundTrips = 5
+	// maxRTT limits the estimate of a round trip, which rests on claims of other nodes.
+	maxRTT = 2 * time.Second
+)
+
+// Ask sends a request to all other living nodes concurrently, and returns their answers, sorted by
+// node ID. If ctx is that of a request, its response warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
+	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID })
+	answers := askEach[T](ctx, n, others, r)
+	if silent := Silent(n, answers); len(silent) > 0 && !r.Quiet {
+		web.Warn(ctx, "no answer from "+strings.Join(silent, ", ")+", so agents and figures may be missing: see redflag nodes")
+	}
+	return answers
+}
+
+// Silent returns the IDs of the other nodes of the cluster that are missing in answers.
+func Silent[T any](n *Nodes, answers []Answer[T]) []string {
+	silent := []string{}
+	for _, m := range n.replica.State().Nodes() {
+		if m.ID != n.replica.ID && !slices.ContainsFunc(answers, func(a Answer[T]) bool { return a.ID == m.ID }) {
+			silent = append(silent, m.ID)
+		}
+	}
+	return silent
+}
+
+// askEach returns the answers that arrive in time, in the order of members.
+func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Request) []Answer[T] {
 	method := http.MethodGet
 	if r.Body != nil {
 		method = http.MethodPost
 	}
-	var mu sync.Mutex
-	var answers []Answer[T]
-	n.eachOther(ctx, cmp.Or(r.Within, CallTimeout), func(ctx context.Context, m gossip.Member) {
-		a, began := Answer[T]{ID: m.ID}, time.Now()
-		if err := n.Client(m.MeshAddr).Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {
-			telemetry.For(ctx, n.log).Debug("node not answering", "other", m.ID, "path", r.Path, telemetry.KeyError, err)
-			return
-		}
-		a.At = began.Add(time.Since(began) / 2)
-		mu.Lock()
-		defer mu.Unlock()
-		answers = append(answers, a)
-	})
-	slices.SortFunc(answers, func(a, b Answer[T]) int { return cmp.Compare(a.ID, b.ID) })
-	return answers
-}
-
-// eachOther calls f concurrently for every other living node, and waits for all calls.
-func (n *Nodes) eachOther(ctx context.Context, limit time.Duration, f func(context.Context, gossip.Member)) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	answers := make([]Answer[T], len(members))
 	var wg sync.WaitGroup
-	for _, m := range n.gossip.Members() {
-		if m.Alive && m.ID != n.replica.ID {
-			wg.Go(func() { f(ctx, m) })
-		}
+	for i, m := range members {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+roundTrips*min(m.RTT, maxRTT))
+			defer cancel()
+			a, began := &answers[i], time.Now()
+			if err := n.Client(m.MeshAddr).Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {
+				telemetry.For(ctx, n.log).Debug("node not answering", "other", m.ID, "path", r.Path, telemetry.KeyError, err)
+				return
+			}
+			a.ID, a.At = m.ID, began.Add(time.Since(began)/2)
+		})
 	}
 	wg.Wait()
+	return slices.DeleteFunc(answers, func(a Answer[T]) bool { return a.ID == "" })
 }

@@ -95,7 +95,7 @@ func (g *Registry) MeshOnline(r *http.Request) (any, error) {
 	return g.CountHere(selector), nil
 }
 
-// CountEverywhere counts the online agents of all nodes. Nodes that do not answer are left out.
+// CountEverywhere counts the online agents of all nodes.
 func (g *Registry) CountEverywhere(ctx context.Context, selector api.Selector) Counts {
 	all, path := g.CountHere(selector), pathOnlineCounts
 	if g.replica.State().Level() < state.LevelNames {
@@ -124,8 +124,7 @@ func (g *Registry) onlineHere() []string {
 // MeshOnlineIDs returns the result of onlineHere to another node.
 func (g *Registry) MeshOnlineIDs(*http.Request) (any, error) { return g.onlineHere(), nil }
 
-// OnlineIDs returns the IDs of the online agents of all nodes. Nodes that do not answer are left
-// out.
+// OnlineIDs returns the IDs of the online agents of all nodes.
 func (g *Registry) OnlineIDs(ctx context.Context) []string {
 	ids := g.onlineHere()
 	for _, a := range nodes.Ask[[]string](ctx, g.nodes, nodes.Request{Path: "/v1/mesh/online-ids"}) {

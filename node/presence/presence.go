@@ -80,8 +80,7 @@ func (g *Registry) MeshFind(r *http.Request) (any, error) {
 	return g.find(q), nil
 }
 
-// Everywhere returns the last polls of agents at all nodes, by agent ID. Nodes that do not answer
-// are left out.
+// Everywhere returns the last polls of agents at all nodes, by agent ID.
 func (g *Registry) Everywhere(ctx context.Context, q Query) map[string]*api.Presence {
 	merged := g.find(q)
 	if q.Rollout == "" && len(q.Agents) == 0 {

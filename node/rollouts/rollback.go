@@ -64,7 +64,8 @@ func (ro *Rollouts) RollBack(r *http.Request) (any, error) {
 		return nil, err
 	}
 	ro.addRemaining(r.Context(), &created)
-	return web.Warned{Value: created, Warnings: ro.stillInstalling(of)}, nil
+	web.Warn(r.Context(), ro.stillInstalling(of)...)
+	return created, nil
 }
 
 // stillInstalling warns of other rollouts of a version that is rolled back, such as one that waits

@@ -92,7 +92,8 @@ func (ro *Rollouts) Create(r *http.Request) (any, error) {
 	created, err := ro.addRollout(r.Context(), state.CreateRollout{
 		ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: req.Selector,
 	}, req.Plan)
-	return web.Warned{Value: created, Warnings: ro.replica.State().Unknown(req.Selector)}, err
+	web.Warn(r.Context(), ro.replica.State().Unknown(req.Selector)...)
+	return created, err
 }
 
 // checkRegionOrder refuses an order that lets all agents of a rollout go at once, because it names

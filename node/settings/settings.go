@@ -92,9 +92,9 @@ func (st *Settings) Change(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	web.Warn(r.Context(), warnings...)
 	if st.unchanged(req) {
-		view, err := st.Show(r)
-		return web.Warned{Value: view, Warnings: warnings}, err
+		return st.Show(r)
 	}
 	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, state.EditSettings{
 		Layer: req.Layer.String(), Values: req.Values, For: time.Duration(req.For), IfVersion: req.IfVersion,
@@ -104,8 +104,8 @@ func (st *Settings) Change(r *http.Request) (any, error) {
 		return nil, err
 	}
 	telemetry.For(r.Context(), st.log).Info("settings changed", "layer", req.Layer.String(), "values", req.Values, "index", res.Index)
-	view, err := st.Show(r)
-	return web.Warned{Value: view, Warnings: append(warnings, st.unknown(req.Layer)...)}, err
+	web.Warn(r.Context(), st.unknown(req.Layer)...)
+	return st.Show(r)
 }
 
 // checkForms refuses values that some nodes of a cluster at this level cannot read, and warns

@@ -90,7 +90,6 @@ func (t *Tracker) MeshSwarm(r *http.Request) (any, error) {
 }
 
 // swarmEverywhere returns the members of a swarm that the living nodes know, by ID.
-// Nodes that do not answer are left out.
 func (t *Tracker) swarmEverywhere(ctx context.Context, hash string) map[string]api.SwarmMember {
 	merged := t.swarmHere(hash)
 	if merged == nil {

@@ -72,13 +72,6 @@ type Tagged struct {
 	Value   any
 }
 
-// Warned is a response with warnings: the request was carried out, and is probably not what the
-// caller meant.
-type Warned struct {
-	Value    any
-	Warnings []string
-}
-
 // Kept is a response after which the connection stays open even if many are, because the caller
 // will use it again within seconds.
 type Kept struct{ Value any }
@@ -127,7 +120,8 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 		} else {
 			r.Body = &steady{r.Body, http.NewResponseController(w)}
 		}
-		out, err := h(r.WithContext(ctx))
+		warned := &warnings{}
+		out, err := h(r.WithContext(context.WithValue(ctx, warningsKey{}, warned)))
 		status := http.StatusOK
 		if err != nil {
 			e := srv.Public(ctx, err)
@@ -138,11 +132,8 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 			}
 		}
 		srv.observe(r.Pattern, status, time.Since(start))
-		if warned, ok := out.(Warned); ok {
-			for _, text := range warned.Warnings {
-				w.Header().Add(api.HeaderWarning, text)
-			}
-			out = warned.Value
+		if err == nil {
+			warned.addTo(w.Header())
 		}
 		if kept, ok := out.(Kept); ok {
 			w.Header().Del("Connection")

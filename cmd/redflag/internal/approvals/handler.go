@@ -42,7 +42,8 @@ func Handler(ctx context.Context, srv *web.Server, key *api.OperatorKey, prepare
 				return nil, err
 			}
 			warnings, err := s.sign(ctx, r.PathValue("id"), req.Passphrase)
-			return web.Warned{Warnings: warnings}, err
+			web.Warn(r.Context(), warnings...)
+			return nil, err
 		},
 	} {
 		mux.Handle(pattern, srv.Serve(web.MaxSmallBody, signedBy(key, h)))

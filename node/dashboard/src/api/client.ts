@@ -2,6 +2,7 @@ import { notifications } from '@mantine/notifications';
 import { session } from '../auth/session';
 import { sentence } from '../ui/format';
 import { Problem, problemOf } from './problem';
+import { warnings } from './warnings';
 
 const patience = 20_000; // ms, for one request
 const signing = 120_000; // ms, to open the signing keys and publish
@@ -42,6 +43,7 @@ export async function send(method: string, path: string, body?: unknown, signal?
     throw problem;
   }
   const warning = res.headers.get('Redflag-Warning');
-  if (warning && method !== 'GET') notifications.show({ color: 'yellow', title: 'Done, with a warning', message: sentence(warning), autoClose: false });
+  if (method === 'GET') warnings.note(path, warning);
+  else if (warning) notifications.show({ color: 'yellow', title: 'Done, with a warning', message: sentence(warning), autoClose: false });
   return answer;
 }

@@ -1,11 +1,12 @@
 import { Alert, Text } from '@mantine/core';
-import { IconCloudOff } from '@tabler/icons-react';
+import { IconAlertTriangle, IconCloudOff } from '@tabler/icons-react';
 import { useQueryClient, type QueryCache } from '@tanstack/react-query';
-import { useCallback, useSyncExternalStore } from 'react';
+import { useCallback, useEffect, useSyncExternalStore } from 'react';
 import { asProblem } from '../api/problem';
+import { warnings } from '../api/warnings';
 import { Ago } from './Ago';
 import { useNow, usePaused } from './clock';
-import { span } from './format';
+import { sentence, span } from './format';
 
 interface Age { oldest: number; problem: string }
 
@@ -45,6 +46,18 @@ export function StaleBanner() {
   return (
     <Alert color="yellow" variant="outline" mb="md" icon={<IconCloudOff size={18} />} title="This page is out of date" role="alert">
       <Text size="sm">Last update: <Ago at={oldest} />. {problem} The page keeps retrying.</Text>
+    </Alert>
+  );
+}
+
+/** IncompleteBanner shows the warnings that came with the data of a page. Each page needs a new one. */
+export function IncompleteBanner() {
+  const text = useSyncExternalStore(warnings.subscribe, warnings.text);
+  useEffect(() => () => warnings.clear(), []);
+  if (text === '') return null;
+  return (
+    <Alert color="yellow" variant="outline" mb="md" icon={<IconAlertTriangle size={18} />} title="This page may be incomplete" role="alert">
+      {text.split('\n').map((line) => <Text key={line} size="sm">{sentence(line)}</Text>)}
     </Alert>
   );
 }

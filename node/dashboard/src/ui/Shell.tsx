@@ -11,7 +11,7 @@ import { useEffect } from 'react';
 import { session, useMay, useOperator, type Role } from '../auth/session';
 import flag from '../flag.svg';
 import { setPaused, usePaused } from './clock';
-import { Freshness, StaleBanner } from './Freshness';
+import { Freshness, IncompleteBanner, StaleBanner } from './Freshness';
 import { shortcuts, useKeys } from './keys';
 
 interface Place { to: string; name: string; icon: Icon; group?: string; role?: Role }
@@ -80,6 +80,7 @@ export function Shell() {
       </AppShell.Navbar>
       <AppShell.Main id="main" tabIndex={-1} style={{ outline: 'none' }}>
         <StaleBanner />
+        <IncompleteBanner key={path} />
         <Outlet />
       </AppShell.Main>
       <Modal opened={help && signedIn} onClose={helpModal.close} title="Keyboard shortcuts">

@@ -1,0 +1,80 @@
+package node
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/node/nodes"
+)
+
+// slowLink forwards connections to a node, and delays what the node sends.
+type slowLink struct {
+	net.Listener
+	to    string
+	delay atomic.Int64
+}
+
+func (l *slowLink) serve() {
+	for {
+		from, err := l.Accept()
+		if err != nil {
+			return
+		}
+		go l.forward(from)
+	}
+}
+
+func (l *slowLink) forward(from net.Conn) {
+	defer from.Close()
+	to, err := net.Dial("tcp", l.to)
+	if err != nil {
+		return
+	}
+	go func() {
+		defer to.Close()
+		_, _ = io.Copy(to, from)
+	}()
+	for b := make([]byte, 64<<10); ; {
+		n, err := to.Read(b)
+		time.Sleep(time.Duration(l.delay.Load()))
+		if _, failed := from.Write(b[:n]); err != nil || failed != nil {
+			return
+		}
+	}
+}
+
+// Only a node knows the agents that poll it. Without its answer, smaller numbers must not pass for
+// the whole fleet.
+func TestListingsNameASlowNode(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, patient)
+	front, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer front.Close()
+	link := &slowLink{Listener: front, to: strings.Replace(front.Addr().String(), "127.0.0.1", "127.0.0.2", 1)}
+	go link.serve()
+	r.join("ship", func(c *Config) {
+		nonVoter(c)
+		c.MeshListen, c.MeshAdvertise = link.to, front.Addr().String()
+	})
+
+	warnings := func(path string) (all []string) {
+		client := &api.Client{Servers: r.operator.Servers, Key: r.operator.Key, HTTP: http.DefaultClient, OnWarning: func(text string) { all = append(all, text) }}
+		require.NoError(t, client.Do(t.Context(), http.MethodGet, path, nil, nil))
+		return all
+	}
+	require.Eventually(t, func() bool { return len(warnings("/v1/desired")) == 0 }, patience, 20*time.Millisecond)
+	link.delay.Store(int64(3 * nodes.CallTimeout))
+	defer link.delay.Store(0)
+	for _, path := range []string{"/v1/desired", "/v1/agent-readiness", "/v1/agent-counts"} {
+		require.Equal(t, []string{"no answer from ship, so agents and figures may be missing: see redflag nodes"}, warnings(path), path)
+	}
+}

@@ -1,0 +1,30 @@
+package nodes
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/regions/gossip"
+)
+
+// Behind a satellite, the round trips of a request take longer than a near node may.
+func TestDistantNodeGetsMoreTime(t *testing.T) {
+	const within = 50 * time.Millisecond
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		time.Sleep(10 * within)
+		_, _ = w.Write([]byte("7"))
+	}))
+	defer server.Close()
+	addr := server.Listener.Addr().String()
+	members := []gossip.Member{{ID: "near", MeshAddr: addr}, {ID: "ship", MeshAddr: addr, RTT: time.Hour}}
+
+	answers := askEach[int](t.Context(), &Nodes{http: server.Client(), log: hclog.NewNullLogger()}, members, Request{Path: "/", Within: within})
+	require.Len(t, answers, 1)
+	require.Equal(t, "ship", answers[0].ID)
+	require.Equal(t, 7, answers[0].Value)
+}
