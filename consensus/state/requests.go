@@ -22,10 +22,8 @@ import (
 // new object or the secret of a registration token.
 var requests = []request{
 	operators("POST /v1/rollouts", derive(func(r requested[api.CreateRolloutRequest], got CreateRollout) (CreateRollout, bool) {
-		selector, err := r.body.Selector.Within(r.by.Scope)
-		return r.rollout(r.body.ID, got, CreateRollout{
-			Kind: r.body.Kind, Artifact: r.body.Artifact, Version: r.body.Version, Selector: selector,
-		}, r.body.Plan), err == nil
+		want, err := NewRollout(r.body, r.by.Scope)
+		return r.complete(want, got), err == nil
 	})).withScope(),
 	operators("POST /v1/rollouts/{id}/cancel", derive(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		var of rolloutRow
@@ -44,41 +42,27 @@ var requests = []request{
 	operators("POST /v1/rollouts/{id}/rollback", derive(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		return CancelRollout{r.tx.undoneWith(r.id)}, true
 	}), derive(func(r requested[api.RollbackRequest], got CreateRollout) (CreateRollout, bool) {
-		var of rolloutRow
-		if !r.tx.get(idKey(keyRollout, r.tx.undoneWith(r.id)), &of) {
-			return got, false
-		}
-		return r.rollout(r.body.ID, got, CreateRollout{ // the node knows which agents have the version
-			Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Members: got.Members,
-		}, r.body.Plan), true
+		of, ok := r.tx.original(r.tx.undoneWith(r.id))
+		return r.complete(NewRollback(r.body, of, got.Members), got), ok // the node knows which agents have the version
 	})),
 	operators("POST /v1/rollouts/{id}/retry", derive(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
-		var of rolloutRow
-		if !r.tx.get(idKey(keyRollout, r.id), &of) {
-			return got, false
-		}
-		return r.rollout(r.body.ID, got, CreateRollout{
-			Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: of.Selector, RetryOf: r.id, Members: got.Members,
-		}, retryPlan(of.Plan)), r.tx.allIn(r.id, got.Members, api.State.Failed)
+		of, ok := r.tx.original(r.id)
+		return r.complete(NewRetry(r.body, of, got.Members), got), ok && r.tx.allIn(r.id, got.Members, api.State.Failed)
 	})),
 	operators("DELETE /v1/desired/{id}", derive(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, true })),
 	operators("POST /v1/commands/{id}/cancel", derive(func(r requested[none], _ CancelCommand) (CancelCommand, bool) {
 		return CancelCommand{r.id}, true
 	})),
 	operators("POST /v1/commands/{id}/retry", derive(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
-		id, agent, _ := api.SplitCommandID(r.id)
-		var of rolloutRow
-		if !r.tx.get(idKey(keyRollout, id), &of) {
+		id, _, _ := api.SplitCommandID(r.id)
+		of, ok := r.tx.original(id)
+		if !ok {
 			return got, true // apply answers that there is no such command
 		}
-		return r.rollout(r.body.ID, got, CreateRollout{
-			Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: api.Selector{Agents: []string{agent}}, RetryOf: r.id,
-		}, retryPlan(of.Plan)), true
+		return r.complete(NewCommandRetry(r.body, of, r.id), got), true
 	})),
 	operators("POST /v1/pool/tasks", derive(func(r requested[api.PoolTaskRequest], got CreateRollout) (CreateRollout, bool) {
-		return r.rollout(api.PoolRollout(r.body.ID, 1), got, CreateRollout{
-			Kind: r.body.Kind, Artifact: r.body.Artifact, Version: r.body.Version, Selector: got.Selector,
-		}, api.Plan{}), r.tx.inPool(got)
+		return r.complete(NewPoolTask(r.body, 1, got.Selector), got), r.tx.inPool(got)
 	})),
 	operators("POST /v1/events/{id}/acknowledge", handlesEvent(false)),
 	operators("POST /v1/events/{id}/resolve", handlesEvent(true)),
@@ -88,15 +72,12 @@ var requests = []request{
 	operators("POST /v1/patchsets/draft"),
 	operators("PUT /v1/patchsets/proposal"),
 	operators("POST /v1/artifacts", derive(func(r requested[api.PublishRequest], got PublishArtifact) (PublishArtifact, bool) {
-		artifact, targets, err := SignedArtifact(r.body.Targets, r.body.Name, r.body.Version)
-		artifact.OriginNode, artifact.PublishedAt = r.node, got.Artifact.PublishedAt
-		if got.Artifact.PublishedBy != "" { // a node may leave it out, but cannot name someone else
-			artifact.PublishedBy = r.by.ID
+		want, err := NewPublication(r.body, r.by.ID, r.node, got.Artifact.PublishedAt)
+		if got.Artifact.PublishedBy == "" { // a node may leave it out, but cannot name someone else
+			want.Artifact.PublishedBy = ""
 		}
-		return PublishArtifact{
-			Artifact: artifact, Targets: targets, Role: r.body.Role,
-			Snapshot: got.Snapshot, Timestamp: got.Timestamp,
-		}, err == nil
+		want.Snapshot, want.Timestamp = got.Snapshot, got.Timestamp
+		return want, err == nil
 	})),
 
 	{pattern: "POST /v1/operators/self/upgrade", role: api.OperatorViewer, scoped: true},
@@ -120,35 +101,20 @@ var requests = []request{
 		return MoveAgent{AgentID: r.id, Region: r.body.Region}, true
 	})),
 	admins("PATCH /v1/settings", derive(func(r requested[api.SettingsChange], got EditSettings) (EditSettings, bool) {
-		return EditSettings{
-			Layer: r.body.Layer.String(), Values: r.body.Values, For: time.Duration(r.body.For), By: r.by.ID,
-			IfVersion: cmp.Or(r.body.IfVersion, got.IfVersion), CorrelationID: got.CorrelationID,
-		}, true
+		r.body.IfVersion = cmp.Or(r.body.IfVersion, got.IfVersion) // from the header If-Match
+		return NewSettings(r.body, r.by.ID, got.CorrelationID), true
 	})),
 	admins("POST /v1/settings/history/{change}/undo", derive(func(r requested[none], got EditSettings) (EditSettings, bool) {
 		change, err := strconv.ParseUint(r.id, 10, 64)
 		return EditSettings{Undoes: change, By: r.by.ID, IfVersion: got.IfVersion, CorrelationID: got.CorrelationID}, err == nil
 	})),
 	admins("POST /v1/tokens", derive(func(r requested[api.CreateTokenRequest], got CreateToken) (CreateToken, bool) {
-		return CreateToken{Token: api.Token{
-			ID: got.Token.ID, Kind: r.body.Kind, Seats: r.body.Seats, Labels: r.body.Labels, AllowLabels: r.body.AllowLabels,
-			Region: r.body.Region, IDPrefix: r.body.IDPrefix,
-		}, SecretHash: got.SecretHash, TTL: time.Duration(r.body.TTL)}, true
+		return NewToken(r.body, got.Token.ID, got.SecretHash), true
 	})),
 	admins("DELETE /v1/tokens/{id}", derive(func(r requested[none], _ RevokeToken) (RevokeToken, bool) { return RevokeToken{r.id}, true })),
 	admins("PUT /v1/trust", derive(func(r requested[api.TrustUpdate], got PutTrust) (PutTrust, bool) {
-		want := PutTrust{
-			Root: signedFile(r.body.Root), Targets: signedFile(r.body.Targets),
-			Snapshot: got.Snapshot, Timestamp: got.Timestamp, OnlineKey: got.OnlineKey,
-		}
-		for role, file := range r.body.Roles {
-			if want.Roles == nil {
-				want.Roles = map[string]Metadata{}
-			}
-			if m := signedFile(file); m != nil {
-				want.Roles[role] = *m
-			}
-		}
+		want := NewTrust(r.body)
+		want.Snapshot, want.Timestamp, want.OnlineKey = got.Snapshot, got.Timestamp, got.OnlineKey
 		return want, true
 	})),
 	// These replace keys, which only nodes can create.
@@ -160,9 +126,7 @@ var requests = []request{
 	admins("POST /v1/operators", derive(func(r requested[api.CreateOperatorRequest], got PutOperator) (PutOperator, bool) {
 		expires := got.Operator.ExpiresAt // by the clock of the node, which may differ a little
 		latest := r.tx.now.Add(time.Duration(r.body.TTL) + requestLife)
-		return PutOperator{Operator: api.Operator{
-			ID: r.body.ID, Role: r.body.Role, Scope: r.body.Scope, Token: r.body.Token, CreatedBy: r.by.ID, ExpiresAt: expires,
-		}, PublicKey: r.body.PublicKey, Renew: r.body.Renew}, !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
+		return NewOperator(r.body, r.by.ID, expires), !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
 	})),
 	admins("DELETE /v1/operators/{id}", derive(func(r requested[none], _ RevokeOperator) (RevokeOperator, bool) { return RevokeOperator{r.id}, true })),
 }
@@ -309,21 +273,21 @@ func matchPath(pattern, path []string) (id string, ok bool) {
 	return id, true
 }
 
-// rollout completes a rollout that follows from a request. The node chooses the ID if the operator
-// has not, and the defaults for what the plan leaves open.
-func (r requested[B]) rollout(id string, got, want CreateRollout, plan api.Plan) CreateRollout {
-	chosen := got.plan()
+// complete adds to a requested rollout what the node chooses: the ID if the operator has not, and
+// the defaults for what the plan leaves open.
+func (r requested[B]) complete(want, got CreateRollout) CreateRollout {
+	plan, chosen := want.plan(), got.plan()
 	if plan.Retries == nil {
 		plan.Retries = chosen.Retries
 	}
 	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, chosen.Timeout), cmp.Or(plan.Expiry, chosen.Expiry)
-	want.ID, want.CreatedBy, want.CorrelationID, want.Plan = cmp.Or(id, got.ID), r.by.ID, got.CorrelationID, &plan
+	want.ID, want.CreatedBy, want.CorrelationID, want.Plan = cmp.Or(want.ID, got.ID), r.by.ID, got.CorrelationID, &plan
 	return want
 }
 
-// retryPlan returns the plan with which a command or a rollout is repeated: that of the original one,
-// without what is about several agents.
-func retryPlan(plan api.Plan) api.Plan {
-	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false
-	return plan
+// original returns the fields of a rollout from which a retry or a rollback is built.
+func (t *tx) original(id string) (api.Rollout, bool) {
+	var of rolloutRow
+	ok := t.get(idKey(keyRollout, id), &of)
+	return api.Rollout{ID: of.ID, Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: of.Selector, Plan: of.Plan}, ok
 }

@@ -37,14 +37,8 @@ func (g *Gate) CreateOperator(r *http.Request) (any, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
-	_, err := g.replica.Propose(r.Context(), state.TypePutOperator, state.PutOperator{
-		Operator: api.Operator{
-			ID: req.ID, Role: req.Role, Scope: req.Scope, Token: req.Token, CreatedBy: OperatorOf(r.Context()).ID,
-			ExpiresAt: time.Now().Add(time.Duration(req.TTL)).UTC(),
-		},
-		PublicKey: req.PublicKey, Renew: req.Renew,
-	})
-	if err != nil {
+	entry := state.NewOperator(req, OperatorOf(r.Context()).ID, time.Now().Add(time.Duration(req.TTL)).UTC())
+	if _, err := g.replica.Propose(r.Context(), state.TypePutOperator, entry); err != nil {
 		return nil, err
 	}
 	op, _ := g.replica.State().Operator(req.ID)

@@ -305,10 +305,7 @@ func (m *Members) CreateToken(r *http.Request) (any, error) {
 		once = &access.OnceKey{ID: identity.ShortID(), Secret: pki.NewSecret()}
 	}
 	id, secret := "t-"+once.ID, once.Secret
-	_, err = m.replica.Propose(r.Context(), state.TypeCreateToken, state.CreateToken{
-		Token: api.Token{ID: id, Kind: req.Kind, Seats: req.Seats, Labels: req.Labels, AllowLabels: req.AllowLabels, Region: req.Region, IDPrefix: req.IDPrefix},
-		TTL:   time.Duration(req.TTL), SecretHash: pki.HashSecret(secret),
-	})
+	_, err = m.replica.Propose(r.Context(), state.TypeCreateToken, state.NewToken(req, id, pki.HashSecret(secret)))
 	if err != nil {
 		return nil, err
 	}

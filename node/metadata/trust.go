@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"crypto"
-	"encoding/json"
 	"errors"
 	"maps"
 	"net/http"
@@ -68,7 +67,7 @@ func (md *Metadata) Update(r *http.Request) (any, error) {
 	if err := web.Body(r, &req); err != nil {
 		return nil, err
 	}
-	entry := state.PutTrust{}
+	entry := state.NewTrust(req)
 	root, _ := md.Current(state.RoleRoot)
 	if len(req.Root) > 0 {
 		var err error
@@ -76,7 +75,6 @@ func (md *Metadata) Update(r *http.Request) (any, error) {
 			return nil, err
 		}
 		root = req.Root
-		entry.Root = &state.Metadata{Version: metadataVersion(req.Root), Bytes: req.Root}
 	}
 	if len(root) == 0 {
 		return nil, NoRoot()
@@ -100,10 +98,7 @@ func (md *Metadata) Update(r *http.Request) (any, error) {
 		}
 		return nil, api.Errorf(api.CodeInvalid, "the targets metadata is refused: %v", err).WithHint("%s", hint)
 	}
-	if len(req.Targets) > 0 {
-		entry.Targets = &state.Metadata{Version: summary.Version, Bytes: targets}
-	}
-	if entry.Roles, err = checkRoles(targets, req.Roles); err != nil {
+	if err := checkRoles(targets, req.Roles); err != nil {
 		return nil, err
 	}
 	signer, err := md.signerFor(entry.OnlineKey)
@@ -123,17 +118,14 @@ func (md *Metadata) Update(r *http.Request) (any, error) {
 }
 
 // checkRoles verifies the metadata files of delegated roles.
-func checkRoles(targets []byte, files map[string][]byte) (map[string]state.Metadata, error) {
-	out := map[string]state.Metadata{}
+func checkRoles(targets []byte, files map[string][]byte) error {
 	for role, file := range files {
-		summary, err := trust.CheckDelegated(targets, role, file, time.Now())
-		if err != nil {
-			return nil, api.Errorf(api.CodeInvalid, "the metadata of role %.80q is refused: %v", role, err).
+		if _, err := trust.CheckDelegated(targets, role, file, time.Now()); err != nil {
+			return api.Errorf(api.CodeInvalid, "the metadata of role %.80q is refused: %v", role, err).
 				WithHint("see which keys may sign it, and for which artifacts: redflag keys status")
 		}
-		out[role] = state.Metadata{Version: summary.Version, Bytes: file}
 	}
-	return out, nil
+	return nil
 }
 
 // checkRoot verifies a new root. If the root names the next online key instead of the
@@ -182,15 +174,4 @@ func (md *Metadata) File(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no metadata file %q", r.PathValue("file"))
 	}
 	return web.Raw{ContentType: "application/json", Body: b}, nil
-}
-
-// metadataVersion returns the version of metadata that has been verified.
-func metadataVersion(b []byte) int64 {
-	var m struct {
-		Signed struct {
-			Version int64 `json:"version"`
-		} `json:"signed"`
-	}
-	_ = json.Unmarshal(b, &m)
-	return m.Signed.Version
 }

@@ -183,11 +183,11 @@ func (p *Store) Publish(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeConflict, "%s %s is already published with other content", req.Name, req.Version).
 			WithHint("publish it under a new version")
 	}
-	artifact, file, err := state.SignedArtifact(req.Targets, req.Name, req.Version)
+	entry, err := state.NewPublication(req, access.OperatorID(r), p.replica.ID, time.Now().UTC())
 	if err != nil {
 		return nil, err
 	}
-	artifact.PublishedAt, artifact.PublishedBy, artifact.OriginNode = time.Now().UTC(), access.OperatorID(r), p.replica.ID
+	artifact := entry.Artifact
 	uploads := []trust.Target{target}
 	for _, d := range artifact.Deltas {
 		uploads = append(uploads, summary.Targets[api.DeltaPath(req.Name, req.Version, d.FromSHA256)])
@@ -201,10 +201,8 @@ func (p *Store) Publish(r *http.Request) (any, error) {
 		return known, nil
 	}
 	err = p.metadata.SignAndPropose(r.Context(), named, func(m metadata.SignedMetadata) (state.EntryType, any) {
-		return state.TypePublishArtifact, state.PublishArtifact{
-			Artifact: artifact, Targets: file,
-			Snapshot: m.Snapshot, Timestamp: m.Timestamp, Role: req.Role,
-		}
+		entry.Snapshot, entry.Timestamp = m.Snapshot, m.Timestamp
+		return state.TypePublishArtifact, entry
 	})
 	if err != nil {
 		return nil, err

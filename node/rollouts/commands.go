@@ -129,17 +129,7 @@ func (ro *Rollouts) RetryCommand(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ro.addRollout(r.Context(), state.CreateRollout{
-		ID: req.ID, Kind: c.Kind, Artifact: c.Artifact, Version: c.Version,
-		Selector: api.Selector{Agents: []string{c.AgentID}}, RetryOf: c.ID,
-	}, retryPlan(of.Plan))
-}
-
-// retryPlan returns the plan of a retry: without steps, and with the windows, gates and time
-// limits of the original rollout.
-func retryPlan(plan api.Plan) api.Plan {
-	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false
-	return plan
+	return ro.addRollout(r.Context(), state.NewCommandRetry(req, of, c.ID))
 }
 
 // Retry creates a rollout that repeats a finished one for all agents on which it failed.
@@ -162,10 +152,7 @@ func (ro *Rollouts) Retry(r *http.Request) (any, error) {
 	if agents == 0 {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s has not failed on any agent", of.ID)
 	}
-	return ro.addRollout(r.Context(), state.CreateRollout{
-		ID: req.ID, Kind: of.Kind, Artifact: of.Artifact, Version: of.Version,
-		Selector: of.Selector, RetryOf: of.ID, Members: members,
-	}, retryPlan(of.Plan))
+	return ro.addRollout(r.Context(), state.NewRetry(req, of, members))
 }
 
 // addProgress adds what is known from the last polls: the progress of running commands, and why

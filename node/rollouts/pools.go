@@ -182,8 +182,7 @@ func (ro *Rollouts) CreatePoolTask(r *http.Request) (any, error) {
 		}
 		return t, nil
 	}
-	task := api.PoolTask{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version}
-	if err := ro.assign(r.Context(), task, cmp.Or(req.Region, ro.replica.Region), nil); err != nil {
+	if err := ro.assign(r.Context(), req, 1, cmp.Or(req.Region, ro.replica.Region), nil); err != nil {
 		return nil, err
 	}
 	t, _ := ro.poolTask(req.ID)
@@ -191,7 +190,7 @@ func (ro *Rollouts) CreatePoolTask(r *http.Request) (any, error) {
 }
 
 // assign gives a task to the first agent that can get one and is not in tried.
-func (ro *Rollouts) assign(ctx context.Context, t api.PoolTask, region string, tried []string) error {
+func (ro *Rollouts) assign(ctx context.Context, task api.PoolTaskRequest, attempt int, region string, tried []string) error {
 	p, err := ro.pool(ctx, region)
 	if err != nil {
 		return err
@@ -200,14 +199,11 @@ func (ro *Rollouts) assign(ctx context.Context, t api.PoolTask, region string, t
 		if m.Unfit != "" || slices.Contains(tried, m.Agent) {
 			continue
 		}
-		entry := state.CreateRollout{
-			ID: api.PoolRollout(t.ID, t.Attempts+1), Kind: t.Kind, Artifact: t.Artifact, Version: t.Version,
-			Selector: api.Selector{Agents: []string{m.Agent}},
-		}
-		if entry.Selector, err = entry.Selector.Within(access.OperatorOf(ctx).Scope); err != nil {
+		agent, err := api.Selector{Agents: []string{m.Agent}}.Within(access.OperatorOf(ctx).Scope)
+		if err != nil {
 			return err
 		}
-		_, err := ro.addRollout(ctx, entry, api.Plan{})
+		_, err = ro.addRollout(ctx, state.NewPoolTask(task, attempt, agent))
 		return err
 	}
 	return api.Errorf(api.CodeUnavailable, "no agent in the pool can get the task now").
@@ -290,7 +286,8 @@ func (ro *Rollouts) failOver(ctx context.Context, polled *lastPolls) {
 		}
 		a, _ := ro.replica.State().Agent(t.Agent)
 		log := ro.log.With("task", t.ID, "from", t.Agent)
-		if err := ro.assign(ctx, t, a.Region, append(tried, t.Agent)); err != nil {
+		task := api.PoolTaskRequest{ID: t.ID, Kind: t.Kind, Artifact: t.Artifact, Version: t.Version}
+		if err := ro.assign(ctx, task, t.Attempts+1, a.Region, append(tried, t.Agent)); err != nil {
 			log.Debug("task of silent agent not reassigned", telemetry.KeyError, err)
 			continue
 		}

@@ -57,9 +57,7 @@ func (ro *Rollouts) RollBack(r *http.Request) (any, error) {
 	if agents == 0 && !busy {
 		return nil, api.Errorf(api.CodeConflict, "no agent has %s %s of rollout %s: there is nothing to roll back", of.Artifact, of.Version, of.ID)
 	}
-	created, err := ro.addRollout(r.Context(), state.CreateRollout{
-		ID: req.ID, Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Members: members,
-	}, req.Plan)
+	created, err := ro.addRollout(r.Context(), state.NewRollback(req, of, members))
 	if err != nil {
 		return nil, err
 	}

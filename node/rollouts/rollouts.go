@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -86,14 +87,12 @@ func (ro *Rollouts) Create(r *http.Request) (any, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
-	if req.Selector, err = req.Selector.Within(access.OperatorOf(r.Context()).Scope); err != nil {
+	entry, err := state.NewRollout(req, access.OperatorOf(r.Context()).Scope)
+	if err != nil {
 		return nil, err
 	}
-	created, err := ro.addRollout(r.Context(), state.CreateRollout{
-		ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: req.Selector,
-	}, req.Plan)
-	web.Warn(r.Context(), ro.replica.State().Unknown(req.Selector)...)
-	return created, err
+	web.Warn(r.Context(), ro.replica.State().Unknown(entry.Selector)...)
+	return ro.addRollout(r.Context(), entry)
 }
 
 // checkRegionOrder refuses an order that lets all agents of a rollout go at once, because it names
@@ -122,20 +121,16 @@ func (ro *Rollouts) checkRegionOrder(plan *api.Plan, selector api.Selector) erro
 
 // addRollout proposes a rollout. It replaces zero values in the plan by the defaults, so that
 // nodes of other versions apply the same entry with the same result.
-func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout, plan api.Plan) (api.Rollout, error) {
-	if err := ro.checkRegionOrder(&plan, entry.Selector); err != nil {
+func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (api.Rollout, error) {
+	plan := entry.Plan
+	if err := ro.checkRegionOrder(plan, entry.Selector); err != nil {
 		return api.Rollout{}, err
 	}
 	if plan.Retries == nil {
 		plan.Retries = api.DefaultRetries()
 	}
-	if plan.Timeout == 0 {
-		plan.Timeout = api.DefaultTimeout
-	}
-	if plan.Expiry == 0 {
-		plan.Expiry = api.DefaultExpiry
-	}
-	entry.Plan, entry.CorrelationID, entry.CreatedBy = &plan, api.Correlation(ctx), access.OperatorOf(ctx).ID
+	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, api.DefaultTimeout), cmp.Or(plan.Expiry, api.DefaultExpiry)
+	entry.CorrelationID, entry.CreatedBy = api.Correlation(ctx), access.OperatorOf(ctx).ID
 	res, err := ro.replica.Propose(ctx, state.TypeCreateRollout, entry)
 	if err != nil {
 		return api.Rollout{}, err

@@ -2,7 +2,6 @@ package settings
 
 import (
 	"net/http"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -96,10 +95,7 @@ func (st *Settings) Change(r *http.Request) (any, error) {
 	if st.unchanged(req) {
 		return st.Show(r)
 	}
-	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, state.EditSettings{
-		Layer: req.Layer.String(), Values: req.Values, For: time.Duration(req.For), IfVersion: req.IfVersion,
-		By: access.OperatorID(r), CorrelationID: api.Correlation(r.Context()),
-	})
+	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, state.NewSettings(req, access.OperatorID(r), api.Correlation(r.Context())))
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,92 @@
+package state
+
+import (
+	"time"
+
+	"redflag/api"
+)
+
+// These functions build the entries that follow from operators' requests. A handler calls one to
+// propose the entry, and requests calls the same one on every node to check it. Their results are
+// part of the replicated state: a change needs a new level.
+
+// NewRollout returns the rollout that an operator with this scope has requested.
+func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollout, error) {
+	selector, err := req.Selector.Within(scope)
+	return CreateRollout{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: selector, Plan: &req.Plan}, err
+}
+
+// NewRollback returns the rollout that undoes another one on members, a bitmap of agents.
+func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) CreateRollout {
+	return CreateRollout{
+		ID: req.ID, Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Members: members, Plan: &req.Plan,
+	}
+}
+
+// NewRetry returns the rollout that repeats another one on members. It keeps the windows, gates and
+// time limits of the original, and has no waves.
+func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollout {
+	plan := of.Plan
+	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false
+	return CreateRollout{
+		ID: req.ID, Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: of.Selector, RetryOf: of.ID, Members: members, Plan: &plan,
+	}
+}
+
+// NewCommandRetry is NewRetry for one command of the rollout.
+func NewCommandRetry(req api.RetryRequest, of api.Rollout, commandID string) CreateRollout {
+	_, agent, _ := api.SplitCommandID(commandID)
+	e := NewRetry(req, of, nil)
+	e.Selector, e.RetryOf = api.Selector{Agents: []string{agent}}, commandID
+	return e
+}
+
+// NewPoolTask returns the rollout for one attempt at a task, with the agent that the node has chosen.
+func NewPoolTask(req api.PoolTaskRequest, attempt int, agent api.Selector) CreateRollout {
+	return CreateRollout{
+		ID: api.PoolRollout(req.ID, attempt), Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: agent, Plan: &api.Plan{},
+	}
+}
+
+// NewPublication returns a publication without the metadata that nodes sign. by is the operator, and
+// node has received the upload.
+func NewPublication(req api.PublishRequest, by, node string, at time.Time) (PublishArtifact, error) {
+	artifact, targets, err := SignedArtifact(req.Targets, req.Name, req.Version)
+	artifact.PublishedBy, artifact.OriginNode, artifact.PublishedAt = by, node, at
+	return PublishArtifact{Artifact: artifact, Targets: targets, Role: req.Role}, err
+}
+
+// NewTrust returns a change of the metadata that operators sign, without the part that nodes sign.
+func NewTrust(req api.TrustUpdate) PutTrust {
+	e := PutTrust{Root: signedFile(req.Root), Targets: signedFile(req.Targets)}
+	for role, file := range req.Roles {
+		if e.Roles == nil {
+			e.Roles = map[string]Metadata{}
+		}
+		if m := signedFile(file); m != nil {
+			e.Roles[role] = *m
+		}
+	}
+	return e
+}
+
+// NewSettings returns a change of settings by an operator.
+func NewSettings(req api.SettingsChange, by, correlationID string) EditSettings {
+	return EditSettings{
+		Layer: req.Layer.String(), Values: req.Values, For: time.Duration(req.For), IfVersion: req.IfVersion, By: by, CorrelationID: correlationID,
+	}
+}
+
+// NewToken returns a registration token. The node chooses its ID and its secret.
+func NewToken(req api.CreateTokenRequest, id string, secretHash []byte) CreateToken {
+	return CreateToken{Token: api.Token{
+		ID: id, Kind: req.Kind, Seats: req.Seats, Labels: req.Labels, AllowLabels: req.AllowLabels, Region: req.Region, IDPrefix: req.IDPrefix,
+	}, SecretHash: secretHash, TTL: time.Duration(req.TTL)}
+}
+
+// NewOperator returns an operator that the admin by creates or renews.
+func NewOperator(req api.CreateOperatorRequest, by string, expires time.Time) PutOperator {
+	return PutOperator{Operator: api.Operator{
+		ID: req.ID, Role: req.Role, Scope: req.Scope, Token: req.Token, CreatedBy: by, ExpiresAt: expires,
+	}, PublicKey: req.PublicKey, Renew: req.Renew}
+}
