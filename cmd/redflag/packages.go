@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
+	"redflag/internal/sources"
 )
 
 func newInventoryCommand() *cobra.Command {
@@ -56,7 +57,7 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it.
 	f.String("source", "", "only packages that are built from such a source package")
 	f.String("version", "", "only versions that begin like this")
 	f.String("below", "", "only versions that are lower than this")
-	f.String("kind", "", fmt.Sprintf("only one of %v", api.PackageKinds))
+	f.String("kind", "", fmt.Sprintf("only one of %v", sources.Kinds()))
 	f.StringVar(&by, "by", "package", "list by package or by machine")
 	f.StringVar(&agent, "agent", "", "only the machine of this agent")
 	f.StringArrayVar(&selectors, "select", nil, selectHelp)

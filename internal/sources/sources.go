@@ -1,18 +1,18 @@
-// Package sources reads what the package sources of machines offer: their signed indexes, and
-// the lists of packages that these name. It knows the form for apt, and repomd that for dnf.
+// Package sources knows the package formats, such as deb and RPM: the order of their versions, and
+// the indexes, signatures and changelogs of their package sources. Formats has one row for each.
 //
 // It must never decide whom to trust: the machine's package manager does that, and the operator
-// when approving updates.
+// when approving updates. It opens no connection: callers provide the files.
 package sources
 
 import (
+	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/sources/changelog"
 )
 
 // Open returns a file of a package source. The caller closes it.
@@ -23,115 +23,100 @@ type Offer struct {
 	Name, Arch, Version string
 	// Source is the source package from which this one was built, if the list says so.
 	Source string
-	File   api.Content
-	// Depends, Breaks and Provides are as in Package. Only lists for apt have them.
+	// Build is equal for packages that were built together, and empty if that is not known.
+	Build string
+	File  api.Content
+	// Depends, Breaks and Provides are as in Package. See Format.ListsRelations.
 	Depends, Breaks, Provides []string
 }
 
-// Offers calls each with the packages that a frozen index has. It returns an error if a list is
-// not one that the index names: whoever has sent both may have replaced the list.
+// Offers is Format.Offers for an index of any format.
 func Offers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 	if len(index.Origins) == 0 {
 		return api.Errorf(api.CodeInvalid, "index %s has no address", index.SHA256)
 	}
-	url := index.Origins[0]
-	named, err := lists(index, open)
-	if err != nil {
-		return fmt.Errorf("%s: %w", url, err)
-	}
-	repository, forDnf := strings.CutSuffix(url, repomd.IndexPath)
-	for _, l := range index.Lists {
-		kind, ok := named[l.SHA256]
-		if !ok && forDnf && slices.Equal(l.Origins, []string{url + ".asc"}) { // the signature of the index
-			continue
+	return OfIndex(index.Origins[0]).Offers(index, open, each)
+}
+
+// Root is Format.Root for an index of any format.
+func Root(index string) string { return OfIndex(index).Root(index) }
+
+// Mirror fetches and stores the files of package sources.
+type Mirror interface {
+	// Latest fetches the file that is at url now.
+	Latest(ctx context.Context, url string) (api.Content, error)
+	// Keep fetches a file whose hash is known.
+	Keep(ctx context.Context, c api.Content) error
+	// Content opens a file that was fetched.
+	Content(c api.Content) (io.ReadCloser, error)
+}
+
+// errUpdating is returned for a mirror whose index is newer than its lists.
+var errUpdating = api.Errorf(api.CodeUnavailable, "the mirror is being updated: it lacks a list that its index names. Try again in some minutes")
+
+func keepLists(ctx context.Context, m Mirror, lists []api.Content) error {
+	for _, l := range lists {
+		err := m.Keep(ctx, l)
+		if api.CodeOf(err) == api.CodeNotFound {
+			return errUpdating
 		}
-		if !ok {
-			return api.Errorf(api.CodeInvalid, "%s does not name the list with SHA-256 %s", url, l.SHA256)
-		}
-		if forDnf && kind != repomd.KindPrimary {
-			continue
-		}
-		if err := readFile(l, open, func(r io.Reader) error {
-			if forDnf {
-				return repomd.Packages(r, func(p repomd.Package) {
-					each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, File: p.At(repository)})
-				})
-			}
-			return readList(r, func(p Package) {
-				each(Offer{
-					Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, Depends: p.Depends, Breaks: p.Breaks, Provides: p.Provides,
-					File: api.Content{SHA256: p.SHA256, Size: p.Size, Origins: urls(url, p.File)},
-				})
-			})
-		}); err != nil {
-			return fmt.Errorf("%s: %w", url, err)
+		if err != nil {
+			return fmt.Errorf("%s: %w", l.Origins[len(l.Origins)-1], err)
 		}
 	}
 	return nil
 }
 
-func readFile(list api.Content, open Open, read func(io.Reader) error) error {
-	r, err := open(list)
+// Update is a version of a package that machines lack.
+type Update struct {
+	api.PackageUpdate
+
+	// URLs are those of the file if scans name it, and otherwise those of the machines' indexes.
+	URLs []string
+}
+
+// File returns the file of an update whose scans name it.
+func (u *Update) File() api.Content {
+	return api.Content{SHA256: u.SHA256, Size: u.Size, Origins: u.URLs}
+}
+
+// Files provides what changelogs are read from, within the limits of a node.
+type Files interface {
+	// Latest fetches the file that is at url now.
+	Latest(ctx context.Context, url string) (api.Content, error)
+	// Read calls read with a file. It fetches a large one only with anySize.
+	Read(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error
+}
+
+// ReadChangelog returns the changelog of an update.
+type ReadChangelog func(ctx context.Context, u *Update) (*changelog.Log, error)
+
+// parse returns the result of read for a file.
+func parse[T any](open Open, c api.Content, read func(io.Reader) (T, error)) (parsed T, err error) {
+	r, err := open(c)
 	if err != nil {
-		return err
+		return parsed, err
 	}
 	defer r.Close()
 	return read(r)
 }
 
-// lists returns the kinds of the files that an index names, by SHA-256. For apt all are lists of
-// packages.
-func lists(index *api.FrozenIndex, open Open) (map[string]string, error) {
-	r, err := open(index.Content)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	out := map[string]string{}
-	if strings.HasSuffix(index.Origins[0], repomd.IndexPath) {
-		parsed, err := repomd.ReadIndex(r)
-		if err != nil {
-			return nil, err
+// readLists calls read with the lists of an index. named has the SHA-256 of each file that the index
+// names, and whether to read it. Any other list is refused.
+func readLists(url string, lists []api.Content, named map[string]bool, open Open, read func(io.Reader) error) error {
+	for _, l := range lists {
+		wanted, ok := named[l.SHA256]
+		if !ok {
+			return api.Errorf(api.CodeInvalid, "%s does not name the list with SHA-256 %s", url, l.SHA256)
 		}
-		for _, f := range parsed.Files {
-			out[f.SHA256] = f.Kind
+		if !wanted {
+			continue
 		}
-		return out, nil
+		if _, err := parse(open, l, func(r io.Reader) (any, error) { return nil, read(r) }); err != nil {
+			return fmt.Errorf("%s: %w", url, err)
+		}
 	}
-	release, err := ReadRelease(r)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range release.files {
-		out[f.SHA256] = ""
-	}
-	return out, nil
-}
-
-// Fixes calls each with the versions that a frozen index calls security updates: those in the
-// advisories of a repository for dnf. all says that the whole source is one of security updates.
-func Fixes(index *api.FrozenIndex, open Open, each func(name, version string)) (all bool, err error) {
-	if !strings.HasSuffix(index.Origins[0], repomd.IndexPath) {
-		err = readFile(index.Content, open, func(r io.Reader) error {
-			release, err := ReadRelease(r)
-			all = err == nil && isSecurity(release.Origin+" "+release.Label+" "+release.Suite+" "+release.Codename)
-			return err
-		})
-		return all, err
-	}
-	named, err := lists(index, open)
-	if i := slices.IndexFunc(index.Lists, func(l api.Content) bool { return named[l.SHA256] == repomd.KindUpdateinfo }); i >= 0 {
-		err = readFile(index.Lists[i], open, func(r io.Reader) error {
-			return repomd.Advisories(r, func(a *repomd.Advisory) {
-				for _, p := range a.Packages {
-					if a.Security {
-						each(p.Name, p.Version)
-					}
-				}
-			})
-		})
-	}
-	return isSecurity(index.Origins[0]), err
+	return nil
 }
 
 func isSecurity(name string) bool { return strings.Contains(strings.ToLower(name), "security") }

@@ -11,10 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ProtonMail/go-crypto/openpgp"
-
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/sources"
 )
 
 // originTime is how long a package source may take to confirm its index.
@@ -25,9 +23,21 @@ var (
 	errUnconfirmed = errors.New("this computer neither has its key nor reaches it: name the key with --keyring")
 )
 
+// Source is a package source, and who has signed its index.
+type Source struct {
+	URL string `json:"url"`
+	// Key is the fingerprint of the key, or "" if nobody has signed the index.
+	Key string `json:"key,omitempty"`
+	// Signer is the name in the key, if this machine has the key and the signature is right.
+	// Machines check the signature in any case, with their own keys.
+	Signer string `json:"signer,omitempty"`
+	// Confirmed says that more than a node vouches for the index: Signer, or the source itself.
+	Confirmed bool `json:"confirmed"`
+}
+
 // checkSources keeps the indexes of a set that pass checkSource, and returns an error if none does.
 func (a *Approval) checkSources(ctx context.Context, set *api.PatchSet) (good []Source, err error) {
-	keys, err := vendorKeys(a.Keyrings)
+	keys, err := sources.ReadKeys(a.Keyrings)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +64,7 @@ func (a *Approval) checkSources(ctx context.Context, set *api.PatchSet) (good []
 
 // checkSource looks for a proof that an index is the source's, and not the node's own: a
 // signature with a known key, or else the same file at the source itself.
-func (a *Approval) checkSource(ctx context.Context, index *api.FrozenIndex, keys openpgp.KeyRing) (Source, error) {
+func (a *Approval) checkSource(ctx context.Context, index *api.FrozenIndex, keys sources.Keys) (Source, error) {
 	s, err := a.signerOf(index, keys)
 	if s.Confirmed = s.Signer != ""; err != nil || s.Confirmed {
 		return s, err
@@ -70,12 +80,19 @@ func (a *Approval) checkSource(ctx context.Context, index *api.FrozenIndex, keys
 	return s, nil
 }
 
+// signerOf returns who has signed an index, and an error if the signature is wrong.
+func (a *Approval) signerOf(index *api.FrozenIndex, keys sources.Keys) (Source, error) {
+	url := index.Origins[0]
+	signer, err := sources.OfIndex(url).Signer(index, a.open, keys)
+	return Source{URL: url, Key: signer.Key, Signer: signer.Name}, err
+}
+
 // askOrigin returns the SHA-256 of the index that a package source has now, "" if it has none.
 func (a *Approval) askOrigin(ctx context.Context, index api.Content) (sum string, answered bool) {
 	ctx, cancel := context.WithTimeout(ctx, originTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, index.Origins[0], nil)
-	if err != nil || !strings.HasSuffix(req.URL.Path, "Release") && !strings.HasSuffix(req.URL.Path, repomd.IndexPath) {
+	if err != nil || !strings.HasSuffix(req.URL.Path, sources.OfIndex(req.URL.Path).Index) {
 		return "", true // the node must not make this computer request anything else
 	}
 	if a.Origins == nil {

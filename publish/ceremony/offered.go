@@ -2,11 +2,9 @@ package ceremony
 
 import (
 	"slices"
-	"strings"
 
 	"redflag/api"
 	"redflag/internal/sources"
-	"redflag/internal/sources/pkgversion"
 	"redflag/internal/sources/repomd"
 )
 
@@ -21,7 +19,7 @@ type offered struct {
 type offer struct {
 	sources.Offer
 
-	rpm bool
+	format *sources.Format
 }
 
 func newOffered() *offered {
@@ -30,11 +28,11 @@ func newOffered() *offered {
 
 // read adds the packages of a source.
 func (o *offered) read(index *api.FrozenIndex, open sources.Open) error {
-	rpm := strings.HasSuffix(index.Origins[0], repomd.IndexPath)
+	format := sources.OfIndex(index.Origins[0])
 	fix := func(name, version string) { o.fixes[name] = append(o.fixes[name], version) }
-	security, _ := sources.Fixes(index, open, fix) // damaged advisories stop nothing: Draft.NoFix names what they lack
-	return sources.Offers(index, open, func(x sources.Offer) {
-		o.add(offer{x, rpm})
+	security, _ := format.Fixes(index, open, fix) // damaged advisories stop nothing: Draft.NoFix names what they lack
+	return format.Offers(index, open, func(x sources.Offer) {
+		o.add(offer{x, format})
 		if security {
 			fix(x.Name, x.Version)
 		}
@@ -68,24 +66,20 @@ func (o *offered) security(x offer, claimed bool, installed []string) bool {
 	if claimed && len(installed) == 0 { // a new package comes only with an update that needs it
 		return true
 	}
-	kind := api.PackageDeb
-	if x.rpm {
-		kind = api.PackageRPM
-	}
 	return slices.ContainsFunc(o.fixes[x.Name], func(fix string) bool {
-		return fix == x.Version || claimed && slices.ContainsFunc(installed, func(have string) bool { return pkgversion.Older(kind, have, fix) })
+		return fix == x.Version || claimed && slices.ContainsFunc(installed, func(have string) bool { return x.format.Older(have, fix) })
 	})
 }
 
 // sibling reports whether two packages were built together.
 func (x offer) sibling(other offer) bool {
-	return x.Source != "" && x.Source == other.Source && (x.rpm || x.Version == other.Version) // the name of a source RPM has the version
+	return x.Build != "" && x.Build == other.Build
 }
 
-// related reports whether one of two packages can make the other necessary. For RPM packages that
-// is not known.
+// related reports whether one of two packages can make the other necessary. If their lists do not
+// say, it assumes so.
 func (x offer) related(other offer) bool {
-	return x.rpm && other.rpm || x.Source == other.Source || x.names(other) || other.names(x)
+	return !x.format.ListsRelations && !other.format.ListsRelations || x.Source == other.Source || x.names(other) || other.names(x)
 }
 
 func (x offer) names(other offer) bool {

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/sources"
 )
 
 // lyingNode answers an operator who approves updates. It sends the files in which package sources
@@ -150,7 +151,9 @@ func TestWhoHasSignedASource(t *testing.T) {
 		for _, f := range (&api.PatchSet{Indexes: []api.FrozenIndex{index}}).IndexFiles() {
 			require.NoError(t, a.fetchFile(t.Context(), f))
 		}
-		return a.signerOf(&index, openpgp.EntityList{vendor})
+		var key bytes.Buffer
+		require.NoError(t, vendor.Serialize(&key))
+		return a.signerOf(&index, sources.Keys{key.Bytes()})
 	}
 	s, err := signer(n.source(t, vendor, stanza("a", "1")))
 	require.NoError(t, err)

@@ -143,4 +143,4 @@ func (j *job) explainStay(c api.PackageChange, set approved, p policy) {
 }
 
 // older reports whether version a sorts before version b.
-func older(a, b string) bool { return pkgversion.Older(api.PackageDeb, a, b) }
+func older(a, b string) bool { return pkgversion.Debian(a, b) }

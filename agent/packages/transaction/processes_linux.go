@@ -8,11 +8,8 @@ import (
 	"strings"
 
 	"redflag/internal/durable"
+	"redflag/internal/sources"
 )
-
-// managers are the programs that package managers consist of, by the name that the
-// kernel gives a process.
-var managers = []string{"dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "apt", "apt-get", "dnf", "rpm"}
 
 // aptPrograms is where apt keeps programs of its own, such as those that download.
 const aptPrograms = "/usr/lib/apt/"
@@ -48,7 +45,8 @@ func ofManager(pid int) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
 	name, _ := durable.ReadFile(dir+"/comm", maxFile)
 	exe, _ := os.Readlink(dir + "/exe")
-	return slices.Contains(managers, strings.TrimSpace(string(name))) || strings.HasPrefix(exe, aptPrograms)
+	hasProgram := func(f *sources.Format) bool { return slices.Contains(f.Programs, strings.TrimSpace(string(name))) }
+	return slices.ContainsFunc(sources.Formats, hasProgram) || strings.HasPrefix(exe, aptPrograms)
 }
 
 // commandLine returns how a process was called, for people.

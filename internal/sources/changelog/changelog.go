@@ -47,13 +47,9 @@ type Entry struct {
 	CVEs     []string        `cbor:"3,keyasint,omitempty"`
 }
 
-// Since returns what the package fixes for a machine that has the installed version.
-func (l *Log) Since(installed string) (fixes api.Fixes) {
-	since := l.debSince
-	if l.Kind == api.PackageRPM {
-		since = l.rpmSince
-	}
-	entries, whole := since(installed)
+// since returns what the entries after an installed version fix, together with the advisories.
+// whole says that no such entry is missing.
+func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, whole bool) (fixes api.Fixes) {
 	var found api.Fixes
 	for _, e := range entries {
 		if len(e.CVEs) > 0 { // otherwise the urgency is not about security
@@ -61,7 +57,7 @@ func (l *Log) Since(installed string) (fixes api.Fixes) {
 		}
 	}
 	for _, e := range l.Advisories {
-		if pkgversion.Older(l.Kind, installed, e.Version) {
+		if older(installed, e.Version) {
 			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
 			whole = whole || len(l.Entries) == 0 // SUSE has advisories instead of versions in changelogs
 		}
@@ -83,9 +79,9 @@ func (l *Log) Since(installed string) (fixes api.Fixes) {
 	return fixes
 }
 
-// Advise adds an advisory that a version of the package resolves, unless that version is newer.
+// Advise adds an advisory that a version of an RPM package resolves, unless that version is newer.
 func (l *Log) Advise(version string, a *repomd.Advisory) {
-	if pkgversion.Older(l.Kind, l.Version, version) || len(l.Advisories) == maxEntries {
+	if pkgversion.RPM(l.Version, version) || len(l.Advisories) == maxEntries {
 		return
 	}
 	e := Entry{Version: version, CVEs: l.findCVEs(strings.Join(a.References, "\n"))}

@@ -79,7 +79,7 @@ func TestDeb(t *testing.T) {
 			log, err := ReadDeb(bytes.NewReader(buildDeb(t, c.compression, c.control, c.docs, c.entries...)))
 			require.NoError(t, err)
 			for installed, want := range c.want {
-				require.Equal(t, want, brief(log.Since(installed)), installed)
+				require.Equal(t, want, brief(log.DebFixes(installed)), installed)
 			}
 		})
 	}
@@ -110,13 +110,13 @@ func TestRPM(t *testing.T) {
 	file, log := buildRPM(t), &Log{Kind: api.PackageRPM, Version: "1:3.0-27.el9"}
 	require.Error(t, log.ReadRPM(bytes.NewReader(file[:len(file)/2])))
 	require.NoError(t, log.ReadRPM(bytes.NewReader(file)))
-	require.Equal(t, "2026-0027 2026-0026", brief(log.Since("1:3.0-25.el9_3.1")))
+	require.Equal(t, "2026-0027 2026-0026", brief(log.RPMFixes("1:3.0-25.el9_3.1")))
 
 	log.Advise("1:3.0-26.el9", &repomd.Advisory{Security: true, Severity: "Important", References: []string{"CVE-2026-0126"}, Text: "unlike CVE-2020-0001"})
 	log.Advise("1:3.0-27.el9", &repomd.Advisory{Security: true, Severity: "moderate", Text: "Security fix for CVE-2026-0127"})
 	log.Advise("1:3.0-28.el9", &repomd.Advisory{Security: true, Severity: "Critical", References: []string{"CVE-2026-0128"}})
-	require.Equal(t, "2026-0127 2026-0027 medium", brief(log.Since("1:3.0-26.el9")))
-	require.Equal(t, "2026-0127 2026-0126 2026-0027 2026-0026 2026-0025 high"+cut, brief(log.Since("1:3.0-20.el9")))
+	require.Equal(t, "2026-0127 2026-0027 medium", brief(log.RPMFixes("1:3.0-26.el9")))
+	require.Equal(t, "2026-0127 2026-0126 2026-0027 2026-0026 2026-0025 high"+cut, brief(log.RPMFixes("1:3.0-20.el9")))
 }
 
 func requireCVEs(t *testing.T, f api.Fixes) {
@@ -132,7 +132,7 @@ func FuzzDeb(f *testing.F) {
 	f.Add([]byte("!<arch>\ncontrol.tar.xz  0           0     0     100644  4         `\n\xfd7zXZ\x00"), "1")
 	f.Fuzz(func(t *testing.T, b []byte, installed string) {
 		if log, err := ReadDeb(bytes.NewReader(b)); err == nil {
-			requireCVEs(t, log.Since(installed))
+			requireCVEs(t, log.DebFixes(installed))
 		}
 	})
 }
@@ -141,7 +141,7 @@ func FuzzRPM(f *testing.F) {
 	f.Add(buildRPM(f), "3.0-26")
 	f.Fuzz(func(t *testing.T, b []byte, installed string) {
 		if log := (&Log{Kind: api.PackageRPM, Version: "3.0-27"}); log.ReadRPM(bytes.NewReader(b)) == nil {
-			requireCVEs(t, log.Since(installed))
+			requireCVEs(t, log.RPMFixes(installed))
 		}
 	})
 }
@@ -149,6 +149,6 @@ func FuzzRPM(f *testing.F) {
 func TestAdvisoriesOfAnUnreadPackageAreIncomplete(t *testing.T) {
 	log := Log{Kind: api.PackageRPM, Version: "2-1", Unread: true}
 	log.Advise("2-1", &repomd.Advisory{References: []string{"CVE-2026-0001"}})
-	require.Len(t, log.Since("1-1").CVEs, 1)
-	require.NotEmpty(t, log.Since("1-1").Incomplete)
+	require.Len(t, log.RPMFixes("1-1").CVEs, 1)
+	require.NotEmpty(t, log.RPMFixes("1-1").Incomplete)
 }

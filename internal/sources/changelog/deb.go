@@ -70,6 +70,12 @@ func (l *Log) readEntries(r io.Reader) {
 	}
 }
 
+// DebFixes returns what a Debian package fixes for a machine that has the installed version.
+func (l *Log) DebFixes(installed string) api.Fixes {
+	entries, whole := l.debSince(installed)
+	return l.since(installed, pkgversion.Debian, entries, whole)
+}
+
 // debSince returns the entries after an installed version, and whether these are all.
 func (l *Log) debSince(installed string) (entries []Entry, whole bool) {
 	source, ok := l.sourceVersionOf(installed)
@@ -78,7 +84,7 @@ func (l *Log) debSince(installed string) (entries []Entry, whole bool) {
 	}
 	for i, e := range l.Entries {
 		// A backport such as 2.0-1~deb12u1 sorts before 2.0-1, and contains it.
-		if !pkgversion.Older(l.Kind, source, e.Version) || (strings.HasPrefix(source, e.Version+"~") && !l.has(source)) {
+		if !pkgversion.Debian(source, e.Version) || (strings.HasPrefix(source, e.Version+"~") && !l.has(source)) {
 			return l.Entries[:i], true
 		}
 	}

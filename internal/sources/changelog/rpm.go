@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"redflag/api"
 	"redflag/internal/sources/pkgversion"
 )
 
@@ -90,11 +91,17 @@ func (h rpmHeader) texts(tag uint32) []string {
 // distTag is the part of a release that most changelogs leave out: they have 25.1 for 25.el9_3.1.
 var distTag = regexp.MustCompile(`\.(el|fc|amzn)\d+(_\d+)?`)
 
+// RPMFixes returns what an RPM package fixes for a machine that has the installed version.
+func (l *Log) RPMFixes(installed string) api.Fixes {
+	entries, whole := l.rpmSince(installed)
+	return l.since(installed, pkgversion.RPM, entries, whole)
+}
+
 // rpmSince returns the entries after an installed version, and whether these are all.
 func (l *Log) rpmSince(installed string) (entries []Entry, whole bool) {
 	installed = distTag.ReplaceAllString(installed, "")
 	for i, e := range l.Entries {
-		if !pkgversion.Below(l.Kind, installed, distTag.ReplaceAllString(e.Version, "")) {
+		if !pkgversion.Below(pkgversion.RPM, installed, distTag.ReplaceAllString(e.Version, "")) {
 			return l.Entries[:i], true
 		}
 	}

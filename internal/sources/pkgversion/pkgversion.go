@@ -13,14 +13,6 @@ import (
 	"redflag/api"
 )
 
-// KindOf returns the kind of the packages that a package manager installs.
-func KindOf(manager string) api.PackageKind {
-	if manager == "" || manager == "apt" {
-		return api.PackageDeb
-	}
-	return api.PackageRPM
-}
-
 // Check returns a CodeInvalid error for a version that cannot be compared.
 func Check(version string) error {
 	if _, err := debian.NewVersion(version); err != nil || !api.ValidPackageVersion(version) {
@@ -29,22 +21,24 @@ func Check(version string) error {
 	return nil
 }
 
-// Older reports whether version a sorts before version b. Debian's order applies to all kinds but
-// RPM, and a malformed version is neither older nor newer in it.
-func Older(kind api.PackageKind, a, b string) bool {
-	if kind == api.PackageRPM {
-		return rpm.NewVersion(a).LessThan(rpm.NewVersion(b))
-	}
+// Order reports whether version a sorts before version b.
+type Order func(a, b string) bool
+
+// Debian is the Order of dpkg. A malformed version is neither older nor newer.
+func Debian(a, b string) bool {
 	first, err := debian.NewVersion(a)
 	second, err2 := debian.NewVersion(b)
 	return err == nil && err2 == nil && first.LessThan(second)
 }
 
+// RPM is the Order of rpm.
+func RPM(a, b string) bool { return rpm.NewVersion(a).LessThan(rpm.NewVersion(b)) }
+
 // Below reports whether an installed version is older than one that a person has written. Few
 // people know the epoch of a package, the number before a colon: without one in limit, it does not
 // count.
-func Below(kind api.PackageKind, installed, limit string) bool {
-	return Older(kind, epochLike(installed, limit), limit)
+func Below(older Order, installed, limit string) bool {
+	return older(epochLike(installed, limit), limit)
 }
 
 // Matches reports whether an installed version begins with all parts of wanted: 5.6.1 matches

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/sources"
 	"redflag/internal/sources/changelog"
-	"redflag/internal/sources/pkgversion"
 	"redflag/internal/sources/repomd"
 	"redflag/node/observed"
 	"redflag/node/replica"
@@ -28,10 +28,10 @@ const (
 // maxCached is the number of answers that are kept in memory.
 const maxCached = 20_000
 
-// ID identifies the file of an update, and is empty if the scan does not say enough. With apt it is
+// ID identifies the file of an update, and is empty if the scan does not say enough. If scans name files, it is
 // the hash, so that a false claim of one machine changes nothing for the others.
 func ID(inv *api.Inventory, u *api.PackageUpdate) string {
-	if pkgversion.KindOf(inv.Manager) == api.PackageRPM {
+	if !sources.OfManager(inv.Manager).ScansNameFiles {
 		return inv.OS.ID + "/" + repomd.Spec(u.Name, u.Candidate, u.Arch)
 	}
 	if u.URL == "" {
@@ -88,7 +88,7 @@ func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes 
 	if len(a.cache) == maxCached {
 		clear(a.cache)
 	}
-	a.cache[key] = log.Since(installed)
+	a.cache[key] = sources.OfKind(log.Kind).FixedSince(&log, installed)
 	return a.cache[key]
 }
 

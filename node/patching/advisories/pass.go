@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/api"
+	"redflag/internal/sources"
 	"redflag/internal/sources/changelog"
 )
 
@@ -23,8 +24,6 @@ const (
 	// part of its quota a day for changelogs.
 	shareOfQuota  = 4
 	secondsPerDay = 24 * 60 * 60
-	// maxLinks is the number of links to other packages that are followed.
-	maxLinks = 3
 )
 
 var (
@@ -37,59 +36,40 @@ var (
 type pass struct {
 	*Reader
 
-	all          []*update
-	names        map[string]bool           // of the packages that are due
-	logs         map[string]*changelog.Log // by ID
-	repositories map[string]*repository    // by URL, and by the hash of the index
+	readers map[*sources.Format]sources.ReadChangelog
 }
 
 func newPass(rd *Reader, all, due []*update) *pass {
-	p := &pass{Reader: rd, all: all, names: map[string]bool{}, logs: map[string]*changelog.Log{}, repositories: map[string]*repository{}}
+	names, byFormat := map[string]bool{}, map[*sources.Format][]*sources.Update{}
 	for _, u := range due {
-		p.names[u.Name] = true
+		names[u.Name] = true
+	}
+	for _, u := range all {
+		byFormat[u.format] = append(byFormat[u.format], &u.Update)
+	}
+	p := &pass{Reader: rd, readers: map[*sources.Format]sources.ReadChangelog{}}
+	for format, updates := range byFormat {
+		p.readers[format] = format.Changelogs(p, updates, names)
 	}
 	return p
 }
 
 func (p *pass) read(ctx context.Context, u *update) (*changelog.Log, error) {
-	if u.kind == api.PackageRPM {
-		return p.readRPM(ctx, u)
-	}
-	return p.readDeb(ctx, u, maxLinks)
+	return p.readers[u.format](ctx, &u.Update)
 }
 
-// readDeb reads a Debian package. If its changelog is a link to another package of the same
-// source, it depends on that package, which is therefore among the updates.
-func (p *pass) readDeb(ctx context.Context, u *update, links int) (log *changelog.Log, err error) {
-	if log = p.logs[u.id]; log == nil {
-		err = p.open(ctx, u.file(), u.Security, func(r io.Reader) (err error) {
-			log, err = changelog.ReadDeb(r)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		p.logs[u.id] = log
+// Latest fetches the file that is at url now, if the settings allow that.
+func (p *pass) Latest(ctx context.Context, url string) (api.Content, error) {
+	if err := p.mayUse(url); err != nil {
+		return api.Content{}, err
 	}
-	for _, other := range p.all {
-		if len(log.Entries) > 0 || links == 0 {
-			return log, nil
-		}
-		if other.kind != api.PackageDeb || other.Name != log.Link || other == u {
-			continue
-		}
-		linked, problem := p.readDeb(ctx, other, links-1)
-		if problem != nil {
-			err = problem
-		} else if linked.Source == log.Source && linked.SourceVersion == log.SourceVersion {
-			log.Entries, err = linked.Entries, nil
-		}
-	}
-	return log, err
+	ctx, cancel := context.WithTimeout(ctx, fetchTime)
+	defer cancel()
+	return p.Mirror.Latest(ctx, url)
 }
 
-// open calls read with a file of the mirror, and fetches the file first if it may.
-func (p *pass) open(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error {
+// Read calls read with a file of the mirror, and fetches the file first if it may.
+func (p *pass) Read(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error {
 	if !p.Mirror.Complete(c) {
 		if err := p.mayFetch(c, anySize); err != nil {
 			return err

@@ -7,11 +7,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/sources"
 	"redflag/node/web"
 )
 
-// maxIndexes is the number of repositories in which a node looks for one RPM package.
+// maxIndexes is the number of repositories in which a node looks for a package whose file no scan names.
 const maxIndexes = 64
 
 // claim identifies an update. It includes the size, because a false one makes the fetch fail.
@@ -24,12 +24,11 @@ func (u *update) claim() claim { return claim{u.id, u.Size} }
 
 // update is an update that machines lack.
 type update struct {
-	api.PackageUpdate
+	sources.Update
 
 	id      string
-	kind    api.PackageKind
+	format  *sources.Format
 	regions []string // of these machines
-	urls    []string // of the file with apt, otherwise of the indexes of the machines' repositories
 }
 
 // pending returns the updates in the last scans: security updates first, then small ones.
@@ -57,7 +56,7 @@ func pending(st *state.Machine) []*update {
 			}
 			key := claim{id, p.Size}
 			if found[key] == nil {
-				found[key] = &update{PackageUpdate: p.PackageUpdate, id: id, kind: pkgversion.KindOf(inv.Manager)}
+				found[key] = &update{Update: sources.Update{PackageUpdate: p.PackageUpdate}, id: id, format: sources.OfManager(inv.Manager)}
 			}
 			found[key].add(a.Region, inv, p)
 		}
@@ -72,7 +71,7 @@ func (u *update) add(region string, inv *api.Inventory, p *state.Patch) {
 	if !slices.Contains(u.regions, region) {
 		u.regions = append(u.regions, region)
 	}
-	if u.kind == api.PackageDeb {
+	if u.format.ScansNameFiles {
 		u.addURL(p.URL, api.MaxContentOrigins)
 		return
 	}
@@ -82,12 +81,7 @@ func (u *update) add(region string, inv *api.Inventory, p *state.Patch) {
 }
 
 func (u *update) addURL(url string, limit int) {
-	if len(u.urls) < limit && !slices.Contains(u.urls, url) {
-		u.urls = append(u.urls, url)
+	if len(u.URLs) < limit && !slices.Contains(u.URLs, url) {
+		u.URLs = append(u.URLs, url)
 	}
-}
-
-// file returns the file of an update for apt.
-func (u *update) file() api.Content {
-	return api.Content{SHA256: u.SHA256, Size: u.Size, Origins: u.urls}
 }

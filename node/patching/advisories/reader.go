@@ -104,7 +104,7 @@ func (rd *Reader) due(ctx context.Context, all []*update) (due []*update, err er
 			t = &try{next: time.Now().Add(time.Duration(rd.place(u)) * turn)}
 		}
 		rd.tries[u.claim()] = t
-		arrived := !t.here && rd.Mirror.Complete(u.file())
+		arrived := !t.here && rd.Mirror.Complete(u.File())
 		t.here = t.here || arrived
 		if t.done || u.New() || (time.Now().Before(t.next) && !arrived) {
 			continue

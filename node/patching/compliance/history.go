@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/sources"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 )
@@ -129,7 +129,7 @@ func stampOf(inv *api.Inventory) int64 {
 func (c *Compliance) scanOf(a *api.Agent, inv *api.Inventory, patches []*state.Patch) *scan {
 	enrolled := a.EnrolledAt.Unix()
 	sc := &scan{
-		stamp: stampOf(inv), at: max(inv.At.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), kind: pkgversion.KindOf(inv.Manager),
+		stamp: stampOf(inv), at: max(inv.At.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), older: sources.OfManager(inv.Manager).Older,
 		newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
 	}
 	for _, p := range patches {

@@ -60,7 +60,7 @@ type scan struct {
 	stamp    int64
 	at       int64 // by the machine's clock
 	answered bool  // by a package manager
-	kind     api.PackageKind
+	older    pkgversion.Order
 	offers   []offer
 	// newest returns the installed version of a package, "" if there is none or it is not known.
 	newest func(name, arch string) string
@@ -91,7 +91,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 			if !offered {
 				installed = sc.newest(f.Name, f.Arch)
 			}
-			switch lacks := installed != "" && pkgversion.Older(sc.kind, installed, f.Needed); {
+			switch lacks := installed != "" && sc.older(installed, f.Needed); {
 			case lacks && offered: // a newer update does not reset the clock
 				o.Needed = f.Needed
 				next.Open = addFix(next.Open, o.fix, g.Since, 0)
@@ -100,7 +100,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 				next.Open, next.Doubt = addFix(next.Open, f, g.Since, 0), next.Doubt || lacks
 				delete(offers, key)
 			default:
-				closed = addFix(closed, f.endedBy(sc.kind, installed), g.Since, max(now, g.Since))
+				closed = addFix(closed, f.endedBy(sc.older, installed), g.Since, max(now, g.Since))
 			}
 		}
 	}
@@ -127,8 +127,8 @@ func oldestFixes(gaps []gap, n int) []gap {
 
 // endedBy returns the fix with the version that the machine has now, "" if it has removed the
 // package or has no inventory.
-func (f fix) endedBy(kind api.PackageKind, installed string) fix {
-	if pkgversion.Older(kind, cmp.Or(installed, f.Version), f.Version) {
+func (f fix) endedBy(older pkgversion.Order, installed string) fix {
+	if older(cmp.Or(installed, f.Version), f.Version) {
 		f.ID = "" // the changelog of the later version would name too much
 	}
 	f.Version = installed

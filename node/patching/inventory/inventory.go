@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/sources"
 	"redflag/node/observed"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -115,7 +115,7 @@ func (inv *Inventory) Newest(agent, name, arch string) (version string) {
 	}
 	for i := range l.Packages.below(len(dictionary)) {
 		p := &dictionary[i]
-		if p.Name == name && p.Arch == arch && (version == "" || pkgversion.Older(p.Kind, version, p.Version)) {
+		if p.Name == name && p.Arch == arch && (version == "" || sources.OfKind(p.Kind).Older(version, p.Version)) {
 			version = p.Version
 		}
 	}

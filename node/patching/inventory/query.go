@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"
 	"redflag/node/web"
 )
@@ -44,8 +45,8 @@ func queryOf(r *http.Request) (q *query, err error) {
 }
 
 func (q *query) validate() error {
-	if q.kind != "" && !slices.Contains(api.PackageKinds, q.kind) {
-		return api.Errorf(api.CodeInvalid, "%.40q is not a kind of package", q.kind).WithHint("use one of %v", api.PackageKinds)
+	if q.kind != "" && !slices.Contains(sources.Kinds(), q.kind) {
+		return api.Errorf(api.CodeInvalid, "%.40q is not a kind of package", q.kind).WithHint("use one of %v", sources.Kinds())
 	}
 	for _, pattern := range []string{q.name, q.source} {
 		if _, err := path.Match(pattern, ""); err != nil {
@@ -91,7 +92,7 @@ func (q *query) matches(p api.Package) bool {
 
 func (q *query) matchesVersion(kind api.PackageKind, version string) bool {
 	version = withoutV(version)
-	return (q.version == "" || pkgversion.Matches(version, q.version)) && (q.below == "" || pkgversion.Below(kind, version, q.below))
+	return (q.version == "" || pkgversion.Matches(version, q.version)) && (q.below == "" || pkgversion.Below(sources.OfKind(kind).Older, version, q.below))
 }
 
 // withoutV returns 1.9.0 for v1.9.0, as many images and payloads write it.

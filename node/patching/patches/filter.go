@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"
 	"redflag/node/patching/advisories"
 )
@@ -59,7 +60,7 @@ func (f *filter) judge(ctx context.Context, inv *api.Inventory, u *state.Patch) 
 	}
 	v := &verdict{}
 	f.verdicts[u] = v
-	below := f.below == "" || (!u.New() && pkgversion.Below(pkgversion.KindOf(inv.Manager), u.Installed, f.below))
+	below := f.below == "" || (!u.New() && pkgversion.Below(sources.OfManager(inv.Manager).Older, u.Installed, f.below))
 	if below && (!f.security || u.Security) && (f.name == "" || u.Name == f.name) {
 		v.fixes = f.advisories.Fixes(ctx, advisories.ID(inv, &u.PackageUpdate), u.Installed)
 		v.matches = len(f.cves) == 0 || slices.ContainsFunc(f.cves, func(id string) bool { return slices.Contains(v.fixes.CVEs, id) })

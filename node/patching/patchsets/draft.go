@@ -159,7 +159,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func
 			var lists []api.SkippedSource
 			err := errTooMany
 			if rank < api.MaxPatchIndexes {
-				index, lists, err = p.freeze(ctx, url, lacks.sources[url])
+				index, lists, err = sources.OfIndex(url).Freeze(ctx, p.Mirror, url, lacks.sources[url].lists)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -3,7 +3,6 @@ package patchsets
 import (
 	"cmp"
 	"maps"
-	"path"
 	"slices"
 
 	"redflag/api"
@@ -27,9 +26,6 @@ type source struct {
 	named  []string            // some of them
 	lists  map[string][]string // some agents, by the name of the list that they use
 }
-
-// managerApt is Inventory.Manager of machines with apt. Their scans say where each file comes from.
-const managerApt = "apt"
 
 // maxNamed is the number of agents that are named as examples.
 const maxNamed = 20
@@ -102,7 +98,7 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 		l.addSource(id, i)
 	}
 	for _, u := range patches {
-		if inv.Manager == managerApt && u.URL == "" { // from the machine's own disk
+		if sources.OfManager(inv.Manager).ScansNameFiles && u.URL == "" { // from the machine's own disk
 			continue
 		}
 		k := key(u.Name, u.Candidate, u.Arch)
@@ -121,9 +117,7 @@ func (l *lacking) addSource(agent string, index api.PackageIndex) {
 	}
 	s.agents, s.named = s.agents+1, some(s.named, agent)
 	for _, name := range index.Lists {
-		if path.Base(name) == "Packages" {
-			s.lists[name] = some(s.lists[name], agent)
-		}
+		s.lists[name] = some(s.lists[name], agent)
 	}
 }
 

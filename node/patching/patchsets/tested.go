@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/sources"
 )
 
 // markUntested marks the updates that canaries still lack. It returns an error unless all of these
@@ -52,7 +52,7 @@ func (p *PatchSets) markOlder(lacks *lacking, canary string, inv *api.Inventory)
 	for _, u := range lacks.updates {
 		if !u.Untested && slices.Contains(u.systems, systemOf(inv)) {
 			have := p.Installed(canary, u.Name, u.Arch)
-			u.Untested = have != "" && pkgversion.Older(pkgversion.KindOf(inv.Manager), have, u.Candidate)
+			u.Untested = have != "" && sources.OfManager(inv.Manager).Older(have, u.Candidate)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package advisories
+package sources
 
 import (
 	"cmp"
@@ -14,6 +14,17 @@ import (
 
 var errNotOffered = errors.New("no repository of the machines has this version any more")
 
+// rpmLogs reads the advisories of repositories, and the changelogs in RPM packages.
+type rpmLogs struct {
+	files        Files
+	due          map[string]bool        // by the name of the package
+	repositories map[string]*repository // by URL, and by the hash of the index
+}
+
+func rpmChangelogs(files Files, _ []*Update, due map[string]bool) ReadChangelog {
+	return (&rpmLogs{files: files, due: due, repositories: map[string]*repository{}}).read
+}
+
 // repository is what a repository for dnf or zypper says about the packages that are due.
 type repository struct {
 	files      map[string]api.Content // by repomd.Spec
@@ -27,11 +38,11 @@ type advice struct {
 	advisory *repomd.Advisory
 }
 
-// readRPM reads the advisories of the repository that has an update, and its changelog. Fedora
+// read reads the advisories of the repository that has an update, and its changelog. Fedora
 // keeps only the latest advisory of a package, and CentOS Stream has none.
-func (p *pass) readRPM(ctx context.Context, u *update) (*changelog.Log, error) {
+func (p *rpmLogs) read(ctx context.Context, u *Update) (*changelog.Log, error) {
 	var problem error
-	for _, url := range u.urls {
+	for _, url := range u.URLs {
 		repo := p.repository(ctx, url)
 		file, ok := repo.files[repomd.Spec(u.Name, u.Candidate, u.Arch)]
 		if problem = cmp.Or(problem, repo.err); !ok || repo.err != nil {
@@ -41,7 +52,7 @@ func (p *pass) readRPM(ctx context.Context, u *update) (*changelog.Log, error) {
 		for _, a := range repo.advisories[[2]string{u.Name, u.Arch}] {
 			log.Advise(a.version, a.advisory)
 		}
-		err := p.open(ctx, file, u.Security, log.ReadRPM)
+		err := p.files.Read(ctx, file, u.Security, log.ReadRPM)
 		if len(log.Advisories) > 0 {
 			log.Unread = err != nil
 			return log, nil // they are a part of the answer without the changelog too
@@ -52,40 +63,31 @@ func (p *pass) readRPM(ctx context.Context, u *update) (*changelog.Log, error) {
 }
 
 // repository returns the repository with the index at url. Mirrors with the same index are read once.
-func (p *pass) repository(ctx context.Context, url string) *repository {
+func (p *rpmLogs) repository(ctx context.Context, url string) *repository {
 	if repo := p.repositories[url]; repo != nil {
 		return repo
 	}
+	if !strings.HasSuffix(url, repomd.IndexPath) {
+		return &repository{err: repomd.ErrIndex}
+	}
 	repo := &repository{files: map[string]api.Content{}, advisories: map[[2]string][]advice{}}
-	index, err := p.latest(ctx, url)
+	index, err := p.files.Latest(ctx, url)
 	switch same := p.repositories[index.SHA256]; {
 	case err != nil:
 		repo.err = err
 	case same != nil && same.err == nil:
 		repo = same
 	default:
-		repo.err = p.readRepository(ctx, repo, strings.TrimSuffix(url, repomd.IndexPath), index)
+		repo.err = p.readRepository(ctx, repo, rpmRoot(url), index)
 		p.repositories[index.SHA256] = repo
 	}
 	p.repositories[url] = repo
 	return repo
 }
 
-func (p *pass) latest(ctx context.Context, url string) (api.Content, error) {
-	if !strings.HasSuffix(url, repomd.IndexPath) {
-		return api.Content{}, repomd.ErrIndex
-	}
-	if err := p.mayUse(url); err != nil {
-		return api.Content{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTime)
-	defer cancel()
-	return p.Mirror.Latest(ctx, url)
-}
-
-func (p *pass) readRepository(ctx context.Context, repo *repository, base string, c api.Content) error {
+func (p *rpmLogs) readRepository(ctx context.Context, repo *repository, base string, c api.Content) error {
 	var index *repomd.Index
-	err := p.open(ctx, c, true, func(r io.Reader) (err error) {
+	err := p.files.Read(ctx, c, true, func(r io.Reader) (err error) {
 		index, err = repomd.ReadIndex(r)
 		return err
 	})
@@ -95,9 +97,9 @@ func (p *pass) readRepository(ctx context.Context, repo *repository, base string
 	for _, f := range index.Used() { // the list of packages comes first
 		switch {
 		case f.Kind == repomd.KindPrimary:
-			err = p.open(ctx, f.At(base), true, func(r io.Reader) error { return repo.readFiles(r, base, p.names) })
+			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readFiles(r, base, p.due) })
 		case f.Kind == repomd.KindUpdateinfo && len(repo.files) > 0:
-			err = p.open(ctx, f.At(base), true, func(r io.Reader) error { return repo.readAdvisories(r, p.names) })
+			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readAdvisories(r, p.due) })
 		}
 		if err != nil {
 			return err

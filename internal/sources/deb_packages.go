@@ -103,13 +103,9 @@ func (p *Package) valid() bool {
 		api.ValidSHA256(p.SHA256) && p.Size > 0 && p.File != ""
 }
 
-// Root returns the URL below which a package source has its packages. index is that of its index.
-func Root(index string) string {
+func debRoot(index string) string {
 	if root, _, ok := strings.Cut(index, "/dists/"); ok {
 		return root + "/"
-	}
-	if root, ok := strings.CutSuffix(index, repomd.IndexPath); ok {
-		return root
 	}
 	return strings.TrimSuffix(index[:strings.LastIndexByte(index, '/')+1], "./")
 }
@@ -117,7 +113,7 @@ func Root(index string) string {
 // urls returns where a file of a package source for apt can be. Without the folder "dists" the
 // index can be in the folder from which the paths count, or in one below.
 func urls(index, file string) []string {
-	root, file := Root(index), strings.TrimPrefix(path.Clean("/"+file), "/")
+	root, file := debRoot(index), strings.TrimPrefix(path.Clean("/"+file), "/")
 	own := root + escaper.Replace(file)
 	for dir := path.Dir(file); dir != "." && !strings.Contains(index, "/dists/"); dir = path.Dir(dir) {
 		if above, ok := strings.CutSuffix(root, "/"+dir+"/"); ok && !strings.HasSuffix(above, "/") {

@@ -1,0 +1,163 @@
+package sources
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
+
+	"redflag/api"
+	"redflag/internal/sources/changelog"
+)
+
+// freezeDeb skips lists that the source lacks, unless it lacks all: mirrors leave out architectures,
+// and a list that one machine names must not take the source away from the others.
+func freezeDeb(ctx context.Context, m Mirror, url string, lists map[string][]string) (out api.FrozenIndex, skipped []api.SkippedSource, err error) {
+	base := url[:strings.LastIndexByte(url, '/')+1]
+	if out, err = fetchRelease(ctx, m, url, base); err != nil {
+		return out, nil, err
+	}
+	release, err := parse(m.Content, out.Content, ReadRelease)
+	if err != nil {
+		return out, nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(lists)) {
+		if path.Base(name) != "Packages" {
+			continue
+		}
+		list, problem := keepFirst(ctx, m, release.Forms(base, name))
+		if out.Lists = append(out.Lists, list...); problem != nil {
+			skipped, err = append(skipped, api.SkippedSource{URL: base + name, Reason: problem.Error(), Agents: lists[name]}), problem
+		}
+	}
+	if len(out.Lists) == 0 {
+		return out, nil, err
+	}
+	return out, skipped, nil
+}
+
+// keepFirst fetches the first form of a list that the source has, and returns that one alone.
+func keepFirst(ctx context.Context, m Mirror, forms []api.Content) (_ []api.Content, err error) {
+	for form := range slices.Chunk(forms, 1) {
+		if err = keepLists(ctx, m, form); err == nil {
+			return form, nil
+		}
+	}
+	return nil, err
+}
+
+// fetchRelease fetches the InRelease at url. Like apt, it falls back to Release and Release.gpg.
+func fetchRelease(ctx context.Context, m Mirror, url, base string) (out api.FrozenIndex, err error) {
+	if out.Content, err = m.Latest(ctx, url); api.CodeOf(err) != api.CodeNotFound {
+		return out, err
+	}
+	release, problem := m.Latest(ctx, base+"Release")
+	if problem != nil {
+		return out, err
+	}
+	out.Content = release
+	signature, err := m.Latest(ctx, base+"Release.gpg")
+	if api.CodeOf(err) == api.CodeNotFound {
+		return out, nil
+	}
+	out.Signature = &signature
+	return out, err
+}
+
+func debOffers(index *api.FrozenIndex, open Open, each func(Offer)) error {
+	url := index.Origins[0]
+	release, err := parse(open, index.Content, ReadRelease)
+	if err != nil {
+		return fmt.Errorf("%s: %w", url, err)
+	}
+	named := map[string]bool{}
+	for _, f := range release.files {
+		named[f.SHA256] = true
+	}
+	return readLists(url, index.Lists, named, open, func(r io.Reader) error {
+		return readList(r, func(p Package) {
+			each(Offer{
+				Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, Build: p.Source + " " + p.Version,
+				Depends: p.Depends, Breaks: p.Breaks, Provides: p.Provides,
+				File: api.Content{SHA256: p.SHA256, Size: p.Size, Origins: urls(url, p.File)},
+			})
+		})
+	})
+}
+
+// debFixes names no single versions: security updates have package sources of their own.
+func debFixes(index *api.FrozenIndex, open Open, _ func(name, version string)) (all bool, err error) {
+	release, err := parse(open, index.Content, ReadRelease)
+	return err == nil && isSecurity(release.Origin+" "+release.Label+" "+release.Suite+" "+release.Codename), err
+}
+
+func debSigner(index *api.FrozenIndex, open Open, keys Keys) (Signer, error) {
+	url := index.Origins[0]
+	if !strings.HasSuffix(url, "/InRelease") {
+		return detachedSigner(index, index.Signature, open, keys)
+	}
+	signed, err := parse(open, index.Content, io.ReadAll)
+	if err != nil {
+		return Signer{}, err
+	}
+	block, rest := clearsign.Decode(signed)
+	if block == nil || len(bytes.TrimSpace(rest)) > 0 || !bytes.HasPrefix(signed, []byte("-----BEGIN PGP SIGNED MESSAGE-----")) {
+		return Signer{}, api.Errorf(api.CodeInvalid, "%s is not a signed index", url)
+	}
+	signature, err := io.ReadAll(block.ArmoredSignature.Body)
+	if err != nil {
+		return Signer{}, fmt.Errorf("%s: %w", url, err)
+	}
+	return openPGPSigner(url, block.Bytes, signature, keys)
+}
+
+// maxLinks is the number of links to other packages that are followed to a changelog.
+const maxLinks = 3
+
+// debLogs reads the changelogs in Debian packages.
+type debLogs struct {
+	files Files
+	all   []*Update
+	logs  map[string]*changelog.Log // by the SHA-256 of the package
+}
+
+func debChangelogs(files Files, all []*Update, _ map[string]bool) ReadChangelog {
+	d := &debLogs{files: files, all: all, logs: map[string]*changelog.Log{}}
+	return func(ctx context.Context, u *Update) (*changelog.Log, error) { return d.read(ctx, u, maxLinks) }
+}
+
+// read reads a Debian package. If its changelog is a link to another package of the same
+// source, it depends on that package, which is therefore among the updates.
+func (d *debLogs) read(ctx context.Context, u *Update, links int) (log *changelog.Log, err error) {
+	if log = d.logs[u.SHA256]; log == nil {
+		err = d.files.Read(ctx, u.File(), u.Security, func(r io.Reader) (err error) {
+			log, err = changelog.ReadDeb(r)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		d.logs[u.SHA256] = log
+	}
+	for _, other := range d.all {
+		if len(log.Entries) > 0 || links == 0 {
+			return log, nil
+		}
+		if other.Name != log.Link || other == u {
+			continue
+		}
+		linked, problem := d.read(ctx, other, links-1)
+		if problem != nil {
+			err = problem
+		} else if linked.Source == log.Source && linked.SourceVersion == log.SourceVersion {
+			log.Entries, err = linked.Entries, nil
+		}
+	}
+	return log, err
+}

@@ -1,0 +1,105 @@
+package sources
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/ProtonMail/go-crypto/openpgp"
+	"github.com/ProtonMail/go-crypto/openpgp/armor"
+	pgperrors "github.com/ProtonMail/go-crypto/openpgp/errors"
+	"github.com/ProtonMail/go-crypto/openpgp/packet"
+
+	"redflag/api"
+)
+
+// openPGPKeys returns the keys in a file, and none if it is something else.
+func openPGPKeys(file []byte) openpgp.EntityList {
+	read := openpgp.ReadKeyRing
+	if bytes.HasPrefix(bytes.TrimSpace(file), []byte("-----BEGIN")) {
+		read = openpgp.ReadArmoredKeyRing
+	}
+	keys, _ := read(bytes.NewReader(file)) // nil after an error
+	return keys
+}
+
+func isOpenPGPKey(file []byte) bool { return len(openPGPKeys(file)) > 0 }
+
+// detachedSigner is openPGPSigner for a signature in a file of its own, which may be nil.
+func detachedSigner(index *api.FrozenIndex, file *api.Content, open Open, keys Keys) (Signer, error) {
+	signed, err := parse(open, index.Content, io.ReadAll)
+	if err != nil || file == nil {
+		return Signer{}, err
+	}
+	signature, err := parse(open, *file, io.ReadAll)
+	if err != nil {
+		return Signer{}, err
+	}
+	return openPGPSigner(index.Origins[0], signed, signature, keys)
+}
+
+// openPGPSigner returns who has signed the index at url.
+func openPGPSigner(url string, signed, signature []byte, keys Keys) (s Signer, err error) {
+	if len(signature) == 0 {
+		return s, nil
+	}
+	var ring openpgp.EntityList
+	for _, file := range keys {
+		ring = append(ring, openPGPKeys(file)...)
+	}
+	if s.Key, s.Name, err = check(ring, signed, signature); err != nil {
+		return s, api.Errorf(api.CodeInvalid, "the signature of %s is wrong: %v", url, err).
+			WithHint("try another node with --server; if that has the same file, ask the vendor")
+	}
+	return s, nil
+}
+
+// check verifies a signature with the first key that keys has. Without any it only tells the
+// fingerprint of the last one.
+func check(keys openpgp.KeyRing, signed, signature []byte) (key, signer string, err error) {
+	if bytes.HasPrefix(bytes.TrimSpace(signature), []byte("-----BEGIN")) {
+		block, err := armor.Decode(bytes.NewReader(signature))
+		if err != nil {
+			return "", "", err
+		}
+		if signature, err = io.ReadAll(block.Body); err != nil {
+			return "", "", err
+		}
+	}
+	packets, known := packet.NewReader(bytes.NewReader(signature)), false
+	for {
+		p, err := packets.Next()
+		if err != nil {
+			break
+		}
+		s, ok := p.(*packet.Signature)
+		if !ok || s.IssuerKeyId == nil {
+			continue
+		}
+		if key = hex.EncodeToString(s.IssuerFingerprint); key == "" {
+			key = fmt.Sprintf("%016x", *s.IssuerKeyId)
+		}
+		known = known || len(keys.KeysById(*s.IssuerKeyId)) > 0
+	}
+	if key == "" {
+		return "", "", fmt.Errorf("it names no key")
+	}
+	if !known {
+		return strings.ToUpper(key), "", nil
+	}
+	entity, err := openpgp.CheckDetachedSignature(keys, bytes.NewReader(signed), bytes.NewReader(signature), nil)
+	if errors.Is(err, pgperrors.ErrKeyExpired) || errors.Is(err, pgperrors.ErrSignatureExpired) {
+		return strings.ToUpper(key), "", nil // machines may have a prolonged key, and the rehearsal tells
+	}
+	if err != nil {
+		return "", "", err
+	}
+	key = hex.EncodeToString(entity.PrimaryKey.Fingerprint)
+	for name := range entity.Identities {
+		signer = max(signer, name)
+	}
+	return strings.ToUpper(key), signer, nil
+}
