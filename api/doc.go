@@ -8,4 +8,23 @@
 // The structs carry two sets of tags. Operators and agents see the JSON names. The
 // replicated log and its state store use CBOR (RFC 8949) with integer keys; a key
 // must never be given to another field.
+//
+// Every exported name is promised to Go programs, so a new one belongs here only if it
+// crosses the wire.
+//
+// # Index
+//
+//   - Calling a node: [Client], [List], [Error], [Problem], [SignedRequest]
+//   - Values: [Bytes], [Duration], [Rate], [Selector], [Schedule], [Window]
+//   - Agents: [Agent], [Presence], [Readiness], [AgentSummary]
+//   - Enrolment: [Token], [EnrolAgentRequest], [EnrolNodeRequest]
+//   - Polls: [PollRequest], [PollResponse], [Report], [SignedCommand]
+//   - Nodes: [Node], [Health], [Region], [Theft]
+//   - Operators: [Operator], [OperatorKey], [AuditRecord]
+//   - Payloads: [Artifact], [Install], [HealthCheck], [TrustUpdate]
+//   - Rollouts: [Rollout], [Plan], [Command], [ExecutionLog], [Assignment], [PoolTask]
+//   - Transfers: [Swarm], [Transfer], [Content], [MirrorNode], [ImageObject]
+//   - Patching: [Inventory], [Package], [Patch], [PatchSet], [PatchResult], [Fixes], [Compliance]
+//   - Settings: [Settings], [SettingSpec], [SettingsLayer]
+//   - Monitoring: [FleetEvent], [LogLine], [UpdateMetrics]
 package api

@@ -10,4 +10,14 @@
 // The Raft log makes changes durable; the store has no write-ahead log of its own.
 // After a crash the store is at an earlier applied index, consistent as a whole,
 // and the log is replayed from there. Flush makes the current state durable.
+//
+// All rules share one transaction, so they are in one package. The prefix of a file names its group:
+//
+//   - entry_: the entry types and what each changes; their levels, limits and results
+//   - auth_: who may propose an entry, and the entries that follow from operators' requests
+//   - rollout_: waves, commands, assignments, rollbacks and history, which several entry types change
+//   - scan_: the results of scans, and the parts that many machines share
+//   - read_: queries
+//   - store_: the Machine with its transactions, keys, rows and indexes in memory
+//   - snapshot_: writing, inspecting and restoring snapshots
 package state
