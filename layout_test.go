@@ -21,7 +21,7 @@ import (
 // layers lists the folders of the product, the lowest layer first. A package may depend on
 // its own folder and on lower layers, and not on other folders of its layer.
 var layers = [][]string{
-	{"api", "internal/backoff", "packaging"},
+	{"api", "internal/backoff", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
 	{"internal/telemetry"},
 	{"trust"},

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/text"
 	"redflag/trust"
 )
 
@@ -42,14 +42,6 @@ const (
 
 // ErrBundle reports a damaged or invalid bundle.
 var ErrBundle = errors.New("the bundle is not usable")
-
-// printable drops control characters: a bundle may come from anybody.
-func printable(r rune) rune {
-	if unicode.IsPrint(r) {
-		return r
-	}
-	return -1
-}
 
 func badBundle(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrBundle, fmt.Sprintf(format, args...))
@@ -94,7 +86,7 @@ func (b *bundleReader) next() (*tar.Header, error) {
 		return nil, badBundle("%v", err)
 	}
 	number, _ := strconv.Atoi(h.PAXRecords[bundleFormatKey])
-	written := durable.Format{Number: number, Version: strings.Map(printable, h.PAXRecords[bundleVersionKey])}
+	written := durable.Format{Number: number, Version: text.Printable(h.PAXRecords[bundleVersionKey])}
 	if err := written.Check("the bundle", bundleFormat); err != nil {
 		return nil, err
 	}

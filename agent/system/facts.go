@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // maxText bounds the length of each text, in bytes.
@@ -46,16 +47,7 @@ func parseRelease(text string) map[string]string {
 
 var unescape = strings.NewReplacer(`\"`, `"`, `\$`, `$`, `\\`, `\`, "\\`", "`")
 
-// clip truncates s to maxText bytes and drops control characters and invalid UTF-8.
+// clip truncates s to maxText bytes of valid UTF-8 on one line.
 func clip(s string) string {
-	s = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7F {
-			return -1
-		}
-		return r
-	}, strings.ToValidUTF8(s, ""))
-	if len(s) > maxText {
-		s = strings.ToValidUTF8(s[:maxText], "")
-	}
-	return s
+	return text.Head(text.OneLine(strings.ToValidUTF8(s, "")), maxText)
 }

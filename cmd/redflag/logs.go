@@ -13,11 +13,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 const (
@@ -218,10 +218,5 @@ func printPlain(out io.Writer, format string, args ...any) error {
 // plain replaces control characters: text from machines must not control the
 // operator's terminal.
 func plain(v any) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, fmt.Sprint(v))
+	return text.Printable(fmt.Sprint(v))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/api"
-	"redflag/consensus/state"
+	"redflag/internal/text"
 )
 
 // withNextStep makes the error of a mistake say what to do next, unless it does already.
@@ -55,7 +55,7 @@ func didYouMean(typed, prefix string, known []string) string {
 		_, last, _ := strings.Cut(name, ".")
 		return bare(name) != bare(typed) && (last == "" || bare(last) != bare(typed)) && !slices.Contains(otherWords[typed], name)
 	})
-	names := cmp.Or(strings.Join(meant, " or "+prefix), state.Similar(typed, known))
+	names := cmp.Or(strings.Join(meant, " or "+prefix), text.Similar(typed, known))
 	if names == "" {
 		return ""
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // Descriptions of flags that several commands have.
@@ -194,7 +195,7 @@ func clippedTo(most int, s string) string {
 	if len(s) <= most {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most-1], "") + "…"
+	return text.Head(s, most-1) + "…"
 }
 
 func getRollout(ctx context.Context, client *api.Client, id string) (api.Rollout, error) {

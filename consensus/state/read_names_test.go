@@ -8,25 +8,6 @@ import (
 	"redflag/api"
 )
 
-func TestSimilar(t *testing.T) {
-	for typo, want := range map[string]string{
-		"tset": "test", "tes": "test", "tesst": "test", "rest": "test", "test": "", "us-2": "", "us-10": "", "eu-east": "", "shop": "", "ue": "eu", "us": "", "eu-wset": "eu-west",
-	} {
-		require.Equal(t, want, Similar(typo, []string{"test", "us-1", "eu-west", "eu"}), typo)
-	}
-}
-
-// A name that no agent has may be a typo.
-func TestUnknownNames(t *testing.T) {
-	r := fleet(t)
-	s, err := api.ParseSelector("region:eu,su", "label:role=kiosk,til", "agent:a1,a9")
-	require.NoError(t, err)
-	require.Equal(t, []string{"no agent is in the region su: did you mean us?", "there is no agent a9", "no agent has the label role=til: did you mean role=till?"}, r.Unknown(s))
-	require.Equal(t, []string{"the region eus has no node and no other agent: did you mean eu?"}, r.UnknownRegion("eus", "a1"))
-	require.Empty(t, r.UnknownRegion("eu", "a1"))
-	require.Len(t, r.UnknownRegion("us", "a4"), 1, "it is the only one there")
-}
-
 // An agent that has enrolled in a wrong region is moved, with the commands that it has.
 func TestMoveAgent(t *testing.T) {
 	r := fleet(t)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 const (
@@ -81,7 +82,7 @@ func (a *Alertmanager) Deliver(ctx context.Context, notices []Notice) error {
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
 		answer, _ := io.ReadAll(io.LimitReader(resp.Body, maxOutput))
-		return fmt.Errorf("status %d, answer %q", resp.StatusCode, oneLine(string(answer)))
+		return fmt.Errorf("status %d, answer %q", resp.StatusCode, text.OneLine(string(answer)))
 	}
 	return nil
 }

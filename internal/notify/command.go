@@ -9,9 +9,9 @@ import (
 	"os/exec"
 	"runtime"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
+
+	"redflag/internal/text"
 )
 
 // Command is a shell command that runs once for each event. It gets the Notice as one line of JSON
@@ -40,7 +40,7 @@ func (c Command) Deliver(ctx context.Context, notices []Notice) error {
 		"ID": strconv.FormatUint(n.ID, 10), "KIND": string(n.Kind), "SEVERITY": string(n.Severity), "STATE": string(n.State),
 		"SUMMARY": n.Summary, "ADVICE": n.Advice,
 	} {
-		cmd.Env = append(cmd.Env, fmt.Sprintf("REDFLAG_EVENT_%s=%.4000s", name, oneLine(value)))
+		cmd.Env = append(cmd.Env, fmt.Sprintf("REDFLAG_EVENT_%s=%.4000s", name, text.OneLine(value)))
 	}
 	return run(cmd, append(input, '\n'))
 }
@@ -52,7 +52,7 @@ func run(cmd *exec.Cmd, input []byte) error {
 	cmd.WaitDelay = time.Second // sendmail may leave a child behind that delivers the mail
 	cancelWithChildren(cmd)
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("%w, output %q", err, oneLine(string(output)))
+		return fmt.Errorf("%w, output %q", err, text.OneLine(string(output)))
 	}
 	return nil
 }
@@ -67,9 +67,4 @@ func (t *tail) Write(b []byte) (int, error) {
 	*t = append(*t, b...)
 	*t = (*t)[max(0, len(*t)-maxOutput):]
 	return len(b), nil
-}
-
-// oneLine replaces line breaks and other control characters in text from elsewhere.
-func oneLine(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // Mail sends the events of each poll as one mail, with a program that works like sendmail.
@@ -85,7 +86,7 @@ func (m *Mail) Deliver(ctx context.Context, notices []Notice) error {
 // as those of local files do, which is what sendmail reads.
 func (m *Mail) compose(notices []Notice) ([]byte, error) {
 	notices = slices.SortedStableFunc(slices.Values(notices), func(a, b Notice) int { return b.Urgency() - a.Urgency() })
-	subject := fmt.Sprintf("[RedFlag] %.160s", oneLine(notices[0].Title()))
+	subject := fmt.Sprintf("[RedFlag] %.160s", text.OneLine(notices[0].Title()))
 	if len(notices) > 1 {
 		subject += fmt.Sprintf(" (+%d more)", len(notices)-1)
 	}
@@ -102,18 +103,18 @@ func (m *Mail) compose(notices []Notice) ([]byte, error) {
 	for i := range notices {
 		writeNotice(body, &notices[i])
 	}
-	_, err := fmt.Fprintf(body, "Sent by redflag notify for the cluster %s.\n", oneLine(notices[0].Cluster))
+	_, err := fmt.Fprintf(body, "Sent by redflag notify for the cluster %s.\n", text.OneLine(notices[0].Cluster))
 	err = errors.Join(err, body.Close())
 	return bytes.ReplaceAll(b.Bytes(), []byte("\r\n"), []byte("\n")), err
 }
 
 func writeNotice(w io.Writer, n *Notice) {
-	fmt.Fprintf(w, "%s\n  since:    %s\n", oneLine(n.Title()), n.OpenedAt.Format(time.RFC3339))
+	fmt.Fprintf(w, "%s\n  since:    %s\n", text.OneLine(n.Title()), n.OpenedAt.Format(time.RFC3339))
 	if n.State == api.EventResolved && n.Severity != api.SeverityInfo {
 		fmt.Fprintf(w, "  resolved: %s\n", n.ResolvedAt.Format(time.RFC3339))
 	}
 	if n.Advice != "" {
-		fmt.Fprintf(w, "  next:     %s\n", oneLine(n.Advice))
+		fmt.Fprintf(w, "  next:     %s\n", text.OneLine(n.Advice))
 	}
 	if n.ID != 0 {
 		fmt.Fprintf(w, "  details:  redflag events show %d\n", n.ID)

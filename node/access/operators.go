@@ -47,7 +47,7 @@ func (g *Gate) CreateOperator(r *http.Request) (any, error) {
 		return api.CreateOperatorResponse{Operator: op.Operator, Token: key.APIToken()}, nil
 	}
 	if req.Scope != nil {
-		web.Warn(r.Context(), g.replica.State().Unknown(*req.Scope)...)
+		web.Warn(r.Context(), g.replica.Unknown(*req.Scope)...)
 	}
 	return op.Operator, nil
 }

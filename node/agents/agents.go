@@ -65,7 +65,7 @@ func (ag *Agents) MoveAgent(r *http.Request) (any, error) {
 	}
 	agent, _ := ag.replica.State().Agent(id)
 	telemetry.For(r.Context(), ag.log).Info("agent moved", telemetry.KeyAgent, id, telemetry.KeyRegion, req.Region)
-	web.Warn(r.Context(), ag.replica.State().UnknownRegion(req.Region, id)...)
+	web.Warn(r.Context(), ag.replica.UnknownRegion(req.Region, id)...)
 	return agent, nil
 }
 

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/text"
 )
 
 // wording has the sentence for a kind of event, and what to do next. See placeholders.
@@ -57,9 +57,9 @@ func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 	}
 	words := wordsFor(&out)
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
-	out.Summary = printable(fill.Replace(words.summary))
+	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are claims of the leader
 	if out.State != api.EventResolved {
-		out.Advice = printable(fill.Replace(words.advice))
+		out.Advice = text.OneLine(fill.Replace(words.advice))
 	}
 	slices.Sort(out.Agents)
 	return out
@@ -116,9 +116,4 @@ func countAgents(n int) string {
 		return "1 agent"
 	}
 	return strconv.Itoa(n) + " agents"
-}
-
-// printable replaces control characters: the values of an event are claims of the leader.
-func printable(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
+	"redflag/internal/text"
 	"redflag/node/payloads"
 )
 
@@ -81,7 +81,7 @@ func checkSwarm(mon *Monitor, v *healthView) Finding {
 func checkRegions(mon *Monitor, _ *healthView) Finding {
 	ofNodes, ofAgents := mon.replica.State().RegionNames()
 	for _, region := range ofAgents {
-		similar := state.Similar(region, ofNodes)
+		similar := text.Similar(region, ofNodes)
 		if similar == "" || slices.Contains(ofNodes, region) {
 			continue
 		}

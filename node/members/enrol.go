@@ -148,7 +148,7 @@ func (m *Members) EnrolAgent(r *http.Request) (any, error) {
 	m.audit.Later(r, "agent "+req.AgentID, "enrolled", req.AgentID, "token "+req.TokenID)
 	root, _ := m.replica.State().TrustFile("1.root.json")
 	telemetry.For(r.Context(), m.log).Info("agent enrolled", telemetry.KeyAgent, req.AgentID, telemetry.KeyRegion, req.Region, "index", res.Index)
-	web.Warn(r.Context(), m.replica.State().UnknownRegion(enrolled.Region, req.AgentID)...)
+	web.Warn(r.Context(), m.replica.UnknownRegion(enrolled.Region, req.AgentID)...)
 	return api.EnrolAgentResponse{
 		Labels: enrolled.Labels, ClusterID: cluster.ID, Certificate: cert, Authorities: cluster.Authorities,
 		Root: root, Nodes: m.nodes.NodesFor(enrolled.Region), Region: enrolled.Region,
@@ -322,7 +322,7 @@ func (m *Members) CreateToken(r *http.Request) (any, error) {
 		return resp, nil
 	}
 	m.addLines(&resp)
-	web.Warn(r.Context(), m.replica.State().UnknownRegion(req.Region, "")...)
+	web.Warn(r.Context(), m.replica.UnknownRegion(req.Region, "")...)
 	return resp, nil
 }
 

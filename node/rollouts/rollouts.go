@@ -14,6 +14,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
+	"redflag/internal/text"
 	"redflag/node/access"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
@@ -91,7 +92,7 @@ func (ro *Rollouts) Create(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	web.Warn(r.Context(), ro.replica.State().Unknown(entry.Selector)...)
+	web.Warn(r.Context(), ro.replica.Unknown(entry.Selector)...)
 	return ro.addRollout(r.Context(), entry)
 }
 
@@ -107,7 +108,7 @@ func (ro *Rollouts) checkRegionOrder(plan *api.Plan, selector api.Selector) erro
 			continue
 		}
 		hint := "redflag regions lists them"
-		if similar := state.Similar(region, known); similar != "" {
+		if similar := text.Similar(region, known); similar != "" {
 			hint = "did you mean " + similar + "? " + hint
 		}
 		return api.Errorf(api.CodeInvalid, "the region order names %s, and there is no such region", region).WithHint("%s", hint)

@@ -122,7 +122,7 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 // unknown says that a layer applies to nobody. The cluster refuses unknown agents and nodes.
 func (st *Settings) unknown(l api.SettingsLayer) []string {
 	if l.Kind == api.LayerRegion {
-		return st.replica.State().UnknownRegion(l.Name, "")
+		return st.replica.UnknownRegion(l.Name, "")
 	}
-	return st.replica.State().Unknown(api.Selector{Labels: l.Labels})
+	return st.replica.Unknown(api.Selector{Labels: l.Labels})
 }

@@ -20,6 +20,7 @@ import (
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
+	"redflag/internal/text"
 	"redflag/p2p"
 )
 
@@ -99,8 +100,7 @@ func ItemOf(c api.Content) Item {
 	item := Item{SHA256: c.SHA256, Size: c.Size, Restricted: c.Restricted()}
 	if len(c.Origins) > 0 {
 		if u, err := url.Parse(c.Origins[0]); err == nil {
-			name := path.Base(u.Path)
-			item.Name = strings.ToValidUTF8(name[:min(len(name), maxName)], "")
+			item.Name = text.Head(path.Base(u.Path), maxName)
 		}
 	}
 	return item

@@ -9,6 +9,7 @@ import (
 
 	"redflag/internal/durable"
 	"redflag/internal/sources"
+	"redflag/internal/text"
 )
 
 // aptPrograms is where apt keeps programs of its own, such as those that download.
@@ -53,6 +54,5 @@ func ofManager(pid int) bool {
 func commandLine(pid int) string {
 	const most = 200
 	b, _ := durable.ReadFile("/proc/"+strconv.Itoa(pid)+"/cmdline", maxFile)
-	text := strings.TrimSpace(strings.ReplaceAll(string(b), "\x00", " "))
-	return strings.ToValidUTF8(text[:min(len(text), most)], "")
+	return text.Head(strings.TrimSpace(strings.ReplaceAll(string(b), "\x00", " ")), most)
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
@@ -14,6 +13,7 @@ import (
 	"redflag/api"
 	"redflag/internal/sources/changelog"
 	"redflag/internal/telemetry"
+	"redflag/internal/text"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
 	"redflag/node/observed"
@@ -146,10 +146,9 @@ func (rd *Reader) noteLog(ctx context.Context, u *update, log *changelog.Log) er
 
 // noteProblem stores why an update was not read, for the operators.
 func (rd *Reader) noteProblem(ctx context.Context, u *update, cause error) error {
-	words := strings.FieldsFunc(fmt.Sprintf("not read: %.300s", strings.ToValidUTF8(cause.Error(), "")), unicode.IsControl)
-	text := strings.Join(words, " ")
-	if rd.Advisories.unread(ctx, u.id).Incomplete == text {
+	why := text.OneLine(fmt.Sprintf("not read: %.300s", strings.ToValidUTF8(cause.Error(), "")))
+	if rd.Advisories.unread(ctx, u.id).Incomplete == why {
 		return nil
 	}
-	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyProblem + u.id, Value: problem{text, rd.Replica.Region, rd.settings}})
+	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyProblem + u.id, Value: problem{why, rd.Replica.Region, rd.settings}})
 }

@@ -1,0 +1,29 @@
+// Package text shortens and cleans text for people to read, and suggests spellings.
+//
+// The replicated state must never depend on it: a better result here would make nodes of two
+// versions differ.
+package text
+
+import (
+	"strings"
+	"unicode"
+)
+
+// Head returns the first limit bytes of s, without invalid UTF-8 such as a partial character.
+func Head(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
+
+// Printable replaces each control character by a space, so that text from another machine cannot
+// control a terminal.
+func Printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, s)
+}
+
+// OneLine replaces each run of line breaks and other control characters by one space.
+func OneLine(s string) string {
+	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+}

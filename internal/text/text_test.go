@@ -1,0 +1,22 @@
+package text
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSimilar(t *testing.T) {
+	for typo, want := range map[string]string{
+		"tset": "test", "tes": "test", "tesst": "test", "rest": "test", "test": "", "us-2": "", "us-10": "", "eu-east": "", "shop": "", "ue": "eu", "us": "", "eu-wset": "eu-west",
+	} {
+		require.Equal(t, want, Similar(typo, []string{"test", "us-1", "eu-west", "eu"}), typo)
+	}
+}
+
+func TestTextFromAnotherMachine(t *testing.T) {
+	require.Equal(t, "Gr", Head("Grüße", 3), "no half character")
+	require.Equal(t, "Grüße", Head("Grü\xffße", 100))
+	require.Equal(t, "E:  [2J  ok", Printable("E: \x1b[2J\r\nok"))
+	require.Equal(t, "E: failed next", OneLine("E: failed\r\nnext\n"))
+}
