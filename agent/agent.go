@@ -27,6 +27,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/durable"
 	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
@@ -135,7 +136,7 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	peers := swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
-		DiskFree:  func() (int64, bool) { free, _, ok := poll.DiskSpace(a.cfg.DataDir); return free, ok },
+		DiskFree:  func() (int64, bool) { free, _, err := durable.DiskSpace(a.cfg.DataDir); return free, err == nil },
 		Installed: store.Payloads, Metadata: targets.Stored,
 		Metered: func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
 	})
@@ -148,8 +149,8 @@ func (a *Agent) work(ctx context.Context, creds *pki.Credentials) error {
 	contents, err := mirror.Open(ctx, mirror.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Logger: a.log,
 		Free: func() int64 {
-			free, total, ok := poll.DiskSpace(a.cfg.DataDir)
-			if !ok {
+			free, total, err := durable.DiskSpace(a.cfg.DataDir)
+			if err != nil {
 				return 0
 			}
 			return free - min(minFreeForPackages, total/freeShare)

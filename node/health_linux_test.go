@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/internal/telemetry/logstore"
 	"redflag/internal/tier"
-	"redflag/node/replica"
 	"redflag/trust/pki"
 )
 
@@ -44,7 +44,7 @@ func TestHealthSeesALogThatCannotBeKept(t *testing.T) {
 	r := startWith(t, func(c *Config) { c.DataDir = dir })
 	ends(r)
 	r.becomes("logs", api.StatusOK)
-	free, _, err := replica.DiskSpace(logs)
+	free, _, err := durable.DiskSpace(logs)
 	require.NoError(t, err)
 	filler := filepath.Join(logs, "filler")
 	require.NoError(t, os.WriteFile(filler, make([]byte, free), 0o600))
@@ -78,7 +78,7 @@ func TestHealthSeesAFullDisk(t *testing.T) {
 	r.becomes("disk", api.StatusOK)
 	filler := filepath.Join(dir, "filler")
 	fill := func(leave int64) {
-		free, _, err := replica.DiskSpace(dir)
+		free, _, err := durable.DiskSpace(dir)
 		require.NoError(t, err)
 		f, err := os.Create(filler)
 		require.NoError(t, err)
@@ -122,7 +122,7 @@ func TestHealthSeesACertificateThatCannotBeRenewed(t *testing.T) {
 	}
 	require.NoError(t, stranger())
 
-	free, _, err := replica.DiskSpace(identity)
+	free, _, err := durable.DiskSpace(identity)
 	require.NoError(t, err)
 	filler := filepath.Join(identity, "filler")
 	require.NoError(t, os.WriteFile(filler, make([]byte, free), 0o600))

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/node/health"
 	"redflag/node/identity"
 	"redflag/node/nodes"
@@ -71,7 +72,7 @@ func (c Config) validateDir() health.Finding {
 		}
 		dir = parent
 	}
-	free, _, err := replica.DiskSpace(dir)
+	free, _, err := durable.DiskSpace(dir)
 	if err != nil {
 		return health.Warn("free space cannot be read: "+err.Error(), "check the file system")
 	}

@@ -6,6 +6,7 @@ import (
 
 	"redflag/agent/packages"
 	"redflag/api"
+	"redflag/internal/durable"
 )
 
 // minFree is the free disk space in bytes below which the machine is degraded.
@@ -25,7 +26,7 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 			r.Blocked = append(r.Blocked, api.Blocked{Gate: "window", Reason: "the machine's own maintenance window is closed"})
 		}
 	}
-	if free, total, ok := DiskSpace(dir); ok {
+	if free, total, err := durable.DiskSpace(dir); err == nil {
 		free += seeded
 		if free < minFree {
 			r.Degraded = "the disk is full: " + api.Bytes(free).String() + " free"

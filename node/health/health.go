@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/internal/durable"
 	"redflag/node/access"
 	"redflag/node/events"
 	"redflag/node/logs"
@@ -189,7 +190,7 @@ func (mon *Monitor) Run(ctx context.Context) error {
 
 // view collects the data for a round of checks.
 func (mon *Monitor) view() *healthView {
-	free, total, err := replica.DiskSpace(mon.replica.DataDir)
+	free, total, err := durable.DiskSpace(mon.replica.DataDir)
 	rollouts, unresolved := mon.replica.State().Rollouts(), events.Unresolved(mon.replica.State())
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
@@ -235,7 +236,7 @@ func (mon *Monitor) runChecks() []api.Check {
 func (mon *Monitor) Report() api.Health {
 	checks := mon.runChecks()
 	st := mon.replica.Cluster.Status()
-	free, total, _ := replica.DiskSpace(mon.replica.DataDir)
+	free, total, _ := durable.DiskSpace(mon.replica.DataDir)
 	cluster, _ := mon.replica.State().Cluster()
 	h := api.Health{
 		Checks: checks,

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/node/health"
 	"redflag/node/logs"
 	"redflag/node/mirror"
@@ -279,7 +280,7 @@ func (c stateCollector) collectHealth(g gauges) {
 		g.set(descHealth, statusValue(check.Status), check.Name)
 	}
 	g.set(descFsync, fsync.Seconds())
-	if free, _, err := replica.DiskSpace(c.Replica.DataDir); err == nil {
+	if free, _, err := durable.DiskSpace(c.Replica.DataDir); err == nil {
 		g.set(descDiskFree, float64(free))
 	}
 	g.total(descLogsLost, float64(c.Logs.Dropped()))

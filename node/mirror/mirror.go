@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/internal/registry"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
@@ -129,7 +130,7 @@ func originsOf(s api.Settings) api.Origins {
 // freeDisk returns how much may be written without taking the space that the Raft log and
 // the state need.
 func (m *Mirror) freeDisk() int64 {
-	free, _, err := replica.DiskSpace(m.replica.DataDir)
+	free, _, err := durable.DiskSpace(m.replica.DataDir)
 	if err != nil { // if the free space is unknown, the node tries
 		return 1 << 62
 	}

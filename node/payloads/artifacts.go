@@ -59,7 +59,7 @@ func (p *Store) Upload(r *http.Request) (any, error) {
 	case r.ContentLength > limit:
 		return nil, tooLarge
 	}
-	free, _, err := replica.DiskSpace(p.replica.DataDir)
+	free, _, err := durable.DiskSpace(p.replica.DataDir)
 	if err == nil && r.ContentLength > free-replica.MinDiskFree {
 		return nil, api.Errorf(api.CodeTooLarge, "the payload does not fit: node %s has %s of free disk, and %s must stay free", p.replica.ID, api.Bytes(free), api.Bytes(replica.MinDiskFree)).
 			WithHint("free space on the disk of its data directory, or publish through another node")

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/metadata"
@@ -274,7 +275,7 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 // the rest of the active downloads, would leave less than MinDiskFree for the Raft
 // log and the state.
 func (p *Store) checkDisk(missing int64) error {
-	free, _, err := replica.DiskSpace(p.replica.DataDir)
+	free, _, err := durable.DiskSpace(p.replica.DataDir)
 	if err != nil {
 		return nil //nolint:nilerr // if the free space is unknown, the node tries the download
 	}

@@ -1,4 +1,4 @@
-package replica
+package durable
 
 import "golang.org/x/sys/windows"
 

@@ -1,6 +1,6 @@
 //go:build !windows
 
-package replica
+package durable
 
 import (
 	"golang.org/x/sys/unix"
