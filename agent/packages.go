@@ -10,6 +10,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/swarm"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 )
 
@@ -20,14 +21,8 @@ const packagesTick = time.Second
 // ctx ends. The machine's owner has to allow that with --os-updates. A new binary enables it
 // again, because package managers start the binary that enabled it.
 func (a *Agent) followPackages(ctx context.Context, machine *packages.Machine, limits *swarm.Limits) error {
-	ticker := time.NewTicker(packagesTick)
-	defer ticker.Stop()
-	for last := api.PackagesAsIs; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	last := api.PackagesAsIs
+	for range backoff.Every(ctx, packagesTick) {
 		want := limits.Settings().Get(api.SettingAgentPackages)
 		if want == last {
 			continue
@@ -41,6 +36,7 @@ func (a *Agent) followPackages(ctx context.Context, machine *packages.Machine, l
 			a.log.Warn("package managers not configured", "setting", string(api.SettingAgentPackages), "value", want, telemetry.KeyError, err)
 		}
 	}
+	return nil
 }
 
 func (a *Agent) switchPackages(machine *packages.Machine, want string) (err error) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 )
 
 // tickInterval is how often the leader commits a Tick. Its age tells every node how
@@ -15,15 +16,9 @@ const tickInterval = 2 * time.Second
 // a missing Tick shows as staleness.
 func (c *Cluster) tick() {
 	_ = c.RunOnLeader(c.ctx, func(ctx context.Context) error {
-		every := time.NewTicker(tickInterval)
-		defer every.Stop()
-		for {
+		for range backoff.NowAndEvery(ctx, tickInterval) {
 			_, _ = c.Propose(ctx, state.TypeTick, state.Tick{})
-			select {
-			case <-every.C:
-			case <-ctx.Done():
-				return nil
-			}
 		}
+		return nil
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anacrolix/torrent"
 
+	"redflag/internal/backoff"
 	"redflag/p2p/workaround"
 )
 
@@ -22,15 +23,10 @@ const (
 // watchIdle keeps downloads from stalling until ctx ends: it wakes connections that have
 // no requests, although their peers have pieces that nobody was asked for.
 func (s *Swarm) watchIdle(ctx context.Context) {
-	ticker := time.NewTicker(idleInterval)
-	defer ticker.Stop()
 	woken := make(map[*torrent.PeerConn]int) // how often in a row
-	for tick := 1; ; tick++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	tick := 0
+	for range backoff.Every(ctx, idleInterval) {
+		tick++
 		regular, idle := tick%idleTicks == 0, make(map[*torrent.PeerConn]int)
 		for _, sh := range s.all() {
 			if sh.payload.IsComplete() || !sh.rejected.Swap(false) && !regular {

@@ -11,6 +11,7 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 	pp "github.com/anacrolix/torrent/peer_protocol"
 
+	"redflag/internal/backoff"
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
 )
@@ -216,15 +217,8 @@ func (s *Swarm) LimitCopies(copies float64) { s.copies.Store(&copies) }
 
 // tickOffers calls Tick of every plan until ctx ends.
 func (s *Swarm) tickOffers(ctx context.Context) {
-	ticker := time.NewTicker(plan.Tick)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-ticker.C:
-			s.updateOffers(now)
-		}
+	for now := range backoff.Every(ctx, plan.Tick) {
+		s.updateOffers(now)
 	}
 }
 

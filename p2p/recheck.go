@@ -6,9 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"redflag/p2p/piecestore"
-
 	"github.com/anacrolix/torrent/metainfo"
+
+	"redflag/internal/backoff"
+	"redflag/p2p/piecestore"
 )
 
 // changeInterval is the time between two looks whether payloads have changed on disk.
@@ -16,15 +17,8 @@ const changeInterval = time.Minute
 
 // watchChanges looks for payloads that have changed on disk until ctx ends.
 func (s *Swarm) watchChanges(ctx context.Context) {
-	ticker := time.NewTicker(changeInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			s.recheckChanged()
-		}
+	for range backoff.Every(ctx, changeInterval) {
+		s.recheckChanged()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/anacrolix/torrent"
 	"github.com/anacrolix/torrent/metainfo"
 
+	"redflag/internal/backoff"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
@@ -244,14 +245,7 @@ func (s *Swarm) serves(peer peers.Peer, h metainfo.Hash) bool {
 // watchAccess closes the connections of peers that may no longer fetch from here,
 // until ctx ends.
 func (s *Swarm) watchAccess(ctx context.Context) {
-	ticker := time.NewTicker(accessInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, accessInterval) {
 		for _, sh := range s.all() {
 			t := sh.torrent.Load()
 			if t == nil {

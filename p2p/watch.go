@@ -4,22 +4,16 @@ import (
 	"context"
 	"time"
 
-	"redflag/p2p/requests"
-
 	"github.com/anacrolix/torrent"
+
+	"redflag/internal/backoff"
+	"redflag/p2p/requests"
 )
 
 // watchStalls disconnects peers that accept requests and deliver nothing, and
 // reports banned peers, until ctx ends.
 func (s *Swarm) watchStalls(ctx context.Context) {
-	ticker := time.NewTicker(requests.StallInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, requests.StallInterval) {
 		s.reportBans()
 		for _, sh := range s.all() {
 			if !sh.payload.IsComplete() {

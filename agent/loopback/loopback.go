@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 )
@@ -78,12 +79,10 @@ func check(addr string) error {
 // Run serves until ctx ends. A file that cannot be read and a port that is in use are logged
 // once and tried again: the programs have other sources, so the agent goes on.
 func (l *Listener) Run(ctx context.Context) error {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
 	var srv *http.Server
 	defer func() { stop(srv) }()
 	open, failed := "", ""
-	for {
+	for range backoff.NowAndEvery(ctx, tick) {
 		addr, err := Address(l.File)
 		if err == nil && addr != open {
 			stop(srv)
@@ -102,12 +101,8 @@ func (l *Listener) Run(ctx context.Context) error {
 		if err != nil {
 			failed = err.Error()
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
 	}
+	return nil
 }
 
 func (l *Listener) serve(ctx context.Context, addr string) (*http.Server, error) {

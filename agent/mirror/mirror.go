@@ -13,6 +13,7 @@ import (
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
@@ -157,14 +158,7 @@ func (m *Mirror) count(u api.MirrorUsage) {
 
 // report sends the counts to a node until ctx ends.
 func (m *Mirror) report(ctx context.Context) {
-	ticker := time.NewTicker(reportInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, reportInterval) {
 		m.mu.Lock()
 		u := m.usage
 		m.usage = api.MirrorUsage{}

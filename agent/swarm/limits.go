@@ -10,6 +10,7 @@ import (
 
 	"redflag/agent/yield"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/ratelimit"
 )
@@ -172,14 +173,8 @@ func (l *Limits) setLease(share api.Lease, asked time.Time) {
 
 // Run follows the schedule until ctx ends, even without a reachable node.
 func (l *Limits) Run(ctx context.Context) error {
-	ticker := time.NewTicker(scheduleTick)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-			l.refresh(l.now())
-		}
+	for range backoff.Every(ctx, scheduleTick) {
+		l.refresh(l.now())
 	}
+	return nil
 }

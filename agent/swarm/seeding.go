@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
 )
@@ -50,22 +51,16 @@ func (p seedPolicy) audience(given, length int64, age time.Duration, metered boo
 
 // RunSeeding seeds payloads within the policy until ctx ends.
 func (s *Swarm) RunSeeding(ctx context.Context) error {
-	ticker := time.NewTicker(seedingTick)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now := <-ticker.C:
-			s.mu.Lock()
-			sw := s.opened
-			s.mu.Unlock()
-			if sw != nil {
-				s.seed(sw, now)
-				s.search(ctx, siteInterval, siteInterval)
-			}
+	for now := range backoff.Every(ctx, seedingTick) {
+		s.mu.Lock()
+		sw := s.opened
+		s.mu.Unlock()
+		if sw != nil {
+			s.seed(sw, now)
+			s.search(ctx, siteInterval, siteInterval)
 		}
 	}
+	return nil
 }
 
 func (s *Swarm) seed(sw peers, now time.Time) {

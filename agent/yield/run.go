@@ -3,6 +3,8 @@ package yield
 import (
 	"context"
 	"time"
+
+	"redflag/internal/backoff"
 )
 
 const (
@@ -36,8 +38,6 @@ type Link struct {
 
 // Run samples the link and sets limits until ctx ends.
 func Run(ctx context.Context, l Link) error {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
 	c, current := &Controller{}, Caps{}
 	set := func(caps Caps) {
 		if caps != current {
@@ -48,12 +48,7 @@ func Run(ctx context.Context, l Link) error {
 	timeouts := 0 // timeouts in a row
 	var active, probed time.Time
 	var last Bytes
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, interval) {
 		if !l.On() {
 			set(Caps{})
 			c, active, probed, last = &Controller{delay: c.delay, to: c.to}, time.Time{}, time.Time{}, l.Own()
@@ -84,4 +79,5 @@ func Run(ctx context.Context, l Link) error {
 		s.InterfaceName, s.All = name, all
 		set(c.Step(s))
 	}
+	return nil
 }

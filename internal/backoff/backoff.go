@@ -1,8 +1,10 @@
-// Package backoff waits between attempts. It must never know what is being attempted.
+// Package backoff waits between attempts, and between the rounds of periodic work. It must never
+// know what the work is.
 package backoff
 
 import (
 	"context"
+	"iter"
 	"math/rand/v2"
 	"time"
 )
@@ -36,5 +38,32 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	case <-t.C:
 		return true
+	}
+}
+
+// Every yields the time after each period, until ctx ends. It drops ticks while the loop is busy.
+func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(period)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-ticker.C:
+				if !yield(now) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// NowAndEvery is Every with a first round at once.
+func NowAndEvery(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		if yield(time.Now()) {
+			Every(ctx, period)(yield)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/events"
 	"redflag/node/members"
@@ -61,10 +62,8 @@ func (l *Leader) Lead(ctx context.Context) error {
 	supervision.Go(func() { l.presence.TellOffline(ctx) })
 	supervision.Go(func() { l.events.Watch(ctx) })
 	defer supervision.Wait()
-	ticker := time.NewTicker(l.replica.Pause(500 * time.Millisecond))
-	defer ticker.Stop()
 	nextRefresh := time.Now()
-	for {
+	for range backoff.NowAndEvery(ctx, l.replica.Pause(500*time.Millisecond)) {
 		l.reconcileServers(ctx)
 		l.members.RollCA(ctx)
 		if now := time.Now(); now.After(nextRefresh) {
@@ -73,12 +72,8 @@ func (l *Leader) Lead(ctx context.Context) error {
 				l.log.Error("snapshot and timestamp not renewed", telemetry.KeyError, err)
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
 	}
+	return nil
 }
 
 // reconcileServers adds living enrolled nodes to the Raft configuration, at first without

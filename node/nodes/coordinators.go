@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/web"
 	"redflag/regions/gossip"
@@ -27,14 +28,7 @@ const (
 // renews the leases of living coordinators, until ctx ends. Only the leader may run it.
 // When a lease expires, the region gets another coordinator.
 func (n *Nodes) KeepCoordinators(ctx context.Context) {
-	ticker := time.NewTicker(coordinateEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, coordinateEvery) {
 		if n.replica.Cluster.Knows(state.TypeAssignCoordinators) {
 			n.assignCoordinators(ctx)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 )
@@ -57,15 +58,8 @@ func (g *Registry) MeshOnlineSet(*http.Request) (any, error) { return g.onlineSe
 // TellOffline tells rollouts which of their agents are offline, so that they do not wait for
 // them, until ctx ends. Only the leader may run it.
 func (g *Registry) TellOffline(ctx context.Context) {
-	ticker := time.NewTicker(offlineRound)
-	defer ticker.Stop()
 	steady := steadyNodes{since: time.Now()}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, offlineRound) {
 		st := g.replica.State()
 		if st.Level() < state.LevelOf(state.TypeSetOffline) || !st.HasRunning() {
 			continue

@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/presence"
@@ -213,14 +214,7 @@ func (ro *Rollouts) assign(ctx context.Context, task api.PoolTaskRequest, attemp
 // KeepPool gives the tasks of silent agents to others until ctx ends. Only the leader may run it.
 func (ro *Rollouts) KeepPool(ctx context.Context) {
 	polled := lastPolls{since: time.Now(), of: map[string]agentPoll{}}
-	ticker := time.NewTicker(poolEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range backoff.Every(ctx, poolEvery) {
 		ro.failOver(ctx, &polled)
 	}
 }

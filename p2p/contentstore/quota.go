@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 )
 
@@ -46,15 +47,8 @@ const trimInterval = 10 * time.Second
 
 // Run keeps the store within the quota and the free disk space until ctx ends: both change.
 func (s *Store) Run(ctx context.Context) {
-	ticker := time.NewTicker(trimInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			s.trim()
-		}
+	for range backoff.Every(ctx, trimInterval) {
+		s.trim()
 	}
 }
 

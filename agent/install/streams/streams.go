@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"redflag/internal/backoff"
 )
 
 const (
@@ -100,9 +102,7 @@ func (s *Streams) hand(ctx context.Context) error {
 
 // write waits until the module opens the pipe, and fills it.
 func (s *Streams) write(ctx context.Context, pipe string, fill func(io.Writer) error) error {
-	again := time.NewTicker(pipePoll)
-	defer again.Stop()
-	for {
+	for range backoff.NowAndEvery(ctx, pipePoll) {
 		w, err := openFIFO(filepath.Join(s.Tree, pipe))
 		if err == nil {
 			stop := context.AfterFunc(ctx, func() { _ = w.SetWriteDeadline(time.Now()) })
@@ -113,12 +113,8 @@ func (s *Streams) write(ctx context.Context, pipe string, fill func(io.Writer) e
 		if !errors.Is(err, errNoReader) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-again.C:
-		}
 	}
+	return context.Cause(ctx)
 }
 
 // CopyFile writes the content of a file to w.

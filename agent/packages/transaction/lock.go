@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"redflag/internal/backoff"
 )
 
 // lockEvery is how often a lock is tried that another package manager holds.
@@ -47,17 +49,11 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lock: %w", err)
 	}
-	again := time.NewTicker(lockEvery)
-	defer again.Stop()
-	for {
+	for range backoff.NowAndEvery(ctx, lockEvery) {
 		if err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err == nil {
 			return func() { _ = f.Close() }, nil
 		}
-		select {
-		case <-ctx.Done():
-			_ = f.Close()
-			return nil, fmt.Errorf("another package manager still holds %s; see which: fuser -v %s: %w", path, path, ctx.Err())
-		case <-again.C:
-		}
 	}
+	_ = f.Close()
+	return nil, fmt.Errorf("another package manager still holds %s; see which: fuser -v %s: %w", path, path, ctx.Err())
 }

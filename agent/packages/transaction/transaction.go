@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 )
 
@@ -169,16 +170,12 @@ func begin(ctx context.Context, dir string, c Command, unit bool) error {
 
 // wait returns once no helper works in dir.
 func wait(ctx context.Context, dir string) error {
-	look := time.NewTicker(waitEvery)
-	defer look.Stop()
-	for running(dir) {
-		select {
-		case <-ctx.Done():
-			return ErrDetached
-		case <-look.C:
+	for range backoff.NowAndEvery(ctx, waitEvery) {
+		if !running(dir) {
+			return nil
 		}
 	}
-	return nil
+	return ErrDetached
 }
 
 func readResult(dir string) (*result, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
@@ -87,10 +88,8 @@ func (p *PatchSets) Pinned(sha256 string) bool {
 func (p *PatchSets) Run(ctx context.Context) error {
 	var work sync.WaitGroup
 	defer work.Wait()
-	ticker := time.NewTicker(p.Replica.Pause(lookInterval))
-	defer ticker.Stop()
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
-	for {
+	for range backoff.NowAndEvery(ctx, p.Replica.Pause(lookInterval)) {
 		p.refresh()
 		for _, k := range p.sets() {
 			for _, c := range k.contents {
@@ -114,12 +113,8 @@ func (p *PatchSets) Run(ctx context.Context) error {
 				})
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
 	}
+	return nil
 }
 
 func (p *PatchSets) sets() []*keptSet {
