@@ -15,7 +15,6 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
-	"redflag/consensus/state"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/agents"
@@ -32,7 +31,6 @@ import (
 	"redflag/node/metrics"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
-	"redflag/node/patching/patchsets"
 	"redflag/node/payloads"
 	"redflag/node/polls"
 	"redflag/node/presence"
@@ -227,14 +225,10 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker,
 		Dial:   func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
 		Upload: n.upload, Download: n.download, Logger: n.log,
-		Pinned:    func(sha256 string) bool { return n.patchsets.Pinned(sha256) || n.images.Pinned(sha256) },
-		Published: func(o api.ImageObject) (mirror.PublishedPart, bool) { return n.images.Published(o) },
 	})
 	n.images = images.New(images.Config{Replica: n.replica, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
-	n.patchsets = patchsets.New(patchsets.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Logger: n.log,
-		Installed: func(agent, name, arch string) string { return n.inventory.Newest(agent, name, arch) },
-	})
+	n.mirror.Pin(n.images.Pinned)
+	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Upload: n.upload, Download: n.download, Logger: n.log,
 	})
@@ -249,8 +243,6 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
 	n.events = events.New(events.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Clock: n.cfg.Clock, Logger: n.log,
-		Own:     func() []state.Finding { return n.health.Findings() },
-		Lacking: func(ctx context.Context) (map[string]time.Time, error) { return n.compliance.Lacking(ctx) },
 	})
 	n.health = health.New(health.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Gate: n.gate, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
@@ -261,6 +253,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		},
 		Logger: n.log,
 	})
+	n.events.Own = n.health.Findings
 	n.settings, n.snapshots = settings.New(n.replica, n.log), snapshots.New(n.replica, n.audit)
 	n.leader = leader.New(leader.Config{
 		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Events: n.events, Logger: n.log,

@@ -15,6 +15,7 @@ import (
 	"redflag/node/patching/compliance"
 	"redflag/node/patching/inventory"
 	"redflag/node/patching/patches"
+	"redflag/node/patching/patchsets"
 )
 
 // copyTimeout bounds a request for records. A kernel's changelog needs a minute at 64 kbit/s.
@@ -28,7 +29,7 @@ type observations struct {
 	compliance *compliance.Compliance
 }
 
-// openObservations creates these parts after compose. The caller closes the store.
+// openObservations creates these parts after compose, and those that read them. The caller closes the store.
 func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	store, err := observed.Open(ctx, n.self.Path("observed.db"), n.log)
 	if err != nil {
@@ -43,6 +44,11 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Replica: n.replica, Store: store, Inventory: n.inventory, Advisories: fixes, Commands: n.rollouts.EachCommand, Logger: n.log,
 		Current: n.hasObservations,
 	}
+	n.events.Lacking = n.compliance.Lacking
+	n.patchsets = patchsets.New(patchsets.Config{
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Installed: n.inventory.Newest, Logger: n.log,
+	})
+	n.mirror.Pin(n.patchsets.Pinned)
 	if err := n.inventory.Load(ctx); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}

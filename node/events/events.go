@@ -30,7 +30,12 @@ const (
 // Events serves the events, and records them while this node is the leader. It is safe for
 // concurrent use.
 type Events struct {
-	cfg     Config
+	cfg Config
+	// Own returns what the health checks of this node have found, see Expiry and Unhealthy. Like
+	// Lacking, it must be set before the first request, from a part that is created after Events.
+	Own func() []state.Finding
+	// Lacking returns since when machines have lacked a security update, by agent.
+	Lacking func(context.Context) (map[string]time.Time, error)
 	results results
 }
 
@@ -39,10 +44,6 @@ type Config struct {
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
 	Presence *presence.Registry
-	// Own returns what the health checks of this node have found, see Expiry and Unhealthy.
-	Own func() []state.Finding
-	// Lacking returns since when machines have lacked a security update, by agent.
-	Lacking func(context.Context) (map[string]time.Time, error)
 	// Clock returns the present time.
 	Clock  func() time.Time
 	Logger hclog.Logger

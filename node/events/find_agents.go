@@ -108,7 +108,7 @@ func outages(st *state.Machine, regions map[string]*roaring.Bitmap, silent *roar
 	return out
 }
 
-// findOverdue finds the machines that have lacked a security update for too long. See Config.Lacking.
+// findOverdue finds the machines that have lacked a security update for too long. See Events.Lacking.
 func findOverdue(st *state.Machine, lacking map[string]time.Time, now time.Time) []state.Finding {
 	limit := now.Add(-st.Settings().Duration(api.SettingSecurityAfter))
 	var ids []string

@@ -48,7 +48,7 @@ func (ev *Events) MeshObservation(*http.Request) (any, error) { return ev.observ
 
 func (ev *Events) observation() Observation {
 	o := observe(ev.cfg.Replica.State(), ev.cfg.Presence.Here(), time.Now())
-	o.Own = ev.cfg.Own()
+	o.Own = ev.Own()
 	return o
 }
 

@@ -52,7 +52,7 @@ func (ev *Events) Watch(ctx context.Context) {
 		}
 		if now.After(nextScan) {
 			nextScan = now.Add(scanPause * time.Duration(st.Enrolled().GetCardinality()))
-			if lacking, err := ev.cfg.Lacking(ctx); ev.checked(ctx, err) {
+			if lacking, err := ev.Lacking(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,7 +35,7 @@ type Mirror struct {
 	capped     *http.Client // for contents on other nodes, within the caps of this node
 	upload     *ratelimit.Bucket
 	download   *ratelimit.Bucket
-	pinned     func(sha256 string) bool
+	pins       []func(sha256 string) bool
 	published  func(api.ImageObject) (PublishedPart, bool)
 	log        hclog.Logger
 
@@ -64,11 +65,7 @@ type Config struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Upload and Download are this node's caps.
 	Upload, Download *ratelimit.Bucket
-	// Pinned reports whether content must not be evicted.
-	Pinned func(sha256 string) bool
-	// Published finds a part of an image that the nodes keep for a published version.
-	Published func(api.ImageObject) (PublishedPart, bool)
-	Logger    hclog.Logger
+	Logger           hclog.Logger
 }
 
 // maxTransfers is the number of contents that a node receives from origins and other
@@ -78,8 +75,8 @@ const maxTransfers = 8
 // New returns a Mirror. It has no contents until Open is called.
 func New(cfg Config) *Mirror {
 	m := &Mirror{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, members: cfg.Members, upload: cfg.Upload, download: cfg.Download, pinned: cfg.Pinned, log: cfg.Logger.Named("mirror"),
-		published: cfg.Published, slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, members: cfg.Members, upload: cfg.Upload, download: cfg.Download, log: cfg.Logger.Named("mirror"),
+		slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.reach = newReach(m.ctx, &m.work)
@@ -126,6 +123,17 @@ func originsOf(s api.Settings) api.Origins {
 	}
 	return o
 }
+
+// Pin protects the content for which pinned returns true from eviction. Call it before Open.
+func (m *Mirror) Pin(pinned func(sha256 string) bool) { m.pins = append(m.pins, pinned) }
+
+func (m *Mirror) pinned(sha256 string) bool {
+	return slices.ContainsFunc(m.pins, func(pinned func(string) bool) bool { return pinned(sha256) })
+}
+
+// ServePublished tells the mirror how to find the parts of images that nodes keep for published
+// versions. It must be called before Open.
+func (m *Mirror) ServePublished(find func(api.ImageObject) (PublishedPart, bool)) { m.published = find }
 
 // freeDisk returns how much may be written without taking the space that the Raft log and
 // the state need.

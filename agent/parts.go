@@ -1,0 +1,189 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"redflag/agent/execute"
+	"redflag/agent/identity"
+	"redflag/agent/images"
+	"redflag/agent/inventory"
+	"redflag/agent/journal"
+	"redflag/agent/loopback"
+	"redflag/agent/mirror"
+	"redflag/agent/nodes"
+	"redflag/agent/packages"
+	"redflag/agent/poll"
+	"redflag/agent/swarm"
+	"redflag/agent/system"
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
+	"redflag/trust/pki"
+)
+
+// parts are the loops of a running agent, and what must be closed after they have ended.
+type parts struct {
+	loops   []func(context.Context) error
+	closers []func()
+}
+
+func (p *parts) onClose(f func()) { p.closers = append(p.closers, f) }
+
+// close closes the parts in the reverse order of their creation.
+func (p *parts) close() {
+	for _, f := range slices.Backward(p.closers) {
+		f()
+	}
+}
+
+// run runs all loops until ctx ends or one of them fails.
+func (p *parts) run(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	for _, loop := range p.loops {
+		group.Go(func() error { return loop(ctx) })
+	}
+	return group.Wait()
+}
+
+// build opens the agent's files and adds its parts to p. The caller closes p, also after an error.
+func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) error {
+	commands, err := journal.Open(filepath.Join(a.cfg.DataDir, "journal.db"))
+	if err != nil {
+		return err
+	}
+	p.onClose(func() { _ = commands.Close() })
+	store, err := versions.Open(filepath.Join(a.cfg.DataDir, dirArtifacts))
+	if err != nil {
+		return err
+	}
+	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
+	clk, err := identity.OpenClock(filepath.Join(a.cfg.DataDir, "clock.json"))
+	if err != nil {
+		return err
+	}
+	creds.UseClock(clk.Now)
+	member, err := identity.OpenMembership(a.cfg.DataDir, creds, identity.MachineID(), clk, a.log)
+	if err != nil {
+		return err
+	}
+	last, err := nodes.LoadLastPoll(a.cfg.DataDir)
+	if err != nil {
+		a.log.Warn("reading the last poll failed", telemetry.KeyError, err)
+	}
+	limits := swarm.NewLimits(swarm.LimitsConfig{
+		Download: a.cfg.DownloadLimit, Upload: a.cfg.UploadLimit, Debug: a.cfg.Debug, Logger: a.cfg.Logger,
+	})
+	limits.Apply(last.Settings)
+
+	id := creds.Identity()
+	client := a.newClient(creds, nodes.NewList(id.Region, a.cfg.Nodes, last.Nodes))
+	client.Timeout = min(nodes.CallTimeout, a.cfg.NetworkTimeout)
+	p.onClose(client.Close)
+	machine := packages.Of(&system.System{Metered: a.cfg.Metered})
+	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, clk.Now)
+	peers := swarm.New(swarm.Config{
+		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
+		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
+		DiskFree:  func() (int64, bool) { free, _, err := durable.DiskSpace(a.cfg.DataDir); return free, err == nil },
+		Installed: store.Payloads, Metadata: targets.Stored,
+		Metered: func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
+	})
+	p.onClose(func() { _ = peers.Close() })
+	targets.Neighbours = peers.MetadataSources
+	if err := a.resumeSwarm(ctx, peers, store); err != nil {
+		return err
+	}
+
+	contents, err := mirror.Open(ctx, mirror.Config{
+		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Logger: a.log,
+		Free: func() int64 {
+			free, total, err := durable.DiskSpace(a.cfg.DataDir)
+			if err != nil {
+				return 0
+			}
+			return free - min(minFreeForPackages, total/freeShare)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	p.onClose(contents.Close)
+
+	logs, err := poll.OpenLogs(a.cfg.DataDir, id.ID, a.cfg.LogOutput, client, a.log)
+	if err != nil {
+		return err
+	}
+	p.onClose(logs.Close)
+	logs.Apply(last.Settings.Settings())
+	pollCfg := poll.Config{
+		Membership: member, Clock: clk, Credentials: creds,
+		ID: id.ID, Version: a.cfg.Version, Client: client, Journal: commands, Versions: store,
+		Limits: limits, Logs: logs, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread,
+		Save:    func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
+		Swarms:  swarm.NewReporter(peers).Report,
+		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },
+		Readiness: func() *api.Readiness {
+			return poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows)
+		},
+		OnFirstPoll: func() {
+			if err := resetStarts(a.cfg.DataDir); err != nil {
+				a.log.Warn("resetting the start count failed", telemetry.KeyError, err)
+			}
+		},
+	}
+	poller := poll.New(pollCfg)
+	host, err := a.host(id.ID, poller, machine)
+	if err != nil {
+		return err
+	}
+	engines := images.New(images.Config{
+		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn("/"),
+		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
+	})
+	installed := inventory.New(inventory.Config{DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log})
+	// The two need each other: installers test a new binary with a poll, and a poll
+	// reports what the executor does.
+	poller.Executor = execute.New(execute.Config{
+		Journal: commands, Versions: store, Payloads: peers, Images: engines, Logger: a.log,
+		Targets: targets,
+		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
+		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
+		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
+	})
+
+	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}
+	p.loops = append(p.loops,
+		poller.Run, poller.Executor.Run, client.Probe, client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,
+		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
+		func(ctx context.Context) error { return limits.RunYield(ctx, client.RoundTrip) },
+	)
+	if logs != nil {
+		p.loops = append(p.loops, logs.Run)
+	}
+	return nil
+}
+
+// minFreeForPackages is the disk space in bytes that the mirror leaves free for everything
+// else: the package manager needs room for the same packages.
+const minFreeForPackages = 256 << 20
+
+// freeShare is the part of a small disk that the mirror leaves free at most.
+const freeShare = 10
+
+func (a *Agent) resumeSwarm(ctx context.Context, s *swarm.Swarm, store *versions.Store) error {
+	installed, err := store.Payloads()
+	if err != nil {
+		return err
+	}
+	if err := s.Resume(ctx, installed); err != nil {
+		return fmt.Errorf("seed installed payloads: %w", err)
+	}
+	return nil
+}
