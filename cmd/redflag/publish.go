@@ -49,17 +49,7 @@ func packedPayload(path string) (file string, packed bool, err error) {
 	return out.Name(), true, nil
 }
 
-func newPublishCommand() *cobra.Command {
-	var name, ver, keys, role string
-	var how installFlags
-	var only forFlags
-	var coding codingFlags
-	var noWait bool
-	cmd := &cobra.Command{
-		Use:     "publish FILE|DIRECTORY",
-		GroupID: "operate",
-		Short:   "Sign a payload and distribute it to every region",
-		Long: `Sign a payload and distribute it to every region.
+const publishLong = `Sign a payload and distribute it to every region.
 
 This command hashes the file, uploads it to one node, and signs it with the keys in
 --keys. The nodes of the other regions then fetch it over the swarm, one copy per
@@ -94,7 +84,24 @@ role in --keys. Nodes and agents reject payloads outside the role's patterns.
 
 If more than one key must sign, the payload is uploaded and the metadata staged: pass the
 staged directory to the next signer (redflag keys sign), and send it to the cluster when
-enough keys have signed (redflag keys push).`,
+enough keys have signed (redflag keys push).`
+
+// publishFlags are the flags of "redflag publish".
+type publishFlags struct {
+	name, version, keys, role string
+	how                       installFlags
+	only                      forFlags
+	coding                    codingFlags
+	noWait                    bool
+}
+
+func newPublishCommand() *cobra.Command {
+	var p publishFlags
+	cmd := &cobra.Command{
+		Use:     "publish FILE|DIRECTORY",
+		GroupID: "operate",
+		Short:   "Sign a payload and distribute it to every region",
+		Long:    publishLong,
 		Example: `  redflag publish ./app-1.4.0.bin --name app --version 1.4.0
   redflag publish ./app-1.5.0.bin --name app --version 1.5.0 --zstd 11 --delta-from 1.3.0 --delta-from 1.4.0
   redflag publish ./site --name site --version 7 --check http:http://127.0.0.1/healthz
@@ -105,83 +112,85 @@ enough keys have signed (redflag keys push).`,
   redflag publish ./gateway-8.raucb --name system --version 8 --type rauc --check tcp:127.0.0.1:1883
   redflag publish ./fw-3.bin --name fw --version 3 --os linux --arch arm64 --hardware gateway-2 --min-installed 2.1`,
 		Args: exactArgs("FILE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			source, clean, err := how.bundle(cmd.Context(), name, args[0])
-			if err != nil {
-				return err
-			}
-			defer clean()
-			path, packed, err := packedPayload(source)
-			if err != nil {
-				return err
-			}
-			if packed {
-				defer func() { _ = os.RemoveAll(filepath.Dir(path)) }()
-				if how.kind == string(api.InstallFile) {
-					how.kind = string(api.InstallArchive)
-				}
-			}
-			install, err := how.install()
-			if err != nil {
-				return err
-			}
-			repo, err := signing.Open(keys, keyOptions(cmd))
-			if err != nil {
-				return err
-			}
-			client, err := connect(cmd)
-			if err != nil {
-				return err
-			}
-			if err := coding.complete(cmd, client); err != nil {
-				return err
-			}
-			bar := newBar(cmd.ErrOrStderr())
-			p := &publish.Publisher{
-				Client: client, Keys: repo, Dir: keys, Role: role, Level: coding.level, DeltaFrom: coding.from, Deltas: coding.deltas, For: only.machines(),
-				Warn: func(message, next string) { warn(cmd, message, next) },
-				Progress: func(step publish.Step, done, total int64) {
-					bar.update(string(step), done, total)
-				},
-			}
-			a, err := p.File(api.WithCorrelation(cmd.Context(), ""), path, name, ver, install)
-			bar.done()
-			if err != nil {
-				return err
-			}
-			if !noWait {
-				var missing []string
-				missing, err = publish.WaitSeeded(cmd.Context(), client, a, func(done, total int64) { bar.update("nodes", done, total) })
-				bar.done()
-				if len(missing) > 0 {
-					fmt.Fprintf(cmd.ErrOrStderr(), "%s do not have the payload yet; they continue to fetch it\n  next: redflag health\n", strings.Join(missing, ", "))
-				}
-			}
-			if err != nil {
-				return err
-			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), a)
-			}
-			length, sum := a.Content()
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "published %s %s: %s%s, sha256 %s\n  next: redflag rollout create %s --version %s --to all\n",
-				a.Name, a.Version, api.Bytes(length), downloadSizes(a), sum, a.Name, a.Version)
-			return err
-		},
+		RunE: func(cmd *cobra.Command, args []string) error { return p.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&name, "name", "", "name of the artifact")
-	f.StringVar(&ver, "version", "", "version of the artifact, such as 1.4.0; agents refuse to install an older version than they have")
-	f.StringVar(&keys, "keys", defaultKeysDir(), "directory of the signing keys")
-	f.StringVar(&role, "role", "", "delegated role to sign as (default: targets)")
-	f.BoolVar(&noWait, "no-wait", false, "do not wait until every node has the payload")
-	how.add(f)
-	only.add(f)
-	coding.add(f)
+	f.StringVar(&p.name, "name", "", "name of the artifact")
+	f.StringVar(&p.version, "version", "", "version of the artifact, such as 1.4.0; agents refuse to install an older version than they have")
+	f.StringVar(&p.keys, "keys", defaultKeysDir(), "directory of the signing keys")
+	f.StringVar(&p.role, "role", "", "delegated role to sign as (default: targets)")
+	f.BoolVar(&p.noWait, "no-wait", false, "do not wait until every node has the payload")
+	p.how.add(f)
+	p.only.add(f)
+	p.coding.add(f)
 	_ = cmd.MarkFlagRequired("name")
 	_ = cmd.MarkFlagRequired("version")
 	addPassphraseFlags(cmd)
 	addClientFlags(cmd)
 	addJSONFlag(cmd)
 	return cmd
+}
+
+// run publishes the file or directory at arg.
+func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
+	source, clean, err := p.how.bundle(cmd.Context(), p.name, arg)
+	if err != nil {
+		return err
+	}
+	defer clean()
+	path, packed, err := packedPayload(source)
+	if err != nil {
+		return err
+	}
+	if packed {
+		defer func() { _ = os.RemoveAll(filepath.Dir(path)) }()
+		if p.how.kind == string(api.InstallFile) {
+			p.how.kind = string(api.InstallArchive)
+		}
+	}
+	install, err := p.how.install()
+	if err != nil {
+		return err
+	}
+	repo, err := signing.Open(p.keys, keyOptions(cmd))
+	if err != nil {
+		return err
+	}
+	client, err := connect(cmd)
+	if err != nil {
+		return err
+	}
+	if err := p.coding.complete(cmd, client); err != nil {
+		return err
+	}
+	bar := newBar(cmd.ErrOrStderr())
+	publisher := &publish.Publisher{
+		Client: client, Keys: repo, Dir: p.keys, Role: p.role, Level: p.coding.level, DeltaFrom: p.coding.from, Deltas: p.coding.deltas, For: p.only.machines(),
+		Warn: func(message, next string) { warn(cmd, message, next) },
+		Progress: func(step publish.Step, done, total int64) {
+			bar.update(string(step), done, total)
+		},
+	}
+	a, err := publisher.File(api.WithCorrelation(cmd.Context(), ""), path, p.name, p.version, install)
+	bar.done()
+	if err != nil {
+		return err
+	}
+	if !p.noWait {
+		missing, err := publish.WaitSeeded(cmd.Context(), client, a, func(done, total int64) { bar.update("nodes", done, total) })
+		bar.done()
+		if len(missing) > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s do not have the payload yet; they continue to fetch it\n  next: redflag health\n", strings.Join(missing, ", "))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if wantsJSON(cmd) {
+		return printJSON(cmd.OutOrStdout(), a)
+	}
+	length, sum := a.Content()
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "published %s %s: %s%s, sha256 %s\n  next: redflag rollout create %s --version %s --to all\n",
+		a.Name, a.Version, api.Bytes(length), downloadSizes(a), sum, a.Name, a.Version)
+	return err
 }
