@@ -63,7 +63,7 @@ RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
 LONGEST    := ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
-# These folders of e2e have targets of their own.
+# These directories of e2e have targets of their own.
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
@@ -210,7 +210,7 @@ record-release: build ## Record what a version offers and stores, for later ones
 	go test -vet=off -count=1 ./cmd/redflag ./node ./e2e/compat -run '^(TestReleasedCommandLine|TestReleasedAPI|TestExportedIdentifiers)$$' && \
 	go test -vet=off -count=1 ./e2e/upgrade -run '^TestRecordRelease$$'
 
-# Folders of released versions have the name of their commit or tag.
+# Directories of released versions have the name of their commit or tag.
 bin/releases/redflag-%:
 	@set -e; src=$$(mktemp -d); trap 'rm -rf "$$src"' EXIT; \
 	git archive "$$(git rev-parse --verify -q "v$*^{commit}" || git rev-parse --verify "$*^{commit}")" | tar -x -C "$$src"; \

@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// layers lists the folders of the product, the lowest layer first. A package may depend on
-// its own folder and on lower layers, and not on other folders of its layer.
+// layers lists the directories of the product, the lowest layer first. A package may depend on
+// its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
 	{"api", "internal/backoff", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
@@ -35,8 +35,8 @@ var layers = [][]string{
 	{"cmd"},
 }
 
-// rooms lists the layers within folders that consist of many packages. The package of the
-// folder itself is above them.
+// rooms lists the layers within directories that consist of many packages. The package of the
+// directory itself is above them.
 var rooms = map[string][][]string{
 	"agent": {
 		{"local"},
@@ -65,7 +65,7 @@ var rooms = map[string][][]string{
 	},
 }
 
-// tools lists the folders of programs and packages for tests and measurements. They
+// tools lists the directories of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
 var tools = []string{"bench", "e2e", "examples", "internal/tier", "trust/attack"}
 
@@ -115,7 +115,7 @@ func packages(t *testing.T, goos string) []listed {
 	}
 }
 
-// within reports whether a package is in a folder or below it.
+// within reports whether a package is in a directory or below it.
 func within(path, folder string) bool { return path == folder || strings.HasPrefix(path, folder+"/") }
 
 // isTool reports whether a package is only for tests and measurements.
@@ -129,16 +129,16 @@ func check(layers [][]string, path, dep string) string {
 	to, other := find(layers, dep)
 	switch {
 	case from < 0:
-		return path + " is in no layer: add its folder"
+		return path + " is in no layer: add its directory"
 	case to < 0:
-		return dep + " is in no layer: add its folder"
+		return dep + " is in no layer: add its directory"
 	case to > from || (to == from && folder != other):
 		return path + " depends on " + dep + ", which is not in a lower layer"
 	}
 	return ""
 }
 
-// find returns the layer and the folder of a package, or -1. The longest folder counts, so
+// find returns the layer and the directory of a package, or -1. The longest directory counts, so
 // that consensus/state is not part of consensus.
 func find(layers [][]string, path string) (level int, folder string) {
 	level = -1

@@ -61,7 +61,7 @@ const fullPause = 10 * time.Second
 
 func (a *Agent) enrolAndWork(ctx context.Context) error {
 	if err := ensureTempDir(a.cfg.DataDir); err != nil { // the agent itself needs none
-		a.log.Warn("scripts have no folder for temporary files", telemetry.KeyError, err)
+		a.log.Warn("scripts have no directory for temporary files", telemetry.KeyError, err)
 	}
 	creds, err := a.openIdentity(ctx)
 	if ctx.Err() != nil {

@@ -42,7 +42,7 @@ func basePath() (string, error) {
 }
 
 const (
-	// dirArtifacts is the folder of the store of versions.
+	// dirArtifacts is the directory of the store of versions.
 	dirArtifacts = "artifacts"
 	// fileStarts counts the starts of an unproven agent since its last poll.
 	fileStarts = "starts"

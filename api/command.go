@@ -21,7 +21,7 @@ const (
 	KindUpdateAgent  Kind = "update_agent"
 	KindReboot       Kind = "reboot"
 	KindRunModule    Kind = "run_module"
-	// KindPrefetchImage gets a container image, so that a later pull by the mesh is local.
+	// KindPrefetchImage gets a container image, so that a later pull through the mesh is local.
 	// Its artifact is the registry and repository, its version a tag or digest.
 	KindPrefetchImage Kind = "prefetch_image"
 	// KindPrefetchPatches gets the packages of a patch set and installs nothing, so that the

@@ -86,7 +86,7 @@ const maxFileName = 255
 
 // ValidFileName reports whether s can name a payload on the disk of every system:
 // printable text, also with spaces and umlauts, that neither starts with a dot nor holds
-// what separates folders or what Windows forbids.
+// what separates directories or what Windows forbids.
 func ValidFileName(s string) bool {
 	return ValidID(s) || s != "" && len(s) <= maxFileName && utf8.ValidString(s) && s[0] != '.' && s[0] != '-' &&
 		strings.TrimRight(s, ". ") == s && !strings.ContainsAny(s, `/\<>:"|?*`) &&

@@ -16,7 +16,7 @@ type InstallType string
 // The install types.
 const (
 	InstallFile    InstallType = "file"    // one file, put in place by a rename
-	InstallArchive InstallType = "archive" // tar, tar.gz, tar.zst or zip, unpacked into one folder per version
+	InstallArchive InstallType = "archive" // tar, tar.gz, tar.zst or zip, unpacked into one directory per version
 	InstallDeb     InstallType = "deb"     // a Debian package
 	InstallExec    InstallType = "exec"    // an archive of scripts: pre, install, verify, commit, rollback
 	InstallSelf    InstallType = "self"    // the agent's own binary

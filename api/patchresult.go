@@ -48,7 +48,7 @@ type KeptCause string
 // The causes. Later versions may have others.
 const (
 	KeptHold    KeptCause = "hold"    // an administrator of the machine keeps the package at its version
-	KeptPin     KeptCause = "pin"     // so do the preferences of the machine
+	KeptPin     KeptCause = "pin"     // a pin on the machine keeps the package at its version
 	KeptNeeds   KeptCause = "needs"   // it needs packages that the set does not have, see Companions
 	KeptRemoves KeptCause = "removes" // it would remove packages, see Removals
 	KeptNewer   KeptCause = "newer"   // the machine has a newer version: something else upgrades it

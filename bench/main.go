@@ -163,7 +163,7 @@ func (s suite) run(ctx context.Context, version string, env ...string) (m measur
 	if err != nil {
 		return m, err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's folder for such
+	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's directory for such
 	rows := filepath.Join(dir, "rows")
 	fmt.Fprintf(os.Stderr, "=== %s: %s\n", s.id, s.command)
 	began := time.Now()

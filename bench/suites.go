@@ -68,7 +68,7 @@ var suites = []suite{
 			"a link of 20 Mbit/s. apt-cacher-ng runs on a host of its own in the region.",
 		command: `go test -count=1 -run '^TestPackagesBehindOneLink$' ./e2e/packages`,
 		rows: []string{
-			"by the mesh: time", "by the mesh: copies over the WAN", "by apt-cacher-ng: time", "by apt-cacher-ng: copies over the WAN",
+			"through the mesh: time", "through the mesh: copies over the WAN", "by apt-cacher-ng: time", "by apt-cacher-ng: copies over the WAN",
 			"each machine by itself: time", "each machine by itself: copies over the WAN",
 		},
 	},
@@ -79,7 +79,7 @@ var suites = []suite{
 			"mirrors are not compared: Spegel, Kraken and Dragonfly need Kubernetes or several servers.",
 		command: `go test -count=1 -run '^TestImagesBehindOneLink$' ./e2e/images`,
 		rows: []string{
-			"by the mesh: time", "by the mesh: copies over the WAN", "by a registry as cache: time", "by a registry as cache: copies over the WAN",
+			"through the mesh: time", "through the mesh: copies over the WAN", "by a registry as cache: time", "by a registry as cache: copies over the WAN",
 			"each machine from the registry: time", "each machine from the registry: copies over the WAN",
 		},
 	},

@@ -20,7 +20,7 @@ type Config struct {
 	// Addr is the address of Listener for the other nodes, in the form that Dial
 	// accepts.
 	Addr string
-	// Dir is the folder of the log, the snapshots and the state. It is created if
+	// Dir is the directory of the log, the snapshots and the state. It is created if
 	// missing.
 	Dir string
 	// Listener accepts connections of peers that the caller has authenticated.
@@ -82,7 +82,7 @@ const (
 
 func (c Config) withDefaults() (Config, error) {
 	if c.NodeID == "" || c.Addr == "" || c.Dir == "" || c.Listener == nil || c.Dial == nil {
-		return c, errors.New("consensus needs a node id, an address, a folder, a listener and a dialer")
+		return c, errors.New("consensus needs a node id, an address, a directory, a listener and a dialer")
 	}
 	return c.filled(), nil
 }

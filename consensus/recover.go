@@ -114,7 +114,7 @@ func applyChanges(m *state.Machine, now time.Time, changes []Change) error {
 // offline opens the files of a stopped node and passes them to do.
 func offline(cfg Config, do func(cfg Config, s *storage, alone raft.Configuration) error) (err error) {
 	if cfg.NodeID == "" || cfg.Addr == "" || cfg.Dir == "" {
-		return errors.New("consensus needs a node id, an address and a folder")
+		return errors.New("consensus needs a node id, an address and a directory")
 	}
 	cfg = cfg.filled()
 	s, err := openStorage(cfg)

@@ -61,16 +61,16 @@ func openStorage(cfg Config) (_ *storage, err error) {
 	return s, s.catchUp()
 }
 
-// syncDirs syncs folders, so that files just created in them survive a loss of
+// syncDirs syncs directories, so that files just created in them survive a loss of
 // power.
 func syncDirs(dirs ...string) error {
 	for _, dir := range dirs {
 		f, err := os.Open(dir)
 		if err != nil {
-			return fmt.Errorf("sync folder: %w", err)
+			return fmt.Errorf("sync directory: %w", err)
 		}
 		if err := errors.Join(f.Sync(), f.Close()); err != nil {
-			return fmt.Errorf("sync folder: %w", err)
+			return fmt.Errorf("sync directory: %w", err)
 		}
 	}
 	return nil

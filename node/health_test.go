@@ -214,7 +214,7 @@ func TestHealthSeesDiskTrouble(t *testing.T) {
 	probe := r.node.replica.Path("health.probe")
 	require.True(t, eventually(func() bool { // the node may write the file again between the two steps
 		return os.RemoveAll(probe) == nil && os.MkdirAll(filepath.Join(probe, "x"), 0o700) == nil
-	}), "a folder makes the rename at the end of the write fail")
+	}), "a directory makes the rename at the end of the write fail")
 	r.becomes("disk", api.StatusCritical)
 	require.NoError(t, os.RemoveAll(probe))
 	r.becomes("disk", api.StatusOK)

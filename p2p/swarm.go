@@ -29,7 +29,7 @@ import (
 // Config configures a Swarm. Fields are required unless their comment says
 // otherwise.
 type Config struct {
-	// Dir is the folder of the piece store. Only one swarm at a time may use it.
+	// Dir is the directory of the piece store. Only one swarm at a time may use it.
 	Dir string
 	// Self is this machine's identity, as in its certificate.
 	Self peers.Peer

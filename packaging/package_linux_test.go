@@ -46,7 +46,7 @@ func built(t *testing.T, format string) string {
 }
 
 // onThisSystem runs a script as root of this very system, in a mount namespace
-// of its own where every change goes to a folder that is thrown away. It prints
+// of its own where every change goes to a directory that is thrown away. It prints
 // the script's output, and what was left of its changes.
 const onThisSystem = `
 set -e

@@ -135,7 +135,7 @@ func (p *Publisher) checkScripts(file string) error {
 		return err
 	case !found["install"] && !found["run"]:
 		return api.Errorf(api.CodeInvalid, "%s has no program called install in its root, nor install.cmd or install.ps1", filepath.Base(file)).
-			WithHint("pack the content of the folder and not the folder: tar -C FOLDER -cf bundle.tar .")
+			WithHint("pack the content of the directory and not the directory: tar -C DIR -cf bundle.tar .")
 	case found["install"] && !found["rollback"]:
 		p.warn(filepath.Base(file)+" has no program called rollback: a machine where the install fails stays as it is then", "")
 	}
@@ -166,7 +166,7 @@ func program(mode fs.FileMode, body io.Reader) (wrong, next string) {
 // checkModule refuses names that the protocol of update modules cannot carry.
 func checkModule(file string, unpack bool) error {
 	wrong := func(name string) error {
-		return api.Errorf(api.CodeInvalid, "an update module cannot get the file %q: it takes files without folders, and names without spaces", name).
+		return api.Errorf(api.CodeInvalid, "an update module cannot get the file %q: it takes files without directories, and names without spaces", name).
 			WithHint("rename it, and publish again")
 	}
 	if !unpack {

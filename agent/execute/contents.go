@@ -23,7 +23,7 @@ const (
 )
 
 // contentStore reads payloads in their installed form, whatever form the swarm stores.
-// Payloads that were rebuilt from a delta have a folder of their own, with their SHA-256
+// Payloads that were rebuilt from a delta have a directory of their own, with their SHA-256
 // as file name. They stay there while no other copy exists, because the next delta may
 // build on them.
 type contentStore struct {
@@ -112,7 +112,7 @@ func (c *contentStore) applyDelta(base io.ReaderAt, patch io.Reader, how *api.Co
 func (c *contentStore) write(path string, fill func(io.Writer) error) error {
 	dir := filepath.Dir(path)
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700)); err != nil {
-		return fmt.Errorf("create payload folder: %w", err)
+		return fmt.Errorf("create payload directory: %w", err)
 	}
 	err := durable.WriteSynced(path, 0o600, fill)
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 	"redflag/trust/trusttest"
 )
 
-// Environment of the child process: the folder, installer and step of its test.
+// Environment of the child process: the directory, installer and step of its test.
 const (
 	envCrashBox  = "REDFLAG_CRASH_BOX"
 	envCrashKind = "REDFLAG_CRASH_KIND"

@@ -298,7 +298,8 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 		return err
 	}
 	if r.Install.Kind() == api.InstallPatches && en.Install.Begun() {
-		if inv := e.inventory(ctx, log); ctx.Err() == nil { // nobody has to scan after a patch set or its rollback
+		// Scan after a patch set or its rollback, so that the operator need not.
+		if inv := e.inventory(ctx, log); ctx.Err() == nil {
 			en.Inventory = inv
 		}
 	}

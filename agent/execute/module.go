@@ -16,7 +16,7 @@ import (
 )
 
 // runModule runs the program "run" from a signed bundle of scripts. Each run verifies the
-// bundle again and unpacks it into a new private folder, so that changes on the disk have
+// bundle again and unpacks it into a new private directory, so that changes on the disk have
 // no effect. As with installs, older versions are refused. A run that was interrupted is
 // not repeated.
 func (e *Executor) runModule(ctx context.Context, log hclog.Logger, en *journal.Entry) error {

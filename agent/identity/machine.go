@@ -57,7 +57,7 @@ func saveLabels(dataDir string, labels map[string]string) error {
 func Relabel(dataDir string, set map[string]string, remove []string) (map[string]string, error) {
 	if _, err := os.Stat(filepath.Join(dir(dataDir), pki.KeyFile)); err != nil {
 		return nil, api.Errorf(api.CodeNotFound, "no agent is enrolled in %s", dataDir).
-			WithHint("name the agent's folder with --data-dir; before it is enrolled, pass labels with: redflag agent --label")
+			WithHint("name the agent's directory with --data-dir; before it is enrolled, pass labels with: redflag agent --label")
 	}
 	labels, err := loadLabels(dataDir)
 	if err != nil {

@@ -63,7 +63,7 @@ func readCRI(root string) (section criRegistry, err error) {
 	return section, nil
 }
 
-// folders returns those in which containerd looks for a registry, below root. Without a
+// directories returns those in which containerd looks for a registry, below root. Without a
 // config_path they are the defaults of nerdctl and of containerd 2.2.
 func (r criRegistry) folders(root string) []string {
 	folders := []string{containerdCerts, dockerCerts}
@@ -84,7 +84,7 @@ func (r criRegistry) advice() string {
 		return containerdConfig + " has registry.mirrors or TLS in registry.configs, so Kubernetes does not use the agent. First move the mirrors into " + containerdCerts +
 			"/HOST/hosts.toml and remove these sections, then set config_path: with both, containerd starts without its CRI plugin"
 	case several:
-		return fmt.Sprintf("config_path in %s has several folders, with which containerd 2.2 may use no mirror: copy what you need of the others to %s, set config_path = %[2]q, restart containerd, and repeat this command", containerdConfig, first)
+		return fmt.Sprintf("config_path in %s has several directories, with which containerd 2.2 may use no mirror: copy what you need of the others to %s, set config_path = %[2]q, restart containerd, and repeat this command", containerdConfig, first)
 	case first == "":
 		return fmt.Sprintf("for Kubernetes, set config_path = %q in the registry section of %s and restart containerd; nerdctl and ctr --hosts-dir need nothing", containerdCerts, containerdConfig)
 	}
@@ -98,7 +98,7 @@ func enableContainerd(root, addr string, registries []string) (p Plan, err error
 	}
 	folders := cri.folders(root)
 	everything := filepath.Join(folders[0], "_default", hostsFile)
-	// containerd takes the first folder that matches, so _default hides the CAs in later ones.
+	// containerd takes the first directory that matches, so _default hides the CAs in later ones.
 	if strings.Contains(cri.ConfigPath, ":") || ownersFile(folders[1:], "*") != "" {
 		if p, err = perRegistry(folders, addr, registries); err == nil {
 			err = p.add(remove(everything))

@@ -124,7 +124,7 @@ func (p Plan) Apply() error {
 				return err
 			}
 			if filepath.Base(c.Path) == hostsFile {
-				_ = os.Remove(filepath.Dir(c.Path)) // if it is empty: it would still hide other folders from containerd
+				_ = os.Remove(filepath.Dir(c.Path)) // if it is empty: it would still hide other directories from containerd
 			}
 			continue
 		}
@@ -167,7 +167,7 @@ func write(path, text string) (Plan, error) {
 			return Plan{}, nil // by hand
 		}
 		return Plan{Notes: []string{"add these lines to " + path + ":\n" + strings.TrimSpace(text)}},
-			api.Errorf(api.CodeConflict, "%s exists and was written by somebody else", path).WithHint("add the lines of the note to it by hand, and repeat this command")
+			api.Errorf(api.CodeConflict, "%s was not written by RedFlag", path).WithHint("add the lines shown to it, then run this command again")
 	}
 	if string(old) == mark+text {
 		return Plan{}, nil

@@ -161,7 +161,7 @@ func TestEachEngineIsRead(t *testing.T) {
 			"for Kubernetes, set config_path",
 			[]string{containerdFile},
 		},
-		"containerd with another folder in an imported file": {
+		"containerd with another directory in an imported file": {
 			Containerd,
 			map[string]string{"etc/containerd/config.toml": "imports = ['/etc/containerd/*.toml']\n", "etc/containerd/cri.toml": criSection + "config_path = '/etc/cri/hosts'\n"},
 			"",
@@ -212,7 +212,7 @@ func TestEachEngineIsRead(t *testing.T) {
 			p, err = Disable(root, c.engine, addr)
 			apply(t, p, err)
 			require.Len(t, p.Changes, len(paths))
-			require.NoDirExists(t, filepath.Join(root, containerdCerts, "docker.io"), "an empty folder hides others")
+			require.NoDirExists(t, filepath.Join(root, containerdCerts, "docker.io"), "an empty directory hides others")
 		})
 	}
 }

@@ -15,7 +15,7 @@ func hosts(addr string) string {
 }
 
 // ownersFile returns a file that the machine's owner has written for a registry in one of the
-// folders, or "". registry may be a pattern.
+// directories, or "". registry may be a pattern.
 func ownersFile(folders []string, registry string) string {
 	for _, folder := range folders {
 		files, _ := filepath.Glob(filepath.Join(folder, registry, "*")) // a wrong pattern finds nothing
@@ -28,8 +28,8 @@ func ownersFile(folders []string, registry string) string {
 	return ""
 }
 
-// perRegistry writes a file for each registry into the first folder, unless that would hide
-// certificates or mirrors of the machine's owner in any of the folders.
+// perRegistry writes a file for each registry into the first directory, unless that would hide
+// certificates or mirrors of the machine's owner in any of the directories.
 func perRegistry(folders []string, addr string, registries []string) (p Plan, err error) {
 	for _, r := range registries {
 		file := cmp.Or(ownersFile(folders, r), ownersFile(folders, "_default"))
@@ -42,7 +42,7 @@ func perRegistry(folders []string, addr string, registries []string) (p Plan, er
 	return p, nil
 }
 
-// removeHosts removes the files of this package below some folders.
+// removeHosts removes the files of this package below some directories.
 func removeHosts(folders ...string) (p Plan, err error) {
 	for _, folder := range folders {
 		files, err := filepath.Glob(filepath.Join(folder, "*", hostsFile))

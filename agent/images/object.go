@@ -28,7 +28,7 @@ const (
 )
 
 // object reads an object in any order for http.ServeContent, and gets it when the first byte
-// is needed: by the mesh, or from its registry if the mesh fails.
+// is needed: through the mesh, or from its registry if the mesh fails.
 type object struct {
 	ctx     context.Context //nolint:containedctx // io.Reader has none
 	h       *Handler
@@ -48,7 +48,7 @@ type object struct {
 	early  []byte // bytes of first that the engine has
 }
 
-// opened is the result of a request for content by the mesh.
+// opened is the result of a request for content through the mesh.
 type opened struct {
 	file io.ReadSeekCloser
 	err  error
@@ -122,7 +122,7 @@ func (b *object) await(p []byte) (int, error) {
 	return 1, nil
 }
 
-// start requests the object by the mesh.
+// start requests the object through the mesh.
 func (b *object) start() {
 	ctx, cancel := context.WithCancel(b.ctx)
 	result := make(chan opened, 1)

@@ -82,7 +82,7 @@ func runnable(all []registry.Part) (parts []registry.Part) {
 	return slices.DeleteFunc(all, func(p registry.Part) bool { return p.Platform != nil })
 }
 
-// fetch gets a blob by the mesh, or else from its registry.
+// fetch gets a blob through the mesh, or else from its registry.
 func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 	if _, err := h.describe(ctx, b.Object); err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 	"redflag/internal/durable"
 )
 
-// box is a machine in a folder with a store and a journal of one job.
+// box is a machine in a directory with a store and a journal of one job.
 type box struct{ installtest.Box }
 
 func newBox(t *testing.T) box {

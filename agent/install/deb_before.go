@@ -52,7 +52,7 @@ func (b *debBefore) unfinished(p dpkg.Package) bool {
 func (d *debInstaller) keepBefore(ctx context.Context, job *Job, now dpkg.Package) error {
 	dir := d.store.Path(job.New.Name, dirBefore)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make folder for what is installed now: %w", err)
+		return fmt.Errorf("make directory for what is installed now: %w", err)
 	}
 	b := &debBefore{Package: now}
 	err := d.keepPackage(ctx, job, now)

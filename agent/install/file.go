@@ -91,7 +91,7 @@ func (f *fileInstaller) holds(_ context.Context, job *Job) error {
 	return f.store.Intact(&job.New)
 }
 
-// revert switches back to the folder that was current before the install. Its files are
+// revert switches back to the directory that was current before the install. Its files are
 // as they were then, also where an administrator had changed them.
 func (f *fileInstaller) revert(_ context.Context, job *Job) error {
 	if job.Old == nil {
@@ -103,7 +103,7 @@ func (f *fileInstaller) revert(_ context.Context, job *Job) error {
 func (f *fileInstaller) failed(context.Context, *Job) error  { return nil }
 func (f *fileInstaller) cleanup(context.Context, *Job) error { return nil }
 
-// archiveInstaller puts a folder in place of a file.
+// archiveInstaller puts a directory in place of a file.
 type archiveInstaller struct{ fileInstaller }
 
 func (a *archiveInstaller) stage(_ context.Context, job *Job) error {

@@ -55,7 +55,7 @@ type Host struct {
 	Renew func(ctx context.Context, artifact, bundle, dir string) (bool, error)
 }
 
-// DefaultModulesDir is the folder of update modules.
+// DefaultModulesDir is the directory of update modules.
 const DefaultModulesDir = "/usr/lib/redflag/modules/v3"
 
 // BootID names the current boot of the machine.

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// dirPatches is the folder of the package manager's files during the install of a patch set.
+	// dirPatches is the directory of the package manager's files during the install of a patch set.
 	dirPatches = "packages"
 	// fileHistory lists the versions of packages that patch sets have installed.
 	fileHistory = "history.json"
-	// fileFailed in a version's folder lists the services that had failed before its install.
+	// fileFailed in a version's directory lists the services that had failed before its install.
 	fileFailed = ".failed-services"
 	maxFailed  = 1 << 20
 )

@@ -138,7 +138,7 @@ func (p *patchInstaller) restored(ctx context.Context, job *Job, manager package
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("%s; the other packages went back", patchset.Names(missing))
+		return fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing))
 	}
 	return nil
 }

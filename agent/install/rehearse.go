@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 )
 
-// dirRehearsal is the folder of a rehearsal, beside the installed patch sets.
+// dirRehearsal is the directory of a rehearsal, beside the installed patch sets.
 const dirRehearsal = "rehearsal"
 
 // Rehearse says what the machine would do with a proposed patch set, which nobody has signed. The
@@ -22,7 +22,7 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make a folder for the rehearsal: %w", err)
+		return nil, fmt.Errorf("make a directory for the rehearsal: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the next rehearsal removes it
 	p := &patchInstaller{fileInstaller{e.Store}, &e.Host}

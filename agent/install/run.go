@@ -28,10 +28,10 @@ const (
 func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io.Writer) error, begin func() error, out io.Writer) error {
 	dir := e.Store.Path(r.Name, dirRun)
 	if err := os.RemoveAll(dir); err != nil {
-		return fmt.Errorf("clear the folder to run in: %w", err)
+		return fmt.Errorf("clear the directory to run in: %w", err)
 	}
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make a folder to run in: %w", err)
+		return fmt.Errorf("make a directory to run in: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the next run removes it
 	job := &Job{Progress: Progress{New: r}, Fill: fill}
@@ -48,7 +48,7 @@ func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io
 	return runStep(ctx, e.Store, &e.Host, job, program, out)
 }
 
-// runStep runs one program of a bundle of scripts, in its own folder.
+// runStep runs one program of a bundle of scripts, in its own directory.
 func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, program string, out io.Writer) error {
 	state := s.Path(job.New.Name, versions.DirState)
 	if err := durable.MkdirAll(state, 0o700); err != nil {

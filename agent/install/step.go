@@ -27,7 +27,7 @@ func findStep(dir, step string) string {
 	return ""
 }
 
-// stepCommand returns the command that runs a program of findStep in its folder.
+// stepCommand returns the command that runs a program of findStep in its directory.
 func stepCommand(program string) process.Command {
 	c := process.Command{Argv: []string{program}, Dir: filepath.Dir(program)}
 	switch filepath.Ext(program) {

@@ -132,7 +132,7 @@ func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress fu
 }
 
 // save writes exactly size bytes to a file that replaces the one at path once it is complete. It
-// follows no links, and needs only the rights of the folder's owner.
+// follows no links, and needs only the rights of the directory's owner.
 func save(path string, from io.Reader, size int64, progress func(done int64)) error {
 	dir, part := filepath.Dir(path), path+partSuffix
 	var f *os.File

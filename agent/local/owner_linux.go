@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asOwner runs f with the access rights of the owner of a folder. apt runs its transports as root,
-// and lets them write to a folder of its unprivileged user, who can put links there. Its own
+// asOwner runs f with the access rights of the owner of a directory. apt runs its transports as root,
+// and lets them write to a directory of its unprivileged user, who can put links there. Its own
 // transports become that user. This one cannot, because only root may connect to the agent, so
 // f runs on a thread that has the user's rights to files, and ends with f.
 func asOwner(dir string, f func() error) error {

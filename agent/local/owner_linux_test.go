@@ -12,7 +12,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// The user to whom apt's folder belongs can put links into it. A transport that runs as root must
+// The user to whom apt's directory belongs can put links into it. A transport that runs as root must
 // not write where they lead.
 func TestPlantedLinksAreNotFollowed(t *testing.T) {
 	t.Parallel()
@@ -37,7 +37,7 @@ func TestPlantedLinksAreNotFollowed(t *testing.T) {
 	require.True(t, info.Mode().IsRegular())
 	require.EqualValues(t, apt, info.Sys().(*syscall.Stat_t).Uid)
 
-	// A folder behind a link that only root may write to.
+	// A directory behind a link that only root may write to.
 	require.NoError(t, os.Symlink(filepath.Dir(secret), filepath.Join(folder, "away")))
 	require.Error(t, asOwner(folder, func() error { return os.WriteFile(filepath.Join(folder, "away", "new"), nil, 0o600) }))
 }

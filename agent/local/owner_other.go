@@ -2,5 +2,5 @@
 
 package local
 
-// asOwner runs f. Package managers that let others write to their folders run on Linux only.
+// asOwner runs f. Package managers that let others write to their directories run on Linux only.
 func asOwner(_ string, f func() error) error { return f() }

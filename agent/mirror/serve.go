@@ -31,7 +31,7 @@ const (
 )
 
 // Socket returns the path of the local socket of the agent with this data directory. Only
-// the agent's user and root can open its folder.
+// the agent's user and root can open its directory.
 func Socket(dataDir string) string { return filepath.Join(dataDir, "mirror", "socket") }
 
 // Run serves package managers on the local socket until ctx ends. Without the socket they

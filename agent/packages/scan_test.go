@@ -15,7 +15,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// root lays out files below a folder of their own; a file in a folder named bin
+// root lays out files below a directory of their own; a file in a directory named bin
 // is a program.
 func root(t *testing.T, files map[string]string) *Machine {
 	t.Helper()

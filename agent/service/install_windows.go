@@ -21,7 +21,7 @@ import (
 	"redflag/internal/durable"
 )
 
-// The configuration inherits the access list of its folder: the system and administrators.
+// The configuration inherits the access list of its directory: the system and administrators.
 const (
 	configDirMode = 0o700
 	configMode    = 0o644

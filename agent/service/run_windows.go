@@ -83,7 +83,7 @@ func supervise(ctx context.Context, log *events) {
 	}
 }
 
-// runAgent runs the agent in the folder of its configuration, where its data directory is unless
+// runAgent runs the agent in the directory of its configuration, where its data directory is unless
 // the configuration names another.
 func runAgent(ctx context.Context, log *events) error {
 	binary, err := os.Executable()
@@ -92,7 +92,7 @@ func runAgent(ctx context.Context, log *events) error {
 	}
 	cmd := exec.CommandContext(ctx, binary, "agent", "--config", ConfigFile())
 	cmd.Dir, cmd.Env = filepath.Dir(ConfigFile()), append(os.Environ(), envSupervised+"=1")
-	if err := durable.MkdirAll(cmd.Dir, configDirMode); err != nil { // refuses a folder of another user
+	if err := durable.MkdirAll(cmd.Dir, configDirMode); err != nil { // refuses a directory of another user
 		return err
 	}
 	input, err := cmd.StdinPipe()

@@ -27,7 +27,7 @@ const maxConfig = 1 << 20
 
 // Options describe the service. Empty fields have defaults.
 type Options struct {
-	// Init is the service manager on Linux: systemd, openrc or script. Dir is the folder for its
+	// Init is the service manager on Linux: systemd, openrc or script. Dir is the directory for its
 	// unit or script.
 	Init, Dir string
 	DataDir   string

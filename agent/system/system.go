@@ -17,7 +17,7 @@ import (
 // maxFact bounds a file that is read for one fact, in bytes.
 const maxFact = 64 << 10
 
-// System is the machine below Root: "" is the real one, a folder is one that a
+// System is the machine below Root: "" is the real one, a directory is one that a
 // test has laid out.
 type System struct {
 	Root string
@@ -35,7 +35,7 @@ func (s *System) Path(elem ...string) string {
 	return filepath.Join(append([]string{"/", s.Root}, elem...)...)
 }
 
-// Exists reports whether the machine has a file or folder.
+// Exists reports whether the machine has a file or directory.
 func (s *System) Exists(path string) bool {
 	_, err := os.Stat(s.Path(path))
 	return err == nil

@@ -13,7 +13,7 @@ import (
 	"redflag/payload/archive"
 )
 
-// FileList is the list of the unpacked files in a version's folder. It cannot be a payload's
+// FileList is the list of the unpacked files in a version's directory. It cannot be a payload's
 // name: those never start with a dot.
 const FileList = ".redflag.files"
 

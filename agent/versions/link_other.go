@@ -12,7 +12,7 @@ import (
 // linkFiles are the files that name the current version, in the order of their removal.
 var linkFiles = []string{linkNext, LinkCurrent}
 
-// readLink returns a path that ends in the folder of the current version.
+// readLink returns a path that ends in the directory of the current version.
 func (s *Store) readLink(name string) (string, error) { return os.Readlink(s.Path(name, LinkCurrent)) }
 
 // link replaces the link to the current version atomically.

@@ -16,7 +16,7 @@ import (
 	"redflag/internal/durable"
 )
 
-// filePointer contains the path of the current version's folder. Symlinks need a privilege on
+// filePointer contains the path of the current version's directory. Symlinks need a privilege on
 // Windows, and not every file system has junctions. So the agent goes by this file, and the
 // junction is for other programs.
 const (
@@ -27,7 +27,7 @@ const (
 // linkFiles are the files that name the current version, in the order of their removal.
 var linkFiles = []string{LinkCurrent, filePointer}
 
-// readLink returns a path that ends in the folder of the current version.
+// readLink returns a path that ends in the directory of the current version.
 func (s *Store) readLink(name string) (string, error) {
 	b, err := durable.ReadFile(s.Path(name, filePointer), maxPointer)
 	return strings.TrimSpace(string(b)), err
@@ -57,7 +57,7 @@ func (s *Store) link(name, folder string) error {
 	return durable.WriteFile(s.Path(name, filePointer), []byte(target), 0o644)
 }
 
-// setJunction makes an empty folder or a junction lead to target, in one step.
+// setJunction makes an empty directory or a junction lead to target, in one step.
 func setJunction(dir, target string) error {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {

@@ -40,14 +40,14 @@ func (s *Store) Prune(name string) error {
 	return nil
 }
 
-// kept returns the folders of the current version and of the previous ones to keep.
+// kept returns the directories of the current version and of the previous ones to keep.
 func (s *Store) kept(name string, cur *Record) (map[string]bool, error) {
 	keep := map[string]bool{}
 	if cur == nil {
 		return keep, nil
 	}
 	keep[cur.FolderName()] = true
-	keep[cur.otherFolder()] = true // the other folder may hold local changes that somebody still needs
+	keep[cur.otherFolder()] = true // the other directory may hold local changes that somebody still needs
 	left := s.Budget
 	for folder, n := cur.Previous, 0; folder != "" && n < max(s.Keep, 1) && !keep[folder]; n++ {
 		r, err := s.Record(name, folder)

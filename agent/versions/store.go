@@ -47,10 +47,10 @@ type Record struct {
 	// Coding says how to make the payload from what the swarm stores under InfoHash; nil
 	// if that is the payload itself. Length and SHA256 always describe the payload.
 	Coding *api.Coding `json:"coding,omitempty"`
-	// Folder is the name of the version's folder; empty if it is the version. A version
-	// that is installed again while it is current gets a second folder.
+	// Folder is the name of the version's directory; empty if it is the version. A version
+	// that is installed again while it is current gets a second directory.
 	Folder string `json:"folder,omitempty"`
-	// Previous is the folder that was current before this version was installed.
+	// Previous is the directory that was current before this version was installed.
 	Previous string `json:"previous,omitempty"`
 	// Install is the signed description of the install; nil for a plain file.
 	Install *api.Install `json:"install,omitempty"`
@@ -69,13 +69,13 @@ type Record struct {
 	Unproven bool `json:"unproven,omitempty"`
 }
 
-// again ends the name of a version's second folder. No version has such a name.
+// again ends the name of a version's second directory. No version has such a name.
 const again = "~again"
 
-// FolderName returns the name of the version's folder.
+// FolderName returns the name of the version's directory.
 func (r *Record) FolderName() string { return cmp.Or(r.Folder, r.Version) }
 
-// otherFolder returns the other one of the two folders that a version can have.
+// otherFolder returns the other one of the two directories that a version can have.
 func (r *Record) otherFolder() string {
 	if r.FolderName() == r.Version {
 		return r.Version + again
@@ -120,12 +120,12 @@ func Open(dir string) (*Store, error) {
 	return s, nil
 }
 
-// Path returns a path in the folder of an artifact.
+// Path returns a path in the directory of an artifact.
 func (s *Store) Path(name string, elem ...string) string {
 	return filepath.Join(append([]string{s.Dir, name}, elem...)...)
 }
 
-// Files returns a path in the folder of a version.
+// Files returns a path in the directory of a version.
 func (s *Store) Files(r *Record, elem ...string) string {
 	return s.Path(r.Name, append([]string{dirVersions, r.FolderName()}, elem...)...)
 }
@@ -148,7 +148,7 @@ func (s *Store) Current(name string) (*Record, error) {
 	return r, err
 }
 
-// Record returns the record in a version's folder.
+// Record returns the record in a version's directory.
 func (s *Store) Record(name, folder string) (*Record, error) {
 	b, err := durable.ReadFile(s.Path(name, dirVersions, folder, FileRecord), maxRecord)
 	if err != nil {
@@ -240,8 +240,8 @@ func (s *Store) Payloads() ([]string, error) {
 }
 
 // Put adds a version to the store without making it current. fill writes the payload into
-// a folder, and fails unless it is the signed one. Put never changes the files of the
-// current version, nor those that a rollback needs: the same version gets another folder.
+// a directory, and fails unless it is the signed one. Put never changes the files of the
+// current version, nor those that a rollback needs: the same version gets another directory.
 func (s *Store) Put(r *Record, fill func(dir string) error) error {
 	cur, err := s.Current(r.Name)
 	if err != nil {
@@ -269,7 +269,7 @@ func (s *Store) Restore(r *Record, fill func(dir string) error) error {
 	return s.reveal(*r)
 }
 
-// stage writes the payload and its record into the staging folder.
+// stage writes the payload and its record into the staging directory.
 func (s *Store) stage(r *Record, fill func(dir string) error) error {
 	staging := s.Path(r.Name, dirStaging)
 	if err := os.RemoveAll(staging); err != nil {
@@ -320,9 +320,9 @@ func (s *Store) SaveRecord(r Record) error {
 	return durable.WriteFile(s.Files(&r, FileRecord), b, 0o600)
 }
 
-// reveal renames the staging folder to the version's folder.
+// reveal renames the staging directory to the version's directory.
 func (s *Store) reveal(r Record) error {
-	// A crash after this point leaves the folder behind.
+	// A crash after this point leaves the directory behind.
 	if err := os.RemoveAll(s.Files(&r)); err != nil {
 		return fmt.Errorf("clear leftover version: %w", err)
 	}
@@ -335,7 +335,7 @@ func (s *Store) reveal(r Record) error {
 	return s.mark("version synced")
 }
 
-// SwitchTo makes the version in a folder the current one. It can be repeated.
+// SwitchTo makes the version in a directory the current one. It can be repeated.
 func (s *Store) SwitchTo(name, folder string) error {
 	if _, err := s.Record(name, folder); err != nil {
 		return err

@@ -74,7 +74,7 @@ func TestStoreKeepExactlyThePreviousOne(t *testing.T) {
 	require.NoError(t, v.Prune("app"))
 	require.Equal(t, "payload 3.0", running(t, v))
 
-	// A version that is installed again gets another folder. The old files stay until
+	// A version that is installed again gets another directory. The old files stay until
 	// Prune.
 	require.NoError(t, os.WriteFile(filepath.Join(v.Dir, "app", "current", "app.bin"), []byte("damaged"), 0o600))
 	damaged, err := v.Current("app")

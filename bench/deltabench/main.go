@@ -51,7 +51,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's folder for such
+	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's directory for such
 	fmt.Printf("%-34s %-22s %14s %8s %9s %10s %10s\n", "versions", "by", "delta bytes", "of new", "seconds", "make MiB", "apply MiB")
 	if *old != "" {
 		return compare(dir, filepath.Base(*fresh), *old, *fresh, *level)

@@ -174,7 +174,7 @@ func (f *field) race(ctx context.Context, way string) (result, error) {
 	ctx, cancel := context.WithTimeout(ctx, raceTimeout)
 	defer cancel()
 	dir := filepath.Join(f.dir, fmt.Sprintf("race%d", f.races))
-	defer os.RemoveAll(dir) //nolint:errcheck // the whole folder goes at the end
+	defer os.RemoveAll(dir) //nolint:errcheck // the whole directory goes at the end
 	node, err := f.start(ctx, f.node, dir, "node", way)
 	if err != nil {
 		return result{}, err

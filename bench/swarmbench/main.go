@@ -90,7 +90,7 @@ func parse(args []string) (o options, err error) {
 	f.DurationVar(&o.rtt, "rtt", 0, "round trip between two machines (needs vde_switch and wirefilter)")
 	f.BoolVar(&o.http, "http", true, "also measure plain HTTP from one server")
 	f.BoolVar(&o.trace, "trace", false, "print each second how far the uplinks are used")
-	f.StringVar(&o.dir, "dir", "", "where to work; default a temporary folder")
+	f.StringVar(&o.dir, "dir", "", "where to work; default a temporary directory")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}

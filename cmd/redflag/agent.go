@@ -36,7 +36,7 @@ It listens on one port, for swarm peers only.`,
 		Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
-			// Scripts and modules run in folders of their own, where a relative
+			// Scripts and modules run in directories of their own, where a relative
 			// path would lead elsewhere.
 			if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
 				return fmt.Errorf("find the data directory: %w", err)
@@ -97,7 +97,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&budget, "versions-budget", "", "disk space for the previous versions of one artifact, such as 2GiB; one is always kept")
 	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; may be repeated")
 	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
-	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages by the mesh")
+	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages through the mesh")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow commands to reboot this machine")
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")

@@ -18,8 +18,8 @@ import (
 func newAgentImages() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "images",
-		Short: "Let Docker, Podman and containerd on this machine pull images by the mesh",
-		Long: `Let Docker, Podman and containerd on this machine pull images by the mesh.
+		Short: "Let Docker, Podman and containerd on this machine pull images through the mesh",
+		Long: `Let Docker, Podman and containerd on this machine pull images through the mesh.
 
 The names of images stay as they are. The engines ask the agent of this machine
 first, which gets layers from peers or from a node of the region. What the agent

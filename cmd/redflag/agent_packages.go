@@ -17,8 +17,8 @@ import (
 func newAgentPackages() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "packages",
-		Short: "Let apt, dnf and zypper on this machine fetch packages by the mesh",
-		Long: `Let apt, dnf and zypper on this machine fetch packages by the mesh.
+		Short: "Let apt, dnf and zypper on this machine fetch packages through the mesh",
+		Long: `Let apt, dnf and zypper on this machine fetch packages through the mesh.
 
 They keep their sources, and check signatures and hashes as before. They get each
 file from the agent of this machine, which has it from peers or from a node of the

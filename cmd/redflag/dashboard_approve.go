@@ -74,7 +74,7 @@ func (p pageApprover) check(version string) error {
 		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("name the set by its date, such as 2026-12")
 	}
 	if _, err := signing.Open(p.keys, signing.Options{}); err != nil {
-		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("if the keys are in another folder, start redflag dashboard with --keys DIR")
+		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("if the keys are in another directory, start redflag dashboard with --keys DIR")
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func newDemoCommand() *cobra.Command {
 		Long: `Run a whole mesh on this machine and roll out a payload.
 
 Three regions with one node each and twelve agents start as separate processes
-in a temporary folder. The payload (this binary, or --payload) is signed,
+in a temporary directory. The payload (this binary, or --payload) is signed,
 published and rolled out under a bandwidth cap. The summary counts an agent as
 installed only if the file on its disk is the published one.
 
@@ -53,7 +53,7 @@ with --chaos, that the leader and an agent were killed.`,
 	f.StringVar(&o.Limit, "limit", "48mbit", "bandwidth cap of each agent, and of each node's upload")
 	f.BoolVar(&o.Chaos, "chaos", false, "kill the leader and one agent during the rollout")
 	f.BoolVar(&o.once, "once", false, "exit after the summary")
-	f.BoolVar(&o.keep, "keep", false, "keep the folder with data and logs")
+	f.BoolVar(&o.keep, "keep", false, "keep the directory with data and logs")
 	f.BoolVar(&o.Debug, "debug", false, "write debug logs in every process")
 	addJSONFlag(cmd)
 	return cmd

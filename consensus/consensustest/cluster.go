@@ -96,7 +96,7 @@ func (c *Cluster) size() int {
 // Reachable reports whether the network lets one node call another.
 func (c *Cluster) Reachable(from, to int) bool { return c.net.reachable(name(from), name(to)) }
 
-// Dir returns the folder of a node.
+// Dir returns the directory of a node.
 func (c *Cluster) Dir(i int) string { return filepath.Join(c.dir, name(i)) }
 
 // Restart starts a stopped node on its existing files.

@@ -51,7 +51,7 @@ type Entry struct {
 	Data  []byte
 }
 
-// Open opens the state in a folder and creates the folder if needed.
+// Open opens the state in a directory and creates the directory if needed.
 func Open(dir string) (*Machine, error) { return OpenFS(vfs.Default, dir) }
 
 // OpenFS opens the state on a file system, such as one that simulates a loss of

@@ -12,7 +12,7 @@ import (
 )
 
 // TestExamplesRunAsTheyStand starts every configuration of examples/, with
-// nothing changed but the folder of its data.
+// nothing changed but the directory of its data.
 func TestExamplesRunAsTheyStand(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)

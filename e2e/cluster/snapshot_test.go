@@ -120,7 +120,7 @@ func refusesDamaged(m *harness.Mesh, file, dataDir string) {
 	require.Equal(m.T, before, listing(m.T, dataDir))
 }
 
-// listing returns the names in a folder.
+// listing returns the names in a directory.
 func listing(t *testing.T, dir string) string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// RecordTo is the environment variable with the absolute path of a folder. If it is set, tests
+// RecordTo is the environment variable with the absolute path of a directory. If it is set, tests
 // write there what this version offers, and compare nothing.
 const RecordTo = "REDFLAG_RECORD"
 
@@ -32,7 +32,7 @@ const demands = " demands "
 
 // Surface is one way in which programs use the product.
 type Surface struct {
-	File string // of each version's folder
+	File string // of each version's directory
 	// Lines lists what a recording offers. Without it, the recording consists of the lines.
 	Lines func(recording []byte) ([]string, error)
 	// Renamed returns today's form of a recorded line, for names that have an alias. Optional.
@@ -127,7 +127,7 @@ func set(lines []string) map[string]bool {
 	return out
 }
 
-// Versions lists the released versions, by the names of their folders.
+// Versions lists the released versions, by the names of their directories.
 func Versions() []string {
 	folders, err := fs.ReadDir(recorded, "versions")
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// Unpack writes what users of a released version had stored to a folder: the data directories of
+// Unpack writes what users of a released version had stored to a directory: the data directories of
 // three nodes and two agents, keys, credentials, tokens, a snapshot and a bundle, and in dump/ what
 // the CLI of that version listed.
 func Unpack(archive, dir string) error {
@@ -91,7 +91,7 @@ func Pack(archive, dir string) error {
 		if err := out.WriteHeader(h); err != nil || !info.Mode().IsRegular() {
 			return err
 		}
-		in, err := os.Open(path) //nolint:gosec // a folder of the test
+		in, err := os.Open(path) //nolint:gosec // a directory of the test
 		if err != nil {
 			return err
 		}

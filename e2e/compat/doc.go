@@ -1,5 +1,5 @@
 // Package compat holds what released versions of RedFlag offered to programs and scripts, and
-// what they stored, and compares it with today's product. versions/ has one folder for each
+// what they stored, and compares it with today's product. versions/ has one directory for each
 // released version; docs/release.md says how it is recorded.
 //
 // A test lists what the product offers, one thing a line, and calls Check. A line that a

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// Exports lists what the Go packages in the folders below root export: each identifier with its
+// Exports lists what the Go packages in the directories below root export: each identifier with its
 // type. Comments, names of parameters and values of variables are left out.
 func Exports(root string, folders ...string) ([]string, error) {
 	var lines []string

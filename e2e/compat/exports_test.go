@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// promised lists the folders whose Go packages other programs may import.
+// promised lists the directories whose Go packages other programs may import.
 var promised = []string{"api", "trust", "payload", "ratelimit", "publish"}
 
 // What Go programs use of these packages is still there.

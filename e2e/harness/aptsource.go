@@ -65,8 +65,8 @@ func (s *AptSource) NewKey() {
 	s.Sh("gpg --homedir $gpg --batch --passphrase '' --quick-gen-key test@example.invalid ed25519 sign never")
 }
 
-// newGPGHome returns a new folder for a key. One for each key, because gpg's agent, when its
-// folder disappears, removes the socket of the next agent there.
+// newGPGHome returns a new directory for a key. One for each key, because gpg's agent, when its
+// directory disappears, removes the socket of the next agent there.
 func newGPGHome(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -74,7 +74,7 @@ func newGPGHome(t *testing.T) string {
 	return dir
 }
 
-// Sh runs a script in the folder of the source. $gpg is the home of its key.
+// Sh runs a script in the directory of the source. $gpg is the home of its key.
 func (s *AptSource) Sh(script string) {
 	s.t.Helper()
 	cmd := exec.Command("sh", "-ec", script)
@@ -142,7 +142,7 @@ func (s *AptSource) Line(key string) string {
 	return fmt.Sprintf("deb [signed-by=%s] http://%s stable main", key, s.Host)
 }
 
-// AptRoot is a machine as far as apt and dpkg look at it: a folder.
+// AptRoot is a machine as far as apt and dpkg look at it: a directory.
 type AptRoot struct {
 	Dir string
 	on  Runner

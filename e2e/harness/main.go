@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Repository is the root of the checkout, as a test of a folder of e2e sees it.
+// Repository is the root of the checkout, as a test of a directory of e2e sees it.
 const Repository = "../.."
 
 // sideBySide is how many tests of a package run at the same time: they wait more than they work.
@@ -42,7 +42,7 @@ func onExit(f func()) {
 	atExit.calls = append(atExit.calls, f)
 }
 
-// lastingDir returns a folder that exists until all tests have run.
+// lastingDir returns a directory that exists until all tests have run.
 func lastingDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "redflag-e2e-") //nolint:usetesting // it outlives the test

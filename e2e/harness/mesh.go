@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Mesh is a cluster of processes under one folder.
+// Mesh is a cluster of processes under one directory.
 type Mesh struct {
 	T     *testing.T
 	Bin   string
@@ -26,7 +26,7 @@ func NewMesh(t *testing.T) *Mesh {
 	return &Mesh{T: t, Bin: Binary(t), Dir: t.TempDir()}
 }
 
-// Path returns a path in the folder of the mesh. Each process has its data in the folder of its ID.
+// Path returns a path in the directory of the mesh. Each process has its data in the directory of its ID.
 func (m *Mesh) Path(elem ...string) string { return filepath.Join(append([]string{m.Dir}, elem...)...) }
 
 // Found starts the first node, makes the keys and shortens the waits.

@@ -187,7 +187,7 @@ func (m *Mesh) AwaitEngineAddress(on *netlab.Host, addr string) {
 	})
 }
 
-// Pull copies an image to a folder.
+// Pull copies an image to a directory.
 func (c ImageClient) Pull(ctx context.Context, ref string, args ...string) error {
 	if err := os.RemoveAll(c.Dir); err != nil {
 		return err

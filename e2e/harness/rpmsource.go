@@ -84,7 +84,7 @@ func (s *RPMSource) Use(r *PrivateRoot) {
 		"gpgcheck=1\nrepo_gpgcheck=1\nmetadata_expire=0\n", 0o644)
 }
 
-// Sh runs a script in the folder of the repository. $gpg is the home of its key.
+// Sh runs a script in the directory of the repository. $gpg is the home of its key.
 func (s *RPMSource) Sh(script string) {
 	s.t.Helper()
 	cmd := exec.Command("sh", "-ec", script)

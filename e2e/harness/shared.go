@@ -14,7 +14,7 @@ import (
 var shared struct {
 	sync.Mutex
 	mesh *Mesh
-	// signing makes publications wait for each other: they use one folder of keys.
+	// signing makes publications wait for each other: they use one directory of keys.
 	signing sync.Mutex
 }
 

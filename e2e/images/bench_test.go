@@ -17,7 +17,7 @@ import (
 )
 
 // TestImagesBehindOneLink measures how long the machines of one site need for the same image:
-// each from the registry, by a registry that is a cache, and by the mesh.
+// each from the registry, by a registry that is a cache, and through the mesh.
 func TestImagesBehindOneLink(t *testing.T) {
 	if os.Getenv(row.Env) == "" {
 		t.Skip("make bench measures it")
@@ -61,7 +61,7 @@ func TestImagesBehindOneLink(t *testing.T) {
 		harness.LeaveRow(t, name+": time", took, "s", "")
 		harness.LeaveRow(t, name+": copies over the WAN", copies, "", "")
 	}
-	measure("by the mesh", "1", "")
+	measure("through the mesh", "1", "")
 	measure("by a registry as cache", "2", cache.Host)
 	measure("each machine from the registry", "3", r.Host)
 }

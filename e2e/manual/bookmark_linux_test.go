@@ -17,7 +17,7 @@ type bookmark struct {
 	values []string // pairs of what the page says and what the reader types instead
 }
 
-// open starts at the top of a page. A name without a folder is that of a page for operators.
+// open starts at the top of a page. A name without a directory is that of a page for operators.
 func (r *reader) open(name string) *bookmark {
 	r.t.Helper()
 	for _, path := range []string{name, "docs/operations/" + name} {

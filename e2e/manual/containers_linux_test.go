@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// runsContainers pulls images by the mesh, and rolls out the examples with containers.
+// runsContainers pulls images through the mesh, and rolls out the examples with containers.
 func runsContainers(r *reader) {
 	r.needs("docker-registry", "skopeo", "podman", "crun", "busybox", "openssl", "prometheus-alertmanager")
 	if err := exec.CommandContext(r.t.Context(), "docker", "compose", "version").Run(); err != nil {

@@ -123,7 +123,7 @@ func (m *machine) write(path, text string) {
 	m.run(fmt.Sprintf("install -D -m 644 /dev/stdin %s <<'END-OF-FILE'\n%s\nEND-OF-FILE", path, text))
 }
 
-// fetch copies files of the test, or of another machine by its Path, into a folder below home.
+// fetch copies files of the test, or of another machine by its Path, into a directory below home.
 func (m *machine) fetch(folder string, files ...string) {
 	m.t.Helper()
 	to := m.Path(filepath.Join(home, folder))

@@ -23,7 +23,7 @@ import (
 )
 
 // TestPackagesBehindOneLink measures how long the machines of one site need for the same
-// packages: each by itself, by a caching proxy, and by the mesh.
+// packages: each by itself, by a caching proxy, and through the mesh.
 func TestPackagesBehindOneLink(t *testing.T) {
 	if os.Getenv(row.Env) == "" {
 		t.Skip("make bench measures it")
@@ -71,7 +71,7 @@ func TestPackagesBehindOneLink(t *testing.T) {
 		harness.LeaveRow(t, name+": time", took, "s", "")
 		harness.LeaveRow(t, name+": copies over the WAN", copies, "", "")
 	}
-	measure("by the mesh", func(id string) (string, []string) {
+	measure("through the mesh", func(id string) (string, []string) {
 		return m.Bin + " apt-method --socket " + m.Path(id, "mirror", "socket") + " http", nil
 	})
 	proxy := cachingProxy(t, m)

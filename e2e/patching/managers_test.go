@@ -88,7 +88,7 @@ func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) manag
 	}
 }
 
-// TestPackageManagers has what every package manager must do: fetch packages by the mesh, tell
+// TestPackageManagers has what every package manager must do: fetch packages through the mesh, tell
 // what the machine lacks, install exactly what was approved, and return to the versions before.
 func TestPackageManagers(t *testing.T) {
 	for name, machine := range managers {

@@ -22,7 +22,7 @@ import (
 )
 
 // platformTest skips a test outside of make test-platforms or without its programs, and returns the
-// folder with the binaries of other platforms.
+// directory with the binaries of other platforms.
 func platformTest(t *testing.T, programs ...string) string {
 	t.Helper()
 	dir := os.Getenv("REDFLAG_PLATFORMS")
@@ -35,7 +35,7 @@ func platformTest(t *testing.T, programs ...string) string {
 }
 
 // guest is a machine with Debian 13: a copy-on-write view of the root that .ci/debian13 has made,
-// with mounts and processes of its own. It has the folder of its mesh, and no disks.
+// with mounts and processes of its own. It has the directory of its mesh, and no disks.
 type guest struct {
 	*harness.Mesh
 	root string

@@ -53,7 +53,7 @@ func (w *windowsPC) wine(args ...string) string {
 	return w.shell(`cd "$1"; shift; WINEDEBUG=-all wine64 "$@"`, append([]string{w.Dir}, args...)...)
 }
 
-// build runs a program of this machine in the folder of the mesh.
+// build runs a program of this machine in the directory of the mesh.
 func (w *windowsPC) build(name string, args ...string) {
 	w.T.Helper()
 	cmd := exec.Command(name, args...)

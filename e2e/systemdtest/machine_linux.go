@@ -34,7 +34,7 @@ const patience = time.Minute
 type Config struct {
 	Name    string   // its host name
 	Network string   // path of its network namespace; empty for that of the test
-	Shared  []string // folders that it has at the same paths, and can change
+	Shared  []string // directories that it has at the same paths, and can change
 }
 
 // Machine is a running machine.
@@ -106,7 +106,7 @@ func controlGroup(t *testing.T) string {
 		require.NoError(t, err)
 		parent = filepath.Join(mounted, strings.TrimPrefix(strings.TrimSpace(string(b)), "0::"))
 	}
-	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is no folder for files
+	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is no directory for files
 	if err != nil {
 		tier.Missing(t, "no control group can be made: "+err.Error())
 	}

@@ -107,7 +107,7 @@ func (p *peeked) Read(b []byte) (int, error) {
 
 func (p *peeked) Write(b []byte) (int, error) { return len(b), nil }
 
-// blocks is what a folder takes of the disk, in bytes.
+// blocks is what a directory takes of the disk, in bytes.
 func blocks(dir string) (n int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {

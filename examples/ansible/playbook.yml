@@ -1,5 +1,5 @@
 ---
-- name: Install RedFlag agents, and let apt and dnf fetch packages by the mesh
+- name: Install RedFlag agents, and let apt and dnf fetch packages through the mesh
   hosts: all
   become: true
   vars:

@@ -74,7 +74,7 @@ func TestBundleHasTheServicesOfDockerCompose(t *testing.T) {
 			images:   map[string]string{"web": "web@sha256:1", "db": "db@sha256:1", "seed": "db@sha256:1"},
 			services: "pinned='TAG'\nkinds='db=job seed=once web=server'",
 		},
-		"an included file that uses a folder beside its own": {
+		"an included file that uses a directory beside its own": {
 			files:  map[string]string{"compose.yaml": "include: [db/compose.yaml]\n", "db/compose.yaml": "services: {db: {image: 'db:1', volumes: ['../data:/data', '${PWD}/x:/x', '~/y:/y']}}\n"},
 			images: map[string]string{"db": "db@sha256:1"},
 		},

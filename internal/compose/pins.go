@@ -99,7 +99,7 @@ func pinned(ctx context.Context, l *loader, p *types.Project, pin Pin) (override
 func publishable(s *types.ServiceConfig) error {
 	switch {
 	case s.Provider != nil:
-		return api.Errorf(api.CodeInvalid, "service %s has a provider, which machines would not have", s.Name)
+		return api.Errorf(api.CodeInvalid, "service %s uses provider:, which RedFlag does not support", s.Name)
 	case s.Image == "" && s.Build != nil:
 		return api.Errorf(api.CodeInvalid, "service %s is built on the machine", s.Name).WithHint("build and push its image, and name it with image:")
 	case s.Image == "":
@@ -161,7 +161,7 @@ func (l *loader) digest(text string, paths []string) (string, error) {
 				sum.Write([]byte(target))
 				return err
 			}
-			f, err := os.Open(name) //nolint:gosec // a folder of the publisher
+			f, err := os.Open(name) //nolint:gosec // a directory of the publisher
 			if err != nil {
 				return err
 			}

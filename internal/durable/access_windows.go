@@ -12,7 +12,7 @@ import (
 )
 
 // Access lists are written in SDDL. D:P inherits nothing, and OICI passes an entry on to the
-// contents of a folder. FA is full access, FRFX reading and running. SY is the system, BA the
+// contents of a directory. FA is full access, FRFX reading and running. SY is the system, BA the
 // administrators and BU all users.
 
 // privateFile admits this user, the system and administrators.
@@ -24,7 +24,7 @@ func privateFile() (*windows.SECURITY_DESCRIPTOR, error) {
 	return windows.SecurityDescriptorFromString("D:P(A;;FA;;;SY)(A;;FA;;;BA)(A;;FA;;;" + user.String() + ")")
 }
 
-// folderAccess returns the owner and access list of a folder. The folder of an elevated process
+// folderAccess returns the owner and access list of a directory. The directory of an elevated process
 // belongs to the administrators: their programs that are not elevated must not change it.
 func folderAccess(user *windows.SID, perm fs.FileMode) (*windows.SECURITY_DESCRIPTOR, error) {
 	owner, list := "BA", "(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)"
@@ -38,9 +38,9 @@ func folderAccess(user *windows.SID, perm fs.FileMode) (*windows.SECURITY_DESCRI
 	return windows.SecurityDescriptorFromString("O:" + owner + "D:P" + list)
 }
 
-// MkdirAll creates a folder that other users cannot change, and can read only if perm says so.
-// Its contents inherit that. It refuses an existing folder of another user: everybody can create
-// folders in ProgramData, and could leave files there for a service to find.
+// MkdirAll creates a directory that other users cannot change, and can read only if perm says so.
+// Its contents inherit that. It refuses an existing directory of another user: everybody can create
+// directories in ProgramData, and could leave files there for a service to find.
 func MkdirAll(dir string, perm fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(filepath.Clean(dir)), perm); err != nil {
 		return err
@@ -61,12 +61,12 @@ func MkdirAll(dir string, perm fs.FileMode) error {
 		err = adopt(dir, user, access)
 	}
 	if err != nil {
-		return &fs.PathError{Op: "set up folder", Path: dir, Err: err}
+		return &fs.PathError{Op: "set up directory", Path: dir, Err: err}
 	}
 	return nil
 }
 
-// adopt sets the access to an existing folder, unless it has a list of its own already, which an
+// adopt sets the access to an existing directory, unless it has a list of its own already, which an
 // administrator may have adapted.
 func adopt(dir string, user *windows.SID, access *windows.SECURITY_DESCRIPTOR) error {
 	const parts = windows.OWNER_SECURITY_INFORMATION | windows.DACL_SECURITY_INFORMATION
@@ -79,7 +79,7 @@ func adopt(dir string, user *windows.SID, access *windows.SECURITY_DESCRIPTOR) e
 		return err
 	}
 	if owner == nil || owner.IsWellKnown(windows.WinWorldSid) {
-		return errors.New("it has no owner; use a folder on NTFS")
+		return errors.New("it has no owner; use a directory on NTFS")
 	}
 	if !owner.Equals(user) && !owner.IsWellKnown(windows.WinLocalSystemSid) && !owner.IsWellKnown(windows.WinBuiltinAdministratorsSid) {
 		return fmt.Errorf(`it belongs to another user (%s); delete it, or check its contents and run: takeown /a /r /f "%s"`, owner, dir)

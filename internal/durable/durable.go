@@ -17,7 +17,7 @@ import (
 )
 
 // WriteFile replaces the content of path atomically. It writes a temporary file in
-// the same folder, syncs it, and renames it. On failure it removes the temporary
+// the same directory, syncs it, and renames it. On failure it removes the temporary
 // file.
 func WriteFile(path string, data []byte, perm fs.FileMode) (err error) {
 	f, err := CreateBeside(path, perm)
@@ -44,7 +44,7 @@ func WriteFile(path string, data []byte, perm fs.FileMode) (err error) {
 // none on Windows either, where package os ignores permissions.
 func Create(path string, perm fs.FileMode) (*os.File, error) { return create(path, os.O_EXCL, perm) }
 
-// CreateBeside creates a temporary file in the folder of path. Close it before it is renamed:
+// CreateBeside creates a temporary file in the directory of path. Close it before it is renamed:
 // Windows cannot rename an open file.
 func CreateBeside(path string, perm fs.FileMode) (*os.File, error) {
 	return Create(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"-"+rand.Text()[:10]), perm)
@@ -84,7 +84,7 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// Rename moves a file or a folder durably. Both paths must be on the same file
+// Rename moves a file or a directory durably. Both paths must be on the same file
 // system.
 func Rename(from, to string) error {
 	if err := rename(from, to); err != nil {
@@ -113,7 +113,7 @@ func SyncFile(path string) error {
 	return f.Sync()
 }
 
-// SyncDir syncs the entries of a folder. It does nothing on Windows, which has no
+// SyncDir syncs the entries of a directory. It does nothing on Windows, which has no
 // such call.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {

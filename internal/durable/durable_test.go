@@ -22,7 +22,7 @@ func TestWriteFileReplacesAndLeavesNothingBehind(t *testing.T) {
 	require.EqualValues(t, 0o600, info.Mode().Perm())
 
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "folder"), 0o755))
-	require.Error(t, WriteFile(filepath.Join(dir, "folder"), []byte("x"), 0o600), "a folder is in the way")
+	require.Error(t, WriteFile(filepath.Join(dir, "folder"), []byte("x"), 0o600), "a directory is in the way")
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Len(t, entries, 2, "no temporary file stays")

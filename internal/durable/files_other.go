@@ -15,5 +15,5 @@ func open(path string) (*os.File, error) { return os.Open(path) }
 
 func rename(from, to string) error { return os.Rename(from, to) }
 
-// MkdirAll is os.MkdirAll. On Windows it also gives the folder an access list for perm.
+// MkdirAll is os.MkdirAll. On Windows it also gives the directory an access list for perm.
 func MkdirAll(dir string, perm fs.FileMode) error { return os.MkdirAll(dir, perm) }

@@ -10,7 +10,7 @@ import (
 )
 
 // create creates a file; flag is os.O_EXCL or os.O_TRUNC. A private file has its access list from
-// the start, so that nobody can open it first. Other files inherit the list of their folder.
+// the start, so that nobody can open it first. Other files inherit the list of their directory.
 func create(path string, flag int, perm fs.FileMode) (*os.File, error) {
 	if perm&0o077 != 0 {
 		return os.OpenFile(path, os.O_RDWR|os.O_CREATE|flag, perm)
@@ -43,7 +43,7 @@ func open(path string) (f *os.File, err error) {
 	return f, err
 }
 
-// rename writes through to the disk, because the folder cannot be synced afterwards.
+// rename writes through to the disk, because the directory cannot be synced afterwards.
 func rename(from, to string) error {
 	source, err := windows.UTF16PtrFromString(from)
 	if err != nil {

@@ -14,17 +14,17 @@ import (
 // which one is needed. Package main sets it.
 var Version = "dev"
 
-// formatFile says how the other files of a folder are to be read.
+// formatFile says how the other files of a directory are to be read.
 const formatFile = "format.json"
 
-// Format is the file format.json of a data directory or key folder. Folders without it have
+// Format is the file format.json of a data directory or key directory. Directories without it have
 // format 1, which all versions know.
 type Format struct {
 	Number  int    `json:"format"`
 	Version string `json:"version"` // that has written this format first
 }
 
-// UseFormat is CheckFormat, and then says in the folder which format it has.
+// UseFormat is CheckFormat, and then says in the directory which format it has.
 func UseFormat(dir, what string, known int) error {
 	have, err := folderFormat(dir, what)
 	if err != nil || have.Number >= known {
@@ -37,10 +37,10 @@ func UseFormat(dir, what string, known int) error {
 	return WriteFile(filepath.Join(dir, formatFile), append(b, '\n'), 0o644)
 }
 
-// CheckFormat returns an error if a folder has a newer format than this version knows. It must be
-// called before anything else is read or written there. what names the folder in errors.
+// CheckFormat returns an error if a directory has a newer format than this version knows. It must be
+// called before anything else is read or written there. what names the directory in errors.
 //
-// Raise known when an older binary would misread or damage the folder, and not for new files
+// Raise known when an older binary would misread or damage the directory, and not for new files
 // that it ignores.
 func CheckFormat(dir, what string, known int) error {
 	have, err := folderFormat(dir, what)

@@ -39,7 +39,7 @@ type record struct {
 	saved []byte
 }
 
-// keyOf identifies an event. The ID alone does not: a cluster counts on from its restored backup.
+// keyOf identifies an event. The ID is not enough: a cluster reuses IDs after a restore.
 func keyOf(e *api.FleetEvent) string { return fmt.Sprintf("%d %s %s", e.ID, e.Kind, e.Subject) }
 
 // digest returns a short name for a text.

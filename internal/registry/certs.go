@@ -13,7 +13,7 @@ import (
 	"redflag/internal/durable"
 )
 
-// certsFolders have a folder for each registry with a private CA (*.crt) or with client
+// certsFolders have a directory for each registry with a private CA (*.crt) or with client
 // certificates (*.cert and *.key).
 var certsFolders = []string{"etc/docker/certs.d", "etc/containers/certs.d", "etc/containerd/certs.d"}
 

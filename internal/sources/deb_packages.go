@@ -110,8 +110,8 @@ func debRoot(index string) string {
 	return strings.TrimSuffix(index[:strings.LastIndexByte(index, '/')+1], "./")
 }
 
-// urls returns where a file of a package source for apt can be. Without the folder "dists" the
-// index can be in the folder from which the paths count, or in one below.
+// urls returns where a file of a package source for apt can be. Without the directory "dists" the
+// index can be in the directory from which the paths count, or in one below.
 func urls(index, file string) []string {
 	root, file := debRoot(index), strings.TrimPrefix(path.Clean("/"+file), "/")
 	own := root + escaper.Replace(file)

@@ -70,7 +70,7 @@ func ReadRelease(r io.Reader) (*Release, error) {
 var forms = []string{".xz", ".gz", ".zst", ".bz2", ""}
 
 // Forms returns the files that have one list of packages, the best first. Mirrors do not have all
-// that their index names. base is the URL of the index's folder. There are none for a list that the
+// that their index names. base is the URL of the index's directory. There are none for a list that the
 // index does not name: apt ignores that too.
 func (r *Release) Forms(base, name string) (out []api.Content) {
 	for _, form := range forms {

@@ -57,7 +57,7 @@ type segment struct {
 	size  int64
 }
 
-// OpenSpool opens the spool in a folder, which is created if needed. limit is the
+// OpenSpool opens the spool in a directory, which is created if needed. limit is the
 // largest total size of the files, in bytes.
 func OpenSpool(dir string, limit int64) (*Spool, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -74,7 +74,7 @@ func OpenSpool(dir string, limit int64) (*Spool, error) {
 	return s, s.rotate()
 }
 
-// loadID reads the id of the spool, or creates one. If the folder was lost, line
+// loadID reads the id of the spool, or creates one. If the directory was lost, line
 // numbers start again, and a new id distinguishes them from the old ones.
 func (s *Spool) loadID() error {
 	path := filepath.Join(s.dir, spoolIDFile)
@@ -119,7 +119,7 @@ func (s *Spool) path(first uint64) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%016x%s", first, segmentSuffix))
 }
 
-// ID returns the id of the spool. It changes when the folder is lost.
+// ID returns the id of the spool. It changes when the directory is lost.
 func (s *Spool) ID() string { return s.id }
 
 // Written signals that there may be new lines.

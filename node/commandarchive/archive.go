@@ -16,7 +16,7 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// file is the name of the database in the archive's folder.
+// file is the name of the database in the archive's directory.
 const file = "commands.db"
 
 // schema has one row per command. Position is the log index at which it finished. An
@@ -48,8 +48,8 @@ type Archive struct {
 	old    *segments // files of earlier versions that are not imported yet
 }
 
-// Open opens the archive in a folder, which is created if needed. It sets a damaged
-// file aside and starts a new one. If the folder contains an archive of an earlier
+// Open opens the archive in a directory, which is created if needed. It sets a damaged
+// file aside and starts a new one. If the directory contains an archive of an earlier
 // version, Append imports it.
 func Open(ctx context.Context, dir string, log hclog.Logger) (*Archive, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -19,7 +19,7 @@ type asset struct {
 	gzipped     []byte // nil where compression does not pay
 }
 
-// load reads a build. A folder without a page in it is an empty one.
+// load reads a build. A directory without a page in it is an empty one.
 func load(root fs.FS) *site {
 	s := &site{assets: map[string]asset{}}
 	_ = fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {

@@ -94,8 +94,8 @@ func byRegion(regions map[string]*roaring.Bitmap, kind api.EventKind, agents *ro
 	return out
 }
 
-// outages finds the regions in which more than half of the agents are silent. An outage lasts
-// until a quarter at most is, so that one agent cannot open and resolve it again and again.
+// outages finds the regions in which more than half of the agents are silent. An outage ends
+// once at most a quarter of the agents are silent, so that one agent cannot open and resolve it again and again.
 func outages(st *state.Machine, regions map[string]*roaring.Bitmap, silent *roaring.Bitmap) []state.Finding {
 	var out []state.Finding
 	for region, agents := range regions {

@@ -49,7 +49,7 @@ var alarms = []time.Duration{30 * day, 7 * day, day}
 func checkCertificates(mon *Monitor, v *healthView) Finding {
 	ends, err := mon.expiries()
 	if err != nil {
-		return Critical("a certificate cannot be read: "+err.Error(), "restore the identity folder of the data directory from a backup")
+		return Critical("a certificate cannot be read: "+err.Error(), "restore the identity directory of the data directory from a backup")
 	}
 	slices.SortFunc(ends, func(a, b expiry) int { return a.at.Compare(b.at) })
 	mon.logAlarms(ends, v.now)

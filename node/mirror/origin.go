@@ -298,7 +298,8 @@ func (m *Mirror) fromURL(ctx context.Context, address string, progress func(size
 	if size <= 0 {
 		return m.withoutLength(body)
 	}
-	sumOfURL := sha256.Sum256([]byte(address + rand.Text())) // until the content is known; callers may fetch one URL at once
+	// A temporary key, random because two callers may fetch the same URL.
+	sumOfURL := sha256.Sum256([]byte(address + rand.Text()))
 	key := hex.EncodeToString(sumOfURL[:])
 	release, err := m.reserve(key, size)
 	if err != nil {

@@ -142,7 +142,7 @@ func plainFile(a api.Artifact) string {
 
 // plainInfo returns the info dictionary of an artifact for standard clients. They save
 // the payload under the name in it, so each artifact and version has its own: otherwise
-// two downloads into one folder would overwrite each other.
+// two downloads into one directory would overwrite each other.
 func (p *Store) plainInfo(a api.Artifact) ([]byte, error) {
 	b, err := p.Swarm.Info(a.InfoHash)
 	if err != nil {

@@ -135,7 +135,8 @@ func (t *Tracker) announceForeign(hash string, a forwardedAnnounce, now time.Tim
 // announceSite announces an agent of this region. The machines of a site may use different
 // nodes of the region, and have to find each other: so one node lists them all.
 func (t *Tracker) announceSite(ctx context.Context, hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
-	resp := t.members.Announce(hash, a.member(), now) // in any case: this node may elect the WAN fetcher
+	// Always record the announcement here too: this node may have to elect the WAN fetcher.
+	resp := t.members.Announce(hash, a.member(), now)
 	if home := t.siteHome(a.Site); home.ID != "" {
 		a.ForSite = true
 		if all, ok := t.forward(ctx, home, hash, a); ok {

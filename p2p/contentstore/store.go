@@ -48,7 +48,7 @@ type Swarm interface {
 
 // Config configures a Store. Every field is required, except Pinned.
 type Config struct {
-	// Dir is the folder of the store, on the file system of the swarm's payloads.
+	// Dir is the directory of the store, on the file system of the swarm's payloads.
 	Dir   string
 	Swarm Swarm
 	// Quota returns the number of bytes that the store may use. It is called repeatedly,

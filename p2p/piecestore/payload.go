@@ -15,7 +15,7 @@ import (
 	"redflag/p2p/infodict"
 )
 
-// Payload is one folder of the store: the data, and which pieces of it are
+// Payload is one directory of the store: the data, and which pieces of it are
 // verified and on disk. It is safe for concurrent use.
 type Payload struct {
 	dir         string
@@ -98,7 +98,7 @@ func (p *Payload) create() error {
 	if err := f.Truncate(p.Length); err != nil {
 		return diskError("size payload", err)
 	}
-	return diskError("sync payload folder", durable.SyncDir(p.dir))
+	return diskError("sync payload directory", durable.SyncDir(p.dir))
 }
 
 // acceptInfo stores the info dictionary that the library has received.

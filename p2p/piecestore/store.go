@@ -16,7 +16,7 @@ import (
 	"redflag/p2p/infodict"
 )
 
-// The files of a payload, in a folder named by its info hash.
+// The files of a payload, in a directory named by its info hash.
 const (
 	fileData   = "data"   // the payload itself, sparse until complete
 	fileInfo   = "info"   // the bencoded info dictionary
@@ -24,7 +24,7 @@ const (
 	// fileStamp is there too, once the payload is complete.
 )
 
-// Store keeps payloads in folders, and is the storage of the BitTorrent library.
+// Store keeps payloads in directories, and is the storage of the BitTorrent library.
 // Its lock is a leaf: the library calls with its own lock held.
 type Store struct {
 	root      string
@@ -36,7 +36,7 @@ type Store struct {
 
 var _ storage.ClientImplCloser = (*Store)(nil)
 
-// Open opens the store in a folder, which it creates if necessary. falseInfo is called
+// Open opens the store in a directory, which it creates if necessary. falseInfo is called
 // when a peer has sent a false info dictionary, with the library's lock held.
 func Open(root string, falseInfo func(metainfo.Hash)) (*Store, error) {
 	// Payloads may contain files for a single user, which other users of the machine
@@ -125,7 +125,7 @@ func (s *Store) Load(h metainfo.Hash) (*Payload, error) {
 func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, error) {
 	dir := s.dir(h)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, diskError("make payload folder", err)
+		return nil, diskError("make payload directory", err)
 	}
 	p := newPayload(dir, length, pieceLength)
 	info, err := readInfo(dir, h)
@@ -160,7 +160,7 @@ func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, e
 func (s *Store) Import(h metainfo.Hash, t infodict.Torrent, path string) (*Payload, error) {
 	dir := s.dir(h)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, diskError("make payload folder", err)
+		return nil, diskError("make payload directory", err)
 	}
 	p := newPayload(dir, t.Length, t.PieceLength)
 	p.setAllBits()

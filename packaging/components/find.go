@@ -51,7 +51,7 @@ func goModules(ctx context.Context, platforms []string) ([]component, error) {
 				continue
 			}
 			key := p.Module.Path + "@" + p.Module.Version
-			// Code that a module copied from elsewhere has a licence in its own folder.
+			// Code that a module copied from elsewhere has a licence in its own directory.
 			for dir := p.Dir; strings.HasPrefix(dir, p.Module.Dir); dir = filepath.Dir(dir) {
 				if err := addTexts(texts, key, dir); err != nil {
 					return nil, err

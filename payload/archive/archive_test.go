@@ -137,27 +137,27 @@ func TestHostileArchives(t *testing.T) {
 		return tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target}
 	}
 	for name, headers := range map[string][]tar.Header{
-		"up":                   {file("../evil")},
-		"up in the middle":     {file("a/../../evil")},
-		"absolute":             {file("/evil")},
-		"backslash":            {file(`..\evil`)},
-		"reserved":             {file("reserved")},
-		"reserved, disguised":  {file("./a/../reserved")},
-		"reserved as a folder": {file("reserved/x")},
-		"twice":                {file("a"), file("a")},
-		"file over folder":     {file("a/b"), file("a")},
-		"behind a file":        {file("a"), file("a/b")},
-		"link out":             {link("a", "../evil")},
-		"link absolute":        {link("a", "/etc")},
-		"link through a link":  {link("dot", "."), link("a", "dot/../../evil")},
-		"behind a link":        {{Name: "d", Typeflag: tar.TypeDir, Mode: 0o755}, link("a", "d"), file("a/evil")},
-		"link empty":           {link("a", "")},
-		"hard link out":        {{Name: "a", Typeflag: tar.TypeLink, Linkname: "../outside"}},
-		"hard link absolute":   {{Name: "a", Typeflag: tar.TypeLink, Linkname: "/etc/passwd"}},
-		"hard link to a link":  {link("a", "b"), {Name: "c", Typeflag: tar.TypeLink, Linkname: "a"}},
-		"device":               {{Name: "a", Typeflag: tar.TypeChar, Devmajor: 1, Devminor: 3}},
-		"block device":         {{Name: "a", Typeflag: tar.TypeBlock}},
-		"pipe":                 {{Name: "a", Typeflag: tar.TypeFifo}},
+		"up":                      {file("../evil")},
+		"up in the middle":        {file("a/../../evil")},
+		"absolute":                {file("/evil")},
+		"backslash":               {file(`..\evil`)},
+		"reserved":                {file("reserved")},
+		"reserved, disguised":     {file("./a/../reserved")},
+		"reserved as a directory": {file("reserved/x")},
+		"twice":                   {file("a"), file("a")},
+		"file over directory":     {file("a/b"), file("a")},
+		"behind a file":           {file("a"), file("a/b")},
+		"link out":                {link("a", "../evil")},
+		"link absolute":           {link("a", "/etc")},
+		"link through a link":     {link("dot", "."), link("a", "dot/../../evil")},
+		"behind a link":           {{Name: "d", Typeflag: tar.TypeDir, Mode: 0o755}, link("a", "d"), file("a/evil")},
+		"link empty":              {link("a", "")},
+		"hard link out":           {{Name: "a", Typeflag: tar.TypeLink, Linkname: "../outside"}},
+		"hard link absolute":      {{Name: "a", Typeflag: tar.TypeLink, Linkname: "/etc/passwd"}},
+		"hard link to a link":     {link("a", "b"), {Name: "c", Typeflag: tar.TypeLink, Linkname: "a"}},
+		"device":                  {{Name: "a", Typeflag: tar.TypeChar, Devmajor: 1, Devminor: 3}},
+		"block device":            {{Name: "a", Typeflag: tar.TypeBlock}},
+		"pipe":                    {{Name: "a", Typeflag: tar.TypeFifo}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			box := t.TempDir()
@@ -205,7 +205,7 @@ func TestNotAnArchive(t *testing.T) {
 	}
 }
 
-// FuzzUnpack finds no archive that leaves anything outside its folder.
+// FuzzUnpack finds no archive that leaves anything outside its directory.
 func FuzzUnpack(f *testing.F) {
 	plain := makeTar(f, good)
 	f.Add(plain)

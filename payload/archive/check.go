@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 )
 
-// ErrChanged says that a folder no longer holds what was unpacked into it.
+// ErrChanged says that a directory no longer holds what was unpacked into it.
 var ErrChanged = errors.New("the files were changed")
 
 // Entry is one line of the list that Unpack writes: how an entry lies on disk.

@@ -28,8 +28,8 @@ const maxLink = 4096
 
 // Errors of archives that are refused.
 var (
-	// ErrUnsafe says that an entry would reach out of its folder, or is
-	// neither file, folder nor link.
+	// ErrUnsafe says that an entry would reach out of its directory, or is
+	// neither file, directory nor link.
 	ErrUnsafe = errors.New("the archive is not safe to unpack")
 	// ErrTooLarge says that the archive holds more than was declared.
 	ErrTooLarge = errors.New("the archive is larger than declared")

@@ -47,7 +47,7 @@ func Measure(name string, preserve bool) (Size, error) {
 	return s, nil
 }
 
-// Walk calls f for every file, folder and symbolic link of the archive at name, in
+// Walk calls f for every file, directory and symbolic link of the archive at name, in
 // its order. path has slashes and is clean; body is a file's content.
 func Walk(name string, f func(path string, mode fs.FileMode, body io.Reader) error) error {
 	return walk(name, func(at string, it item) error {

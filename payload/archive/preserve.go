@@ -9,7 +9,7 @@ import (
 )
 
 // permissions returns the permissions that an entry gets on disk. Whoever could write
-// to a file could change what others run, so only its owner may; a folder that all may
+// to a file could change what others run, so only its owner may; a directory that all may
 // write to, such as a spool, needs its sticky bit for that.
 func permissions(mode fs.FileMode, preserve bool) fs.FileMode {
 	const writeByOthers = 0o022

@@ -77,7 +77,7 @@ func TestPreserveRefusesUnknownOwner(t *testing.T) {
 	require.ErrorContains(t, err, "create the user first")
 }
 
-// TestCheckNamesWhatChanged changes an unpacked folder in each way that matters.
+// TestCheckNamesWhatChanged changes an unpacked directory in each way that matters.
 func TestCheckNamesWhatChanged(t *testing.T) {
 	path := write(t, makeTar(t, good))
 	for how, change := range map[string]func(at func(string) string) error{

@@ -21,7 +21,7 @@ import (
 // Limits bound what an archive may become. Both must be set.
 type Limits struct {
 	Bytes int64
-	Files int // entries: files, folders and links
+	Files int // entries: files, directories and links
 }
 
 // Options say how an archive is unpacked.
@@ -30,7 +30,7 @@ type Options struct {
 	// Preserve keeps owners, set-id bits, sticky bits, extended attributes and
 	// capabilities. It needs Linux and root.
 	Preserve bool
-	// Reserved names files in the root of the folder that no entry may be called.
+	// Reserved names files in the root of the directory that no entry may be called.
 	Reserved []string
 }
 
@@ -130,8 +130,8 @@ func (u *unpacker) file(at string, it item) error {
 	return u.list.Encode(e)
 }
 
-// finishFolders gives folders their owners and permissions. It comes last, and to the
-// inner ones first, so that nobody else can write to a folder while it is filled.
+// finishFolders gives directories their owners and permissions. It comes last, and to the
+// inner ones first, so that nobody else can write to a directory while it is filled.
 func (u *unpacker) finishFolders() error {
 	var names []string
 	for at, mode := range u.seen {
@@ -145,7 +145,7 @@ func (u *unpacker) finishFolders() error {
 		if !ok {
 			it.mode = fs.ModeDir | 0o755
 		}
-		// Folders stay writable for their owner, or they could not be removed.
+		// Directories stay writable for their owner, or they could not be removed.
 		e := Entry{Path: at, Mode: permissions(it.mode, u.preserve) | fs.ModeDir | 0o700}
 		if err := u.dressFolder(it, &e); err != nil {
 			return err
@@ -170,7 +170,7 @@ func (u *unpacker) dressFolder(it item, e *Entry) error {
 	return u.dress(f, it, e)
 }
 
-// dress gives a file or folder its owner, permissions and attributes, and notes them
+// dress gives a file or directory its owner, permissions and attributes, and notes them
 // in e. The owner comes first: changing it takes set-id bits and capabilities away.
 func (u *unpacker) dress(f *os.File, it item, e *Entry) error {
 	if u.preserve && it.known {
@@ -217,7 +217,7 @@ func (u *unpacker) syncFolders(dir string) error {
 
 // place returns where an entry goes, and remembers it with its parents in
 // seen. The rules make every link resolve inside: an entry never lies behind a
-// link, and a link climbs only at its beginning, from a real folder.
+// link, and a link climbs only at its beginning, from a real directory.
 func place(it item, seen map[string]fs.FileMode) (string, error) {
 	refuse := func(why string) (string, error) {
 		return "", fmt.Errorf("%w: entry %.200q %s", ErrUnsafe, it.name, why)
@@ -252,7 +252,7 @@ func place(it item, seen map[string]fs.FileMode) (string, error) {
 	return at, nil
 }
 
-// inside reports whether a link in folder dir leads to something below the
+// inside reports whether a link in directory dir leads to something below the
 // root, whatever other links it passes.
 func inside(dir, target string) bool {
 	if target == "" || len(target) > maxLink || strings.ContainsAny(target, "\x00\\") || path.IsAbs(target) {

@@ -32,7 +32,7 @@ type Approval struct {
 	ConfirmedOnly bool
 	// Within is how long machines may take to rehearse.
 	Within time.Duration
-	// Cache is a folder for the lists of package sources.
+	// Cache is a directory for the lists of package sources.
 	Cache string
 	// Progress is called with the number of files that are fetched in a step.
 	Progress func(step string, done, total int64)

@@ -239,7 +239,7 @@ func (w *world) seeder() (pki.Role, string) {
 	return pki.RoleNode, "n1"
 }
 
-// seed seeds a payload and returns the folder from which it is served.
+// seed seeds a payload and returns the directory from which it is served.
 func (w *world) seed(torrent infodict.Torrent, payload []byte) (dir string) {
 	w.t.Helper()
 	role, id := w.seeder()

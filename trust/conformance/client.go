@@ -22,14 +22,14 @@ import (
 	"redflag/trust"
 )
 
-// Client is a TUF client that keeps its state in two folders. Set
+// Client is a TUF client that keeps its state in two directories. Set
 // REDFLAG_TEST_DATE=1 to take the time from the program date.
 type Client struct {
-	MetadataDir string   // folder of the trusted metadata
+	MetadataDir string   // directory of the trusted metadata
 	MetadataURL string   // base URL of the repository's metadata
 	TargetNames []string // target paths to download
 	TargetBase  string   // base URL of the targets
-	TargetDir   string   // folder for downloaded targets
+	TargetDir   string   // directory for downloaded targets
 }
 
 // Init pins the root metadata in rootFile.

@@ -20,7 +20,7 @@ import (
 
 const someInfoHash = "0123456789abcdef0123456789abcdef01234567"
 
-// world is a TUF repository behind HTTP, and the folders of a client.
+// world is a TUF repository behind HTTP, and the directories of a client.
 type world struct {
 	t        *testing.T
 	repo     *trusttest.Repository

@@ -26,7 +26,7 @@ const (
 
 // LoadOrCreateKey loads a private key (PKCS #8, PEM). If the file does not exist,
 // it creates a key and stores it so that only the owner can read it, creating the
-// folders above if needed. It refuses a file that others can read, because they may
+// directories above if needed. It refuses a file that others can read, because they may
 // know the key. Only one process at a time may call it for a path.
 func LoadOrCreateKey(path string) (ed25519.PrivateKey, error) {
 	key, err := loadKey(path)

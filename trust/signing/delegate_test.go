@@ -119,7 +119,7 @@ func TestDelegatedKey(t *testing.T) {
 	require.ErrorIs(t, o.installs("app/1.2"), trust.ErrUnknownTarget)
 }
 
-// Two of a role's keys must sign: the staged folder goes from one person to the
+// Two of a role's keys must sign: the staged directory goes from one person to the
 // other, who reviews it.
 func TestDelegatedThreshold(t *testing.T) {
 	o := newOwner(t)

@@ -67,7 +67,7 @@ func initialise(dir string, plan Plan, opts Options, now time.Time) (*Repository
 	if err := plan.Targets.check(metadata.TARGETS); err != nil {
 		return nil, err
 	}
-	if err := durable.CheckFormat(dir, "key folder", keysFormat); err != nil {
+	if err := durable.CheckFormat(dir, "key directory", keysFormat); err != nil {
 		return nil, err
 	}
 	r := &Repository{dir: dir, ring: newKeyring(dir, opts)}
@@ -165,7 +165,7 @@ func firstRoot(plan Plan, root, targets []crypto.Signer, online crypto.PublicKey
 
 // store writes the root last, so that a directory with a root is complete.
 func (r *Repository) store() error {
-	if err := durable.UseFormat(r.dir, "key folder", keysFormat); err != nil {
+	if err := durable.UseFormat(r.dir, "key directory", keysFormat); err != nil {
 		return err
 	}
 	if err := durable.WriteFile(targetsPath(r.dir), r.targets, 0o644); err != nil {

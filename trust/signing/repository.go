@@ -22,7 +22,7 @@ import (
 var ErrTargetExists = errors.New("this version was published before with other content (publish a new version)")
 
 // ErrIncomplete means that metadata needs the signatures of other people.
-var ErrIncomplete = errors.New("more signatures are needed (pass the staged folder on: redflag keys sign)")
+var ErrIncomplete = errors.New("more signatures are needed (pass the staged directory on: redflag keys sign)")
 
 // Repository is the operator's side of the TUF repository. It is not safe for
 // concurrent use. If two operators with copies of the keys publish at once, the
@@ -39,13 +39,13 @@ func firstPath(dir string) string   { return filepath.Join(dir, "1.root.json") }
 func rootPath(dir string) string    { return filepath.Join(dir, "root.json") }
 func targetsPath(dir string) string { return filepath.Join(dir, "targets.json") }
 
-// keysFormat is the format of a key folder, see durable.CheckFormat.
+// keysFormat is the format of a key directory, see durable.CheckFormat.
 const keysFormat = 1
 
 // Open returns the repository in dir, or ErrNoKeys. It needs neither private keys
 // nor a passphrase until something is signed.
 func Open(dir string, opts Options) (*Repository, error) {
-	if err := durable.CheckFormat(dir, "key folder", keysFormat); err != nil {
+	if err := durable.CheckFormat(dir, "key directory", keysFormat); err != nil {
 		return nil, err
 	}
 	r := &Repository{dir: dir, ring: newKeyring(dir, opts)}

@@ -18,7 +18,7 @@ import (
 	"redflag/trust"
 )
 
-// Staged is metadata that is passed from signer to signer: a folder with at most
+// Staged is metadata that is passed from signer to signer: a directory with at most
 // one root, one targets file and one file per delegated role. It has no effect
 // until the cluster accepts it.
 type Staged struct {
@@ -27,10 +27,10 @@ type Staged struct {
 	Roles   map[string][]byte // by role name
 }
 
-// StagedDir returns the folder for the staged metadata of a repository.
+// StagedDir returns the directory for the staged metadata of a repository.
 func StagedDir(dir string) string { return filepath.Join(dir, "staged") }
 
-// ReadStaged reads a staged folder. A missing folder is empty.
+// ReadStaged reads a staged directory. A missing directory is empty.
 func ReadStaged(dir string) (Staged, error) {
 	var s Staged
 	for name, into := range map[string]*[]byte{"root.json": &s.Root, "targets.json": &s.Targets} {
@@ -62,7 +62,7 @@ func ReadStaged(dir string) (Staged, error) {
 // Empty reports whether nothing is staged.
 func (s Staged) Empty() bool { return s.Root == nil && s.Targets == nil && len(s.Roles) == 0 }
 
-// Write replaces the content of a staged folder.
+// Write replaces the content of a staged directory.
 func (s Staged) Write(dir string) error {
 	if err := s.write(dir); err != nil {
 		return fmt.Errorf("stage metadata: %w", err)

@@ -19,7 +19,7 @@ import (
 )
 
 // aptOnBox runs a program of apt on the machine to which the job in its arguments belongs. The
-// machine's package source is the folder pool, which UseApt serves.
+// machine's package source is the directory pool, which UseApt serves.
 const aptOnBox = `#!/bin/sh
 set -e
 program=PROGRAM

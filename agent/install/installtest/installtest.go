@@ -1,4 +1,4 @@
-// Package installtest is a machine in a folder, and payloads for every kind of
+// Package installtest is a machine in a directory, and payloads for every kind of
 // installer.
 //
 // It owns what installers touch on such a machine. It must never know how they
@@ -34,7 +34,7 @@ func init() {
 	}
 }
 
-// Box is a machine in a folder.
+// Box is a machine in a directory.
 type Box struct{ Dir string }
 
 // Path returns a path on the machine.
@@ -169,7 +169,7 @@ func Scripts(tb testing.TB, version string) []byte {
 	})
 }
 
-// Module puts an update module into the folder modules.
+// Module puts an update module into the directory modules.
 func (b Box) Module(tb testing.TB, name, script string) {
 	tb.Helper()
 	require.NoError(tb, os.MkdirAll(b.Path("modules"), 0o755))

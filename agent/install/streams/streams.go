@@ -32,7 +32,7 @@ type File struct {
 // Streams gives a payload to a module through named pipes: each line of the pipe
 // stream-next names the next one, and an empty read is the end.
 type Streams struct {
-	// Tree is the folder in which the module runs.
+	// Tree is the directory in which the module runs.
 	Tree  string
 	Files []File
 	// Sizes adds the sizes of the files to stream-next.

@@ -16,20 +16,20 @@ import (
 	"redflag/internal/durable"
 )
 
-// Files in the folder of a job.
+// Files in the directory of a job.
 const (
 	fileConfig   = "apt.conf"
 	dirLists     = "lists"
 	dirArchives  = "archives"
 	dirMethods   = "methods"
-	filePins     = "preferences" // apt reads it before the folder with the administrators' preferences
+	filePins     = "preferences" // apt reads it before the directory with the administrators' preferences
 	fileOpenPins = "preferences.open"
 	fileCache    = "lists.bin"
 )
 
 // machineConfig is what a job needs of the machine's own configuration.
 type machineConfig struct {
-	methods     string   // folder of apt's transports
+	methods     string   // directory of apt's transports
 	preferences []byte   // text of the file with the preferences
 	kinds       []string // of indexes that are not lists of packages
 }
@@ -39,7 +39,7 @@ type machineConfig struct {
 func (j *job) configure(ctx context.Context) (err error) {
 	for _, dir := range []string{dirLists + "/partial", dirArchives + "/partial", dirMethods} {
 		if err := os.MkdirAll(filepath.Join(j.Dir, dir), 0o755); err != nil {
-			return fmt.Errorf("make folder for apt: %w", err)
+			return fmt.Errorf("make directory for apt: %w", err)
 		}
 	}
 	if j.own, err = j.readConfig(ctx); err != nil {
@@ -67,7 +67,7 @@ func (j *job) config() []byte {
 	set("Dir::Cache::pkgcache", "")
 	set("Dir::Cache::srcpkgcache", "")
 	set("Dir::Etc::Preferences", filepath.Join(j.Dir, filePins))
-	set("APT::Sandbox::User", "root")          // no other user may enter the agent's folder, where the job is
+	set("APT::Sandbox::User", "root")          // no other user may enter the agent's directory, where the job is
 	set("Acquire::Check-Valid-Until", "false") // the patch set names the SHA-256 of each index,
 	set("Acquire::Check-Date", "false")        // so the machine's clock does not matter
 	set("Acquire::Retries::Delay", "false")    // apt 2.6 can wait for ever after a delayed retry of a dead source

@@ -70,14 +70,14 @@ func (m *Manager) Disable() (bool, error) {
 
 // Transport are the programs by which apt installs a patch set: one for each scheme.
 type Transport struct {
-	// Binary is the path of redflag, Socket that of the agent, and Own the folder of apt's
+	// Binary is the path of redflag, Socket that of the agent, and Own the directory of apt's
 	// own transports.
 	Binary, Socket, Own string
 	// PatchSet is the file with the set. The transport gives apt the indexes that it names.
 	PatchSet string
 }
 
-// Write writes the programs into a folder, with the schemes as names.
+// Write writes the programs into a directory, with the schemes as names.
 func (t Transport) Write(dir string) error {
 	for _, scheme := range Schemes {
 		text := fmt.Sprintf("#!/bin/sh\nexec %s apt-method --socket %s --own %s --patch-set %s %s\n",

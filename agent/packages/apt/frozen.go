@@ -107,7 +107,7 @@ func (m *method) related(ctx context.Context, file string, index []byte, c api.C
 		return false
 	}
 	old := file + "." + c.SHA256[:8]
-	defer os.Remove(old) //nolint:errcheck // it is in the folder of the job
+	defer os.Remove(old) //nolint:errcheck // it is in the directory of the job
 	if err := m.agent.Get(ctx, c, old, func(int64) {}); err != nil {
 		return false
 	}

@@ -96,7 +96,7 @@ func complaint(output, url string) string {
 	return ""
 }
 
-// sources returns the folders of the indexes that the machine uses: with --no-release-info all
+// sources returns the directories of the indexes that the machine uses: with --no-release-info all
 // that are configured, otherwise those of which apt has the lists.
 func (j *job) sources(ctx context.Context, options ...string) (urls []string, err error) {
 	args := append([]string{"indextargets", "--format", "$(BASE_URI)"}, options...)

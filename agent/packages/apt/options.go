@@ -46,7 +46,7 @@ func (m *method) configure(ctx context.Context, msg Message) Message {
 	return msg.with(fmt.Sprintf("Config-Item: %s=%d", key, max(1, share/kibibyte)))
 }
 
-// configName matches the files that apt reads in the folder of its configuration.
+// configName matches the files that apt reads in the directory of its configuration.
 var configName = regexp.MustCompile(`^([\w:-]+|[\w:.-]+\.conf)$`)
 
 // disabled reports whether an administrator has switched a scheme off. The option that starts this

@@ -20,12 +20,12 @@ var plugin string
 
 const (
 	pluginName = "redflag.py"
-	// pluginDirs are the folders in which dnf 4 looks for plugins: beside its own package,
-	// whose folder has the version of Python in its name.
+	// pluginDirs are the directories in which dnf 4 looks for plugins: beside its own package,
+	// whose directory has the version of Python in its name.
 	pluginDirs = "usr/lib/python3*/*-packages/dnf"
 )
 
-// pythonPackages returns the folders of dnf's Python package. dnf 5 has none.
+// pythonPackages returns the directories of dnf's Python package. dnf 5 has none.
 func (m *Manager) pythonPackages() []string {
 	dirs, _ := filepath.Glob(m.Path(pluginDirs)) // the pattern is correct
 	return dirs

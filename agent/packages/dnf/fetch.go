@@ -38,8 +38,8 @@ type File struct {
 type Request struct {
 	// Files are packages.
 	Files []File `json:"files"`
-	// Staging is a folder with a new repomd.xml. RunPlugin adds the files that this lists, as far
-	// as the folder Cached has files of the same kinds. Origins are the URLs of the
+	// Staging is a directory with a new repomd.xml. RunPlugin adds the files that this lists, as far
+	// as the directory Cached has files of the same kinds. Origins are the URLs of the
 	// repository.
 	Staging string   `json:"staging"`
 	Cached  string   `json:"cached"`

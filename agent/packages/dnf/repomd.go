@@ -23,7 +23,7 @@ func readIndex(dir string) ([]repomd.File, error) {
 	return index.Files, nil
 }
 
-// refresh returns the files that dnf needs of a new index, which is in the folder staging.
+// refresh returns the files that dnf needs of a new index, which is in the directory staging.
 // These are the files of the kinds that it has in its cache: that depends on its version and
 // its configuration.
 func refresh(staging, cached string, origins []string) ([]File, error) {

@@ -28,7 +28,7 @@ type Manager struct {
 // New returns the dnf of a machine.
 func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
 
-// folders are those of dnf.
+// directories are those of dnf.
 var folders = rpm.Folders{
 	Repos:   []string{"etc/yum.repos.d", "etc/distro.repos.d"},
 	Vars:    []string{"etc/yum/vars", "etc/dnf/vars"},

@@ -163,7 +163,7 @@ func (d Database) queryArgs() (args []string) {
 	return args
 }
 
-// Root is the folder that the packages are installed in.
+// Root is the directory that the packages are installed in.
 func (d Database) Root() string {
 	root := "/"
 	for _, a := range d.Args {
@@ -176,7 +176,7 @@ func (d Database) Root() string {
 	return root
 }
 
-// Dir is the folder of the database and of its locks.
+// Dir is the directory of the database and of its locks.
 func (d Database) Dir() string {
 	dir := "/var/lib/dpkg"
 	for _, a := range d.Args {

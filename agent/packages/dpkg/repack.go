@@ -40,7 +40,7 @@ func (d Database) Repack(ctx context.Context, p Package, to string) error {
 		return fmt.Errorf("rebuild control data of %s: %w", p.Name, err)
 	}
 	data := to + ".data"
-	defer os.Remove(data) //nolint:errcheck // the folder is cleared by the next install
+	defer os.Remove(data) //nolint:errcheck // the directory is cleared by the next install
 	err = durable.WriteSynced(data, 0o600, func(w io.Writer) error { return d.dataPart(ctx, p, conffiles, w) })
 	if err != nil {
 		return fmt.Errorf("rebuild files of %s: %w", p.Name, err)
@@ -196,7 +196,7 @@ func (d Database) dataPart(ctx context.Context, p Package, conffiles []Conffile,
 		if to, ok := diverted[path]; ok {
 			source = to
 		}
-		// What the package has below it, or at the root, is a folder of the package also
+		// What the package has below it, or at the root, is a directory of the package also
 		// where this system has a link in its place, as for /bin.
 		folder := parents[path] || filepath.Dir(path) == "/"
 		if err := pack.add(path, filepath.Join(d.Root(), source), folder); err != nil {

@@ -35,7 +35,7 @@ type Job struct {
 	Begun []api.PackageChange
 	// History is the file with the versions that patch sets have brought to this machine.
 	History string
-	// Dir is a folder that only this job uses.
+	// Dir is a directory that only this job uses.
 	Dir string
 	// Binary is the path of redflag on this machine, and Socket that of its agent.
 	Binary, Socket string

@@ -9,7 +9,7 @@ import (
 )
 
 // NotFrozen returns why the set lacks a package source of the machine. url is that of its index,
-// or of the index's folder.
+// or of the index's directory.
 func (j *Job) NotFrozen(url string) string {
 	if i := j.leftOut(url); i >= 0 {
 		return "left out at the approval: " + j.Set.Skipped[i].Reason

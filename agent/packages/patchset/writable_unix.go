@@ -8,7 +8,7 @@ import (
 	"redflag/api"
 )
 
-// Writable returns an error if this process may not write to a folder of the system, as in a
+// Writable returns an error if this process may not write to a directory of the system, as in a
 // service whose file system is read-only.
 func Writable(dir string) error {
 	if err := unix.Access(dir, unix.W_OK); err != nil {

@@ -79,7 +79,7 @@ func (f *Frozen) Add(ctx context.Context, id string, indexes []api.FrozenIndex) 
 	if err != nil {
 		return fmt.Errorf("%s: %w", base+used[0].Path, err)
 	}
-	defer os.Remove(list) //nolint:errcheck // the caller removes the folder
+	defer os.Remove(list) //nolint:errcheck // the caller removes the directory
 	in, err := os.Open(list)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (f *Frozen) index(ctx context.Context, c api.Content) (*repomd.Index, error
 	if err != nil {
 		return nil, err
 	}
-	defer os.Remove(file) //nolint:errcheck // the caller removes the folder
+	defer os.Remove(file) //nolint:errcheck // the caller removes the directory
 	b, err := durable.ReadFile(file, repomd.MaxIndex)
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (f *Frozen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
 	}
-	defer os.Remove(name) //nolint:errcheck // the caller removes the folder
+	defer os.Remove(name) //nolint:errcheck // the caller removes the directory
 	content, err := os.Open(name)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

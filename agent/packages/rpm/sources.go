@@ -25,8 +25,8 @@ const (
 	maxMirrors = 8
 )
 
-// Folders are where a package manager has its configuration: the folders with .repo files, those
-// with a file for each variable in them, and a folder with what it last got from mirror lists.
+// Directories are where a package manager has its configuration: the directories with .repo files, those
+// with a file for each variable in them, and a directory with what it last got from mirror lists.
 type Folders struct {
 	Repos, Vars []string
 	Mirrors     string
@@ -193,7 +193,7 @@ func releaseOf(ctx context.Context, s *system.System) string {
 	return otherwise
 }
 
-// mirrors returns the mirrors in dnf's cache of a repository, the best first. The folder is called
+// mirrors returns the mirrors in dnf's cache of a repository, the best first. The directory is called
 // ID-HASH. Older ones are those of earlier releases, and epel-testing-HASH is not that of epel.
 func mirrors(root, dir, id string) (urls []string) {
 	var newest time.Time

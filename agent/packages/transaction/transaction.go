@@ -43,7 +43,7 @@ type Command struct {
 	Timeout time.Duration `json:"timeout"`
 }
 
-// HelperArgs are the arguments by which this binary becomes the helper; the folder
+// HelperArgs are the arguments by which this binary becomes the helper; the directory
 // of the transaction follows.
 var HelperArgs = []string{"agent", "run-transaction"}
 
@@ -55,7 +55,7 @@ type result struct {
 	Ended []string `json:"ended,omitempty"`
 }
 
-// Files in the folder of a transaction.
+// Files in the directory of a transaction.
 const (
 	fileCommand = "command.json"
 	fileResult  = "result.json"
@@ -74,7 +74,7 @@ const (
 // the same arguments returns the result after the agent's next start.
 var ErrDetached = fmt.Errorf("the package manager keeps running while the agent restarts: %w", context.Canceled)
 
-// Run runs c and writes the end of its output to out. dir is a folder that only this
+// Run runs c and writes the end of its output to out. dir is a directory that only this
 // transaction uses: a run of the same command that an earlier process of the agent
 // has started is waited for and not repeated. When ctx ends, the package manager
 // goes on and Run returns ErrDetached.
@@ -157,7 +157,7 @@ func begin(ctx context.Context, dir string, c Command, unit bool) error {
 		return fmt.Errorf("clear transaction: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make folder of transaction: %w", err)
+		return fmt.Errorf("make directory of transaction: %w", err)
 	}
 	if b, err = json.Marshal(c); err != nil {
 		return err

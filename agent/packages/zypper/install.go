@@ -19,7 +19,7 @@ import (
 	"redflag/api"
 )
 
-// Folders of a job.
+// Directories of a job.
 const (
 	dirRepos = "repos"
 	dirCache = "cache"

@@ -24,7 +24,7 @@ type Manager struct {
 // New returns the zypper of a machine.
 func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
 
-// folders are those of zypper.
+// directories are those of zypper.
 var folders = rpm.Folders{Repos: []string{"etc/zypp/repos.d"}, Vars: []string{"etc/zypp/vars.d"}}
 
 // Exit codes of zypper that are no failures.

@@ -26,8 +26,8 @@ const (
 type Log struct {
 	Kind    api.PackageKind `cbor:"1,keyasint"`
 	Version string          `cbor:"2,keyasint"`
-	// Source and SourceVersion name the source package of a Debian package. Entries have its
-	// versions.
+	// Source and SourceVersion name the source package of a Debian package. The versions in Entries
+	// are those of the source package.
 	Source        string  `cbor:"3,keyasint,omitempty"`
 	SourceVersion string  `cbor:"4,keyasint,omitempty"`
 	Entries       []Entry `cbor:"5,keyasint,omitempty"` // the newest first

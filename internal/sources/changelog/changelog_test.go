@@ -71,7 +71,7 @@ func TestDeb(t *testing.T) {
 		{"own epoch", "gzip", `Version: 1:1.0-4\nSource: src (1.0-4)`, usualDocs, history, map[string]string{"1:1.0-1": all}},
 		{"own version", "gzip", `Version: 2:7.7-4\nSource: src (1.0-4)`, usualDocs, history, map[string]string{"2:7.7-1": all, "2:7.6-1": last + cut}},
 		{"signed kernel", "gzip", `Version: 1.0-5\nSource: src (1.0+5)`, usualDocs, append([]string{"1.0+5 high Sign."}, history...), map[string]string{"1.0-1": all}},
-		{"linked folder", "gzip", "Version: 1.0-4", "rmdir lib; ln -s base lib", nil, map[string]string{"1.0-1": "the changelog is in the package base"}},
+		{"linked directory", "gzip", "Version: 1.0-4", "rmdir lib; ln -s base lib", nil, map[string]string{"1.0-1": "the changelog is in the package base"}},
 		{"linked file", "gzip", "Version: 1.0-4", "ln -s ../base/changelog.Debian.gz lib", nil, map[string]string{"1.0-1": "the changelog is in the package base"}},
 		{"none", "gzip", "Version: 1.0-4", "true", nil, map[string]string{"1.0-1": "the package has no changelog"}},
 	} {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Dir is the folder of the metadata in a repository.
+	// Dir is the directory of the metadata in a repository.
 	Dir = "repodata"
 	// IndexName is the name of the index in Dir.
 	IndexName = "repomd.xml"
@@ -53,7 +53,7 @@ type File struct {
 	Size   int64 // bytes
 }
 
-// Name returns the file's name without its folder.
+// Name returns the file's name without its directory.
 func (f *File) Name() string { return path.Base(f.Path) }
 
 // At returns the file as a content whose origin is a repository. base is its URL, with a

@@ -38,15 +38,15 @@ func TestParseIndexRefusesOtherFolders(t *testing.T) {
 	require.Len(t, i.Used(), 2)
 	require.Equal(t, "http://x/repodata/p.xml", i.Used()[0].At("http://x/").Origins[0])
 	for name, text := range map[string]string{
-		"no files":         index(),
-		"another folder":   index(data("primary", "repodata/../../etc/passwd", good, 3)),
-		"a parent":         index(data("primary", "repodata/..", good, 3)),
-		"an absolute path": index(data("primary", "/etc/passwd", good, 3)),
-		"the index itself": index(data("primary", "repodata/repomd.xml", good, 3)),
-		"no SHA-256":       index(data("primary", "repodata/p.xml", "", 3)),
-		"no size":          index(data("primary", "repodata/p.xml", good, 0)),
-		"too large":        index(data("primary", "repodata/p.xml", good, 3)) + strings.Repeat(" ", MaxIndex),
-		"no XML":           "<repomd",
+		"no files":          index(),
+		"another directory": index(data("primary", "repodata/../../etc/passwd", good, 3)),
+		"a parent":          index(data("primary", "repodata/..", good, 3)),
+		"an absolute path":  index(data("primary", "/etc/passwd", good, 3)),
+		"the index itself":  index(data("primary", "repodata/repomd.xml", good, 3)),
+		"no SHA-256":        index(data("primary", "repodata/p.xml", "", 3)),
+		"no size":           index(data("primary", "repodata/p.xml", good, 0)),
+		"too large":         index(data("primary", "repodata/p.xml", good, 3)) + strings.Repeat(" ", MaxIndex),
+		"no XML":            "<repomd",
 	} {
 		_, err := ParseIndex([]byte(text))
 		require.ErrorIs(t, err, ErrIndex, name)

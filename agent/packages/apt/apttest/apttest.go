@@ -66,7 +66,7 @@ func Source(tb testing.TB, release string, packages ...string) string {
 	return server.URL
 }
 
-// Machine is a folder that apt takes for a machine.
+// Machine is a directory that apt takes for a machine.
 type Machine struct {
 	*system.System
 

@@ -53,7 +53,7 @@ type approval struct {
 // server has one approval at a time. It is safe for concurrent use.
 type server struct {
 	prepare Prepare
-	signing sync.Mutex // held while the folder of the keys is in use
+	signing sync.Mutex // held while the directory of the keys is in use
 
 	mu      sync.Mutex
 	current *approval

@@ -1,6 +1,6 @@
 // Package demo runs a whole mesh on one machine, as `redflag demo` shows it:
 // three regions with a node each and twelve agents, every one a process of the
-// binary under demonstration, in one folder. Where it may, it gives them a network
+// binary under demonstration, in one directory. Where it may, it gives them a network
 // as fleets have it: the agents of a region are a site behind a router with NAT, and
 // share its link. Elsewhere all are on loopback.
 //
@@ -34,7 +34,7 @@ var regions = []string{"eu-west", "us-east", "ap-south"}
 // Options say how to run the mesh. All but Chaos and Debug are required.
 type Options struct {
 	Exe     string // path of the redflag binary to run
-	Dir     string // folder for the data and logs of every process
+	Dir     string // directory for the data and logs of every process
 	Payload string // path of the file to roll out
 	Limit   string // cap of each agent, and of each node's upload, such as 48mbit
 	Chaos   bool   // kill the leader and one agent during the rollout

@@ -18,7 +18,7 @@ import (
 	"redflag/trust/signing"
 )
 
-// KeysDir is the folder of the mesh's signing keys.
+// KeysDir is the directory of the mesh's signing keys.
 func (m *Mesh) KeysDir() string { return filepath.Join(m.Dir, "keys") }
 
 // CredentialFile is the credential for every node's API.

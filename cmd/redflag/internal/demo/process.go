@@ -13,7 +13,7 @@ import (
 	"redflag/node/identity"
 )
 
-// process is one node or agent, with a data folder and a log file.
+// process is one node or agent, with a data directory and a log file.
 type process struct {
 	id, region string
 	dir        string
