@@ -27,8 +27,8 @@ const (
 	maxAnnounceRetry = 15 * time.Second
 	// maxAnnounced bounds the peers that are taken from one answer.
 	maxAnnounced = 200
-	// neighbourWait is how long a download waits for the first neighbour that is in the swarm, and
-	// searchWait for one that may have the payload.
+	// neighbourWait is how long a download waits for its first neighbour if one is in the swarm.
+	// searchWait is how long it waits for a neighbour that only might have the payload.
 	neighbourWait = 3 * time.Second
 	searchWait    = 500 * time.Millisecond
 	// steadyInterval is the time between the announces of a machine that has its node and its
@@ -45,7 +45,7 @@ type announceLoop struct {
 	failures    int
 	rank, size  int // that the present priorities follow from
 	prioritized bool
-	conns       []*conn   // at the last announce
+	conns       []*conn   // the connections at the last announce
 	steadyUntil time.Time // no announce is needed while conns stay the same
 }
 
@@ -108,7 +108,7 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 	return jitter(plan.NextAnnounce(time.Duration(resp.Interval), left > 0, t.Stats().ActivePeers))
 }
 
-// learn records what the tracker says about peers, and returns them for the library.
+// learn records what the tracker says about peers, and returns the peers for the library.
 func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 	listed, wait := resp.Peers, searchWait
 	if resp.SiteOnly {

@@ -87,7 +87,7 @@ func TestPeerThatDeliversNothingIsDropped(t *testing.T) {
 	trickle := append(binary.BigEndian.AppendUint32(nil, 9+chunk), 7)
 	go hang(w.Listen(agent(9), torrent.InfoHash), "agent-9", torrent.InfoHash, append(trickle, make([]byte, 8+chunk)...))
 	// A peer is dropped only while another one delivers. Under this cap the download outlasts the
-	// patience of the test.
+	// test's timeout.
 	seed := w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 4_000_000})
 	seed.Seed(t, torrent, want)
 
@@ -179,7 +179,7 @@ func TestPeerThatReadsNothing(t *testing.T) {
 		asked += 100
 	}
 	require.Error(t, err, "the seed has parted from it")
-	// The seed keeps 2048 rejects. How many more the sockets take depends on the kernel.
+	// The seed queues 2048 rejects. How many more fit into the socket buffers depends on the kernel.
 	require.GreaterOrEqual(t, asked, 2048, "it may ask that often: %v", err)
 }
 

@@ -43,7 +43,7 @@ type conn struct {
 	wire          *ratelimit.Conn
 	peer          peers.Peer
 	local, remote peers.Address
-	key           string    // remote as the library writes it
+	key           string    // the remote address as the library formats it
 	since         time.Time // when the peer was identified
 
 	// For the reader only.
@@ -52,13 +52,13 @@ type conn struct {
 	inbound   workaround.Inbound
 	filtered  []byte // the last output of inbound, of which unread is what is left
 	unread    []byte
-	releases  releases    // of pieces of a peer outside the site
-	woken     atomic.Bool // the read deadline was set to continue with releases
+	releases  releases    // released pieces, if the peer is outside the site
+	woken     atomic.Bool // the read deadline was set so that Read delivers released pieces
 
-	// siteNumber is the peer's number for workaround.ExtensionSite; 0 if it does not know that.
+	// siteNumber is the peer's number for workaround.ExtensionSite; 0 if the peer lacks the extension.
 	siteNumber atomic.Uint32
-	telling    atomic.Bool // such a message is being written or, to a node, was
-	spoke      atomic.Bool // the library has read on after the handshake
+	telling    atomic.Bool // a site message is being written; stays set for a node
+	spoke      atomic.Bool // the library has read past the handshake
 
 	writeMu       sync.Mutex
 	handshakeLeft int    // bytes of this side's handshake that are still to be written
@@ -66,7 +66,7 @@ type conn struct {
 
 	swarm     *Swarm
 	uploads   *uplink.Peer
-	entered   atomic.Pointer[share]     // whose entrance has this connection
+	entered   atomic.Pointer[share]     // the share whose entrance holds this connection
 	offers    atomic.Pointer[offerConn] // nil unless the peer gets offers of single pieces
 	closed    chan struct{}
 	closeOnce sync.Once

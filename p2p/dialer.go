@@ -11,8 +11,8 @@ import (
 	"redflag/p2p/peers"
 )
 
-// dialStagger is how long an address may take before the next one of the same peer is tried
-// beside it (RFC 8305).
+// dialStagger is how long a dial may take before the peer's next address is tried
+// in parallel (RFC 8305).
 const dialStagger = 250 * time.Millisecond
 
 // dialer connects to the peers behind made-up addresses.
@@ -45,7 +45,7 @@ func (d dialer) dial(ctx context.Context, addr string) (*conn, error) {
 }
 
 // connect connects to the peer id at an address. Another machine may have the same address in
-// another local network: its certificate shows that.
+// another local network; the certificate reveals such a mix-up.
 func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
 	nc, err := d.s.cfg.Dial(ctx, at)
 	if err != nil {
@@ -75,7 +75,7 @@ func firstOf(ctx context.Context, addrs []string, connect func(context.Context, 
 	running := 0
 	defer func() {
 		cancel()
-		go func(n int) { // the others may still succeed
+		go func(n int) { // the remaining dials may still succeed
 			for range n {
 				if r := <-results; r.err == nil {
 					_ = r.c.Close()

@@ -60,7 +60,7 @@ func TestReadOnlyDiskKeepsWhatWasFetched(t *testing.T) {
 	m := w.Join(agent(1), p2ptest.Options{Dir: disk})
 	half := fetchSome(t, m, torrent)
 	seed.Release()
-	// The kernel refuses while a file is open for writing, as for a write that is still under way.
+	// The kernel refuses to remount while a file is open for writing, for example during an unfinished write.
 	require.Eventually(t, func() bool { return unix.Mount("", disk, "", unix.MS_REMOUNT|unix.MS_RDONLY, "") == nil }, patience, time.Millisecond)
 	_, err := m.Fetch(t.Context(), m.Spec(torrent), nil)
 	require.ErrorIs(t, err, p2p.ErrDisk)

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	// idleInterval is how often idle connections are looked for after a reject.
+	// idleInterval is the time between checks for idle connections after a reject.
 	idleInterval = 200 * time.Millisecond
-	// idleTicks is how many of these intervals pass between two looks without a reject.
+	// idleTicks is the number of idleIntervals between checks when there was no reject.
 	idleTicks = 5
-	// maxWakes is how often in a row a connection is woken. After that it is closed, and
+	// maxWakes is how many times in a row a connection is woken. After that it is closed, and
 	// the next announce opens it again.
 	maxWakes = 5
 )
 
 // watchIdle keeps downloads from stalling until ctx ends: it wakes connections that have
-// no requests, although their peers have pieces that nobody was asked for.
+// no requests, although their peers have pieces that have not been requested from any peer.
 func (s *Swarm) watchIdle(ctx context.Context) {
-	woken := make(map[*torrent.PeerConn]int) // how often in a row
+	woken := make(map[*torrent.PeerConn]int) // consecutive wakes per connection
 	tick := 0
 	for range backoff.Every(ctx, idleInterval) {
 		tick++
@@ -47,7 +47,7 @@ func (s *Swarm) watchIdle(ctx context.Context) {
 }
 
 // wakeIdle wakes the connections that have no requests, although their peers have a piece
-// of which no block is requested. It returns them.
+// of which no block is requested. It returns those connections.
 func (sh *share) wakeIdle() (idle []*torrent.PeerConn) {
 	t := sh.torrent.Load()
 	if t == nil || !workaround.HasInfo(t) || sh.payload.Err() != nil { // a share is listed before it has its torrent

@@ -27,8 +27,8 @@ func (infoSource) Range(context.Context, string, int64, []byte) error {
 }
 
 // TestRejectDoesNotEndADownload has one peer with the payload, which rejects the first
-// request. It announced all pieces before, so it has no news that would remind the library
-// of it.
+// request. The peer has already announced all pieces, so it sends nothing that would make the library
+// request from it again.
 func TestRejectDoesNotEndADownload(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
@@ -63,7 +63,7 @@ func serveAllButFirst(c net.Conn, content []byte, pieceLength int64) {
 		if _, err := io.ReadFull(c, body); err != nil {
 			return
 		}
-		if len(body) != 13 || body[0] != 6 { // no request
+		if len(body) != 13 || body[0] != 6 { // not a request
 			continue
 		}
 		piece, begin, length := binary.BigEndian.Uint32(body[1:]), binary.BigEndian.Uint32(body[5:]), binary.BigEndian.Uint32(body[9:])

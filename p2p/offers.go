@@ -24,7 +24,7 @@ type offerConn struct {
 	c      *conn
 	offers *plan.Offers
 
-	all    atomic.Bool // the agent sees all pieces, and is no part of the plan
+	all    atomic.Bool // the agent sees all pieces and is not part of the plan
 	hidden bool        // the library's announcement was replaced; needs conn.writeMu
 
 	queueMu sync.Mutex // a leaf

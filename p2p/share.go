@@ -37,17 +37,17 @@ type share struct {
 	siteOnly atomic.Bool // exchange no pieces with agents of other sites
 
 	sent     atomic.Int64  // bytes of blocks, to all peers
-	sentNear atomic.Int64  // the part of it for machines of the same site
-	sentShow atomic.Int64  // on a node: the part of it for agents that see all pieces
+	sentNear atomic.Int64  // the part of sent that went to machines of the same site
+	sentShow atomic.Int64  // on a node: the part of sent that went to agents that see all pieces
 	audience atomic.Int32  // an Audience
 	started  []atomic.Bool // by piece: a block has arrived
-	// requested counts the blocks of each piece that peers have still to send.
+	// requested counts, for each piece, the blocks that were requested and have not arrived yet.
 	requested []atomic.Int32
 	rejected  atomic.Bool // a peer has rejected a request, see wakeIdle
 	window    requests.Window
 	stalls    requests.Stalls
 	guard     *workaround.Guard
-	offersMu  sync.Mutex   // a leaf
+	offersMu  sync.Mutex   // a leaf lock
 	offers    *plan.Offers // nil until an agent connects to a node
 
 	// The fields below need Swarm.ops.
@@ -125,17 +125,17 @@ func (s *Swarm) drop(sh *share) {
 	close(sh.dropped)
 }
 
-// Audience is who may fetch a complete payload from this machine.
+// Audience is the set of peers that may fetch a complete payload from this machine.
 type Audience int32
 
-// The audiences. Only a payload for everybody is announced.
+// The audiences. A payload is announced only if its audience is everybody.
 const (
 	Everybody Audience = iota
 	Neighbours
 	Nobody
 )
 
-// String returns the audience as logs name it.
+// String returns the name of the audience in logs.
 func (a Audience) String() string { return [...]string{"everybody", "neighbours", "nobody"}[a] }
 
 // gives reports whether a peer belongs to the payload's audience.
@@ -144,7 +144,7 @@ func (sh *share) gives(to peers.Peer) bool {
 	return a == Everybody || a == Neighbours && to.Near
 }
 
-// Give sets with whom a complete payload is shared, and reports whether that is a change. The
+// Give sets the audience of a complete payload, and reports whether the audience changed. The
 // payload stays on disk.
 func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	hash, err := infodict.ParseHash(infoHash)

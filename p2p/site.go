@@ -16,23 +16,23 @@ import (
 // announce, and shows the library the pieces that plan.Division releases.
 
 const (
-	// divisionInterval is how often pieces are released at least.
+	// divisionInterval is the longest time between two rounds of releasing pieces.
 	divisionInterval = 100 * time.Millisecond
-	// readTimeout is how long a peer may be silent. The library sets the same.
+	// readTimeout is how long a peer may be silent. The library uses the same timeout.
 	readTimeout = 150 * time.Second
 )
 
-// entrance has the connections of one payload, and decides which pieces enter the site here.
+// entrance holds the connections of one payload, and decides which pieces this machine fetches for the site.
 type entrance struct {
 	division *plan.Division // nil on a node, which has no site
 
-	// stranger receives when an agent has connected that no tracker has listed: it may be a new
+	// stranger is signalled when an agent connects that no tracker has listed: the agent may be a new
 	// machine of this site.
 	stranger chan struct{}
 
-	mu    sync.Mutex // a leaf
-	conns []*conn    // two to one peer while both sides connect at once
-	asked bool       // stranger has received while nothing was known of neighbours
+	mu    sync.Mutex // a leaf lock
+	conns []*conn    // a peer has two while both sides connect at once
+	asked bool       // stranger was signalled while no neighbours were known
 }
 
 // enter adds a connection whose handshake names the payload.
@@ -67,7 +67,7 @@ func (e *entrance) exit(c *conn) {
 	}
 }
 
-// to returns the connections to the peer with a made-up address.
+// to returns the connections to the peer that has the made-up address addr.
 func (e *entrance) to(addr string) (list []*conn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -109,7 +109,7 @@ func (sh *share) release() {
 	for _, r := range sh.entrance.division.Next() {
 		if c, ok := r.From.(*conn); ok && c.entered.Load() != nil {
 			c.releases.add(r.Piece)
-		} else { // it was closed while it announced pieces
+		} else { // the connection was closed while the peer was announcing pieces
 			sh.entrance.division.Remove(r.From)
 		}
 	}
@@ -117,16 +117,16 @@ func (sh *share) release() {
 		sh.tell(c)
 		if c.releases.pending() {
 			c.woken.Store(true)
-			_ = c.SetReadDeadline(time.Now()) // Read continues with them
+			_ = c.SetReadDeadline(time.Now()) // wakes Read, which delivers the released pieces
 		}
 	}
 }
 
 // releases are pieces of a peer that the library may see from now on.
 type releases struct {
-	mu     sync.Mutex // a leaf
+	mu     sync.Mutex // a leaf lock
 	pieces []int
-	waits  bool // some could not be shown yet
+	waits  bool // some pieces could not be shown yet
 }
 
 func (r *releases) add(piece int) {
@@ -169,8 +169,8 @@ func (c *conn) Have(piece uint32) bool {
 	return true
 }
 
-// exclusive reports whether no neighbour fetches from the peer: a node of another region, which
-// the tracker shows to the region's WAN fetcher only. That one fetches all pieces.
+// exclusive reports whether the peer is a node of another region, from which no neighbour fetches: the
+// tracker shows such a node only to the region's WAN fetcher, which fetches all pieces.
 func (c *conn) exclusive() bool {
 	return c.peer.Node && !c.swarm.cfg.Self.Node && c.peer.Region != c.swarm.cfg.Self.Region
 }
@@ -203,7 +203,7 @@ func (c *conn) division() *plan.Division {
 	return c.share.entrance.division
 }
 
-// leaveEntrance removes a closed connection from the payload that its handshake has named.
+// leaveEntrance removes a closed connection from the payload named in its handshake.
 func (c *conn) leaveEntrance() {
 	if sh := c.entered.Swap(nil); sh != nil {
 		sh.entrance.exit(c)
@@ -216,7 +216,7 @@ func (s *Swarm) far(p peers.Peer) bool {
 	return !p.Node && !p.Near && known && !near
 }
 
-// stranger reports whether it is not known in which site an agent is.
+// stranger reports whether the peer is an agent whose site is unknown.
 func (s *Swarm) stranger(p peers.Peer) bool {
 	_, known := s.registry.SameSite(p.ID)
 	return !p.Node && !p.Near && !known
@@ -226,8 +226,8 @@ func (s *Swarm) stranger(p peers.Peer) bool {
 // answer no longer lists this machine.
 const otherSitePenalty = 3 * time.Second
 
-// stayInSite sets whether pieces are exchanged with agents of the same site only, according to a
-// tracker that was called at the time asked. It would have listed a neighbour that was connected
+// stayInSite sets whether pieces are exchanged only with agents of the same site, as a tracker decided.
+// asked is when the tracker was called. Its answer would have listed any neighbour that was connected
 // by then.
 func (sh *share) stayInSite(only bool, asked time.Time) {
 	sh.siteOnly.Store(only)
@@ -242,7 +242,7 @@ func (sh *share) stayInSite(only bool, asked time.Time) {
 	}
 }
 
-// reconnectNear closes the connection to a peer that was taken for one of another site.
+// reconnectNear closes the connection to a neighbour that was mistaken for a peer of another site.
 func (sh *share) reconnectNear(id string) {
 	for _, c := range sh.entrance.to(peers.AddressOf(id).String()) {
 		if !c.peer.Near {

@@ -41,7 +41,7 @@ func TestOneCopyEntersASite(t *testing.T) {
 	require.Less(t, got.FromNodes, int64(len(want)/10), "the neighbours have it")
 }
 
-// The machines of a site exchange nothing with other sites, and an old connection to one ends.
+// The machines of a site exchange nothing with other sites, and close existing connections to them.
 func TestSitesSpareTheirUplinks(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "sends two copies through a narrow link")

@@ -7,8 +7,8 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 )
 
-// tell sends a peer what it has to know about the division: a node once that there is one, and a
-// neighbour the news of this machine's claims. It does not block.
+// tell informs a peer about the division. A node is told once that the pieces are divided; a
+// neighbour gets the changes to this machine's claims. tell does not block.
 func (sh *share) tell(c *conn) {
 	number := c.siteNumber.Load()
 	if number == 0 || !c.peer.Node && !c.peer.Near || c.telling.Swap(true) {
@@ -29,15 +29,15 @@ func (sh *share) tell(c *conn) {
 	})
 }
 
-// writeExtension writes a message of the extension with the peer's number (BEP 10).
+// writeExtension writes an extension message (BEP 10), using the peer's number for the extension.
 func (c *conn) writeExtension(number uint32, body []byte) {
 	b := binary.BigEndian.AppendUint32(nil, uint32(2+len(body)))
 	b = append(b, byte(pp.Extended), byte(number))
 	_ = c.write(append(b, body...)) // a failure closes the connection
 }
 
-// onSiteExtension takes a peer's number for workaround.ExtensionSite; 0 if it does not know about
-// the division. It runs in a callback of the library.
+// onSiteExtension records a peer's number for workaround.ExtensionSite, which is 0 if the peer lacks
+// the extension. It runs in a callback of the library.
 func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumber) {
 	for _, c := range sh.entrance.to(from.RemoteAddr.String()) {
 		if !c.spoke.Load() { // a second connection, which the library does not use yet
@@ -51,7 +51,7 @@ func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumb
 	}
 }
 
-// onSiteMessage takes the claims of a neighbour. A node shows all pieces to the sender. It runs in a
+// onSiteMessage records the claims of a neighbour. On a node, it shows all pieces to the sender. It runs in a
 // callback of the library.
 func (sh *share) onSiteMessage(from *torrent.PeerConn, body []byte) {
 	for _, c := range sh.entrance.to(from.RemoteAddr.String()) {

@@ -73,7 +73,7 @@ func (sh *share) stats() Stats {
 }
 
 // Awaits reports whether a piece of a payload is on its way to this machine or to a neighbour. Over
-// a thin link it can take long without a sign of progress.
+// a thin link, a piece can take a long time without any sign of progress.
 func (s *Swarm) Awaits(infoHash string) bool {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {

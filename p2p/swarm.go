@@ -85,7 +85,7 @@ type Swarm struct {
 
 	seedAll Announcer // set by SeedAll; needs ops
 
-	arrived chan struct{} // receives when a piece or a neighbour has arrived
+	arrived chan struct{} // signalled when a piece or a neighbour has arrived
 
 	recheckedBytes atomic.Int64 // bytes
 

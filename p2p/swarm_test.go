@@ -197,7 +197,7 @@ func TestWithheldPayloadIsNotGiven(t *testing.T) {
 	defer cancel()
 	spec, announces := late.Spec(torrent), 0
 	spec.Announce = func(ctx context.Context, infoHash string, left int64) (api.AnnounceResponse, error) {
-		if announces++; announces == 2 { // the first one has led to the seed
+		if announces++; announces == 2 { // the first announce found the seed
 			cancel()
 		}
 		return late.Announce(ctx, infoHash, left)

@@ -11,7 +11,7 @@ import (
 )
 
 // publishAndImport gives a copy of this checkout a module path, and builds a program of another
-// module against it. git finds the copy in place of the host, and may use no network.
+// module against it. git is redirected from the host to the copy, and may not use the network.
 const publishAndImport = `
 module=example.invalid/owner/redflag.git
 export GIT_CONFIG_GLOBAL=$1/gitconfig

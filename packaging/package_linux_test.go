@@ -18,7 +18,7 @@ import (
 // rpmArchitectures has the names of architectures that rpm does not share with Go.
 var rpmArchitectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 
-// brought lists files that the packages of both formats have.
+// brought lists files that both package formats contain.
 var brought = []string{
 	"/usr/bin/redflag", "/usr/lib/systemd/system/redflag-agent.service", "/usr/lib/systemd/system/redflag-node.service",
 	"/usr/share/man/man1/redflag.1.gz", "/usr/share/bash-completion/completions/redflag",
@@ -107,7 +107,7 @@ test ! -e /usr/bin/redflag
 		case path == "./var/lib/redflag-agent/state":
 			state = true
 		case strings.HasPrefix(path, "./var/lib/dpkg/"), strings.HasPrefix(path, "./var/log/"): // dpkg's own database
-		case path == "./var/lib/man-db/auto-update": // the script has removed it, to spare the index of all pages
+		case path == "./var/lib/man-db/auto-update": // the script removed this file, to avoid indexing all man pages
 		default:
 			t.Errorf("the package leaves %s behind", path)
 		}

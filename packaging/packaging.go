@@ -1,4 +1,4 @@
-// Package packaging has the systemd units and init scripts, and the configuration of the Debian,
+// Package packaging contains the systemd units and init scripts, and the configuration of the Debian,
 // RPM and MSI packages.
 //
 // It owns the hardening of the units. It must never contain a path that exists on one

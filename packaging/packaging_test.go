@@ -34,8 +34,8 @@ func TestUnitsVerify(t *testing.T) {
 	}
 }
 
-// TestDropInLiftsTheWholeSandbox: what the sandbox of the agent forbids, a script of some package
-// needs.
+// TestDropInLiftsTheWholeSandbox checks that the drop-in lifts every restriction of the agent's sandbox:
+// each one would break the script of some package.
 func TestDropInLiftsTheWholeSandbox(t *testing.T) {
 	unit, err := Unit(AgentUnit, packagedBinary)
 	require.NoError(t, err)

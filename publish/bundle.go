@@ -31,8 +31,8 @@ const (
 	bundleTargets  = "metadata/targets.json"
 	bundleRoles    = "metadata/roles/"
 	bundlePayloads = "payloads/"
-	// bundleFormat is the number of this format. Each metadata file has it in its header, with the
-	// version that wrote the bundle; bundles of the first versions have neither.
+	// bundleFormat is the number of this format. The header of each metadata file holds this number and the
+	// version that wrote the bundle; bundles from the earliest versions have neither.
 	bundleFormat     = 1
 	bundleFormatKey  = "REDFLAG.format"
 	bundleVersionKey = "REDFLAG.version"

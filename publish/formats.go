@@ -9,19 +9,19 @@ import (
 	"redflag/api"
 )
 
-// formats describes the payloads that agents hand to a program of one operating system.
+// formats describes the payload types that agents pass to an installer of a specific operating system.
 var formats = map[api.InstallType]struct {
 	name, os, extension string
 	magic               string // the first bytes; an encrypted RAUC bundle has none
 }{
-	api.InstallMSI:      {"a package of Windows Installer", "windows", ".msi", "\xd0\xcf\x11\xe0"},
+	api.InstallMSI:      {"a Windows Installer package", "windows", ".msi", "\xd0\xcf\x11\xe0"},
 	api.InstallEXE:      {"a Windows program", "windows", ".exe", "MZ"},
 	api.InstallRAUC:     {"a RAUC bundle", "linux", ".raucb", ""},
 	api.InstallSWUpdate: {"an SWUpdate image", "linux", ".swu", "07070"},
 }
 
-// checkFormat refuses a file of another format than its type, and signs the payload for the
-// type's operating system alone.
+// checkFormat refuses a file whose format does not match its type, and restricts the payload to the
+// type's operating system.
 func (p *Publisher) checkFormat(file string, how *api.Install) error {
 	format, base := formats[how.Kind()], filepath.Base(file)
 	f, _, err := open(file)
@@ -32,7 +32,7 @@ func (p *Publisher) checkFormat(file string, how *api.Install) error {
 	head := make([]byte, len(format.magic))
 	if _, err := io.ReadFull(f, head); err != nil || string(head) != format.magic || !api.ValidFileName(base) || !strings.EqualFold(filepath.Ext(base), format.extension) {
 		return api.Errorf(api.CodeInvalid, "%s is not %s with a name that ends in %s", base, format.name, format.extension).
-			WithHint("give such a file, or another --type")
+			WithHint("pass a file of this format, or choose another --type")
 	}
 	var only api.TargetFor
 	if p.For != nil {

@@ -21,7 +21,7 @@ func TestPlatformPayloads(t *testing.T) {
 		{"Setup 1.EXE", "MZ", exe, "windows", ""},
 		{"a.raucb", "hsqs", api.Install{Type: api.InstallRAUC}, "linux", ""},
 		{"setup", "MZ", exe, "", "ends in .exe"},
-		{"a.msi", "<html>Not found", api.Install{Type: api.InstallMSI}, "", "not a package"},
+		{"a.msi", "<html>Not found", api.Install{Type: api.InstallMSI}, "", "not a Windows Installer package"},
 		{"a.exe", "MZ", api.Install{Type: api.InstallEXE, Product: "*"}, "", "name of its product"},
 		{"a.raucb", "hsqs", api.Install{Type: api.InstallRAUC, Args: "-d"}, "", "takes no --args"},
 		{"a.swu", "070702", api.Install{Type: api.InstallSWUpdate, Slots: map[string]string{"s,a": "root=1"}}, "", "two slots"},

@@ -28,7 +28,7 @@ type PatchRule struct {
 	// Only and Except are patterns of package names, as in path.Match. Without Only, all
 	// packages match.
 	Only, Except []string
-	// Updates selects updates by name and version. Without it, all match.
+	// Updates selects updates by name and version. If it is not set, all updates match.
 	Updates [][2]string
 }
 
@@ -48,7 +48,7 @@ func (r PatchRule) allows(x api.PatchPackage, p api.PatchPending, now time.Time)
 		!p.Untested && (r.OlderThan == 0 || now.Sub(p.Since) >= r.OlderThan)
 }
 
-// Excludes reports whether the operator has excepted a package.
+// Excludes reports whether the operator has excluded a package.
 func (r PatchRule) Excludes(name string) bool { return matches(r.Except, name) }
 
 func matches(patterns []string, name string) bool {

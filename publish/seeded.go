@@ -12,7 +12,7 @@ import (
 const (
 	// seedPatience is how long WaitSeeded waits while no further node completes the payload.
 	seedPatience = time.Minute
-	// deadPatience is how long it waits while none of the nodes that lack the payload answers.
+	// deadPatience is how long WaitSeeded waits while none of the nodes that lack the payload answers.
 	deadPatience = 5 * time.Second
 )
 

@@ -31,7 +31,7 @@ func TestStagingKeepsWhatIsStaged(t *testing.T) {
 	require.ErrorIs(t, stage(target("1.0.0")), signing.ErrIncomplete)
 	first, err := signing.ReadStaged(dir)
 	require.NoError(t, err)
-	now = now.Add(time.Second) // a repeat has another date
+	now = now.Add(time.Second) // the second attempt has a different date
 	require.ErrorIs(t, stage(target("1.0.0")), signing.ErrIncomplete)
 	require.Equal(t, api.CodeConflict, api.CodeOf(stage(target("2.0.0"))))
 	still, err := signing.ReadStaged(dir)

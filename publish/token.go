@@ -30,8 +30,8 @@ func Token(ctx context.Context, client *api.Client, req api.CreateTokenRequest, 
 	return t.Encode(), resp, nil
 }
 
-// rootToPin returns the hash of the root for a token. The cluster has named pin, which the keys in
-// dir must confirm if there are any.
+// rootToPin returns the root hash to pin in a token. pin is the hash that the cluster reported; if dir
+// contains keys, their root must match it.
 func rootToPin(kind api.TokenKind, pin, dir string) (string, error) {
 	if repo, err := signing.Open(dir, signing.Options{}); err == nil {
 		own := trust.RootHash(repo.First())

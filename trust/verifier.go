@@ -121,7 +121,7 @@ func (v *Verifier) Target(ctx context.Context, fetch FetchFunc, path string) (Ta
 }
 
 // Versions refreshes the metadata and returns the signed versions of the product that has the
-// target at path, in no order. The roles that were searched for the target list them.
+// target at path, unsorted. The versions come from the roles that were searched for the target.
 func (v *Verifier) Versions(ctx context.Context, fetch FetchFunc, path string) ([]string, error) {
 	product, _, _ := strings.Cut(path, "/")
 	var versions []string

@@ -37,7 +37,7 @@ type agent struct {
 
 	due    time.Time
 	tries  int           // consecutive failed polls
-	spread time.Duration // of first polls, as the node has named it
+	spread time.Duration // period over which first polls are spread, as set by the node
 	seen   atomic.Int64  // when a poll last succeeded, in Unix nanoseconds; the dispatcher reads it
 
 	trust     api.TrustSeen
@@ -176,7 +176,7 @@ func (a *agent) absorb(resp *api.PollResponse) {
 	}
 }
 
-// restart loses what an agent keeps in memory only, and schedules its first poll.
+// restart discards the agent's in-memory state and schedules its first poll.
 func (a *agent) restart(now time.Time) {
 	a.link.close()
 	a.session, a.tries, a.index = session{}, 0, 0

@@ -48,7 +48,7 @@ type Window struct {
 	Paced      int            `json:"paced"`
 	Lost       int            `json:"lost"`
 	Errors     map[string]int `json:"errors"`
-	// OldestPoll is the time since which every agent has polled successfully.
+	// OldestPoll is the oldest of the agents' last successful polls.
 	OldestPoll time.Time `json:"oldest_poll"`
 	// NodeCPU is the node's processor time per poll, in microseconds, and
 	// NodeRSS its resident memory in bytes, now and at most.

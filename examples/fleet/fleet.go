@@ -183,7 +183,7 @@ func (f *fleet) one(ctx context.Context, a *agent) {
 	}
 }
 
-// oldestPoll returns the time since which every agent has polled successfully.
+// oldestPoll returns the time of the oldest of the agents' last successful polls.
 func (f *fleet) oldestPoll() time.Time {
 	oldest := time.Now().UnixNano()
 	for _, a := range f.agents {

@@ -35,7 +35,7 @@ func main() {
 type profile struct {
 	node, token string
 	agents      int
-	packages    int // of each agent
+	packages    int // installed packages per agent
 	prefix      string
 	region      string
 	workers     int

@@ -18,8 +18,8 @@ func (a *agent) reportPackages(ctx context.Context) error {
 	return err
 }
 
-// packagesOf returns the packages of a machine in an untidy fleet, where no two lists are equal. It
-// has three releases and twenty roles, a tenth of each machine's packages is in one of five other
+// packagesOf returns the packages of a machine in an untidy fleet, where no two lists are equal. The
+// fleet has three releases and twenty roles, a tenth of each machine's packages are at one of five other
 // versions, and every hundredth machine has xz-utils 5.6.1.
 func packagesOf(machine, count int) api.PackageLines {
 	all := make([]api.Package, count)

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// modifiedSuffix names an empty file whose time is the Last-Modified of a content's origin. The
-// time of the content's own file is that of its last use.
+// modifiedSuffix names an empty file whose mtime is the Last-Modified time that the origin sent. The
+// mtime of the content file itself records its last use.
 const modifiedSuffix = ".modified"
 
-// SetModified records when the origin last changed a content, unless at is zero. Failures are
+// SetModified records when the origin last changed a file, unless at is zero. Failures are
 // ignored: a package manager then gives the file the time of its download.
 func (s *Store) SetModified(sha256 string, at time.Time) {
 	if path := s.path(sha256 + modifiedSuffix); !at.IsZero() && os.WriteFile(path, nil, 0o600) == nil {

@@ -71,7 +71,7 @@ type Source struct {
 func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progress) (api.Transfer, error) {
 	state, err := Await(ctx, from.Client, c, from.Patience, func(done int64) {
 		p.all.moved.Add(1)
-		p.done.Store(done / 2) // the way to the other member is the first half
+		p.done.Store(done / 2) // the other member's own download counts as the first half
 	})
 	if err != nil {
 		return api.Transfer{}, err

@@ -75,8 +75,8 @@ func (s *Store) removePartial() {
 	}
 }
 
-// countPartial notes the sizes of these partial files, which count against the quota; without names
-// that of all.
+// countPartial records the sizes of the named partial files, which count against the quota. Without
+// names, it records the sizes of all partial files.
 func (s *Store) countPartial(names ...string) {
 	if len(names) == 0 {
 		files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
@@ -86,12 +86,12 @@ func (s *Store) countPartial(names ...string) {
 			}
 		}
 		s.mu.Lock()
-		names = slices.AppendSeq(names, maps.Keys(s.partial)) // those that are gone
+		names = slices.AppendSeq(names, maps.Keys(s.partial)) // includes files that no longer exist
 		s.mu.Unlock()
 	}
 	for _, name := range names {
 		size := int64(0)
-		content, _, created := strings.Cut(name, ".") // by CreatePartial: its reservation counts
+		content, _, created := strings.Cut(name, ".") // a file from CreatePartial counts through its reservation
 		if info, err := os.Stat(s.Partial(name)); err == nil && (!created || !s.isReserved(content)) {
 			size = info.Size()
 		}
@@ -105,8 +105,8 @@ func (s *Store) countPartial(names ...string) {
 	}
 }
 
-// dropPartial deletes the partial files that nobody continues, the largest first, until nothing is
-// missing: they are worth less than complete contents.
+// dropPartial deletes partial files that no fetch is using, largest first, until enough space is
+// free: they are worth less than complete files.
 func (s *Store) dropPartial(missing func() int64) {
 	s.mu.Lock()
 	sizes := maps.Clone(s.partial)

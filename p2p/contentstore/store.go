@@ -73,10 +73,10 @@ type Store struct {
 	// reserved has the sizes of contents that are being fetched, by SHA-256. A large one
 	// is an item, too.
 	reserved map[string]int64
-	// partial has the sizes of partial files that nobody continues now, by SHA-256.
+	// partial holds the sizes of partial files that no fetch is using, by SHA-256.
 	partial map[string]int64
-	used    int64 // bytes of all items, of reservations without one, and of partial files
-	evicted int64 // number of contents since the start
+	used    int64 // bytes of all items, of reservations that have no item, and of partial files
+	evicted int64 // number of files evicted since the start
 }
 
 // Item describes content in a Store.
@@ -296,8 +296,8 @@ func (s *Store) Remove(sha256 string) error {
 	if item == nil {
 		return nil
 	}
-	_ = os.Remove(s.path(sha256 + modifiedSuffix)) // not all have one
-	if item.InfoHash != "" {                       // the record goes last, so that a crash leaves no payload without one
+	_ = os.Remove(s.path(sha256 + modifiedSuffix)) // the file may not exist
+	if item.InfoHash != "" {                       // delete the record last, so that a crash leaves no orphaned payload
 		if err := s.cfg.Swarm.Remove(item.InfoHash); err != nil {
 			return fmt.Errorf("remove content from swarm: %w", err)
 		}
@@ -308,8 +308,8 @@ func (s *Store) Remove(sha256 string) error {
 	return nil
 }
 
-// CreatePartial creates a file for content that the caller has reserved. Unlike that of Partial, no
-// other fetch uses it, and nobody continues it after a crash.
+// CreatePartial creates a file for content that the caller has reserved. Unlike the file that Partial
+// names, it is not shared with other fetches and is not resumed after a crash.
 func (s *Store) CreatePartial(sha256 string) (*os.File, error) {
 	return os.CreateTemp(s.cfg.Dir, sha256+".*"+partialSuffix)
 }

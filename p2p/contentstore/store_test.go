@@ -127,7 +127,7 @@ func TestOldPartialFilesGo(t *testing.T) {
 	require.FileExists(t, s.Partial("new"))
 }
 
-// Partial files count against the quota, and go before complete contents.
+// Partial files count against the quota, and are evicted before complete files.
 func TestQuotaCountsPartialFiles(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, 100, nil)

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// hold stops the uploads of a machine after a number of bytes. A test that needs an unfinished
-// download gets one that way, however fast or slow the test runs.
+// hold stops the uploads of a machine after a number of bytes. This gives a test an unfinished
+// download, however fast or slow the test runs.
 type hold struct {
 	left     atomic.Int64 // bytes
 	released chan struct{}

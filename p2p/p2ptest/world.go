@@ -45,8 +45,8 @@ type Options struct {
 	Upload, Download api.Rate
 	Logger           hclog.Logger
 	Banned           func(peerID string)
-	// HoldAfter, if not zero, is how many bytes the machine sends before Release. It counts the
-	// connections that peers open, which are all that a seed has.
+	// HoldAfter, if not zero, is how many bytes the machine sends before Release. It applies to
+	// incoming connections, the only kind that a seed has.
 	HoldAfter int
 }
 
@@ -134,8 +134,8 @@ func (m *Machine) Seed(tb testing.TB, t infodict.Torrent, content []byte) {
 	require.NoError(tb, os.WriteFile(path, content, 0o600))
 	require.NoError(tb, m.Import(t, path))
 	require.NoError(tb, m.Swarm.Seed(t.InfoHash, m.Announce))
-	// The swarm announces in the background. A peer that came before it would wait a second for
-	// its next announce.
+	// The swarm announces in the background. A peer that announced before the seed would wait a second for
+	// its own next announce.
 	_, err := m.Announce(tb.Context(), t.InfoHash, 0)
 	require.NoError(tb, err)
 }
@@ -156,7 +156,7 @@ func MakeTorrent(tb testing.TB, content []byte) infodict.Torrent {
 // limited returns connections that are counted and can be capped.
 type limited struct {
 	net.Listener
-	hold *hold // nil for none
+	hold *hold // nil if uploads are not held
 }
 
 // Accept implements net.Listener.

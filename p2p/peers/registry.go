@@ -92,7 +92,7 @@ func (r *Registry) Refuse(id string, d time.Duration) {
 }
 
 // DialTargets returns the ID and the real addresses of the peer behind a made-up address, in
-// the order in which to try them; none if it is not known where the peer listens.
+// the order in which to try them. It returns no addresses if it is not known where the peer listens.
 func (r *Registry) DialTargets(addr string) (id string, at []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,12 +15,12 @@ type ClaimState byte
 
 // The states of a claim.
 const (
-	Withdrawn ClaimState = 0 // the machine does not fetch the piece after all
-	Intended  ClaimState = 1 // it will, unless a neighbour has a better claim
-	Fetching  ClaimState = 2 // it has requested the piece from outside the site
+	Withdrawn ClaimState = 0 // the machine will not fetch the piece after all
+	Intended  ClaimState = 1 // the machine will fetch the piece, unless a neighbour has a better claim
+	Fetching  ClaimState = 2 // the machine has requested the piece from outside the site
 )
 
-// claim is the claim of this machine, or of a neighbour, to fetch a piece for the site.
+// claim is the declared intent of this machine, or of a neighbour, to fetch a piece for the site.
 type claim struct {
 	state ClaimState
 	since time.Time
@@ -28,7 +28,7 @@ type claim struct {
 }
 
 // Next returns the pieces that may be requested from outside the site from now on, each from one
-// source. It has to be called regularly, and News after it.
+// source. Call it regularly, and call News after each call.
 func (d *Division) Next() (list []Release) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -47,8 +47,8 @@ func (d *Division) Next() (list []Release) {
 	return list
 }
 
-// Take claims one piece to fetch at once from a source that has all pieces and is no peer; -1 if
-// there is none at the moment. If the piece does not arrive, the caller removes the source.
+// Take claims a piece to fetch immediately from a source that has all pieces and is not a peer. It returns
+// -1 if no piece is available now. If the piece does not arrive, the caller removes the source.
 func (d *Division) Take(from Source) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -86,7 +86,7 @@ func (d *Division) intend() {
 	}
 }
 
-// source returns the least loaded source of a piece that is not stuck, or nil. It needs mu.
+// source returns the least loaded source that has the piece and is not stuck, or nil. It needs mu.
 func (d *Division) source(piece int, load map[Source]int, stuck map[Source]bool) (best Source) {
 	for from, has := range d.sources {
 		if has[piece] && !stuck[from] && (best == nil || load[from] < load[best]) {
@@ -96,8 +96,8 @@ func (d *Division) source(piece int, load map[Source]int, stuck map[Source]bool)
 	return best
 }
 
-// unclaimed lists the pieces that still have to be brought into the site. An idle machine also
-// takes those with which a neighbour is late; a busy one would only slow it down. It needs mu.
+// unclaimed lists the pieces that still have to be brought into the site. An idle machine also takes
+// pieces that a neighbour is late in fetching; a busy machine would only add delay. It needs mu.
 func (d *Division) unclaimed(idle bool) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if d.waits() {
@@ -133,7 +133,7 @@ func seedOf(id string) uint64 {
 	return h.Sum64()
 }
 
-// weight returns the weight of a piece for the machine with a seed.
+// weight returns the weight of a piece for the machine with the given seed.
 func weight(seed uint64, piece int) uint64 { return mix(seed ^ mix(uint64(piece)+1)) }
 
 // mix is the finalizer of SplitMix64 (Steele, Lea and Flood, 2014).

@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// minWindow is how many pieces a machine fetches from outside its site at the same time, at
-	// least: one that arrives, and others behind it so that the link is never idle.
+	// minWindow is the smallest window, the number of pieces that a machine fetches from outside its site
+	// at once: one in transit, and others queued behind it so that the link is never idle.
 	minWindow = 3
 	maxWindow = 256
-	// manyNeighbours is how many neighbours keep the link busy with a third of the window each.
+	// manyNeighbours is the number of neighbours that keep the link busy if each uses a third of its window.
 	manyNeighbours = 12
 	// While pieces take less than fastPiece, a machine fetches more of them at a time, and while
-	// they take more than slowPiece, fewer. Both grow with the round trip.
+	// they take more than slowPiece, fewer. Both thresholds grow with the round-trip time.
 	fastPiece, slowPiece = time.Second, 3 * time.Second
-	// A piece is late after lateFactor times the usual time of a piece, and minLate at least. While
+	// A piece is late after lateFactor times the usual time per piece, but no earlier than minLate. While
 	// the usual time is not known, it is late after firstLate.
 	lateFactor         = 4
 	minLate, firstLate = 10 * time.Second, time.Minute
@@ -36,33 +36,33 @@ type Release struct {
 // Division decides which pieces a machine fetches from outside its site, and when, so that each
 // piece crosses the site's link once. A machine claims a few pieces that no neighbour has or
 // claims, tells its neighbours, and fetches them a moment later. Rendezvous hashing (Thaler and
-// Ravishankar, 1998) gives each machine an order of its own, and decides between two claims to
-// one piece. There is no coordinator: the claims of a neighbour end with its connection, or when
-// it is late.
+// Ravishankar, 1998) gives each machine its own order of pieces, and decides between two claims to
+// one piece. There is no coordinator: a neighbour's claims end when its connection closes, or when
+// the neighbour is late.
 //
-// Division is safe for concurrent use, and its lock is a leaf.
+// Division is safe for concurrent use, and its mutex is a leaf lock.
 type Division struct {
-	seed uint64 // of this machine's weights
+	seed uint64 // seeds this machine's weights
 	now  func() time.Time
 
 	mu         sync.Mutex
 	have       []bool            // by piece
 	order      []int             // the pieces that were missing at first, by descending weight
-	sources    map[Source][]bool // by piece: whether the source has it, and it was not released
+	sources    map[Source][]bool // by piece: the source has the piece, and it has not been released
 	claims     map[int]*claim
-	window     int           // how many claims there may be
-	pieceTime  time.Duration // from the release of a piece until it has arrived, usually
-	fastest    time.Duration // the same at best
+	window     int           // maximum number of claims
+	pieceTime  time.Duration // usual time from the release of a piece to its arrival
+	fastest    time.Duration // shortest time from release to arrival
 	active     bool          // this machine has, or had, neighbours
-	waitUntil  time.Time     // for the first neighbour
-	waited     bool          // for neighbours to return
+	waitUntil  time.Time     // end of the wait for the first neighbour
+	waited     bool          // this machine has already waited for neighbours to return
 	neighbours map[string]*neighbour
 	nearby     []int     // by piece: how many neighbours have it
-	owedSince  time.Time // since when neighbours have missing pieces and send nothing; or zero
+	owedSince  time.Time // since when neighbours have had needed pieces but sent nothing; or zero
 }
 
-// NewDivision returns the division of a payload for the machine with the ID self. has says which
-// pieces it already has.
+// NewDivision returns the division of a payload for the machine with the ID self. has reports which
+// pieces the machine already has.
 func NewDivision(self string, pieces int, has func(int) bool) *Division {
 	d := &Division{
 		seed: seedOf(self), now: time.Now, have: make([]bool, pieces), nearby: make([]int, pieces), window: minWindow,
@@ -77,7 +77,7 @@ func NewDivision(self string, pieces int, has func(int) bool) *Division {
 	return d
 }
 
-// Active reports whether the pieces are divided: then every piece that a source announces has to
+// Active reports whether the pieces are divided. If so, every piece that a source announces has to
 // be passed to Add, and may be requested only when Next returns it.
 func (d *Division) Active() bool {
 	d.mu.Lock()
@@ -100,7 +100,7 @@ func (d *Division) Add(from Source, pieces ...int) {
 }
 
 // Fetches records a piece that this machine requests although Next has not returned it, for
-// instance before it knew of neighbours.
+// instance before the machine learned of its neighbours.
 func (d *Division) Fetches(from Source, piece int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -166,5 +166,5 @@ func (d *Division) late(c *claim) bool {
 	return d.now().Sub(c.since) > limit
 }
 
-// misses reports whether i is the number of a piece that this machine lacks. It needs mu.
+// misses reports whether i is the index of a piece that this machine lacks. It needs mu.
 func (d *Division) misses(i int) bool { return i >= 0 && i < len(d.have) && !d.have[i] }

@@ -11,12 +11,12 @@ import (
 
 const shopTick = 100 * time.Millisecond
 
-// shop is a site whose link carries one piece after the other. Messages between its machines take
+// shop is a site whose link carries one piece at a time. Messages between its machines take
 // one tick.
 type shop struct {
 	elapsed  time.Duration
 	pieces   int
-	perPiece time.Duration // on the link
+	perPiece time.Duration // time that a piece takes on the link
 	machines map[string]*Division
 	link     []transit
 	crossed  int
@@ -116,7 +116,7 @@ func TestNeighboursTakeOverFromADeadMachine(t *testing.T) {
 	s.finish(t, time.Second)
 }
 
-// A machine without power keeps its connections for a while.
+// The connections of a machine that has lost power stay open for a while.
 func TestNeighboursTakeOverFromASilentMachine(t *testing.T) {
 	s := newShop(60, "a", "b", "c")
 	s.step(20)
@@ -197,7 +197,7 @@ func TestPiecesOfAClosedConnectionAreReleasedToAnother(t *testing.T) {
 	require.Equal(t, []Release{{"node-2", 0}}, d.Next())
 }
 
-// Whatever a neighbour claims, and however often, the pieces come in the end.
+// Whatever a neighbour claims, and however often, the pieces eventually arrive.
 func FuzzNews(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 1, 1})
 	f.Add([]byte{255, 255, 255, 255, 2})

@@ -6,8 +6,8 @@ import (
 )
 
 // Keeper returns the member that is responsible for a key: the first by rendezvous hashing (Thaler
-// and Ravishankar, 1998). If members see only a part of the others, several may be responsible, but
-// never none: the first of all is also the first of every subset that contains it.
+// and Ravishankar, 1998). If members see only some of the others, several may be responsible, but
+// never none: the member that ranks first overall also ranks first in every subset that contains it.
 func Keeper(key string, members []string) string {
 	if len(members) == 0 {
 		return ""

@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// owedTime is how long neighbours may send nothing of what they have, until a machine fetches
-	// it from outside.
+	// owedTime is how long neighbours may send none of the pieces that they have before a machine fetches
+	// those pieces from outside the site.
 	owedTime = 5 * time.Second
 	// returnTime is how long a machine waits, once, for neighbours that have left with many pieces.
-	// They close the connection of a newcomer when they learn that it belongs to their site.
+	// Neighbours close a newcomer's connection when they learn that the newcomer belongs to their site.
 	returnTime = 4 * time.Second
-	// claimSize is the size of a claim in the news for a neighbour, in bytes: the number of the piece
-	// (4, big-endian) and the ClaimState.
+	// claimSize is the size in bytes of a claim in a message to a neighbour: the piece index
+	// (4 bytes, big-endian) and the ClaimState.
 	claimSize = 5
 	// maxNews is how many claims fit into one message.
 	maxNews = 1024
@@ -27,10 +27,10 @@ type neighbour struct {
 	greeted bool
 	has     []bool
 	claims  map[int]*claim
-	news    map[int]ClaimState // what it has not been told yet; nil for old versions
+	news    map[int]ClaimState // claim changes not yet sent to the neighbour; nil for old versions
 }
 
-// Expect says that the site has other machines, and how long the first may take to connect.
+// Expect records that the site has other machines, and how long the first of them may take to connect.
 func (d *Division) Expect(wait time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -50,8 +50,8 @@ func (d *Division) Join(id string) {
 	d.neighbours[id].conns++
 }
 
-// Greeted records that the handshake with a neighbour is complete. divides says that it knows about
-// claims: old versions do not.
+// Greeted records that the handshake with a neighbour is complete. divides is true if the neighbour
+// supports claims; old versions do not.
 func (d *Division) Greeted(id string, divides bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,7 +117,7 @@ func (d *Division) NeighbourHas(id string, pieces ...int) {
 	}
 }
 
-// NeighbourSent records a block from a neighbour.
+// NeighbourSent records that a block has arrived from a neighbour.
 func (d *Division) NeighbourSent() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -142,8 +142,8 @@ func (d *Division) News(id string) (message []byte) {
 	return message
 }
 
-// TakeNews records what News of a neighbour has returned. A claim is as old as the neighbour's first
-// to that piece, so that repeating it holds no piece back for ever.
+// TakeNews records a message that a neighbour built with News. A claim keeps the time of the neighbour's
+// first claim to that piece, so that repeating the claim cannot hold the piece back for ever.
 func (d *Division) TakeNews(id string, message []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -182,7 +182,7 @@ func (d *Division) tell(piece int, state ClaimState) {
 	}
 }
 
-// claimedNearby reports whether a neighbour claims a piece. inTime leaves out claims that are late.
+// claimedNearby reports whether a neighbour claims a piece. If inTime is set, late claims are ignored.
 // It needs mu.
 func (d *Division) claimedNearby(piece int, inTime bool) bool {
 	for _, n := range d.neighbours {
@@ -193,7 +193,7 @@ func (d *Division) claimedNearby(piece int, inTime bool) bool {
 	return false
 }
 
-// outranked reports whether a neighbour has a better claim to a piece than this machine's intention.
+// outranked reports whether a neighbour's claim to a piece beats this machine's Intended claim.
 // It needs mu.
 func (d *Division) outranked(piece int) bool {
 	for _, n := range d.neighbours {

@@ -27,7 +27,7 @@ const (
 	// takes over.
 	fetcherExpiry = 5 * leechInterval
 	// isolationTime is how long a member may be without a neighbour, although the tracker
-	// lists some, until it counts as alone.
+	// lists some, before it counts as alone.
 	isolationTime = 15 * time.Second
 	// maxPeers is the number of peers in one answer.
 	maxPeers = 40
@@ -47,26 +47,26 @@ type Member struct {
 	// Node says that the member is a node.
 	Node bool
 	Addr string // host:port
-	// Local has its addresses within its site, for members of the same site only.
+	// Local holds the member's addresses within its site. Only members of the same site get them.
 	Local []string
 	Left  int64 // bytes still missing
 	// Divides says that the member divides the pieces with its neighbours. Members of old
 	// versions do not.
 	Divides bool
-	// Neighbours is how many members of its site it is connected to.
+	// Neighbours is the number of members of the same site that this member is connected to.
 	Neighbours int
 	// Exchange says that the member exchanges pieces with other sites, because the region's nodes
-	// cannot send a copy to each of them in time.
+	// cannot send a copy to each site in time.
 	Exchange bool
 	// Lasting says that the member announces rarely, and is remembered for longer.
 	Lasting bool
 
 	lastSeen      time.Time
-	lastProgress  time.Time // of the last announce with fewer bytes missing
-	joined        time.Time // of the first announce since the member was last silent for fetcherExpiry
-	lastNeighbour time.Time // of the last announce with a neighbour, or when it joined
-	inSite        bool      // the last answer counted on its neighbours
-	index         [2]int    // in the lists of its groups: inRegion, inSite
+	lastProgress  time.Time // time of the last announce with fewer bytes missing
+	joined        time.Time // time of the first announce since the member was last silent for fetcherExpiry
+	lastNeighbour time.Time // time of the last announce with a neighbour, or of joining
+	inSite        bool      // the last answer relied on the member's neighbours
+	index         [2]int    // positions in the lists of the member's groups: inRegion, inSite
 }
 
 // Tracker lists the members of swarms. Its answers contain members of the
@@ -143,11 +143,11 @@ func (m *Member) expired(now time.Time) bool {
 	return now.Sub(m.lastSeen) > memberExpiry
 }
 
-// counts reports whether a member can count on neighbours: then it gets each piece from the
-// node or from them, and none from other sites. others is how many members its site has
-// beside it. A member that connects to none of them for isolationTime is as good as alone:
-// the network may isolate its clients, or the site have strangers behind the same address.
-// Complete neighbours have no connection to each other.
+// counts reports whether a member can rely on its neighbours. If so, it gets each piece from the
+// node or from them, and none from other sites. others is the number of other members in its
+// site. A member that connects to none of them for isolationTime counts as alone: the network
+// may isolate its clients, or unrelated machines may share the site's address.
+// Neighbours that have the whole payload do not connect to each other.
 func (m *Member) counts(others int, now time.Time) bool {
 	if m.Left == 0 {
 		return m.Divides && (m.inSite || others > 0)
@@ -155,8 +155,8 @@ func (m *Member) counts(others int, now time.Time) bool {
 	return m.Divides && (m.Neighbours > 0 || others > 0 && now.Sub(m.lastNeighbour) < isolationTime)
 }
 
-// toNeighbour returns the entry for a member of the same site. Members of old versions know one
-// address of a peer only, and behind a router that must be the local one.
+// toNeighbour returns the entry for a member of the same site. Members of old versions accept only one
+// address per peer, and behind a router it must be the local address.
 func (m *Member) toNeighbour(divides bool) api.SwarmPeer {
 	p := api.SwarmPeer{ID: m.ID, Node: m.Node, Addr: m.Addr, SameSite: true, Local: m.Local}
 	if !divides && len(m.Local) > 0 {

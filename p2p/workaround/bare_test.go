@@ -81,8 +81,8 @@ func newLibrary(t *testing.T, change func(*torrent.ClientConfig)) *library {
 	return l
 }
 
-// close closes the client. Tests that leave it locked do not call it, nor do those that leave
-// it a request to read for: see TestLibraryPanicsIfAReadFailsAfterDrop.
+// close closes the client. Tests do not call it if they leave the client locked, or with a request
+// whose data it has yet to read: see TestLibraryPanicsIfAReadFailsAfterDrop.
 func (l *library) close() { l.client.Close() }
 
 // Accept implements the library's Listener.

@@ -21,12 +21,12 @@ func Configure(c *torrent.ClientConfig) {
 }
 
 // IgnoreWriteErrors keeps a failed write, as on a full disk, from ending the process. The library
-// would call DisallowDataDownload, after which one of its own checks panics now and then. The caller
+// would call DisallowDataDownload, after which one of its own checks sometimes panics. The caller
 // learns of the error from its storage, and drops the torrent.
 func IgnoreWriteErrors(t *torrent.Torrent) { t.SetOnWriteChunkError(func(error) {}) }
 
 // ExtensionSite is the extension of machines that divide the pieces within their site. A message
-// to a node says that the sender does: the node may show it all pieces. A message to a neighbour
+// to a node says that the sender divides pieces, so the node may show it all of them. A message to a neighbour
 // says which pieces the sender fetches.
 const ExtensionSite pp.ExtensionName = "redflag_site"
 

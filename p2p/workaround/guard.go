@@ -39,10 +39,10 @@ type Guard struct {
 
 // history is what a peer has sent so far.
 type history struct {
-	pieces       bool // which pieces it has, all at once (BEP 6: once)
-	unchoked     bool // it takes requests
-	handshakes   int  // extended ones (BEP 10), and messages of ExtensionSite
-	infoRequests int  // for parts of the info dictionary (BEP 9)
+	pieces       bool // the peer has announced all its pieces at once (BEP 6 allows this once)
+	unchoked     bool // the peer accepts requests
+	handshakes   int  // extended handshakes (BEP 10), and messages of ExtensionSite
+	infoRequests int  // requests for parts of the info dictionary (BEP 9)
 }
 
 // NewGuard returns the guard of a payload with the given length and piece
@@ -103,7 +103,7 @@ func (g *Guard) allow(c *torrent.PeerConn, m *pp.Message) bool {
 	}
 }
 
-// Unchoked reports whether the peer takes requests.
+// Unchoked reports whether the peer accepts requests.
 func (g *Guard) Unchoked(c *torrent.PeerConn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -128,7 +128,7 @@ func (g *Guard) allowExtension(e torrent.PeerConnReadExtensionMessageEvent) bool
 	if h == nil {
 		return false
 	}
-	if e.ExtensionNumber == NumberSite { // the library neither counts nor answers it
+	if e.ExtensionNumber == NumberSite { // the library neither counts nor answers this message
 		return true
 	}
 	if e.ExtensionNumber == pp.HandshakeExtendedID {

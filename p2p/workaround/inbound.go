@@ -15,7 +15,7 @@ const (
 	requestSize = 17
 	// maxHeld bounds the have messages that Inbound holds back, in bytes.
 	maxHeld = 1 << 12
-	// maxBitfield bounds the bitfield of a payload, in bytes, with its type.
+	// maxBitfield is the maximum size of a bitfield message in bytes, including the type byte.
 	maxBitfield = 1<<13 + 1
 )
 
@@ -37,10 +37,10 @@ type Handler interface {
 	Busy() bool
 	// Request takes a request. An error ends the connection.
 	Request(r Request) error
-	// Have takes a piece that the peer announces, and reports whether the library may see that.
+	// Have records a piece that the peer announces, and reports whether the library may see the announcement.
 	Have(piece uint32) bool
-	// HaveMany does the same for all pieces of the peer, as a bitfield (BEP 3); nil means that
-	// it has every piece.
+	// HaveMany is like Have for all pieces of the peer, given as a bitfield (BEP 3); nil means that
+	// the peer has every piece.
 	HaveMany(bitfield []byte) bool
 }
 
@@ -57,8 +57,8 @@ type Handler interface {
 // also those of a peer that reads nothing. So Inbound takes all requests out of the
 // stream.
 //
-// Besides, the Handler decides which pieces of the peer the library sees, and when: Announce
-// adds them later.
+// The Handler also decides which of the peer's pieces the library sees, and when: Announce
+// reveals hidden pieces later.
 //
 // The zero value is ready. Inbound is not safe for concurrent use.
 type Inbound struct {
@@ -102,8 +102,8 @@ func (in *Inbound) Filter(out, p []byte, h Handler) ([]byte, error) {
 	return out, nil
 }
 
-// handle takes the message that begins with head. done says that the library does not get it,
-// or not now.
+// handle processes the message that begins with in.head. done is true if the message is withheld from
+// the library, for now or for good.
 func (in *Inbound) handle(length int64, h Handler) (done bool, err error) {
 	body := in.head[prefixSize+1:]
 	switch kind := pp.MessageType(in.head[prefixSize]); kind {
@@ -134,9 +134,9 @@ func (in *Inbound) handle(length int64, h Handler) (done bool, err error) {
 	return false, nil
 }
 
-// Announce appends to out what lets the library request pieces that the peer has announced
-// earlier. They wait for the end of the present message, and as long as the peer is busy. Without
-// pieces it appends those that wait. It reports whether none is left.
+// Announce appends have messages to out, so that the library can request pieces that the peer announced earlier.
+// The messages are queued until the current message ends, and while the peer is busy. If pieces is
+// empty, Announce appends only the queued messages. It reports whether the queue is empty.
 func (in *Inbound) Announce(out []byte, pieces []int, h Handler) (_ []byte, done bool) {
 	for _, i := range pieces {
 		in.haves = append(in.haves, haveHeader...)

@@ -115,14 +115,14 @@ func TestLibraryPanicsIfAReadFailsAfterDrop(t *testing.T) {
 	})
 }
 
-// The library stops downloading after a failed write. IgnoreWriteErrors answers this defect.
+// The library stops downloading after a failed write. IgnoreWriteErrors works around this defect.
 func TestLibraryPanicsAfterItStopsDownloading(t *testing.T) {
 	requirePanic(t, "piece request order has", func() {
 		p, l := newPayload(t, 2), newLibrary(t, nil)
 		l.client.AddDialer(torrent.NetworkDialer{}) // never used: there are no peers
 		added := l.fetch(p)
 		added.DisallowDataDownload()
-		for range 1 << 12 { // it checks less and less often
+		for range 1 << 12 { // the library checks less and less often
 			added.SetMaxEstablishedConns(10)
 		}
 	})

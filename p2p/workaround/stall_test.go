@@ -113,7 +113,7 @@ func TestHaveMessageClosesTheRequestWindow(t *testing.T) {
 }
 
 // TestRejectEndsTheRequests rejects the only request of a connection, although the peer has
-// more pieces. Wake answers this.
+// more pieces. Wake works around the resulting stall.
 func TestRejectEndsTheRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, l := newPayload(t, 8), newLibrary(t, nil)

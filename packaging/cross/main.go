@@ -1,4 +1,4 @@
-// Command cross checks the types of the redflag binary for other platforms, such as
+// Command cross type-checks the redflag binary for other platforms, such as
 // windows/amd64. That finds what does not compile there, in a tenth of the time that
 // compiling takes. It must never skip a package that the binary has there.
 package main

@@ -66,8 +66,8 @@ func TestChangesOfKeys(t *testing.T) {
 	require.Equal(t, api.CodeConflict, api.CodeOf(err))
 }
 
-// The ceremony for a stolen node replaces every key that the node could decrypt. When it is
-// interrupted between the signature and the cluster, it continues when it is repeated.
+// The ceremony for a stolen node replaces every key that the node could decrypt. If it is
+// interrupted after signing but before sending to the cluster, a second run continues from there.
 func TestStolenNode(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "replaces the CA of two nodes")

@@ -18,7 +18,7 @@ func (u update) is(p api.PatchPackage) bool {
 	return u.Name == p.Name && u.Arch == p.Arch && u.Version == p.Version
 }
 
-// include adds an update to a draft, with each file that the sources have of it.
+// include adds an update to a draft, with every file that the sources offer for it.
 func (a *Approval) include(d *api.PatchDraft, u update) {
 	for _, x := range a.offered.find(u.PatchPackage) {
 		u.Content = x.File
@@ -26,8 +26,8 @@ func (a *Approval) include(d *api.PatchDraft, u update) {
 	}
 }
 
-// grow adds to a draft those of some updates that belong to one of its packages, also to one that
-// it has added, and returns them. The operator's exceptions and canaries still count.
+// grow adds to a draft the updates that belong to one of its packages, including packages that grow
+// has just added, and returns the added updates. The operator's exceptions and canaries still apply.
 func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u update, x, to offer) bool) (added []update) {
 	updates = slices.DeleteFunc(slices.Clone(updates), func(u update) bool {
 		return a.Rule.Excludes(u.Name) || u.pending.Untested || len(a.offered.find(u.PatchPackage)) == 0
@@ -45,16 +45,16 @@ func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u upda
 	return added
 }
 
-// complete adds what the lists of packages say has to come along: the other binaries of the same
-// source package, and new dependencies. So a set also fits machines that do not rehearse.
+// complete adds the updates that the package lists require: the other binaries of the same source
+// package, and new dependencies. This makes a set also fit machines that do not rehearse.
 func (a *Approval) complete(d *api.PatchDraft) {
 	a.grow(d, a.updates, func(u update, x, to offer) bool {
 		return x.sibling(to) || len(u.pending.Installed) == 0 && slices.Contains(to.Depends, x.Name)
 	})
 }
 
-// join adds what a machine needs, and returns that. Its answer is a claim: the sources must have
-// each package, and connect it with one in the set.
+// join adds the packages that a machine needs, and returns them. The machine's answer is only a claim:
+// the sources must have each package, and must relate it to a package in the set.
 func (a *Approval) join(d *api.PatchDraft, from Answer) (added []api.PackageChange) {
 	var needed []update
 	for _, c := range from.Result.Companions {

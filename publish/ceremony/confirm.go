@@ -19,19 +19,19 @@ import (
 const originTime = 15 * time.Second
 
 var (
-	errOtherIndex  = errors.New("the source itself has another index than the node sent: try again in some minutes, and if this stays, check the node")
+	errOtherIndex  = errors.New("the source itself has a different index from the one the node sent: try again in a few minutes, and if this persists, check the node")
 	errUnconfirmed = errors.New("this computer neither has its key nor reaches it: name the key with --keyring")
 )
 
-// Source is a package source, and who has signed its index.
+// Source is a package source and the signer of its index.
 type Source struct {
 	URL string `json:"url"`
-	// Key is the fingerprint of the key, or "" if nobody has signed the index.
+	// Key is the fingerprint of the key, or "" if the index is unsigned.
 	Key string `json:"key,omitempty"`
-	// Signer is the name in the key, if this machine has the key and the signature is right.
+	// Signer is the name in the key, if this machine has the key and the signature is valid.
 	// Machines check the signature in any case, with their own keys.
 	Signer string `json:"signer,omitempty"`
-	// Confirmed says that more than a node vouches for the index: Signer, or the source itself.
+	// Confirmed is true if Signer or the source itself vouches for the index, not just a node.
 	Confirmed bool `json:"confirmed"`
 }
 
@@ -62,7 +62,7 @@ func (a *Approval) checkSources(ctx context.Context, set *api.PatchSet) (good []
 	return good, ctx.Err()
 }
 
-// checkSource looks for a proof that an index is the source's, and not the node's own: a
+// checkSource looks for proof that an index comes from the source and was not made up by the node: a
 // signature with a known key, or else the same file at the source itself.
 func (a *Approval) checkSource(ctx context.Context, index *api.FrozenIndex, keys sources.Keys) (Source, error) {
 	s, err := a.signerOf(index, keys)
@@ -80,7 +80,7 @@ func (a *Approval) checkSource(ctx context.Context, index *api.FrozenIndex, keys
 	return s, nil
 }
 
-// signerOf returns who has signed an index, and an error if the signature is wrong.
+// signerOf returns the signer of an index, and an error if the signature is invalid.
 func (a *Approval) signerOf(index *api.FrozenIndex, keys sources.Keys) (Source, error) {
 	url := index.Origins[0]
 	signer, err := sources.OfIndex(url).Signer(index, a.open, keys)

@@ -11,11 +11,11 @@ import (
 	"redflag/internal/backoff"
 )
 
-// changelogPatience is how long an approval waits while the nodes finish no further changelog.
+// changelogPatience is how long an approval waits for the nodes to finish reading another changelog.
 const changelogPatience = 2 * time.Minute
 
-// findFixes limits the rule to the updates that fix a.CVEs. The nodes' answer only selects: the
-// operator sees the packages before signing, and their files come from the package sources.
+// findFixes limits the rule to the updates that fix a.CVEs. The nodes' answer only selects packages: the
+// operator sees them before signing, and their files come from the package sources.
 func (a *Approval) findFixes(ctx context.Context) error {
 	for _, cve := range a.CVEs {
 		list, err := a.fixesOf(ctx, cve)

@@ -3,5 +3,5 @@
 // patch set. Each ceremony can be interrupted and repeated. It runs on the operator's machine, and
 // must never send a private key anywhere, print anything, or ask a question itself.
 //
-// Only the CLI uses this package. Unlike those of package publish, its names may change.
+// Only the CLI uses this package. Unlike the API of package publish, its API may change.
 package ceremony

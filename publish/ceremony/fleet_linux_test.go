@@ -22,7 +22,7 @@ import (
 	"redflag/trust/pki"
 )
 
-// fleet is a real node with light agents, which repeat what the real apt has said on one machine
+// fleet is a real node with lightweight agents, which replay the output of the real apt on one machine
 // of their kind.
 type fleet struct {
 	*nodetest.Node
@@ -54,7 +54,7 @@ type kind struct {
 	scan    api.Inventory
 
 	mu    sync.Mutex
-	plans map[string]*api.PatchResult // by the proposal
+	plans map[string]*api.PatchResult // by proposal
 }
 
 func newKind(t *testing.T, sources []string, installed ...string) *kind {

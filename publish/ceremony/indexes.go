@@ -15,9 +15,9 @@ import (
 	"redflag/internal/durable"
 )
 
-// readSources fetches the frozen indexes by their hash and reads what they offer. So no node and
-// no machine can put a version, a hash or an address into the set that its source does not have.
-// It moves the sources that do not pass checkSource to the skipped ones.
+// readSources fetches the frozen indexes by their hash and reads what they offer. This way no node or
+// machine can put a version, a hash or an address into the set unless the package source has it.
+// Sources that do not pass checkSource are moved to the list of skipped sources.
 func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []Source, err error) {
 	if err := set.Validate(); err != nil {
 		return nil, fmt.Errorf("the node sent a malformed draft: %w", err)
@@ -28,7 +28,7 @@ func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []So
 		err := a.fetchFile(ctx, c)
 		if api.CodeOf(err) == api.CodeNotFound {
 			err = api.Errorf(api.CodeUnavailable, "the node does not send %s", c.Origins[0]).
-				WithHint("try again; a node of an earlier version needs an upgrade first, or the redflag of its own version")
+				WithHint("try again; if the node runs an earlier version, upgrade it first, or use the redflag of its own version")
 		}
 		if err != nil {
 			return nil, err
@@ -61,7 +61,7 @@ func (a *Approval) fetchFile(ctx context.Context, c api.Content) error {
 		if err != nil {
 			return err
 		}
-		defer os.Remove(tmp.Name()) //nolint:errcheck // it has been renamed
+		defer os.Remove(tmp.Name()) //nolint:errcheck // fails once the file has been renamed
 		defer tmp.Close()
 		sum := sha256.New()
 		n, err := io.Copy(io.MultiWriter(tmp, sum), io.LimitReader(body, c.Size+1))
@@ -84,7 +84,7 @@ const cacheTime = 7 * 24 * time.Hour
 
 // prune removes old files from the cache.
 func (a *Approval) prune() {
-	entries, _ := os.ReadDir(a.Cache) // there is none before the first approval
+	entries, _ := os.ReadDir(a.Cache) // the cache does not exist before the first approval
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > cacheTime {
 			_ = os.Remove(filepath.Join(a.Cache, e.Name()))
@@ -94,7 +94,7 @@ func (a *Approval) prune() {
 
 func (a *Approval) path(c api.Content) string { return filepath.Join(a.Cache, c.SHA256) }
 
-// open opens a file in the cache, and reads all of it first: the disk may have changed it.
+// open opens a file in the cache, after checking its hash: the file may have been corrupted on disk.
 func (a *Approval) open(c api.Content) (io.ReadCloser, error) {
 	f, err := os.Open(a.path(c))
 	if err != nil {

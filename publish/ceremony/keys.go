@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// RoleOnline is the name under which Rotate replaces the key of the nodes.
+	// RoleOnline is the role name that makes Rotate replace the nodes' online key.
 	RoleOnline = "online"
 	roleRoot   = "root"
 )
@@ -26,7 +26,7 @@ const (
 type Keys struct {
 	Client *api.Client
 	Repo   *signing.Repository
-	Dir    string          // of the keys
+	Dir    string          // directory of the keys
 	New    signing.Options // for keys that a ceremony creates
 }
 
@@ -38,7 +38,7 @@ func (k *Keys) Sync(ctx context.Context) error {
 	return publish.SyncTargets(ctx, k.Client, k.Repo)
 }
 
-// Result says what became of a change. It is staged in Dir until enough keys have signed, and
+// Result is the outcome of a change. The change is staged in Dir until enough keys have signed, and
 // then sent to the cluster.
 type Result struct {
 	Dir       string
@@ -51,7 +51,7 @@ func (r Result) Complete() bool {
 	return !slices.ContainsFunc(r.Standings, func(s signing.Standing) bool { return !s.Complete() })
 }
 
-// Add adds a key to the role root or targets. A threshold of 0 keeps the present one.
+// Add adds a key to the role root or targets. A threshold of 0 keeps the current threshold.
 func (k *Keys) Add(ctx context.Context, role string, key crypto.PublicKey, threshold int) (Result, error) {
 	return k.changeRoot(ctx, signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {key}}, Threshold: thresholds(role, threshold)})
 }
@@ -63,7 +63,7 @@ func thresholds(role string, n int) map[string]int {
 	return map[string]int{role: n}
 }
 
-// Revoke removes a key from every role. The threshold is a new one for role; 0 keeps it.
+// Revoke removes a key from every role. threshold is the new threshold of role; 0 keeps the current one.
 func (k *Keys) Revoke(ctx context.Context, key, role string, threshold int) (Result, error) {
 	var staged signing.Staged
 	delegated, err := k.Repo.RolesOf(key)
@@ -95,7 +95,7 @@ func (k *Keys) Revoke(ctx context.Context, key, role string, threshold int) (Res
 	return k.submit(ctx, staged)
 }
 
-// Rotate replaces this machine's key of a role, or with RoleOnline the key of the nodes.
+// Rotate replaces this machine's key for a role. With RoleOnline it replaces the nodes' online key.
 func (k *Keys) Rotate(ctx context.Context, role string) (Result, error) {
 	switch role {
 	case RoleOnline:
@@ -231,14 +231,14 @@ func (k *Keys) submit(ctx context.Context, staged signing.Staged) (Result, error
 	return k.Push(ctx, staged, dir)
 }
 
-// Standing says who has signed staged metadata, and who still can.
+// Standing reports which keys have signed staged metadata, and which can still sign.
 func Standing(repo *signing.Repository, staged signing.Staged, dir string) (Result, error) {
 	standings, err := repo.Standings(staged)
 	return Result{Dir: dir, Standings: standings}, err
 }
 
 // Push sends the staged metadata of a directory to the cluster, and removes the directory. If not
-// enough keys have signed, it returns the standing and an error.
+// enough keys have signed, it returns the result of Standing and an error.
 func (k *Keys) Push(ctx context.Context, staged signing.Staged, dir string) (Result, error) {
 	r, err := Standing(k.Repo, staged, dir)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The tests wait for nodes more than they work. The command line overrides this.
+	// The tests spend most of their time waiting for nodes. The command line overrides this setting.
 	_ = flag.Set("test.parallel", "6")
 	os.Exit(m.Run())
 }

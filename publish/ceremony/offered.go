@@ -8,11 +8,11 @@ import (
 	"redflag/internal/sources/repomd"
 )
 
-// offered has the packages of the frozen package sources, as the operator's machine has read them.
+// offered holds the packages of the frozen package sources, as read by the operator's machine.
 type offered struct {
-	// files has each file of a version: two vendors, or two releases, can build the same one.
+	// files holds every file of a version: two vendors, or two releases, can build the same version.
 	files map[string][]offer
-	// fixes has the versions that the sources call security updates, by the name of the package.
+	// fixes holds the versions that the sources mark as security updates, by package name.
 	fixes map[string][]string
 }
 
@@ -30,7 +30,7 @@ func newOffered() *offered {
 func (o *offered) read(index *api.FrozenIndex, open sources.Open) error {
 	format := sources.OfIndex(index.Origins[0])
 	fix := func(name, version string) { o.fixes[name] = append(o.fixes[name], version) }
-	security, _ := format.Fixes(index, open, fix) // damaged advisories stop nothing: Draft.NoFix names what they lack
+	security, _ := format.Fixes(index, open, fix) // damaged advisories are not fatal: Draft.NoFix lists the affected updates
 	return format.Offers(index, open, func(x sources.Offer) {
 		o.add(offer{x, format})
 		if security {
@@ -39,7 +39,7 @@ func (o *offered) read(index *api.FrozenIndex, open sources.Open) error {
 	})
 }
 
-// add adds a file, or another mirror's address of a known one.
+// add adds a file. If the file is already known, it adds the other mirror's address.
 func (o *offered) add(x offer) {
 	key := repomd.Spec(x.Name, x.Version, x.Arch)
 	i := slices.IndexFunc(o.files[key], func(known offer) bool { return known.File.SHA256 == x.File.SHA256 && known.File.Size == x.File.Size })
@@ -76,8 +76,8 @@ func (x offer) sibling(other offer) bool {
 	return x.Build != "" && x.Build == other.Build
 }
 
-// related reports whether one of two packages can make the other necessary. If their lists do not
-// say, it assumes so.
+// related reports whether one of two packages can make the other necessary. If the package lists do not
+// say, it returns true.
 func (x offer) related(other offer) bool {
 	return !x.format.ListsRelations && !other.format.ListsRelations || x.Source == other.Source || x.names(other) || other.names(x)
 }

@@ -13,20 +13,20 @@ import (
 // updates, signs them as a patch set, and waits until every region has the files.
 type Approval struct {
 	Client   *api.Client
-	Machines api.Selector  // whose updates are approved
-	Tested   *api.Selector // leaves out what these machines still lack; may be nil
+	Machines api.Selector  // the machines whose updates are approved
+	Tested   *api.Selector // updates that these machines still lack are left out; may be nil
 	Rule     publish.PatchRule
-	// CVEs limits the rule to the updates that fix one of these.
+	// CVEs limits the rule to the updates that fix one of these CVEs.
 	CVEs []string
-	// Unsure is set by Draft to the number of updates that may fix them without the nodes knowing.
+	// Unsure is set by Draft to the number of updates for which the nodes cannot tell whether they fix the CVEs.
 	Unsure int
 	// Remove are the names of packages that machines may remove for the updates.
 	Remove []string
 	// KeepUnused keeps old kernels, and packages that only the replaced versions needed.
 	KeepUnused bool
-	// Keyrings are files with keys of package sources, besides those of this machine. Origins asks
-	// the sources whose key is unknown for their index; nil asks none. ConfirmedOnly leaves out
-	// those for which only a node vouches then.
+	// Keyrings are files with keys of package sources, in addition to this machine's keys. Origins fetches
+	// the index directly from sources whose key is unknown; nil disables this. ConfirmedOnly leaves out
+	// the sources for which, after these checks, only a node vouches.
 	Keyrings      []string
 	Origins       *http.Client
 	ConfirmedOnly bool
@@ -38,7 +38,7 @@ type Approval struct {
 	Progress func(step string, done, total int64)
 
 	offered *offered
-	updates []update // all that the machines lack
+	updates []update // all updates that the machines lack
 }
 
 // Draft is what an operator can approve.
@@ -48,9 +48,9 @@ type Draft struct {
 	Sources []Source `json:"sources"`
 	// Left counts the updates that the rule leaves out.
 	Left int `json:"left"`
-	// Unknown are updates that the node has named, and that no package source has.
+	// Unknown lists the updates that the node named but that no package source has.
 	Unknown []string `json:"unknown,omitempty"`
-	// NoFix are updates that a scan calls security updates, and no package source does.
+	// NoFix lists the updates that a scan reports as security updates but no package source marks as such.
 	NoFix []string `json:"no_fix,omitempty"`
 }
 

@@ -24,12 +24,12 @@ import (
 	"redflag/internal/sources"
 )
 
-// lyingNode answers an operator who approves updates. It sends the files in which package sources
-// say what they have, and may claim something else in its draft.
+// lyingNode answers an operator who approves updates. It sends the indexes and package lists of the
+// sources, and may claim something else in its draft.
 type lyingNode struct {
 	files map[string][]byte // by SHA-256
 	draft api.PatchDraft
-	// answer is that of the machines that rehearse.
+	// answer returns the result of the machines that rehearse.
 	answer func(proposed *api.PatchSet) *api.PatchResult
 
 	proposed api.PatchSet
@@ -92,7 +92,7 @@ func (n *lyingNode) source(t *testing.T, key *openpgp.Entity, packages ...string
 
 func newKey(t *testing.T, name string) *openpgp.Entity {
 	t.Helper()
-	key, err := openpgp.NewEntity(name, "", name+"@example.org", &packet.Config{Algorithm: packet.PubKeyAlgoEdDSA}) // RSA keys take long to make
+	key, err := openpgp.NewEntity(name, "", name+"@example.org", &packet.Config{Algorithm: packet.PubKeyAlgoEdDSA}) // RSA keys are slow to generate
 	require.NoError(t, err)
 	return key
 }
@@ -170,7 +170,7 @@ func TestWhoHasSignedASource(t *testing.T) {
 	_, err = signer(changed)
 	require.ErrorContains(t, err, "is wrong")
 
-	// apt refuses text outside of the signed part, so nobody must read anything there.
+	// apt refuses text outside the signed part, so no parser may read that text.
 	changed.Content = n.add("SHA256:\n "+strings.Repeat("a", 64)+" 1 Packages\n"+text, sourceURL)
 	_, err = signer(changed)
 	require.ErrorContains(t, err, "not a signed index")
@@ -181,7 +181,7 @@ func TestWhoHasSignedASource(t *testing.T) {
 	require.Empty(t, s.Key)
 }
 
-// What the updates need joins the set, unless the operator excludes it, no source has it, or it has
+// A package that the updates need is added to the set, unless the operator excludes it, no source has it, or it has
 // nothing to do with them.
 func TestRehearsalCompletesTheSet(t *testing.T) {
 	t.Parallel()
@@ -193,7 +193,7 @@ func TestRehearsalCompletesTheSet(t *testing.T) {
 		Groups: []api.PatchGroup{
 			{Agents: 2, Online: []string{"m1"}, Example: "m1"},
 			{Agents: 1, Example: "m3"},
-			{Agents: 1, Online: []string{"m4"}, Example: "m4"}, // it needs the same as m1
+			{Agents: 1, Online: []string{"m4"}, Example: "m4"}, // needs the same packages as m1
 		},
 		Set: api.PatchSet{Indexes: []api.FrozenIndex{index}, Packages: []api.PatchPackage{named("libssl3", "2")}},
 	}
@@ -223,7 +223,7 @@ func TestRehearsalCompletesTheSet(t *testing.T) {
 	require.Equal(t, 1, r.Unasked)
 }
 
-// A node can sign an index with a key of its own, or with none. The source itself has another one.
+// A node can sign an index with its own key, or leave it unsigned. The source itself serves a different index.
 func TestNodeCannotForgeAnIndex(t *testing.T) {
 	t.Parallel()
 	n := &lyingNode{files: map[string][]byte{}}

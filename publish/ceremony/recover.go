@@ -12,7 +12,7 @@ import (
 	"redflag/trust/signing"
 )
 
-// maxRecovery bounds the file of a request, in bytes.
+// maxRecovery is the maximum size of a request file, in bytes.
 const maxRecovery = 64 << 10
 
 // SignRecovery adds the signatures of this machine's root keys to the request in a file, and sends
@@ -24,7 +24,7 @@ func SignRecovery(ctx context.Context, client *api.Client, repo *signing.Reposit
 	}
 	var req api.RecoverOperatorRequest
 	if err := json.Unmarshal(b, &req); err != nil {
-		return api.Operator{}, api.Errorf(api.CodeInvalid, "%s is not a request of redflag operator recover", file)
+		return api.Operator{}, api.Errorf(api.CodeInvalid, "%s is not a request created by redflag operator recover", file)
 	}
 	if err := repo.SignRecovery(&req); err != nil {
 		return api.Operator{}, err
@@ -32,8 +32,8 @@ func SignRecovery(ctx context.Context, client *api.Client, repo *signing.Reposit
 	return SendRecovery(ctx, client, file, req)
 }
 
-// SendRecovery asks the cluster to create an admin that the root keys have signed. If the cluster
-// refuses, for example because more must sign, it keeps the request in the file for the next
+// SendRecovery asks the cluster to create an admin, with a request signed by root keys. If the cluster
+// refuses, for example because more keys must sign, SendRecovery keeps the request in the file for the next
 // signer.
 func SendRecovery(ctx context.Context, client *api.Client, file string, req api.RecoverOperatorRequest) (api.Operator, error) {
 	var op api.Operator
@@ -49,5 +49,5 @@ func SendRecovery(ctx context.Context, client *api.Client, file string, req api.
 	if writeErr := durable.WriteFile(file, b, 0o644); writeErr != nil {
 		return op, writeErr
 	}
-	return op, fmt.Errorf("the request is in %s, and not accepted yet: %w", file, err)
+	return op, fmt.Errorf("the request is in %s, but was not accepted yet: %w", file, err)
 }

@@ -17,39 +17,39 @@ import (
 )
 
 const (
-	// maxRounds bounds how often machines are asked. What comes along in one round can need more
+	// maxRounds limits how often machines are asked. Packages added in one round can require more packages
 	// in the next.
 	maxRounds = 4
-	// maxAsked is the number of groups of machines that rehearse.
+	// maxAsked is the maximum number of groups of machines that rehearse.
 	maxAsked = 300
-	// look is the time between two looks at the answers.
+	// look is the interval at which the answers are polled.
 	look = time.Second
-	// cancelTime is how long the end of a rehearsal may take.
+	// cancelTime is the timeout for cancelling a rehearsal.
 	cancelTime = 10 * time.Second
 )
 
 // Rehearsal is what machines would do with a proposed patch set.
 type Rehearsal struct {
 	Answers []Answer `json:"answers"`
-	// Added are packages that joined the set, because updates in it need them.
+	// Added lists the packages that were added to the set because its updates need them.
 	Added []api.PackageChange `json:"added,omitempty"`
 	// Unasked counts the machines of groups for which no machine has answered.
 	Unasked int `json:"unasked,omitempty"`
 }
 
-// Answer is that of one machine, for all machines of its group.
+// Answer is the answer of one machine, which stands for all machines of its group.
 type Answer struct {
 	api.PatchGroup
 
-	Agent string `json:"agent,omitempty"` // that has answered
-	// Problem is why there is no result.
+	Agent string `json:"agent,omitempty"` // the agent that answered
+	// Problem explains why there is no result.
 	Problem string           `json:"problem,omitempty"`
 	Result  *api.PatchResult `json:"result,omitempty"`
 }
 
-// Rehearse has one machine of each group plan the installation of a draft, and changes nothing on
-// it. What the updates need joins the draft, unless the rule excludes it, and machines are asked
-// again. So the answers are those for the set that is signed.
+// Rehearse has one machine of each group plan the installation of a draft, without changing the machine.
+// Packages that the updates need are added to the draft, unless the rule excludes them, and the machines
+// are asked again. The answers therefore apply to the set that is signed.
 func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
 	out := &Rehearsal{Answers: make([]Answer, min(len(d.Groups), maxAsked))}
 	var asked []*Answer
@@ -75,7 +75,7 @@ func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
 	return out, nil
 }
 
-// joinAll adds to the draft what machines need, and reports whether there was something.
+// joinAll adds the packages that machines need to the draft, and reports whether it added any.
 func (a *Approval) joinAll(d *Draft, out *Rehearsal, answers []*Answer) bool {
 	before := len(out.Added)
 	for _, answer := range answers {
@@ -86,7 +86,7 @@ func (a *Approval) joinAll(d *Draft, out *Rehearsal, answers []*Answer) bool {
 }
 
 // ask has machines rehearse a set, and fills in their answers. Several machines of a group get the
-// command: the first one with a plan answers.
+// command, and the first one that returns a plan answers for the group.
 func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer) error {
 	var agents []string
 	for _, answer := range answers {
@@ -109,7 +109,7 @@ func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer
 		if !backoff.Sleep(ctx, look) {
 			return ctx.Err()
 		}
-		commands, _ := api.List[api.Command](ctx, a.Client, "/v1/commands", url.Values{"rollout": {id}}, len(agents)) // the next look tries again
+		commands, _ := api.List[api.Command](ctx, a.Client, "/v1/commands", url.Values{"rollout": {id}}, len(agents)) // the next poll tries again
 		waiting = slices.DeleteFunc(waiting, func(answer *Answer) bool { return a.look(ctx, commands, answer) })
 		a.Progress("rehearsal", int64(len(answers)-len(waiting)), int64(len(answers)))
 	}
@@ -136,7 +136,7 @@ func (a *Approval) start(ctx context.Context, set *api.PatchSet, agents []string
 	return req.ID, err
 }
 
-// finish cancels the commands that are no longer needed, also after Ctrl-C. If that fails, they
+// finish cancels the commands that are no longer needed, even after Ctrl-C. If that fails, they
 // expire.
 func (a *Approval) finish(ctx context.Context, rollout string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
@@ -144,8 +144,8 @@ func (a *Approval) finish(ctx context.Context, rollout string) {
 	_ = a.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+rollout+"/cancel", nil, nil)
 }
 
-// look reads the answer of a group in the commands of a rehearsal. It returns false while one of
-// its machines may still bring a plan.
+// look reads a group's answer from the commands of a rehearsal. It returns false while one of
+// the group's machines may still return a plan.
 func (a *Approval) look(ctx context.Context, commands []api.Command, into *Answer) bool {
 	open := len(into.Online)
 	for _, c := range commands {
@@ -168,7 +168,7 @@ func (a *Approval) look(ctx context.Context, commands []api.Command, into *Answe
 	return open == 0
 }
 
-// problemOf returns why a command brings no plan, or "" while it may.
+// problemOf returns why a command produced no plan, or "" if it may still produce one.
 func problemOf(c api.Command) string {
 	switch {
 	case c.Failure != nil && strings.Contains(c.Failure.Message, string(api.KindRehearsePatches)):
@@ -177,7 +177,7 @@ func problemOf(c api.Command) string {
 		return c.Failure.Message
 	case c.State.Terminal():
 		return "it has not answered: " + string(c.State)
-	case strings.HasPrefix(c.Waiting, "the machine"): // its own policy, or it is degraded
+	case strings.HasPrefix(c.Waiting, "the machine"): // the machine's own policy prevents it, or the machine is degraded
 		return c.Waiting
 	}
 	return ""

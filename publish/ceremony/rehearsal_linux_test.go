@@ -59,7 +59,7 @@ func TestRehearsalOfAFleet(t *testing.T) {
 	r, err := a.Rehearse(t.Context(), d)
 	require.NoError(t, err)
 	t.Logf("%d machines of %d combinations have answered after %s", agents, combinations, time.Since(began).Round(time.Second))
-	if tier.Long() { // the limit is about a large fleet
+	if tier.Long() { // the limit applies to a large fleet
 		require.Less(t, time.Since(began), time.Minute)
 	}
 	require.ElementsMatch(t, []string{"libssl3", "openssl", "libnew", "binding"}, namesIn(d))
@@ -77,7 +77,7 @@ func TestRehearsalOfAFleet(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-// TestScansAreHints approves for a machine, and for one whose scan is wrong in every field.
+// TestScansAreHints approves updates for two machines, one of which reports a scan that is wrong in every field.
 func TestScansAreHints(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "apt-get")
@@ -116,7 +116,7 @@ func TestScansAreHints(t *testing.T) {
 	require.ErrorContains(t, err, "such as canary", "a broken canary has tested nothing")
 }
 
-// The lists of the canary are older than one of the updates, so that its scan finds nothing.
+// The canary's package lists are older than one of the updates, so its scan finds nothing.
 func TestCanaryHasTestedOnlyWhatItHas(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "apt-get")

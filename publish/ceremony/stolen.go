@@ -16,16 +16,16 @@ import (
 )
 
 // caPatience is how long the ceremony waits for the members to confirm a new CA. The leader
-// continues the rotation without it.
+// continues the rotation after the ceremony stops waiting.
 const caPatience = time.Minute
 
 // Stolen removes a stolen node and replaces every key that it could decrypt. The cluster knows
-// what is left to do, so the ceremony can be interrupted and repeated, also by another operator.
+// what is left to do, so the ceremony can be interrupted and repeated, even by another operator.
 type Stolen struct {
 	Client *api.Client
 	Node   string
-	Since  time.Time // the node may have been stolen since then; zero means since its start
-	// Keys has the directory of this machine's signing keys, and how new ones are encrypted.
+	Since  time.Time // earliest possible time of the theft; zero means the node's start
+	// Keys holds the directory of this machine's signing keys, and the options for encrypting new keys.
 	Keys Keys
 	// OpenKeys opens the signing keys of this machine.
 	OpenKeys func() (*signing.Repository, error)
@@ -33,7 +33,7 @@ type Stolen struct {
 	RenewCredential func(bundle []byte) error
 	// Tell is called after each step.
 	Tell func(Step)
-	// Wait is called when the rotation of the CA waits for other members than before.
+	// Wait is called when the set of members that the CA rotation waits for changes.
 	Wait func(members []string)
 
 	theft api.Theft
@@ -41,10 +41,10 @@ type Stolen struct {
 
 // Step is the outcome of one step of a ceremony.
 type Step struct {
-	Done string   // what was done, or
+	Done string   // what was done, if the step succeeded
 	Left string   // what could not be done, and why
-	Next []string // what the operator does about it
-	// Staged is metadata that waits for signatures, and Sent what the cluster has accepted.
+	Next []string // what the operator should do next
+	// Staged is metadata that waits for signatures. Sent is metadata that the cluster has accepted.
 	Staged *Result
 }
 
@@ -117,8 +117,8 @@ func (s *Stolen) rotateSealingKey(ctx context.Context) error {
 	return s.Client.Do(api.WithCorrelation(ctx, ""), http.MethodPost, "/v1/sealing-key/rotate", nil, nil)
 }
 
-// rotateOnlineKey creates the next online key, and signs a root that names it with the root keys
-// of this machine. If there are none, or they are not enough, it says how to go on.
+// rotateOnlineKey creates the next online key, and uses this machine's root keys to sign a root that
+// names it. If the machine has no root keys, or too few, it tells the operator how to continue.
 func (s *Stolen) rotateOnlineKey(ctx context.Context) error {
 	const elsewhere = "on a machine with a root key: redflag keys rotate online"
 	repo, err := s.OpenKeys()
@@ -154,7 +154,7 @@ func (s *Stolen) rotateOnlineKey(ctx context.Context) error {
 }
 
 // finish sends metadata that an interrupted ceremony has left behind, if enough keys have signed it.
-// It reports whether nothing waits any more.
+// It reports whether no staged metadata is left.
 func (s *Stolen) finish(ctx context.Context, keys *Keys, staged signing.Staged, dir string) (bool, error) {
 	if err := keys.Sync(ctx); err != nil {
 		return false, err
@@ -168,7 +168,7 @@ func (s *Stolen) finish(ctx context.Context, keys *Keys, staged signing.Staged, 
 		if err != nil {
 			return false, err
 		}
-		if theirs <= current { // the cluster had accepted it, or another one
+		if theirs <= current { // the cluster has already accepted this root, or another one
 			return true, os.RemoveAll(dir)
 		}
 	}

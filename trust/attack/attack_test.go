@@ -35,7 +35,7 @@ type attackCase struct {
 	detail string // part of the incident's text
 }
 
-// waits reports whether the agent takes seconds to call this an attack, because a node that is
+// waits reports whether the agent needs seconds to recognise this attack, because a node that is
 // behind or a slow link looks the same at first.
 func (tc attackCase) waits() bool {
 	return tc.class == "withheld" || tc.detail == "older" || tc.detail == "no such target"
@@ -211,7 +211,7 @@ var orderAttacks = []attackCase{
 	}, "order", "it is not valid before"},
 }
 
-// forgeCommand returns an order with the certificate of a member that is not a node.
+// forgeCommand returns a signed command with the certificate of a member that is not a node.
 func forgeCommand(w *world, c api.Command, by *pki.Credentials) *api.SignedCommand {
 	order, err := w.node.SignCommand(c, time.Now())
 	require.NoError(w.t, err)
@@ -253,7 +253,7 @@ var payloadAttacks = []attackCase{
 // TestAttackMatrix runs a real agent against each attack, from each place where it
 // can come from. Afterwards the old version must be running and the agent must have
 // reported an incident. A real node receives these reports; the table says
-// "audited" if the incident is in its audit log. Only payloads take another way from
+// "audited" if the incident is in its audit log. Only payloads take a different path when they come from
 // another region, so the rest of that column is left to the release tier.
 func TestAttackMatrix(t *testing.T) {
 	t.Parallel()

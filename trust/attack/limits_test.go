@@ -63,7 +63,7 @@ func wrongTokens(t *testing.T, n *realNode) {
 		require.Error(t, err)
 		refusals = append(refusals, api.CodeOf(err))
 	}
-	require.Contains(t, refusals, api.CodeRateLimited) // not always the last one: the budget refills
+	require.Contains(t, refusals, api.CodeRateLimited) // not always the last refusal: the budget refills
 	require.NoError(t, n.operator.Do(t.Context(), http.MethodGet, "/v1/nodes", nil, nil))
 	_, err := n.enrol(n.token(1), "after-guesses", nil)
 	require.NoError(t, err)

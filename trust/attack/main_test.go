@@ -7,7 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The attacks wait for agents more than they work. The command line overrides this.
+	// The attacks spend most of their time waiting for agents. The command line overrides this setting.
 	_ = flag.Set("test.parallel", "8")
 	os.Exit(m.Run())
 }

@@ -25,7 +25,7 @@ func privateLayer(t *testing.T, n *realNode) {
 	machine, err := n.enrol(n.token(1), "puller", nil)
 	require.NoError(t, err)
 	courier := n.enrolNode("courier")
-	for _, size := range []int{600, api.SmallContent + 1} { // by HTTP, and by the swarm
+	for _, size := range []int{600, api.SmallContent + 1} { // over HTTP, and through the swarm
 		requestPrivateLayer(t, n, machine, courier, strings.Repeat("s", size))
 	}
 }

@@ -54,8 +54,8 @@ type world struct {
 	polls     int
 	quiet     bool                          // the last poll had no report
 	fromPeer  bool                          // payloads come from another agent
-	patience  time.Duration                 // of the agent; 0 for its default
-	seen      map[string]*api.SignedCommand // as they were sent, by command
+	patience  time.Duration                 // the agent's patience; 0 for its default
+	seen      map[string]*api.SignedCommand // signed commands as they were sent, by command
 }
 
 const secret = "attacksecret"
@@ -426,7 +426,7 @@ func (w *world) diagnose() {
 }
 
 // incident returns the first incident. An agent with little patience may also give up on an
-// honest answer of a busy machine, so then it is the first one that contains detail.
+// honest answer from a busy machine; in that case incident returns the first one that contains detail.
 func (w *world) incident(detail string) (api.Incident, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,7 +1,7 @@
 // Package enrol writes the shell commands that enrol a machine, and the script that they run.
 //
-// Operators paste these commands as root, so it must never put text of a node into one without
-// checking it.
+// Operators paste these commands as root, so the package must never put text from a node into a command
+// without checking it.
 package enrol
 
 import (
@@ -21,7 +21,7 @@ import (
 var Script string
 
 // fetch gets the CA's certificate from the first node that answers, compares its hash, and trusts
-// nothing else from then on: --capath replaces the CAs of the system. The token is not sent before.
+// nothing else from then on: --capath replaces the system's CAs. The token is sent only after this check.
 const fetch = `cd "$(mktemp -d)"; ` +
 	`for n in %s; do curl -fsSk -m 30 -o ca https://$n/v1/enrol/ca && break; done; ` +
 	`echo "%x  ca" | sha256sum -c; ` +
@@ -47,7 +47,7 @@ func Lines(token string, at api.EnrolContact) (api.EnrolLines, error) {
 	}, nil
 }
 
-// check refuses parts that a shell would interpret, and a certificate of another CA than the token's.
+// check refuses parts that a shell would interpret, and a certificate that does not belong to the token's CA.
 func check(token string, at api.EnrolContact) error {
 	parsed, err := pki.ParseRegistrationToken(token)
 	if err != nil {
@@ -57,7 +57,7 @@ func check(token string, at api.EnrolContact) error {
 		return api.Errorf(api.CodeInvalid, "agents cannot enrol with this token")
 	}
 	if len(at.Nodes) == 0 {
-		return api.Errorf(api.CodeInvalid, "the node has named no address: it may run an earlier version")
+		return api.Errorf(api.CodeInvalid, "the node reported no address: it may run an earlier version")
 	}
 	for _, node := range at.Nodes {
 		if !address.MatchString(node) {
@@ -65,7 +65,7 @@ func check(token string, at api.EnrolContact) error {
 		}
 	}
 	if all, err := pki.Bundle([]byte(at.Certificate)); err != nil || len(all) != 1 || !all[0].Key.Equal(parsed.CA) {
-		return api.Errorf(api.CodeInvalid, "the certificate is not that of the token's CA")
+		return api.Errorf(api.CodeInvalid, "the certificate does not belong to the token's CA")
 	}
 	return api.CheckID("region", at.Region)
 }

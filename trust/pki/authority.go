@@ -17,7 +17,7 @@ import (
 const (
 	authorityLife = 10 * 365 * 24 * time.Hour
 	// authorityBackdate is how far the clock of another machine may be behind that of the
-	// founding node: programs other than ours check the authority's certificate too.
+	// first node: programs other than ours check the authority's certificate too.
 	authorityBackdate = 7 * 24 * time.Hour
 	// clockSkew is how far a member's clock may be behind.
 	clockSkew = 5 * time.Minute

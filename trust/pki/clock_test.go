@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The clock was a year ahead when the cluster was founded, and is right now.
+// The clock was a year ahead when the cluster was bootstrapped, and has since been corrected.
 func TestAuthorityFromTheFuture(t *testing.T) {
 	now := time.Now()
 	a, err := NewAuthority("c1", now.Add(365*24*time.Hour))

@@ -146,7 +146,7 @@ func newMaterial(key ed25519.PrivateKey, certPEM, caPEM []byte) (*material, erro
 
 // authorityPool returns a pool of authorities, which must all belong to the
 // cluster. They count as valid until they expire: if the clock was ahead when the cluster
-// was founded, its authority would otherwise be unknown for hours or years.
+// was bootstrapped, its authority would otherwise be unknown for hours or years.
 func authorityPool(caPEM []byte, clusterID string) (*x509.CertPool, error) {
 	certs, err := parseCertificates(caPEM)
 	if err != nil {

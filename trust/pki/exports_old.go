@@ -24,7 +24,7 @@ func (c *Credentials) Expires() time.Time { return c.ValidUntil() }
 // Deprecated: use AnonymousTLS.
 func (c *Credentials) StrangerTLS(protos ...string) *tls.Config { return c.AnonymousTLS(protos...) }
 
-// OperatorToken returns the API token of an operator without a key. The text is a secret.
+// OperatorToken returns the API token of an operator who has no key. The token is a secret.
 func OperatorToken(id, secret string) string { return "rfo." + id + "." + secret }
 
 // SplitOperatorToken is api.SplitToken.

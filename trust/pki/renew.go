@@ -73,8 +73,8 @@ func (c *Credentials) CSR() ([]byte, error) {
 
 // Renew stores a new certificate, a new CA bundle or both (nil keeps the current
 // one), and uses them for later handshakes. The certificate must be for the same
-// key and identity, except for the region of an agent, and be issued by an authority of the bundle; otherwise nothing
-// changes.
+// key and identity (only an agent's region may differ), and be issued by an authority of the bundle;
+// otherwise nothing changes.
 func (c *Credentials) Renew(certificate, authorities []byte) error {
 	next, err := c.next(certificate, authorities)
 	if err != nil {

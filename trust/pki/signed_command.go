@@ -11,18 +11,18 @@ import (
 	"redflag/api"
 )
 
-// commandDomain separates signatures of orders from other signatures with the same
+// commandDomain separates signatures of commands from other signatures with the same
 // key, such as those of TLS.
 const commandDomain = "redflag-order/1\x00"
 
-// maxSignedCommand is the largest payload of an order, in bytes.
+// maxSignedCommand is the largest payload of a signed command, in bytes.
 const maxSignedCommand = 128 << 10
 
-// ErrSignedCommand means that a command is not signed for this agent, by a node of the
+// ErrSignedCommand means that a command was not signed for this agent by a node of the
 // cluster, or is not valid now.
 var ErrSignedCommand = errors.New("the order is refused")
 
-// ErrCommandTime is the ErrSignedCommand of an order that is valid at another time: the clock of the node
+// ErrCommandTime is the ErrSignedCommand for a command outside its validity period: the clock of the node
 // or of this machine is wrong.
 var ErrCommandTime = errors.New("the clocks of this machine and of the node differ")
 
@@ -48,15 +48,15 @@ func (c *Credentials) SignCommand(cmd api.Command, now time.Time) (*api.SignedCo
 }
 
 // Sign signs a text with this member's key, and returns the public key (PKIX DER). The text must
-// begin with what it is for, so that it is no other signed text.
+// begin with its purpose, so that it cannot be mistaken for any other signed text.
 func (c *Credentials) Sign(text []byte) (publicKey, signature []byte) {
 	key := c.current.Load().certificate.PrivateKey.(ed25519.PrivateKey)
-	publicKey, _ = x509.MarshalPKIXPublicKey(key.Public()) // of an Ed25519 key, it always succeeds
+	publicKey, _ = x509.MarshalPKIXPublicKey(key.Public()) // cannot fail for an Ed25519 key
 	return publicKey, ed25519.Sign(key, text)
 }
 
-// VerifyCommand returns the command and the node of an order, if a node signed it for
-// this agent and it is valid now. Any other order returns ErrSignedCommand.
+// VerifyCommand returns the command and the node that signed it, if it was signed for
+// this agent and is valid now. Otherwise it returns ErrSignedCommand.
 func (c *Credentials) VerifyCommand(o *api.SignedCommand, now time.Time) (api.Command, Identity, error) {
 	cmd, by, err := c.verifyCommand(o, now)
 	if err != nil {

@@ -26,7 +26,7 @@ func (c *Credentials) ServerTLS(protos ...string) *tls.Config {
 }
 
 // TicketKey returns a key for TLS session tickets that stays the same after a restart, so that agents
-// need no full handshakes then. Each node has its own: whoever knows the key can make a ticket in any
+// can resume their sessions. Each node has its own key: anyone who knows it can forge a ticket in any
 // agent's name, and a stolen node must not be able to do that at other nodes.
 func (c *Credentials) TicketKey() [32]byte {
 	mac := hmac.New(sha256.New, c.current.Load().certificate.PrivateKey.(ed25519.PrivateKey).Seed())
