@@ -101,7 +101,7 @@ func TestWorkingAgentsKeepTheirConnection(t *testing.T) {
 	require.Len(t, *conns, 4, "it holds no command any more")
 }
 
-// A ticket proves no key, so nodes cannot use one.
+// A session ticket does not prove possession of a key, so nodes cannot use tickets.
 func TestNodesDoNotResumeSessions(t *testing.T) {
 	t.Parallel()
 	r := start(t)

@@ -40,7 +40,7 @@ func (r *running) becomes(name string, want api.Status) api.Check {
 	return r.says(name, want, "")
 }
 
-// says waits until a health check has a status, and a text in its detail. On a busy machine the
+// says waits until a health check has a status and its detail contains text. On a busy machine the
 // check may have the status for another reason first.
 func (r *running) says(name string, want api.Status, text string) api.Check {
 	r.t.Helper()

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// bindAddress returns the address on which to listen for connections to addr. Other machines
-// often reach a host under a name that means something else on the host itself: installers of
-// Linux give it the address 127.0.1.1, and in a cloud it has the address of a gateway. Then
-// this is the port on all addresses.
+// bindAddress returns the address on which to listen for connections to addr. Other machines often reach
+// a host by a name that resolves differently on the host itself: Linux installers map the name to
+// 127.0.1.1, and in a cloud it resolves to a gateway. In that case bindAddress returns the same port
+// on all addresses.
 func bindAddress(ctx context.Context, addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || strings.EqualFold(host, "localhost") {
@@ -22,7 +22,7 @@ func bindAddress(ctx context.Context, addr string) string {
 	}
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return addr // listening returns the same error
+		return addr // listening will fail with the same error
 	}
 	own, err := net.InterfaceAddrs()
 	if err != nil {

@@ -51,8 +51,8 @@ func (l *slowLink) forward(from net.Conn) {
 	}
 }
 
-// Only a node knows the agents that poll it. Without its answer, smaller numbers must not pass for
-// the whole fleet.
+// Only a node knows the agents that poll it. If a node does not answer, the partial counts must not look
+// like those of the whole fleet.
 func TestListingsNameASlowNode(t *testing.T) {
 	t.Parallel()
 	r := startWith(t, patient)

@@ -171,7 +171,7 @@ func (n *Node) listen(ctx context.Context) (meshLn, apiLn net.Listener, err erro
 	return meshLn, apiLn, nil
 }
 
-// bind is bindAddress with a log line if that differs from addr.
+// bind calls bindAddress, and logs the result if it differs from addr.
 func (n *Node) bind(ctx context.Context, addr string) string {
 	all := bindAddress(ctx, addr)
 	if all != addr {

@@ -37,7 +37,7 @@ const sideBySide = "8"
 const patience = 30 * time.Second
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", sideBySide) // m.Run parses the command line, which overrides it
+	_ = flag.Set("test.parallel", sideBySide) // m.Run parses the command line, which overrides this value
 	os.Exit(m.Run())
 }
 
@@ -90,7 +90,7 @@ func (r *running) awaitCluster() {
 		patience, 5*time.Millisecond, "%s does not catch up with its cluster", rp.ID)
 }
 
-// startWithClock is start with a function that sets the leader's clock ahead, and returns when
+// startWithClock is like start, but also returns a function that sets the leader's clock ahead and waits until
 // the replicated state has seen the new time.
 func startWithClock(tb testing.TB) (r *running, advance func(time.Duration)) {
 	tb.Helper()
@@ -107,7 +107,7 @@ func startWithClock(tb testing.TB) (r *running, advance func(time.Duration)) {
 // patient sets a Raft timeout with which several nodes keep their leader on busy cores: a leader
 // steps down after half of it without an answer, and the goroutines of other tests can delay an
 // answer by a second. A node that is alone in its cluster cannot lose the leadership, so the
-// shorter one of testConfig suffices.
+// shorter timeout of testConfig suffices there.
 func patient(c *Config) { c.RaftTimeout = 5 * time.Second }
 
 // nonVoter is for the second node of a test that is not about Raft. The first node remains the
@@ -137,7 +137,7 @@ func run(tb testing.TB, cfg Config) *running {
 	return r
 }
 
-// awaitServing waits until the public health is good. That is the result of the last round of
+// awaitServing waits until the public health is good. The public health comes from the last round of
 // checks, which may have run while the node was starting.
 func (r *running) awaitServing() {
 	r.t.Helper()
@@ -148,7 +148,7 @@ func registrationToken(resp api.CreateTokenResponse) string {
 	return pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority}.Encode()
 }
 
-// join starts another node of the cluster and waits until it has caught up and, if it may, votes.
+// join starts another node of the cluster and waits until it has caught up and, unless it is a non-voter, votes.
 func (r *running) join(id string, change func(*Config)) *running {
 	r.t.Helper()
 	resp := r.token(api.CreateTokenRequest{Kind: api.TokenNode, Seats: 1, TTL: api.Duration(time.Hour)})

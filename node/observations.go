@@ -21,7 +21,7 @@ import (
 // copyTimeout bounds a request for records. A kernel's changelog needs a minute at 64 kbit/s.
 const copyTimeout = 2 * time.Minute
 
-// observations are the parts whose data is outside of the replicated log.
+// observations are the parts of a node whose data is outside the replicated log.
 type observations struct {
 	copier     *observed.Copier
 	inventory  *inventory.Inventory
@@ -29,7 +29,7 @@ type observations struct {
 	compliance *compliance.Compliance
 }
 
-// openObservations creates these parts after compose, and those that read them. The caller closes the store.
+// openObservations creates the observations and their readers. Call it after compose. The caller closes the store.
 func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	store, err := observed.Open(ctx, n.self.Path("observed.db"), n.log)
 	if err != nil {
@@ -80,7 +80,7 @@ func (n *Node) otherNodes() map[string]*api.Client {
 // expireObservations deletes old records once a day until ctx ends.
 func (n *Node) expireObservations(ctx context.Context) error {
 	for wait := time.Hour; backoff.Sleep(ctx, wait); wait = 24 * time.Hour {
-		now := n.replica.State().LastTick() // a node that is cut off, or whose clock jumps, deletes nothing more
+		now := n.replica.State().LastTick() // so that a node that is cut off, or whose clock jumps, deletes nothing more
 		err := errors.Join(n.inventory.Expire(ctx, now), n.changelogs.Advisories.Expire(ctx, now), n.compliance.Expire(ctx, now))
 		if err != nil && ctx.Err() == nil {
 			n.log.Warn("old observations not deleted", telemetry.KeyError, err)

@@ -89,8 +89,8 @@ func (r *running) ask(method, path string, in any) (answer, []byte) {
 	return answer{StatusCode: resp.StatusCode, Header: resp.Header}, b
 }
 
-// Every route of the operator API says what it does, in the OpenAPI document and, if it changes
-// something, in the audit log. The node need not run for that.
+// Every route of the operator API is described in the OpenAPI document and, if it changes
+// something, in the audit log. The test needs no running node.
 func TestEveryRouteIsDocumented(t *testing.T) {
 	t.Parallel()
 	for _, r := range (&Node{}).routes() {

@@ -55,7 +55,7 @@ func (r *running) patchSet() (s api.PatchSetStatus) {
 	return s
 }
 
-// awaitRegion waits until a region has as many files of the approved set as want, and a problem if
+// awaitRegion waits until a region has as many files of the approved set as want has, and also a problem if
 // want has one.
 func (r *running) awaitRegion(want api.PatchRegionStatus) {
 	r.t.Helper()

@@ -51,7 +51,7 @@ func (n *Node) apiRoutes() http.Handler {
 	return mux
 }
 
-// admit returns the handler of a route behind the check who is calling; handlers never check that.
+// admit wraps a route's handler in the check of who is calling. Handlers never check this themselves.
 func (n *Node) admit(r web.Route) web.Handler {
 	switch r.Caller {
 	case web.Agents:

@@ -52,7 +52,7 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 		},
 	}
 	// HTTP clients keep spare connections. Shutdown would wait five seconds for their first
-	// request, and then not serve it.
+	// request, and then refuse to serve it.
 	srv.RegisterOnShutdown(func() {
 		for c := range unused.Range {
 			_ = c.(net.Conn).Close()

@@ -25,7 +25,7 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error   { close(p); return nil }
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// A connection without a request does not delay the end of a node.
+// A connection without a request does not delay the shutdown of a node.
 func TestUnusedConnectionDoesNotDelayTheShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ln := &Node{log: hclog.NewNullLogger()}, make(pipes)

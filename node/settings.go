@@ -22,7 +22,7 @@ func (n *Node) followSettings(ctx context.Context) error {
 	_ = n.replica.Follow(ctx, settingsEvery, func() bool { // it ends with ctx
 		s := n.replica.Settings()
 		n.port.KeepConnections(s.Int(api.SettingPollConnections))
-		n.port.Expect(int(s.Int(api.SettingPollBudget)) * 3 / 2) // agents that were held back come in addition
+		n.port.Expect(int(s.Int(api.SettingPollBudget)) * 3 / 2) // allow for the extra polls of agents that were held back
 		down, up := s.Schedule(api.SettingNodeSchedule).At(time.Now())
 		want := caps{Upload: s.Rate(api.SettingNodeUpload).Lower(up), Download: s.Rate(api.SettingNodeDownload).Lower(down)}
 		if s.Version != version || want != applied {

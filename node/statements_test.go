@@ -11,7 +11,7 @@ import (
 )
 
 // Each message between agents and nodes is in the table of docs/security.md that says who may state
-// what, and each row names tests that there are.
+// what, and each row names tests that exist.
 func TestEveryMessageHasACheck(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../docs/security.md")

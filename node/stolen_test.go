@@ -18,8 +18,8 @@ import (
 	"redflag/trust/pki"
 )
 
-// refusalWait is longer than a node waits for the enrolment of an unknown node, and shorter than
-// gossip lets an admitted connection stay silent.
+// refusalWait is longer than a node's wait for the enrolment of an unknown node, and shorter than
+// the time for which gossip lets an admitted connection stay silent.
 const refusalWait = 8 * time.Second
 
 // forged returns a certificate that the cluster's CA has signed for a key that was never
@@ -58,7 +58,7 @@ func (r *running) refused(creds *pki.Credentials, proto string) bool {
 func TestForgedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	r := start(t)
-	var attempts sync.WaitGroup // each of n9 takes seconds, in which the node waits for its enrolment
+	var attempts sync.WaitGroup // each attempt of n9 takes seconds, while the node waits for n9's enrolment
 	defer attempts.Wait()
 	for _, id := range []string{"n1", "n9"} {
 		creds := r.forged(pki.RoleNode, id)
@@ -81,7 +81,7 @@ func TestStolenNodeIsDisconnected(t *testing.T) {
 	tier.CI(t, "starts four nodes")
 	r := startWith(t, patient)
 	n2 := r.join("n2", patient)
-	thief := r.join("n3", func(c *Config) { c.RaftTimeout = time.Second }) // it misses its leader soon
+	thief := r.join("n3", func(c *Config) { c.RaftTimeout = time.Second }) // n3 soon notices the loss of its leader
 	remove := func(query string) error {
 		return r.operator.Do(t.Context(), http.MethodDelete, "/v1/nodes/n3"+query, nil, nil)
 	}

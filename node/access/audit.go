@@ -48,8 +48,8 @@ type Audit struct {
 // NewAudit returns an Audit. Events are only replicated while Run runs.
 func NewAudit(r *replica.Replica, log hclog.Logger) *Audit { return &Audit{replica: r, log: log} }
 
-// record runs h and records the request. A signed change records itself; anything else is recorded
-// first, and not run if that fails. An error of h is recorded too.
+// record runs h and records the request. A signed change records itself. Any other request is recorded
+// first, and h does not run if recording fails. An error from h is recorded too.
 func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) {
 	rec := api.AuditRecord{
 		Who: who, Action: cut(r.Pattern, maxAuditText), Target: cut(strings.TrimSuffix(r.URL.RequestURI(), "?"), maxAuditText), Detail: requestDetail(r),

@@ -15,7 +15,7 @@ import (
 	"redflag/node/web"
 )
 
-// Agents answers operators. It is safe for concurrent use.
+// Agents answers operators' requests about agents. It is safe for concurrent use.
 type Agents struct {
 	replica  *replica.Replica
 	nodes    *nodes.Nodes

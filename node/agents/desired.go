@@ -15,7 +15,7 @@ import (
 	"redflag/node/web"
 )
 
-// maxExplained is the number of an agent's latest commands in which a failure is looked up.
+// maxExplained is how many of an agent's latest commands are searched for a failure.
 const maxExplained = 8
 
 // DesiredCounts compares the agents of one node with an assignment.
@@ -61,7 +61,7 @@ func (ag *Agents) MeshDesired(r *http.Request) (any, error) {
 	return ag.desiredHere(selector), nil
 }
 
-// desiredEverywhere adds the results of all nodes.
+// desiredEverywhere adds up the results of all nodes.
 func (ag *Agents) desiredEverywhere(ctx context.Context, selector api.Selector) DesiredHere {
 	all := ag.desiredHere(selector)
 	for _, a := range nodes.Ask[DesiredHere](ctx, ag.nodes, nodes.Request{Path: "/v1/mesh/desired", Body: selector}) {

@@ -1,3 +1,3 @@
-// Package agents answers what operators ask about agents: what they reported, which versions they
-// shall have and lack, and how ready their machines are. It must never answer an agent.
+// Package agents answers operators' questions about agents: what they reported, which versions they
+// should have and lack, and how ready their machines are. It must never answer an agent.
 package agents

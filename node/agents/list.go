@@ -21,7 +21,7 @@ func (ag *Agents) ListAgents(r *http.Request) (any, error) {
 	}
 	q := r.URL.Query()
 	var page web.Page[api.Agent]
-	if by := q.Get("sort"); by == "" || by == "id" { // the order of the store
+	if by := q.Get("sort"); by == "" || by == "id" { // the store is already sorted by ID
 		page = web.NewPage(ag.replica.State().Agents(q.Get("after"), limit, match), limit, func(a api.Agent) string { return a.ID })
 	} else if page, err = ag.sorted(r.Context(), by, q.Get("after"), limit, match); err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func setOf(ids []string) map[string]bool {
 	return set
 }
 
-// addScans adds their last scans to agents, without the lists, which can be long.
+// addScans adds the last scan to each agent, without the scan's lists, which can be long.
 func (ag *Agents) addScans(agents []api.Agent) {
 	for i := range agents {
 		if inv, ok := ag.replica.State().Inventory(agents[i].ID); ok {

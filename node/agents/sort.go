@@ -21,7 +21,7 @@ type position struct{ key, id string }
 
 func (p position) cursor() string { return p.id + "/" + p.key }
 
-// sorted returns a page of agents in the order of a column, or in the reverse one if by begins
+// sorted returns a page of agents sorted by a column, in reverse order if by begins
 // with "-". Agents with the same value are sorted by ID.
 func (ag *Agents) sorted(ctx context.Context, by, after string, limit int, match func(*api.Agent) bool) (web.Page[api.Agent], error) {
 	page := web.Page[api.Agent]{Items: []api.Agent{}}
@@ -60,7 +60,7 @@ func (ag *Agents) sorted(ctx context.Context, by, after string, limit int, match
 	return page, nil
 }
 
-// sortKey returns a function for the value of a column, as a text that sorts like the value.
+// sortKey returns a function that yields a column's value as a string that sorts like the value.
 func (ag *Agents) sortKey(ctx context.Context, column string) (func(*api.Agent) string, error) {
 	switch column {
 	case "id":
@@ -87,7 +87,7 @@ func (ag *Agents) scanKey(of func(*api.Inventory) string) func(*api.Agent) strin
 	return func(a *api.Agent) string { return keys[a.ID] }
 }
 
-// byConcern lists the activities of online agents, those that need an operator first.
+// byConcern lists the activities of online agents, starting with those that need an operator.
 var byConcern = []api.Activity{api.ActivityFailing, api.ActivityDegraded, api.ActivityInstalling, api.ActivityDownloading, api.ActivityIdle}
 
 // activityKey sorts by byConcern. Silent agents come first, and so do the agents of nodes that
@@ -108,7 +108,7 @@ func (ag *Agents) activityKey(ctx context.Context) func(*api.Agent) string {
 	return func(a *api.Agent) string { return keys[a.ID] }
 }
 
-// activities has the IDs of online agents.
+// activities holds the IDs of online agents, by activity.
 type activities map[api.Activity][]string
 
 func (ag *Agents) activitiesHere() activities {
@@ -119,5 +119,5 @@ func (ag *Agents) activitiesHere() activities {
 	return online
 }
 
-// MeshActivities tells another node what the online agents of this node do.
+// MeshActivities tells another node what the online agents of this node are doing.
 func (ag *Agents) MeshActivities(*http.Request) (any, error) { return ag.activitiesHere(), nil }

@@ -1,4 +1,4 @@
-// Package commandarchive stores finished commands on a node's disk, also after the replicated
+// Package commandarchive keeps finished commands on a node's disk, even after the replicated
 // state has deleted them.
 //
 // It is an SQLite file of limited size: when it is full, the oldest commands are

@@ -12,7 +12,7 @@ import (
 
 const mediaAtom = "application/atom+xml"
 
-// atomFeed is a feed of RFC 4287. Its texts have the default type, so readers show no markup.
+// atomFeed is an Atom feed (RFC 4287). Its texts have the default type, so readers do not render markup.
 type atomFeed struct {
 	XMLName xml.Name    `xml:"http://www.w3.org/2005/Atom feed"`
 	ID      string      `xml:"id"`

@@ -21,7 +21,7 @@ import (
 	"redflag/node/web"
 )
 
-// The number of agents that an event names in a listing, and on its own.
+// The number of agents that an event names in a listing, and when the event is shown alone.
 const (
 	listedAgents = 5
 	shownAgents  = 10_000
@@ -32,9 +32,9 @@ const (
 type Events struct {
 	cfg Config
 	// Own returns what the health checks of this node have found, see Expiry and Unhealthy. Like
-	// Lacking, it must be set before the first request, from a part that is created after Events.
+	// Lacking, it comes from a part that is created after Events, and must be set before the first request.
 	Own func() []state.Finding
-	// Lacking returns since when machines have lacked a security update, by agent.
+	// Lacking returns, by agent, the time since which the machine has lacked a security update.
 	Lacking func(context.Context) (map[string]time.Time, error)
 	results results
 }
@@ -52,7 +52,7 @@ type Config struct {
 // New returns Events.
 func New(cfg Config) *Events { return &Events{cfg: cfg} }
 
-// Recorded reports whether the cluster records events: once all of its nodes know them.
+// Recorded reports whether the cluster records events, which it does once all of its nodes support them.
 func Recorded(st *state.Machine) bool { return st.Level() >= state.LevelOf(state.TypeRecordEvent) }
 
 // Unresolved returns the open and the acknowledged events.
@@ -67,7 +67,7 @@ func Unresolved(st *state.Machine) []api.FleetEvent {
 // query selects a page of events.
 type query struct {
 	state    api.EventState // empty for all
-	severity api.Severity   // the lowest
+	severity api.Severity   // the lowest severity to include
 	since    time.Time
 	oldest   bool
 	after    uint64
@@ -93,8 +93,8 @@ func parseQuery(r *http.Request) (q query, err error) {
 	return q, q.severity.Validate()
 }
 
-// candidates returns the events after the cursor, in order. Unresolved events have an index of
-// their own, because they are few and are requested all the time.
+// candidates returns the events after the cursor, in order. Unresolved events have their own index,
+// because there are few of them and they are requested constantly.
 func (q *query) candidates(st *state.Machine) iter.Seq[*state.Event] {
 	if q.state == "" || q.state == api.EventResolved {
 		return st.Events(q.after, !q.oldest)

@@ -24,7 +24,7 @@ type fleet struct {
 	*replicatest.Replica
 	t        *testing.T
 	now      time.Time
-	polls    map[string]*api.Presence // of the agents that are on
+	polls    map[string]*api.Presence // last polls of the agents that are running
 	agents   agentWatch
 	rollouts *rolloutWatch
 	rec      *recorder
@@ -59,7 +59,7 @@ func (f *fleet) newLeader() {
 	f.agents, f.rollouts, f.rec = agentWatch{}, newRolloutWatch(&results{}), newRecorder(f.Replica.Replica, hclog.NewNullLogger())
 }
 
-// after runs a round of the leader now and after some time. It returns what a reader of the feed gets.
+// after runs one round of the leader now and another after d. It returns what a reader of the feed gets.
 func (f *fleet) after(d time.Duration) []string {
 	f.t.Helper()
 	return slices.Concat(f.round(0), f.round(d))
@@ -85,7 +85,7 @@ func (f *fleet) round(d time.Duration) (titles []string) {
 	return titles
 }
 
-// tells requires that exactly these events come within some time.
+// tells requires that exactly these events appear within d.
 func (f *fleet) tells(d time.Duration, titles ...string) {
 	f.t.Helper()
 	require.ElementsMatch(f.t, titles, f.after(d))
@@ -123,7 +123,7 @@ func TestSilentRegionIsTwoEvents(t *testing.T) {
 func TestAcknowledgementHidesNoOtherAgent(t *testing.T) {
 	f := newFleet(t, 3)
 	delete(f.polls, "a0")
-	f.tells(time.Minute) // as long as an agent takes to find another node
+	f.tells(time.Minute) // the time that an agent needs to find another node
 	f.tells(threePolls, "warning: 1 agent in eu is silent: a0")
 	f.Must(state.TypeHandleEvent, state.HandleEvent{ID: 1, By: "ops"})
 	f.tells(threePolls)

@@ -11,23 +11,23 @@ import (
 	"redflag/consensus/state"
 )
 
-// AgentKinds lists the events that follow from the polls of agents.
+// AgentKinds lists the kinds of events that are derived from the polls of agents.
 var AgentKinds = []api.EventKind{
 	api.EventRegionSilent, api.EventAgentsSilent, api.EventAgentsDegraded, api.EventAgentsRestarting, api.EventAgentsCloned, api.EventAgentsWithdrawn,
 }
 
-// minOutage is the number of silent agents from which most of a region being silent is an outage.
+// minOutage is the minimum number of silent agents for a mostly silent region to count as an outage.
 const minOutage = 5
 
 // agentWatch finds the agents that have a problem.
 type agentWatch struct{ overdue, withdrawn stopwatch }
 
-// find returns one finding for each region and problem. cloned has the clones that no single node
+// find returns one finding for each region and problem. cloned holds the clones that no single node
 // can notice.
 func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.Bitmap, now time.Time) []state.Finding {
 	recorded := recordedAgents(st)
 	absent := roaring.AndNot(st.Enrolled(), seen.union(func(o *Observation) *roaring.Bitmap { return decode(o.Punctual) }))
-	// An agent's present node knows best. An absent agent keeps the problems that it had.
+	// Trust the node that an agent currently polls. An absent agent keeps the problems that it had.
 	with := func(kind api.EventKind) *roaring.Bitmap {
 		return roaring.Or(roaring.And(recorded[kind], absent), seen.union(func(o *Observation) *roaring.Bitmap {
 			return roaring.And(decode(o.Problems[kind]), roaring.Or(decode(o.Punctual), absent))
@@ -35,7 +35,7 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 	}
 	withdrawn, returning := with(api.EventAgentsWithdrawn), seen.union(func(o *Observation) *roaring.Bitmap { return decode(o.Returning) })
 	withdrawn.And(roaring.Or(recorded[api.EventAgentsWithdrawn], w.withdrawn.exceeded(st, roaring.AndNot(withdrawn, returning), now, twoPolls)))
-	if w.overdue == nil { // a new leader: the time of these agents is over already
+	if w.overdue == nil { // a new leader does not restart the timers of agents that are already silent
 		w.overdue.keep(recorded[api.EventAgentsSilent], time.Time{})
 	}
 	silent := w.overdue.exceeded(st, absent, now, silentAfter)
@@ -77,7 +77,7 @@ func (s *stopwatch) exceeded(st *state.Machine, set *roaring.Bitmap, now time.Ti
 	return out
 }
 
-// twoPolls is enough for an agent to poll a node that has restarted, or to find another one.
+// twoPolls returns enough time for an agent to poll a node that has restarted, or to find another node.
 func twoPolls(s api.Settings) time.Duration { return 2*s.Duration(api.SettingPollIdle) + pollGrace }
 
 func silentAfter(s api.Settings) time.Duration {
@@ -95,7 +95,7 @@ func byRegion(regions map[string]*roaring.Bitmap, kind api.EventKind, agents *ro
 }
 
 // outages finds the regions in which more than half of the agents are silent. An outage ends
-// once at most a quarter of the agents are silent, so that one agent cannot open and resolve it again and again.
+// once at most a quarter are silent, so that a single agent cannot make the event flap.
 func outages(st *state.Machine, regions map[string]*roaring.Bitmap, silent *roaring.Bitmap) []state.Finding {
 	var out []state.Finding
 	for region, agents := range regions {

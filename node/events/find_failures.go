@@ -13,11 +13,11 @@ import (
 	"redflag/consensus/state"
 )
 
-// results remembers on which agents rollouts have failed and succeeded, because that is read from
-// a row for each agent. The zero value is ready, and safe for concurrent use.
+// results caches the agents on which rollouts have failed and succeeded, because finding them means reading
+// one row per agent. The zero value is ready, and safe for concurrent use.
 type results struct {
 	mu         sync.Mutex
-	last, this map[string]result // by rollout: those that the last round and this one have used
+	last, this map[string]result // the results used in the last round and in this round, by rollout
 }
 
 type result struct {
@@ -42,8 +42,8 @@ func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 	return res, nil
 }
 
-// Failures returns the failed rollouts that nobody has dealt with, whether the leader has recorded
-// them yet or not. So health agrees with a rollout from the moment that it ends.
+// Failures returns the failed rollouts that nobody has dealt with, even if the leader has not recorded
+// them yet. The health check therefore reflects a rollout as soon as the rollout finishes.
 func (ev *Events) Failures(rollouts []api.Rollout) ([]api.FleetEvent, error) {
 	st := ev.cfg.Replica.State()
 	found, err := ev.results.findFailed(st, rollouts, ev.cfg.Clock())
@@ -59,8 +59,8 @@ func (ev *Events) Failures(rollouts []api.Rollout) ([]api.FleetEvent, error) {
 	return out, err
 }
 
-// findFailed returns one finding for each rollout with failures that are not fixed. Its follow-ups
-// and retries count as part of it. all is sorted, the newest first.
+// findFailed returns one finding for each rollout with unfixed failures. Follow-ups and retries count
+// as part of the original rollout. all must be sorted, newest first.
 func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Time) ([]state.Finding, error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -90,8 +90,8 @@ func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Tim
 	return slices.SortedFunc(maps.Values(found), func(a, b state.Finding) int { return cmp.Compare(a.Subject, b.Subject) }), nil
 }
 
-// originOf returns the rollout that r follows up or repeats, or else r itself. It adds that to
-// origins, which has the same for older rollouts.
+// originOf returns the rollout that r follows up or retries, or else r itself. It adds the result to
+// origins, which holds the origins of older rollouts.
 func originOf(r *api.Rollout, origins map[string]string) string {
 	parent := cmp.Or(r.FollowUpOf, r.RetryOf)
 	if rollout, _, ok := api.SplitCommandID(parent); ok {
@@ -101,8 +101,8 @@ func originOf(r *api.Rollout, origins map[string]string) string {
 	return origins[r.ID]
 }
 
-// needsAttention reports whether a rollout has failures that no resolved event has covered. An
-// operator who aborts a rollout knows of them, and so does one who waits for a rehearsal.
+// needsAttention reports whether a rollout has failures that no resolved event covers. Aborted rollouts
+// and rehearsals do not count, because their operator already knows of the failures.
 func needsAttention(st *state.Machine, r *api.Rollout, origin string, now time.Time) bool {
 	if r.Failures() == 0 || r.State == api.RolloutCancelled || r.Kind == api.KindRehearsePatches {
 		return false
@@ -114,8 +114,8 @@ func needsAttention(st *state.Machine, r *api.Rollout, origin string, now time.T
 	return settled(r) && now.Sub(r.MovedAt) <= recent && r.MovedAt.After(last.ResolvedAt)
 }
 
-// dismissed reports whether an operator has resolved the event about these very failures. The
-// rollout may have moved since, because an agent that was offline has followed.
+// dismissed reports whether an operator has resolved the event about these same failures. The
+// rollout may have progressed since then, because an agent that was offline has caught up.
 func dismissed(st *state.Machine, origin string, r *api.Rollout, failed *roaring.Bitmap) bool {
 	last, _ := st.LastEvent(state.EventKey{Kind: api.EventRolloutFailed, Subject: origin})
 	return last.ResolvedBy != "" && r.CreatedAt.Before(last.ResolvedAt) && roaring.AndNot(failed, decode(last.Agents)).IsEmpty()
@@ -146,12 +146,12 @@ func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, lat
 	return left, nil
 }
 
-// maxWorking is the number of working agents above which a rollout's results are not read yet:
-// they would have to be read again in every round.
+// maxWorking postpones reading a rollout's results while more than this many agents are working:
+// the results would have to be read again in every round.
 const maxWorking = 100
 
-// failureOf returns the finding for a failed rollout. It is critical if a change that an operator
-// has started has succeeded nowhere.
+// failureOf returns the finding for a failed rollout. The finding is critical if an operator started
+// the change and it has not succeeded on any agent.
 func failureOf(r *api.Rollout, origin string) state.Finding {
 	f := ofRollout(api.EventRolloutFailed, api.SeverityWarning, r, 0, r.Agents)
 	f.Subject = origin

@@ -10,7 +10,7 @@ import (
 	"redflag/consensus/state"
 )
 
-// nodeWatch has the time since which each lost node has not been alive.
+// nodeWatch holds the time since which each lost node has been down.
 type nodeWatch map[string]time.Time
 
 func (w *nodeWatch) find(st *state.Machine, nodes []api.Node, now time.Time) []state.Finding {
@@ -39,13 +39,13 @@ type Expiring string
 // The things that expire.
 const (
 	ExpiringCA       Expiring = "ca"
-	ExpiringNode     Expiring = "node" // its certificate
+	ExpiringNode     Expiring = "node" // the node's certificate
 	ExpiringOperator Expiring = "operator"
 	ExpiringMetadata Expiring = "metadata"
 )
 
-// Expiry returns the findings for something that expires soon. If that is urgent, a critical event
-// is added to the warning, which somebody may have acknowledged weeks ago.
+// Expiry returns the findings for something that expires soon. If urgent is set, it adds a critical finding
+// to the warning, because somebody may have acknowledged the warning weeks ago.
 func Expiry(what Expiring, name string, at time.Time, urgent bool) []state.Finding {
 	near := finding(api.EventExpiryNear, string(what)+"/"+name, api.SeverityWarning)
 	near.Time = at
@@ -62,14 +62,14 @@ func Unhealthy(node, check string) state.Finding {
 	return finding(api.EventNodeUnhealthy, node+"/"+check, api.SeverityCritical)
 }
 
-// ownKinds lists the events that follow from the health checks of nodes.
+// ownKinds lists the kinds of events that are derived from the health checks of nodes.
 var ownKinds = []api.EventKind{api.EventNodeUnhealthy, api.EventExpiryNear, api.EventExpiryDue}
 
-// maxOwn limits the findings that the leader takes from one node.
+// maxOwn limits the findings that the leader accepts from one node.
 const maxOwn = 200
 
-// findOwn returns what the nodes have found. A node may speak of itself and of the cluster, but
-// not of another node. The events of a node that has not answered stay as they are.
+// findOwn returns what the nodes have found. A node may report on itself and on the cluster, but
+// not on another node. The events of a node that has not answered stay as they are.
 func findOwn(st *state.Machine, seen observations) []state.Finding {
 	var out []state.Finding
 	for _, node := range slices.Sorted(maps.Keys(seen)) {

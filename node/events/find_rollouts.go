@@ -12,19 +12,19 @@ import (
 var rolloutKinds = []api.EventKind{api.EventRolloutHalted, api.EventRolloutFailing, api.EventRolloutWaiting, api.EventRolloutFailed}
 
 const (
-	// recent is how long after its end a rollout can become an event. It keeps the history of a
+	// recent is how long after finishing a rollout can still cause an event. It keeps the history of a
 	// cluster out of the feed after an upgrade, and after old events are deleted.
 	recent = 24 * time.Hour
-	// failingAfter is the age from which a running rollout's failures are an event of their own.
-	// A short rollout gets one event, when it halts or ends.
+	// failingAfter is how old a running rollout must be before its failures get their own event.
+	// A short rollout gets a single event, when it halts or finishes.
 	failingAfter = 5 * time.Minute
 	// windowGrace is the time that agents get to start after a maintenance window has opened.
 	windowGrace = 15 * time.Minute
-	// rolloutPage is the number of rollouts that are read while the state is locked.
+	// rolloutPage is the number of rollouts that are read each time the state is locked.
 	rolloutPage = 50
 )
 
-// rolloutWatch finds the rollouts that people should know of.
+// rolloutWatch finds the rollouts that operators should know about.
 type rolloutWatch struct {
 	activities map[string]activity // by rollout
 	results    *results
@@ -34,7 +34,7 @@ func newRolloutWatch(rs *results) *rolloutWatch {
 	return &rolloutWatch{activities: map[string]activity{}, results: rs}
 }
 
-// activity is the progress of a rollout that only polls show: its agents download, or wait for
+// activity is the progress of a rollout that only polls show: its agents are downloading, or waiting for
 // their maintenance windows.
 type activity struct {
 	bytes int64
@@ -85,7 +85,7 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 	return out, err
 }
 
-// allRollouts returns the rollouts, the newest first. The log is applied between two pages.
+// allRollouts returns the rollouts, newest first. Log entries can be applied between pages.
 func allRollouts(st *state.Machine) []api.Rollout {
 	all, next := st.RolloutsBefore(0, rolloutPage)
 	for next != 0 {
@@ -139,8 +139,8 @@ func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
 		api.WindowsOpen(r.Plan.Windows, now) && api.WindowsOpen(r.Plan.Windows, now.Add(-windowGrace))
 }
 
-// patience returns how long a rollout may make no progress. Without events nobody knows whether
-// its agents wait for their maintenance windows, which are often closed for most of a day.
+// patience returns how long a rollout may go without progress. Without events, a node cannot tell whether
+// agents are waiting for their maintenance windows, which are often closed for most of a day.
 func patience(st *state.Machine) time.Duration {
 	most := st.Settings().Duration(api.SettingHealthPending)
 	for _, layer := range st.SettingsLayers() {

@@ -16,7 +16,7 @@ import (
 
 const (
 	pathObservation = "/v1/mesh/observation"
-	// pollGrace is how late a poll may be beyond a quarter of its interval.
+	// pollGrace is how late a poll may be, in addition to a quarter of its interval.
 	pollGrace = 5 * time.Second
 	// rebootGrace is how long a machine may take for a reboot that a command has asked for.
 	rebootGrace = 15 * time.Minute
@@ -26,8 +26,8 @@ const (
 	maxCompared = 500
 )
 
-// Observation is what one node knows and the replicated state does not. Sets of agents are
-// bitmaps, so that its size hardly depends on the size of the fleet.
+// Observation holds what one node knows beyond the replicated state. Sets of agents are
+// bitmaps, so the size of an Observation hardly depends on the size of the fleet.
 type Observation struct {
 	// Punctual has the agents whose next poll is not overdue.
 	Punctual []byte `json:"punctual"`
@@ -37,7 +37,7 @@ type Observation struct {
 	Returning []byte `json:"returning"`
 	// Downloaded has the bytes that running commands have downloaded, by rollout.
 	Downloaded map[string]int64 `json:"downloaded"`
-	// Scheduled has the rollouts of which a command waits for the maintenance window of its agent.
+	// Scheduled has the rollouts with a command that is waiting for its agent's maintenance window.
 	Scheduled map[string]bool `json:"scheduled"`
 	// Own is what the node's health checks have found.
 	Own []state.Finding `json:"own"`
@@ -52,7 +52,7 @@ func (ev *Events) observation() Observation {
 	return o
 }
 
-// observe sums up the last polls of agents.
+// observe summarizes the last polls of agents.
 func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) Observation {
 	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}, Scheduled: map[string]bool{}}
 	idle := st.Settings().Duration(api.SettingPollIdle)
@@ -81,7 +81,7 @@ func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) O
 
 func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, now time.Time) {
 	for _, progress := range p.Progress {
-		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can name anything
+		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can claim any command ID
 			o.Downloaded[rollout] += progress.Transfer.Done
 		}
 	}
@@ -92,8 +92,8 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, now time.
 	}
 }
 
-// windowClosed reports whether an agent is outside of its maintenance windows: those of its
-// settings, or the machine's own.
+// windowClosed reports whether an agent is outside its maintenance windows: either the windows in its
+// settings, or the machine's own windows.
 func windowClosed(st *state.Machine, p *api.Presence, now time.Time) bool {
 	if r := p.Readiness; r != nil && r.WindowOpen != nil && !*r.WindowOpen {
 		return true
@@ -103,7 +103,7 @@ func windowClosed(st *state.Machine, p *api.Presence, now time.Time) bool {
 	return !api.WindowsOpen(windows, now)
 }
 
-// dueWithin returns the time after a poll within which the next one must come.
+// dueWithin returns how soon after a poll the next poll must arrive.
 func dueWithin(p *api.Presence, idle time.Duration) time.Duration {
 	next := cmp.Or(time.Duration(p.NextPoll), idle)
 	for _, progress := range p.Progress {
@@ -143,7 +143,7 @@ func (ev *Events) gather(ctx context.Context) observations {
 	return all
 }
 
-// union joins one set of each node.
+// union returns the union of the sets that of picks from each node's observation.
 func (all observations) union(of func(*Observation) *roaring.Bitmap) *roaring.Bitmap {
 	sum := roaring.New()
 	for _, o := range all {
@@ -152,7 +152,7 @@ func (all observations) union(of func(*Observation) *roaring.Bitmap) *roaring.Bi
 	return sum
 }
 
-// clonesAcross returns the agents of which different processes poll different nodes.
+// clonesAcross returns the agents whose identity is used by several processes that poll different nodes.
 func (ev *Events) clonesAcross(ctx context.Context, all observations) *roaring.Bitmap {
 	once, twice := roaring.New(), roaring.New()
 	for _, o := range all {

@@ -56,7 +56,7 @@ func TestFailedRolloutIsOpenUntilFixed(t *testing.T) {
 	f.tells(time.Minute)
 }
 
-// A rollout does not end while a machine is off, which must not hide its failures.
+// A rollout does not finish while a machine is off. Its failures must be reported anyway.
 func TestFailureBesideAnOfflineAgent(t *testing.T) {
 	f := newFleet(t, 2)
 	f.start(state.CreateRollout{ID: "r1"})

@@ -8,7 +8,7 @@ import (
 	"redflag/consensus/state"
 )
 
-// decode returns a set of agents. A malformed one, which only another node can send, is empty.
+// decode decodes a set of agents. Malformed input, which only another node can send, yields an empty set.
 func decode(b []byte) *roaring.Bitmap {
 	set, err := state.DecodeAgents(b)
 	if err != nil {
@@ -23,9 +23,9 @@ func encode(st *state.Machine, ids []string) []byte {
 	return b
 }
 
-// about returns f with the affected agents.
+// about returns f with its affected agents set.
 func about(f state.Finding, agents *roaring.Bitmap) state.Finding {
-	f.Agents, _ = state.EncodeAgents(agents) // as in encode
+	f.Agents, _ = state.EncodeAgents(agents) // writing to memory does not fail
 	f.Count = int(agents.GetCardinality())
 	return f
 }
@@ -42,10 +42,10 @@ func agentIDs(st *state.Machine, set *roaring.Bitmap, limit int) []string {
 	return ids
 }
 
-// stopwatch measures for how long each agent has been in a set without a break.
+// stopwatch measures how long each agent has been in a set without interruption.
 type stopwatch map[uint32]time.Time
 
-// keep starts the time of new members of set, and forgets all other agents.
+// keep starts a timer for each new member of set, and forgets the agents that are not in set.
 func (s *stopwatch) keep(set *roaring.Bitmap, now time.Time) {
 	next := make(stopwatch, set.GetCardinality())
 	set.Iterate(func(ordinal uint32) bool {

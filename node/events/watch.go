@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// round is the time between two looks at rollouts and nodes.
+	// round is the time between two checks of rollouts and nodes.
 	round = 2 * time.Second
 	// maxFleetRound is the longest time between two requests for the nodes' observations.
 	maxFleetRound = 20 * time.Second
-	// scanPause is the time between two looks at missing updates, for each agent: they are read from disk.
+	// scanPause, times the number of agents, is the time between checks for missing updates, which read the disk.
 	scanPause = 10 * time.Millisecond
-	// flapping is the number of times that an event is resolved within the quiet time before it
+	// flapping is how often an event may be resolved within the quiet time. After that, the event
 	// stays open instead.
 	flapping = 2
 )
 
 // Watch records events until ctx ends. Only the leader may run it. A new leader continues with the
-// unresolved events; only the timers of problems that are no event yet start again.
+// unresolved events. Only the timers of problems that have not become events yet start again.
 func (ev *Events) Watch(ctx context.Context) {
 	var (
 		rec                 = newRecorder(ev.cfg.Replica, ev.cfg.Logger)
@@ -63,7 +63,7 @@ func (ev *Events) Watch(ctx context.Context) {
 	}
 }
 
-// checked reports whether a search for findings has succeeded. Otherwise its events stay as they are.
+// checked reports whether a search for findings succeeded. After a failed search, the events stay as they are.
 func (ev *Events) checked(ctx context.Context, err error) bool {
 	if err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeBehind {
 		ev.cfg.Logger.Warn("looking for events failed", telemetry.KeyError, err)
@@ -71,15 +71,15 @@ func (ev *Events) checked(ctx context.Context, err error) bool {
 	return err == nil
 }
 
-// recorder turns findings into events. It decides how often people hear of a problem.
+// recorder turns findings into events. It decides how often operators are told about a problem.
 type recorder struct {
 	replica *replica.Replica
 	log     hclog.Logger
-	recent  map[state.EventKey]history // of the problems that were found within the quiet time
+	recent  map[state.EventKey]history // the problems that were found within the quiet time
 }
 
 type history struct {
-	found    time.Time // the last time
+	found    time.Time // when the problem was last found
 	resolved int
 }
 
@@ -87,15 +87,15 @@ func newRecorder(rp *replica.Replica, log hclog.Logger) *recorder {
 	return &recorder{replica: rp, log: log, recent: map[state.EventKey]history{}}
 }
 
-// record makes the unresolved events of some kinds agree with all findings of these kinds. The
-// next round repeats a change that fails.
+// record updates the unresolved events of the given kinds to match findings, which must be complete for
+// these kinds. A change that fails is retried in the next round.
 func (r *recorder) record(ctx context.Context, now time.Time, kinds []api.EventKind, findings []state.Finding) {
 	st := r.replica.State()
 	quiet := st.Settings().Duration(api.SettingEventsQuiet)
 	maps.DeleteFunc(r.recent, func(_ state.EventKey, h history) bool { return now.Sub(h.found) >= quiet })
 	found := map[state.EventKey]bool{}
 	for _, f := range findings {
-		if found[f.EventKey] { // by several nodes
+		if found[f.EventKey] { // several nodes have reported this finding
 			continue
 		}
 		found[f.EventKey] = true
@@ -112,8 +112,8 @@ func (r *recorder) record(ctx context.Context, now time.Time, kinds []api.EventK
 	}
 }
 
-// stepFor returns the step from the last event of a key to a finding, if one is needed. More agents
-// are announced if the last announcement was before calm, or if an operator has acknowledged it.
+// stepFor returns the step, if any, that brings a key's last event in line with a finding. Newly affected agents
+// are announced if the last announcement was before calm, or if an operator has acknowledged the event.
 func stepFor(last *state.Event, f state.Finding, calm time.Time) (state.EventStep, bool) {
 	if last.ID == 0 || last.State() == api.EventResolved {
 		return state.StepOpen, true
@@ -126,8 +126,8 @@ func stepFor(last *state.Event, f state.Finding, calm time.Time) (state.EventSte
 	return state.StepUpdate, !f.Equal(&last.Finding)
 }
 
-// resolve resolves an event whose cause has gone. If it is about agents that come and go, it stays
-// open without agents for the quiet time.
+// resolve resolves an event whose cause has gone. An event about agents that keeps flapping stays
+// open instead, without agents, for the quiet time.
 func (r *recorder) resolve(ctx context.Context, e *state.Event) {
 	h, bare := r.recent[e.EventKey], state.Finding{EventKey: e.EventKey, Severity: e.Severity}
 	switch {

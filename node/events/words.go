@@ -13,7 +13,7 @@ import (
 	"redflag/internal/text"
 )
 
-// wording has the sentence for a kind of event, and what to do next. See placeholders.
+// wording holds the summary of a kind of event, and advice on what to do next. See placeholders.
 type wording struct{ summary, advice string }
 
 const whyFailed = "see why: redflag commands --failed --rollout {part}"
@@ -21,7 +21,7 @@ const whyFailed = "see why: redflag commands --failed --rollout {part}"
 var rolloutWords = map[api.EventKind]wording{
 	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}: it failed on {share}", whyFailed + "; then resume, abort or roll back the rollout"},
 	api.EventRolloutFailing:  {"{rollout} has failed on {share} so far, and continues", whyFailed + "; to stop it: redflag rollout pause {subject}"},
-	api.EventRolloutWaiting:  {"{rollout} has been waiting in wave {wave} since {time}", "see for what: redflag rollout show {subject}"},
+	api.EventRolloutWaiting:  {"{rollout} has been waiting in wave {wave} since {time}", "see what it is waiting for: redflag rollout show {subject}"},
 	api.EventRolloutFailed:   {"{rollout} failed on {share}{names}", whyFailed + "; then: redflag rollout retry {part}"},
 	api.EventRolloutFinished: {"{rollout} has finished on {share}", ""},
 }
@@ -44,11 +44,11 @@ var nodeWords = map[api.EventKind]wording{
 var expiryWords = map[Expiring]wording{
 	ExpiringCA:       {"the cluster's CA {name} is valid only until {time}", "redflag ca rotate"},
 	ExpiringNode:     {"the certificate of node {name} was not renewed, and is valid only until {time}", "see why: redflag logs --node {name}"},
-	ExpiringOperator: {"the key or API token of {name} is valid only until {time}", "redflag health has the command that renews it"},
-	ExpiringMetadata: {"the signed {name} metadata is valid only until {time}", "redflag health has the command that renews it"},
+	ExpiringOperator: {"the key or API token of {name} is valid only until {time}", "redflag health shows the command that renews it"},
+	ExpiringMetadata: {"the signed {name} metadata is valid only until {time}", "redflag health shows the command that renews it"},
 }
 
-// describe returns an event in words, with up to limit of its agents.
+// describe returns an event with readable text and up to limit of its agents.
 func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 	out := api.FleetEvent{
 		ID: e.ID, Seq: e.Seq, Kind: e.Kind, Subject: e.Subject, Severity: e.Severity, State: e.State(), Count: e.Count,
@@ -57,7 +57,7 @@ func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 	}
 	words := wordsFor(&out)
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
-	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are claims of the leader
+	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims
 	if out.State != api.EventResolved {
 		out.Advice = text.OneLine(fill.Replace(words.advice))
 	}

@@ -10,11 +10,11 @@ import (
 	"redflag/api"
 )
 
-// roundsUnreached is the number of rounds after which a node counts as not reachable from here.
+// roundsUnreached is the number of rounds without an answer after which another node counts as unreachable.
 const roundsUnreached = 3
 
-// countUnreached counts for each other node how many rounds in a row no answer came from it. At
-// the address of a node, another one can answer: this one, if the address is 127.0.0.1.
+// countUnreached counts, for each other node, the consecutive rounds without an answer from it. A different
+// node may answer at a node's address: if the address is 127.0.0.1, this node answers itself.
 func (mon *Monitor) countUnreached(nodes []api.Node, probes map[string]probe) {
 	rounds := map[string]int{}
 	for _, n := range nodes {
@@ -37,8 +37,8 @@ func (mon *Monitor) unreachedNodes() (ids []string) {
 	return ids
 }
 
-// checkAddress warns if another node cannot connect to this one, although this one reaches it: then
-// agents cannot do that either.
+// checkAddress warns if another node cannot connect to this node, although the opposite direction works.
+// In that case agents cannot connect to this node either.
 func checkAddress(mon *Monitor, v *healthView) Finding {
 	at := mon.replica.MeshAddr
 	var from []string
@@ -59,7 +59,7 @@ func checkAddress(mon *Monitor, v *healthView) Finding {
 		return OK("only programs on this machine can connect, at " + at + "; to let others connect, use --mesh-listen HOST:PORT")
 	}
 	if len(v.probes) == 0 {
-		return OK("others connect to " + at + "; there is no other node to check that")
+		return OK("others connect to " + at + "; there is no other node to verify this address")
 	}
 	return OK("other nodes connect to " + at)
 }

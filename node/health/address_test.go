@@ -9,7 +9,7 @@ import (
 	"redflag/node/replica"
 )
 
-// n2 reaches n1, but not the other way round; and at the address of n3, n1 itself answers.
+// n2 reaches n1, but n1 does not reach n2. At the address of n3, n1 itself answers.
 func TestOthersCheckTheAddress(t *testing.T) {
 	n1 := &Monitor{replica: &replica.Replica{Self: replica.Self{ID: "n1"}}}
 	nodes := []api.Node{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4"}}

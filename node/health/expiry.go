@@ -19,7 +19,7 @@ import (
 type expiry struct {
 	what, advice string
 	at           time.Time
-	// kind and name identify it in events.
+	// kind and name identify the expiry in events.
 	kind events.Expiring
 	name string
 }
@@ -211,7 +211,7 @@ func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 }
 
 // lastAdmin returns the admin whose key expires last, or none while the founder's key is valid.
-// soon is false as long as more than a third of its validity is left.
+// soon is false while more than a third of the key's validity is left.
 func (mon *Monitor) lastAdmin(now time.Time) (last api.Operator, soon bool) {
 	if founder, _ := mon.replica.State().Operator(api.Founder); founder.ID != "" && founder.Live(now) {
 		return last, false

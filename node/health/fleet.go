@@ -77,7 +77,7 @@ func (mon *Monitor) ifRecorded(fine string) string {
 	return fine
 }
 
-// checkEvents warns about the open events of some kinds. The first event of each kind comes before
+// checkEvents warns about the open events of the given kinds. The first event of each kind comes before
 // all others, so that one problem in many regions does not hide another.
 func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Finding {
 	var first, rest, known []Finding
@@ -99,7 +99,7 @@ func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Find
 	return summarize(slices.Concat(first, rest), fine)
 }
 
-// Findings returns what the checks of this node have found that should be an event.
+// Findings returns the results of this node's checks that should become events.
 func (mon *Monitor) Findings() []state.Finding {
 	var out []state.Finding
 	now, settings := mon.cfg.Clock(), mon.replica.Settings()

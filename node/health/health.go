@@ -43,7 +43,7 @@ type healthView struct {
 	probes   map[string]probe // by node ID; nodes that do not answer are missing
 	disk     diskView
 	rollouts []api.Rollout
-	events   []api.FleetEvent // the unresolved ones
+	events   []api.FleetEvent // unresolved events only
 }
 
 type diskView struct {
@@ -114,14 +114,14 @@ type Monitor struct {
 
 	mu     sync.Mutex
 	checks []api.Check
-	// began and ran are the start and the end of the round that checks is from.
+	// began and ran are the start and the end of the round that produced checks.
 	began, ran time.Time
 	probes     map[string]probe
 	// unreached counts the rounds in which other nodes did not answer, by node ID.
 	unreached map[string]int
 	fsyncs    writeTimes
 	fsErr     error
-	behind    time.Time // since when payloads are incomplete; zero if none is
+	behind    time.Time // when payloads became incomplete; zero if all are complete
 	// alarmed has the last warning that was logged for each expiry.
 	alarmed map[string]time.Duration
 	// lost is the number of this node's lost log lines, and lostAt when it last grew.
@@ -214,7 +214,7 @@ func (mon *Monitor) runChecks() []api.Check {
 	}
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	if began.Before(mon.began) { // a round that began later has finished first, and knows better
+	if began.Before(mon.began) { // a later round has already finished, and its results are newer
 		return slices.Clone(mon.checks)
 	}
 	for i := range checks {

@@ -77,8 +77,8 @@ func checkDisk(_ *Monitor, v *healthView) Finding {
 	}
 }
 
-// checkClock warns if this node's clock differs from those of most other nodes, or is older than
-// its program.
+// checkClock warns if this node's clock differs from those of most other nodes, or shows a time before
+// the program was built.
 func checkClock(_ *Monitor, v *healthView) Finding {
 	if built := identity.BuiltAfter(); v.now.Before(built) {
 		return Critical(fmt.Sprintf("the clock says %s, but this program is newer than %s", v.now.UTC().Format(time.DateOnly), built.Format(time.DateOnly)),

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 )
 
-// Slow synced writes on one node delay the whole cluster. A single one happens on every disk.
+// Slow synced writes on one node delay the whole cluster. A single slow write happens on every disk.
 func TestSlowDisk(t *testing.T) {
 	const fast, slow = time.Millisecond, time.Second
 	for _, c := range []struct {

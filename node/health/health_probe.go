@@ -50,7 +50,7 @@ type writeTimes [3]time.Duration
 
 func (w writeTimes) with(newest time.Duration) writeTimes { return writeTimes{newest, w[0], w[1]} }
 
-// median ignores a single slow write, which any disk has while another program writes a large file.
+// median ignores a single slow write, which happens on any disk while another program writes a large file.
 func (w writeTimes) median() time.Duration {
 	slices.Sort(w[:])
 	return w[1]

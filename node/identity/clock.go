@@ -10,9 +10,9 @@ import (
 // commitTime finds the time of a commit in the version of a module.
 var commitTime = regexp.MustCompile(`[-.](\d{14})-[0-9a-f]{12}$`)
 
-// BuiltAfter returns a time at which this program did not exist yet. A clock that is older is
-// wrong. It is the latest commit that the program is known to contain: its own, if it was
-// built in a repository, or one of a module that it uses.
+// BuiltAfter returns a time at which this program did not exist yet. A clock that shows an earlier time is
+// wrong. The result is the time of the latest commit that the program is known to contain: its own commit,
+// if it was built in a repository, or the commit of a module that it uses.
 var BuiltAfter = sync.OnceValue(func() time.Time {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

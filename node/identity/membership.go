@@ -164,13 +164,13 @@ func (i *Identity) bootstrap() (*Bootstrap, error) {
 	}
 	now := time.Now()
 	if built := BuiltAfter(); now.Before(built) {
-		// The machine has no battery for its clock, or an empty one. Keys that are valid from
-		// its time on would have expired when a time service sets the clock.
+		// The machine's clock has no battery, or a dead one. Keys dated by this clock would
+		// expire as soon as a time service corrects the clock.
 		i.log.Error("the clock is wrong: it is older than this program. The keys of the new cluster are valid from the date of the program on",
 			"clock", now.UTC().Format(time.RFC3339), "program", built.Format(time.DateOnly), "next", "set the clock, and run a time service such as chrony")
 		now = built
 	}
-	b := &Bootstrap{ClusterID: "rf-" + strings.ToLower(ShortID())} // a SPIFFE trust domain has no capitals
+	b := &Bootstrap{ClusterID: "rf-" + strings.ToLower(ShortID())} // a SPIFFE trust domain must be lower case
 	b.founder = api.NewOperatorKey(b.ClusterID, api.Founder)
 	var err error
 	if b.authority, err = pki.NewAuthority(b.ClusterID, now); err != nil {

@@ -1,5 +1,5 @@
-// Package images keeps the container images of published versions in each region, for as long as
-// a machine may install such a version or roll back to it: registries delete old images.
+// Package images keeps the container images of published versions in each region, for as long as a
+// machine may install such a version or roll back to it, because registries delete old images.
 //
 // It must never hold credentials for a registry: a private image is kept once a machine has
 // pulled it.
@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// lookInterval is the time between two looks for new versions and missing parts.
+	// lookInterval is the time between two checks for new versions and missing parts.
 	lookInterval = 2 * time.Second
 	// A part that could not be fetched is tried again after retryInterval, or after
-	// refusedInterval if its registry does not give it to everybody.
+	// refusedInterval if its registry does not serve it publicly.
 	retryInterval   = time.Minute
 	refusedInterval = 30 * time.Minute
 	publicFile      = "public-images.json"
@@ -47,9 +47,9 @@ type Keeper struct {
 	cfg Config
 
 	mu   sync.Mutex
-	plan plan // replaced, never changed
-	// public has the parts that their registry has given to everybody, by URL. It is on the
-	// disk too, because the registry cannot be asked after it has deleted them.
+	plan plan // replaced as a whole, never modified
+	// public holds the parts that their registry has served publicly, by URL. It is also stored on
+	// disk, because a registry can no longer answer for parts that it has deleted.
 	public map[string]api.Content
 }
 
@@ -59,19 +59,19 @@ func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
 	b, err := durable.ReadFile(cfg.Replica.Path(publicFile), maxPublicFile)
 	if err != nil || json.Unmarshal(b, &k.public) != nil || k.public == nil {
-		k.public = map[string]api.Content{} // registries are asked again
+		k.public = map[string]api.Content{} // the registries will be asked again
 	}
 	return k
 }
 
-// Pinned reports whether a published version needs a content.
+// Pinned reports whether a published version needs the file with this SHA-256.
 func (k *Keeper) Pinned(sha256 string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.plan.pinned[sha256]
 }
 
-// Published returns a part of an image that is kept, under the name that the version has for it.
+// Published returns a part of a kept image, looked up by the name that the published version uses for it.
 func (k *Keeper) Published(o api.ImageObject) (mirror.PublishedPart, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -109,8 +109,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// fetchAll gets the missing parts of a plan. retry has the time of the next try for those that
-// have failed.
+// fetchAll fetches the missing parts of a plan. retry holds the time of the next attempt for each part
+// that has failed.
 func (k *Keeper) fetchAll(ctx context.Context, p plan, retry map[api.ImageObject]time.Time) {
 	maps.DeleteFunc(retry, func(_ api.ImageObject, at time.Time) bool { return time.Now().After(at) })
 	for o, part := range p.parts {
@@ -128,7 +128,7 @@ func (k *Keeper) fetchAll(ctx context.Context, p plan, retry map[api.ImageObject
 	}
 }
 
-// fetch finds out whether a part is public, and gets it if this node has to.
+// fetch finds out whether a part is public, and downloads it if this node is responsible for it.
 func (k *Keeper) fetch(ctx context.Context, p part) error {
 	known, _ := k.Published(p.Object)
 	if !known.Public {
@@ -147,7 +147,7 @@ func (k *Keeper) fetch(ctx context.Context, p part) error {
 	return k.cfg.Mirror.Keep(ctx, known.Content)
 }
 
-// notePublic records a public part, and forgets those that are neither needed nor here.
+// notePublic records a public part, and forgets the parts that are neither needed nor on this node.
 func (k *Keeper) notePublic(o api.ImageObject, c api.Content) error {
 	k.mu.Lock()
 	public, pinned := maps.Clone(k.public), k.plan.pinned

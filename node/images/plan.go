@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// Images of published versions may take one in quotaShare bytes of a node's mirror. The rest
+	// Images of published versions may take up 1/quotaShare of a node's mirror. The rest
 	// is for packages and for other images.
 	quotaShare = 2
 	// archInterval is how long the architectures of the region's machines are remembered.
@@ -24,10 +24,10 @@ type plan struct {
 	pinned map[string]bool // by SHA-256
 }
 
-// part is a manifest or a blob. The size of an image's first manifest is 0 until it is here.
+// part is a manifest or a blob. The size of an image's first manifest is 0 until this node has it.
 type part struct {
 	registry.Part
-	local bool // this node has it or must fetch it; otherwise another node of the region must
+	local bool // this node has the part or must fetch it; if false, another node of the region must
 }
 
 // planner makes plans from the replicated state and the manifests on this node. It sends no
@@ -46,7 +46,7 @@ type manifest struct {
 	parts []registry.Part
 }
 
-// next returns the current plan. It grows as manifests arrive, which name further parts.
+// next returns the current plan. The plan grows as manifests arrive, because they name further parts.
 func (p *planner) next() plan {
 	out := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}}
 	room := p.cfg.Replica.Settings().Bytes(api.SettingNodeMirror) / quotaShare
@@ -66,7 +66,7 @@ func (p *planner) next() plan {
 	return out
 }
 
-// add adds an image if it fits into room, and subtracts its bytes from that. Parts that it shares
+// add adds an image if it fits into room, and subtracts its size from room. Parts that it shares
 // with other images count once.
 func (p plan) add(image []part, room *int64) bool {
 	left := *room
@@ -85,7 +85,7 @@ func (p plan) add(image []part, room *int64) bool {
 }
 
 // partsOf returns the known parts of an image that machines of this region can run or have
-// pulled. It adds the manifests to read.
+// pulled. It stores the image's manifests in the map read.
 func (p *planner) partsOf(image api.ImageObject, read map[api.ImageObject]manifest) []part {
 	parts := []part{{Part: registry.Part{Object: image}, local: true}}
 	for i := 0; i < len(parts) && len(parts) <= registry.MaxParts; i++ {
@@ -107,7 +107,7 @@ func (p *planner) partsOf(image api.ImageObject, read map[api.ImageObject]manife
 	return parts
 }
 
-// manifest reads a part if it is a manifest, and on this node.
+// manifest reads a part if it is a manifest that this node has.
 func (p *planner) manifest(of registry.Part) (manifest, bool) {
 	if m, ok := p.manifests[of.Object]; ok || of.Object.Kind != api.ImageManifests || !p.cfg.Mirror.Complete(of.Content()) {
 		return m, ok
@@ -121,11 +121,11 @@ func (p *planner) manifest(of registry.Part) (manifest, bool) {
 	if err != nil {
 		return manifest{}, false
 	}
-	parsed, _ := registry.ParseManifest(of.Object, text) // in an unknown format it has no parts
+	parsed, _ := registry.ParseManifest(of.Object, text) // a manifest in an unknown format has no parts
 	return manifest{int64(len(text)), parsed.Parts}, true
 }
 
-// architectures returns those of the machines in this region.
+// architectures returns the architectures of the machines in this region.
 func (p *planner) architectures() []string {
 	if time.Since(p.archsAt) > archInterval {
 		found := map[string]bool{}

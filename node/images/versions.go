@@ -11,7 +11,7 @@ import (
 
 // catalog has the images that operators have signed.
 type catalog struct {
-	metadata map[string]int64               // the versions of the files that it was read from
+	metadata map[string]int64               // the versions of the files that the catalog was read from
 	images   map[string]map[string][]string // by artifact and version
 }
 
@@ -39,8 +39,8 @@ func (c *catalog) add(target api.TargetCustom) {
 	c.images[target.Name][target.Version] = target.Install.Images
 }
 
-// needed returns the images of each artifact's newest version and of its assigned versions. Each
-// artifact's first version comes before any second one, so that the oldest lose if room is short.
+// needed returns the images of each artifact's newest and assigned versions. Every artifact's first version
+// comes before any artifact's second version, so the oldest versions are dropped if space is short.
 func (c *catalog) needed(assigned func(artifact string) []string) []api.ImageObject {
 	var byRank [][]api.ImageObject
 	for _, artifact := range slices.Sorted(maps.Keys(c.images)) {
@@ -49,7 +49,7 @@ func (c *catalog) needed(assigned func(artifact string) []string) []api.ImageObj
 			return order
 		})
 		versions := assigned(artifact)
-		if !slices.Contains(versions, newest) { // what machines run now comes first
+		if !slices.Contains(versions, newest) { // the version that machines run now stays first
 			versions = slices.Insert(versions, min(1, len(versions)), newest)
 		}
 		for rank, version := range versions {

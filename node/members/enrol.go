@@ -206,8 +206,8 @@ func (m *Members) EnrolNode(r *http.Request) (any, error) {
 	}, nil
 }
 
-// checkLevel refuses a node whose version cannot apply the cluster's log. It would stop at once,
-// and stay in the list of nodes.
+// checkLevel refuses a node whose version cannot apply the cluster's log. Such a node would stop at once,
+// but stay in the list of nodes.
 func (m *Members) checkLevel(req *api.EnrolNodeRequest) error {
 	if knows := cmp.Or(req.Level, lastUnsentLevel); knows < m.replica.State().Level() {
 		return api.Errorf(api.CodeConflict, "node %s runs a version that is too old for this cluster", req.NodeID).
@@ -216,7 +216,7 @@ func (m *Members) checkLevel(req *api.EnrolNodeRequest) error {
 	return nil
 }
 
-// lastUnsentLevel is the level of the last version whose nodes do not send theirs.
+// lastUnsentLevel is the level of the last version whose nodes do not send their level.
 const lastUnsentLevel = 8
 
 // checkToken checks a token against the local state, so that callers without a valid

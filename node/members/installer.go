@@ -26,7 +26,7 @@ import (
 
 // Binaries says how a node serves the binary to new machines.
 type Binaries struct {
-	// Dir has binaries for other platforms than the node's own, with names such as redflag-linux-arm64.
+	// Dir holds binaries for platforms other than the node's own, with names such as redflag-linux-arm64.
 	Dir              string
 	Download, Upload *ratelimit.Bucket // the node's caps
 }
@@ -34,7 +34,7 @@ type Binaries struct {
 // maxContacts is the number of nodes in an enrolment line.
 const maxContacts = 3
 
-// addLines adds to a new token for agents where and how they enrol with it.
+// addLines adds the contact details and the enrolment lines to a new agent token.
 func (m *Members) addLines(resp *api.CreateTokenResponse) {
 	certificate, err := m.authority()
 	if err != nil {
@@ -48,10 +48,10 @@ func (m *Members) addLines(resp *api.CreateTokenResponse) {
 	}
 	token := pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority, RootHash: hex.EncodeToString(resp.RootHash)}
 	resp.Contact = at
-	resp.Lines, _ = enrol.Lines(token.Encode(), at) // there are none before the cluster has a root
+	resp.Lines, _ = enrol.Lines(token.Encode(), at) // there are no lines until the cluster has a root
 }
 
-// authority returns the certificate of the CA that signs, in PEM.
+// authority returns the certificate of the signing CA, in PEM.
 func (m *Members) authority() ([]byte, error) {
 	cluster, err := m.replica.Founded()
 	if err != nil {
@@ -64,7 +64,7 @@ func (m *Members) authority() ([]byte, error) {
 	return all[0].PEM, nil
 }
 
-// serveAuthority answers the certificate whose hash is in enrolment lines.
+// serveAuthority serves the certificate whose hash is in enrolment lines.
 func (m *Members) serveAuthority(*http.Request) (any, error) {
 	certificate, err := m.authority()
 	return web.Raw{ContentType: "application/x-pem-file", Body: certificate}, err
@@ -74,7 +74,7 @@ func serveScript(*http.Request) (any, error) {
 	return web.Raw{ContentType: "text/x-shellscript", Body: []byte(enrol.Script)}, nil
 }
 
-// serveBinaryHash answers the SHA-256 of a binary, with which a machine checks a download that
+// serveBinaryHash serves the SHA-256 of a binary, which a machine uses to verify a download that
 // it has resumed.
 func (m *Members) serveBinaryHash(r *http.Request) (any, error) {
 	f, err := m.openBinary(r.PathValue("platform"))
@@ -87,7 +87,7 @@ func (m *Members) serveBinaryHash(r *http.Request) (any, error) {
 	return web.Raw{ContentType: "text/plain", Body: hex.AppendEncode(nil, sum.Sum(nil))}, err
 }
 
-// serveBinary answers a binary, or its rest for the header "Range: bytes=FROM-".
+// serveBinary serves a binary, or the rest of it if the request has the header "Range: bytes=FROM-".
 func (m *Members) serveBinary(r *http.Request) (any, error) {
 	f, err := m.openBinary(r.PathValue("platform"))
 	if err != nil {
@@ -118,16 +118,16 @@ func (m *Members) openBinary(platform string) (*os.File, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return f, err
 	case runtime.GOOS == "linux" && platform == "linux-"+runtime.GOARCH:
-		return os.Open("/proc/self/exe") // the running version, also after an upgrade of the package
+		return os.Open("/proc/self/exe") // the running version, even after an upgrade of the package
 	}
 	return nil, api.Errorf(api.CodeNotFound, "node %s has no binary for %s", m.replica.ID, platform).
 		WithHint("install the package on this machine, or copy that binary to binaries/%s in the node's data directory", name)
 }
 
-// binariesPerMinute limits the requests for binaries from one address. Each reads a whole file.
+// binariesPerMinute limits the requests for binaries from one address. Each request reads a whole file.
 const binariesPerMinute = 60
 
-// withSeat admits callers who have a token for agents with a free seat.
+// withSeat admits callers whose agent token has a free seat.
 func (m *Members) withSeat(h web.Handler) web.Handler {
 	return m.Recorded(func(r *http.Request) (any, error) {
 		token, err := pki.ParseRegistrationToken(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))

@@ -71,7 +71,7 @@ func (m *Members) TellTrust(r *http.Request, agent *api.Agent, confirmed state.C
 	return nil
 }
 
-// SignCommands signs what is handed out, for this agent alone.
+// SignCommands signs the commands in a poll response, for the polling agent only.
 func (m *Members) SignCommands(resp *api.PollResponse) error {
 	for i := range resp.Commands {
 		order, err := m.creds.SignCommand(resp.Commands[i], time.Now())

@@ -7,8 +7,8 @@ import (
 	"redflag/api"
 )
 
-// workingRoom is about the number of agents that a node starts within the first seconds of a
-// command, in which each reports twice.
+// workingRoom is roughly the number of agents on which a node starts a command within the first seconds.
+// Each of these agents reports twice in that time.
 const workingRoom = 4000
 
 // CountConnection counts the open HTTP connections of the mesh port.

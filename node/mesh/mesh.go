@@ -216,8 +216,8 @@ func (m *Port) mayspeak(ctx context.Context, conn *tls.Conn, proto string) error
 	}
 }
 
-// checkResumed refuses a resumed session of a node. A ticket proves no key, and a copy of this
-// node's disk is enough to make one: that must not be enough to speak as the leader.
+// checkResumed refuses a resumed session from a node. A session ticket does not prove possession of a key,
+// and can be forged from a copy of this node's disk. Such a copy must not suffice to impersonate the leader.
 func checkResumed(s tls.ConnectionState) error {
 	if !s.DidResume {
 		return nil

@@ -76,7 +76,7 @@ var (
 	descPlainPeers     = desc("plain_peers", "Standard BitTorrent clients that are connected to this node.")
 	descPlainAnnounces = desc("plain_announces_total", "Announces of standard BitTorrent clients that this node has answered.")
 	descPlainRefused   = desc("plain_refused_total", "Connections and announces of standard BitTorrent clients that this node has refused.")
-	descSiteBytes      = desc("site_link_bytes", "Payload bytes that crossed the links of sites with several agents, as these report to this node, in the last minutes: down and up, and copy for one copy into each site.", "direction")
+	descSiteBytes      = desc("site_link_bytes", "Payload bytes that crossed the links of sites with several agents, as reported to this node in the last minutes. The direction is down, up, or copy (the size of one copy for each site).", "direction")
 	descSites          = desc("sites_over_copies", "Sites with several agents whose link carried more than 1.3 copies of a payload, in the last minutes.")
 	descSeeding        = desc("payloads_seeding", "Complete payloads that this node seeds.")
 	descMissing        = desc("payloads_missing", "Published payloads that this node should have but has not completed.")

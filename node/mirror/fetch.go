@@ -46,7 +46,7 @@ func newNodeClient(dial func(context.Context, string) (net.Conn, error), downloa
 	}}}
 }
 
-// authorizing passes on to other nodes what lets this one read private images for an agent.
+// authorizing forwards to other nodes the authorization with which this node reads private images for an agent.
 type authorizing struct{ *http.Transport }
 
 // RoundTrip implements http.RoundTripper.
@@ -130,7 +130,7 @@ func (m *Mirror) responsible(sha256 string) gossip.Member {
 	return gossip.Member{ID: m.replica.ID}
 }
 
-// elsewhere returns the nearest node of another region that has content. Content without an origin
+// elsewhere returns the nearest node in another region that has the content. Content without an origin
 // was put on a single node, which may be in this region.
 func (m *Mirror) elsewhere(ctx context.Context, c api.Content) (gossip.Member, bool) {
 	has := map[string]bool{}

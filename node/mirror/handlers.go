@@ -40,7 +40,7 @@ func (m *Mirror) Request(r *http.Request) (any, error) {
 	}
 	caller := access.Identity(r.Context())
 	m.counters.requests.Add(1)
-	ctx := registry.Authorized(r) //nolint:contextcheck // it is the request's
+	ctx := registry.Authorized(r) //nolint:contextcheck // derived from the request's context
 	if err := m.checkGrant(ctx, c.SHA256, c.Origins); err != nil {
 		return nil, err
 	}
@@ -65,11 +65,11 @@ func (m *Mirror) Request(r *http.Request) (any, error) {
 				WithHint("the machine fetches it by itself; to raise the share, raise the setting %s", api.SettingNodeMirror)
 		}
 	}
-	return m.obtain(ctx, c) //nolint:contextcheck // it is the request's
+	return m.obtain(ctx, c) //nolint:contextcheck // derived from the request's context
 }
 
-// obtain fetches content for a caller, who may join the fetch of another one. Only afterwards
-// the store knows whether that was for an image.
+// obtain fetches content for a caller, who may join another caller's fetch. The store knows only
+// afterwards whether the content was fetched for an image.
 func (m *Mirror) obtain(ctx context.Context, c api.Content) (any, error) {
 	state, err := m.fetches.Obtain(ctx, c, requestWait)
 	if err == nil && state.Ready && !c.Restricted() {
@@ -81,8 +81,8 @@ func (m *Mirror) obtain(ctx context.Context, c api.Content) (any, error) {
 	return state, nil
 }
 
-// Has tells another node whether this one has all of a content. It does not name the torrent,
-// with which that node could get a private layer from the swarm.
+// Has tells another node whether this node has a complete file. It does not name the torrent,
+// because the other node could use the torrent to get a private layer from the swarm.
 func (m *Mirror) Has(r *http.Request) (any, error) {
 	item, ok := m.store.Get(r.PathValue("sha256"))
 	return api.ContentState{Ready: ok && m.store.Ready(item)}, nil
@@ -95,7 +95,7 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "node %s does not serve content %.64q", m.replica.ID, r.PathValue("sha256")).
 			WithHint("request it first")
 	}
-	if err := m.checkGrant(registry.Authorized(r), item.SHA256, r.URL.Query()["origin"]); err != nil { //nolint:contextcheck // it is the request's
+	if err := m.checkGrant(registry.Authorized(r), item.SHA256, r.URL.Query()["origin"]); err != nil { //nolint:contextcheck // derived from the request's context
 		return nil, err
 	}
 	content, err := m.store.Read(item.SHA256)

@@ -26,19 +26,19 @@ func (m *Mirror) Image(r *http.Request) (any, error) {
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
 		return nil, api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
 	}
-	return m.grant(registry.Authorized(r), o) //nolint:contextcheck // it is the request's
+	return m.grant(registry.Authorized(r), o) //nolint:contextcheck // derived from the request's context
 }
 
 // PublishedPart is a manifest or a blob of an image that a published version runs.
 type PublishedPart struct {
 	api.Content
-	// Public says that the registry has given it to everybody.
+	// Public says that the registry has served this part publicly.
 	Public bool
 }
 
-// grant describes an object if the caller may have it. The registry decides. A part of a published
-// version that the registry has deleted is for those who can read its repository; if it was public,
-// it is for everybody unless the registry demands credentials now.
+// grant describes an object if the caller may have it, which the registry decides. If the registry has deleted
+// a part of a published version, callers who can read its repository may have it. If the part was public,
+// any caller may have it, unless the registry now demands credentials.
 func (m *Mirror) grant(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
 	kept, published := m.published(o)
 	wait := describeWait
@@ -73,13 +73,13 @@ const (
 	// describeWait is how long an agent waits for a registry's answer. Agents take a node for
 	// silent that needs longer.
 	describeWait = 6 * time.Second
-	// publishedWait replaces it where the node can do without the answer.
+	// publishedWait replaces describeWait when the node can do without the registry's answer.
 	publishedWait = 1500 * time.Millisecond
 )
 
-// checkGrant returns an error if a member requests content from a registry that does not give
-// it to everybody under the name that the member knows. Otherwise a machine could read private
-// images of others that are in this mirror. Every node on the way checks that: the first one may
+// checkGrant returns an error if a member requests content that its registry does not serve publicly
+// under the name that the member knows. Without this check, a machine could read other machines' private
+// images from this mirror. Every node that handles the request checks it, because the first node may
 // not know that the content belongs to an image.
 func (m *Mirror) checkGrant(ctx context.Context, sha256 string, origins []string) error {
 	restricted := false
@@ -106,12 +106,12 @@ func (m *Mirror) checkGrant(ctx context.Context, sha256 string, origins []string
 	return nil
 }
 
-// registryKey is the key of the registry for which a request is sent, in its context.
+// registryKey is the context key for the registry on whose behalf a request is sent.
 type registryKey struct{}
 
 // registryTransport sends requests for registries that the operators have allowed. A registry
-// may name other hosts, which issue tokens or store blobs, but only by https. A public registry may
-// only name public ones: what else the operators have allowed is not for it.
+// may name other hosts, which issue tokens or store blobs, but only over https. A public registry may
+// only name public hosts, even if the operators have also allowed private ones.
 type registryTransport struct {
 	http.RoundTripper
 	allowed func() api.Origins

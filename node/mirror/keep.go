@@ -22,11 +22,11 @@ func (m *Mirror) Latest(ctx context.Context, url string) (api.Content, error) {
 	return m.fromURL(ctx, url, func(int64, int64) {})
 }
 
-// maxWithoutLength bounds a file whose origin does not tell its size, in bytes.
+// maxWithoutLength is the size limit, in bytes, for a file whose origin does not report its size.
 const maxWithoutLength = 16 << 20
 
-// withoutLength gets a file from an answer without a length. Servers that make their indexes on
-// request send these.
+// withoutLength reads a file from a response without a length. Servers that generate their indexes on
+// demand send such responses.
 func (m *Mirror) withoutLength(from *originReader) (api.Content, error) {
 	b, err := io.ReadAll(io.LimitReader(from.resp.Body, maxWithoutLength+1))
 	m.counters.fromOrigins.Add(int64(len(b)))
@@ -34,7 +34,7 @@ func (m *Mirror) withoutLength(from *originReader) (api.Content, error) {
 		return api.Content{}, api.Errorf(api.CodeUnavailable, "the origin closed the connection after %d bytes: %v", len(b), err)
 	}
 	if len(b) == 0 || len(b) > maxWithoutLength {
-		return api.Content{}, api.Errorf(api.CodeUnavailable, "%.200s is empty, or larger than %s and its origin does not tell the size", from.url, api.Bytes(maxWithoutLength))
+		return api.Content{}, api.Errorf(api.CodeUnavailable, "%.200s is empty, or larger than %s and its origin does not report the size", from.url, api.Bytes(maxWithoutLength))
 	}
 	c, err := m.Put(b)
 	c.Origins = []string{from.url}
@@ -59,7 +59,7 @@ func (m *Mirror) Keep(ctx context.Context, c api.Content) error {
 	return nil
 }
 
-// Put adds a content that comes from no origin. Other nodes find it here.
+// Put adds a file that has no origin. Other nodes find it on this node.
 func (m *Mirror) Put(b []byte) (api.Content, error) {
 	sum := sha256.Sum256(b)
 	c := api.Content{SHA256: hex.EncodeToString(sum[:]), Size: int64(len(b)), Origins: []string{}}
@@ -83,7 +83,7 @@ func (m *Mirror) Put(b []byte) (api.Content, error) {
 	return c, m.keep(c, path, torrent)
 }
 
-// CheckURLs returns an error if nodes may fetch from none of the URLs.
+// CheckURLs returns an error unless nodes may fetch from at least one of the URLs.
 func (m *Mirror) CheckURLs(urls []string) error { return m.checkOrigins(api.Content{Origins: urls}) }
 
 // Complete reports whether all of a content is on this node.

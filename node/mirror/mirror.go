@@ -32,7 +32,7 @@ type Mirror struct {
 	reach      *reach
 	origins    *http.Client
 	registries *registry.Client
-	capped     *http.Client // for contents on other nodes, within the caps of this node
+	capped     *http.Client // fetches content from other nodes, within the caps of this node
 	upload     *ratelimit.Bucket
 	download   *ratelimit.Bucket
 	pins       []func(sha256 string) bool

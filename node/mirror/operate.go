@@ -189,7 +189,7 @@ func (m *Mirror) startCheck() api.MirrorCheck {
 	if !m.check.Running && m.ctx.Err() == nil {
 		m.check = api.MirrorCheck{Running: true, Contents: len(m.store.Items()), Started: time.Now().UTC()}
 		m.work.Go(func() {
-			_ = m.store.Verify(m.ctx, func(item contentstore.Item, err error) { // it ends with the node
+			_ = m.store.Verify(m.ctx, func(item contentstore.Item, err error) { // stops when the node stops
 				m.mu.Lock()
 				defer m.mu.Unlock()
 				m.check.Checked++

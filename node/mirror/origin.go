@@ -132,7 +132,7 @@ type originReader struct {
 	url      string
 	at, size int64
 	tries    int
-	modified time.Time // as the origin says; zero if it does not
+	modified time.Time // as reported by the origin; zero if not reported
 	resp     *http.Response
 	cancel   context.CancelFunc
 	stall    *time.Timer // ends a connection that sends nothing
@@ -196,11 +196,11 @@ func (m *Mirror) fromOrigins(ctx context.Context, c api.Content, p *contentstore
 	err := error(api.Errorf(api.CodeNotFound, "content %s has no origin", c.SHA256))
 	for _, origin := range c.Origins {
 		err = m.fromOrigin(ctx, c, origin, p)
-		if errors.Is(err, errContinued) || errors.Is(err, errNoRange) { // begin anew
+		if errors.Is(err, errContinued) || errors.Is(err, errNoRange) { // start over
 			_ = os.Remove(m.store.Partial(c.SHA256))
 			err = m.fromOrigin(ctx, c, origin, p)
 		}
-		if errors.Is(err, errNoRange) { // it ended early, from the start on
+		if errors.Is(err, errNoRange) { // the file ended early even when fetched from the start
 			err = api.Errorf(api.CodeNotFound, "origin %s has a shorter file than the one with SHA-256 %s", origin, c.SHA256)
 		}
 		if err == nil || ctx.Err() != nil {

@@ -24,8 +24,8 @@ import (
 // do not allow, and remembers the hosts that it cannot reach.
 type outward struct {
 	allowed func() api.Origins
-	// direct checks the address of each connection, because names can change. proxied only
-	// connects to the proxy, and does not see where that connects to.
+	// direct checks the address of each connection, because a name can resolve differently each time.
+	// proxied connects only to the proxy, and cannot see where the proxy connects.
 	direct, proxied *http.Transport
 	proxy           func(*http.Request) (*url.URL, error)
 	reach           *reach
@@ -91,7 +91,7 @@ func (o *outward) CloseIdleConnections() {
 
 func (o *outward) send(r *http.Request) (*http.Response, error) {
 	proxy, err := o.proxy(r)
-	if err != nil { // the error has the password
+	if err != nil { // do not return err: it contains the password
 		return nil, api.Errorf(api.CodeUnavailable, "http_proxy or https_proxy of this node is not the URL of a proxy").WithHint("write http://HOST:PORT")
 	}
 	if proxy == nil {
@@ -111,12 +111,12 @@ func (o *outward) send(r *http.Request) (*http.Response, error) {
 	return nil, err
 }
 
-// resolveWait is how long the look-up of a name may take that only serves to check it.
+// resolveWait is the timeout of a DNS look-up whose only purpose is to check a name.
 const resolveWait = 2 * time.Second
 
-// checkName checks a host before a proxy connects to it, which may also reach private
-// networks. Behind a proxy, the public names often cannot be resolved. So a name that has no
-// address here is only refused if it belongs to a private network by itself.
+// checkName checks a host before a proxy connects to it, because the proxy may also reach private
+// networks. Behind a proxy, public names often cannot be resolved, so a name that does not resolve
+// is refused only if the name itself indicates a private network.
 func (o *outward) checkName(ctx context.Context, u *url.URL) error {
 	host, allowed := u.Hostname(), o.allowed()
 	if ip, err := netip.ParseAddr(host); err == nil {
@@ -129,7 +129,7 @@ func (o *outward) checkName(ctx context.Context, u *url.URL) error {
 	if !known {
 		ctx, cancel := context.WithTimeout(ctx, resolveWait)
 		defer cancel()
-		addresses, _ = net.DefaultResolver.LookupNetIP(ctx, "ip", host) // no address is an answer
+		addresses, _ = net.DefaultResolver.LookupNetIP(ctx, "ip", host) // a failed look-up counts as no addresses
 		o.reach.remember(host, addresses)
 	}
 	if len(addresses) == 0 && isPrivateName(host) && !allowed.Allows(u) {
@@ -152,8 +152,8 @@ func isPrivateName(host string) bool {
 	return len(labels) == 1 || slices.Contains(privateDomains, labels[len(labels)-1])
 }
 
-// isPublic reports whether a host is on the public internet. One without an address here is, unless
-// its name says otherwise: behind a proxy, public names often cannot be resolved.
+// isPublic reports whether a host is on the public internet. A host that does not resolve counts as public
+// unless its name indicates otherwise: behind a proxy, public names often cannot be resolved.
 func (o *outward) isPublic(ctx context.Context, host string) bool {
 	u := &url.URL{Scheme: "https", Host: host}
 	return o.public().checkName(ctx, u) == nil

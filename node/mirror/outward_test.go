@@ -42,7 +42,7 @@ func get(t *testing.T, o *outward, address string) (status int, err error) {
 	return resp.StatusCode, resp.Body.Close()
 }
 
-// A proxy connects to whatever it is asked for, also inside the site's network.
+// A proxy connects to any host that is requested, even inside the site's network.
 func TestNoPrivateHostsThroughAProxy(t *testing.T) {
 	t.Parallel()
 	var asked []string
@@ -103,7 +103,7 @@ func TestUnreachableOriginIsRemembered(t *testing.T) {
 	require.Empty(t, m.Unreachable())
 }
 
-// A public registry cannot send a node to a host in its own network, also if other origins are there.
+// A public registry cannot redirect a node to a host in the node's own network, even if other origins are there.
 func TestPublicRegistriesNameOnlyPublicHosts(t *testing.T) {
 	t.Parallel()
 	asked := 0

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// firstPatience is how long the first connection to an origin may take: machines wait for
-	// it, and can fetch by themselves. Later trials have outbound.DefaultPatience.
+	// firstPatience is the timeout of the first connection to an origin. It is short because waiting
+	// machines could fetch by themselves. Later attempts use outbound.DefaultPatience.
 	firstPatience = 3 * time.Second
-	// The time between two trials of an origin that cannot be reached.
+	// The time between two attempts to connect to an unreachable origin.
 	firstPause = 30 * time.Second
 	maxPause   = 10 * time.Minute
 	// outageTTL is how long an outage is reported after the last request for the origin.
@@ -36,10 +36,10 @@ type Outage struct {
 	Err    error
 }
 
-// reach remembers which hosts a node cannot reach, so that machines do not wait for each of
+// reach remembers which hosts a node cannot reach, so that machines do not wait again for each of
 // their packages. It is safe for concurrent use.
 type reach struct {
-	ctx  context.Context //nolint:containedctx // of the trials, which outlive the requests
+	ctx  context.Context //nolint:containedctx // for the background attempts, which outlive the requests
 	work *sync.WaitGroup
 
 	mu    sync.Mutex
@@ -49,7 +49,7 @@ type reach struct {
 
 type host struct {
 	Outage         // Err is nil while the host can be reached
-	slow      bool // it was reached in a later trial only
+	slow      bool // only a later attempt reached the host
 	pause     time.Duration
 	nextTrial time.Time
 	used      time.Time
@@ -79,8 +79,8 @@ func (r *reach) patience(addr string) time.Duration {
 	return firstPatience
 }
 
-// check returns an error if the host of u could not be reached a moment ago. From time to
-// time it tries that host again with send, for which the caller does not wait.
+// check returns an error if the host of u was unreachable a moment ago. From time to
+// time it retries that host with send, in the background.
 func (r *reach) check(u *url.URL, send func(*http.Request) (*http.Response, error)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +108,7 @@ func (r *reach) check(u *url.URL, send func(*http.Request) (*http.Response, erro
 			r.record(req, err)
 		})
 	}
-	return api.Errorf(api.CodeUnavailable, "this node cannot reach %s since %s: %v", h.Origin, h.Since.UTC().Format(time.TimeOnly), h.Err).
+	return api.Errorf(api.CodeUnavailable, "this node cannot reach %s (since %s): %v", h.Origin, h.Since.UTC().Format(time.TimeOnly), h.Err).
 		WithHint("let nodes connect to it, or set https_proxy and http_proxy for them")
 }
 

@@ -36,14 +36,14 @@ type Answer[T any] struct {
 }
 
 const (
-	// roundTrips is how many a request may need: TCP, TLS, the request, and two for a long answer.
+	// roundTrips is how many round trips a request may need: TCP, TLS, the request, and two for a long answer.
 	roundTrips = 5
-	// maxRTT limits the estimate of a round trip, which rests on claims of other nodes.
+	// maxRTT limits the estimated round-trip time, which is based on claims of other nodes.
 	maxRTT = 2 * time.Second
 )
 
-// Ask sends a request to all other living nodes concurrently, and returns their answers, sorted by
-// node ID. If ctx is that of a request, its response warns about the nodes that have not answered.
+// Ask sends a request to all other live nodes concurrently, and returns their answers, sorted by node ID.
+// If ctx belongs to a request, the response to that request warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
 	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID })
 	answers := askEach[T](ctx, n, others, r)
@@ -53,7 +53,7 @@ func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
 	return answers
 }
 
-// Silent returns the IDs of the other nodes of the cluster that are missing in answers.
+// Silent returns the IDs of the other nodes of the cluster that are missing from answers.
 func Silent[T any](n *Nodes, answers []Answer[T]) []string {
 	silent := []string{}
 	for _, m := range n.replica.State().Nodes() {

@@ -12,7 +12,7 @@ import (
 	"redflag/regions/gossip"
 )
 
-// Behind a satellite, the round trips of a request take longer than a near node may.
+// Over a satellite link, the round trips of a request exceed the timeout for a nearby node.
 func TestDistantNodeGetsMoreTime(t *testing.T) {
 	const within = 50 * time.Millisecond
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

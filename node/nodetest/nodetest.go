@@ -1,4 +1,4 @@
-// Package nodetest starts whole nodes in the process of a test: real clusters on loopback, with a
+// Package nodetest starts complete nodes inside a test's process: real clusters on loopback, with a
 // client for their first operator.
 //
 // It must never be imported outside of tests.
@@ -24,7 +24,7 @@ import (
 	"redflag/trust/pki"
 )
 
-// raftTimeout lets several nodes keep their leader on busy cores.
+// raftTimeout is long enough for several nodes to keep their leader when the cores are busy.
 const raftTimeout = 5 * time.Second
 
 // speedup makes the background tasks of a node run more often, so that tests need not wait for them.
@@ -36,7 +36,7 @@ type Node struct {
 	API      string // URL of its operator API
 	Dir      string // its data directory
 	Operator *api.Client
-	// Stop stops the node. It is called when the test ends, and may be called before.
+	// Stop stops the node. It is called when the test ends, and may be called earlier.
 	Stop func()
 	t    testing.TB
 }
@@ -51,7 +51,7 @@ func Start(tb testing.TB) *Node {
 	return n
 }
 
-// Join starts another node of the cluster, and waits until it votes.
+// Join starts another node of the cluster, and waits until it is a voter.
 func (n *Node) Join(id, region string) *Node {
 	n.t.Helper()
 	token := n.Token(api.CreateTokenRequest{Kind: api.TokenNode, Seats: 1, TTL: api.Duration(time.Hour)})

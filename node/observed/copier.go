@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// gather is the pause after a node had no further change, so that changes travel in batches.
+	// gather is the pause after all changes of a node are fetched, so that changes travel in batches.
 	gather = 250 * time.Millisecond
 	// retryAfter is the pause after a failure.
 	retryAfter = 5 * time.Second
-	// maxAhead is how far Record.At may be in the future. The bound moves, so that a later record
-	// is always possible.
+	// maxAhead is how far Record.At may be in the future. The bound moves with the clock, so a later record
+	// can always be written.
 	maxAhead = 24 * time.Hour
 )
 
@@ -35,11 +35,11 @@ type Copier struct {
 
 	mu      sync.Mutex
 	copied  int64           // position up to which another node has this node's changes
-	busy    map[string]bool // nodes from which a goroutine fetches
-	current map[string]bool // nodes whose changes this node has fetched to their end
+	busy    map[string]bool // nodes from which a goroutine is fetching
+	current map[string]bool // nodes with which this node has caught up
 }
 
-// NewCopier returns a Copier that Run starts. others returns the other living nodes by ID.
+// NewCopier returns a Copier; Run starts it. others returns the other live nodes by ID.
 func NewCopier(store *Store, others func() map[string]*api.Client, log hclog.Logger) *Copier {
 	return &Copier{store: store, others: others, log: log, stopped: make(chan struct{}), busy: map[string]bool{}, current: map[string]bool{}}
 }
@@ -57,7 +57,7 @@ func (c *Copier) noteCopied(seq int64) {
 	c.copied = max(c.copied, seq)
 }
 
-// CaughtUp returns the number of other nodes whose records this node has fetched to their end since
+// CaughtUp returns the number of other nodes with whose records this node has caught up since
 // it started.
 func (c *Copier) CaughtUp() int {
 	c.mu.Lock()
@@ -65,7 +65,7 @@ func (c *Copier) CaughtUp() int {
 	return len(c.current)
 }
 
-// Run follows every other living node until ctx ends.
+// Run follows every other live node until ctx ends.
 func (c *Copier) Run(ctx context.Context) error {
 	var followers sync.WaitGroup
 	defer followers.Wait()
@@ -79,7 +79,7 @@ func (c *Copier) Run(ctx context.Context) error {
 				defer c.setBusy(id, false)
 				err := c.follow(ctx, id, client)
 				c.log.Debug("observations not fetched", "other", id, telemetry.KeyError, err)
-				if api.CodeOf(err) == api.CodeNotFound { // a node of an earlier version has none
+				if api.CodeOf(err) == api.CodeNotFound { // a node of an earlier version has no observations
 					c.noteCurrent(id)
 				}
 				backoff.Sleep(ctx, retryAfter)
@@ -131,7 +131,7 @@ func (c *Copier) follow(ctx context.Context, node string, client *api.Client) er
 	}
 }
 
-// fetch stores those of the listed records that are later than this node's.
+// fetch downloads and stores the listed records that are newer than this node's copies.
 func (c *Copier) fetch(ctx context.Context, client *api.Client, listed []Record) error {
 	var keys []string
 	for _, r := range listed {

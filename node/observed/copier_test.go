@@ -26,7 +26,7 @@ type node struct {
 	stop   func()
 }
 
-// start starts a node that follows another one, if that is not nil.
+// start starts a node that follows other, unless other is nil.
 func start(t *testing.T, dir string, other *node) *node {
 	t.Helper()
 	store, err := observed.Open(t.Context(), filepath.Join(dir, "db"), hclog.NewNullLogger())

@@ -10,22 +10,22 @@ import (
 const (
 	pathChanges = "/v1/mesh/observed/changes"
 	pathRecords = "/v1/mesh/observed/records"
-	// pageChanges is the number of changes in one response, and pageBytes the size of values from
-	// which a response is full. Both cross a thin link before a request times out.
+	// pageChanges is the number of changes in one response. A response is full once its values reach
+	// pageBytes. Both are small enough to cross a slow link before the request times out.
 	pageChanges = 500
 	pageBytes   = 64 << 10
 	// holdFor is how long a request waits for a change.
 	holdFor = 5 * time.Second
 )
 
-// position is a place among the changes of a node.
+// position is a place in a node's sequence of changes.
 type position struct {
 	Seq int64 `json:"seq"`
 	// Wait holds the response back until there is a later change.
 	Wait bool `json:"wait,omitempty"`
 }
 
-// changes lists records without their values: most of them the caller has from a third node.
+// changes lists records without their values, because the caller already has most of them from a third node.
 type changes struct {
 	Records []Record `json:"records,omitempty"`
 	Next    int64    `json:"next"`
@@ -39,14 +39,14 @@ func (c *Copier) Routes() []web.Route {
 	}
 }
 
-// listChanges returns the changes after a position. The caller has stored those up to it.
+// listChanges returns the changes after a position. The caller has stored all changes up to that position.
 func (c *Copier) listChanges(r *http.Request) (any, error) {
 	var after position
 	if err := web.Body(r, &after); err != nil {
 		return nil, err
 	}
 	head, changed := c.store.head()
-	if after.Seq > head { // of a file that this node has lost
+	if after.Seq > head { // the position refers to a file that this node has lost
 		after.Seq = 0
 	}
 	c.noteCopied(after.Seq)
@@ -68,7 +68,7 @@ func (c *Copier) listChanges(r *http.Request) (any, error) {
 	return out, err
 }
 
-// listRecords returns a record for each of the first keys, an empty one if it has expired.
+// listRecords returns the records for the first of the requested keys. An expired record is returned empty.
 func (c *Copier) listRecords(r *http.Request) (any, error) {
 	var keys []string
 	if err := web.Body(r, &keys); err != nil {

@@ -1,8 +1,8 @@
 // Package observed keeps what nodes have observed about machines and packages, and copies it to
-// every node without the replicated log. Of two records with one key, the later one wins.
+// every node without the replicated log. If two records have the same key, the later one wins.
 //
 // It must never know what records mean, and nothing that commands a machine may depend on them: any
-// node can write any record, and nodes differ for a while.
+// node can write any record, and the copies on different nodes can differ for a while.
 package observed
 
 import (
@@ -24,20 +24,20 @@ const schema = `
 CREATE TABLE IF NOT EXISTS records (seq INTEGER PRIMARY KEY, key TEXT NOT NULL UNIQUE, at INTEGER NOT NULL, value BLOB NOT NULL);
 CREATE TABLE IF NOT EXISTS cursors (node TEXT PRIMARY KEY, seq INTEGER NOT NULL)`
 
-// Retention is how long history is kept: a year, and the time to audit it.
+// Retention is how long history is kept: a year, plus time for an audit.
 const Retention = 400 * 24 * time.Hour
 
-// maxValue is the size of the largest value in bytes. Two of them fit into one response.
+// maxValue is the maximum size of a value in bytes. Two such values fit into one response.
 const maxValue = 1 << 20
 
 // Record is a value with its key. Keys begin with their kind, such as "machine/".
 type Record struct {
 	Key string `json:"key"`
-	// At is when the record was written, in Unix microseconds, and later than the record that
-	// it replaced.
+	// At is when the record was written, in Unix microseconds. It is always later than the At of the
+	// record that this one replaced.
 	At    int64  `json:"at"`
 	Value []byte `json:"value,omitempty"` // CBOR
-	// Seq is the position among the changes of this node.
+	// Seq is the record's position in this node's sequence of changes.
 	Seq int64 `json:"-"`
 }
 
@@ -58,7 +58,7 @@ type Store struct {
 	db *sql.DB
 
 	mu       sync.Mutex // held during a write
-	seq      int64      // of the last change
+	seq      int64      // position of the last change
 	changed  chan struct{}
 	watchers []func(Record)
 }
@@ -79,7 +79,7 @@ func Open(ctx context.Context, path string, log hclog.Logger) (*Store, error) {
 	if err := db.QueryRowContext(ctx, `SELECT coalesce(max(seq), 0) FROM records`).Scan(&s.seq); err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s, which may be deleted if another node runs: %w", path, err), db.Close())
 	}
-	// Positions start at the time, so that they also rise after the file was lost or put back.
+	// Positions start at the current time, so that they keep rising even if the file was lost or restored.
 	s.seq = max(s.seq, time.Now().UnixMicro())
 	return s, nil
 }
@@ -94,7 +94,7 @@ func (s *Store) Watch(f func(Record)) {
 	s.watchers = append(s.watchers, f)
 }
 
-// upsert begins the statements for write.
+// upsert is the common prefix of the statements that are passed to write.
 const upsert = `INSERT INTO records VALUES (?, ?, ?, ?) ON CONFLICT (key) DO UPDATE SET seq = excluded.seq, value = excluded.value, `
 
 // Put stores all entries or none. Other nodes receive them in this order.
@@ -113,12 +113,12 @@ func (s *Store) Put(ctx context.Context, entries ...Entry) error {
 	return s.write(ctx, records, upsert+`at = max(excluded.at, at + 1) RETURNING at`)
 }
 
-// merge stores those records of another node that are later than this node's.
+// merge stores the records from another node that are newer than this node's copies.
 func (s *Store) merge(ctx context.Context, records []Record) error {
 	return s.write(ctx, records, upsert+`at = excluded.at WHERE excluded.at > at RETURNING at`)
 }
 
-// write stores records in one transaction. The statement returns no row for one that it leaves out.
+// write stores records in one transaction. The statement must return no row for a record that it skips.
 func (s *Store) write(ctx context.Context, records []Record, statement string) error {
 	if len(records) == 0 {
 		return nil
@@ -155,14 +155,14 @@ func (s *Store) write(ctx context.Context, records []Record, statement string) e
 	return nil
 }
 
-// head returns the position of the last change, and a channel that the next one closes.
+// head returns the position of the last change, and a channel that is closed at the next change.
 func (s *Store) head() (seq int64, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.seq, s.changed
 }
 
-// Get returns a record. It is empty if there is none.
+// Get returns the record with a key, or an empty record if there is none.
 func (s *Store) Get(ctx context.Context, key string) (found Record, err error) {
 	err = s.query(ctx, func(r Record) { found = r }, `SELECT seq, key, at, value FROM records WHERE key = ?`, key)
 	return found, err
@@ -173,14 +173,14 @@ func (s *Store) Each(ctx context.Context, prefix string, f func(Record)) error {
 	return s.query(ctx, f, `SELECT seq, key, at, value FROM records WHERE key >= ? AND key < ? ORDER BY key`, prefix, prefix+"\x7f")
 }
 
-// EachSince is Each without the records that were written before a time.
+// EachSince is like Each, but skips the records that were written before since.
 func (s *Store) EachSince(ctx context.Context, prefix string, since time.Time, f func(Record)) error {
 	return s.query(ctx, f, `SELECT seq, key, at, value FROM records WHERE key >= ? AND key < ? AND at >= ? ORDER BY key`,
 		prefix, prefix+"\x7f", since.UnixMicro())
 }
 
-// Expire deletes the records with a prefix that were written before a time, unless keep wants them;
-// keep may be nil. Every node does that for itself.
+// Expire deletes the records with a prefix that were written before a time, unless keep returns true.
+// keep may be nil. Every node expires its own copy.
 func (s *Store) Expire(ctx context.Context, prefix string, before time.Time, keep func(key string) bool) error {
 	var old []Record
 	err := s.query(ctx, func(r Record) { old = append(old, r) },

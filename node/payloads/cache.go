@@ -189,8 +189,8 @@ func (p *Store) holders(ctx context.Context) map[string][]string {
 	return out
 }
 
-// Keeper returns which of the nodes that have a payload must not evict it. If nodes see only a part
-// of the others, several may keep a copy, but never none.
+// Keeper picks, among the nodes that have a payload, the node that must not evict it. If nodes see only some
+// of the others, several nodes may keep a copy, but at least one always does.
 func Keeper(hash string, nodes []string) string { return plan.Keeper(hash, nodes) }
 
 // CacheState returns the quota and the bytes over it that cannot be evicted, and the

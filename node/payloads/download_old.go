@@ -6,8 +6,8 @@ import (
 	"redflag/api"
 )
 
-// DownloadByInfoHash is Download for CLIs of the first version, which make deltas from payloads
-// that they request by the info hash.
+// DownloadByInfoHash is Download for CLIs of the first version, which request payloads by info hash
+// in order to make deltas from them.
 func (p *Store) DownloadByInfoHash(r *http.Request) (any, error) {
 	hash := r.PathValue("hash")
 	for _, a := range p.replica.State().Artifacts() {

@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	// busyDelay is the wait for a processor from which a node is busy. A poll waits for one about
+	// busyDelay is the wait for a processor at which a node counts as busy. A poll waits for a processor about
 	// five times.
 	busyDelay = 15 * time.Millisecond
-	// sampleEvery is the time between two measurements of that wait, and sampleWeight the divisor
-	// of a new one in the moving average.
+	// sampleEvery is the time between two measurements of the wait for a processor. A new measurement has
+	// the weight 1/sampleWeight in the moving average.
 	sampleEvery  = 10 * time.Millisecond
 	sampleWeight = 8
-	// leastCapacity is the number of polls per second that any node can answer. If it is busy with
-	// fewer, polls are not the reason, and longer intervals would not help.
+	// leastCapacity is the number of polls per second that any node can answer. If a node is busy at a lower
+	// rate, polls are not the reason, and longer intervals would not help.
 	leastCapacity = 500
-	// headroom is the part of what a saturated node answers that it can answer without a queue.
+	// headroom is the fraction of a saturated node's poll rate that the node can answer without a queue.
 	headroom = 0.8
-	// recovery is the factor by which the capacity grows in each second without saturation. It
+	// recovery is the factor by which the capacity grows in each second without saturation. The capacity
 	// doubles in about one idle interval, which is how long a change takes to reach all agents.
 	recovery = 1.012
 )
 
-// gauge measures whether polls queue up, and how many the node can answer. It looks at waiting and
-// not at processor time, so that it also notices other programs on the machine and the limits of a
+// gauge measures whether polls queue up, and how many the node can answer. It measures waiting time rather
+// than processor time, so that it also notices other programs on the machine and the limits of a
 // container. The zero value is ready, and safe for concurrent use.
 type gauge struct {
 	mu      sync.Mutex
@@ -38,7 +38,7 @@ type gauge struct {
 	capacity    float64   // polls per second; 0 until the node has been saturated
 }
 
-// observe counts a poll. Now and then it lets the poll queue for a processor once more, behind all
+// observe counts a poll. Occasionally it makes the poll queue for a processor once more, behind all
 // other work, and measures how long that takes.
 func (g *gauge) observe() {
 	if now := time.Now(); g.count(now) {
@@ -67,7 +67,7 @@ func (g *gauge) count(now time.Time) bool {
 }
 
 // estimateLocked derives the capacity from the polls of the last span. If all of them found the node
-// busy, it has answered as many as it can.
+// busy, the node has answered as many as it can.
 func (g *gauge) estimateLocked(span time.Duration) {
 	rate := float64(g.polls) / span.Seconds()
 	g.served = (g.served + rate) / 2
@@ -84,7 +84,7 @@ func (g *gauge) waited(d time.Duration) {
 	g.delay += (d - g.delay) / sampleWeight
 }
 
-// pressure returns how long polls wait for a processor. From 1 on the node is busy.
+// pressure returns how long polls wait for a processor. At 1 or more, the node is busy.
 func (g *gauge) pressure() float64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -26,7 +26,7 @@ const (
 	paceMemory = 3
 	// waitingInterval is the poll interval of an agent with a command that must wait.
 	waitingInterval = 15 * time.Second
-	// firstPolls is the number of first polls per second that a node plans for. Each needs a full
+	// firstPolls is the number of first polls per second that a node plans for. Each first poll needs a full
 	// TLS handshake.
 	firstPolls = 500
 )
@@ -89,7 +89,7 @@ func (p *pace) startSpread(idle time.Duration) api.Duration {
 	return api.Duration(min(time.Second<<bits.Len(seconds), idle))
 }
 
-// usual returns the interval, without stretching, after which an agent has come this time.
+// usual returns the unstretched interval that preceded the agent's current poll.
 func (p *pace) usual(agentID string, idle time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

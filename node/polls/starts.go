@@ -9,28 +9,28 @@ import (
 )
 
 const (
-	// leastStarts is the number of agents per second that get their commands however busy the node
-	// is. Small fleets therefore never wait, and every rollout ends.
+	// leastStarts is the number of agents per second that get their commands no matter how busy the node
+	// is. Small fleets therefore never wait, and every rollout finishes.
 	leastStarts = 100
-	// urgentPressure is the pressure up to which urgent commands start; others start up to 1.
+	// urgentPressure is the highest pressure at which urgent commands start. For other commands it is 1.
 	urgentPressure = 4
-	// smallRollout is the number of agents up to which a rollout is urgent.
+	// smallRollout is the largest number of agents for which a rollout counts as urgent.
 	smallRollout = 1000
-	// startCost is what the start of a command costs with its reports, in polls with a handshake.
+	// startCost is the cost of starting a command, including its reports, measured in polls with a handshake.
 	startCost = 2.5
 	// crowdedLoad is the load, in percent, above which idle agents stay away while others wait for
-	// their turns. Their polls would leave too little for the rollout.
+	// their turns. Polls of idle agents would leave too little capacity for the rollout.
 	crowdedLoad = 60
 	// longestLine is the longest wait for a turn, in poll intervals.
 	longestLine = 2
-	// rushGap is how long the number of starts must be low before a rush is over.
+	// rushGap is how long the number of starts must stay low before a rush ends.
 	rushGap = 10 * time.Second
 
 	reasonBusy = "the node is busy with other agents, and has told this one when to come back"
 )
 
 // holdBack removes the commands that must wait because the node is busy, and returns why they wait.
-// A command causes two more polls and three records in the log, so its start is the one piece of
+// A command causes two more polls and three records in the log, so starting a command is the only piece of
 // work that a node can put off without refusing a poll.
 func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []api.Waiting) {
 	if len(due) == 0 {
@@ -40,7 +40,7 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 	if pl.starts.admit(pressure >= 1, now) {
 		return due, nil
 	}
-	// An urgent command overtakes other agents. It takes this agent's earlier commands along, because
+	// An urgent command overtakes those of other agents. This agent's earlier commands are sent with it, because
 	// their order matters.
 	sent := 0
 	for i := range due {
@@ -55,8 +55,8 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 	return due[:sent], waiting
 }
 
-// schedule tells the agent when to poll next. heldBack is the number of its commands that only wait
-// for the node.
+// schedule tells the agent when to poll next. heldBack is the number of its commands that wait only
+// because the node is busy.
 func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack int, resp *api.PollResponse) {
 	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
 	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
@@ -73,8 +73,8 @@ func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack in
 	resp.NextPoll, resp.StartSpread = seen.NextPoll, pl.pace.startSpread(idle)
 }
 
-// spareRate returns the number of polls per second that a busy node has left for turns: what it answers
-// now, less the polls that come anyway.
+// spareRate returns the number of polls per second that a busy node has left for turns: its current rate,
+// minus the polls that arrive anyway.
 func (pl *Polls) spareRate(budget int) float64 {
 	load := pl.pace.load(budget)
 	if load > crowdedLoad {
@@ -84,7 +84,7 @@ func (pl *Polls) spareRate(budget int) float64 {
 }
 
 // pressure says how busy the scarcest resource is: the processors, the replicated log or the setting
-// poll.budget. From 1 on work queues up.
+// poll.budget. At 1 or more, work queues up.
 func (pl *Polls) pressure() float64 {
 	log := float64(pl.replica.Cluster.QueueDepth()) / state.MaxBatchRecords
 	return max(pl.gauge.pressure(), log, pl.pace.pressure(pl.replica.PollBudget()))
@@ -99,10 +99,10 @@ func (pl *Polls) urgent(c *api.Command) bool {
 // value is ready, and safe for concurrent use.
 type starts struct {
 	mu       sync.Mutex
-	second   time.Time // since when admitted counts
+	second   time.Time // start of the second that admitted covers
 	admitted int
 
-	// A rush is a time in which more than leastStarts agents have commands due in a second.
+	// A rush is a period in which more than leastStarts agents per second have commands due.
 	rushBegan, rushSeen time.Time
 	lastTurn            time.Time
 }
@@ -126,9 +126,9 @@ func (s *starts) admit(busy bool, now time.Time) bool {
 	return true
 }
 
-// turn returns when an agent that was not admitted comes back, or false if the line is too long. For
-// one poll interval after a rush has begun, the node is busy with agents that come anyway. The turns
-// follow that, perSecond in each second.
+// turn returns when an agent that was not admitted should poll again, or false if the line is too long. For
+// one poll interval after a rush begins, the node is busy with agents that poll anyway. Turns start
+// after that interval, at a rate of perSecond.
 func (s *starts) turn(interval time.Duration, perSecond float64, now time.Time) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

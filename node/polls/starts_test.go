@@ -21,8 +21,8 @@ func TestSmallFleetsNeverWait(t *testing.T) {
 	}
 }
 
-// 1,000 agents per second come to a node that can start 500 of them. The others come back when the
-// first have all been there, at a rate that the node can serve.
+// 1,000 agents per second poll a node that can start 500 of them. The others return after all agents
+// have polled once, at a rate that the node can serve.
 func TestHeldBackAgentsGetTurns(t *testing.T) {
 	var s starts
 	began := time.Now()

@@ -16,7 +16,7 @@ const (
 	// copyMemory is how long an agent counts as copied after two processes were last
 	// seen to take turns.
 	copyMemory = 10 * time.Minute
-	// stableAfter is how long a process must run so that its end is not part of a restart loop.
+	// stableAfter is how long a process must run for its exit not to count towards a restart loop.
 	stableAfter = 10 * time.Minute
 	// maxInstance bounds the name that a process gives itself, in bytes.
 	maxInstance = 64
@@ -42,7 +42,7 @@ type callers struct {
 
 type caller struct{ instance, addr string }
 
-// NoteProcess records which process sent a poll. It adds that to p, and the addresses of the
+// NoteProcess records which process sent a poll. It adds this process to p, along with the addresses of the
 // processes that share the agent's identity.
 func (g *Registry) NoteProcess(r *http.Request, p *api.Presence) {
 	p.Process, p.Copies = g.copies.note(p.AgentID, callerOf(r), p.LastPoll)
@@ -125,7 +125,7 @@ func (c *copies) sweep(now time.Time) {
 // Copied returns the agents of which several processes poll this node, in order.
 func (g *Registry) Copied() []api.Presence {
 	var out []api.Presence
-	g.last.mu.RLock() // health asks every second: the map is not copied
+	g.last.mu.RLock() // the health check calls this every second, so avoid copying the map
 	defer g.last.mu.RUnlock()
 	for _, p := range g.last.byID {
 		if len(p.Copies) > 0 && time.Since(p.LastPoll) < copyMemory {

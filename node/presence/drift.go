@@ -5,7 +5,7 @@ import (
 	"redflag/trust"
 )
 
-// DriftOf returns the element for an artifact, or a new one.
+// DriftOf returns the entry of all for an artifact, or a new entry if there is none.
 func DriftOf(all []api.Drift, artifact string) api.Drift {
 	for _, d := range all {
 		if d.Artifact == artifact {
@@ -16,7 +16,7 @@ func DriftOf(all []api.Drift, artifact string) api.Drift {
 }
 
 // IsNewer reports whether the agent has a newer version than the assigned one. Only a rollback
-// may replace that. Patch sets have no order: machines compare their packages.
+// may replace a newer version. Patch sets have no order: machines compare their packages.
 func IsNewer(d *api.Desired) bool {
 	if d.Installed == "" || d.Artifact == api.PatchesArtifact {
 		return false

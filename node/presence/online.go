@@ -20,7 +20,7 @@ const (
 )
 
 // isOnline reports whether an agent with this last poll and idle interval is online. A busy node may
-// have told it to come later than that.
+// have told the agent to poll later than the idle interval.
 func isOnline(p *api.Presence, idle time.Duration) bool {
 	return time.Since(p.LastPoll) <= max(missedPolls*idle, time.Duration(p.NextPoll))+onlineGrace
 }

@@ -139,7 +139,7 @@ func (g *Registry) Holders(ctx context.Context, v Version) ([]state.Holders, err
 	return all, nil
 }
 
-// AddTo adds their last polls to agents. The activity of those that are not online is silent.
+// AddTo adds the last poll to each agent. Agents that are not online get the activity silent.
 func (g *Registry) AddTo(ctx context.Context, agents []api.Agent) {
 	ids := make([]string, len(agents))
 	for i := range agents {

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// fileSaved has the last polls while the node restarts.
+	// fileSaved holds the last polls while the node restarts.
 	fileSaved = "presence.json"
 	maxSaved  = 1 << 30
-	// restartTime is the longest stop after which the last polls say something about the agents.
-	// After a longer one all would look silent.
+	// restartTime is the longest downtime after which the saved polls are still meaningful.
+	// After a longer downtime, all agents would look silent.
 	restartTime = 2 * time.Minute
 )
 
@@ -26,7 +26,7 @@ type saved struct {
 	Polls map[string]*api.Presence `json:"polls"`
 }
 
-// Save writes the last polls for Load, if this node is the only one. Otherwise its agents move to
+// Save writes the last polls for Load, if this is the cluster's only node. Otherwise its agents move to
 // other nodes, and would be counted twice.
 func (g *Registry) Save() error {
 	if len(g.replica.State().Nodes()) != 1 {

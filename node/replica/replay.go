@@ -8,12 +8,12 @@ import (
 	"redflag/node/web"
 )
 
-// replayWait is how long a node that has just begun to serve holds requests. Agents wait longer for an
-// answer.
+// replayWait is how long a node holds requests after it has begun to serve. It is shorter than the time that
+// agents wait for an answer.
 const replayWait = 10 * time.Second
 
-// AfterReplay holds the first requests of a node until it has applied what was committed before its
-// start. It would have to refuse them otherwise, and all their agents would come again.
+// AfterReplay holds a node's first requests until the node has applied the entries committed before it
+// started. Otherwise the node would have to refuse these requests, and all their agents would retry.
 func (rp *Replica) AfterReplay(startedAt time.Time, h web.Handler) web.Handler {
 	until := time.Now().Add(replayWait)
 	return func(r *http.Request) (any, error) {

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// A survey pauses surveyRest times as long as it has read, within these bounds.
+	// A survey pauses for surveyRest times the duration of its read, within these bounds.
 	surveyRest     = 100
 	minSurveyPause = time.Second
 	maxSurveyPause = 5 * time.Minute
 )
 
-// Survey calls read and then act, again and again until ctx ends. read may go through the whole
-// fleet: the pauses keep it at a hundredth of a core, so small fleets are followed within a second,
-// and large ones within minutes.
+// Survey calls read and then act, repeatedly until ctx ends. read may go through the whole
+// fleet: the pauses limit it to 1% of a core, so changes are noticed within a second in small fleets,
+// and within minutes in large fleets.
 func (rp *Replica) Survey(ctx context.Context, read, act func()) {
 	var before time.Duration
 	for pause := minSurveyPause; backoff.Sleep(ctx, pause); {

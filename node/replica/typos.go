@@ -7,7 +7,7 @@ import (
 	"redflag/internal/text"
 )
 
-// unknownWords begins the warning for each kind of name.
+// unknownWords holds the start of the warning for each kind of name.
 var unknownWords = map[string]string{"region": "no agent is in the region ", "agent": "there is no agent ", "label": "no agent has the label "}
 
 // Unknown returns a warning for each name in a selector that no agent has. Such a name may be a

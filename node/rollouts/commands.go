@@ -42,8 +42,8 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 	return p, nil
 }
 
-// addKept adds to commands the first updates that they have kept back, as failed ones have their
-// reason.
+// addKept adds to each command the first of the updates that it has kept back, just as a failed command
+// shows its reason.
 func (ro *Rollouts) addKept(items []api.Command) {
 	const most = 3
 	for i := range items {

@@ -9,7 +9,7 @@ import (
 )
 
 // EachCommand calls f with the selected commands: those of the replicated state, then those in the
-// archives of all living nodes.
+// archives of all live nodes.
 func (ro *Rollouts) EachCommand(ctx context.Context, filter api.CommandList, f func(*api.Command)) error {
 	each := func(page []api.Command) {
 		for i := range page {

@@ -13,14 +13,14 @@ import (
 	"redflag/node/web"
 )
 
-// maxNamed is the number of agents that a rollback names of those that still have the version.
+// maxNamed limits how many of the agents that still have the version are named in a rollback.
 const maxNamed = 100
 
-// maxWarnings is the number of other rollouts of which a rollback warns.
+// maxWarnings limits how many other rollouts a rollback warns about.
 const maxWarnings = 10
 
-// RollBack creates a rollout that restores the version before on all agents that have the one of
-// this rollout, whichever command brought it. It first aborts the rollout if that has not finished.
+// RollBack creates a rollout that restores the previous version on all agents that have this rollout's version,
+// whichever command installed it. It first aborts this rollout if it has not finished.
 // An agent that turns up with the version later is rolled back by a follow-up.
 func (ro *Rollouts) RollBack(r *http.Request) (any, error) {
 	var req api.RollbackRequest
@@ -66,7 +66,7 @@ func (ro *Rollouts) RollBack(r *http.Request) (any, error) {
 	return created, nil
 }
 
-// stillInstalling warns of other rollouts of a version that is rolled back, such as one that waits
+// stillInstalling warns about other rollouts of the version being rolled back, such as a rollout that waits
 // for the night. They are not aborted: they may be for other agents, or belong to another operator.
 func (ro *Rollouts) stillInstalling(of api.Rollout) (warnings []string) {
 	for _, r := range ro.replica.State().Rollouts() {
@@ -77,8 +77,8 @@ func (ro *Rollouts) stillInstalling(of api.Rollout) (warnings []string) {
 	return warnings
 }
 
-// addRemaining adds which agents still have the version that a rollback undoes, as they have
-// reported it with their last polls.
+// addRemaining adds to r the agents that still have the version that a rollback undoes, according to
+// their last polls.
 func (ro *Rollouts) addRemaining(ctx context.Context, r *api.Rollout) {
 	if r.Undoes == "" {
 		return

@@ -96,8 +96,8 @@ func (ro *Rollouts) Create(r *http.Request) (any, error) {
 	return ro.addRollout(r.Context(), entry)
 }
 
-// checkRegionOrder refuses an order that lets all agents of a rollout go at once, because it names
-// regions that none of them is in.
+// checkRegionOrder refuses a region order that would release all agents of a rollout at once, because
+// none of the agents is in the regions that it names.
 func (ro *Rollouts) checkRegionOrder(plan *api.Plan, selector api.Selector) error {
 	ofNodes, ofAgents := ro.replica.State().RegionNames()
 	known := append(ofNodes, ofAgents...)

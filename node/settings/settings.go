@@ -119,7 +119,7 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 	return warnings, nil
 }
 
-// unknown says that a layer applies to nobody. The cluster refuses unknown agents and nodes.
+// unknown returns a warning if a layer applies to no member. The cluster refuses unknown agents and nodes.
 func (st *Settings) unknown(l api.SettingsLayer) []string {
 	if l.Kind == api.LayerRegion {
 		return st.replica.UnknownRegion(l.Name, "")

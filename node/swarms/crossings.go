@@ -6,13 +6,13 @@ import (
 	"redflag/api"
 )
 
-// recentReport is how old the reports are at most that Crossings adds up.
+// recentReport is the maximum age of the reports that Crossings adds up.
 const recentReport = 10 * time.Minute
 
 // Crossings adds up what has crossed the links of sites with several machines.
 type Crossings struct {
-	Copies, Down, Up int64 // payload bytes: one copy for each site, and what came down and went up
-	Warned           int   // sites whose link more than api.MaxSiteCopies copies came down
+	Copies, Down, Up int64 // payload bytes: one copy for each site, downloaded, and uploaded
+	Warned           int   // sites that downloaded more than api.MaxSiteCopies copies over their link
 }
 
 // Crossings returns what crossed the links of sites, according to the agents that have reported
@@ -32,8 +32,8 @@ func (t *Tracker) Crossings(now time.Time) (sum Crossings) {
 	return sum
 }
 
-// recent calls yield for each payload that has reports since a time, with its length and those
-// reports.
+// recent returns an iterator over the payloads that have reports since a time. It yields each payload's length
+// and these reports.
 func (s *reports) recent(since time.Time) func(yield func(length int64, members []api.SwarmMember) bool) {
 	return func(yield func(int64, []api.SwarmMember) bool) {
 		s.mu.Lock()

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// A node is saturated if it uses saturatedShare of its upload cap for saturationPeriod. It counts
-	// as that for saturationHold, because the help of sites takes load from it.
+	// A node is saturated if it uses saturatedShare of its upload cap for saturationPeriod. It keeps counting
+	// as saturated for saturationHold, because its load drops once sites help.
 	saturatedShare   = 0.85
 	saturationPeriod = 2 * time.Second
 	saturationHold   = time.Minute
@@ -19,7 +19,7 @@ const (
 type saturation struct {
 	mu    sync.Mutex
 	since time.Time
-	sent  int64 // bytes, at the time since
+	sent  int64 // total bytes sent at the start of the period
 	until time.Time
 }
 
@@ -36,8 +36,8 @@ func (s *saturation) observe(sent int64, limit api.Rate, now time.Time) bool {
 	return now.Before(s.until)
 }
 
-// exchanges reports whether an agent shall exchange pieces with other sites although it has
-// neighbours: only while this node cannot fill their links, and only over an uplink that the
+// exchanges reports whether an agent should exchange pieces with other sites although it has neighbours.
+// It should do so only while this node cannot fill the sites' links, and only over an uplink that the
 // operators have offered and that is not metered.
 func (t *Tracker) exchanges(s api.Settings, metered bool, now time.Time) bool {
 	return s.Bool(api.SettingSiteShareUplink) && !metered && t.saturation.observe(t.upload.Passed(), t.upload.Rate(), now)

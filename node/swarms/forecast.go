@@ -23,14 +23,14 @@ const (
 
 // boundOf returns the shortest time in which all agents can receive length bytes under
 // the caps of all members. Each region distributes the payload by itself. Its nodes send one
-// copy to each site, and to the machines alone behind their link copies times the payload
-// each, or without a limit if that is 0. The result 0 means that there is no bound.
+// copy to each site. To each machine that is alone behind its link they send copies times the payload,
+// or any amount if copies is 0. The result 0 means that there is no bound.
 func boundOf(length int64, members []api.SwarmMember, copies float64) api.Duration {
 	type region struct {
 		node   plan.Link
 		nodes  int
 		agents []plan.Link
-		sites  map[string]float64 // the sum of the download caps of their machines
+		sites  map[string]float64 // for each site, the sum of its machines' download caps
 	}
 	regions := map[string]*region{}
 	for i := range members {
@@ -81,11 +81,11 @@ type downloads struct {
 	left    float64 // bytes that they miss, in sum
 	now     float64 // bytes per second that they receive, in sum
 	slowest float64 // seconds that the download caps allow at best
-	shared  float64 // bytes per second that machines which share their site may receive, in sum
+	shared  float64 // total bytes per second that machines with neighbours may receive
 }
 
-// add adds an agent. The machines of a site share what crosses their link, so the one that misses
-// most decides how much still has to.
+// add adds an agent. The machines of a site share what crosses their link, so the machine that lacks
+// the most determines how much still has to cross.
 func (d *downloads) add(m *api.SwarmMember) {
 	left := float64(m.Transfer.Total - m.Transfer.Done)
 	d.agents++

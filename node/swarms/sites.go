@@ -19,19 +19,19 @@ import (
 // labelSite is the label that names the site of an agent.
 const labelSite = "site"
 
-// siteOf returns the site of an agent: its label site or, without one, the network from
-// which it calls. local are the agent's own addresses; agents of old versions name none.
+// siteOf returns the site of an agent: its "site" label or, without that label, the network from which
+// it connects. local holds the agent's own addresses; agents of old versions send none.
 func (t *Tracker) siteOf(id pki.Identity, addr string, local []string) string {
 	if site := t.siteLabel(id.ID); site != "" {
 		return site
 	}
 	if host, _, _ := net.SplitHostPort(addr); len(local) == 0 && t.members.HasSite(api.SiteSwarm, id.Region, host) {
-		return host // newer agents have shown that this is a router
+		return host // newer agents have shown that this address is a router's
 	}
 	return networkOf(addr, local)
 }
 
-// siteLease is the announce interval from which the lease follows that comes with the list of a site.
+// siteLease is the announce interval used to derive the lease that is sent with a site's list.
 const siteLease = 3 * time.Second
 
 // listSite answers an announce of api.SiteSwarm with the other machines of the agent's site.
@@ -53,9 +53,9 @@ func (t *Tracker) siteLabel(agent string) string {
 	return a.Labels[labelSite]
 }
 
-// networkOf returns the network of a caller. An address that is none of the caller's own
-// belongs to its router: only machines behind the same router have the same one, and the next
-// address belongs to somebody else. The same holds for the ends of a VPN.
+// networkOf returns the network of a caller. If addr is not one of the caller's own addresses, it belongs
+// to the caller's router: only machines behind that router share it, and the next address belongs to
+// somebody else. The same holds for the endpoints of a VPN.
 func networkOf(addr string, local []string) string {
 	host, _, err := net.SplitHostPort(addr)
 	ip, parseErr := netip.ParseAddr(host)
@@ -70,8 +70,8 @@ func networkOf(addr string, local []string) string {
 }
 
 // localAddrs returns the addresses that an agent claims to have within its site, with the port
-// at which it listens. Whoever connects there verifies the certificate. Public addresses are
-// left out: no agent may make others connect to any host on the internet.
+// on which it listens. A peer that connects there verifies the certificate. Public addresses are
+// left out, so that an agent cannot make others connect to an arbitrary host on the internet.
 func localAddrs(local []string, port int) (list []string) {
 	for _, a := range local[:min(len(local), api.MaxLocal)] {
 		if ip, err := netip.ParseAddr(a); err == nil && ip.Zone() == "" && ip.Unmap().IsPrivate() {
@@ -88,7 +88,7 @@ func sitesOf(members []api.SwarmMember) []api.SwarmSite {
 		api.SwarmSite
 		apart  int             // agents without a connection to a neighbour
 		needs  map[string]bool // info hashes
-		length int64           // of these, in bytes
+		length int64           // total length of needs, in bytes
 	}
 	found := map[[2]string]*site{}
 	for i := range members {
@@ -138,17 +138,17 @@ func warning(s *api.SwarmSite, apart int) string {
 	if apart > 0 {
 		return crossed + fmt.Sprintf("%d of its %d machines cannot reach the others (does the network isolate its clients, or a firewall close the swarm's port?)", apart, s.Agents)
 	}
-	return crossed + "its machines reach each other, but slowly or not all of them (do all of them have the same label site by mistake?)"
+	return crossed + "its machines reach each other, but slowly or only in part (do they share the same site label by mistake?)"
 }
 
-// locate remembers the site from which an agent announced last.
+// locate remembers the site from which an agent last announced.
 func (s *reports) locate(agent, site string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sites[agent] = site
 }
 
-// forgetSites removes the sites of agents without a report. It needs mu.
+// forgetSites removes the sites of agents without a report. The caller holds mu.
 func (s *reports) forgetSites() {
 	reporting := map[string]bool{}
 	for _, members := range s.byHash {

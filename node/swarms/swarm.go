@@ -110,8 +110,8 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 }
 
 // seedsRarely reports whether an agent with the settings s needs to announce a complete payload only
-// rarely. A machine keeps hundreds of packages for weeks, and each announce crosses its link. But
-// announces also renew its share of the site's caps.
+// rarely. A machine keeps hundreds of packages for weeks, and each announce crosses its link. However,
+// announces also renew the agent's share of the site's caps.
 func (t *Tracker) seedsRarely(hash string, s api.Settings, now time.Time) bool {
 	_, mirrored := t.mirror.Shared(hash)
 	down, up := s.SiteCaps(now)

@@ -24,7 +24,7 @@ const reportExpiry = 24 * time.Hour
 type reports struct {
 	mu     sync.Mutex
 	byHash map[string]map[string]api.SwarmMember // by info hash and agent
-	sites  map[string]string                     // from which agents announced last, by agent
+	sites  map[string]string                     // the site from which each agent last announced
 }
 
 // TakeReports records what an agent reports about its payloads.
@@ -105,8 +105,8 @@ func (t *Tracker) swarmEverywhere(ctx context.Context, hash string) map[string]a
 	return merged
 }
 
-// membersOf returns the members of the swarms of an artifact and of its deltas, by ID. A member of
-// several counts for the whole payload, with what it has sent in all of them.
+// membersOf returns the members of the swarms of an artifact and of its deltas, by ID. A member of several
+// swarms is listed for the whole payload, with the bytes that it has sent in all of these swarms.
 func (t *Tracker) membersOf(ctx context.Context, a *api.Artifact) map[string]api.SwarmMember {
 	var wg sync.WaitGroup
 	deltas := make([]map[string]api.SwarmMember, len(a.Deltas))
@@ -144,7 +144,7 @@ func (t *Tracker) ShowSwarm(r *http.Request) (any, error) {
 		RolloutID: rollout.ID, Artifact: artifact.Name, Version: artifact.Version,
 		InfoHash: artifact.InfoHash, Length: artifact.Length, Agents: rollout.Agents,
 	}
-	var longest int64 // of what agents fetch, in bytes
+	var longest int64 // size of the largest download of any agent, in bytes
 	for _, m := range t.membersOf(r.Context(), &artifact) {
 		s.Members = append(s.Members, m)
 		if m.Node {

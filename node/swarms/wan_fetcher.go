@@ -133,7 +133,7 @@ func (t *Tracker) announceForeign(hash string, a forwardedAnnounce, now time.Tim
 }
 
 // announceSite announces an agent of this region. The machines of a site may use different
-// nodes of the region, and have to find each other: so one node lists them all.
+// nodes of the region but have to find each other, so one node lists them all.
 func (t *Tracker) announceSite(ctx context.Context, hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
 	// Always record the announcement here too: this node may have to elect the WAN fetcher.
 	resp := t.members.Announce(hash, a.member(), now)
@@ -146,8 +146,8 @@ func (t *Tracker) announceSite(ctx context.Context, hash string, a forwardedAnno
 	return resp
 }
 
-// siteHome returns the node of this region that lists the machines of a site; none if this node
-// does, or if there is no site.
+// siteHome returns the node of this region that lists the machines of a site. It returns the zero value if this
+// node lists them, or if there is no site.
 func (t *Tracker) siteHome(site string) (home gossip.Member) {
 	if site == "" {
 		return home
@@ -161,7 +161,7 @@ func (t *Tracker) siteHome(site string) (home gossip.Member) {
 	return nodes[payloads.Keeper(site, ids)]
 }
 
-// forward passes an announce to another node. ok is false if that does not answer.
+// forward passes an announce to another node. ok is false if that node does not answer.
 func (t *Tracker) forward(ctx context.Context, to gossip.Member, hash string, a forwardedAnnounce) (resp api.AnnounceResponse, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, homeTimeout)
 	defer cancel()

@@ -6,23 +6,23 @@ import (
 	"redflag/api"
 )
 
-// Route is one route of a node, with everything that is said about it.
+// Route is one route of a node, with its access rules, limits and documentation.
 type Route struct {
 	Pattern string // method and path, as for http.ServeMux
 	Caller  Caller
 	Handler Handler
 	Doc     Doc // only for the operator API
-	// MaxBody is the size of the largest body in bytes, if it is not the usual one of the callers.
+	// MaxBody is the maximum body size in bytes, if it differs from the default for these callers.
 	MaxBody int64
-	// Streams says that the body has no limit here, because the handler has one of its own.
+	// Streams turns off the body limit, because the handler enforces its own limit.
 	Streams bool
 	// Basic accepts an API token as the password of basic authentication, for feed readers. It is
-	// only for routes that change nothing, because browsers repeat such a password by themselves.
+	// only for routes that change nothing, because browsers resend such a password automatically.
 	Basic bool
 }
 
-// Caller says who may call a route, and at which port. Which operators may request a change is in
-// the requests of consensus/state, because every node checks it.
+// Caller says who may call a route, and on which port. The requests in consensus/state define which
+// operators may request a change, because every node checks that permission.
 type Caller int
 
 // The callers of the mesh port, and those of the operator API.
@@ -34,8 +34,8 @@ const (
 
 	Anybody // without a key or token
 	Operators
-	Runners // operators who may start rollouts, for reading too
-	Admins  // for reading too
+	Runners // operators who may start rollouts; required even for reading
+	Admins  // admins only, even for reading
 )
 
 // OnAPI reports whether these callers use the operator API.
@@ -54,7 +54,7 @@ type Doc struct {
 	Once    bool     // accepts an Idempotency-Key
 }
 
-// Paged returns the query parameters of a listing: those of paging, and more.
+// Paged returns the query parameters of a listing: the paging parameters, followed by more.
 func Paged(more ...string) []string { return append([]string{"limit", "after"}, more...) }
 
 // On returns a route without documentation, for the mesh port.

@@ -1,7 +1,7 @@
 // Package advisories knows what the updates that machines lack would fix. One node fetches each
 // update into its mirror and reads its changelog, and node/observed copies the result to the others.
 //
-// It must never use anything but the machines' own package sources, as far as operators allow them.
+// It must never use anything but the machines' own package sources, and only those that operators allow.
 package advisories
 
 import (
@@ -19,17 +19,17 @@ import (
 	"redflag/node/replica"
 )
 
-// The kinds of records. The ID of an update follows.
+// The key prefixes of records. Each is followed by the ID of an update.
 const (
 	keyLog     = "changelog/"
-	keyProblem = "unread/" // why a node could not read it
+	keyProblem = "unread/" // why a node could not read the changelog
 )
 
 // maxCached is the number of answers that are kept in memory.
 const maxCached = 20_000
 
-// ID identifies the file of an update, and is empty if the scan does not say enough. If scans name files, it is
-// the hash, so that a false claim of one machine changes nothing for the others.
+// ID identifies the file of an update, and is empty if the scan lacks the details. If scans name files, the ID
+// is the file's hash, so that a false claim by one machine does not affect the others.
 func ID(inv *api.Inventory, u *api.PackageUpdate) string {
 	if !sources.OfManager(inv.Manager).ScansNameFiles {
 		return inv.OS.ID + "/" + repomd.Spec(u.Name, u.Candidate, u.Arch)
@@ -92,7 +92,7 @@ func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes 
 	return a.cache[key]
 }
 
-// problem says why a node has not read an update. It holds while the node's region has these settings.
+// problem says why a node has not read an update. It applies while the settings of the node's region are unchanged.
 type problem struct {
 	Text     string `cbor:"1,keyasint"`
 	Region   string `cbor:"2,keyasint"`
@@ -114,7 +114,7 @@ func (a *Advisories) unread(ctx context.Context, id string) api.Fixes {
 	return api.Fixes{Incomplete: "the nodes have not read the changelog yet", Reading: true}
 }
 
-// Expire deletes what no report needs any more.
+// Expire deletes the records that no report needs any more.
 func (a *Advisories) Expire(ctx context.Context, now time.Time) error {
 	before := now.Add(-observed.Retention)
 	return errors.Join(a.store.Expire(ctx, keyLog, before, nil), a.store.Expire(ctx, keyProblem, before, nil))

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// fetchTime bounds the wait for one file. The next try continues with what has arrived.
+	// fetchTime bounds the wait for one file. The next attempt resumes the download.
 	fetchTime = 10 * time.Minute
-	// maxOrdinary is the size in bytes up to which an update is fetched although it is no security
+	// maxOrdinary is the size limit, in bytes, for fetching an update that is not a security
 	// update.
 	maxOrdinary = 64 << 20
-	// Scans are claims, and must not displace the mirror's contents: a node fetches at most this
-	// part of its quota a day for changelogs.
+	// Scans are only claims, and must not displace the mirror's content: a node fetches at most
+	// 1/shareOfQuota of its quota a day for changelogs.
 	shareOfQuota  = 4
 	secondsPerDay = 24 * 60 * 60
 )
@@ -32,7 +32,7 @@ var (
 	errVolume = fmt.Errorf("the node has fetched a quarter of %s for changelogs today", api.SettingNodeMirror)
 )
 
-// pass reads a number of updates, and each package and repository for them once.
+// pass reads a batch of updates. It reads each of their packages and repositories only once.
 type pass struct {
 	*Reader
 
@@ -58,7 +58,7 @@ func (p *pass) read(ctx context.Context, u *update) (*changelog.Log, error) {
 	return p.readers[u.format](ctx, &u.Update)
 }
 
-// Latest fetches the file that is at url now, if the settings allow that.
+// Latest fetches the file that is currently at url, if the settings allow it.
 func (p *pass) Latest(ctx context.Context, url string) (api.Content, error) {
 	if err := p.mayUse(url); err != nil {
 		return api.Content{}, err
@@ -68,7 +68,7 @@ func (p *pass) Latest(ctx context.Context, url string) (api.Content, error) {
 	return p.Mirror.Latest(ctx, url)
 }
 
-// Read calls read with a file of the mirror, and fetches the file first if it may.
+// Read calls read with a file from the mirror. It fetches the file first if fetching is allowed.
 func (p *pass) Read(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error {
 	if !p.Mirror.Complete(c) {
 		if err := p.mayFetch(c, anySize); err != nil {
@@ -86,8 +86,8 @@ func (p *pass) Read(ctx context.Context, c api.Content, anySize bool, read func(
 	return read(interruptible{r, ctx.Err})
 }
 
-// fetch gets a file, and charges the day's volume. A failure costs no more than the mirror has
-// received meanwhile. After a timeout the mirror continues, so the whole file counts.
+// fetch downloads a file, and charges it to the day's volume. A failure is charged at most what the mirror
+// received meanwhile. After a timeout the mirror keeps downloading, so the whole file is charged.
 func (p *pass) fetch(ctx context.Context, c api.Content) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchTime)
 	defer cancel()

@@ -11,10 +11,10 @@ import (
 	"redflag/node/web"
 )
 
-// maxIndexes is the number of repositories in which a node looks for a package whose file no scan names.
+// maxIndexes is how many repositories a node searches for a package if no scan names the package's file.
 const maxIndexes = 64
 
-// claim identifies an update. It includes the size, because a false one makes the fetch fail.
+// claim identifies an update. It includes the size, because a false size makes the fetch fail.
 type claim struct {
 	id   string
 	size int64
@@ -28,7 +28,7 @@ type update struct {
 
 	id      string
 	format  *sources.Format
-	regions []string // of these machines
+	regions []string // regions of the machines that lack the update
 }
 
 // pending returns the updates in the last scans: security updates first, then small ones.

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// turn is how long a node leaves an update to the node before it.
+	// turn is how long a node waits for the node ahead of it to read an update.
 	turn = 5 * time.Minute
 	// After a failure the pause doubles from firstPause to lastPause.
 	firstPause = time.Minute
@@ -37,7 +37,7 @@ type Reader struct {
 	Logger     hclog.Logger
 
 	tries    map[claim]*try
-	settings string        // those under which the tries were made
+	settings string        // the settings under which the tries were made
 	volume   *rate.Limiter // bytes fetched
 }
 
@@ -46,7 +46,7 @@ type try struct {
 	done  bool
 	next  time.Time
 	pause time.Duration
-	here  bool // the mirror had the file at the last look
+	here  bool // the mirror had the file at the last check
 }
 
 // Run reads changelogs until ctx ends.
@@ -68,7 +68,7 @@ func (rd *Reader) readDue(ctx context.Context, all []*update) error {
 	p, tried := newPass(rd, all, due), map[string]bool{}
 	for _, u := range due {
 		t := rd.tries[u.claim()]
-		if tried[u.id] { // with another size, and the mirror remembers a failure for a moment
+		if tried[u.id] { // already tried with another size; the mirror briefly remembers a failure
 			t.next = time.Now().Add(firstPause / 2)
 			continue
 		}
@@ -121,7 +121,7 @@ func (rd *Reader) due(ctx context.Context, all []*update) (due []*update, err er
 	return due, nil
 }
 
-// place returns how many nodes try an update before this one. Nodes of the regions that lack it
+// place returns how many nodes try an update before this node. Nodes in the regions that lack the update
 // come first, because they will need the file anyway.
 func (rd *Reader) place(u *update) int {
 	var first, later []string
@@ -136,7 +136,7 @@ func (rd *Reader) place(u *update) int {
 	return max(0, slices.Index(append(first, later...), rd.Replica.ID))
 }
 
-// noteLog stores a log. One without its changelog replaces no other.
+// noteLog stores a log. A log without its changelog never replaces a stored log.
 func (rd *Reader) noteLog(ctx context.Context, u *update, log *changelog.Log) error {
 	if r, err := rd.Advisories.store.Get(ctx, keyLog+u.id); err != nil || (log.Unread && r.Key != "") {
 		return err

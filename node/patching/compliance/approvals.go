@@ -18,7 +18,7 @@ type approval struct {
 	Set    string `cbor:"1,keyasint"`
 	At     int64  `cbor:"2,keyasint"`
 	Who    string `cbor:"3,keyasint,omitempty"`
-	Record uint64 `cbor:"4,keyasint,omitempty"` // of the audit log
+	Record uint64 `cbor:"4,keyasint,omitempty"` // number of the audit record
 }
 
 // saveApprovals stores the approvals that the history lacks.
@@ -44,8 +44,8 @@ func (c *Compliance) saveApprovals(ctx context.Context) error {
 	return nil
 }
 
-// publication returns the audit record of the log entry that has published an artifact: both have
-// the entry's time. It is empty if no signed request proves who that was.
+// publication returns the audit record of the log entry that published an artifact: the record and the artifact
+// both have the entry's time. The result is empty if no signed request proves who published the artifact.
 func (c *Compliance) publication(at time.Time) api.AuditRecord {
 	st := c.Replica.State()
 	for page := st.AuditLogBefore(0, web.MaxPage); len(page) > 0; page = st.AuditLogBefore(page[len(page)-1].Seq, web.MaxPage) {
@@ -60,7 +60,7 @@ func (c *Compliance) publication(at time.Time) api.AuditRecord {
 
 // approvals returns the approvals of a period, oldest first.
 func (c *Compliance) approvals(ctx context.Context, p period) (all []approval, err error) {
-	if err := c.saveApprovals(ctx); err != nil { // the leader may not have seen the last one yet
+	if err := c.saveApprovals(ctx); err != nil { // the leader may not have seen the last approval yet
 		return nil, err
 	}
 	err = c.Store.Each(ctx, keyApproval, func(r observed.Record) {

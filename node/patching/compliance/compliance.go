@@ -1,5 +1,5 @@
-// Package compliance records since when machines have lacked which security updates, and makes
-// figures and the auditor's report of that history.
+// Package compliance records which security updates machines have lacked and since when. From this history
+// it produces statistics and the report for auditors.
 //
 // The leader compares each new scan with the one before, and node/observed copies the result to all
 // nodes. This package must never count a machine as compliant without a recent scan that says so.
@@ -43,13 +43,13 @@ type Compliance struct {
 	Commands func(ctx context.Context, filter api.CommandList, f func(*api.Command)) error
 	Logger   hclog.Logger
 
-	approved sync.Map // keys of the approvals that are stored
+	approved sync.Map // keys of the approvals that are already stored
 
 	once    sync.Once
 	readers chan struct{} // one element for each request that reads the history
 }
 
-// awaitTurn waits until fewer than maxReaders requests read the history. The caller calls done.
+// awaitTurn waits until fewer than maxReaders requests are reading the history. The caller must call done.
 func (c *Compliance) awaitTurn(ctx context.Context) (done func(), err error) {
 	c.once.Do(func() { c.readers = make(chan struct{}, maxReaders) })
 	select {
@@ -89,19 +89,19 @@ func (c *Compliance) Show(r *http.Request) (any, error) {
 	return summarize(q, machines), err
 }
 
-// period begins with a day in UTC, and includes its last second.
+// period starts at the beginning of a day in UTC. Its end is inclusive.
 type period struct{ from, to int64 }
 
 func (p period) has(at int64) bool { return p.from <= at && at <= p.to }
 
 func utc(at int64) time.Time { return time.Unix(at, 0).UTC() }
 
-// query is what a request wants to know.
+// query holds the parameters of a request.
 type query struct {
 	period
 	now       time.Time
 	selector  api.Selector
-	label     string // by which machines are grouped; empty for their region
+	label     string // the label to group machines by; empty to group them by region
 	limitDays int
 }
 
@@ -140,12 +140,12 @@ func daysOf(r *http.Request, name string, otherwise int) (int, error) {
 	return n, nil
 }
 
-// monthOf returns a month, as far as it has passed.
+// monthOf returns the part of a month that has already passed.
 func monthOf(s string, now time.Time) (period, error) {
 	const layout = "2006-01"
 	first, err := time.Parse(layout, s)
 	if err != nil || first.After(now) || now.Sub(first) > observed.Retention {
-		return period{}, api.Errorf(api.CodeInvalid, "%.40q is not a month of the last %d days", s, maxDays).WithHint("write such as %s", now.UTC().Format(layout))
+		return period{}, api.Errorf(api.CodeInvalid, "%.40q is not a month of the last %d days", s, maxDays).WithHint("write a month such as %s", now.UTC().Format(layout))
 	}
 	return period{from: first.Unix(), to: min(now.Unix(), first.AddDate(0, 1, 0).Unix()-1)}, nil
 }

@@ -17,15 +17,15 @@ import (
 	"redflag/node/patching/advisories"
 )
 
-// The kinds of records.
+// The key prefixes of records.
 const (
-	keyStanding = "standing/" // and an agent's ID
-	keySet      = "fixes/"    // and gap.Set
-	keyClosed   = "closed/"   // and a random text: gaps that ended together, by agent
-	keyApproval = "approval/" // and the version of a patch set
+	keyStanding = "standing/" // followed by an agent's ID
+	keySet      = "fixes/"    // followed by gap.Set
+	keyClosed   = "closed/"   // followed by random text; holds gaps that ended together, by agent
+	keyApproval = "approval/" // followed by the version of a patch set
 )
 
-// history has stored records in memory.
+// history is an in-memory copy of stored records.
 type history struct {
 	sets      map[string][]fix
 	standings map[string]standing
@@ -35,7 +35,7 @@ type history struct {
 // load reads all standings, and the gaps that have ended since a time.
 func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error) {
 	h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
-	err := errors.Join( // in the reverse order of writing, so that no record is missing for another
+	err := errors.Join( // read in the reverse order of writing, so that no record refers to a missing one
 		c.Store.Each(ctx, keyStanding, func(r observed.Record) {
 			if s := (standing{}); r.Decode(&s) {
 				h.standings[strings.TrimPrefix(r.Key, keyStanding)] = s
@@ -69,7 +69,7 @@ func (h *history) eachGap(f func(*gap)) {
 	}
 }
 
-// addClosed adds each gap once: a new leader may end it a second time.
+// addClosed adds each gap only once, because a new leader may close a gap a second time.
 func (h *history) addClosed(agent string, gaps []gap) {
 	for _, g := range gaps {
 		if !slices.ContainsFunc(h.closed[agent], func(o gap) bool { return o.Set == g.Set && o.Since == g.Since }) {
@@ -146,7 +146,7 @@ func (c *Compliance) scanOf(a *api.Agent, inv *api.Inventory, patches []*state.P
 	return sc
 }
 
-// Expire deletes the history beyond observed.Retention.
+// Expire deletes the history that is older than observed.Retention.
 func (c *Compliance) Expire(ctx context.Context, now time.Time) error {
 	before := now.Add(-observed.Retention)
 	h, err := c.load(ctx, before)

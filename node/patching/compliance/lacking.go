@@ -9,7 +9,7 @@ import (
 	"redflag/node/observed"
 )
 
-// Lacking returns since when machines have lacked their oldest missing security update, by agent.
+// Lacking returns, by agent, the time since which the machine's oldest missing security update has been missing.
 // It returns a CodeBehind error while this node may lack what earlier leaders have recorded.
 func (c *Compliance) Lacking(ctx context.Context) (map[string]time.Time, error) {
 	if !c.Current() {
@@ -18,7 +18,7 @@ func (c *Compliance) Lacking(ctx context.Context) (map[string]time.Time, error) 
 	out := map[string]time.Time{}
 	err := c.Store.Each(ctx, keyStanding, func(r observed.Record) {
 		if s := (standing{}); r.Decode(&s) && len(s.Open) > 0 {
-			out[strings.TrimPrefix(r.Key, keyStanding)] = utc(s.Open[0].Since) // addFix sorts them
+			out[strings.TrimPrefix(r.Key, keyStanding)] = utc(s.Open[0].Since) // addFix keeps the gaps sorted
 		}
 	})
 	return out, err

@@ -13,17 +13,17 @@ import (
 const (
 	// batchSize is the number of machines in one write.
 	batchSize = 50
-	// setRefresh is the age at which a set is written again for a new gap, because nodes delete old
+	// setRefresh is the age at which a set is rewritten when a new gap uses it, because nodes delete old
 	// sets that no gap uses.
 	setRefresh = 7 * 24 * time.Hour
-	// reloadAfter is how long the leader keeps the history in memory, with the sets it no longer needs.
+	// reloadAfter is how long the leader keeps the history in memory, including sets that it no longer needs.
 	reloadAfter = 24 * time.Hour
 )
 
 // Run records the history while this node is the leader, until ctx ends.
 func (c *Compliance) Run(ctx context.Context) error {
 	var (
-		h       *history // nil unless this node records
+		h       *history // nil unless this node is recording
 		loaded  time.Time
 		changed []string
 	)
@@ -50,7 +50,7 @@ func (c *Compliance) Run(ctx context.Context) error {
 	return nil
 }
 
-// save stores what has changed for some agents, and new approvals.
+// save stores the changes of the given agents, and any new approvals.
 func (c *Compliance) save(ctx context.Context, h *history, agents []string) error {
 	for batch := range slices.Chunk(agents, batchSize) {
 		var standings []observed.Entry
@@ -78,7 +78,7 @@ func (c *Compliance) save(ctx context.Context, h *history, agents []string) erro
 	return c.saveApprovals(ctx)
 }
 
-// missingSets returns the sets that have to be stored for some gaps.
+// missingSets returns the sets that have to be stored for the given gaps.
 func (c *Compliance) missingSets(ctx context.Context, gaps []gap) (entries []observed.Entry, err error) {
 	seen := map[string]bool{}
 	for _, g := range gaps {

@@ -14,7 +14,7 @@ import (
 	"redflag/node/web"
 )
 
-// report has the facts of a period, for both formats.
+// report holds the data of a period, for both output formats.
 type report struct {
 	query
 	machines  []machine
@@ -30,7 +30,7 @@ type failure struct {
 	At                                  int64
 }
 
-// finding is an update that a machine has installed in the period, or lacks at its end.
+// finding is an update that a machine installed during the period, or still lacks at the end of the period.
 type finding struct {
 	fix
 	agent        *api.Agent

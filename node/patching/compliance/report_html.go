@@ -19,7 +19,7 @@ type updateRow struct {
 	Fix fix
 	api.Fixes
 	Machines int
-	Since    int64 // the earliest of these machines
+	Since    int64 // the earliest time among these machines
 	Longest  int64 // seconds
 }
 
@@ -65,7 +65,7 @@ func (rep *report) updateRows(patched bool) []*updateRow {
 	})
 }
 
-// machineRows returns the machines, those that need attention first.
+// machineRows returns the machines, starting with those that need attention.
 func (rep *report) machineRows() (rows []machineRow) {
 	for _, m := range rep.machines {
 		r := machineRow{Agent: m.ID, Group: rep.groupOf(m.Agent), Patched: fixTimes(rep.period, []machine{m}).Count}

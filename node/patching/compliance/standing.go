@@ -12,12 +12,12 @@ import (
 // Times in this package are Unix seconds.
 const (
 	day = 24 * 60 * 60
-	// scanLife is how long a scan proves that a machine lacks nothing. Weekly scans leave no gap.
+	// scanLife is how long a scan counts as proof that a machine lacks nothing. It covers weekly scans.
 	scanLife = 8 * day
 )
 
-// maxOpen is the number of missing fixes that are kept for one machine. It is more than one scan
-// has, and fits into one record.
+// maxOpen is the number of missing fixes that are kept for one machine. The limit is higher than that
+// of one scan, and low enough for the fixes to fit into one record.
 const maxOpen = api.MaxUpdates * 3 / 2
 
 // fix is a security update that a machine lacks or has lacked.
@@ -25,18 +25,18 @@ type fix struct {
 	Name      string `cbor:"1,keyasint"`
 	Arch      string `cbor:"2,keyasint,omitempty"`
 	Installed string `cbor:"3,keyasint"`
-	// Needed is the first security update that was offered. Version is the latest one, and in the
-	// end the version that the machine has installed.
+	// Needed is the first security update that was offered. Version is the latest update offered, and
+	// finally the version that the machine installed.
 	Needed  string `cbor:"4,keyasint"`
 	Version string `cbor:"5,keyasint"`
-	ID      string `cbor:"6,keyasint,omitempty"` // of Version, see advisories.ID
+	ID      string `cbor:"6,keyasint,omitempty"` // identifies Version, see advisories.ID
 }
 
-// gap is a time in which a machine lacked some security updates.
+// gap is a period in which a machine lacked some security updates.
 type gap struct {
 	Set   string `cbor:"1,keyasint"` // hash of fixes, which are stored once for all machines
 	Since int64  `cbor:"2,keyasint"`
-	Until int64  `cbor:"3,keyasint,omitempty"` // 0 while it lasts
+	Until int64  `cbor:"3,keyasint,omitempty"` // 0 while the gap is open
 
 	fixes []fix
 }
@@ -45,24 +45,24 @@ func (g *gap) covers(at int64) bool { return g.Since <= at && (g.Until == 0 || a
 
 // standing is what is known of a machine after its last scan.
 type standing struct {
-	Scan int64 `cbor:"1,keyasint"` // identifies that scan, see stampOf
+	Scan int64 `cbor:"1,keyasint"` // identifies the last scan, see stampOf
 	Seen int64 `cbor:"2,keyasint"` // when the last scan with an answer was noticed
-	// Known lists the times in which the machine had a recent scan, as start and end.
+	// Known lists the periods in which the machine had a recent scan, as start and end.
 	Known [][2]int64 `cbor:"3,keyasint,omitempty"`
 	Open  []gap      `cbor:"4,keyasint,omitempty"`
-	// Doubt says that an update has left the scan although the machine still has the old version.
+	// Doubt says that an update has disappeared from the scan although the machine still has the old version.
 	// Either its package lists are damaged, or its new inventory has not arrived yet.
 	Doubt bool `cbor:"5,keyasint,omitempty"`
 }
 
-// scan is what counts of a machine's last scan.
+// scan holds the relevant parts of a machine's last scan.
 type scan struct {
 	stamp    int64
 	at       int64 // by the machine's clock
-	answered bool  // by a package manager
+	answered bool  // a package manager has answered
 	older    pkgversion.Order
 	offers   []offer
-	// newest returns the installed version of a package, "" if there is none or it is not known.
+	// newest returns the installed version of a package, or "" if it is not installed or not known.
 	newest func(name, arch string) string
 }
 
@@ -70,7 +70,7 @@ type scan struct {
 type offer struct {
 	fix
 	security bool
-	since    int64 // when the fleet first saw it, or the machine enrolled
+	since    int64 // when the fleet first saw the update, or when the machine enrolled
 }
 
 // advance returns the standing after a scan, and the gaps that the scan ends.
@@ -105,7 +105,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 		}
 	}
 	for _, o := range offers {
-		if o.security { // it was not missing at the scan before
+		if o.security { // the update was not missing at the previous scan
 			next.Open = addFix(next.Open, o.fix, min(now, max(o.since, s.Seen)), 0)
 		}
 	}
@@ -113,7 +113,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 	return next, closed
 }
 
-// oldestFixes cuts sorted gaps after n fixes. The oldest decide whether a machine is overdue.
+// oldestFixes truncates sorted gaps after n fixes. The oldest fixes decide whether a machine is overdue.
 func oldestFixes(gaps []gap, n int) []gap {
 	for i, g := range gaps {
 		if len(g.fixes) >= n {
@@ -125,17 +125,17 @@ func oldestFixes(gaps []gap, n int) []gap {
 	return gaps
 }
 
-// endedBy returns the fix with the version that the machine has now, "" if it has removed the
-// package or has no inventory.
+// endedBy returns the fix with the version that the machine has now. installed is "" if the machine has
+// removed the package or has no inventory.
 func (f fix) endedBy(older pkgversion.Order, installed string) fix {
 	if older(cmp.Or(installed, f.Version), f.Version) {
-		f.ID = "" // the changelog of the later version would name too much
+		f.ID = "" // the changelog of the later version would list too many fixes
 	}
 	f.Version = installed
 	return f
 }
 
-// noteScan extends the time in which the machine is known, or ends it after a failed scan.
+// noteScan extends the period in which the machine's status is known, or ends that period after a failed scan.
 func (s *standing) noteScan(sc *scan, now int64) {
 	oldest := now - int64(observed.Retention.Seconds())
 	s.Known = slices.DeleteFunc(slices.Clone(s.Known), func(k [2]int64) bool { return k[1] < oldest })

@@ -14,10 +14,10 @@ import (
 // Limits that keep a response below api.MaxBody.
 const (
 	maxOverdue   = 1000
-	maxGroupDays = 25_000 // of all groups together
+	maxGroupDays = 25_000 // total over all groups
 )
 
-// status is how a machine stands at one time.
+// status is a machine's compliance status at a point in time.
 type status string
 
 const (

@@ -1,4 +1,4 @@
-// Package inventory knows every installed package of every machine, and answers who has what.
+// Package inventory knows every installed package of every machine, and finds the machines that have a package.
 //
 // A dictionary names each package once, and a machine's list is a set of positions in it. Each node
 // writes to a dictionary of its own, so nodes need not agree on positions, and node/observed copies
@@ -19,10 +19,10 @@ import (
 	"redflag/node/web"
 )
 
-// The kinds of records.
+// The key prefixes of records.
 const (
-	keyPage = "dictionary/" // and the dictionary's ID, a slash and the first position
-	keyList = "packages/"   // and the agent's ID
+	keyPage = "dictionary/" // followed by the dictionary's ID, a slash and the first position
+	keyList = "packages/"   // followed by the agent's ID
 )
 
 // page is a part of a dictionary. It never changes.
@@ -32,14 +32,14 @@ type page struct {
 	Lines      []string `cbor:"3,keyasint"`
 }
 
-// list has the packages of a machine. It is replaced, and never changed.
+// list holds the packages of a machine. It is replaced as a whole, never modified.
 type list struct {
 	Dictionary string  `cbor:"1,keyasint"`
 	Packages   numbers `cbor:"2,keyasint"`
 	Digest     string  `cbor:"3,keyasint"`
 
 	changed time.Time
-	seq     int64 // of its record
+	seq     int64 // Seq of the list's record
 }
 
 // Inventory has all lists in memory. It is safe for concurrent use.
@@ -48,7 +48,7 @@ type Inventory struct {
 	store   *observed.Store
 	copied  func(seq int64) bool
 
-	reports, novelties web.Sources // limit each agent
+	reports, novelties web.Sources // rate limits for each agent
 	writer             writer
 
 	mu           sync.RWMutex
@@ -107,7 +107,7 @@ func (inv *Inventory) listOf(agent string) (*list, []api.Package) {
 	return nil, nil
 }
 
-// Newest returns the newest version that a machine has of a package of the operating system, or "".
+// Newest returns the newest version of an operating system package that a machine has, or "".
 func (inv *Inventory) Newest(agent, name, arch string) (version string) {
 	l, dictionary := inv.listOf(agent)
 	if l == nil {

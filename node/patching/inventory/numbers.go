@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// numbers is a set of positions in a dictionary. Each run of consecutive positions is a varint with
-// twice its distance from the run before, plus one if a varint with its length follows. So common
-// packages cost a few bytes together, and scattered ones a byte each: half of what a roaring
+// numbers is a set of positions in a dictionary. Each run of consecutive positions is encoded as a varint:
+// twice the distance from the previous run, plus one if a second varint with the run's length follows. Common
+// packages therefore cost a few bytes in total, and scattered packages one byte each: half of what a roaring
 // bitmap needs for them.
 type numbers []byte
 
@@ -30,7 +30,7 @@ func newNumbers(positions []int) (n numbers) {
 	return n
 }
 
-// below yields the positions below limit in ascending order, up to any damage.
+// below yields the positions below limit in ascending order. It stops at damaged data.
 func (n numbers) below(limit int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for rest, at := n, 0; len(rest) > 0; {

@@ -22,8 +22,8 @@ type query struct {
 	after          string
 	limit          int
 
-	// found has the selected packages. selected has them by dictionary and position, with nil for
-	// the others, so that each package is compared once and not for each machine.
+	// found holds the selected packages. selected holds them by dictionary and position, with nil for
+	// the others, so that each package is compared once instead of once per machine.
 	found    map[api.Package]*api.PackageUse
 	selected map[string][]*api.PackageUse
 }
@@ -50,7 +50,7 @@ func (q *query) validate() error {
 	}
 	for _, pattern := range []string{q.name, q.source} {
 		if _, err := path.Match(pattern, ""); err != nil {
-			return api.Errorf(api.CodeInvalid, "%.100q is not a pattern of names", pattern).WithHint("write such as xz-utils or 'libssl*'")
+			return api.Errorf(api.CodeInvalid, "%.100q is not a pattern of names", pattern).WithHint("write a name or a pattern, such as xz-utils or 'libssl*'")
 		}
 	}
 	if strings.ContainsAny(q.version, "*?<>= ,") { // "no machine has it" would be a dangerous answer
@@ -95,7 +95,7 @@ func (q *query) matchesVersion(kind api.PackageKind, version string) bool {
 	return (q.version == "" || pkgversion.Matches(version, q.version)) && (q.below == "" || pkgversion.Below(sources.OfKind(kind).Older, version, q.below))
 }
 
-// withoutV returns 1.9.0 for v1.9.0, as many images and payloads write it.
+// withoutV turns v1.9.0 into 1.9.0. Many images and payloads write their versions with a leading v.
 func withoutV(version string) string {
 	if len(version) > 1 && strings.EqualFold(version[:1], "v") && '0' <= version[1] && version[1] <= '9' {
 		return version[1:]
@@ -103,8 +103,8 @@ func withoutV(version string) string {
 	return version
 }
 
-// matchesImage finds docker.io/library/nginx:1.27 also by the name nginx, and takes both its tag
-// and its digest for its version.
+// matchesImage also matches docker.io/library/nginx:1.27 by the name nginx, and accepts either the tag
+// or the digest as the image's version.
 func (q *query) matchesImage(p api.Package) bool {
 	_, tag, _ := strings.Cut(path.Base(p.Name), ":")
 	byDigest := strings.HasPrefix(q.version, "sha256:") && strings.HasPrefix(p.Version, q.version)
@@ -116,7 +116,7 @@ func (q *query) matchesImage(p api.Package) bool {
 	return false
 }
 
-// like reports whether a name matches a valid pattern, in upper or lower case. * includes slashes.
+// like reports whether a name matches a valid pattern, ignoring case. * also matches slashes.
 func like(pattern, name string) bool {
 	plain := func(s string) string { return strings.ReplaceAll(strings.ToLower(s), "/", " ") }
 	ok, _ := path.Match(plain(cmp.Or(pattern, "*")), plain(name))

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// A node begins a new dictionary when it starts, and at this age or size. So versions that no
-	// machine has any more go away with their dictionary.
+	// A node begins a new dictionary when it starts, and when the current one reaches this age or size.
+	// Versions that no machine has any more are therefore deleted with their dictionary.
 	dictionaryLife = 30 * 24 * time.Hour
 	dictionarySize = 1 << 18
 	pageSize       = 1000 // packages
@@ -29,7 +29,7 @@ const (
 	noveltyBurst       = api.MaxPackages
 )
 
-// writer is the dictionary to which this node adds.
+// writer is the dictionary to which this node adds packages.
 type writer struct {
 	sync.Mutex
 	id        string
@@ -37,7 +37,7 @@ type writer struct {
 	positions map[string]int // by line
 }
 
-// Receive takes the report of an agent.
+// Receive handles an agent's package report.
 func (inv *Inventory) Receive(r *http.Request) (any, error) {
 	var report api.PackageReport
 	if err := web.Body(r, &report); err != nil {
@@ -50,7 +50,7 @@ func (inv *Inventory) receive(ctx context.Context, agent string, report api.Pack
 	if !inv.reports.Allow(agent, time.Now(), reportsPerMinute, reportBurst) {
 		return api.PackageReceipt{}, api.Errorf(api.CodeRateLimited, "%s reports its packages too often", agent)
 	}
-	inv.writer.Lock() // also while unpacking, which bounds the memory for a fleet that reports at once
+	inv.writer.Lock() // held while unpacking too, which bounds memory when the whole fleet reports at once
 	defer inv.writer.Unlock()
 	if err := ctx.Err(); err != nil {
 		return api.PackageReceipt{}, err
@@ -83,7 +83,7 @@ func (inv *Inventory) resolve(agent string, report api.PackageReport) (lines api
 	return lines, true, err
 }
 
-// find returns the list with a digest: that of the agent, or of another machine.
+// find returns the list with a digest, which may be the agent's own list or another machine's.
 func (inv *Inventory) find(agent, digest string) (lines api.PackageLines, ok bool) {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()

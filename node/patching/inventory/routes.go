@@ -12,7 +12,7 @@ import (
 
 const (
 	maxExamples = 3
-	// fullPage is the number of packages from which a page of machines is full.
+	// fullPage is the number of packages at which a page of machines counts as full.
 	fullPage = 5000
 )
 

@@ -32,7 +32,7 @@ func (p *Patches) ListAgents(r *http.Request) (any, error) {
 			return
 		}
 		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
-		found := inv.Unknown() // it may lack anything
+		found := inv.Unknown() // such a machine may lack any patch
 		var fixing []string
 		for _, u := range lacks {
 			if !wanted.judge(r.Context(), inv, u).matches {

@@ -17,7 +17,7 @@ type filter struct {
 	security bool
 	name     string
 	below    string   // selects machines whose installed version is lower
-	cves     []string // selects updates that fix one of them
+	cves     []string // selects updates that fix one of these CVEs
 
 	advisories *advisories.Advisories
 	verdicts   map[*state.Patch]*verdict
@@ -26,7 +26,7 @@ type filter struct {
 // verdict is the result of the filter for one update.
 type verdict struct {
 	matches bool
-	fixes   api.Fixes // also if only the filter by CVE leaves the update out
+	fixes   api.Fixes // set even if the update is excluded by the CVE filter alone
 }
 
 func (p *Patches) filterOf(q url.Values) (*filter, error) {

@@ -140,7 +140,7 @@ func fromSkipped(u *update, skipped []api.SkippedSource) bool {
 	return slices.ContainsFunc(skipped, func(s api.SkippedSource) bool { return u.URL == "" || strings.HasPrefix(u.URL, sources.Root(s.URL)) })
 }
 
-// maxFreezing is the number of package sources that are fetched at the same time: a dead one must
+// maxFreezing is the number of package sources that are fetched at the same time: a dead source must
 // not hold up the others.
 const maxFreezing = 8
 
@@ -177,7 +177,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func
 			return nil
 		})
 	}
-	_ = work.Wait() // it returns no error
+	_ = work.Wait() // the goroutines return no errors
 	slices.SortFunc(frozen, func(a, b api.FrozenIndex) int { return strings.Compare(a.Origins[0], b.Origins[0]) })
 	slices.SortFunc(skipped, func(a, b api.SkippedSource) int { return strings.Compare(a.URL, b.URL) })
 	return frozen, skipped

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// maxGroups is the number of groups that an operator gets. The rest are small.
+	// maxGroups is the number of groups that are sent to an operator. The omitted groups are small.
 	maxGroups = 2000
-	// maxMembers is the number of agents of a group that the operator learns.
+	// maxMembers is the number of agents per group that are named to the operator.
 	maxMembers = 100
 	// maxAsked is the number of agents of a group that are asked: the first answer counts.
 	maxAsked = 3
 )
 
-// group is the machines that have the same packages and package sources, and lack the same updates.
+// group is a set of machines that have the same packages and package sources, and lack the same updates.
 type group struct {
 	system string
 	agents []string
@@ -40,7 +40,7 @@ func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
 	}
 	slices.SortFunc(all, func(a, b update) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Arch, b.Arch)) })
 	b, err := json.Marshal([]any{inv.Manager, inv.OS.ID, inv.OS.Version, inv.OS.Arch, inv.Indexes, inv.Fingerprint, inv.Unknown(), all})
-	if err != nil { // none of these types can fail
+	if err != nil { // marshalling these types cannot fail
 		return
 	}
 	sum := sha256.Sum256(b)
@@ -51,7 +51,7 @@ func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
 	l.groups[k].agents = append(l.groups[k].agents, id)
 }
 
-// groupsOf returns the groups, the largest first. online has the agents that poll at present.
+// groupsOf returns the groups, largest first. online lists the agents that are currently polling.
 func (l *lacking) groupsOf(online []string) []api.PatchGroup {
 	polls := map[string]bool{}
 	for _, id := range online {

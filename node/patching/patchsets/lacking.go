@@ -23,7 +23,7 @@ type lacking struct {
 // source is a package source with the machines that have it.
 type source struct {
 	agents int
-	named  []string            // some of them
+	named  []string            // examples of these agents
 	lists  map[string][]string // some agents, by the name of the list that they use
 }
 
@@ -35,12 +35,12 @@ type update struct {
 	api.PackageUpdate
 	api.PatchPending //nolint:govet // both have a JSON field "installed", and an update is never encoded
 
-	systems []string    // of the machines, see systemOf
-	file    api.Content // empty until a package source offers it
+	systems []string    // the systems of the machines, see systemOf
+	file    api.Content // empty until a package source offers the update
 }
 
-// key identifies an update by what its package source says of it. Files and hashes in a scan are
-// claims of one machine, and must not hide what another one lacks.
+// key identifies an update by what its package source says about it. Files and hashes in a scan are
+// only one machine's claims, and must not hide what another machine lacks.
 func key(name, version, arch string) string { return repomd.Spec(name, version, arch) }
 
 // offer notes that a package source has an update. Several mirrors can have the same file.
@@ -98,7 +98,7 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 		l.addSource(id, i)
 	}
 	for _, u := range patches {
-		if sources.OfManager(inv.Manager).ScansNameFiles && u.URL == "" { // from the machine's own disk
+		if sources.OfManager(inv.Manager).ScansNameFiles && u.URL == "" { // the package is on the machine's own disk
 			continue
 		}
 		k := key(u.Name, u.Candidate, u.Arch)
@@ -129,7 +129,7 @@ func some(names []string, name string) []string {
 	return append(names, name)
 }
 
-// mostUsed returns the URLs of the indexes, that of most machines first.
+// mostUsed returns the URLs of the indexes, starting with the index that the most machines use.
 func (l *lacking) mostUsed() []string {
 	return slices.SortedFunc(maps.Keys(l.sources), func(a, b string) int {
 		return cmp.Or(cmp.Compare(l.sources[b].agents, l.sources[a].agents), cmp.Compare(a, b))

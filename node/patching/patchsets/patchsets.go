@@ -59,7 +59,7 @@ type Config struct {
 	Presence *presence.Registry
 	Payloads *payloads.Store
 	Mirror   *mirror.Mirror
-	// Installed returns the newest version that an agent has of a package, or "".
+	// Installed returns the newest version of a package that an agent has, or "".
 	Installed func(agent, name, arch string) string
 	Logger    hclog.Logger
 }

@@ -9,8 +9,8 @@ import (
 	"redflag/node/web"
 )
 
-// Propose takes a patch set that nobody has signed yet, so that machines can rehearse it. It
-// answers with its content, by which the command names it.
+// Propose accepts a patch set that nobody has signed yet, so that machines can rehearse it. It
+// returns the api.Content by which a command refers to the patch set.
 func (p *PatchSets) Propose(r *http.Request) (any, error) {
 	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, api.MaxPatchSet))
 	if err != nil {
@@ -22,13 +22,13 @@ func (p *PatchSets) Propose(r *http.Request) (any, error) {
 	return p.Mirror.Put(b)
 }
 
-// File sends a file of a frozen package source to the operator, who reads in it what there is to
-// approve. The mirror has other contents too, and some are not for everybody.
+// File sends a file of a frozen package source to the operator, who reads it to see what can be
+// approved. It serves no other files of the mirror, because some of them are private.
 func (p *PatchSets) File(r *http.Request) (any, error) {
 	sum := r.PathValue("sha256")
 	c, ok := p.frozen(sum)
 	if !ok {
-		return nil, api.Errorf(api.CodeNotFound, "node %s has frozen no file %.64q", p.Replica.ID, sum).WithHint("freeze the package sources again: redflag patches approve")
+		return nil, api.Errorf(api.CodeNotFound, "node %s has no frozen file %.64q", p.Replica.ID, sum).WithHint("freeze the package sources again: redflag patches approve")
 	}
 	content, err := p.Mirror.Content(c)
 	if err != nil {
@@ -40,7 +40,7 @@ func (p *PatchSets) File(r *http.Request) (any, error) {
 	}, nil
 }
 
-// frozen returns a file of the indexes in a draft.
+// frozen returns a file that belongs to the indexes of a draft.
 func (p *PatchSets) frozen(sha256 string) (api.Content, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

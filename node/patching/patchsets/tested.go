@@ -9,8 +9,8 @@ import (
 	"redflag/internal/sources"
 )
 
-// markUntested marks the updates that canaries still lack. It returns an error unless all of these
-// have said what they lack: a machine that says nothing has tested nothing.
+// markUntested marks the updates that canaries still lack. It returns an error unless all canaries
+// have reported what they lack, because a machine without such a report cannot count as a test.
 func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 	silent := p.selected(canaries)
 	if len(silent) == 0 {
@@ -29,7 +29,7 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 		scans[id] = *inv
 		for _, lacked := range patches {
 			for _, u := range byName[lacked.Name] {
-				// A canary with older or newer lists has another candidate, and lacks this one too.
+				// A canary with older or newer lists has a different candidate, and lacks this update too.
 				behind := lacked.Installed != u.Candidate && slices.Contains(u.systems, systemOf(inv))
 				u.Untested = u.Untested || lacked.Arch == u.Arch && (lacked.Candidate == u.Candidate || behind)
 			}
@@ -46,8 +46,8 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 		WithHint("redflag agents show %s says why; scan them again, or leave them out of --from", first)
 }
 
-// markOlder marks the updates of which a canary has an older version. Its scan does not list them if
-// its lists are older than the update, or if a pin or a phased update keeps them away.
+// markOlder marks the updates for which a canary has an older version. The canary's scan omits an update if
+// its package lists predate the update, or if a pin or a phased update withholds it.
 func (p *PatchSets) markOlder(lacks *lacking, canary string, inv *api.Inventory) {
 	for _, u := range lacks.updates {
 		if !u.Untested && slices.Contains(u.systems, systemOf(inv)) {
