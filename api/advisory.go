@@ -30,18 +30,18 @@ func (s FixSeverity) Max(other FixSeverity) FixSeverity {
 // Fixes says what an update fixes, according to its changelog and advisories. It does not say that a
 // machine is vulnerable without the update, nor that it is safe with it.
 type Fixes struct {
-	// CVEs are named for the versions after the installed one, the newest first. Listings may
-	// shorten the list; CVECount is its whole length.
+	// CVEs lists the CVEs named for versions newer than the installed one, newest first. Listings may
+	// shorten the list; CVECount is its full length.
 	CVEs     []string    `json:"cves,omitempty"`
 	CVECount int         `json:"cve_count,omitempty"`
 	Severity FixSeverity `json:"severity,omitempty"`
-	// Incomplete says why the update may fix more, such as a changelog that is cut.
+	// Incomplete says why the update may fix more than is listed, such as a truncated changelog.
 	Incomplete string `json:"incomplete,omitempty"`
 	// Reading says that the nodes have yet to read the changelog.
 	Reading bool `json:"reading,omitempty"`
 }
 
-// Add adds what another update fixes.
+// Add adds the fixes of another update to f.
 func (f *Fixes) Add(other Fixes) {
 	all := slices.Concat(f.CVEs, other.CVEs)
 	slices.SortFunc(all, func(a, b string) int {
@@ -58,7 +58,7 @@ func ParseCVE(s string) (string, error) {
 	id := strings.ToUpper(strings.TrimSpace(s))
 	f := strings.Split(id, "-")
 	if len(f) != 3 || f[0] != "CVE" || len(f[1]) != 4 || len(f[2]) < 4 || strings.Trim(f[1]+f[2], "0123456789") != "" {
-		return "", Errorf(CodeInvalid, "%.40q is not the ID of a CVE", s).WithHint("write such as CVE-2024-3094")
+		return "", Errorf(CodeInvalid, "%.40q is not the ID of a CVE", s).WithHint("write an ID such as CVE-2024-3094")
 	}
 	return id, nil
 }

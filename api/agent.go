@@ -60,8 +60,8 @@ type Process struct {
 	Instance string    `json:"instance"`
 	Addr     string    `json:"addr"`
 	Since    time.Time `json:"since"` // its first poll at this node
-	// Restarts counts the processes before this one that each ran for a few minutes at most. It is
-	// 0 again once this one has run for longer.
+	// Restarts counts the preceding agent processes that each ran for a few minutes at most. It is
+	// reset to 0 once the current process has run for longer.
 	Restarts int `json:"restarts,omitempty"`
 }
 
@@ -122,7 +122,7 @@ type Progress struct {
 	CommandID string   `json:"command_id"`
 	Phase     Phase    `json:"phase"`
 	Transfer  Transfer `json:"transfer"`
-	// Waiting says why the command does not continue now, such as a full disk.
+	// Waiting says why the command cannot continue at the moment, such as a full disk.
 	Waiting string `json:"waiting,omitempty"`
 }
 
@@ -185,8 +185,8 @@ type PollResponse struct {
 	// answers each with a report: cancelled, or the reason why it continues.
 	Cancel   []string `json:"cancel,omitempty"`
 	NextPoll Duration `json:"next_poll"`
-	// StartSpread is the time over which the agents of this node spread their first polls when
-	// they start again, because all may do so at once. It is 0 in small fleets.
+	// StartSpread is the period over which this node's agents spread their first polls after a
+	// restart, because they may all restart at once. It is 0 in small fleets.
 	StartSpread Duration `json:"start_spread,omitempty"`
 	// Now is the node's clock. Deadlines of commands refer to it.
 	Now   time.Time  `json:"now,omitzero"`
@@ -233,9 +233,9 @@ func NewAgentSettings(s Settings) AgentSettings {
 type AnnounceRequest struct {
 	Port int   `json:"port"` // port on which it accepts peers; the tracker takes the host from the connection
 	Left int64 `json:"left"` // bytes still missing (BEP 3)
-	// Local lists the caller's own IP addresses, the likeliest first, for the other
-	// machines of its site: behind a router with NAT they cannot use the address from which
-	// it calls. Agents that send none do not divide the pieces within their site.
+	// Local lists the caller's own IP addresses, most likely first, for the other machines of its
+	// site: behind a NAT router they cannot use the address that the request comes from.
+	// Agents that send no addresses do not divide the pieces within their site.
 	Local []string `json:"local,omitempty"`
 	// Neighbours is how many machines of its site the caller is connected to in this swarm.
 	Neighbours int `json:"neighbours,omitempty"`
@@ -243,8 +243,8 @@ type AnnounceRequest struct {
 	Metered bool `json:"metered,omitempty"`
 }
 
-// SiteSwarm is the info hash of no payload. Agents announce it to find the other machines of their
-// site, whatever those have.
+// SiteSwarm is an info hash that belongs to no payload. Agents announce it to find the other machines
+// of their site, whichever payloads those machines have.
 const SiteSwarm = "0000000000000000000000000000000000000000"
 
 // MaxLocal is how many of an agent's own addresses are passed on.
@@ -270,11 +270,11 @@ type AnnounceResponse struct {
 	Rank     int      `json:"rank"`
 	Size     int      `json:"size"`
 	Interval Duration `json:"interval"`
-	// SiteOnly says that the caller shall exchange pieces with no agent of another site:
+	// SiteOnly tells the caller not to exchange pieces with agents of other sites:
 	// its site has several machines, and gets one copy from the node.
 	SiteOnly bool `json:"site_only,omitempty"`
-	// Labelled says, for SiteSwarm, that the caller has the label site. Then other agents of its
-	// local network are no neighbours.
+	// Labelled reports, for SiteSwarm, that the caller has the label "site". In that case, being on the
+	// same local network does not make another agent a neighbour.
 	Labelled bool `json:"labelled,omitempty"`
 	// Lease is the caller's share of the caps of its site, or nil if the site has
 	// none.

@@ -74,7 +74,7 @@ func TestSelector(t *testing.T) {
 	require.False(t, Selector{}.Matches(kiosk), "an empty selector hits nobody")
 }
 
-// An operator for two sites can act on one of them, on both, and on no third one.
+// An operator whose scope has two sites can act on either or both of them, but not on a third site.
 func TestScopeWithAlternatives(t *testing.T) {
 	parse := func(terms ...string) Selector {
 		s, err := ParseSelector(terms...)
@@ -165,7 +165,7 @@ func FuzzUnits(f *testing.F) {
 	})
 }
 
-// A count that is added to Transfer must not be missing in sums.
+// Every count in Transfer, including any that is added later, must be included in sums.
 func TestTransferAddsEveryField(t *testing.T) {
 	var one, two Transfer
 	for i := range reflect.TypeFor[Transfer]().NumField() {

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// AuditFilter selects records of the audit log. Empty fields select all.
+// AuditFilter selects records of the audit log. An empty field matches every record.
 type AuditFilter struct {
 	Who    string // part of the caller's name
-	Action string // part of the action, or of its words
+	Action string // part of the action, or of its description
 	Since  time.Time
 }
 

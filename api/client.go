@@ -22,7 +22,7 @@ const MaxBody = 4 << 20
 // HeaderInstance is the header of Client.Instance.
 const HeaderInstance = "Redflag-Instance"
 
-// HeaderWarning is a header of responses, see Client.OnWarning.
+// HeaderWarning is the response header that carries warnings; see Client.OnWarning.
 const HeaderWarning = "Redflag-Warning"
 
 // Client calls the HTTP API on the first of several servers that responds. It is
@@ -44,8 +44,8 @@ type Client struct {
 	// own timeout applies.
 	Timeout time.Duration
 
-	// OnWarning is called with each warning of a response: the request was carried out, and is
-	// probably not what the caller meant. It may be nil.
+	// OnWarning is called with each warning in a response. A warning means that the request was carried
+	// out, but is probably not what the caller meant. OnWarning may be nil.
 	OnWarning func(text string)
 
 	// answered is the index in Servers of the one that has answered last.
@@ -269,8 +269,8 @@ func bodyOf(r *http.Request) ([]byte, error) {
 // maxRetryAfter is the longest wait that a response can request, about 18 hours.
 const maxRetryAfter = 1<<16 - 1
 
-// RetryAfter returns the wait that the header Retry-After requests, in seconds or until a date
-// (RFC 9110, 10.2.3); 0 if there is none.
+// RetryAfter returns the delay that the Retry-After header requests, either in seconds or as a date
+// (RFC 9110, 10.2.3). It returns 0 if no delay is requested.
 func RetryAfter(h http.Header, now time.Time) Duration {
 	value := h.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(value, 10, 16); err == nil {

@@ -27,9 +27,9 @@ const (
 	// KindPrefetchPatches gets the packages of a patch set and installs nothing, so that the
 	// machine needs no network when its maintenance window opens.
 	KindPrefetchPatches Kind = "prefetch_patches"
-	// KindRehearsePatches has a machine say what it would do with a patch set that is not signed
-	// yet, and changes nothing. Its version is a ProposalVersion, and ExecutionLog.Patches the
-	// answer.
+	// KindRehearsePatches asks a machine what it would do with a patch set that is not signed yet.
+	// It changes nothing. The command's version is a ProposalVersion, and the answer is in
+	// ExecutionLog.Patches.
 	KindRehearsePatches Kind = "rehearse_patches"
 )
 
@@ -67,7 +67,7 @@ func (k Kind) NeedsVersion() bool {
 }
 
 // NeedsPublished reports whether the artifact of such a command must be published. Packages of
-// the operating system and images are signed by others, and a rehearsal comes before the signature.
+// the operating system and images are signed by others, and a patch set is rehearsed before it is signed.
 func (k Kind) NeedsPublished() bool {
 	return k != KindUpdatePackage && k != KindPrefetchImage && k != KindRehearsePatches
 }
@@ -120,9 +120,9 @@ const (
 	StateTimedOut   State = "timed_out" // its deadline passed; agents never report this state
 	StateCancelled  State = "cancelled"
 	StateRolledBack State = "rolled_back" // the new version failed its check and the previous one runs again
-	// StateKeptBack is the end of a patch set that the machine has installed, but for updates that
-	// it kept back: neither a success nor a failure. Agents report StateSucceeded, and nodes of entry
-	// level 9 and higher make it this state.
+	// StateKeptBack means that the machine installed a patch set but kept back some of its updates.
+	// It is neither a success nor a failure. Agents report StateSucceeded, and nodes at entry
+	// level 9 and higher convert that report to this state.
 	StateKeptBack State = "kept_back"
 )
 
@@ -249,8 +249,8 @@ type Command struct {
 	Kind     Kind   `json:"kind"`
 	Artifact string `json:"artifact,omitempty"`
 	Version  string `json:"version,omitempty"`
-	// Undoes is the version that a rollback is about. An agent that has another one by now has
-	// nothing to do. ReturnTo is the version for an agent that has not kept the one before.
+	// Undoes is the version that a rollback removes. An agent that has a different version by now has
+	// nothing to do. ReturnTo is the version to install if the agent has not kept its previous one.
 	Undoes        string    `json:"undoes,omitempty"`
 	ReturnTo      string    `json:"return_to,omitempty"`
 	CorrelationID string    `json:"correlation_id"`
@@ -276,13 +276,13 @@ type Command struct {
 	Log           *ExecutionLog `json:"log,omitempty"`
 	// Phase and Waiting come from the last poll and are not replicated.
 	Phase   Phase  `json:"phase,omitempty"`
-	Waiting string `json:"waiting,omitempty"` // why it has not been leased, or does not continue
+	Waiting string `json:"waiting,omitempty"` // why the command is not leased yet, or cannot continue
 	// Repeated reports whether the command failed and was retried.
 	Repeated bool `json:"repeated,omitempty"`
 	// Archived reports whether the command was read from a node's archive.
 	Archived bool `json:"archived,omitempty"`
-	// Windows are the maintenance windows of the rollout, as ParseWindows reads them. Only agents
-	// receive them, and delay a restart until one is open.
+	// Windows are the rollout's maintenance windows, in the format of ParseWindows. They are sent only
+	// to agents, which delay a restart until a window is open.
 	Windows string `json:"windows,omitempty"`
 	// Order is the command as signed by a node. Only agents receive it.
 	Order *SignedCommand `json:"order,omitempty"`

@@ -67,8 +67,8 @@ type ContentState struct {
 	// Progress grows while the node works on the content. Its unit does not matter: if it
 	// stops growing, the agent fetches the content elsewhere.
 	Progress int64 `json:"progress,omitempty"`
-	// Done is how many bytes of this content have arrived, while it is not ready.
+	// Done is the number of bytes received so far, while the file is not ready.
 	Done int64 `json:"done,omitempty"`
-	// Modified is the Last-Modified of the origin, if that is known. It is a claim.
+	// Modified is the origin's Last-Modified time, if known. It is not verified.
 	Modified time.Time `json:"modified,omitzero"`
 }

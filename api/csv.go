@@ -2,8 +2,8 @@ package api
 
 import "strings"
 
-// TextCells returns the cells of a CSV row so that a spreadsheet runs none of them as a formula. It
-// puts an apostrophe before each character that could begin one: at the start of a cell, and after
+// TextCells escapes the cells of a CSV row so that a spreadsheet runs none of them as a formula. It
+// puts an apostrophe before each character that could begin a formula: at the start of a cell, and after
 // a semicolon, tab or line break, where spreadsheets with other separators begin a new cell.
 func TextCells(cells ...string) []string {
 	out := make([]string, len(cells))

@@ -34,7 +34,7 @@ type Desired struct {
 	// Command is the unfinished or failed command, if there is one, and Reason says why the
 	// agent does not have the version yet.
 	Due bool `json:"due,omitempty"`
-	// Undo means that the installed version was rolled back, so that the agent returns from it.
+	// Undo means that the installed version was rolled back, so the agent must roll it back too.
 	Undo    bool   `json:"undo,omitempty"`
 	Failed  bool   `json:"failed,omitempty"`
 	Command string `json:"command,omitempty"`

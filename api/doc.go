@@ -9,8 +9,8 @@
 // replicated log and its state store use CBOR (RFC 8949) with integer keys; a key
 // must never be given to another field.
 //
-// Every exported name is promised to Go programs, so a new one belongs here only if it
-// crosses the wire.
+// Every exported name is a compatibility promise to Go programs, so a new name belongs here only if it
+// is part of the wire protocol.
 //
 // # Index
 //

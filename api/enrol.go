@@ -38,8 +38,8 @@ type Token struct {
 // agent enrols with it, so that a rollout can select the machines for which a payload was built.
 const LabelArch = "arch"
 
-// AnyLabel in AllowLabels allows a machine to choose every label. Only tokens of earlier versions
-// have it, which did not restrict labels.
+// AnyLabel in AllowLabels allows a machine to choose any label. It appears only in tokens created by
+// earlier versions, which did not restrict labels.
 const AnyLabel = "*"
 
 // CheckMember returns a CodeDenied error unless a member with this ID, region and labels
@@ -123,13 +123,13 @@ type CreateTokenResponse struct {
 
 // EnrolContact is what a new machine needs besides a token.
 type EnrolContact struct {
-	Region      string   `json:"region"`      // of the token, or else of the answering node
+	Region      string   `json:"region"`      // the token's region, or else the answering node's
 	Nodes       []string `json:"nodes"`       // mesh addresses, the nearest first
-	Certificate string   `json:"certificate"` // of the cluster's CA, in PEM
+	Certificate string   `json:"certificate"` // the cluster's CA certificate, in PEM
 }
 
 // EnrolLines are shell commands that enrol a Linux machine and start its agent. They contain the
-// token, and take further flags of "redflag agent enrol" at their end.
+// token. Further flags of "redflag agent enrol" can be appended to them.
 type EnrolLines struct {
 	Package string `json:"package"` // for a machine that has the binary
 	Curl    string `json:"curl"`    // fetches the binary from a node first
@@ -170,8 +170,8 @@ type EnrolNodeRequest struct {
 	MeshAddr string `json:"mesh_addr"`
 	NonVoter bool   `json:"non_voter,omitempty"`
 	CSR      []byte `json:"csr"`
-	// Level is the newest level of log entries that the node knows. Versions that do not send it
-	// know 8 at most.
+	// Level is the highest entry level that the node supports. Versions that do not send it
+	// support level 8 at most.
 	Level int `json:"level,omitempty"`
 }
 

@@ -13,7 +13,7 @@ type FleetEvent struct {
 	// when more agents are affected, and when it is resolved.
 	Seq  uint64    `json:"seq"`
 	Kind EventKind `json:"kind"`
-	// Subject is what the event is about. Of each kind and subject, one event at most is unresolved.
+	// Subject is what the event is about. At most one event per kind and subject is unresolved.
 	Subject  string     `json:"subject"`
 	Severity Severity   `json:"severity"` // never changes
 	State    EventState `json:"state"`
@@ -23,7 +23,7 @@ type FleetEvent struct {
 	Rollout string `json:"rollout,omitempty"`
 	Region  string `json:"region,omitempty"`
 	Node    string `json:"node,omitempty"`
-	// Count is the number of affected agents. In listings, Agents has only the first of them.
+	// Count is the number of affected agents. In listings, Agents holds only the first few.
 	Count  int      `json:"count,omitempty"`
 	Agents []string `json:"agents,omitempty"`
 
@@ -32,11 +32,11 @@ type FleetEvent struct {
 	AcknowledgedAt time.Time `json:"acknowledged_at,omitzero"`
 	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
 	ResolvedAt     time.Time `json:"resolved_at,omitzero"`
-	ResolvedBy     string    `json:"resolved_by,omitempty"` // empty if the cause has gone
+	ResolvedBy     string    `json:"resolved_by,omitempty"` // empty if the cause went away
 }
 
-// Title returns the summary behind the severity, or behind the state of a problem that is no
-// longer open.
+// Title returns the summary, prefixed with the severity or, if the problem is no longer open,
+// with its state.
 func (e *FleetEvent) Title() string {
 	if e.State == EventOpen || e.Severity == SeverityInfo {
 		return string(e.Severity) + ": " + e.Summary
@@ -44,7 +44,7 @@ func (e *FleetEvent) Title() string {
 	return string(e.State) + ": " + e.Summary
 }
 
-// Urgency orders events for people: open ones are above all others, and then the severity counts.
+// Urgency ranks events for display: open events rank above all others, and severity breaks ties.
 func (e *FleetEvent) Urgency() int {
 	if e.State == EventOpen {
 		return len(Severities) + e.Severity.Rank()
@@ -57,8 +57,8 @@ type EventList struct {
 	Items   []FleetEvent `json:"items"`
 	Next    string       `json:"next,omitempty"`
 	Cluster string       `json:"cluster"`
-	// Seq is a position of the feed up to which the answering node knew all events. It also grows
-	// while nothing happens.
+	// Seq is a feed position up to which the answering node knew all events. It advances even
+	// when there are no new events.
 	Seq uint64 `json:"seq"`
 }
 
@@ -68,7 +68,7 @@ type EventState string
 // The states of an event.
 const (
 	EventOpen         EventState = "open"
-	EventAcknowledged EventState = "acknowledged" // an operator knows of it
+	EventAcknowledged EventState = "acknowledged" // an operator is aware of the event
 	EventResolved     EventState = "resolved"
 	// EventUnresolved selects open and acknowledged events in a listing. No event has this state.
 	EventUnresolved EventState = "unresolved"
@@ -79,7 +79,7 @@ type Severity string
 
 // The severities.
 const (
-	SeverityInfo     Severity = "info" // nothing is to be done: the event is resolved from the start
+	SeverityInfo     Severity = "info" // needs no action: the event is created as resolved
 	SeverityWarning  Severity = "warning"
 	SeverityCritical Severity = "critical"
 )
@@ -101,7 +101,7 @@ func (s Severity) Validate() error {
 // EventKind says what has happened. Later versions may add kinds.
 type EventKind string
 
-// The kinds of event. docs/operations/events.md says when each opens and is resolved.
+// The kinds of event. docs/operations/events.md says when each kind is opened and resolved.
 const (
 	EventRolloutHalted   EventKind = "rollout_halted"
 	EventRolloutFailing  EventKind = "rollout_failing"
@@ -130,7 +130,7 @@ var EventKinds = []EventKind{
 	EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
 }
 
-// The settings of events.
+// The settings for events.
 const (
 	SettingSilentAfter   SettingKey = "events.silent_after"
 	SettingNodeLostAfter SettingKey = "events.node_after"
@@ -139,8 +139,8 @@ const (
 )
 
 var eventSpecs = []SettingSpec{
-	{Key: SettingSilentAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8784h", Scope: ScopeAgent, Description: "how long an agent may be silent before that is an event; 0s for three polls"},
-	{Key: SettingNodeLostAfter, Type: SettingDuration, Default: "1m", Min: "0s", Max: "24h", Scope: ScopeCluster, Description: "how long a node may be unreachable, or one of its health checks critical, before that is an event"},
-	{Key: SettingSecurityAfter, Type: SettingDuration, Default: "168h", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how long a machine may lack a security update before that is an event"},
+	{Key: SettingSilentAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8784h", Scope: ScopeAgent, Description: "how long an agent may be silent before an event is opened; 0s for three polls"},
+	{Key: SettingNodeLostAfter, Type: SettingDuration, Default: "1m", Min: "0s", Max: "24h", Scope: ScopeCluster, Description: "how long a node may be unreachable, or one of its health checks critical, before an event is opened"},
+	{Key: SettingSecurityAfter, Type: SettingDuration, Default: "168h", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how long a machine may lack a security update before an event is opened"},
 	{Key: SettingEventsQuiet, Type: SettingDuration, Default: "1h", Min: "0s", Max: "168h", Scope: ScopeCluster, Description: "minimum time before an open event is announced again because it affects more agents; an event that comes and goes stays open for as long"},
 }

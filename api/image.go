@@ -43,10 +43,10 @@ var (
 	digestPattern     = regexp.MustCompile(`^[a-z0-9]+([.+_-][a-z0-9]+)*:[a-zA-Z0-9=_-]{32,256}$`)
 )
 
-// IsTag reports whether Reference is a tag, and no digest.
+// IsTag reports whether Reference is a tag rather than a digest.
 func (o *ImageObject) IsTag() bool { return !strings.Contains(o.Reference, ":") }
 
-// SHA256 returns the SHA-256 that Reference names, or "" if it is a tag or another digest.
+// SHA256 returns the SHA-256 that Reference names, or "" if it is a tag or another type of digest.
 func (o *ImageObject) SHA256() string {
 	if sum, ok := strings.CutPrefix(o.Reference, "sha256:"); ok && ValidSHA256(sum) {
 		return sum
@@ -63,7 +63,7 @@ func (o *ImageObject) Validate() error {
 	case len(o.Repository) > maxRepository || !repositoryPattern.MatchString(o.Repository):
 		return Errorf(CodeInvalid, "%.100q is not a repository", o.Repository).WithHint("write it in lower case, such as library/debian")
 	case o.SHA256() != "" && (o.Kind == ImageManifests || o.Kind == ImageBlobs):
-	case !strings.HasPrefix(o.Reference, "sha256:") && digestPattern.MatchString(o.Reference) && (o.Kind == ImageManifests || o.Kind == ImageBlobs): // few images have them
+	case !strings.HasPrefix(o.Reference, "sha256:") && digestPattern.MatchString(o.Reference) && (o.Kind == ImageManifests || o.Kind == ImageBlobs): // few images use other digests
 	case o.Kind != ImageManifests || !tagPattern.MatchString(o.Reference):
 		return Errorf(CodeInvalid, "%.100q is not a reference to %.20q", o.Reference, o.Kind).WithHint("write a tag, or sha256: and 64 hex digits")
 	}
@@ -80,7 +80,7 @@ func ImageManifest(image, reference string) (ImageObject, error) {
 	return o, o.Validate()
 }
 
-// PinnedImage returns the manifest of REGISTRY/REPOSITORY@sha256:HEX.
+// PinnedImage parses REGISTRY/REPOSITORY@sha256:HEX and returns the object for that manifest.
 func PinnedImage(text string) (ImageObject, error) {
 	image, digest, _ := strings.Cut(text, "@")
 	if !strings.HasPrefix(digest, "sha256:") {

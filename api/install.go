@@ -23,10 +23,10 @@ const (
 	InstallModule  InstallType = "module"  // by an update module of the machine
 	InstallPatches InstallType = "patches" // a PatchSet, by the machine's package manager
 
-	InstallMSI      InstallType = "msi"      // a package of Windows Installer
+	InstallMSI      InstallType = "msi"      // a Windows Installer package
 	InstallEXE      InstallType = "exe"      // a setup program for Windows
-	InstallRAUC     InstallType = "rauc"     // a RAUC bundle, written to the slot that does not run
-	InstallSWUpdate InstallType = "swupdate" // an SWUpdate image, likewise
+	InstallRAUC     InstallType = "rauc"     // a RAUC bundle, written to the inactive slot
+	InstallSWUpdate InstallType = "swupdate" // an SWUpdate image, written to the inactive slot
 )
 
 // InstallTypes lists the install types.
@@ -79,7 +79,7 @@ type Install struct {
 	// Reboot says whether the machine restarts after an InstallPatches, InstallMSI or
 	// InstallEXE. The default is RebootNever.
 	Reboot RebootPolicy `json:"reboot,omitempty"`
-	// Images are the container images that the version runs, as PinnedImage reads them. Nodes
+	// Images are the container images that the version runs, in the format of PinnedImage. Nodes
 	// keep them for as long as machines may need the version.
 	Images []string `json:"images,omitempty"`
 	// Args is added to the command line of msiexec, a setup program or swupdate.
@@ -90,8 +90,8 @@ type Install struct {
 	// InstallEXE. A * in Product matches any text. The version defaults to the artifact's.
 	Product        string `json:"product,omitempty"`
 	ProductVersion string `json:"product_version,omitempty"`
-	// Slots describes the two slots of an InstallSWUpdate. A key is the selection that writes a
-	// slot, such as "stable,copy1". Its value is the kernel argument with which that slot runs.
+	// Slots describes the two slots of an InstallSWUpdate. Each key is the selection that writes a
+	// slot, such as "stable,copy1". Its value is the kernel argument that the slot boots with.
 	Slots map[string]string `json:"slots,omitempty"`
 }
 
@@ -111,7 +111,7 @@ const (
 	CheckCommand CheckKind = "command" // the command line exits with 0, run by /bin/sh, or by cmd.exe on Windows
 	CheckHTTP    CheckKind = "http"    // a GET of the URL returns 2xx
 	CheckTCP     CheckKind = "tcp"     // host:port accepts a connection
-	CheckUnit    CheckKind = "unit"    // the systemd unit is active, or the service of OpenRC or Windows runs
+	CheckUnit    CheckKind = "unit"    // the systemd unit is active, or the OpenRC or Windows service is running
 )
 
 // HealthCheck is a condition that a machine must meet after an install.
@@ -185,7 +185,7 @@ func (i *Install) Validate() error {
 	}
 	if i.Reboot != "" && ((i.Kind() != InstallPatches && !i.Kind().IsSetup()) || !slices.Contains(RebootPolicies, i.Reboot)) {
 		return Errorf(CodeInvalid, "reboot policy %.40q is not possible for a payload of type %s", i.Reboot, i.Kind()).
-			WithHint("patch sets, msi and exe have one of %v", RebootPolicies)
+			WithHint("patch sets, msi and exe take one of the policies %v", RebootPolicies)
 	}
 	if i.Module != "" && i.Kind() != InstallModule {
 		return Errorf(CodeInvalid, "a payload of type %s names an update module", i.Kind()).WithHint("leave it out, or use --type module")

@@ -5,8 +5,8 @@ import (
 	"unicode"
 )
 
-// WindowsStepExtensions lists the extensions of a bundle's steps on Windows. Agents run the first
-// one that a step has.
+// WindowsStepExtensions lists the file extensions of a bundle's steps on Windows. For each step, agents
+// run the first file that exists, in this order.
 var WindowsStepExtensions = []string{".cmd", ".bat", ".ps1", ".exe"}
 
 const maxSuccessCodes = 32
@@ -41,7 +41,7 @@ func (i *Install) validatePlatform() error {
 	case len(i.SuccessCodes) > maxSuccessCodes:
 		return Errorf(CodeInvalid, "an install has at most %d success codes", maxSuccessCodes)
 	case kind == InstallEXE && strings.Trim(i.Product, "* ") == "":
-		return Errorf(CodeInvalid, "a setup program needs the name of its product, by which agents see whether it is installed").
+		return Errorf(CodeInvalid, "a setup program needs the name of its product, so that agents can check whether it is installed").
 			WithHint(`pass the name that Windows shows under Installed apps, such as --product "7-Zip *"`)
 	case len(i.Slots) > 0 && !validSlots(i.Slots):
 		return Errorf(CodeInvalid, "an image needs two slots, each with a selection and a kernel argument of its own").

@@ -75,21 +75,21 @@ type Inventory struct {
 	// Images are the container images that the machine's engines have, if the agent may ask
 	// them. Nodes of entry level 8 and higher keep them.
 	Images []MachineImage `json:"images,omitempty" cbor:"14,keyasint,omitempty"`
-	// Failed is when the last scan failed, if it did. All other fields but Problem are then those
-	// of the last scan that had an answer, and At is zero if there was none. Nodes set it.
+	// Failed is when the last scan failed, if it did. All other fields except Problem then come from
+	// the last successful scan, and At is zero if there was none. Nodes set Failed.
 	Failed time.Time `json:"failed,omitzero" cbor:"20,keyasint,omitzero"`
-	// SelfUpgrades names what installs updates on the machine without an approval, such as
+	// SelfUpgrades names the program that installs updates on the machine without approval, such as
 	// unattended-upgrades.
 	SelfUpgrades string `json:"self_upgrades,omitempty" cbor:"21,keyasint,omitempty"`
 	// Fingerprint is the same on machines that have the same packages in the same versions.
 	Fingerprint string `json:"fingerprint,omitempty" cbor:"22,keyasint,omitempty"`
 }
 
-// Unknown reports whether the machine may lack other updates than those in i, because its
+// Unknown reports whether the machine may lack updates that i does not list, because its
 // package manager did not answer the last scan. Such a machine never counts as up to date.
 func (i *Inventory) Unknown() bool { return i.Problem != "" }
 
-// SetProblem notes why the package manager has not answered. It marks a text that Trim would cut.
+// SetProblem records why the package manager did not answer. A text too long for Trim is truncated with "…".
 func (i *Inventory) SetProblem(err error) {
 	const mark = "…"
 	if i.Problem = err.Error(); len(i.Problem) > maxInventoryText {

@@ -12,8 +12,8 @@ type ExecutionLog struct {
 	// Cut reports whether earlier output was dropped.
 	Cut   bool   `json:"cut,omitempty" cbor:"4,keyasint,omitempty"`
 	Steps []Step `json:"steps,omitempty" cbor:"5,keyasint,omitempty"`
-	// Patches is what a patch set has changed, or would change. Nodes of entry level 9 and higher
-	// keep it.
+	// Patches is what a patch set has changed, or would change. Nodes at entry level 9 and higher
+	// store it.
 	Patches *PatchResult `json:"patches,omitempty" cbor:"6,keyasint,omitempty"`
 }
 

@@ -140,6 +140,6 @@ type NodeProbe struct {
 	// WantedTimeout is the value that the cluster's settings require; zero for
 	// none.
 	WantedTimeout Duration `json:"wanted_timeout"`
-	// Unreached lists the nodes to which this one cannot connect.
+	// Unreached lists the nodes that this node cannot connect to.
 	Unreached []string `json:"unreached,omitempty"`
 }

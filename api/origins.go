@@ -77,9 +77,9 @@ func (o Origins) Allows(u *url.URL) bool {
 	return (u.Scheme == "http" || u.Scheme == "https") && o.hosts[OriginOf(u)]
 }
 
-// reserved lists networks outside the public internet that netip does not know. Those of the last
-// line contain IPv4 addresses, which may be private ones: by NAT64, 6to4, Teredo and in the old
-// form without a translator.
+// reserved lists networks outside the public internet that netip does not recognise. The networks on the
+// last line embed IPv4 addresses, which may be private: NAT64, 6to4, Teredo and the old
+// IPv4-compatible form.
 var reserved = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("192.0.0.0/24"),
 	netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("240.0.0.0/4"),
@@ -105,9 +105,9 @@ func (o Origins) AllowsAddress(ip netip.Addr) bool {
 	return ip.IsGlobalUnicast() && !ip.IsPrivate()
 }
 
-// OpensAddress reports whether a host is an IP address that no network in the list contains. To
-// allow it as a host would also allow connections to that address, also if it is a private one.
-// Any text that is not a single host counts too: it could be a list, or a network.
+// OpensAddress reports whether host is an IP address outside all listed networks. Allowing such a
+// host would also allow connections to its address, even if the address is private. OpensAddress also
+// returns true for any text that is not a single host, because it could be a list or a network.
 func (o Origins) OpensAddress(host string) bool {
 	u, err := url.Parse("//" + host)
 	if err != nil || u.Host != host || !isHost(u.Hostname()) || strings.HasSuffix(host, ":") || strings.ContainsAny(host, ", ") {

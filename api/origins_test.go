@@ -45,7 +45,7 @@ func TestOriginsAllowOnlyNamedHosts(t *testing.T) {
 	}
 }
 
-// An address that a machine has named must not be allowed with all others.
+// An IP address that a machine has named must not be allowed along with the ordinary hosts.
 func TestAddressesThatOpenANetwork(t *testing.T) {
 	o, err := ParseOrigins("deb.example.org, 10.20.0.0/16")
 	if err != nil {

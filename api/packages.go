@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// PackageKind says what has installed a package.
+// PackageKind says how a package was installed.
 type PackageKind string
 
 // The kinds of packages.
@@ -22,7 +22,7 @@ type Package struct {
 	Name    string      `json:"name"`
 	Version string      `json:"version"`
 	Arch    string      `json:"arch,omitempty"`
-	// Source is the source package from which it was built, if that has another name.
+	// Source is the source package that this package was built from, if the names differ.
 	Source string `json:"source,omitempty"`
 }
 
@@ -30,19 +30,19 @@ type Package struct {
 type PackageUse struct {
 	Package
 	Agents   int      `json:"agents"`
-	Examples []string `json:"examples"` // the first of these agents
+	Examples []string `json:"examples"` // the first few of these agents
 }
 
-// PackageList is a page of installed packages, sorted by name. The counts are those of all pages.
+// PackageList is a page of installed packages, sorted by name. The counts cover all pages.
 type PackageList struct {
-	Agents   int          `json:"agents"`   // selected
-	Reported int          `json:"reported"` // of these, those that have reported their packages
-	Matching int          `json:"matching"` // of these, those with one of the packages
+	Agents   int          `json:"agents"`   // agents that the request selects
+	Reported int          `json:"reported"` // selected agents that have reported their packages
+	Matching int          `json:"matching"` // reporting agents that have one of the packages
 	Items    []PackageUse `json:"items"`
 	Next     string       `json:"next,omitempty"`
 }
 
-// PackageAgent is a machine with those of its packages that a request selects.
+// PackageAgent is a machine, together with its packages that match a request.
 type PackageAgent struct {
 	Agent    string    `json:"agent"`
 	Region   string    `json:"region"`

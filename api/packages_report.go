@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// Limits of the packages of one machine.
+// Limits on the package list of one machine.
 const (
 	MaxPackages       = 20_000
 	maxPackageLine    = 512     // bytes
 	maxPackageChanges = 4 << 20 // bytes, unpacked
 )
 
-// Line returns the package as one of PackageLines.
+// Line formats the package as an element of PackageLines.
 func (p Package) Line() string {
 	return strings.Join([]string{p.Name, p.Version, p.Arch, p.Source, string(p.Kind)}, " ")
 }
@@ -56,7 +56,7 @@ func (l PackageLines) Digest() string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// difference returns the lines that only one of two lists has.
+// difference returns the lines that are in exactly one of the two lists.
 func (l PackageLines) difference(other PackageLines) (out PackageLines) {
 	for len(l) > 0 && len(other) > 0 {
 		switch strings.Compare(l[0], other[0]) {
@@ -77,7 +77,7 @@ type PackageReport struct {
 	Digest string `json:"digest"`
 	// Base is the digest of the list that Changes applies to; empty for the empty list.
 	Base string `json:"base,omitempty"`
-	// Changes are the lines that only one of the two lists has, compressed with gzip.
+	// Changes are the lines that are in exactly one of the two lists, compressed with gzip.
 	Changes []byte `json:"changes,omitempty"`
 }
 
@@ -102,12 +102,12 @@ func (l PackageLines) Report(base PackageLines) PackageReport {
 	return r
 }
 
-// Apply returns base with the changes of the report, or a CodeInvalid error.
+// Apply returns base with the report's changes applied, or a CodeInvalid error.
 func (r PackageReport) Apply(base PackageLines) (PackageLines, error) {
 	var text []byte
 	in, err := gzip.NewReader(bytes.NewReader(r.Changes))
 	if err == nil {
-		text, err = io.ReadAll(io.LimitReader(in, maxPackageChanges)) // the digest reveals a cut
+		text, err = io.ReadAll(io.LimitReader(in, maxPackageChanges)) // the digest check detects truncation
 	}
 	if err != nil {
 		return nil, Errorf(CodeInvalid, "unpack the list of packages: %v", err)

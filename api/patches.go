@@ -23,8 +23,8 @@ type Patch struct {
 // page and the filter by package.
 type PatchList struct {
 	PatchCounts
-	// Unsure counts the updates that may fix more than is known, whatever the filter by CVE.
-	// Unread are those of them whose changelog the nodes have yet to read.
+	// Unsure counts the updates that may fix more than is known, regardless of the CVE filter.
+	// Unread counts those among them whose changelog the nodes have not read yet.
 	Unsure int `json:"unsure,omitempty"`
 	Unread int `json:"unread,omitempty"`
 	// Items is sorted: security updates first, then those that most agents lack.
@@ -35,8 +35,8 @@ type PatchList struct {
 // PatchCounts says how many machines are up to date.
 type PatchCounts struct {
 	Agents   int `json:"agents"`   // selected
-	Scanned  int `json:"scanned"`  // of these, with a scan that succeeded
-	Unknown  int `json:"unknown"`  // of the selected ones, those whose last scan failed
+	Scanned  int `json:"scanned"`  // selected agents with a successful scan
+	Unknown  int `json:"unknown"`  // selected agents whose last scan failed
 	Outdated int `json:"outdated"` // of the scanned ones, with an update that they lack
 	Insecure int `json:"insecure"` // of these, with a security update that they lack
 	// InsecureSince is when a scan first found the oldest of these security updates.
@@ -59,7 +59,7 @@ type PatchAgent struct {
 	Since    time.Time `json:"since,omitzero"`
 	Reboot   string    `json:"reboot,omitempty"`
 	Scanned  time.Time `json:"scanned"`
-	// Problem is why the last scan failed. The other fields are those of the last answer.
+	// Problem is why the last scan failed. The other fields come from the last successful scan.
 	Problem string `json:"problem,omitempty"`
 	// Installed and Candidate are the versions of the package that the request names.
 	Installed string `json:"installed,omitempty"`

@@ -5,29 +5,29 @@ import (
 	"strings"
 )
 
-// PatchResult says what a patch set changes on one machine: what its package manager would
-// do, for a rehearsal, or else what the machine has afterwards. Packages that are as the set
-// has them are only counted.
+// PatchResult says what a patch set changes on one machine. For a rehearsal it describes what the
+// package manager would do; otherwise it describes the outcome. Packages that end up at the set's
+// version are counted but not listed.
 type PatchResult struct {
-	// Installed counts the packages that the machine got in the version of the set, or would
-	// get, with those that are new on it.
+	// Installed counts the packages that the machine installed, or would install, at the set's
+	// version, including packages that are new to the machine.
 	Installed int `json:"installed" cbor:"1,keyasint"`
-	// Kept are updates of the set that the machine lacks, and that were left out. The machine is
+	// Kept lists the set's updates that the machine lacks and did not try to install. The machine is
 	// as healthy as before.
 	Kept []KeptPackage `json:"kept,omitempty" cbor:"2,keyasint,omitempty"`
-	// Failed are updates of the set that were tried, and that the machine lacks.
+	// Failed lists the set's updates that the machine tried to install and still lacks.
 	Failed []KeptPackage `json:"failed,omitempty" cbor:"3,keyasint,omitempty"`
-	// Companions are packages outside of the set without which some in Kept cannot be installed:
-	// if the set had them, the machine would install those too. Only a rehearsal has them.
+	// Companions are packages outside the set that some updates in Kept depend on. If the set included
+	// them, the machine would install those updates too. Only a rehearsal reports companions.
 	Companions []PackageChange `json:"companions,omitempty" cbor:"4,keyasint,omitempty"`
-	// Removals are installed packages that go because the set allows it. A rehearsal also has those
-	// that would have to go for some in Kept.
+	// Removals are installed packages that are removed because the set allows it. A rehearsal also lists
+	// the packages that would have to be removed to install updates in Kept.
 	Removals []PackageChange `json:"removals,omitempty" cbor:"5,keyasint,omitempty"`
 	// Sources are package sources of the machine that were not used, with the reason.
 	Sources []SkippedSource `json:"sources,omitempty" cbor:"6,keyasint,omitempty"`
-	// Cut reports whether the lists are longer than MaxPatchNotes.
+	// Cut reports whether a list was truncated to MaxPatchNotes entries.
 	Cut bool `json:"cut,omitempty" cbor:"7,keyasint,omitempty"`
-	// Unused are old kernels and other packages that go because nothing needs them any more.
+	// Unused are old kernels and other packages that are removed because nothing needs them any more.
 	Unused []PackageChange `json:"unused,omitempty" cbor:"8,keyasint,omitempty"`
 }
 
@@ -36,7 +36,7 @@ type KeptPackage struct {
 	Name      string `json:"name" cbor:"1,keyasint"`
 	Arch      string `json:"arch,omitempty" cbor:"2,keyasint,omitempty"`
 	Installed string `json:"installed,omitempty" cbor:"3,keyasint,omitempty"`
-	Version   string `json:"version" cbor:"4,keyasint"` // that of the set
+	Version   string `json:"version" cbor:"4,keyasint"` // the version in the set
 	// Cause is for programs, and Reason for people.
 	Cause  KeptCause `json:"cause" cbor:"5,keyasint"`
 	Reason string    `json:"reason" cbor:"6,keyasint"`
@@ -45,18 +45,18 @@ type KeptPackage struct {
 // KeptCause is why a machine did not install an update.
 type KeptCause string
 
-// The causes. Later versions may have others.
+// The causes. Later versions may add more.
 const (
 	KeptHold    KeptCause = "hold"    // an administrator of the machine keeps the package at its version
 	KeptPin     KeptCause = "pin"     // a pin on the machine keeps the package at its version
-	KeptNeeds   KeptCause = "needs"   // it needs packages that the set does not have, see Companions
-	KeptRemoves KeptCause = "removes" // it would remove packages, see Removals
-	KeptNewer   KeptCause = "newer"   // the machine has a newer version: something else upgrades it
-	KeptSource  KeptCause = "source"  // the machine cannot use the package source that has it
+	KeptNeeds   KeptCause = "needs"   // the update needs packages that are not in the set; see Companions
+	KeptRemoves KeptCause = "removes" // the update would remove packages; see Removals
+	KeptNewer   KeptCause = "newer"   // the machine has a newer version: something else upgrades the package
+	KeptSource  KeptCause = "source"  // the machine cannot use the package source that offers the update
 	KeptOther   KeptCause = "other"
 )
 
-// PackageChange is a change of one package, whose Version is empty if it is removed.
+// PackageChange is a change to one package. Version is empty if the package is removed.
 type PackageChange struct {
 	Name      string `json:"name" cbor:"1,keyasint"`
 	Arch      string `json:"arch,omitempty" cbor:"2,keyasint,omitempty"`
@@ -70,7 +70,7 @@ type PackageChange struct {
 type SkippedSource struct {
 	URL    string `json:"url" cbor:"1,keyasint"`
 	Reason string `json:"reason" cbor:"2,keyasint"`
-	// Agents are machines that have the source, where many are asked.
+	// Agents lists machines that have the source, when the result covers many machines.
 	Agents []string `json:"agents,omitempty" cbor:"3,keyasint,omitempty"`
 }
 
@@ -79,13 +79,13 @@ func (l *ExecutionLog) KeptBack() bool {
 	return l != nil && l.Patches != nil && len(l.Patches.Kept) > 0
 }
 
-// Limits of a PatchResult, which is replicated.
+// Size limits for a PatchResult, because it is replicated.
 const (
 	MaxPatchNotes = 200 // entries of each list
 	maxPatchText  = 300 // bytes of each reason
 )
 
-// Trim returns a copy of p within these limits.
+// Trim returns a copy of p that fits within MaxPatchNotes and maxPatchText.
 func (p *PatchResult) Trim() *PatchResult {
 	if p == nil {
 		return nil
@@ -118,27 +118,27 @@ func trimChanges(all []PackageChange) (out []PackageChange) {
 	return out
 }
 
-// clean returns the first limit bytes of a text of one line, without control characters.
+// clean returns the first limit bytes of s as a single line without control characters.
 func clean(s string, limit int) string {
 	s = strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r <= ' ' || r == 0x7F }), " ")
 	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
 }
 
-// ProposalArtifact is the artifact in a command of KindRehearsePatches. It is not
-// PatchesArtifact, so that the history of patch sets has no rehearsals.
+// ProposalArtifact is the artifact in a command of KindRehearsePatches. It differs from
+// PatchesArtifact so that rehearsals do not appear in the history of patch sets.
 const ProposalArtifact = "proposal"
 
-// ProposalVersion is the version in a command of KindRehearsePatches. It names a PatchSet that
-// nobody has signed yet by its content, as JSON, which the nodes have.
+// ProposalVersion returns the version for a command of KindRehearsePatches. The version identifies an
+// unsigned PatchSet by the hash and size of its JSON, which the nodes have.
 func ProposalVersion(c Content) string { return c.SHA256 + "-" + strconv.FormatInt(c.Size, 10) }
 
-// ParseProposal reads what ProposalVersion returns.
+// ParseProposal is the inverse of ProposalVersion.
 func ParseProposal(version string) (Content, error) {
 	sum, text, _ := strings.Cut(version, "-")
 	size, err := strconv.ParseInt(text, 10, 64)
 	c := Content{SHA256: sum, Size: size}
 	if err != nil || c.Validate() != nil || size > MaxPatchSet || ProposalVersion(c) != version {
-		return c, Errorf(CodeInvalid, "%.130q does not name a proposed patch set", version).WithHint("it is made by redflag patches approve")
+		return c, Errorf(CodeInvalid, "%.130q does not name a proposed patch set", version).WithHint("proposals are created by redflag patches approve")
 	}
 	return c, nil
 }

@@ -18,25 +18,25 @@ type PatchSet struct {
 	Frozen   time.Time      `json:"frozen"` // when the indexes were fetched
 	Indexes  []FrozenIndex  `json:"indexes"`
 	Packages []PatchPackage `json:"packages"`
-	// Removals are the names of packages that machines may remove for the sake of Packages.
+	// Removals are the names of packages that machines may remove in order to install Packages.
 	Removals []string `json:"removals,omitempty"`
 	// RemoveUnused lets machines remove old kernels, and automatically installed packages that
 	// only the replaced versions needed.
 	RemoveUnused bool `json:"remove_unused,omitempty"`
-	// Closed says that Packages has the new packages too that the updates need. Sets of earlier
-	// versions do not: with these, machines take new packages from Indexes.
+	// Closed means that Packages also includes the new packages that the updates need. Sets created by
+	// earlier versions do not include them, so machines take new packages from Indexes.
 	Closed bool `json:"closed,omitempty"`
 	// Skipped are package sources of the machines that are not in Indexes.
 	Skipped []SkippedSource `json:"skipped,omitempty"`
 }
 
 // FrozenIndex is the signed index of a package source at one time. Its origin is the URL
-// at which package managers request it. That ends with InRelease for apt, or with Release if
+// at which package managers request it. For apt, the URL ends with InRelease, or with Release if
 // the source has no InRelease.
 type FrozenIndex struct {
 	Content
-	// Signature is that of a Release, whose origin ends with Release.gpg. Without one, the source
-	// is not signed, and only machines that trust it all the same use it.
+	// Signature is the signature of a Release file; its origin ends with Release.gpg. A Release without a
+	// signature is an unsigned source, which is used only by machines that trust it anyway.
 	Signature *Content `json:"signature,omitempty"`
 	// Lists are the lists of packages that the index names.
 	Lists []Content `json:"lists"`
@@ -79,7 +79,7 @@ func ReadPatchSet(r io.Reader) (*PatchSet, error) {
 // Validate returns a CodeInvalid error if no machine can install the patch set.
 func (p *PatchSet) Validate() error {
 	if len(p.Removals) > maxPatchPackages || !allPackages(p.Removals) {
-		return Errorf(CodeInvalid, "a patch set can allow to remove packages by their names only")
+		return Errorf(CodeInvalid, "the removals that a patch set allows must be package names")
 	}
 	if len(p.Indexes) == 0 || len(p.Indexes) > MaxPatchIndexes || len(p.Packages) > maxPatchPackages {
 		return Errorf(CodeInvalid, "a patch set has 1 to %d indexes and at most %d packages", MaxPatchIndexes, maxPatchPackages)
@@ -120,7 +120,7 @@ func (p *PatchSet) Contents() []Content {
 	return all
 }
 
-// IndexFiles returns the files that say what the package sources have.
+// IndexFiles returns the files that list the contents of the package sources.
 func (p *PatchSet) IndexFiles() (all []Content) {
 	for _, i := range p.Indexes {
 		if i.Signature != nil {
@@ -168,26 +168,26 @@ type PatchDraft struct {
 	// Agents is the number of selected machines, and Unscanned of those without a scan.
 	Agents    int `json:"agents"`
 	Unscanned int `json:"unscanned"`
-	// Failed are some of the machines whose last scan failed, and SelfUpgrading some of those that
-	// install updates without an approval.
+	// Failed lists some of the machines whose last scan failed. SelfUpgrading lists some of the machines
+	// that install updates without approval.
 	Failed        []string `json:"failed,omitempty"`
 	SelfUpgrading []string `json:"self_upgrading,omitempty"`
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.
 	Superseded []string `json:"superseded,omitempty"`
-	// Groups has the selected machines, the largest group first.
+	// Groups divides the selected machines into groups, largest first.
 	Groups []PatchGroup `json:"groups,omitempty"`
 }
 
-// PatchGroup is a number of machines that have the same packages and package sources, and lack
-// the same updates. So a rehearsal on one of them speaks for all.
+// PatchGroup is a group of machines that have the same packages and package sources, and lack
+// the same updates. A rehearsal on one of them therefore applies to all.
 type PatchGroup struct {
 	Agents int `json:"agents"`
-	// Online are some of the agents that poll at present.
+	// Online lists some of the agents that are currently polling.
 	Online []string `json:"online,omitempty"`
 	// Example is one of the agents.
 	Example string `json:"example"`
-	// Members are the first of the agents.
+	// Members lists the first agents of the group.
 	Members []string `json:"members"`
 	// System is the operating system, such as "Debian GNU/Linux 12 (bookworm) amd64".
 	System string `json:"system,omitempty"`
@@ -204,7 +204,7 @@ type PatchPending struct {
 	Since time.Time `json:"since,omitzero"`
 	// Untested says that one of the machines in PatchDraftRequest.Tested lacks it too.
 	Untested bool `json:"untested,omitempty"`
-	// For is the update that needs this package, if only that has brought it into the set.
+	// For is the update that needs this package, if the package is in the set only for that reason.
 	For string `json:"for,omitempty"`
 }
 

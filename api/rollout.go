@@ -41,11 +41,11 @@ type Rollout struct {
 	// that it repeats.
 	RollbackOf string `json:"rollback_of,omitempty"`
 	RetryOf    string `json:"retry_of,omitempty"`
-	// Undoes is the version from which a rollback returns; empty for whatever each agent has.
+	// Undoes is the version that a rollback removes. Empty means whichever version each agent has.
 	Undoes string `json:"undoes,omitempty"`
 	// FollowUpOf is the rollout whose version this one installs on agents that do not
-	// have it: they were off, enrolled later or lost it. After a rollback it returns agents
-	// that still have it. The cluster creates follow-ups.
+	// have it: they were off, enrolled later or lost it. The follow-up of a rollback rolls back agents
+	// that still have the removed version. The cluster creates follow-ups.
 	FollowUpOf string `json:"follow_up_of,omitempty"`
 	Agents     int    `json:"agents"`
 	// Wave is the open wave, counting from 1. Released is the number of agents that
@@ -64,14 +64,14 @@ type Rollout struct {
 	Waiting  string         `json:"waiting,omitempty"`
 	Regions  []RegionCounts `json:"regions,omitempty"`
 	Transfer Transfer       `json:"transfer"`
-	// Remaining is set for a rollback from one version, and lists the agents that have it.
+	// Remaining is set for a rollback of a specific version, and lists the agents that still have that version.
 	Remaining *Remaining `json:"remaining,omitempty"`
 }
 
-// Remaining says which agents have a version, as they have reported it with their last polls.
+// Remaining says which agents have a version, according to their last polls.
 type Remaining struct {
 	Agents int      `json:"agents"`
-	IDs    []string `json:"ids,omitempty"` // of the first hundred
+	IDs    []string `json:"ids,omitempty"` // the first hundred agents
 }
 
 // Failures returns the number of agents on which the rollout failed.
@@ -181,7 +181,7 @@ type Plan struct {
 	// MaxFailurePercent halts the rollout when a larger part of a wave has failed;
 	// 0 means never.
 	MaxFailurePercent int `json:"max_failure_percent,omitempty" cbor:"4,keyasint,omitempty"`
-	// Dynamic is only set in requests of earlier versions. It adds agents that
+	// Dynamic is only set in requests from earlier versions. It adds agents that
 	// match the selector later. Today every installed version is assigned to them.
 	Dynamic bool     `json:"dynamic,omitempty" cbor:"5,keyasint,omitempty"`
 	Windows []Window `json:"windows,omitempty" cbor:"6,keyasint,omitempty"`
@@ -232,7 +232,7 @@ func (p *Plan) SuccessNeeded() int {
 	return p.SuccessPercent
 }
 
-// HasAlternatives reports whether a wave is given by several values of a label.
+// HasAlternatives reports whether any wave names several values for one label.
 func (p *Plan) HasAlternatives() bool {
 	return slices.ContainsFunc(p.Waves, func(w Wave) bool { return Selector{Labels: w.Labels}.HasAlternatives() })
 }

@@ -21,7 +21,7 @@ type Selector struct {
 
 // ParseSelector parses terms of the forms "all", "region:NAME[,NAME…]",
 // "label:KEY=VALUE[,VALUE…]" and "agent:ID[,ID…]". Several values of one label are
-// alternatives, whether one term has them or several terms. "KEY=VALUE" is short for a label.
+// alternatives, whether they are in one term or in several. "KEY=VALUE" is short for a label term.
 func ParseSelector(terms ...string) (Selector, error) {
 	var s Selector
 	for _, term := range SplitTerms(terms...) {
@@ -75,7 +75,7 @@ func cutTerm(term string) (kind, value string, err error) {
 var termGap = regexp.MustCompile(`([^\s,:=])\s+([^\s,:=]+[:=])`)
 
 // SplitTerms splits texts such as "region:eu,us,label:role=kiosk" into terms. A comma or a space
-// separates terms only before the next kind or label; other commas separate the names of one term.
+// starts a new term only if a kind or label follows; other commas separate the names within a term.
 func SplitTerms(texts ...string) []string {
 	var terms []string
 	for _, text := range texts {
@@ -104,7 +104,7 @@ func splitList(s string) []string {
 	return parts
 }
 
-// addValues adds alternatives to the value of a label in a selector, each one once.
+// addValues adds alternatives to the value of a label in a selector, skipping duplicates.
 func addValues(have string, more []string) string {
 	var all []string
 	if have != "" {
@@ -225,7 +225,7 @@ func (s Selector) Contains(other Selector) bool {
 	return !s.IsEmpty() && within(s.Regions, other.Regions) && within(s.Agents, other.Agents)
 }
 
-// containsValues reports whether all alternatives of some are alternatives of all.
+// containsValues reports whether the alternatives in some are a subset of the alternatives in all.
 func containsValues(all, some string) bool {
 	for v := range strings.SplitSeq(some, ",") {
 		if !hasValue(all, v) {

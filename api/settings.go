@@ -178,7 +178,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingPollInstalling, Type: SettingDuration, Default: "5s", Min: "100ms", Max: "1h", Scope: ScopeAgent, Description: "poll interval while an agent installs"},
 	{Key: SettingPollFailing, Type: SettingDuration, Default: "10s", Min: "100ms", Max: "1h", Scope: ScopeAgent, Description: "poll interval of an agent whose last command failed; it doubles up to poll.idle"},
 	{Key: SettingPollDegraded, Type: SettingDuration, Default: "60s", Min: "1s", Max: "24h", Scope: ScopeAgent, Description: "poll interval of an agent whose machine cannot do its work"},
-	{Key: SettingPollBudget, Type: SettingInt, Default: "1000", Min: "1", Max: "100000", Scope: ScopeNode, Unit: "polls per second", Description: "most polls that a node plans for; it lengthens the poll intervals of its agents to stay below this, and below what it measures that it can answer"},
+	{Key: SettingPollBudget, Type: SettingInt, Default: "1000", Min: "1", Max: "100000", Scope: ScopeNode, Unit: "polls per second", Description: "maximum poll rate that a node plans for; it lengthens the poll intervals of its agents to stay below this rate and below its measured capacity"},
 	{Key: SettingPollConnections, Type: SettingInt, Default: "10000", Min: "0", Max: "1000000", Scope: ScopeNode, Unit: "connections", Description: "agent connections that a node keeps open between polls, at tens of KB each, and some more for agents that are working on a command; the other agents reconnect and resume their TLS session"},
 	{Key: SettingEnrolBudget, Type: SettingInt, Default: "200", Min: "1", Max: "10000", Scope: ScopeNode, Unit: "enrolments per second", Description: "requests to enrol or to renew an expired certificate that a node handles"},
 	{Key: SettingHistoryAge, Type: SettingDuration, Default: "2160h", Min: "1h", Max: "87600h", Scope: ScopeCluster, Description: "how long finished commands stay in the replicated state"},
@@ -224,7 +224,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingNodeMirror, Type: SettingBytes, Default: "20GiB", Min: "1MiB", Max: "1024TiB", Scope: ScopeNode, Description: "disk for packages on a node; beyond it the least recently used are deleted"},
 	{Key: SettingAgentPackages, Type: SettingText, Unit: "on or off", Check: checkPackages, Scope: ScopeAgent, Description: "whether apt and dnf on a machine fetch packages through the mesh, where the agent runs with --os-updates; empty to leave the machine as it is"},
 	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},
-	{Key: SettingAgentTags, Type: SettingBool, Default: "true", Scope: ScopeAgent, Description: "whether a machine pulls the image that a tag named last, while the registry cannot be reached"},
+	{Key: SettingAgentTags, Type: SettingBool, Default: "true", Scope: ScopeAgent, Description: "whether a machine pulls the image that a tag last pointed to when the registry cannot be reached"},
 	{Key: SettingAgentMirror, Type: SettingBytes, Default: "1GiB", Min: "0B", Max: "1024TiB", Scope: ScopeAgent, Description: "disk for packages that an agent keeps for its neighbours; beyond it the least recently used are deleted"},
 }, slices.Concat(healthSpecs(), eventSpecs, poolSpecs, regionSpecs, otlpSpecs)...))
 
@@ -295,8 +295,8 @@ func CheckSetting(key SettingKey, value string) error {
 	return nil
 }
 
-// refuse returns the error for a value of the setting. Unless the cause has a hint, the hint is the
-// description, which names special values such as "0s for never".
+// refuse returns the error for an invalid value of the setting. If cause has no hint, the hint is the
+// setting's description, which names special values such as "0s for never".
 func (s SettingSpec) refuse(cause error) error {
 	message, hint := cause.Error(), "choose another value: "+s.Description
 	if e, ok := errors.AsType[*Error](cause); ok && e.Hint != "" {

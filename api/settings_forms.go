@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The forms of values that every released version reads.
+// The value formats that every released version can parse.
 var (
 	portableRate  = regexp.MustCompile(`(?i)^\s*(unlimited|0|[\d.e+-]+\s*[kmg]?bit)(ps)?(/s)?\s*$`)
 	portableBytes = regexp.MustCompile(`(?i)^\s*[\d.e+-]+\s*([kmgt]ib|b)?\s*$`)
@@ -17,9 +17,9 @@ var (
 	portableSelector = regexp.MustCompile(`^((^|\s+)(all|(region|agent):[^\s:=]+|label:[^\s:=]+=[^\s:=]+))+\s*$`)
 )
 
-// Portable returns a value of the setting in a form that nodes and agents of every version read:
-// "8mbit" for "1 MB/s". Earlier versions would use the default instead of a form that they do not
-// know. A value that has such a form, or is not valid, stays as it is.
+// Portable converts a value of the setting to a form that nodes and agents of every version can parse,
+// such as "8mbit" for "1 MB/s". Earlier versions fall back to the default if they do not know a form.
+// A value that is already portable, or is invalid, is returned unchanged.
 func (s SettingSpec) Portable(value string) string {
 	n, err := s.number(value)
 	switch {
@@ -68,7 +68,7 @@ func portableParts[T fmt.Stringer](value string, parse func(string) (T, error)) 
 
 var zeroRate = regexp.MustCompile(`(^|=)\s*0(ps|/s)?(\s|;|$)`)
 
-// Warning says that a valid value of the setting may not mean what its author thinks, or is empty.
+// Warning returns a warning if a valid value of the setting may not mean what its author intended, or else "".
 func (s SettingSpec) Warning(value string) string {
 	if s.Type == SettingBytes {
 		return BareSizeWarning(string(s.Key), value)
@@ -79,8 +79,8 @@ func (s SettingSpec) Warning(value string) string {
 	return ZeroRateWarning(string(s.Key), value)
 }
 
-// ZeroRateWarning returns a warning if the setting or flag with this name has the rate 0, which
-// reads like "no traffic", and else "".
+// ZeroRateWarning returns a warning if the named setting or flag has the rate 0, which could be
+// mistaken for "no traffic". Otherwise it returns "".
 func ZeroRateWarning(name, value string) string {
 	if !zeroRate.MatchString(value) {
 		return ""
@@ -88,8 +88,8 @@ func ZeroRateWarning(name, value string) string {
 	return name + ": a rate of 0 means no limit, and does not stop transfers; write unlimited, or a rate such as 64kbit"
 }
 
-// BareSizeWarning returns a warning if the setting or flag with this name has a size without a unit
-// that is too small to be meant as bytes, and else "".
+// BareSizeWarning returns a warning if the named setting or flag has a size without a unit that is
+// too small to be meant as bytes. Otherwise it returns "".
 func BareSizeWarning(name, value string) string {
 	n, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
 	if err != nil || n <= 0 || n >= 1e5 {

@@ -46,7 +46,7 @@ func ParseSettingsLayer(s string) (SettingsLayer, error) {
 			}
 			if have, twice := l.Labels[k]; twice && have != v {
 				return l, Errorf(CodeInvalid, "no agent has two values of the label %s, such as %s and %s", k, have, v).
-					WithHint("set the value once for each")
+					WithHint("change the setting separately for each value of the label")
 			}
 			l.Labels[k] = v
 		}

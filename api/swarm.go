@@ -24,8 +24,8 @@ type SwarmMember struct {
 	FromSite int64 `json:"from_site"`
 	// ToSite is the part of Transfer.ToPeers that went to machines of the same site.
 	ToSite int64 `json:"to_site,omitempty"`
-	// Site is the label site of an agent or, without one, the network from which it calls.
-	// The node that receives the report sets it.
+	// Site is the agent's "site" label or, if it has none, the network that it connects from.
+	// The node that receives the report sets this field.
 	Site string `json:"site,omitempty"`
 	// Neighbours is how many machines of its site an agent is connected to.
 	Neighbours int `json:"neighbours,omitempty"`
@@ -95,13 +95,13 @@ type SwarmSite struct {
 	Agents int    `json:"agents"`
 	// Complete is how many of the agents have the whole payload.
 	Complete int `json:"complete"`
-	// Down and Up are the payload bytes that crossed the link, DownCopies and UpCopies the
-	// same as multiples of the payload.
+	// Down and Up are the payload bytes that crossed the link. DownCopies and UpCopies are the
+	// same amounts as multiples of the payload size.
 	Down       int64   `json:"down"`
 	Up         int64   `json:"up"`
 	DownCopies float64 `json:"down_copies"`
 	UpCopies   float64 `json:"up_copies"`
-	// Warning says why more than MaxSiteCopies crossed the link; empty if it did not.
+	// Warning says why more than MaxSiteCopies copies crossed the link. Otherwise it is empty.
 	Warning string `json:"warning,omitempty"`
 }
 

@@ -34,7 +34,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	var sum float64
 	for part := durationPart.FindStringSubmatch(rest); part != nil; part = durationPart.FindStringSubmatch(rest) {
 		number, unit := part[1], durationUnits[strings.ToLower(part[2])]
-		n, _ := strconv.ParseFloat(number, 64) // too large a number is infinite
+		n, _ := strconv.ParseFloat(number, 64) // a number that is too large becomes infinity
 		switch {
 		case part[2] == "M":
 			return 0, ambiguous("duration", s, number+"m for minutes", fmt.Sprintf("%gd for months", 30*n))
@@ -59,14 +59,14 @@ var (
 		"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "2006-01-02T15:04",
 		time.DateOnly, "2006-01",
 	}
-	// recentTime has "today", "yesterday" or nothing, and a time of day with its zone or nothing.
+	// recentTime matches an optional "today" or "yesterday", then an optional time of day with its zone.
 	recentTime  = regexp.MustCompile(`(?i)^(today|yesterday|) *(\d\d?:.*|)$`)
 	slashedDate = regexp.MustCompile(`^(0?[1-9]|1[0-2])/(0?[1-9]|1[0-2])/(\d{4})$`)
 )
 
 // ParseTime reads a point in time: "2026-03-01T12:00:00+01:00", "2026-03-01 12:00", "2026-03-01",
 // "now", "08:00" (today), "yesterday 22:00", or a duration before now, such as "3d", "-3d" or
-// "2h ago". Without a zone a time is in UTC, as in a Window. The result is in UTC, and errors have
+// "2h ago". A time without a zone is in UTC, as in a Window. The result is in UTC, and errors have
 // CodeInvalid.
 func ParseTime(s string, now time.Time) (time.Time, error) {
 	text, now := strings.TrimSpace(s), now.UTC()

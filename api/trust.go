@@ -46,7 +46,7 @@ type TrustNews struct {
 	// Revoked is the complete list of the key ids of revoked members.
 	Revoked     []string `json:"revoked,omitempty"`
 	Certificate []byte   `json:"certificate,omitempty"` // PEM, in answer to TrustSeen.CSR
-	// Region is the agent's region if an operator has moved it. The agent requests a certificate.
+	// Region is the agent's new region if an operator has moved it. The agent then requests a certificate.
 	Region string `json:"region,omitempty"`
 }
 

@@ -1,18 +1,18 @@
 package api
 
-// Names of earlier versions, for programs that use them.
+// Names from earlier versions, kept for programs that still use them.
 type (
-	// Order is a SignedCommand.
+	// Order is the old name of SignedCommand.
 	//
 	// Deprecated: use SignedCommand.
 	Order = SignedCommand
-	// OrderBody is a SignedCommandBody.
+	// OrderBody is the old name of SignedCommandBody.
 	//
 	// Deprecated: use SignedCommandBody.
 	OrderBody = SignedCommandBody
 )
 
-// OrderLife is SignedCommandLife.
+// OrderLife is the old name of SignedCommandLife.
 //
 // Deprecated: use SignedCommandLife.
 const OrderLife = SignedCommandLife

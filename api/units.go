@@ -43,7 +43,7 @@ var rateUnits = []struct {
 	{"gbit", 1e9}, {"mbit", 1e6}, {"kbit", 1e3}, {"bit", 1},
 }
 
-// prefixes are the factors of the prefixes of units, in lower case.
+// prefixes maps each unit prefix, in lower case, to its factor.
 var prefixes = map[string]float64{
 	"": 1, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12, "ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40,
 }
@@ -69,13 +69,13 @@ func parseQuantity(s string) quantity {
 	return q
 }
 
-// ambiguous returns the error for a value with two readings.
+// ambiguous returns the error for a value that can be read in two ways.
 func ambiguous(what, value, one, other string) error {
 	return fmt.Errorf("%s %.40q has two readings: write %.200s, or %.200s", what, value, one, other)
 }
 
 // ParseRate reads bits ("8mbit", "8 Mbit/s", "8Mbps"), bytes ("1 MB/s", "512KiB/s") or
-// "unlimited". It refuses what can be either, such as "8M", or "8mbps", which is bytes for tc.
+// "unlimited". It refuses values that could mean either, such as "8M" or "8mbps" (which tc reads as bytes).
 func ParseRate(s string) (Rate, error) {
 	if t := cutPerSecond(strings.ToLower(strings.TrimSpace(s))); t == "unlimited" || t == "0" {
 		return Unlimited, nil
@@ -89,7 +89,7 @@ func ParseRate(s string) (Rate, error) {
 	case unit == "byte" || unit == "bytes" || q.unit == "B/s" || q.unit == "Bps":
 		bits = 8 * q.value
 	case q.unit == "bps" && !strings.ContainsAny(s, "mgt"), q.unit == "b/s" && !strings.ContainsAny(s, "kmgt"):
-		bits = q.value // the case of the prefix shows that the small b is meant
+		bits = q.value // the prefix is not in lower case, so the lower-case b is deliberate
 	case (unit == "" || unit == "b") && q.prefix != "" && q.value > 0:
 		prefix := strings.ToUpper(q.prefix[:1]) + q.prefix[1:]
 		return 0, ambiguous("rate", s, q.number+q.prefix+"bit for bits", q.number+prefix+"B/s for bytes")
@@ -156,7 +156,7 @@ var byteUnits = []struct {
 }
 
 // ParseBytes reads "512MiB", "2GB" (a power of 1000) or a plain number of bytes. It refuses
-// "2G", which can be either.
+// "2G", which could mean GB or GiB.
 func ParseBytes(s string) (Bytes, error) {
 	q := parseQuantity(s)
 	if q.value < 0 || q.value > 1<<60 || (q.unit != "" && !strings.EqualFold(q.unit, "b")) {

@@ -24,13 +24,13 @@ type Window struct {
 
 var dayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
-// windowForm has the days, the start, the end and the zone of a window.
+// windowForm captures the days, the start, the end and the zone of a window.
 var windowForm = regexp.MustCompile(`^(\D*)(\d+:\d+)-(\d+:\d+)(?:\s+(\S+))?\s*$`)
 
 var (
-	// rangeMark matches what stands between two days or times of a range.
+	// rangeMark matches the separator between the two days or times of a range.
 	rangeMark = regexp.MustCompile(`\s*[-–]\s*|\s+to\s+`)
-	// listMark matches what stands between two days of a list.
+	// listMark matches the separator between two days of a list.
 	listMark = regexp.MustCompile(`\s*,\s*|\s+`)
 )
 
@@ -78,7 +78,7 @@ func badWindow(s string) error {
 		WithHint(`write times, with days and a zone if needed: 22:00-06:00, or "mon-fri 22:00-04:00 Europe/Berlin"; a semicolon separates windows`)
 }
 
-// dayGroups are the names for several days.
+// dayGroups maps names such as "weekend" to ranges of days.
 var dayGroups = map[string]string{"daily": "sun-sat", "weekdays": "mon-fri", "weekend": "sat-sun", "weekends": "sat-sun"}
 
 // dayOf returns the number of a day, such as "sa", "sat", "saturday" or "saturdays", or -1.

@@ -40,8 +40,8 @@ func (c *Cluster) announce() {
 	}
 }
 
-// awaitEnrolment waits until the replicated state has the key of this node, which proves its
-// announcement. The first node starts before its key is committed.
+// awaitEnrolment waits until this node's key is in the replicated state, because the key is needed to verify
+// the node's announcement. The first node starts before its key is committed.
 func (c *Cluster) awaitEnrolment() {
 	for c.ctx.Err() == nil {
 		changed := c.Changed()

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// batchDelay is how long a record waits for others to fill its batch, if others
-	// are to be expected. Otherwise the record is sent immediately.
+	// batchDelay is how long a record waits for other records to fill its batch, if more
+	// are expected. Otherwise the record is sent immediately.
 	batchDelay = 5 * time.Millisecond
 	// batchesInFlight hides the round trip to the majority. More of them would only
 	// add to the uncommitted part of the log.
@@ -181,7 +181,7 @@ func (b *batcher) take(p *pending) bool {
 }
 
 // fill adds queued records to the batch. It also waits batchDelay for more while other
-// batches are in flight, or if the previous one was shared: with a fast disk, nearly every
+// batches are in flight, or if the previous batch had several records: with a fast disk, nearly every
 // record of a rollout would otherwise cost a log entry and an fsync of its own.
 func (b *batcher) fill(ctx context.Context, f *growingBatch, shared bool) {
 	var patience <-chan time.Time

@@ -55,8 +55,8 @@ type Config struct {
 	// Level is the newest entry level that this node announces; the cluster uses a
 	// level once every node has announced it. The default is state.Level.
 	Level int
-	// Sign signs a text with the key of this node, and returns the public key (PKIX DER). Without
-	// it, the node announces at most state.LevelUnproven.
+	// Sign signs text with this node's key, and also returns the public key (PKIX DER). If Sign is
+	// nil, the node announces at most state.LevelUnproven.
 	Sign func(text []byte) (publicKey, signature []byte)
 	// Now is the clock that stamps entries on the leader. The default is time.Now.
 	Now func() time.Time

@@ -98,8 +98,8 @@ func (w *writers) after(t *testing.T, do func()) time.Duration {
 }
 
 // TestFailover repeatedly kills the leader's process under load. No acknowledged
-// write may be lost, and writes must continue. How soon they do says little on a busy
-// machine, so only make bench and the release tier have a limit for it.
+// write may be lost, and writes must resume. The time until they resume means little on a busy
+// machine, so only make bench and the release tier limit it.
 func TestFailover(t *testing.T) {
 	tier.CI(t, "kills processes under load")
 	measuring := tier.Long() || os.Getenv(row.Env) != ""
@@ -120,8 +120,8 @@ func TestFailoverByTimeout(t *testing.T) {
 	failOver(t, 10, true)
 }
 
-// failOver kills leaders. It returns the number of acknowledged writes, and the times to the
-// next write in election timeouts.
+// failOver kills leaders. It returns the number of acknowledged writes, and the median and maximum time
+// until the next write, measured in election timeouts.
 func failOver(t *testing.T, kills int, byTimeout bool) (acked int, median, most float64) {
 	t.Helper()
 	const nodes, clients, timeout = 3, 8, time.Second

@@ -81,7 +81,7 @@ func TestLinearizable(t *testing.T) {
 	}
 }
 
-// inject causes one failure of each kind, and then random ones until least has passed. It
+// inject causes one failure of each kind, and then random failures until the duration least has passed. It
 // repairs them all, and returns how many of each kind there were.
 func inject(t *testing.T, p *consensustest.Processes, r *rand.Rand, least time.Duration) map[string]int {
 	t.Helper()

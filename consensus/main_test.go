@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) {
 	consensustest.RunChild() // does not return in a process that is to be a node
-	// The tests wait for timers more than they work. The command line overrides this.
+	// The tests spend most of their time waiting for timers. The command line overrides this value.
 	_ = flag.Set("test.parallel", "6")
 	os.Exit(m.Run())
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Bootstrap creates a cluster with this node as its only member, which starts its
-// election at once. It returns ErrBootstrapped if the node already belongs to one.
+// Bootstrap creates a cluster with this node as its only member, and starts an election
+// immediately. It returns ErrBootstrapped if the node already belongs to a cluster.
 func (c *Cluster) Bootstrap() error {
 	f := c.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{
 		Suffrage: raft.Voter,

@@ -83,10 +83,10 @@ func TestMixedVersions(t *testing.T) {
 	})
 	restart := func(i, level int) {
 		version.Store(fmt.Sprintf("n%d", i), level)
-		// Stop tries only once to transfer the leadership, and an election takes long.
+		// Stop tries only once to transfer the leadership, and an election is slow.
 		require.Eventually(t, func() bool {
 			if c.Node(i).IsLeader() {
-				_ = c.Node(i).TransferLeadership(t.Context(), "") // tried again
+				_ = c.Node(i).TransferLeadership(t.Context(), "") // Eventually retries on failure
 			}
 			leader := c.Node(i).Status().LeaderID
 			return leader != "" && leader != consensustest.Name(i)

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// progressChunk is the number of bytes that a peer must take within a timeout.
+// progressChunk is the number of bytes that a peer must accept within one timeout.
 const progressChunk = 32 << 10
 
-// progressConn extends its deadline while the peer takes data. Raft gives each message the same
-// time, whether it is a heartbeat or 16 MiB of entries: a node behind a thin link would be sent the
-// beginning of the same message for ever.
+// progressConn extends its deadline while the peer keeps accepting data. Raft gives every message the same
+// timeout, whether it is a heartbeat or 16 MiB of entries, so a node behind a slow link would otherwise
+// receive the beginning of the same message over and over.
 type progressConn struct {
 	net.Conn
 	timeout time.Duration
 
 	mu       sync.Mutex
-	deadline time.Time // the last one for both directions
+	deadline time.Time // the last deadline that was set for both directions
 }
 
 // SetDeadline implements net.Conn.
@@ -43,11 +43,11 @@ func (c *progressConn) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// extend never shortens the deadline, because a snapshot has a long one that includes its restore.
+// extend extends the deadline. It never shortens it: a snapshot has a long deadline that covers its restore.
 func (c *progressConn) extend() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t := time.Now().Add(c.timeout); t.After(c.deadline) {
-		_ = c.Conn.SetDeadline(t) // if the connection is closed, the next write says so
+		_ = c.Conn.SetDeadline(t) // if the connection is closed, the next write fails
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The largest message of Raft takes more than a minute over 2 Mbit/s, and arrives. A peer that
-// stops reading is still given up after one timeout.
+// The largest Raft message takes more than a minute at 2 Mbit/s, but still arrives. A peer that
+// stops reading is still dropped after one timeout.
 func TestLargeMessageCrossesThinLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, perSecond = 16 << 20, 256 << 10

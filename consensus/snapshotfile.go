@@ -20,7 +20,7 @@ import (
 // big-endian), the header (CBOR), the stream of the state, and the SHA-256 of all
 // of that.
 //
-// The magic number ends with the number of the format. The header keeps its place in every
+// The magic number ends with the format number. The header is at the same position in every
 // format, so that an older binary can say which version is needed.
 const (
 	snapshotFormat    = 1
@@ -43,7 +43,7 @@ type SnapshotHeader struct {
 	Term      uint64    `cbor:"4,keyasint" json:"term"` // Raft term at the time of writing
 	WrittenAt time.Time `cbor:"5,keyasint" json:"written_at"`
 	Size      int64     `cbor:"6,keyasint" json:"state_size"` // length of the state's stream, in bytes
-	// Version is the version that wrote the file, "" for the first ones.
+	// Version is the version that wrote the file. It is "" in files from the earliest versions.
 	Version string `cbor:"7,keyasint,omitempty" json:"version,omitempty"`
 }
 

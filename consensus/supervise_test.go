@@ -103,7 +103,7 @@ func (f *crew) supervision(ctx context.Context, i int) consensus.Supervision {
 	}
 }
 
-// look waits until the leader has checked all members for longer than any policy of these tests waits.
+// look waits until the leader has been checking all members for longer than any policy delay in these tests.
 func (f *crew) look() {
 	f.t.Helper()
 	until := f.rounds.Load() + 40
@@ -173,7 +173,7 @@ func TestNonVoterServesAndNeverVotes(t *testing.T) {
 	t.Parallel()
 	f := supervised(t, 3, consensus.Policy{}, func(cfg *consensus.Config) {
 		if cfg.NodeID == consensustest.Name(3) {
-			cfg.Timeout = 300 * time.Millisecond // the non-voter misses its leader soon
+			cfg.Timeout = 300 * time.Millisecond // the non-voter quickly notices that its leader is gone
 		}
 	})
 	replica := f.Add()

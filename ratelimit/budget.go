@@ -11,7 +11,7 @@ import (
 // contact.
 const Trickle api.Rate = 64_000
 
-// TrickleOf returns Trickle, or less for a site whose cap a few members would exceed with it.
+// TrickleOf returns Trickle, or less if a few members at that rate would exceed the site's cap.
 func TrickleOf(total api.Rate) api.Rate { return min(Trickle, max(total/16, 1)) }
 
 // Budget divides the cap of each site among its active members. Each share is a
@@ -32,7 +32,7 @@ type lease struct {
 func NewBudget() *Budget { return &Budget{sites: make(map[string]map[string]lease)} }
 
 // Lease returns a member's share of a site's cap, valid for d. It replaces the
-// member's earlier lease. A new member gets what is free, at least TrickleOf(total), until
+// member's earlier lease. A new member gets the unused rate, but at least TrickleOf(total), until
 // the others renew their leases.
 func (b *Budget) Lease(site, member string, total api.Rate, d time.Duration, now time.Time) api.Rate {
 	if total == api.Unlimited {

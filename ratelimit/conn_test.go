@@ -49,7 +49,7 @@ func carry(from io.Writer, to io.Reader, size int) error {
 	return g.Wait()
 }
 
-// pipe returns the two ends of a connection in memory, for tests with the clock of synctest.
+// pipe returns the two ends of an in-memory connection, for tests that use the synctest clock.
 func pipe(tb testing.TB) (client, server *Conn) {
 	tb.Helper()
 	c, s := net.Pipe()
@@ -61,7 +61,7 @@ func pipe(tb testing.TB) (client, server *Conn) {
 	return client, server
 }
 
-// requireRate requires that size bytes and their headers have passed at the cap since start.
+// requireRate checks that the time since start matches sending size bytes and their headers at the cap.
 func requireRate(tb testing.TB, limit api.Rate, size int, start time.Time) {
 	tb.Helper()
 	require.InEpsilon(tb, limit.BytesPerSecond(), float64(onWire(size))/time.Since(start).Seconds(), 0.02)

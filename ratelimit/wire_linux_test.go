@@ -71,13 +71,13 @@ func newWire(t *testing.T) *wire {
 	return w
 }
 
-// raisePriority lets this process run before the tests of other packages. A sender that waits for
-// the processor stays below its cap, which says nothing about the bucket.
+// raisePriority gives this process priority over the tests of other packages. A sender that waits for
+// the CPU stays below its cap, which says nothing about the bucket.
 func raisePriority(t *testing.T) {
 	t.Helper()
 	threads, err := os.ReadDir("/proc/self/task")
 	require.NoError(t, err)
-	for _, thread := range threads { // later ones inherit it
+	for _, thread := range threads { // threads created later inherit the priority
 		id, err := strconv.Atoi(thread.Name())
 		require.NoError(t, err)
 		if err := syscall.Setpriority(syscall.PRIO_PROCESS, id, -20); err != nil {

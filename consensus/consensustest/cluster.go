@@ -58,8 +58,8 @@ func NewCluster(tb testing.TB, n int, options ...func(*consensus.Config)) *Clust
 	return c
 }
 
-// Steady is an option of NewCluster for tests that need no election. The leader then keeps its
-// place on a busy machine, on which an answer can take a second.
+// Steady is a NewCluster option for tests that need no election. With it, the leader stays in
+// office even on a busy machine, where a response can take a second.
 func Steady(cfg *consensus.Config) {
 	cfg.Timeout, cfg.SuperviseEvery = 5*time.Second, 100*time.Millisecond
 }

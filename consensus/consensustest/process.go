@@ -51,7 +51,7 @@ func StartProcesses(tb testing.TB, o Options) *Processes {
 	tb.Helper()
 	p := &Processes{tb: tb, procs: make([]*exec.Cmd, o.Nodes)}
 	if o.Namespaces {
-		p.net = NewNamespaces(tb, o.Nodes) // it may skip the test, so nothing else must exist yet
+		p.net = NewNamespaces(tb, o.Nodes) // may skip the test, so it must run before anything else is created
 	}
 	dir, err := os.MkdirTemp("", "rfc") //nolint:usetesting // the path of a socket may have about 100 bytes
 	require.NoError(tb, err)

@@ -173,7 +173,7 @@ func (t *tx) inPool(e CreateRollout) bool {
 	return one.GetCardinality() == 1 && one.AndCardinality(t.machine.index.selected(members)) == 1
 }
 
-// lastValues removes each label that a later term gives another value: below levelAlternatives
+// lastValues drops each label term that a later term overrides with another value. Below levelAlternatives,
 // only the last value of a label counted.
 func lastValues(terms []string) []string {
 	last := map[string]string{}

@@ -6,9 +6,9 @@ import (
 	"redflag/api"
 )
 
-// These functions build the entries that follow from operators' requests. A handler calls one to
-// propose the entry, and requests calls the same one on every node to check it. Their results are
-// part of the replicated state: a change needs a new level.
+// These functions derive entries from operators' requests. A handler calls one of them to propose an entry,
+// and the requests table calls the same function on every node to check that entry. The results are
+// part of the replicated state, so changing them needs a new level.
 
 // NewRollout returns the rollout that an operator with this scope has requested.
 func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollout, error) {
@@ -16,14 +16,14 @@ func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollou
 	return CreateRollout{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: selector, Plan: &req.Plan}, err
 }
 
-// NewRollback returns the rollout that undoes another one on members, a bitmap of agents.
+// NewRollback returns a rollout that undoes another rollout on the given members, a bitmap of agents.
 func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) CreateRollout {
 	return CreateRollout{
 		ID: req.ID, Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Members: members, Plan: &req.Plan,
 	}
 }
 
-// NewRetry returns the rollout that repeats another one on members. It keeps the windows, gates and
+// NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and
 // time limits of the original, and has no waves.
 func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollout {
 	plan := of.Plan
@@ -49,7 +49,7 @@ func NewPoolTask(req api.PoolTaskRequest, attempt int, agent api.Selector) Creat
 }
 
 // NewPublication returns a publication without the metadata that nodes sign. by is the operator, and
-// node has received the upload.
+// node is the node that received the upload.
 func NewPublication(req api.PublishRequest, by, node string, at time.Time) (PublishArtifact, error) {
 	artifact, targets, err := SignedArtifact(req.Targets, req.Name, req.Version)
 	artifact.PublishedBy, artifact.OriginNode, artifact.PublishedAt = by, node, at
@@ -84,7 +84,7 @@ func NewToken(req api.CreateTokenRequest, id string, secretHash []byte) CreateTo
 	}, SecretHash: secretHash, TTL: time.Duration(req.TTL)}
 }
 
-// NewOperator returns an operator that the admin by creates or renews.
+// NewOperator returns the entry that creates or renews an operator. by is the admin who requested it.
 func NewOperator(req api.CreateOperatorRequest, by string, expires time.Time) PutOperator {
 	return PutOperator{Operator: api.Operator{
 		ID: req.ID, Role: req.Role, Scope: req.Scope, Token: req.Token, CreatedBy: by, ExpiresAt: expires,

@@ -13,12 +13,12 @@ import (
 )
 
 // requests lists the requests with which operators can change the replicated state: the
-// route, the role that it needs, and the entries that follow from it. Every node derives the
-// entry when it applies a Signed one, so the functions must be deterministic, and a change of
+// route, the role that it needs, and the entries derived from it. Every node derives the entry
+// when it applies a Signed entry, so the functions must be deterministic, and changing
 // them needs a new entry level.
 //
-// Each function returns the entry that follows from the signed request. The node that has received
-// the request chooses only what the function takes from the proposed entry, such as the ID of a
+// Each function returns the entry derived from the signed request. The node that received the
+// request can choose only the fields that the function copies from the proposed entry, such as the ID of a
 // new object or the secret of a registration token.
 var requests = []request{
 	operators("POST /v1/rollouts", derive(func(r requested[api.CreateRolloutRequest], got CreateRollout) (CreateRollout, bool) {
@@ -28,7 +28,7 @@ var requests = []request{
 	operators("POST /v1/rollouts/{id}/cancel", derive(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		var of rolloutRow
 		if !r.tx.get(idKey(keyRollout, r.id), &of) {
-			return CancelRollout{r.id}, true // apply answers that there is no such rollout
+			return CancelRollout{r.id}, true // apply reports that the rollout does not exist
 		}
 		selector, err := of.Selector.Within(r.by.Scope)
 		return CancelRollout{r.id}, err == nil && sameSelector(selector, of.Selector)
@@ -57,7 +57,7 @@ var requests = []request{
 		id, _, _ := api.SplitCommandID(r.id)
 		of, ok := r.tx.original(id)
 		if !ok {
-			return got, true // apply answers that there is no such command
+			return got, true // apply reports that the command does not exist
 		}
 		return r.complete(NewCommandRetry(r.body, of, r.id), got), true
 	})),
@@ -73,7 +73,7 @@ var requests = []request{
 	operators("PUT /v1/patchsets/proposal"),
 	operators("POST /v1/artifacts", derive(func(r requested[api.PublishRequest], got PublishArtifact) (PublishArtifact, bool) {
 		want, err := NewPublication(r.body, r.by.ID, r.node, got.Artifact.PublishedAt)
-		if got.Artifact.PublishedBy == "" { // a node may leave it out, but cannot name someone else
+		if got.Artifact.PublishedBy == "" { // a node may omit the publisher, but cannot name someone else
 			want.Artifact.PublishedBy = ""
 		}
 		want.Snapshot, want.Timestamp = got.Snapshot, got.Timestamp
@@ -84,7 +84,7 @@ var requests = []request{
 
 	admins("DELETE /v1/nodes/{id}", derive(func(r requested[none], got RemoveNode) (RemoveNode, bool) {
 		since, _ := time.Parse(time.RFC3339, r.query.Get("since"))
-		if since.Equal(got.Since) { // also in another time zone
+		if since.Equal(got.Since) { // the same instant, possibly in another time zone
 			since = got.Since
 		}
 		return RemoveNode{ID: r.id, Stolen: r.query.Get("stolen") == "true", Since: since}, true
@@ -101,7 +101,7 @@ var requests = []request{
 		return MoveAgent{AgentID: r.id, Region: r.body.Region}, true
 	})),
 	admins("PATCH /v1/settings", derive(func(r requested[api.SettingsChange], got EditSettings) (EditSettings, bool) {
-		r.body.IfVersion = cmp.Or(r.body.IfVersion, got.IfVersion) // from the header If-Match
+		r.body.IfVersion = cmp.Or(r.body.IfVersion, got.IfVersion) // from the If-Match header
 		return NewSettings(r.body, r.by.ID, got.CorrelationID), true
 	})),
 	admins("POST /v1/settings/history/{change}/undo", derive(func(r requested[none], got EditSettings) (EditSettings, bool) {
@@ -117,14 +117,14 @@ var requests = []request{
 		want.Snapshot, want.Timestamp, want.OnlineKey = got.Snapshot, got.Timestamp, got.OnlineKey
 		return want, true
 	})),
-	// These replace keys, which only nodes can create.
+	// These routes replace keys, which only nodes can create.
 	admins("POST /v1/sealing-key/rotate", derive(func(_ requested[none], got RotateSealingKey) (RotateSealingKey, bool) { return got, true })),
 	admins("POST /v1/trust/online-key", derive(func(_ requested[none], got PutOnlineKey) (PutOnlineKey, bool) { return got, true })),
 	admins("POST /v1/ca/rotate", derive(func(_ requested[none], got ChangeCA) (ChangeCA, bool) { return got, got.Stage == api.CASpread })),
 	admins("POST /v1/ca/advance", derive(func(r requested[none], got ChangeCA) (ChangeCA, bool) { return got, r.tx.continues(got) })),
 
 	admins("POST /v1/operators", derive(func(r requested[api.CreateOperatorRequest], got PutOperator) (PutOperator, bool) {
-		expires := got.Operator.ExpiresAt // by the clock of the node, which may differ a little
+		expires := got.Operator.ExpiresAt // based on the node's clock, which may be slightly off
 		latest := r.tx.now.Add(time.Duration(r.body.TTL) + requestLife)
 		return NewOperator(r.body, r.by.ID, expires), !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
 	})),
@@ -164,7 +164,7 @@ type requested[B any] struct {
 	tx    *tx
 	by    api.Operator
 	id    string // the value of the wildcard in the path
-	node  string // that has received the request
+	node  string // the node that received the request
 	query url.Values
 	body  B
 }
@@ -181,8 +181,8 @@ type allowed struct {
 	check check
 }
 
-// derive returns the check of an entry type: the entry must be, in every field, what build returns
-// for the operator's request. build takes from got only what a node may choose.
+// derive returns the check for an entry type: the entry must equal, in every field, what build returns
+// for the operator's request. build copies from got only the fields that a node may choose.
 func derive[B any, E body](build func(r requested[B], got E) (E, bool)) allowed {
 	return allow(func(r requested[B], got E) bool {
 		want, ok := build(r, got)
@@ -273,8 +273,8 @@ func matchPath(pattern, path []string) (id string, ok bool) {
 	return id, true
 }
 
-// complete adds to a requested rollout what the node chooses: the ID if the operator has not, and
-// the defaults for what the plan leaves open.
+// complete fills in the parts of a requested rollout that the node chooses: the ID, unless the operator
+// gave one, and the defaults for unset fields of the plan.
 func (r requested[B]) complete(want, got CreateRollout) CreateRollout {
 	plan, chosen := want.plan(), got.plan()
 	if plan.Retries == nil {

@@ -12,8 +12,8 @@ import (
 	"redflag/api"
 )
 
-// comparedRequests has the checks that apply below levelDerived. They compare some fields of an
-// entry with the request. The logs of released clusters were applied with them.
+// comparedRequests holds the checks that apply below levelDerived. They compare some fields of an
+// entry with the request. Released clusters applied their logs with these checks.
 var comparedRequests = map[string]map[EntryType]check{
 	"POST /v1/rollouts": compared(allow(func(r requested[api.CreateRolloutRequest], e CreateRollout) bool {
 		selector, err := r.body.Selector.Within(r.by.Scope)

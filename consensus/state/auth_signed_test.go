@@ -290,7 +290,7 @@ func TestSignedMetadataKeepsItsVersion(t *testing.T) {
 }
 
 // A version is stored as the operator's targets describe it. A stolen node that could change its hash
-// would make the honest publication fail later.
+// would make the genuine publication fail later.
 func TestPublicationFollowsFromTheSignedTargets(t *testing.T) {
 	g := govern(t)
 	sum, patch := hexDigest("app 2"), hexDigest("patch")

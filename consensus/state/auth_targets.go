@@ -24,8 +24,8 @@ type signedTarget struct {
 	Custom *api.TargetCustom `json:"custom"`
 }
 
-// SignedArtifact returns a version as the operator's targets metadata describes it, with all signed
-// deltas for it, and the metadata with its version. It does not verify the signatures.
+// SignedArtifact returns an artifact version, with all its signed deltas, as the operator's targets metadata
+// describes it. It also returns that metadata with its version number. It does not verify the signatures.
 func SignedArtifact(file []byte, name, version string) (api.Artifact, Metadata, error) {
 	var all signedTargets
 	if err := json.Unmarshal(file, &all); err != nil {
@@ -58,11 +58,11 @@ func SignedArtifact(file []byte, name, version string) (api.Artifact, Metadata, 
 	return a, Metadata{Version: all.Signed.Version, Bytes: file}, nil
 }
 
-// SignedVersions returns the versions in targets metadata of the state, in no order and without
+// SignedVersions returns the artifact versions in a stored targets metadata file, unordered and without
 // deltas.
 func SignedVersions(file []byte) (versions []api.TargetCustom) {
 	var all signedTargets
-	_ = json.Unmarshal(file, &all) // a role without a file has none
+	_ = json.Unmarshal(file, &all) // a role without a file has no versions
 	for path, t := range all.Signed.Targets {
 		if t.Custom != nil && path == api.TargetPath(t.Custom.Name, t.Custom.Version) {
 			versions = append(versions, *t.Custom)
@@ -71,8 +71,8 @@ func SignedVersions(file []byte) (versions []api.TargetCustom) {
 	return versions
 }
 
-// signedFile returns a file that an operator has signed, with the version in it, or nil if there is
-// none. With another version, the operator's next file could not follow.
+// signedFile returns an operator-signed file with the version number read from it, or nil if there is no
+// file. If a different number were stored, the operator's next file would not be accepted as its successor.
 func signedFile(file []byte) *Metadata {
 	if len(file) == 0 {
 		return nil
@@ -82,6 +82,6 @@ func signedFile(file []byte) *Metadata {
 			Version int64 `json:"version"`
 		} `json:"signed"`
 	}
-	_ = json.Unmarshal(file, &of) // without a version, apply refuses it
+	_ = json.Unmarshal(file, &of) // apply refuses a file without a version
 	return &Metadata{Version: of.Signed.Version, Bytes: file}
 }

@@ -14,7 +14,7 @@
 // All rules share one transaction, so they are in one package. The prefix of a file names its group:
 //
 //   - entry_: the entry types and what each changes; their levels, limits and results
-//   - auth_: who may propose an entry, and the entries that follow from operators' requests
+//   - auth_: who may propose an entry, and the entries derived from operators' requests
 //   - rollout_: waves, commands, assignments, rollbacks and history, which several entry types change
 //   - scan_: the results of scans, and the parts that many machines share
 //   - read_: queries

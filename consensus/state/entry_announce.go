@@ -18,14 +18,14 @@ import (
 type Announce struct {
 	NodeID string `cbor:"1,keyasint"`
 	Level  int    `cbor:"2,keyasint"`
-	// PublicKey (PKIX DER) and Signature prove that the node itself says so, see LevelClaim.
+	// PublicKey (PKIX DER) and Signature prove that the node itself announced the level; see LevelClaim.
 	PublicKey []byte `cbor:"3,keyasint,omitempty"`
 	Signature []byte `cbor:"4,keyasint,omitempty"`
 }
 
-// LevelUnproven is the highest level that a node can announce without a signature, because the
-// versions that know it cannot sign. Every node stops at a level that it does not know, so a stolen
-// leader must not announce one for others.
+// LevelUnproven is the highest level that a node can announce without a signature, because versions
+// at that level cannot sign. A node stops when the cluster uses a level that it does not know, so a stolen
+// leader must not be able to announce such a level on behalf of other nodes.
 const LevelUnproven = 9
 
 // LevelClaim returns the text that a node signs with its key to announce a level.
@@ -33,7 +33,7 @@ func LevelClaim(nodeID string, level int) []byte {
 	return fmt.Appendf(nil, "redflag-level/1\x00%s\x00%d", nodeID, level)
 }
 
-// proven reports whether the enrolled key of the node has signed the level.
+// proven reports whether the level was signed with the node's enrolled key.
 func (e Announce) proven(t *tx) bool {
 	var n api.Node
 	if !t.get(idKey(keyNode, e.NodeID), &n) {

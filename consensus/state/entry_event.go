@@ -8,29 +8,29 @@ import (
 )
 
 const (
-	// keptEvents is the number of events in the state. Beyond it the oldest resolved one is deleted.
+	// keptEvents is the number of events that the state keeps. Beyond that, the oldest resolved event is deleted.
 	keptEvents = 20_000
-	// maxUnresolved limits the events that are not resolved, which are never deleted.
+	// maxUnresolved limits the number of unresolved events, because they are never deleted.
 	maxUnresolved = 5000
 	maxEventValue = 512 // bytes
 )
 
-// EventKey identifies a problem. One event at most with the same key is unresolved.
+// EventKey identifies a problem. At most one event per key is unresolved.
 type EventKey struct {
 	Kind    api.EventKind `cbor:"1,keyasint"`
 	Subject string        `cbor:"2,keyasint"`
 }
 
-// Finding is what the leader has observed, as codes and values. Package node/events has the words.
+// Finding is what the leader has observed, as codes and values. Package node/events turns it into text.
 type Finding struct {
 	EventKey
 	Severity api.Severity `cbor:"3,keyasint"`
 	Agents   []byte       `cbor:"4,keyasint,omitempty"` // bitmap of the affected agents
-	Count    int          `cbor:"5,keyasint,omitempty"` // of agents
-	Of       int          `cbor:"6,keyasint,omitempty"` // the agents with which Count is compared
-	Time     time.Time    `cbor:"7,keyasint,omitzero"`  // of an expiry, or since when something is missing
+	Count    int          `cbor:"5,keyasint,omitempty"` // number of affected agents
+	Of       int          `cbor:"6,keyasint,omitempty"` // number of agents that Count is compared with
+	Time     time.Time    `cbor:"7,keyasint,omitzero"`  // when something expires, or since when it has been missing
 
-	// These describe a rollout, which may be deleted before its event.
+	// These fields describe a rollout, because the rollout may be deleted before its event.
 	Action   api.Kind `cbor:"8,keyasint,omitempty"`
 	Artifact string   `cbor:"9,keyasint,omitempty"`
 	Version  string   `cbor:"10,keyasint,omitempty"`
@@ -38,7 +38,7 @@ type Finding struct {
 	Part     string   `cbor:"12,keyasint,omitempty"` // the rollout, or its retry or follow-up, that failed last
 }
 
-// Equal reports whether two findings say the same.
+// Equal reports whether two findings are the same.
 func (f *Finding) Equal(other *Finding) bool { return equal(f, other) }
 
 func (f *Finding) check() error {
@@ -68,7 +68,7 @@ type Event struct {
 	ResolvedAt     time.Time `cbor:"36,keyasint,omitzero"`
 	ResolvedBy     string    `cbor:"37,keyasint,omitempty"`
 	// Known is a bitmap of the agents that were affected when the event was last announced or
-	// acknowledged. Any other agent is news.
+	// acknowledged. Any other agent counts as newly affected.
 	Known []byte `cbor:"38,keyasint,omitempty"`
 }
 
@@ -85,7 +85,7 @@ func (e *Event) State() api.EventState {
 
 // eventHead counts the events.
 type eventHead struct {
-	ID         uint64 `cbor:"1,keyasint"` // the last one
+	ID         uint64 `cbor:"1,keyasint"` // the last ID assigned
 	Unresolved int    `cbor:"2,keyasint"`
 }
 
@@ -95,17 +95,17 @@ type EventStep int
 // The steps.
 const (
 	StepOpen     EventStep = 1
-	StepUpdate   EventStep = 2 // replaces the finding, which readers of the feed do not notice
-	StepAnnounce EventStep = 3 // also moves the event to the end of the feed, and ends an acknowledgement
+	StepUpdate   EventStep = 2 // replaces the finding without notifying readers of the feed
+	StepAnnounce EventStep = 3 // replaces the finding, moves the event to the end of the feed and clears its acknowledgement
 	StepResolve  EventStep = 4 // keeps the last finding
 )
 
-// RecordEvent opens or changes an event. Only the leader makes it.
+// RecordEvent opens or changes an event. Only the leader proposes it.
 type RecordEvent struct {
 	Step    EventStep `cbor:"1,keyasint"`
 	Finding Finding   `cbor:"2,keyasint"`
-	// After is the Seq of the last event with the finding's key, or 0 if there was none. So a
-	// proposal that is repeated, or that an operator has overtaken, is refused.
+	// After is the Seq of the last event with the finding's key, or 0 if there was none. It ensures that a
+	// proposal is refused if it is a duplicate, or if an operator has changed the event in the meantime.
 	After uint64 `cbor:"3,keyasint,omitempty"`
 }
 
@@ -172,8 +172,8 @@ func (t *tx) resolveEvent(e *Event, by string) {
 	t.announceEvent(e)
 }
 
-// announceEvent writes an event at the end of the feed. Its position is the log index, which also
-// grows when a backup is restored, so that no reader is ever ahead of the feed.
+// announceEvent writes an event at the end of the feed. Its position is the log index, which keeps
+// growing even when a backup is restored, so no reader is ever ahead of the feed.
 func (t *tx) announceEvent(e *Event) {
 	t.delete(eventKey(e.Seq))
 	e.Seq, e.ChangedAt = t.index, t.now
@@ -201,7 +201,7 @@ func (t *tx) trimEvent() {
 	t.delete(eventKey(oldest.Seq))
 }
 
-// eventAt returns the event to which the row of an index refers.
+// eventAt returns the event that an index row refers to.
 func eventAt(get func(key []byte, v any) bool, indexKey []byte) (Event, bool) {
 	var e Event
 	var seq uint64

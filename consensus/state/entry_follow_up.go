@@ -15,7 +15,7 @@ import (
 type FollowUp struct {
 	AgentID  string `cbor:"1,keyasint"`
 	Artifact string `cbor:"2,keyasint"`
-	// Undoes is the version that the agent has although it was rolled back there. The follow-up
+	// Undoes is a version that the agent still has although it was rolled back for that agent. The follow-up
 	// rolls it back.
 	Undoes string `cbor:"3,keyasint,omitempty"`
 }

@@ -1,23 +1,23 @@
 package state
 
-// Every node applies the same log, so all must change the state in the same way, also while
-// their versions differ. That is what levels are for: each version knows one level, nodes
-// announce theirs, and the cluster uses a level once all of its nodes know it. The level is part
+// Every node applies the same log, so all nodes must change the state in the same way, even while
+// their versions differ. Levels ensure this: each version knows one level, each node
+// announces its level, and the cluster uses a level once all of its nodes know it. The level is part
 // of the replicated state, so it rises at the same entry on every node, and never falls.
 //
-// Whatever a version applies, stores or refuses in another way than the version before it
-// belongs to the version's level:
+// Anything that a version applies, stores or refuses differently from the previous version
+// belongs to the new version's level:
 //
-//   - A new entry type is listed in levels. Nothing proposes it below its level.
-//   - A field that older versions would ignore: the body has a method level, see withLevel.
-//   - An old entry that has a new effect: apply asks tx.uses first, and keeps the old effect for
-//     lower levels. The logs of released clusters contain such entries, and replay them.
+//   - A new entry type is listed in levels. It is never proposed below its level.
+//   - For a field that older versions would ignore, the body has a level method; see withLevel.
+//   - If an old entry type gets a new effect, apply checks tx.uses first, and keeps the old effect at
+//     lower levels. The logs of released clusters contain such entries, and nodes replay them.
 
 // Level is the level of this version. It is raised once for each released version, by the
 // first change that needs it.
 const Level = 10
 
-// The levels from which something applies. Each has a name, so that the code says what it asks.
+// The levels at which features take effect. Each feature has a name, so that the code shows what it checks.
 const (
 	levelUpdates      = 3 // finished commands are counted in update metrics
 	levelRoles        = 4 // metadata can belong to delegated roles
@@ -26,21 +26,21 @@ const (
 	levelSigned       = 6 // changes need an operator's signature
 	levelAssignments  = 6 // a rollout leaves an assignment behind
 	levelHaltWords    = 5 // a halted rollout says "finished agents" instead of "ended agents"
-	levelShared       = 7 // inventories share what they have in common, and keep the fields of api.Inventory that are newer than level 6
+	levelShared       = 7 // inventories share their common parts, and keep the api.Inventory fields added after level 6
 	levelImages       = 8 // rollouts can prefetch images, which are not published, and inventories have images
 	levelPatches      = 9 // patch sets can be rehearsed, and execution logs say which packages were kept back
-	levelScans        = 9 // agents scan without a command, and a failed scan is recorded beside the last answer
-	levelRollbacks    = 9 // a rollback changes the assignment of each agent when that has returned
+	levelScans        = 9 // agents scan without a command, and a failed scan is recorded beside the last successful one
+	levelRollbacks    = 9 // a rollback changes each agent's assignment once that agent has rolled back
 	levelMoves        = 9 // agents can be moved to another region
 	levelAlternatives = 9 // selectors can name several values of a label
 	levelEvents       = 9 // the leader records events
-	levelCodes        = 9 // the state has codes for why something halted or timed out, and no sentences
-	levelDerived      = 9 // every field of a change follows from the operator's request, see requests
+	levelCodes        = 9 // the state stores codes instead of sentences for why something halted or timed out
+	levelDerived      = 9 // every field of a change is derived from the operator's request; see requests
 
-	levelTotals = 10 // sums of transfers include the bytes that came over HTTPS, and those that were saved
+	levelTotals = 10 // transfer totals include the bytes received over HTTPS and the bytes saved
 
-	// LevelNames is the level from which nodes know the routes of today's names. Below it they
-	// request the old ones.
+	// LevelNames is the level from which nodes serve the routes under their current names. Below it,
+	// nodes use the old names in their requests.
 	LevelNames = 9
 
 	// LevelForms is the level from which nodes read settings in forms such as 3d and 8Mbps.
@@ -54,7 +54,7 @@ const (
 	LevelPlatforms = 9
 )
 
-// levels has the level of each entry type that is newer than level 1.
+// levels maps each entry type that was added after level 1 to its level.
 var levels = map[EntryType]int{
 	TypeBatch: 2, TypeLabelAgent: 4, TypeAssignCoordinators: 4, TypeWithdrawAgent: 5, TypeRotateSealingKey: 6,
 	TypeSigned: levelSigned, TypeUpgradeOperator: levelSigned, TypeRecoverOperator: levelSigned,
@@ -62,7 +62,7 @@ var levels = map[EntryType]int{
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
 }
 
-// uses reports whether the cluster uses a level: whether all of its nodes know it.
+// uses reports whether the cluster uses a level, which means that all of its nodes know it.
 func (t *tx) uses(level int) bool { return t.machine.Level() >= level }
 
 // withLevel is a body whose fields may require a higher level than its type.
@@ -87,7 +87,7 @@ func LevelOfBody(value any) int {
 // LevelOfEntry is LevelOfBody for an encoded entry.
 func LevelOfEntry(entry []byte) int {
 	switch typ := TypeOfEntry(entry); typ {
-	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypeCreateRollout, TypeFollowUp, TypeSigned: // rare, and some of their fields need a higher level
+	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypeCreateRollout, TypeFollowUp, TypeSigned: // these types are rare, and some of their fields need a higher level
 		_, b, err := decodeEntry(entry)
 		if err != nil {
 			return LevelOf(typ) // it is in no log: nodes only propose what they can decode

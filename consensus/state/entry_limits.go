@@ -6,15 +6,15 @@ import (
 	"redflag/api"
 )
 
-// Limits that decide whether an entry is valid. Every node has to decide alike, for old entries
-// too, so a limit may only change together with the level (see levels.go). The limits of package
-// api are for requests: they can be lower, and raising them has no effect here.
+// Limits that decide whether an entry is valid. Every node must reach the same decision, even for old
+// entries, so a limit may only change together with the level (see entry_levels.go). The limits in package
+// api apply to requests: they can be lower, and raising them has no effect here.
 const (
 	maxID           = 128 // bytes of a name
 	maxLabels       = 64
 	maxSettingValue = 4 << 10 // bytes
-	maxDeltas       = 32      // to one version
-	maxUpdates      = 512     // of packages, in one inventory
+	maxDeltas       = 32      // deltas that lead to one version
+	maxUpdates      = 512     // package updates in one inventory
 
 	maxSeats     = 100_000
 	minTokenLife = time.Minute
@@ -57,7 +57,7 @@ func checkToken(r *api.CreateTokenRequest) error {
 	return r.Validate()
 }
 
-// checkRollout does not check time zones, which depend on the operating system.
+// checkRollout checks a rollout against the limits. It skips time zones, which depend on the operating system.
 func checkRollout(r *api.CreateRolloutRequest) error {
 	p := &r.Plan
 	if len(p.Waves) > maxWaves || len(p.RegionOrder) > maxWaves || len(p.Windows) > maxWindows || len(r.Selector.Agents) > maxSelected {

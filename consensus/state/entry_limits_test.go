@@ -10,8 +10,8 @@ import (
 	"redflag/api"
 )
 
-// Entries at each limit are in logs, so package api must go on accepting them. What is above a
-// limit is refused by every version.
+// Existing logs contain entries at each limit, so package api must keep accepting them. Every version
+// refuses an entry that exceeds a limit.
 func TestLimits(t *testing.T) {
 	rollout := func(change func(r *api.CreateRolloutRequest)) error {
 		r := &api.CreateRolloutRequest{ID: "r", Kind: api.KindScan, Selector: api.Selector{All: true}}

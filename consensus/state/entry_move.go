@@ -7,8 +7,8 @@ import (
 	"redflag/api"
 )
 
-// MoveAgent moves an agent to another region, for selectors, settings and assigned versions at
-// once. The agent keeps the commands that it has. It gets a certificate for the region with its
+// MoveAgent moves an agent to another region. Selectors, settings and assigned versions use the new region
+// immediately. The agent keeps its commands, and gets a certificate for the new region during its
 // next polls.
 type MoveAgent struct {
 	AgentID string `cbor:"1,keyasint"`
@@ -39,7 +39,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	x.removeAgent(&row.Agent, row.Ordinal)
 	row.Agent.EnrolledRegion = cmp.Or(row.Agent.EnrolledRegion, from)
 	row.Agent.Region = e.Region
-	x.agents = slices.Clone(x.agents) // a rolloutView may be reading the old one
+	x.agents = slices.Clone(x.agents) // a rolloutView may be reading the old slice
 	x.agents[row.Ordinal] = member{}
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.putAgent(row)
@@ -47,7 +47,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	return nil
 }
 
-// moveCommands counts the unfinished commands of an agent in another region.
+// moveCommands moves an agent's unfinished commands from one region's counts to another's.
 func (t *tx) moveCommands(ordinal uint32, from, to string) {
 	for _, a := range t.machine.index.active {
 		if !a.unfinished(ordinal) {

@@ -169,7 +169,7 @@ func checkTransfer(r *api.Report) *api.Error {
 	return nil
 }
 
-// withReport returns the row of a command with the changes of the report r.
+// withReport returns the row of a command with the report r applied.
 func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	row := *c.row
 	if r.CancelRefused != "" {

@@ -108,7 +108,7 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		t.abortFollowUps(row.RollbackOf)
 	}
 	t.addRollout(row, members)
-	if members.IsEmpty() && row.PerAgent { // an agent that still installs the version gets a follow-up
+	if members.IsEmpty() && row.PerAgent { // an agent that is still installing the version gets a follow-up
 		t.leave(&row, members)
 	}
 	return nil

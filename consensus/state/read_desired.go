@@ -78,7 +78,7 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 			out = append(out, d)
 		}
 	})
-	for _, in := range installed { // of which no version is assigned
+	for _, in := range installed { // add the artifacts that have no assigned version
 		if m.index.assigned(ordinal, in.Name) == nil {
 			add(api.Desired{Assignment: api.Assignment{Artifact: in.Name}, Installed: in.Version}, nil)
 		}
@@ -86,8 +86,8 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 	return out
 }
 
-// undo reports whether the version that an agent has was rolled back there. It adds to d how the
-// agent returns from it.
+// undo reports whether the agent's installed version was rolled back for that agent. It records in d
+// how the agent rolls back.
 func (x *index) undo(d *api.Desired, ordinal uint32) bool {
 	a := x.undone(ordinal, d.Artifact, d.Installed)
 	if a == nil {
@@ -121,7 +121,7 @@ func (x *index) explain(d *api.Desired, a *assignment, ordinal uint32) {
 }
 
 // AssignedVersions returns the versions of an artifact that are assigned, and those that rollbacks
-// would return to. That of the newest assignment comes first.
+// would return to. The version of the newest assignment comes first.
 func (m *Machine) AssignedVersions(artifact string) (versions []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Events returns the events that follow a position of the feed, the oldest first, or with newest
-// those that precede it. Position 0 returns all of them.
+// Events returns the events after the feed position seq, oldest first. If newest is set, it returns the
+// events before seq, newest first. Position 0 returns all events.
 func (m *Machine) Events(seq uint64, newest bool) iter.Seq[*Event] {
 	return func(yield func(*Event) bool) {
 		from, to := kindSpan(keyEvent)
@@ -51,7 +51,7 @@ func (m *Machine) UnresolvedEvents() []*Event {
 	return out
 }
 
-// LastEvent returns the newest event with a key. It may be resolved.
+// LastEvent returns the newest event with the given key. The event may be resolved.
 func (m *Machine) LastEvent(key EventKey) (Event, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

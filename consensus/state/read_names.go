@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 )
 
-// maxUnknown is the number of names that Unknown reports.
+// maxUnknown is the maximum number of names that Unknown reports.
 const maxUnknown = 8
 
 // UnknownName is a name in a selector that no agent has.

@@ -8,7 +8,7 @@ import (
 	"redflag/api"
 )
 
-// An agent that has enrolled in a wrong region is moved, with the commands that it has.
+// An agent that enrolled in the wrong region can be moved, and keeps its commands.
 func TestMoveAgent(t *testing.T) {
 	r := fleet(t)
 	r.must(firstNode, announce("n1", Level))

@@ -12,7 +12,7 @@ import (
 // EncodeAgents encodes a set of agents' ordinals.
 func EncodeAgents(set *roaring.Bitmap) ([]byte, error) { return encodeBitmap(set) }
 
-// DecodeAgents is the inverse of EncodeAgents and AgentSet. No bytes are an empty set.
+// DecodeAgents is the inverse of EncodeAgents and AgentSet. Empty input yields an empty set.
 func DecodeAgents(b []byte) (*roaring.Bitmap, error) {
 	if len(b) == 0 {
 		return roaring.New(), nil
@@ -58,7 +58,7 @@ func (m *Machine) rowOf(ordinal uint32) *agentRow {
 	return m.index.rows[ordinal]
 }
 
-// Withdrawn reports whether an agent has a version that an operator has rolled back there, and
+// Withdrawn reports whether an agent has a version that an operator has rolled back for that agent, and
 // whether a running rollback is about to replace it. It reads memory only.
 func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn, returning bool) {
 	m.mu.RLock()
@@ -68,7 +68,7 @@ func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn,
 		return false, false
 	}
 	agent := &m.index.rows[ordinal].Agent
-	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool { // the newest one decides
+	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool { // the newest assignment decides
 		return a.row.Artifact == installed.Name && a.row.Version == installed.Version && a.reaches(ordinal, agent)
 	})
 	if i < 0 || !slices.ContainsFunc(m.index.assignments[i].row.Without, func(s api.Selector) bool { return s.Matches(agent) }) {

@@ -162,7 +162,7 @@ func fleet(tb testing.TB) *rig {
 	return r
 }
 
-// nodeKey is the key of a node, with the ID that the state knows.
+// nodeKey is a node's key, together with its ID in the state.
 type nodeKey struct {
 	private ed25519.PrivateKey
 	public  []byte

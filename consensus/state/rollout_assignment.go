@@ -36,7 +36,7 @@ type assignmentRow struct {
 	Excluded []byte `cbor:"12,keyasint,omitempty"` // bitmap: an operator cancelled the command
 	Failed   []byte `cbor:"13,keyasint,omitempty"` // bitmap: the version failed, and is not installed again
 	// Without lists the selectors of later rollbacks. The next older assignment applies to
-	// their agents, except for those of Kept, a bitmap: they still have the version, because
+	// the agents that they select, except for those in the bitmap Kept. Those still have the version, because
 	// their rollback has not finished or has failed.
 	Without []api.Selector `cbor:"16,keyasint,omitempty"`
 	Kept    []byte         `cbor:"17,keyasint,omitempty"`
@@ -215,10 +215,10 @@ func (t *tx) dropReplaced(by *assignment) {
 	}
 }
 
-// rollBackAssignments is how clusters below levelRollbacks change the assignments of a rollback:
-// when they create it. It returns all agents to the assignments that applied before
-// those of today. That includes agents that match its selector later. An agent on which the
-// newest version failed has an older one. The rollback replaces that.
+// rollBackAssignments changes the assignments when a rollback is created, as clusters below levelRollbacks
+// do. It returns all agents to the assignments that applied before the current ones. This
+// includes agents that match the rollback's selector later. An agent on which the
+// newest version failed has an older version, and the rollback replaces that older version.
 func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
 	x := t.machine.index
 	rest := members.Clone()

@@ -76,7 +76,7 @@ func TestAssignmentOutlivesItsRollout(t *testing.T) {
 	require.Equal(t, 2, follow.Agents, "both are in one rollout")
 	r.reopened()
 	r.finishes("r1.1", 0, api.StateSucceeded, "")
-	r.must(FollowUp{AgentID: agentName(0), Artifact: "app"}) // it lost the files again
+	r.must(FollowUp{AgentID: agentName(0), Artifact: "app"}) // the agent lost the files again
 	require.Equal(t, []string{"r1.2:agent-000000"}, ids(r.Pending(agentName(0), nil, 0)), "a command is executed once, so this is another one")
 	r.reopened()
 	r.refuses(api.CodeNotFound, FollowUp{AgentID: "nobody", Artifact: "app"})

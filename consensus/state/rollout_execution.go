@@ -150,7 +150,7 @@ func (t *tx) moveDeadline(c *command, row *executionRow) {
 	}
 }
 
-// counted returns the bytes that a command contributes to sums. row may be nil.
+// counted returns the bytes that a command contributes to the totals. row may be nil.
 func (t *tx) counted(row *executionRow) (x api.Transfer) {
 	if row == nil || row.Transfer == nil {
 		return x
@@ -163,7 +163,7 @@ func (t *tx) counted(row *executionRow) (x api.Transfer) {
 	return x
 }
 
-// newlyCounted returns the counts that sums include from levelTotals on. It limits them, because
+// newlyCounted returns the counts that the totals include starting at levelTotals. It clamps them, because
 // checkTransfer accepts any value for them.
 func newlyCounted(x *api.Transfer) api.Transfer {
 	return api.Transfer{FromFallback: min(max(x.FromFallback, 0), maxTransfer), Saved: min(max(x.Saved, 0), maxTransfer)}

@@ -40,7 +40,7 @@ func TestTotalsHaveEveryCount(t *testing.T) {
 	require.Equal(t, []int64{130 + maxTransfer, 14}, []int64{got.FromFallback, got.Saved}, "no agent can make a sum overflow")
 }
 
-// A node of an earlier version leaves HTTPS out, so all nodes do until the last one is upgraded.
+// Nodes of earlier versions leave HTTPS bytes out of the totals, so all nodes do until the last one is upgraded.
 func TestTotalsDuringAnUpgrade(t *testing.T) {
 	r := fleet(t)
 	r.must(firstNode, announce("n1", levelTotals-1), lease("a1", "r1:a1"), lease("a4", "r1:a4"))

@@ -10,7 +10,7 @@ import (
 type haltRow struct {
 	Cause   haltCause `cbor:"1,keyasint"`
 	Wave    int       `cbor:"2,keyasint"` // counts from 1
-	Agents  int       `cbor:"3,keyasint"` // that failed or succeeded, by the cause
+	Agents  int       `cbor:"3,keyasint"` // agents that failed or succeeded, depending on Cause
 	Of      int       `cbor:"4,keyasint"`
 	Percent int       `cbor:"5,keyasint"` // the limit of the plan
 }
@@ -36,7 +36,7 @@ func (h *haltRow) format(failed string) string {
 	return fmt.Sprintf(failed, h.Wave, h.Agents, h.Of, h.Percent)
 }
 
-// reason returns why a rollout is paused or halted, in words.
+// reason returns why a rollout is paused or halted, as text.
 func (p *progressRow) reason() string {
 	if p.Halt != nil {
 		return p.Halt.format(textFailed)
@@ -44,7 +44,7 @@ func (p *progressRow) reason() string {
 	return p.Reason
 }
 
-// halt halts a rollout. Nodes of earlier versions store the reason in words.
+// halt halts a rollout. Nodes of earlier versions store the reason as text.
 func (t *tx) halt(a *activeRollout, p *progressRow, why haltRow) {
 	switch {
 	case t.uses(levelCodes):
@@ -57,7 +57,7 @@ func (t *tx) halt(a *activeRollout, p *progressRow, why haltRow) {
 	}
 }
 
-// parseHalt returns the codes for a reason in words, or nil if an operator has written it.
+// parseHalt converts the text of a reason to codes. It returns nil if an operator wrote the text.
 func parseHalt(reason string) *haltRow {
 	for text, cause := range map[string]haltCause{textFailed: haltFailed, textFailedOld: haltFailed, textUnsuccessful: haltUnsuccessful} {
 		h := haltRow{Cause: cause}

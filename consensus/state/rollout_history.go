@@ -194,7 +194,7 @@ func (t *tx) expirePosition(p position) {
 	ended := row
 	ended.State, ended.EndedAt = api.StateTimedOut, t.now
 	ended.Failure = &api.Failure{Class: api.ErrorDeadline}
-	if !t.uses(levelCodes) { // earlier versions store these very words
+	if !t.uses(levelCodes) { // earlier versions store exactly this text
 		ended.Failure.Message = "deadline passed: the agent took it and never began"
 		if row.State == api.StateRunning {
 			ended.Failure.Message = "deadline passed: it had not ended"
@@ -213,7 +213,7 @@ func (t *tx) expireRollout(a *activeRollout) {
 	p := t.progressOf(row.ID)
 	p.endPending(api.StateTimedOut)
 	if row.PerAgent && row.FollowUpOf == "" {
-		t.leave(&row, roaring.FastOr(a.pending, a.waiting, a.retries)) // a follow-up rolls them back once they are there
+		t.leave(&row, roaring.FastOr(a.pending, a.waiting, a.retries)) // a follow-up rolls these agents back once they are online
 	}
 	t.closeRollout(a, row)
 }

@@ -8,8 +8,8 @@ import (
 	"redflag/api"
 )
 
-// A machine that kept back an update is neither a success nor a failure, and the rollout goes
-// on. Nodes of earlier versions do not know that state, so their clusters count a success.
+// A machine that kept back an update is neither a success nor a failure, and the rollout continues.
+// Nodes of earlier versions do not know this state, so their clusters count it as a success.
 func TestKeptBackIsAResultOfItsOwn(t *testing.T) {
 	for name, tc := range map[string]struct {
 		level int

@@ -10,18 +10,18 @@ import (
 	"redflag/api"
 )
 
-// A rollback returns agents to the version that they had before. An agent's assignment changes
-// when it has returned: until then, and where no return is possible, it keeps the version. All
-// other agents that the rollback selects, also those that enrol later, get the version before
-// as soon as the first agent has returned. If an agent turns up that still has the version,
+// A rollback returns agents to their previous version. An agent's assignment changes once the agent has
+// rolled back. Until then, or if it cannot roll back, the agent keeps the version. All other agents
+// that the rollback selects, including those that enrol later, are assigned the previous version as soon
+// as the first agent has rolled back. If an agent turns up that still has the rolled-back version,
 // because it was off or finished an install late, it gets a follow-up.
 
-// left reports whether a rollback has returned an agent from the version of an assignment.
+// left reports whether a rollback has taken an agent off the assignment's version.
 func (a *assignment) left(ordinal uint32, agent *api.Agent) bool {
 	return !a.kept.Contains(ordinal) && slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Matches(agent) })
 }
 
-// undoes returns the version from which a rollback returns, or "" if that is whatever each agent
+// undoes returns the version that a rollback removes, or "" if it removes whichever version each agent
 // has.
 func (e CreateRollout) undoes(t *tx) string {
 	var of rolloutRow
@@ -34,7 +34,7 @@ func (e CreateRollout) undoes(t *tx) string {
 	return ""
 }
 
-// undoneWith is Machine.UndoneWith within a change.
+// undoneWith is Machine.UndoneWith within a transaction.
 func (t *tx) undoneWith(id string) string {
 	var of rolloutRow
 	if t.uses(levelRollbacks) && t.get(idKey(keyRollout, id), &of) {
@@ -52,7 +52,7 @@ func (t *tx) abortFollowUps(of string) {
 	}
 }
 
-// mayHave returns the agents that can have the version of a rollout because of it.
+// mayHave returns the agents on which a rollout may have installed its version.
 func (x *index) mayHave(r pebble.Reader, of *rolloutRow) (*roaring.Bitmap, error) {
 	members, err := getMembers(r, of.ID)
 	if err != nil {
@@ -73,8 +73,8 @@ type Holders struct {
 }
 
 // HoldersOf returns the agents of a rollout that have its version, as a bitmap for
-// CreateRollout.Members, and their number. For agents that no node has seen, the result of the
-// rollout counts, if the version is still assigned to them. busy reports whether more agents are
+// CreateRollout.Members, and their number. An agent that no node has seen counts if the rollout
+// succeeded on it and the version is still assigned to it. busy reports whether more agents are
 // about to get the version.
 func (m *Machine) HoldersOf(rolloutID string, observed ...Holders) (members []byte, agents int, busy bool, err error) {
 	if m.Level() < levelRollbacks {
@@ -129,8 +129,8 @@ func (m *Machine) HoldersOf(rolloutID string, observed ...Holders) (members []by
 	return members, int(have.GetCardinality()), busy, err
 }
 
-// installsOf returns the IDs of a rollout and its follow-ups, and whether an agent has a command
-// of them.
+// installsOf returns the IDs of a rollout and its follow-ups, and whether any agent has an open command
+// from one of them.
 func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -148,7 +148,7 @@ func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 }
 
 // Observed returns the IDs of up to limit agents that have a version, in the order in which they
-// enrolled, and the number of all.
+// enrolled, and the total number of such agents.
 func (m *Machine) Observed(limit int, observed ...Holders) (ids []string, all int, err error) {
 	have := roaring.New()
 	for _, o := range observed {
@@ -167,8 +167,8 @@ func (m *Machine) Observed(limit int, observed ...Holders) (ids []string, all in
 	return ids, int(have.GetCardinality()), nil
 }
 
-// UndoneWith returns the rollout that is undone if an operator rolls back the one with this ID: a
-// follow-up has installed what another rollout had assigned.
+// UndoneWith returns the rollout that is undone when an operator rolls back the given rollout. For a
+// follow-up this is the original rollout, because the follow-up only installed what that rollout assigned.
 func (m *Machine) UndoneWith(id string) string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -187,12 +187,12 @@ func (t *tx) settleRollback(c *command, row *executionRow) {
 	case !r.PerAgent: // the assignments changed when the rollout was created
 	case r.FollowUpOf != "" && stays:
 		t.keep(r, agent)
-	case r.FollowUpOf == "" && !stays: // one that was off or had no network gets a follow-up
+	case r.FollowUpOf == "" && !stays: // an agent that was off or had no network gets a follow-up
 		t.leave(r, agent)
 	}
 }
 
-// leave returns agents to the assignments before the one that a rollback undoes.
+// leave returns agents to the assignments that applied before the assignment that a rollback undoes.
 func (t *tx) leave(r *rolloutRow, agents *roaring.Bitmap) {
 	x := t.machine.index
 	if r.Undoes == "" {
@@ -201,7 +201,7 @@ func (t *tx) leave(r *rolloutRow, agents *roaring.Bitmap) {
 		}
 		return
 	}
-	elsewhere := roaring.AndNot(agents, x.selected(r.Selector)) // their labels have changed
+	elsewhere := roaring.AndNot(agents, x.selected(r.Selector)) // agents whose labels have changed
 	for _, a := range x.assignments {
 		if a.assigns(r) {
 			t.unassign(a, r)
@@ -212,7 +212,7 @@ func (t *tx) leave(r *rolloutRow, agents *roaring.Bitmap) {
 }
 
 // leaveLatest returns an agent to the assignment before its newest one. An agent on which the
-// newest version failed has an older one, and leaves that as well.
+// newest version failed is running an older version, and leaves that version's assignment as well.
 func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
 	latest := true
@@ -241,7 +241,7 @@ func (a *assignment) assigns(r *rolloutRow) bool {
 }
 
 // unassign ends an assignment for the agents of a rollback, except for those that have not
-// returned yet.
+// rolled back yet.
 func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	t.putAssignment(a)
 	if slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return sameSelector(s, r.Selector) }) {
@@ -266,8 +266,8 @@ func (t *tx) keep(r *rolloutRow, agents *roaring.Bitmap) {
 	}
 }
 
-// undone returns the assignment of a version that an agent has although it was rolled back
-// there, or nil. A newer assignment takes precedence, unless its version failed.
+// undone returns the assignment of a version that an agent still has although it was rolled back for
+// that agent, or nil. A newer assignment takes precedence, unless its version failed.
 func (x *index) undone(ordinal uint32, artifact, version string) *assignment {
 	agent := &x.rows[ordinal].Agent
 	for _, a := range x.assignments {
@@ -282,8 +282,8 @@ func (x *index) undone(ordinal uint32, artifact, version string) *assignment {
 	return nil
 }
 
-// returnTo returns the version to which a rollback returns an agent that has not kept the one
-// before, or "".
+// returnTo returns the version that a rollback installs on an agent that has not kept its previous
+// version, or "".
 func (x *index) returnTo(r *rolloutRow, ordinal uint32) string {
 	agent, leaves := &x.rows[ordinal].Agent, r.Undoes
 	older := false
@@ -303,7 +303,7 @@ func (x *index) returnTo(r *rolloutRow, ordinal uint32) string {
 	return ""
 }
 
-// returns reports why no agent gets the version of an assignment while a rollback undoes it, or "".
+// returns explains why an assignment's version is withheld while a rollback undoes it. Otherwise the result is "".
 func (x *index) returns(a *assignment, agent *api.Agent) string {
 	for _, r := range x.active {
 		if r.row.Kind == api.KindRollback && r.row.PerAgent && a.assigns(&r.row) && r.row.Selector.Matches(agent) {

@@ -20,7 +20,7 @@ func (r *rig) undo(id, of string, selector api.Selector, agents ...string) {
 	})
 }
 
-// returns reports which rollout must return agent i from the version that it has, or "".
+// returns reports which rollout must roll agent i back from its installed version, or "".
 func (r *rig) returns(i int, has string) string {
 	r.Helper()
 	for _, d := range r.Desired(agentName(i), []api.Installed{{Name: "app", Version: has, SHA256: "ab"}}, true) {
@@ -39,7 +39,7 @@ func (r *rig) returnsTo(rolloutID string, i int) string {
 	return c.ReturnTo
 }
 
-// versions returns a town whose n agents have version 1.0.0, and then got 2.0.0 by r2.
+// versions returns a town rig whose n agents had version 1.0.0, and then got 2.0.0 from rollout r2.
 func versions(t *testing.T, n int) *rig {
 	t.Helper()
 	r := held(t, n)
@@ -56,8 +56,8 @@ func versions(t *testing.T, n int) *rig {
 
 var everybody = api.Selector{All: true}
 
-// A machine that got the version after the rollout is rolled back with all others, and the
-// version to which it returns is the one that was assigned before.
+// A machine that got the version after the rollout is rolled back with all the others, and
+// returns to the previously assigned version.
 func TestRollbackReachesLaterMachines(t *testing.T) {
 	r := versions(t, 1)
 	r.must(enrol(agentName(1), "eu", "t1", nil), FollowUp{AgentID: agentName(1), Artifact: "app"})
@@ -79,8 +79,8 @@ func TestRollbackReachesLaterMachines(t *testing.T) {
 	r.reopened()
 }
 
-// Where no rollback is possible, the machines keep what they have, and it stays assigned: they
-// get it back if they lose it.
+// If no rollback is possible, the machines keep their version, and it stays assigned: they
+// get it again if they lose it.
 func TestRollbackOfTheFirstVersion(t *testing.T) {
 	for _, of := range []string{"r1", ""} {
 		r := held(t, 2)
@@ -105,8 +105,8 @@ func TestRollbackOfTheFirstVersion(t *testing.T) {
 	}
 }
 
-// A machine that was off during the whole rollback returns when it is back, and one that
-// finished the install after the rollout was aborted as well.
+// A machine that was off during the whole rollback rolls back when it is online again. The same applies
+// to a machine that finished the install after the rollout was aborted.
 func TestRollbackFollowsUp(t *testing.T) {
 	r := versions(t, 3)
 	r.must(artifact("app", "3.0.0", 3), version("r3", "3.0.0"))
@@ -137,7 +137,7 @@ func TestRollbackFollowsUp(t *testing.T) {
 	r.reopened()
 }
 
-// Nobody has the version yet when it is rolled back, but one machine is about to.
+// No machine has the version yet when it is rolled back, but one machine is about to get it.
 func TestRollbackOfARunningInstall(t *testing.T) {
 	r := versions(t, 1)
 	r.must(artifact("app", "3.0.0", 3), version("r3", "3.0.0"))
@@ -150,8 +150,8 @@ func TestRollbackOfARunningInstall(t *testing.T) {
 	r.reopened()
 }
 
-// Two rollouts have brought the same version. To roll back the second one must not let the first
-// one install it again.
+// Two rollouts installed the same version. Rolling back the second rollout must not let the first
+// install the version again.
 func TestRollbackOfAVersionWithTwoRollouts(t *testing.T) {
 	r := versions(t, 2)
 	r.must(version("again", "2.0.0"))
@@ -162,14 +162,14 @@ func TestRollbackOfAVersionWithTwoRollouts(t *testing.T) {
 	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"))
 	r.finishes("b1", 1, api.StateSucceeded, "")
 	require.Empty(t, r.returns(1, "1.0.0"))
-	r.must(version("fixed", "2.0.0")) // the cause was another one
+	r.must(version("fixed", "2.0.0")) // the problem had a different cause
 	require.Contains(t, r.desired(0, "1.0.0"), "2.0.0 by fixed")
 	r.finishes("fixed", 0, api.StateSucceeded, "")
 	require.Empty(t, r.returns(0, "2.0.0"))
 	r.reopened()
 }
 
-// Each rollback takes one step back, and the machines on a newer version keep that.
+// Each rollback reverts one version, and machines on a newer version keep it.
 func TestRollbackAfterRollback(t *testing.T) {
 	r := versions(t, 3)
 	r.must(artifact("app", "3.0.0", 3), version("r3", "3.0.0"))
@@ -189,8 +189,8 @@ func TestRollbackAfterRollback(t *testing.T) {
 	r.reopened()
 }
 
-// Below its level, a cluster changes the assignments when a rollback is created, as the earlier
-// versions of its nodes do.
+// Below levelRollbacks, a cluster changes the assignments when a rollback is created, as nodes of
+// earlier versions do.
 func TestRollbackBelowItsLevel(t *testing.T) {
 	r := town(t, 2)
 	r.must(Announce{NodeID: "n1", Level: levelRollbacks - 1}, artifact("app", "2.0.0", 2), version("r1", "1.0.0"), version("r2", "2.0.0"))
@@ -206,7 +206,7 @@ func TestRollbackBelowItsLevel(t *testing.T) {
 	r.reopened()
 }
 
-// Two sites are selected by one label, also where a rollout, a scope and a wave name them.
+// One label can select two sites, including in a rollout, a scope and a wave.
 func TestSelectorWithAlternatives(t *testing.T) {
 	r := held(t, 1)
 	for i, site := range []string{"berlin", "newyork", "london"} {

@@ -193,8 +193,8 @@ func draw(from *roaring.Bitmap, n int, seed string) *roaring.Bitmap {
 	return out
 }
 
-// succeeded reports whether a machine is as the rollout wants it. Updates that it keeps back do
-// not stop the others.
+// succeeded reports whether a state counts as a success for the rollout. A machine that keeps back
+// updates does not stop the rollout on other machines.
 func succeeded(s api.State) bool { return s == api.StateSucceeded || s == api.StateKeptBack }
 
 // updateRollout updates a rollout after a change: it may open the next wave, halt or
@@ -258,7 +258,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	return false
 }
 
-// join adds an agent to the dynamic rollouts that it matches. Only requests of earlier versions
+// join adds an agent to the dynamic rollouts that it matches. Only requests from earlier versions
 // create such rollouts; assignments have replaced them.
 func (t *tx) join(agent *api.Agent, ordinal uint32) {
 	for _, a := range t.machine.index.active {

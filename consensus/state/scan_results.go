@@ -19,8 +19,8 @@ func (t *tx) scheduledScan(agentID string, r *api.Report, known *KnownParts) *ap
 	return nil
 }
 
-// putScan stores the scan in the last report of a command, if it has one. A patch set that failed
-// has changed the machine too.
+// putScan stores the scan from a command's final report, if there is one. Even a patch set that failed
+// has changed the machine.
 func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	if r.Inventory == nil || !r.State.Terminal() || r.State == api.StateCancelled {
 		return
@@ -39,8 +39,8 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	}
 }
 
-// putFailedScan notes that a scan had no answer. The last answer stays: an empty one would look
-// like a machine that is up to date.
+// putFailedScan records that a scan failed. The last successful result is kept, because an empty result
+// would make the machine look up to date.
 func (t *tx) putFailedScan(agentID string, inv *api.Inventory, known *KnownParts) {
 	var row inventoryRow
 	key := idKey(keyInventory, agentID)

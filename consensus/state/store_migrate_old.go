@@ -6,18 +6,18 @@ import (
 	"redflag/api"
 )
 
-// migrate rewrites rows of earlier versions once the cluster uses levelCodes. It runs at the same
-// entry on every node, so it also makes states equal in which versions stored different words.
+// migrate rewrites rows of earlier versions once the cluster uses levelCodes. It runs at the same entry
+// on every node, so it also removes differences between nodes whose versions stored different texts.
 func (t *tx) migrate(from int) {
 	t.migrateHalts()
-	// Before LevelTokenLimits a machine chose its labels freely. Level 1 is a cluster that is
-	// being founded: every released version has raised it at once.
+	// Before LevelTokenLimits a machine chose its labels freely. Level 1 means that the cluster is still
+	// being bootstrapped: every released version raises the level immediately.
 	if from > 1 && from < LevelTokenLimits {
 		t.migrateTokens()
 	}
 }
 
-// migrateHalts replaces the words of halted rollouts by codes.
+// migrateHalts replaces the reason texts of halted rollouts with codes.
 func (t *tx) migrateHalts() {
 	type found struct {
 		id  string
@@ -49,7 +49,7 @@ func (t *tx) migrateHalts() {
 	}
 }
 
-// migrateTokens keeps unused registration tokens usable: their machines choose any label.
+// migrateTokens keeps unused registration tokens usable by letting their machines choose any label.
 func (t *tx) migrateTokens() {
 	var tokens []tokenRow
 	t.eachRow(keyToken, func(_, value []byte) error {
@@ -66,8 +66,8 @@ func (t *tx) migrateTokens() {
 	}
 }
 
-// migrateTotals completes the sums of unfinished rollouts. A later report replaces what its
-// command has contributed, and would otherwise subtract bytes that were never added.
+// migrateTotals completes the totals of unfinished rollouts. A later report replaces its command's
+// contribution, so without this migration it would subtract bytes that were never added.
 func (t *tx) migrateTotals() {
 	x := t.machine.index
 	for _, a := range x.active {
@@ -86,7 +86,7 @@ func (t *tx) migrateTotals() {
 	}
 }
 
-// eachRow calls fn for the rows of a kind. It must not write.
+// eachRow calls fn for each row of a kind. fn must not write.
 func (t *tx) eachRow(kind byte, fn func(key, value []byte) error) {
 	if t.err != nil {
 		return

@@ -8,8 +8,8 @@ import (
 	"redflag/api"
 )
 
-// The state contains no sentences once the cluster uses levelCodes: the words of earlier versions
-// become codes at the same entry on every node, whichever version had written them.
+// The state contains no sentences once the cluster uses levelCodes: the texts of earlier versions
+// become codes at the same entry on every node, whichever version wrote them.
 func TestHaltReasonsBecomeCodes(t *testing.T) {
 	const reason = "wave 1: 9 of 9 finished agents failed, more than 20 %"
 	for name, halts := range map[string]int{"of the first version": levelHaltWords - 1, "of the second version": levelCodes - 1, "of today": levelCodes} {
@@ -33,7 +33,7 @@ func TestHaltReasonsBecomeCodes(t *testing.T) {
 }
 
 // A registration token of a version that did not restrict labels still enrols machines that
-// choose theirs.
+// choose their own labels.
 func TestOldTokensAllowLabels(t *testing.T) {
 	r := newRig(t)
 	mine := map[string]string{"floor": "3"}

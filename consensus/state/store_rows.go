@@ -90,9 +90,9 @@ type rolloutRow struct {
 	Canaries int   `cbor:"19,keyasint,omitempty"`
 	// FollowUpOf is the rollout whose version a follow-up installs.
 	FollowUpOf string `cbor:"18,keyasint,omitempty"`
-	// Undoes is the version from which a rollback returns; empty for whatever each agent has.
+	// Undoes is the version that a rollback removes. Empty means whichever version each agent has.
 	Undoes string `cbor:"20,keyasint,omitempty"`
-	// PerAgent means that a rollback changes the assignment of each agent when that has returned.
+	// PerAgent means that a rollback changes each agent's assignment once that agent has rolled back.
 	PerAgent bool `cbor:"21,keyasint,omitempty"`
 }
 
@@ -114,7 +114,7 @@ func (r *rolloutRow) closedAt() time.Time {
 type progressRow struct {
 	State   api.RolloutState      `cbor:"1,keyasint"`
 	Regions map[string]*regionRow `cbor:"2,keyasint"`
-	Reason  string                `cbor:"3,keyasint,omitempty"` // why an operator has paused it; see reason
+	Reason  string                `cbor:"3,keyasint,omitempty"` // why an operator paused the rollout; see reason
 	Wave    int                   `cbor:"4,keyasint"`           // counts from 1
 	// Released is the number of agents in the waves so far, and Size that in the
 	// open wave.
@@ -128,7 +128,7 @@ type progressRow struct {
 	// Size does not include them.
 	Offline int       `cbor:"10,keyasint,omitempty"`
 	MovedAt time.Time `cbor:"11,keyasint,omitzero"`  // when anything last changed
-	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why it halted
+	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why the rollout halted
 }
 
 // wave returns the progress of the open wave.
@@ -255,7 +255,7 @@ func (r *rolloutRow) command(agentID, region string, x *executionRow) api.Comman
 	return c
 }
 
-// failure returns why a command failed. Below levelCodes, rows contain the sentence for a
+// failure returns why a command failed. Below levelCodes, the row itself holds the message for a
 // command whose deadline has passed.
 func (x *executionRow) failure() *api.Failure {
 	if x.Failure == nil || x.Failure.Class != api.ErrorDeadline || x.Failure.Message != "" {

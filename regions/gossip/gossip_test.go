@@ -103,7 +103,7 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 		requireAlive(t, g, "n1", "n2", "n3")
 	}
 	seen := n1.Members()[2]
-	seen.RTT = 0 // a ping may have measured it already
+	seen.RTT = 0 // a ping may already have measured the RTT
 	require.Equal(t, Member{ID: "n3", Region: "r-n3", MeshAddr: n3.self, Version: "1.0.0", Alive: true}, seen)
 
 	require.NoError(t, n3.Close()) // without Leave: it is dead
@@ -133,7 +133,7 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 	require.Equal(t, n3.self, n1.Members()[2].MeshAddr)
 }
 
-// These members never probe each other, so only the farewell can tell that one has left.
+// These members never probe each other, so only the farewell message can reveal that a member has left.
 func TestFarewellNeedsNoSuspicion(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

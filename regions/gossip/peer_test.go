@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A stream stays open while packets come. The transport forgets a peer that has had none for
-// idleTimeout, and opens a new stream for the next one.
+// A stream stays open while packets flow. The transport forgets a peer that has had no packets for
+// idleTimeout, and opens a new stream for the next packet.
 func TestIdleStreamIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dialled, open atomic.Int32
