@@ -1,9 +1,7 @@
 package main
 
 import (
-	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,12 +43,12 @@ func newAgentsCommand() *cobra.Command {
 			if silent {
 				query.Set("silent", "true")
 			}
-			agents, err := api.List[api.Agent](cmd.Context(), client, "/v1/agents", query, limitOf(cmd))
+			agents, err := api.List[api.Agent](cmd.Context(), client, "/v1/agents", query, LimitOf(cmd))
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), agents)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), agents)
 			}
 			rows := make([][]string, 0, len(agents))
 			for _, a := range agents {
@@ -60,10 +58,10 @@ func newAgentsCommand() *cobra.Command {
 			if differing || silent || search != "" || len(selectors) > 0 {
 				none = "No agents match."
 			}
-			return printTable(cmd.OutOrStdout(), none, agentColumns, rows)
+			return PrintTable(cmd.OutOrStdout(), none, agentColumns, rows)
 		},
 	}
-	withLimit(cmd)
+	WithLimit(cmd)
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, selectHelp)
 	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this")
 	cmd.Flags().StringVar(&order, "sort", "", "order: id (the default), region, activity, system or updates; -updates is the reverse order")
@@ -80,7 +78,7 @@ func newAgentsCommand() *cobra.Command {
 var agentColumns = []string{"AGENT", "REGION", "LABELS", "ACTIVITY", "LAST POLL", "NODE", "NOT READY", "INSTALLED"}
 
 func agentRow(a api.Agent) []string {
-	row := []string{a.ID, a.Region, orDash(labelText(a.Labels)), "silent", "never", "-", "-", "-"}
+	row := []string{a.ID, a.Region, OrDash(labelText(a.Labels)), "silent", "never", "-", "-", "-"}
 	p := a.Presence
 	if p == nil {
 		return row
@@ -94,16 +92,8 @@ func agentRow(a api.Agent) []string {
 	if len(p.Copies) > 0 {
 		obstacles = append([]string{"identity was copied, polls come from " + strings.Join(p.Copies, " and ") + ", see redflag health"}, obstacles...)
 	}
-	row[6], row[7] = orDash(strings.Join(obstacles, ", ")), orDash(strings.Join(installed, ", "))
+	row[6], row[7] = OrDash(strings.Join(obstacles, ", ")), OrDash(strings.Join(installed, ", "))
 	return row
-}
-
-func labelText(labels map[string]string) string {
-	var out []string
-	for _, k := range slices.Sorted(maps.Keys(labels)) {
-		out = append(out, k+"="+labels[k])
-	}
-	return strings.Join(out, ",")
 }
 
 // installedText names an installed version. It has no hash if its install has failed, or if files are

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/agent/identity"
 	"redflag/api"
 )
 
@@ -42,10 +41,10 @@ redflag agent label. redflag agents show prints both sets if they differ.`,
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), changed)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), changed)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s: %s\n", changed.ID, orDash(labelText(changed.Labels)))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s: %s\n", changed.ID, OrDash(labelText(changed.Labels)))
 			return err
 		},
 	}
@@ -67,40 +66,4 @@ func labelChange(cmd *cobra.Command, args []string) (set map[string]string, remo
 		}
 	}
 	return set, remove, nil
-}
-
-// newAgentLabel changes the machine's own labels, which signed constraints are
-// checked against.
-func newAgentLabel() *cobra.Command {
-	var dir string
-	cmd := &cobra.Command{
-		Use:   "label KEY=VALUE… KEY-…",
-		Short: "Change this machine's own labels, which signed constraints are checked against",
-		Long: `Change this machine's own labels: KEY=VALUE sets a label, KEY- removes it.
-
-An agent refuses a payload that was published for a label or a kind of hardware
-unless the machine enrolled with that label or got it here. No node can change
-these labels. The running agent uses the new ones at once. The labels that rollouts
-select by are the cluster's: change them with redflag agents label.`,
-		Example: "  sudo redflag agent label hardware=gateway-2 ring- --data-dir /var/lib/redflag-agent",
-		Args:    atLeastOneArg,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			set, remove, err := labelChange(cmd, args)
-			if err != nil {
-				return err
-			}
-			labels, err := identity.Relabel(dir, set, remove)
-			if err != nil {
-				return err
-			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), labels)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "this machine: %s\n", orDash(labelText(labels)))
-			return err
-		},
-	}
-	cmd.Flags().StringVar(&dir, "data-dir", "redflag-agent", "data directory of the agent")
-	addJSONFlag(cmd)
-	return cmd
 }

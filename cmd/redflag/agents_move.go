@@ -32,8 +32,8 @@ once it is updated.`,
 			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPut, path, api.MoveRequest{Region: args[1]}, &moved); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), moved)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), moved)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s is in the region %s\n", moved.ID, moved.Region)
 			return err

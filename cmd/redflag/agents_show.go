@@ -34,8 +34,8 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/agents/"+url.PathEscape(id), nil, &a); err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), a)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), a)
 	}
 	line := func(name, value string) {
 		if value != "" {
@@ -61,7 +61,7 @@ func ownLabels(a api.Agent) string {
 	if a.Presence == nil || maps.Equal(a.Labels, a.Presence.Machine.Labels) {
 		return ""
 	}
-	return orDash(labelText(a.Presence.Machine.Labels)) + " (signed constraints use these; change them on the machine: redflag agent label)"
+	return OrDash(labelText(a.Presence.Machine.Labels)) + " (signed constraints use these; change them on the machine: redflag agent label)"
 }
 
 func showPresence(p *api.Presence, line func(name, value string)) {
@@ -161,11 +161,4 @@ func showInventory(id string, inv *api.Inventory, line func(name, value string))
 	line("problem", inv.Problem)
 	line("restart due", inv.Reboot)
 	line("old code in", strings.Join(inv.Services, ", "))
-}
-
-func yesOrDash(v bool) string {
-	if v {
-		return "yes"
-	}
-	return "-"
 }

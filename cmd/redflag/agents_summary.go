@@ -30,8 +30,8 @@ func newAgentsReadiness() *cobra.Command {
 			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &regions); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), regions)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), regions)
 			}
 			header := []string{"REGION"}
 			for _, c := range api.Conditions {
@@ -45,7 +45,7 @@ func newAgentsReadiness() *cobra.Command {
 				}
 				rows = append(rows, row)
 			}
-			return printTable(cmd.OutOrStdout(), "No agent has polled recently.", header, rows)
+			return PrintTable(cmd.OutOrStdout(), "No agent has polled recently.", header, rows)
 		},
 	}
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, selectHelp)
@@ -77,17 +77,17 @@ For packages of the operating system, see redflag patches.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &outdated); err != nil {
 				return err
 			}
-			outdated = firstOf(cmd, outdated)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), outdated)
+			outdated = FirstOf(cmd, outdated)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), outdated)
 			}
 			rows := make([][]string, 0, len(outdated))
 			for _, a := range outdated {
 				rows = append(rows, []string{a.Name, a.Installed, a.Newest, strconv.Itoa(a.Agents), a.Example})
 			}
-			return printTable(cmd.OutOrStdout(), "No artifact is outdated.", []string{"ARTIFACT", "INSTALLED", "NEWEST", "AGENTS", "EXAMPLE"}, rows)
+			return PrintTable(cmd.OutOrStdout(), "No artifact is outdated.", []string{"ARTIFACT", "INSTALLED", "NEWEST", "AGENTS", "EXAMPLE"}, rows)
 		},
 	}
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, selectHelp)
-	return withLimit(cmd)
+	return WithLimit(cmd)
 }

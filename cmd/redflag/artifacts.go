@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,8 +25,8 @@ func newArtifactsCommand() *cobra.Command {
 	list := &cobra.Command{
 		Use: "list", Short: "List published artifacts", Example: "  redflag artifacts list", Args: exactArgs(), RunE: listArtifacts,
 	}
-	withLimit(cmd)
-	cmd.AddCommand(withLimit(list), newArtifactShowCommand(), newArtifactTorrentCommand())
+	WithLimit(cmd)
+	cmd.AddCommand(WithLimit(list), newArtifactShowCommand(), newArtifactTorrentCommand())
 	addClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	return cmd
@@ -35,12 +37,12 @@ func listArtifacts(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	artifacts, err := api.List[api.Artifact](cmd.Context(), client, "/v1/artifacts", nil, limitOf(cmd))
+	artifacts, err := api.List[api.Artifact](cmd.Context(), client, "/v1/artifacts", nil, LimitOf(cmd))
 	if err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), artifacts)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), artifacts)
 	}
 	var rows [][]string
 	for _, a := range artifacts {
@@ -49,9 +51,9 @@ func listArtifacts(cmd *cobra.Command, _ []string) error {
 		if len(a.Deltas) > 0 {
 			deltas = strconv.Itoa(len(a.Deltas))
 		}
-		rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, ago(a.PublishedAt), a.OriginNode, sum, orDash(a.PublishedBy)})
+		rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, ago(a.PublishedAt), a.OriginNode, sum, OrDash(a.PublishedBy)})
 	}
-	return printTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
+	return PrintTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
 		[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256", "BY"}, rows)
 }
 
@@ -66,8 +68,8 @@ func newArtifactShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), a)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), a)
 			}
 			length, sum := a.Content()
 			fmt.Fprintf(cmd.OutOrStdout(), "%s %s: %s, sha256 %s, published %s via %s\n",
@@ -79,7 +81,7 @@ func newArtifactShowCommand() *cobra.Command {
 			for _, d := range a.Deltas {
 				rows = append(rows, downloadRow(d.FromVersion, string(api.CodingDelta), d.Length, length, d.InfoHash))
 			}
-			return printTable(cmd.OutOrStdout(), "", []string{"FROM", "CODING", "DOWNLOAD", "SAVED", "INFO HASH"}, rows)
+			return PrintTable(cmd.OutOrStdout(), "", []string{"FROM", "CODING", "DOWNLOAD", "SAVED", "INFO HASH"}, rows)
 		},
 	}
 }
@@ -113,4 +115,27 @@ func findArtifact(cmd *cobra.Command, name, version string) (api.Artifact, error
 		}
 	}
 	return api.Artifact{}, api.Errorf(api.CodeNotFound, "%s %s is not published", name, version).WithHint("%s", whatIsPublished(all, name))
+}
+
+// whatIsPublished is the hint for a version of an artifact that is missing or unknown.
+func whatIsPublished(all []api.Artifact, name string) string {
+	const most = 5
+	add := "redflag publish"
+	if name == api.PatchesArtifact {
+		add = "redflag patches approve"
+	}
+	if known := versionsOf(all, name); len(known) > 0 {
+		return fmt.Sprintf("use a version such as %s, or add one with %s", strings.Join(known[:min(most, len(known))], ", "), add)
+	}
+	return fmt.Sprintf("add it with %s, or see redflag artifacts%s", add, didYouMean(name, "", namesOf(all, artifactName)))
+}
+
+// versionsOf returns the versions of an artifact, the last published first.
+func versionsOf(all []api.Artifact, name string) (versions []string) {
+	for _, a := range slices.SortedFunc(slices.Values(all), func(a, b api.Artifact) int { return b.PublishedAt.Compare(a.PublishedAt) }) {
+		if a.Name == name {
+			versions = append(versions, a.Version)
+		}
+	}
+	return versions
 }

@@ -62,8 +62,8 @@ publish compressed it. They verify pieces against the file, but no signature.`,
 				return fmt.Errorf("read the torrent: %w", err)
 			}
 			infoHash := torrent.HashInfoBytes().HexString()
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), struct {
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), struct {
 					File     string `json:"file"`
 					InfoHash string `json:"info_hash"`
 				}{out, infoHash})

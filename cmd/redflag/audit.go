@@ -64,17 +64,17 @@ correlation id.`,
 			if limit > 0 {
 				kept = kept[max(0, len(kept)-limit):]
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), kept)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), kept)
 			}
 			if asCSV {
 				return printAuditCSV(cmd.OutOrStdout(), kept)
 			}
 			var rows [][]string
 			for _, r := range kept {
-				rows = append(rows, []string{fmt.Sprint(r.Seq), stamp(r.At), r.Who, clippedTo(200, r.Words()), orDash(r.From)})
+				rows = append(rows, []string{fmt.Sprint(r.Seq), stamp(r.At), r.Who, clippedTo(200, r.Words()), OrDash(r.From)})
 			}
-			return printTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
+			return PrintTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
 		},
 	}
 	cmd.Flags().StringVar(&filter.Who, "who", "", "only records of callers whose name contains this")
@@ -84,7 +84,7 @@ correlation id.`,
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of records, the newest; 0 for all")
 	cmd.Flags().BoolVar(&verify, "verify", false, "only verify that no record was changed or removed")
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	return cmd
 }

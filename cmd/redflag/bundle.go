@@ -57,8 +57,8 @@ func newBundleExport() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), struct {
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), struct {
 					Root    string         `json:"root"`
 					Targets []trust.Target `json:"targets"`
 				}{trust.RootHash(repo.First()), carried})
@@ -71,7 +71,7 @@ func newBundleExport() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&only, "only", nil, "only this payload, NAME/VERSION; may be repeated (default: all)")
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -132,8 +132,8 @@ An interrupted import can be repeated: payloads that are already published are s
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), imported)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), imported)
 			}
 			for _, a := range imported {
 				fmt.Fprintf(cmd.OutOrStdout(), "published %s %s: %s, sha256 %s\n", a.Name, a.Version, api.Bytes(a.Length), a.SHA256)
@@ -145,6 +145,6 @@ An interrupted import can be repeated: payloads that are already published are s
 	cmd.Flags().StringVar(&root, "root", "", "hash of the source cluster's first root, as redflag keys status prints it there")
 	cmd.Flags().StringVar(&role, "role", "", "delegated role of this cluster to sign as (default: targets)")
 	_ = cmd.MarkFlagRequired("root")
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }

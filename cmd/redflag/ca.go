@@ -51,7 +51,7 @@ nodes and agents, and asks first.`,
 		Use: "rotate", Short: "Start a rotation of the authority", Example: "  redflag ca rotate", Args: exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return caDo(cmd, http.MethodPost, "/v1/ca/rotate", nil) },
 	}, advance} {
-		addJSONFlag(c)
+		AddJSONFlag(c)
 		cmd.AddCommand(c)
 	}
 	return cmd
@@ -87,8 +87,8 @@ func caDo(cmd *cobra.Command, method, path string, in any) error {
 	if err := refreshCredential(cmd, status.Bundle); err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), status)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), status)
 	}
 	var rows [][]string
 	for i, a := range status.Authorities {
@@ -98,14 +98,14 @@ func caDo(cmd *cobra.Command, method, path string, in any) error {
 		}
 		rows = append(rows, []string{a.ID, role, stamp(a.NotAfter)})
 	}
-	if err := printTable(cmd.OutOrStdout(), "", []string{"AUTHORITY", "ROLE", "EXPIRES"}, rows); err != nil {
+	if err := PrintTable(cmd.OutOrStdout(), "", []string{"AUTHORITY", "ROLE", "EXPIRES"}, rows); err != nil {
 		return err
 	}
 	if status.Stage == api.CASteady {
 		return nil
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nstage %s since %s, waiting for: %s\n  next: redflag ca status\n",
-		status.Stage, ago(status.Since), orDash(strings.Join(status.Waiting, " ")))
+		status.Stage, ago(status.Since), OrDash(strings.Join(status.Waiting, " ")))
 	return err
 }
 

@@ -21,7 +21,7 @@ func TestForcedRotationAsks(t *testing.T) {
 		if r.Method == http.MethodPost {
 			advanced++
 		}
-		_ = printJSON(w, api.CAStatus{Stage: api.CASpread, Waiting: []string{"kiosk-1", "kiosk-2"}})
+		_ = PrintJSON(w, api.CAStatus{Stage: api.CASpread, Waiting: []string{"kiosk-1", "kiosk-2"}})
 	}))
 	defer srv.Close()
 	credential := filepath.Join(t.TempDir(), "operator.json")

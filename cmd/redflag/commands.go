@@ -96,14 +96,14 @@ func (f *commandFilter) list(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), commands)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), commands)
 	}
 	rows := make([][]string, 0, len(commands))
 	for _, c := range commands {
 		rows = append(rows, commandRow(c))
 	}
-	return printTable(cmd.OutOrStdout(), "No commands match. A rollout creates commands: redflag rollout create",
+	return PrintTable(cmd.OutOrStdout(), "No commands match. A rollout creates commands: redflag rollout create",
 		[]string{"COMMAND", "REGION", "KIND", "ARTIFACT", "STATE", "PEERS", "NODES", "REASON"}, rows)
 }
 
@@ -182,8 +182,8 @@ interrupted, finishes it and reports why.`,
 			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, nil, &c); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), c)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), c)
 			}
 			if c.State.Terminal() {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", c.ID, c.State)
@@ -204,8 +204,8 @@ func showCommand(cmd *cobra.Command, id string) error {
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/commands/"+url.PathEscape(id), nil, &c); err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), c)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), c)
 	}
 	printCommand(cmd, c)
 	return nil
@@ -266,7 +266,7 @@ func printLog(cmd *cobra.Command, l *api.ExecutionLog) {
 }
 
 func commandRow(c api.Command) []string {
-	state, peers, nodes, reason := string(c.State), "-", "-", orDash(c.Waiting)
+	state, peers, nodes, reason := string(c.State), "-", "-", OrDash(c.Waiting)
 	if c.State == api.StateRunning && c.Phase != "" {
 		state = string(c.Phase)
 	}
@@ -279,5 +279,5 @@ func commandRow(c api.Command) []string {
 	if c.Failure != nil {
 		reason = c.Failure.String()
 	}
-	return []string{c.ID, c.Region, string(c.Kind), orDash(artifactText(c.Artifact, c.Version)), state, peers, nodes, reason}
+	return []string{c.ID, c.Region, string(c.Kind), OrDash(artifactText(c.Artifact, c.Version)), state, peers, nodes, reason}
 }

@@ -46,8 +46,8 @@ installed in the period, and MEDIAN and 95% say how long these had been missing.
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/compliance?"+q.Encode(), nil, &c); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), c)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), c)
 			}
 			return printCompliance(cmd.OutOrStdout(), strings.TrimPrefix(cmd.Flag("by").Value.String(), "label:"), c)
 		},
@@ -62,7 +62,7 @@ func addComplianceFlags(cmd *cobra.Command, selectors *[]string) {
 	cmd.Flags().Int("limit-days", 0, "days after which a missing security update is overdue (default: the setting events.security_after)")
 	cmd.Flags().StringArrayVar(selectors, "select", nil, selectHelp)
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 }
 
 func printCompliance(w io.Writer, by string, c api.Compliance) error {
@@ -74,7 +74,7 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 		rows = append(rows, complianceRow("(all)", c.Total))
 	}
 	header := []string{strings.ToUpper(by), "MACHINES", "COMPLIANT", "LACKING", "OVERDUE", "UNKNOWN", "FIXED", "MEDIAN", "95%", "TREND"}
-	if err := printTable(w, "No machine is selected.", header, rows); err != nil {
+	if err := PrintTable(w, "No machine is selected.", header, rows); err != nil {
 		return err
 	}
 	if c.Total.Unknown > 0 {
@@ -88,7 +88,7 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 		rows = append(rows, []string{a.Agent, a.Region, strconv.Itoa(a.Packages), ago(a.Since)})
 	}
 	fmt.Fprintf(w, "\nBeyond the limit of %d days (%d of %d; redflag report lists all):\n", c.LimitDays, len(rows), c.Total.Overdue)
-	return printTable(w, "", []string{"AGENT", "REGION", "SECURITY", "SINCE"}, rows)
+	return PrintTable(w, "", []string{"AGENT", "REGION", "SECURITY", "SINCE"}, rows)
 }
 
 func complianceRow(name string, g api.ComplianceGroup) []string {

@@ -55,7 +55,7 @@ with --chaos, that the leader and an agent were killed.`,
 	f.BoolVar(&o.once, "once", false, "exit after the summary")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with data and logs")
 	f.BoolVar(&o.Debug, "debug", false, "write debug logs in every process")
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -96,8 +96,8 @@ func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		err = printJSONLine(cmd.OutOrStdout(), s)
+	if WantsJSON(cmd) {
+		err = PrintJSONLine(cmd.OutOrStdout(), s)
 	} else {
 		s.Print(cmd.OutOrStdout(), o.Chaos)
 	}

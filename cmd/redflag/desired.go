@@ -36,7 +36,7 @@ rollback replaces the assignment.`,
 		},
 	}
 	cmd.Flags().StringVar(&agent, "agent", "", "compare one agent with its assigned versions, and say why they differ")
-	withLimit(cmd)
+	WithLimit(cmd)
 	addClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	cmd.AddCommand(newDesiredRemove())
@@ -48,9 +48,9 @@ func printAssignments(cmd *cobra.Command, client *api.Client) error {
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/desired", nil, &assigned); err != nil {
 		return err
 	}
-	assigned = firstOf(cmd, assigned)
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), assigned)
+	assigned = FirstOf(cmd, assigned)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), assigned)
 	}
 	var rows [][]string
 	differing := 0
@@ -62,7 +62,7 @@ func printAssignments(cmd *cobra.Command, client *api.Client) error {
 			fmt.Sprint(a.Differing), fmt.Sprint(offline), a.Rollout, ago(a.Since),
 		})
 	}
-	err := printTable(cmd.OutOrStdout(), "No version is assigned. An install rollout assigns one: redflag rollout create",
+	err := PrintTable(cmd.OutOrStdout(), "No version is assigned. An install rollout assigns one: redflag rollout create",
 		[]string{"ARTIFACT", "VERSION", "TO", "AGENTS", "HAVE IT", "DIFFER", "OFFLINE", "ROLLOUT", "SINCE"}, rows)
 	if differing > 0 {
 		fmt.Fprintln(cmd.OutOrStdout(), "  next: redflag agents --differing")
@@ -75,19 +75,19 @@ func printDesiredOf(cmd *cobra.Command, client *api.Client, agent string) error 
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/agents/"+url.PathEscape(agent)+"/desired", nil, &desired); err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), desired)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), desired)
 	}
 	var rows [][]string
 	for _, d := range desired {
 		rows = append(rows, desiredRow(d))
 	}
-	return printTable(cmd.OutOrStdout(), "No version is assigned to "+agent+".",
+	return PrintTable(cmd.OutOrStdout(), "No version is assigned to "+agent+".",
 		[]string{"ARTIFACT", "VERSION", "INSTALLED", "ROLLOUT", "DIFFERS SINCE", "WHY"}, rows)
 }
 
 func desiredRow(d api.Desired) []string {
-	installed, since, why := orDash(d.Installed), "-", "-"
+	installed, since, why := OrDash(d.Installed), "-", "-"
 	if d.Damaged {
 		installed += ", files are missing"
 	}

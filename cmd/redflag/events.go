@@ -65,7 +65,7 @@ func newEventsCommand() *cobra.Command {
 	f.BoolVarP(&follow, "follow", "f", false, "keep printing events as they open and are resolved, one on each line")
 	addSeverityFlag(cmd, &severity)
 	addClientFlags(cmd)
-	addJSONFlag(withLimit(cmd))
+	AddJSONFlag(WithLimit(cmd))
 	cmd.AddCommand(newEventsShow(), newEventsAck(), newEventsResolve())
 	return cmd
 }
@@ -86,14 +86,14 @@ func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 			empty = "Nothing needs attention; --since 24h shows what has happened."
 		}
 	}
-	if events = firstOf(cmd, events); wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), events)
+	if events = FirstOf(cmd, events); WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), events)
 	}
 	var rows [][]string
 	for _, e := range events {
 		rows = append(rows, []string{strconv.FormatUint(e.ID, 10), string(e.Severity), string(e.State), ago(e.OpenedAt), e.Summary})
 	}
-	if err := printTable(cmd.OutOrStdout(), empty, []string{"ID", "SEVERITY", "STATE", "OPENED", "EVENT"}, rows); err != nil {
+	if err := PrintTable(cmd.OutOrStdout(), empty, []string{"ID", "SEVERITY", "STATE", "OPENED", "EVENT"}, rows); err != nil {
 		return err
 	}
 	if len(events) > 0 && events[0].State == api.EventOpen {
@@ -110,7 +110,7 @@ func followEvents(cmd *cobra.Command, client *api.Client, q url.Values, state ap
 	if err != nil {
 		return err
 	}
-	earlier, err := api.List[api.FleetEvent](ctx, client, "/v1/events", q, limitOf(cmd))
+	earlier, err := api.List[api.FleetEvent](ctx, client, "/v1/events", q, LimitOf(cmd))
 	if err != nil {
 		return err
 	}
@@ -138,8 +138,8 @@ func followEvents(cmd *cobra.Command, client *api.Client, q url.Values, state ap
 }
 
 func printEventLine(cmd *cobra.Command, e *api.FleetEvent) error {
-	if wantsJSON(cmd) {
-		return printJSONLine(cmd.OutOrStdout(), e)
+	if WantsJSON(cmd) {
+		return PrintJSONLine(cmd.OutOrStdout(), e)
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %d  %s\n", stamp(e.ChangedAt), e.ID, plain(e.Title()))
 	return err

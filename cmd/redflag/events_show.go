@@ -17,7 +17,7 @@ func newEventsShow() *cobra.Command {
 		Use: "show ID", Short: "Show an event with its agents, and what to do", Example: "  redflag events show 1",
 		Args: exactArgs("ID"), RunE: showEvent,
 	}
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -26,8 +26,8 @@ func showEvent(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), e)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), e)
 	}
 	var b strings.Builder
 	line := func(name, value string) {
@@ -80,8 +80,8 @@ func eventAction(action string, cmd *cobra.Command) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		for _, id := range ids {
 			e, err := requestEvent(cmd, http.MethodPost, url.PathEscape(id)+"/"+action)
-			if err == nil && wantsJSON(cmd) {
-				err = printJSONLine(cmd.OutOrStdout(), e)
+			if err == nil && WantsJSON(cmd) {
+				err = PrintJSONLine(cmd.OutOrStdout(), e)
 			} else if err == nil {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "event %d is %s: %s\n", e.ID, plain(e.State), plain(e.Summary))
 			}
@@ -91,7 +91,7 @@ func eventAction(action string, cmd *cobra.Command) *cobra.Command {
 		}
 		return nil
 	}
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 

@@ -2,10 +2,13 @@ package main
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // All listings print values with these functions, and sizes with api.Bytes.
@@ -101,3 +104,35 @@ func counted(n int, noun string) string {
 
 // fromNodes returns the bytes that came from nodes, in the swarm or over HTTPS.
 func fromNodes(t api.Transfer) api.Bytes { return api.Bytes(t.FromNodes + t.FromFallback) }
+
+// plain replaces control characters: text from machines must not control the
+// operator's terminal.
+func plain(v any) string {
+	return text.Printable(fmt.Sprint(v))
+}
+
+// clipped truncates a table cell to 60 bytes: a selector can name thousands of agents.
+func clipped(s string) string { return clippedTo(60, s) }
+
+// clippedTo truncates s to most bytes.
+func clippedTo(most int, s string) string {
+	if len(s) <= most {
+		return s
+	}
+	return text.Head(s, most-1) + "…"
+}
+
+func labelText(labels map[string]string) string {
+	var out []string
+	for _, k := range slices.Sorted(maps.Keys(labels)) {
+		out = append(out, k+"="+labels[k])
+	}
+	return strings.Join(out, ",")
+}
+
+func yesOrDash(v bool) string {
+	if v {
+		return "yes"
+	}
+	return "-"
+}

@@ -35,16 +35,16 @@ func newHealthCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also show the checks that pass")
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
 func showHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), nodes)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), nodes)
 	}
 	out, live := cmd.OutOrStdout().(*os.File)
-	colour := live && isTerminal(out) && os.Getenv("NO_COLOR") == ""
+	colour := live && IsTerminal(out) && os.Getenv("NO_COLOR") == ""
 	var rows [][]string
 	passed := 0
 	reported := map[string]bool{}
@@ -62,7 +62,7 @@ func showHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 			if !c.Since.IsZero() {
 				since = ago(c.Since)
 			}
-			rows = append(rows, []string{h.Node, h.Region, plain(c.Name), statusText(c.Status, colour), since, plain(c.Detail), orDash(plain(c.Advice))})
+			rows = append(rows, []string{h.Node, h.Region, plain(c.Name), statusText(c.Status, colour), since, plain(c.Detail), OrDash(plain(c.Advice))})
 		}
 	}
 	status := "STATUS"
@@ -70,7 +70,7 @@ func showHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 		status = "\x1b[39m" + status + "\x1b[0m"
 	}
 	if len(rows) > 0 || len(nodes) == 0 {
-		if err := printColoured(cmd.OutOrStdout(), "No node answered.",
+		if err := PrintColoured(cmd.OutOrStdout(), "No node answered.",
 			[]string{"NODE", "REGION", "CHECK", status, "SINCE", "DETAIL", "NEXT"}, rows); err != nil || all || passed == 0 {
 			return err
 		}

@@ -276,3 +276,5 @@ func namesOf[T any](all []T, name func(T) string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+func artifactName(a api.Artifact) string { return a.Name }

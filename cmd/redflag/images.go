@@ -44,9 +44,9 @@ name, and the machines that have images but not this one.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &uses); err != nil {
 				return err
 			}
-			uses = firstOf(cmd, uses)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), uses)
+			uses = FirstOf(cmd, uses)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), uses)
 			}
 			var rows [][]string
 			for _, u := range uses {
@@ -56,11 +56,11 @@ name, and the machines that have images but not this one.`,
 				}
 				rows = append(rows, []string{u.Name, digest, strconv.Itoa(u.Machines), clipped(strings.Join(u.Agents, " "))})
 			}
-			return printTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
+			return PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
 				[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
 		},
 	}
-	withLimit(cmd)
+	WithLimit(cmd)
 	addClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
 	cmd.AddCommand(newImagesPrefetch())

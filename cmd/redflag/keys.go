@@ -140,7 +140,7 @@ func newKeysStatus() *cobra.Command {
 			return printKeys(cmd, repo, status, delegated)
 		},
 	}
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -203,8 +203,8 @@ func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustSta
 	if report.Staged, err = repo.Standings(staged); err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), report)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), report)
 	}
 	var rows [][]string
 	for _, r := range report.Roles {
@@ -213,11 +213,11 @@ func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustSta
 			if slices.Contains(r.Here, id) {
 				where = "here"
 			}
-			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, stamp(r.Expires), orDash(fmt.Sprint(r.Cluster))})
+			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, stamp(r.Expires), OrDash(fmt.Sprint(r.Cluster))})
 		}
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "root %s\n\n", report.Root)
-	if err := printTable(cmd.OutOrStdout(), "", []string{"ROLE", "NEEDS", "KEY", "HELD", "EXPIRES", "VERSION IN CLUSTER"}, rows); err != nil {
+	if err := PrintTable(cmd.OutOrStdout(), "", []string{"ROLE", "NEEDS", "KEY", "HELD", "EXPIRES", "VERSION IN CLUSTER"}, rows); err != nil {
 		return err
 	}
 	if err := printDelegations(cmd, report.Roles); err != nil {
@@ -232,14 +232,14 @@ func printDelegations(cmd *cobra.Command, roles []keysRole) error {
 	var rows [][]string
 	for _, r := range roles {
 		if len(r.Paths) > 0 {
-			rows = append(rows, []string{r.Role, strings.Join(r.Paths, " "), orDash(r.Problem)})
+			rows = append(rows, []string{r.Role, strings.Join(r.Paths, " "), OrDash(r.Problem)})
 		}
 	}
 	if len(rows) == 0 {
 		return nil
 	}
 	fmt.Fprintln(cmd.OutOrStdout())
-	return printTable(cmd.OutOrStdout(), "", []string{"DELEGATED", "MAY SIGN", "PROBLEM"}, rows)
+	return PrintTable(cmd.OutOrStdout(), "", []string{"DELEGATED", "MAY SIGN", "PROBLEM"}, rows)
 }
 
 func printStandings(cmd *cobra.Command, standings []signing.Standing) error {
@@ -252,8 +252,8 @@ func printStandings(cmd *cobra.Command, standings []signing.Standing) error {
 		if s.Complete() {
 			state = "complete"
 		}
-		rows = append(rows, []string{s.File, fmt.Sprint(s.Version), s.By, fmt.Sprintf("%d of %d", len(s.Signed), s.Need), state, orDash(strings.Join(s.Missing, " "))})
+		rows = append(rows, []string{s.File, fmt.Sprint(s.Version), s.By, fmt.Sprintf("%d of %d", len(s.Signed), s.Need), state, OrDash(strings.Join(s.Missing, " "))})
 	}
 	fmt.Fprintln(cmd.OutOrStdout())
-	return printTable(cmd.OutOrStdout(), "", []string{"STAGED", "VERSION", "ROLE", "SIGNED", "STATE", "KEYS THAT CAN STILL SIGN"}, rows)
+	return PrintTable(cmd.OutOrStdout(), "", []string{"STAGED", "VERSION", "ROLE", "SIGNED", "STATE", "KEYS THAT CAN STILL SIGN"}, rows)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/internal/text"
 )
 
 const (
@@ -59,7 +58,7 @@ poll interval. Every rollout prints a correlation id: all of its lines have it.`
 		},
 	}
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&correlation, "correlation", "", "only lines of one request, on all machines, by its correlation id")
 	f.StringVar(&agent, "agent", "", "only lines of this agent")
@@ -108,7 +107,7 @@ func (p *logPrinter) run(q url.Values, limit int, follow bool) error {
 			}
 		}
 		if !follow {
-			if p.newest.IsZero() && !wantsJSON(p.cmd) {
+			if p.newest.IsZero() && !WantsJSON(p.cmd) {
 				fmt.Fprintln(p.cmd.ErrOrStderr(), "No lines match. Times are in UTC, and agents send their lines with their next poll.")
 			}
 			return nil
@@ -174,8 +173,8 @@ func (p *logPrinter) printNew(lines []api.LogLine) error {
 
 func (p *logPrinter) print(l api.LogLine) error {
 	out := p.cmd.OutOrStdout()
-	if wantsJSON(p.cmd) {
-		return printJSONLine(out, l)
+	if WantsJSON(p.cmd) {
+		return PrintJSONLine(out, l)
 	}
 	return printLine(out, l)
 }
@@ -213,10 +212,4 @@ func printLine(out io.Writer, l api.LogLine) error {
 func printPlain(out io.Writer, format string, args ...any) error {
 	_, err := fmt.Fprintln(out, plain(fmt.Sprintf(format, args...)))
 	return err
-}
-
-// plain replaces control characters: text from machines must not control the
-// operator's terminal.
-func plain(v any) string {
-	return text.Printable(fmt.Sprint(v))
 }

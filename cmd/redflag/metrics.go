@@ -49,14 +49,14 @@ func newMetricsUpdates() *cobra.Command {
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/metrics/updates?"+q.Encode(), nil, &m); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), m)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), m)
 			}
 			return printUpdates(cmd, &m)
 		},
 	}
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&from, "from", "24h", "start: 2026-03-01T12:00:00Z, or 24h for 24 hours ago")
 	f.StringVar(&to, "to", "", "end, in the same format (default: now)")
@@ -87,6 +87,6 @@ func printUpdates(cmd *cobra.Command, m *api.UpdateMetrics) error {
 	for _, l := range lines {
 		rows = append(rows, l.cells)
 	}
-	return printTable(cmd.OutOrStdout(), "No command finished in this period. A rollout creates commands: redflag rollout create",
+	return PrintTable(cmd.OutOrStdout(), "No command finished in this period. A rollout creates commands: redflag rollout create",
 		[]string{"FROM (UTC)", strings.ToUpper(cmp.Or(string(m.By), "series")), "SUCCEEDED", "FAILED", "CANCELLED", "MEAN TIME", "PEERS", "NODES", "OTHER REGIONS", "KEPT BACK"}, rows)
 }

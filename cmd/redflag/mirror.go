@@ -35,8 +35,8 @@ without the mirror.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/mirror", nil, &nodes); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), nodes)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), nodes)
 			}
 			return printMirror(cmd, nodes)
 		},
@@ -63,7 +63,7 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 			}
 		}
 	}
-	if err := printTable(cmd.OutOrStdout(), "No node answers.", []string{
+	if err := PrintTable(cmd.OutOrStdout(), "No node answers.", []string{
 		"REGION", "NODE", "CONTENTS", "DISK", "HITS", "FROM WAN", "AGENTS FROM NODE", "AGENTS FROM PEERS", "SAVED",
 	}, rows); err != nil || len(largest) == 0 {
 		return err
@@ -72,9 +72,9 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 	fmt.Fprintln(cmd.OutOrStdout(), "\nlargest contents:")
 	rows = nil
 	for _, c := range largest[:min(len(largest), maxLargest)] {
-		rows = append(rows, []string{orDash(c.Name), size(c.Bytes), ago(c.LastUse), c.SHA256})
+		rows = append(rows, []string{OrDash(c.Name), size(c.Bytes), ago(c.LastUse), c.SHA256})
 	}
-	return printTable(cmd.OutOrStdout(), "", []string{"NAME", "SIZE", "LAST USE", "SHA-256"}, rows)
+	return PrintTable(cmd.OutOrStdout(), "", []string{"NAME", "SIZE", "LAST USE", "SHA-256"}, rows)
 }
 
 // maxLargest is the number of contents to list.
@@ -129,9 +129,9 @@ allowed too, such as 10.20.0.0/16.`,
 					return err
 				}
 			}
-			uses = firstOf(cmd, uses)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), uses)
+			uses = FirstOf(cmd, uses)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), uses)
 			}
 			var rows [][]string
 			for _, u := range uses {
@@ -141,7 +141,7 @@ allowed too, such as 10.20.0.0/16.`,
 				}
 				rows = append(rows, []string{u.Host, allowed, strconv.Itoa(u.Agents), strings.Join(u.Regions, ", ")})
 			}
-			return printTable(cmd.OutOrStdout(), "No scan has found package sources yet.\n  next: redflag rollout create --kind scan --to all",
+			return PrintTable(cmd.OutOrStdout(), "No scan has found package sources yet.\n  next: redflag rollout create --kind scan --to all",
 				[]string{"HOST", "ALLOWED", "MACHINES", "REGIONS"}, rows)
 		},
 	}
@@ -150,7 +150,7 @@ allowed too, such as 10.20.0.0/16.`,
 	f.BoolVar(&all, "allow-all", false, "allow every host in the list, except addresses in networks that are not allowed yet")
 	f.StringSliceVar(&remove, "remove", nil, "no longer allow these hosts")
 	f.StringVar(&region, "region", "", "change the hosts for this region only")
-	return withLimit(cmd)
+	return WithLimit(cmd)
 }
 
 // allowableHosts returns the hosts that --allow-all adds. Machines name them, and one that is stolen
@@ -205,7 +205,7 @@ func changeOrigins(cmd *cobra.Command, client *api.Client, region string, allow,
 		return err
 	}
 	// The listing has only the hosts that scans have found.
-	fmt.Fprintln(cmd.ErrOrStderr(), "nodes may fetch from:", orDash(plain(strings.Join(entries, ", "))))
+	fmt.Fprintln(cmd.ErrOrStderr(), "nodes may fetch from:", OrDash(plain(strings.Join(entries, ", "))))
 	return nil
 }
 
@@ -232,8 +232,8 @@ setting mirror.origins. Afterwards the machines of the region get it from there.
 					return err
 				}
 				if state.Ready {
-					if wantsJSON(cmd) {
-						return printJSON(cmd.OutOrStdout(), state)
+					if WantsJSON(cmd) {
+						return PrintJSON(cmd.OutOrStdout(), state)
 					}
 					_, err := fmt.Fprintf(cmd.OutOrStdout(), "node %s has the file: %s, SHA-256 %s\n", state.Node, api.Bytes(state.Size), state.SHA256)
 					return err
@@ -291,12 +291,12 @@ A node fetches a removed content again when a machine needs it. The exit code is
 			var rows [][]string
 			for _, c := range checks {
 				damaged += len(c.Damaged)
-				rows = append(rows, []string{c.Node, strconv.Itoa(c.Checked), orDash(strings.Join(c.Damaged, " "))})
+				rows = append(rows, []string{c.Node, strconv.Itoa(c.Checked), OrDash(strings.Join(c.Damaged, " "))})
 			}
-			if wantsJSON(cmd) {
-				err = printJSON(cmd.OutOrStdout(), checks)
+			if WantsJSON(cmd) {
+				err = PrintJSON(cmd.OutOrStdout(), checks)
 			} else {
-				err = printTable(cmd.OutOrStdout(), "No node answers.", []string{"NODE", "CHECKED", "DAMAGED AND REMOVED"}, rows)
+				err = PrintTable(cmd.OutOrStdout(), "No node answers.", []string{"NODE", "CHECKED", "DAMAGED AND REMOVED"}, rows)
 			}
 			if err == nil && damaged > 0 {
 				return silentError{exitFailed}

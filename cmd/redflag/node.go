@@ -92,6 +92,6 @@ that contradicts the cluster's settings: with that, a node would refuse to vote.
 			return healthExit([]api.Health{h})
 		},
 	}
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }

@@ -26,20 +26,20 @@ func newNodesCommand() *cobra.Command {
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/nodes", nil, &nodes); err != nil {
 				return err
 			}
-			nodes = firstOf(cmd, nodes)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), nodes)
+			nodes = FirstOf(cmd, nodes)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), nodes)
 			}
 			rows := make([][]string, 0, len(nodes))
 			for _, n := range nodes {
-				rows = append(rows, []string{n.ID, n.Region, nodeRole(n), aliveText(n.Alive), n.MeshAddr, fmt.Sprintf("%d %%", n.Load), roundTrip(n), orDash(n.Version)})
+				rows = append(rows, []string{n.ID, n.Region, nodeRole(n), aliveText(n.Alive), n.MeshAddr, fmt.Sprintf("%d %%", n.Load), roundTrip(n), OrDash(n.Version)})
 			}
-			return printTable(cmd.OutOrStdout(), "No nodes.", []string{"NODE", "REGION", "ROLE", "STATE", "MESH", "LOAD", "RTT", "VERSION"}, rows)
+			return PrintTable(cmd.OutOrStdout(), "No nodes.", []string{"NODE", "REGION", "ROLE", "STATE", "MESH", "LOAD", "RTT", "VERSION"}, rows)
 		},
 	}
-	withLimit(cmd)
+	WithLimit(cmd)
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	cmd.AddCommand(newNodesRemove())
 	return cmd
 }

@@ -63,7 +63,7 @@ func printTheft(cmd *cobra.Command, theft api.Theft) error {
 		rows[i] = []string{c.Kind, c.Name, ago(c.At), c.Reason, c.Revoke}
 	}
 	fmt.Fprintf(out, "\nKeep or revoke what the thief may have created, changed or read since %s:\n\n", stamp(theft.Since))
-	if err := printTable(out, "Nothing.", []string{"KIND", "NAME", "WHEN", "WHY", "TO REVOKE"}, rows); err != nil {
+	if err := PrintTable(out, "Nothing.", []string{"KIND", "NAME", "WHEN", "WHY", "TO REVOKE"}, rows); err != nil {
 		return err
 	}
 	if theft.More > 0 {

@@ -45,10 +45,10 @@ admin "founder"; revoke it once there is another admin.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/operators/self", nil, &op); err != nil {
 				return err
 			}
-			return printJSON(cmd.OutOrStdout(), op)
+			return PrintJSON(cmd.OutOrStdout(), op)
 		},
 	}
-	addJSONFlag(withLimit(list))
+	AddJSONFlag(WithLimit(list))
 	upgrade := &cobra.Command{
 		Use: "upgrade", Short: "Replace the API token in a credential file of an earlier version by a key",
 		Long: `Replace the API token in a credential file of an earlier version by a key.
@@ -118,7 +118,7 @@ a program. The key is created by this command; the cluster only gets its public 
 	f.StringSliceVar(&scope, "scope", nil, "agents that the operator can act on (default: all): "+termsHelp)
 	f.DurationVar(&ttl, "ttl", 90*24*time.Hour, "lifetime of the key or token")
 	f.StringVar(&out, "out", "", "write a credential file with a key instead of printing an API token")
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -145,8 +145,8 @@ func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req 
 	case out != "":
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, stamp(made.ExpiresAt))
 		return err
-	case wantsJSON(cmd):
-		return printJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
+	case WantsJSON(cmd):
+		return PrintJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; whatever uses it then needs a new one (--ttl changes the time)\n", stamp(made.ExpiresAt))
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), key.APIToken())
@@ -177,9 +177,9 @@ func operatorList(cmd *cobra.Command, _ []string) error {
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/operators", nil, &ops); err != nil {
 		return err
 	}
-	ops = firstOf(cmd, ops)
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), ops)
+	ops = FirstOf(cmd, ops)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), ops)
 	}
 	var rows [][]string
 	for _, o := range ops {
@@ -194,8 +194,8 @@ func operatorList(cmd *cobra.Command, _ []string) error {
 		if o.Scope != nil {
 			scope = o.Scope.String()
 		}
-		rows = append(rows, []string{o.ID, string(o.Role), state, scope, stamp(o.ExpiresAt), orDash(o.CreatedBy)})
+		rows = append(rows, []string{o.ID, string(o.Role), state, scope, stamp(o.ExpiresAt), OrDash(o.CreatedBy)})
 	}
-	return printTable(cmd.OutOrStdout(), "There are no operators.",
+	return PrintTable(cmd.OutOrStdout(), "There are no operators.",
 		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
 }

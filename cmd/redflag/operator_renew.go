@@ -71,7 +71,7 @@ ends when an admin has planned it.`,
 	}
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new key or token (default: that of the old one)")
 	cmd.Flags().StringVar(&out, "out", "", "credential file for the new key")
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 

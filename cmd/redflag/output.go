@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -12,59 +13,59 @@ import (
 	"golang.org/x/term"
 )
 
-// addJSONFlag adds --json to a listing.
-func addJSONFlag(cmd *cobra.Command) {
+// AddJSONFlag adds --json to a listing.
+func AddJSONFlag(cmd *cobra.Command) {
 	cmd.Flags().Bool("json", false, "print JSON instead of a table")
 }
 
-// withLimit adds --limit to a listing, see limitOf and firstOf.
-func withLimit(cmd *cobra.Command) *cobra.Command {
+// WithLimit adds --limit to a listing, see LimitOf and FirstOf.
+func WithLimit(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().Int("limit", 0, "maximum number of rows; 0 for all")
 	return cmd
 }
 
-// limitOf returns the value of --limit. Zero means no limit.
-func limitOf(cmd *cobra.Command) int {
+// LimitOf returns the value of --limit. Zero means no limit.
+func LimitOf(cmd *cobra.Command) int {
 	n, _ := cmd.Flags().GetInt("limit")
 	return n
 }
 
-// firstOf returns the first --limit elements of a listing that the API returns as a whole.
-func firstOf[T any](cmd *cobra.Command, all []T) []T {
-	if n := limitOf(cmd); n > 0 && n < len(all) {
+// FirstOf returns the first --limit elements of a listing that the API returns as a whole.
+func FirstOf[T any](cmd *cobra.Command, all []T) []T {
+	if n := LimitOf(cmd); n > 0 && n < len(all) {
 		return all[:n]
 	}
 	return all
 }
 
-func wantsJSON(cmd *cobra.Command) bool {
+func WantsJSON(cmd *cobra.Command) bool {
 	v, _ := cmd.Flags().GetBool("json")
 	return v
 }
 
-func printJSON(w io.Writer, v any) error {
+func PrintJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
 
-// printJSONLine prints one JSON value on one line.
-func printJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
+// PrintJSONLine prints one JSON value on one line.
+func PrintJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
 
-// printTable prints aligned columns, or the text empty if there are no rows. It
+// PrintTable prints aligned columns, or the text empty if there are no rows. It
 // replaces control characters.
-func printTable(w io.Writer, empty string, header []string, rows [][]string) error {
+func PrintTable(w io.Writer, empty string, header []string, rows [][]string) error {
 	clean := make([][]string, len(rows))
 	for i, row := range rows {
 		for _, cell := range row {
 			clean[i] = append(clean[i], plain(cell))
 		}
 	}
-	return printColoured(w, empty, header, clean)
+	return PrintColoured(w, empty, header, clean)
 }
 
-// printColoured is printTable for cells that may contain escape sequences.
-func printColoured(w io.Writer, empty string, header []string, rows [][]string) error {
+// PrintColoured is PrintTable for cells that may contain escape sequences.
+func PrintColoured(w io.Writer, empty string, header []string, rows [][]string) error {
 	if len(rows) == 0 {
 		_, err := fmt.Fprintln(w, empty)
 		return err
@@ -77,12 +78,18 @@ func printColoured(w io.Writer, empty string, header []string, rows [][]string) 
 	return tw.Flush()
 }
 
-func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
+func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-// orDash returns s, or "-" if it is empty.
-func orDash(s string) string {
+// OrDash returns s, or "-" if it is empty.
+func OrDash(s string) string {
 	if s == "" {
 		return "-"
 	}
 	return s
+}
+
+func printIndented(out io.Writer, lines []string) {
+	for _, line := range slices.Compact(lines) { // two architectures have the same line
+		fmt.Fprintln(out, "  "+plain(line))
+	}
 }

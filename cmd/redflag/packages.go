@@ -16,7 +16,7 @@ import (
 func newInventoryCommand() *cobra.Command {
 	var selectors []string
 	var agent, by string
-	cmd := withLimit(&cobra.Command{
+	cmd := WithLimit(&cobra.Command{
 		Use:     "packages",
 		GroupID: "operate",
 		Short:   "Show which machines have a package, image or payload",
@@ -62,7 +62,7 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it.
 	f.StringVar(&agent, "agent", "", "only the machine of this agent")
 	f.StringArrayVar(&selectors, "select", nil, selectHelp)
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -84,15 +84,15 @@ func listPackages(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	}
 	if list.Next != "" {
 		q.Set("after", list.Next)
-		rest, err := api.List[api.PackageUse](cmd.Context(), client, "/v1/packages", q, limitOf(cmd))
+		rest, err := api.List[api.PackageUse](cmd.Context(), client, "/v1/packages", q, LimitOf(cmd))
 		if err != nil {
 			return err
 		}
 		list.Items, list.Next = append(list.Items, rest...), ""
 	}
-	list.Items = firstOf(cmd, list.Items)
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), list)
+	list.Items = FirstOf(cmd, list.Items)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), list)
 	}
 	if list.Agents == 0 {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), "No machine is selected.\n  next: redflag agents")
@@ -106,7 +106,7 @@ func listPackages(cmd *cobra.Command, client *api.Client, q url.Values) error {
 		}
 		rows = append(rows, append(packageCells(p.Package), strconv.Itoa(p.Agents), agents))
 	}
-	if err := printTable(cmd.OutOrStdout(), noPackage, []string{"NAME", "VERSION", "ARCH", "KIND", "MACHINES", "AGENTS"}, rows); err != nil {
+	if err := PrintTable(cmd.OutOrStdout(), noPackage, []string{"NAME", "VERSION", "ARCH", "KIND", "MACHINES", "AGENTS"}, rows); err != nil {
 		return err
 	}
 	text := fmt.Sprintf("\nFound on %d of %d machines.", list.Matching, list.Reported)
@@ -120,12 +120,12 @@ func listPackages(cmd *cobra.Command, client *api.Client, q url.Values) error {
 const noPackage = "No machine has reported such a package. Names must match as a whole: try --name '*xz*'."
 
 func listPackageAgents(cmd *cobra.Command, client *api.Client, q url.Values) error {
-	agents, err := api.List[api.PackageAgent](cmd.Context(), client, "/v1/packages/agents", q, limitOf(cmd))
+	agents, err := api.List[api.PackageAgent](cmd.Context(), client, "/v1/packages/agents", q, LimitOf(cmd))
 	if err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), agents)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), agents)
 	}
 	var rows [][]string
 	for _, a := range agents {
@@ -133,12 +133,12 @@ func listPackageAgents(cmd *cobra.Command, client *api.Client, q url.Values) err
 			rows = append(rows, append([]string{a.Agent, a.Region}, packageCells(p)...))
 		}
 	}
-	return printTable(cmd.OutOrStdout(), noPackage, []string{"AGENT", "REGION", "NAME", "VERSION", "ARCH", "KIND"}, rows)
+	return PrintTable(cmd.OutOrStdout(), noPackage, []string{"AGENT", "REGION", "NAME", "VERSION", "ARCH", "KIND"}, rows)
 }
 
 func packageCells(p api.Package) []string {
 	if p.Kind == api.PackageImage {
 		p.Version = fmt.Sprintf("%.19s", p.Version) // sha256: and 12 digits, as engines print it
 	}
-	return []string{p.Name, p.Version, orDash(p.Arch), string(p.Kind)}
+	return []string{p.Name, p.Version, OrDash(p.Arch), string(p.Kind)}
 }

@@ -125,8 +125,8 @@ func listPatches(cmd *cobra.Command, client *api.Client, flags patchesFlags) err
 		q.Set("after", page.Next)
 	}
 	all.Next = ""
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), all)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), all)
 	}
 	return printPatches(cmd, all)
 }
@@ -134,7 +134,7 @@ func listPatches(cmd *cobra.Command, client *api.Client, flags patchesFlags) err
 func printPatches(cmd *cobra.Command, list api.PatchList) error {
 	rows := make([][]string, 0, len(list.Items))
 	for _, p := range list.Items {
-		installed := orDash(strings.Join(p.Installed[:min(1, len(p.Installed))], ""))
+		installed := OrDash(strings.Join(p.Installed[:min(1, len(p.Installed))], ""))
 		if len(p.Installed) > 1 {
 			installed += ", …"
 		}
@@ -142,13 +142,13 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		if p.Held > 0 {
 			agents += fmt.Sprintf(" (%d on hold)", p.Held)
 		}
-		rows = append(rows, []string{p.Package, installed, p.Candidate, yesOrDash(p.Security), agents, agoOrDash(p.Since), orDash(string(p.Severity)), fixesCell(p.Fixes)})
+		rows = append(rows, []string{p.Package, installed, p.Candidate, yesOrDash(p.Security), agents, agoOrDash(p.Since), OrDash(string(p.Severity)), fixesCell(p.Fixes)})
 	}
 	empty := "No machine lacks such a package."
 	if list.Scanned+list.Unknown == 0 {
 		empty = "No machine has been scanned.\n  next: redflag rollout create --kind scan --to all"
 	}
-	if err := printTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE", "SEVERITY", "FIXES"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
+	if err := PrintTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE", "SEVERITY", "FIXES"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
 		return err
 	}
 	printFixes(cmd.OutOrStdout(), list.Items)
@@ -181,8 +181,8 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	if err != nil {
 		return err
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), agents)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), agents)
 	}
 	header := []string{"AGENT", "REGION", "OUTDATED", "SECURITY", "SINCE", "RESTART", "SCANNED"}
 	if flags.name != "" {
@@ -195,10 +195,10 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	for _, a := range agents {
 		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), yesOrDash(a.Reboot != ""), ago(a.Scanned)}
 		if flags.name != "" {
-			row = append(row, orDash(a.Installed), a.Candidate)
+			row = append(row, OrDash(a.Installed), a.Candidate)
 		}
 		if len(flags.cves) > 0 {
-			row = append(row, orDash(a.Fixing))
+			row = append(row, OrDash(a.Fixing))
 		}
 		if a.Problem != "" {
 			row[2], row[3] = "unknown", "unknown"
@@ -206,7 +206,7 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 		}
 		rows = append(rows, row)
 	}
-	return printTable(cmd.OutOrStdout(), "No scanned machine lacks such a package.", header, rows)
+	return PrintTable(cmd.OutOrStdout(), "No scanned machine lacks such a package.", header, rows)
 }
 
 // agoOrDash is ago for a time that may be unknown.

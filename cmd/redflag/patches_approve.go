@@ -109,8 +109,8 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	}
 	warnUnsure(cmd, of.Unsure)
 	draft := shown.Draft
-	if a.dryRun && wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), shown)
+	if a.dryRun && WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), shown)
 	}
 	if err := shown.print(cmd); err != nil || a.dryRun {
 		return err
@@ -138,8 +138,8 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 			return err
 		}
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), published)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), published)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "approved %s: %s\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%%\n", version, counted(len(draft.Set.Packages), "package"), version)
 	return err
@@ -222,7 +222,7 @@ func waitForRegions(ctx context.Context, cmd *cobra.Command, of *ceremony.Approv
 const patchSetLevel = 11
 
 func newPatchesSets() *cobra.Command {
-	return withLimit(&cobra.Command{
+	return WithLimit(&cobra.Command{
 		Use:     "sets",
 		Short:   "List the approved patch sets, and how far the regions have their files",
 		Example: "  redflag patches sets --json",
@@ -236,17 +236,17 @@ func newPatchesSets() *cobra.Command {
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/patchsets", nil, &all); err != nil {
 				return err
 			}
-			all = firstOf(cmd, all)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), all)
+			all = FirstOf(cmd, all)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), all)
 			}
 			var rows [][]string
 			for _, s := range all {
 				for _, r := range s.Regions {
-					rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), orDash(r.Problem), orDash(s.By)})
+					rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), OrDash(r.Problem), OrDash(s.By)})
 				}
 			}
-			return printTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
+			return PrintTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
 				[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
 		},
 	})

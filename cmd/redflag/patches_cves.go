@@ -22,7 +22,7 @@ func fixesCell(f api.Fixes) string {
 	if f.Incomplete != "" {
 		words = append(words, "?")
 	}
-	return orDash(strings.Join(words, " "))
+	return OrDash(strings.Join(words, " "))
 }
 
 // printFixes explains the question marks, and lists all CVEs if the patches are of one package.

@@ -86,7 +86,7 @@ func (p *preview) printPackages(out io.Writer) error {
 		}
 		rows = append(rows, []string{x.Name, x.Version, x.Arch, why, strconv.Itoa(pending.Agents), api.Bytes(x.Size).String(), agoOrDash(pending.Since)})
 	}
-	if err := printTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
+	if err := PrintTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "%s for up to %d of %s; %s left out\n", counted(len(rows), "package"), machines, counted(p.Agents, "machine"), counted(p.Left, "other update"))

@@ -49,9 +49,3 @@ func removedLines(verb string, all []api.PackageChange) (lines []string) {
 	}
 	return lines
 }
-
-func printIndented(out io.Writer, lines []string) {
-	for _, line := range slices.Compact(lines) { // two architectures have the same line
-		fmt.Fprintln(out, "  "+plain(line))
-	}
-}

@@ -37,9 +37,9 @@ before its task goes to the next agent.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &p); err != nil {
 				return err
 			}
-			p.Members = firstOf(cmd, p.Members)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), p)
+			p.Members = FirstOf(cmd, p.Members)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), p)
 			}
 			rows := make([][]string, 0, len(p.Members))
 			for _, m := range p.Members {
@@ -47,13 +47,13 @@ before its task goes to the next agent.`,
 				if m.Load != nil {
 					load = strconv.Itoa(*m.Load) + "%"
 				}
-				rows = append(rows, []string{m.Agent, m.Region, load, ago(m.LastPoll), orDash(m.Unfit)})
+				rows = append(rows, []string{m.Agent, m.Region, load, ago(m.LastPoll), OrDash(m.Unfit)})
 			}
 			empty := "No agent matches the setting pool.members (" + p.Selector + "). Change it with: redflag settings set pool.members=SELECTOR"
-			return printTable(cmd.OutOrStdout(), empty, []string{"AGENT", "REGION", "LOAD", "LAST POLL", "EXCLUDED BECAUSE"}, rows)
+			return PrintTable(cmd.OutOrStdout(), empty, []string{"AGENT", "REGION", "LOAD", "LAST POLL", "EXCLUDED BECAUSE"}, rows)
 		},
 	}
-	withLimit(cmd)
+	WithLimit(cmd)
 	addClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	cmd.Flags().StringVar(&region, "region", "", "prefer agents near this region (default: the region of the node that answers)")
@@ -91,8 +91,8 @@ func newPoolsRun() *cobra.Command {
 			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/pool/tasks", req, &t); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), t)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), t)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "task %s is assigned to %s\n  next: redflag pools tasks\n", t.ID, t.Agent)
 			return err
@@ -106,7 +106,7 @@ func newPoolsRun() *cobra.Command {
 }
 
 func newPoolsTasks() *cobra.Command {
-	return withLimit(&cobra.Command{
+	return WithLimit(&cobra.Command{
 		Use:     "tasks",
 		Short:   "List the tasks of the pool, newest first",
 		Example: "  redflag pools tasks --json",
@@ -116,18 +116,18 @@ func newPoolsTasks() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			tasks, err := api.List[api.PoolTask](cmd.Context(), client, "/v1/pool/tasks", nil, limitOf(cmd))
+			tasks, err := api.List[api.PoolTask](cmd.Context(), client, "/v1/pool/tasks", nil, LimitOf(cmd))
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), tasks)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), tasks)
 			}
 			rows := make([][]string, 0, len(tasks))
 			for _, t := range tasks {
-				rows = append(rows, []string{t.ID, string(t.Kind), orDash(strings.TrimSpace(t.Artifact + " " + t.Version)), t.Agent, strconv.Itoa(t.Attempts), orDash(string(t.Outcome)), ago(t.CreatedAt)})
+				rows = append(rows, []string{t.ID, string(t.Kind), OrDash(strings.TrimSpace(t.Artifact + " " + t.Version)), t.Agent, strconv.Itoa(t.Attempts), OrDash(string(t.Outcome)), ago(t.CreatedAt)})
 			}
-			return printTable(cmd.OutOrStdout(), "No tasks. Create one with: redflag pools run collect_specs",
+			return PrintTable(cmd.OutOrStdout(), "No tasks. Create one with: redflag pools run collect_specs",
 				[]string{"TASK", "KIND", "ARTIFACT", "AGENT", "AGENTS TRIED", "STATE", "CREATED"}, rows)
 		},
 	})

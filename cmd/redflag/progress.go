@@ -25,7 +25,7 @@ type bar struct {
 
 func newBar(out io.Writer) *bar {
 	f, ok := out.(*os.File)
-	return &bar{out: out, live: ok && isTerminal(f)}
+	return &bar{out: out, live: ok && IsTerminal(f)}
 }
 
 func (b *bar) update(step string, done, total int64) {

@@ -127,7 +127,7 @@ func newPublishCommand() *cobra.Command {
 	_ = cmd.MarkFlagRequired("version")
 	addPassphraseFlags(cmd)
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -186,8 +186,8 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 			return err
 		}
 	}
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), a)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), a)
 	}
 	length, sum := a.Content()
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "published %s %s: %s%s, sha256 %s\n  next: redflag rollout create %s --version %s --to all\n",

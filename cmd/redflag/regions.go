@@ -36,9 +36,9 @@ one is available again, and the region's agents poll that node.`,
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/regions", nil, &regions); err != nil {
 				return err
 			}
-			regions = firstOf(cmd, regions)
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), regions)
+			regions = FirstOf(cmd, regions)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), regions)
 			}
 			rows := make([][]string, 0, len(regions))
 			for _, r := range regions {
@@ -47,13 +47,13 @@ one is available again, and the region's agents poll that node.`,
 					coordinatorOf(r), sinceOf(r), r.Policy, time.Duration(r.Lease).String(),
 				})
 			}
-			return printTable(cmd.OutOrStdout(), "No regions.",
+			return PrintTable(cmd.OutOrStdout(), "No regions.",
 				[]string{"REGION", "NODES ALIVE", "AGENTS", "COORDINATOR", "SINCE", "POLICY", "LEASE"}, rows)
 		},
 	}
-	withLimit(cmd)
+	WithLimit(cmd)
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -66,7 +66,7 @@ func coordinatorOf(r api.Region) string {
 	case r.Coordinator == nil && r.Acting != "":
 		return r.Acting + " (no lease)"
 	}
-	return orDash(r.Acting)
+	return OrDash(r.Acting)
 }
 
 func sinceOf(r api.Region) string {

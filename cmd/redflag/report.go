@@ -44,8 +44,8 @@ machine. Months are in UTC, and the nodes keep 400 days.`,
 					return err
 				}
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), files)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), files)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s and %s\n", files["html"], files["csv"])
 			return err

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/internal/text"
 )
 
 // Descriptions of flags that several commands have.
@@ -160,7 +159,7 @@ func newRolloutShow() *cobra.Command {
 }
 
 func newRolloutList() *cobra.Command {
-	return withLimit(&cobra.Command{
+	return WithLimit(&cobra.Command{
 		Use:     "list",
 		Short:   "List rollouts, newest first",
 		Example: "  redflag rollout list --json",
@@ -170,32 +169,21 @@ func newRolloutList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rollouts, err := api.List[api.Rollout](cmd.Context(), client, "/v1/rollouts", nil, limitOf(cmd))
+			rollouts, err := api.List[api.Rollout](cmd.Context(), client, "/v1/rollouts", nil, LimitOf(cmd))
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), rollouts)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), rollouts)
 			}
 			var rows [][]string
 			for _, r := range rollouts {
-				rows = append(rows, []string{r.ID, string(r.Kind), orDash(artifactText(r.Artifact, r.Version)), clipped(r.Selector.String()), r.Outcome(), countText(r), ago(r.CreatedAt)})
+				rows = append(rows, []string{r.ID, string(r.Kind), OrDash(artifactText(r.Artifact, r.Version)), clipped(r.Selector.String()), r.Outcome(), countText(r), ago(r.CreatedAt)})
 			}
-			return printTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create",
+			return PrintTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create",
 				[]string{"ROLLOUT", "KIND", "ARTIFACT", "TO", "STATE", "AGENTS", "CREATED"}, rows)
 		},
 	})
-}
-
-// clipped truncates a table cell to 60 bytes: a selector can name thousands of agents.
-func clipped(s string) string { return clippedTo(60, s) }
-
-// clippedTo truncates s to most bytes.
-func clippedTo(most int, s string) string {
-	if len(s) <= most {
-		return s
-	}
-	return text.Head(s, most-1) + "…"
 }
 
 func getRollout(ctx context.Context, client *api.Client, id string) (api.Rollout, error) {
@@ -259,8 +247,8 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 }
 
 func printRollout(cmd *cobra.Command, r api.Rollout) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), r)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), r)
 	}
 	out := cmd.OutOrStdout()
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -51,28 +50,3 @@ func explainUnpublished(cmd *cobra.Command, req api.CreateRolloutRequest, err er
 	}
 	return e.WithHint("%s", whatIsPublished(all, req.Artifact))
 }
-
-// whatIsPublished is the hint for a version of an artifact that is missing or unknown.
-func whatIsPublished(all []api.Artifact, name string) string {
-	const most = 5
-	add := "redflag publish"
-	if name == api.PatchesArtifact {
-		add = "redflag patches approve"
-	}
-	if known := versionsOf(all, name); len(known) > 0 {
-		return fmt.Sprintf("use a version such as %s, or add one with %s", strings.Join(known[:min(most, len(known))], ", "), add)
-	}
-	return fmt.Sprintf("add it with %s, or see redflag artifacts%s", add, didYouMean(name, "", namesOf(all, artifactName)))
-}
-
-// versionsOf returns the versions of an artifact, the last published first.
-func versionsOf(all []api.Artifact, name string) (versions []string) {
-	for _, a := range slices.SortedFunc(slices.Values(all), func(a, b api.Artifact) int { return b.PublishedAt.Compare(a.PublishedAt) }) {
-		if a.Name == name {
-			versions = append(versions, a.Version)
-		}
-	}
-	return versions
-}
-
-func artifactName(a api.Artifact) string { return a.Name }

@@ -103,6 +103,6 @@ func TestObjectsOfCommands(t *testing.T) {
 // acted on.
 func TestTablesDoATerminalNoHarm(t *testing.T) {
 	var out bytes.Buffer
-	require.NoError(t, printTable(&out, "", []string{"A"}, [][]string{{"red\x1b[2K\u009b2K\u202eflag\r\n"}}))
+	require.NoError(t, PrintTable(&out, "", []string{"A"}, [][]string{{"red\x1b[2K\u009b2K\u202eflag\r\n"}}))
 	require.Equal(t, "A\nred [2K 2K flag\n", strings.ReplaceAll(out.String(), "  \n", "\n"))
 }

@@ -24,7 +24,7 @@ type regionScreen struct {
 }
 
 func newRegionScreen(out *os.File) *regionScreen {
-	return &regionScreen{out: out, live: isTerminal(out)}
+	return &regionScreen{out: out, live: IsTerminal(out)}
 }
 
 func (s *regionScreen) draw(r api.Rollout) {

@@ -44,7 +44,7 @@ cluster < region < label < agent, and cluster < region < node.`,
 				return err
 			}
 			warnAboutValues(cmd, view.Layers)
-			if layers && !wantsJSON(cmd) {
+			if layers && !WantsJSON(cmd) {
 				return printLayers(cmd, view.Layers)
 			}
 			return printSettings(cmd, view)
@@ -175,7 +175,7 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, path, change, &view); err != nil {
 		return explainUnknownSetting(change, err)
 	}
-	if layer.Kind != api.LayerCluster && layer.Kind != "" && !wantsJSON(cmd) {
+	if layer.Kind != api.LayerCluster && layer.Kind != "" && !WantsJSON(cmd) {
 		own := []api.SettingValue{}
 		for _, v := range view.Layers {
 			if v.Layer.String() == layer.String() {
@@ -184,7 +184,7 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 		}
 		return printLayers(cmd, own)
 	}
-	if !wantsJSON(cmd) {
+	if !WantsJSON(cmd) {
 		view.Specs = slices.DeleteFunc(view.Specs, func(s api.SettingSpec) bool {
 			_, changed := change.Values[s.Key]
 			return !changed
@@ -210,8 +210,8 @@ func settingNames() []string {
 }
 
 func printSettings(cmd *cobra.Command, view api.SettingsView) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), view)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), view)
 	}
 	var rows [][]string
 	for _, s := range view.Specs {
@@ -221,7 +221,7 @@ func printSettings(cmd *cobra.Command, view api.SettingsView) error {
 		}
 		rows = append(rows, []string{string(s.Key), settingText(s.Key, view.Get(s.Key)) + mark, settingText(s.Key, s.Default), s.Description})
 	}
-	return printTable(cmd.OutOrStdout(), "No settings.", []string{"SETTING", "VALUE", "DEFAULT", "AFFECTS"}, rows)
+	return PrintTable(cmd.OutOrStdout(), "No settings.", []string{"SETTING", "VALUE", "DEFAULT", "AFFECTS"}, rows)
 }
 
 func printLayers(cmd *cobra.Command, values []api.SettingValue) error {
@@ -229,7 +229,7 @@ func printLayers(cmd *cobra.Command, values []api.SettingValue) error {
 	for _, v := range values {
 		rows = append(rows, layerRow(v))
 	}
-	return printTable(cmd.OutOrStdout(), "No values on this layer: less specific layers and defaults apply.",
+	return PrintTable(cmd.OutOrStdout(), "No values on this layer: less specific layers and defaults apply.",
 		[]string{"LAYER", "SETTING", "VALUE", "SET BY", "SET", "EXPIRES"}, rows)
 }
 
@@ -238,5 +238,5 @@ func layerRow(v api.SettingValue) []string {
 	if !v.Expires.IsZero() {
 		until = stamp(v.Expires)
 	}
-	return []string{v.Layer.String(), string(v.Key), settingText(v.Key, v.Value), orDash(v.By), ago(v.At), until}
+	return []string{v.Layer.String(), string(v.Key), settingText(v.Key, v.Value), OrDash(v.By), ago(v.At), until}
 }

@@ -37,8 +37,8 @@ func newSettingsExplain() *cobra.Command {
 			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/settings/explain?"+q.Encode(), nil, &all); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), all)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), all)
 			}
 			return printExplained(cmd, all)
 		},
@@ -70,12 +70,12 @@ func printExplained(cmd *cobra.Command, all []api.SettingExplained) error {
 		}
 		rows = append(rows, []string{mark, "default", string(e.Key), def, "-", "-", "-"})
 	}
-	return printTable(cmd.OutOrStdout(), "No settings.",
+	return PrintTable(cmd.OutOrStdout(), "No settings.",
 		[]string{"", "LAYER", "SETTING", "VALUE", "SET BY", "SET", "EXPIRES"}, rows)
 }
 
 func newSettingsHistory() *cobra.Command {
-	return withLimit(&cobra.Command{
+	return WithLimit(&cobra.Command{
 		Use:     "history",
 		Short:   "List the changes of settings, newest first",
 		Example: "  redflag settings history --json",
@@ -85,12 +85,12 @@ func newSettingsHistory() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			records, err := api.List[api.SettingsRecord](cmd.Context(), client, "/v1/settings/history", url.Values{}, limitOf(cmd))
+			records, err := api.List[api.SettingsRecord](cmd.Context(), client, "/v1/settings/history", url.Values{}, LimitOf(cmd))
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), records)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), records)
 			}
 			var rows [][]string
 			for _, r := range records {
@@ -101,9 +101,9 @@ func newSettingsHistory() *cobra.Command {
 				case r.Undoes != 0:
 					note = fmt.Sprintf("undoes %d", r.Undoes)
 				}
-				rows = append(rows, []string{strconv.FormatUint(r.Change, 10), ago(r.At), orDash(r.By), r.Layer, r.String(), note})
+				rows = append(rows, []string{strconv.FormatUint(r.Change, 10), ago(r.At), OrDash(r.By), r.Layer, r.String(), note})
 			}
-			return printTable(cmd.OutOrStdout(), "No setting has been changed yet.",
+			return PrintTable(cmd.OutOrStdout(), "No setting has been changed yet.",
 				[]string{"CHANGE", "WHEN", "BY", "LAYER", "VALUES", "NOTE"}, rows)
 		},
 	})
@@ -125,8 +125,8 @@ func newSettingsUndo() *cobra.Command {
 			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, nil, &record); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), record)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), record)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "change %d on %s is undone: change %[4]d restored %[3]s\n",
 				record.Change, record.Layer, record, record.UndoneBy)

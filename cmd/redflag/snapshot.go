@@ -52,7 +52,7 @@ contains the hashes of all tokens.`,
 		RunE:    func(cmd *cobra.Command, args []string) error { return saveSnapshot(cmd, args[0]) },
 	}
 	addClientFlags(cmd)
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -141,7 +141,7 @@ func newSnapshotInspect() *cobra.Command {
 			return errors.Join(printSnapshot(cmd, args[0], s), f.Close())
 		},
 	}
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -165,8 +165,8 @@ func printSnapshot(cmd *cobra.Command, path string, s *consensus.SnapshotFile) e
 		Verified: true, TakenAt: s.Info.TakenAt, Rows: s.Info.Rows, Bytes: s.Info.Bytes, Kinds: s.Info.Kinds,
 	}
 	out := cmd.OutOrStdout()
-	if wantsJSON(cmd) {
-		return printJSON(out, r)
+	if WantsJSON(cmd) {
+		return PrintJSON(out, r)
 	}
 	fmt.Fprintf(out, "%s\n  cluster %s, written by %s at %s\n  log index %d, term %d, epoch %d\n  %s, checksum verified: sha256 %s\n\n",
 		r.File, r.ClusterID, r.NodeID, stamp(r.WrittenAt), r.Index, r.Term, r.Epoch, api.Bytes(r.Size), r.SHA256)
@@ -176,5 +176,5 @@ func printSnapshot(cmd *cobra.Command, path string, s *consensus.SnapshotFile) e
 			rows = append(rows, []string{k.Kind, strconv.Itoa(k.Rows), api.Bytes(k.Bytes).String()})
 		}
 	}
-	return printTable(out, "", []string{"KIND", "ROWS", "SIZE"}, rows)
+	return PrintTable(out, "", []string{"KIND", "ROWS", "SIZE"}, rows)
 }

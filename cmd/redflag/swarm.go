@@ -81,7 +81,7 @@ func latestRolloutOf(cmd *cobra.Command, client *api.Client, name string) string
 // agents are complete; on a terminal it clears the screen first.
 func showSwarm(cmd *cobra.Command, client *api.Client, id string, watch bool) error {
 	out := cmd.OutOrStdout()
-	live := watch && out == os.Stdout && isTerminal(os.Stdout)
+	live := watch && out == os.Stdout && IsTerminal(os.Stdout)
 	for {
 		var s api.Swarm
 		if err := client.Do(cmd.Context(), http.MethodGet, "/v1/rollouts/"+url.PathEscape(id)+"/swarm", nil, &s); err != nil {
@@ -90,8 +90,8 @@ func showSwarm(cmd *cobra.Command, client *api.Client, id string, watch bool) er
 		if live {
 			fmt.Fprint(out, "\x1b[H\x1b[2J")
 		}
-		if wantsJSON(cmd) {
-			if err := printJSON(out, s); err != nil {
+		if WantsJSON(cmd) {
+			if err := PrintJSON(out, s); err != nil {
 				return err
 			}
 		} else if err := printSwarm(out, &s); err != nil {
@@ -136,7 +136,7 @@ func printSwarm(out io.Writer, s *api.Swarm) error {
 			rateText(m.Download), rateText(m.Upload),
 		})
 	}
-	if err := printTable(out, "No node or agent has reported on this payload yet.", []string{
+	if err := PrintTable(out, "No node or agent has reported on this payload yet.", []string{
 		"MEMBER", "KIND", "IN REGION", "PROGRESS", "SITE", "REGION", "NODES", "WAN", "HTTPS", "SENT", "WASTED", "PEERS", "DOWNLOAD", "UPLOAD",
 	}, rows); err != nil || len(rows) == 0 {
 		return err

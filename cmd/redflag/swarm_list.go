@@ -46,7 +46,7 @@ download now is complete.`,
 			if err != nil {
 				return err
 			}
-			rollouts = firstOf(cmd, slices.DeleteFunc(rollouts, func(r api.Rollout) bool { return !r.Kind.NeedsVersion() || !r.Kind.NeedsPublished() }))
+			rollouts = FirstOf(cmd, slices.DeleteFunc(rollouts, func(r api.Rollout) bool { return !r.Kind.NeedsVersion() || !r.Kind.NeedsPublished() }))
 			list := make([]swarmRow, 0, len(rollouts))
 			for _, r := range rollouts {
 				row, err := swarmOf(cmd, client, r)
@@ -55,13 +55,13 @@ download now is complete.`,
 				}
 				list = append(list, row)
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), list)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), list)
 			}
 			return printSwarms(cmd, list)
 		},
 	}
-	return withLimit(cmd)
+	return WithLimit(cmd)
 }
 
 // swarmOf describes the swarm of a rollout. Only that of an unfinished one can change, and
@@ -107,7 +107,7 @@ func printSwarms(cmd *cobra.Command, list []swarmRow) error {
 			api.Bytes(s.Transfer.FromPeers).String(), fromNodes(s.Transfer).String(), rateOf(s.Download), left,
 		})
 	}
-	if err := printTable(cmd.OutOrStdout(), "No payload has been distributed yet. A rollout distributes one: redflag rollout create",
+	if err := PrintTable(cmd.OutOrStdout(), "No payload has been distributed yet. A rollout distributes one: redflag rollout create",
 		[]string{"ROLLOUT", "PAYLOAD", "STATE", "PROGRESS", "HAVE IT", "FROM PEERS", "FROM NODES", "RATE", "LEFT"}, rows); err != nil || len(list) == 0 {
 		return err
 	}

@@ -27,7 +27,7 @@ func printSites(out io.Writer, all []api.SwarmSite) error {
 		})
 	}
 	fmt.Fprintln(out)
-	if err := printTable(out, "", []string{"SITE", "IN REGION", "HAVE IT", "COPIES DOWN", "DOWN", "COPIES UP", "UP"}, rows); err != nil {
+	if err := PrintTable(out, "", []string{"SITE", "IN REGION", "HAVE IT", "COPIES DOWN", "DOWN", "COPIES UP", "UP"}, rows); err != nil {
 		return err
 	}
 	if more := len(shared) - len(rows); more > 0 {

@@ -94,7 +94,7 @@ names, machines can enrol.`,
 	f.StringVar(&req.IDPrefix, "id-prefix", "", "text with which their ids must start (default any)")
 	f.StringVar(&keys, "keys", defaultKeysDir(), "directory of the signing keys whose root the agents will trust")
 	f.BoolVar(&quiet, "quiet", false, "print only the token, without the lines that contain it: for scripts whose errors are logged")
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -102,12 +102,12 @@ names, machines can enrol.`,
 // node's text to a root shell.
 func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool) error {
 	lines, noLines := enrol.Lines(token, resp.Contact)
-	if wantsJSON(cmd) {
+	if WantsJSON(cmd) {
 		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
 		if noLines == nil {
 			out["lines"] = lines
 		}
-		return printJSON(cmd.OutOrStdout(), out)
+		return PrintJSON(cmd.OutOrStdout(), out)
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)
 	switch out := cmd.ErrOrStderr(); {
@@ -148,23 +148,23 @@ func newTokenList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			tokens, err := api.List[api.Token](cmd.Context(), client, "/v1/tokens", nil, limitOf(cmd))
+			tokens, err := api.List[api.Token](cmd.Context(), client, "/v1/tokens", nil, LimitOf(cmd))
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), tokens)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), tokens)
 			}
 			var rows [][]string
 			for _, t := range tokens {
-				rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d of %d", t.Used, t.Seats), tokenState(t), stamp(t.ExpiresAt), orDash(labelText(t.Labels))})
+				rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d of %d", t.Used, t.Seats), tokenState(t), stamp(t.ExpiresAt), OrDash(labelText(t.Labels))})
 			}
-			return printTable(cmd.OutOrStdout(), "No tokens. Create one with: redflag token create",
+			return PrintTable(cmd.OutOrStdout(), "No tokens. Create one with: redflag token create",
 				[]string{"TOKEN", "KIND", "SEATS", "STATE", "EXPIRES", "LABELS"}, rows)
 		},
 	}
-	addJSONFlag(cmd)
-	return withLimit(cmd)
+	AddJSONFlag(cmd)
+	return WithLimit(cmd)
 }
 
 func tokenState(t api.Token) string {

@@ -138,3 +138,6 @@ func rateFlag(name, value string, warn func(string)) (api.Rate, error) {
 	}
 	return rate, nil
 }
+
+// hide hides a flag.
+func hide(f *pflag.FlagSet, name string) { f.Lookup(name).Hidden = true }

@@ -19,8 +19,8 @@ func newVersionCommand() *cobra.Command {
 		Example: "  redflag version --json",
 		Args:    exactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), map[string]string{
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), map[string]string{
 					"version": version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
 				})
 			}
@@ -28,6 +28,6 @@ func newVersionCommand() *cobra.Command {
 			return err
 		},
 	}
-	addJSONFlag(cmd)
+	AddJSONFlag(cmd)
 	return cmd
 }
