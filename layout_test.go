@@ -50,6 +50,15 @@ var rooms = map[string][][]string{
 		{"execute"},
 		{"poll"},
 	},
+	"cmd/redflag": {
+		{"internal/approvals", "internal/cli", "internal/demo"},
+		{"internal/keys"},
+		{"internal/artifacts"},
+		{"internal/rollouts"},
+		{"internal/patches"},
+		{"internal/fleet"},
+		{"internal/daemon"},
+	},
 	"node": {
 		{"commandarchive", "dashboard", "web"},
 		{"mesh", "observed", "replica"},

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/node/identity"
 )
 
@@ -21,11 +22,11 @@ func TestForcedRotationAsks(t *testing.T) {
 		if r.Method == http.MethodPost {
 			advanced++
 		}
-		_ = PrintJSON(w, api.CAStatus{Stage: api.CASpread, Waiting: []string{"kiosk-1", "kiosk-2"}})
+		_ = cli.PrintJSON(w, api.CAStatus{Stage: api.CASpread, Waiting: []string{"kiosk-1", "kiosk-2"}})
 	}))
 	defer srv.Close()
 	credential := filepath.Join(t.TempDir(), "operator.json")
-	require.NoError(t, writeCredential(credential, identity.Credential{Servers: []string{srv.URL}, Token: "secret"}))
+	require.NoError(t, cli.WriteCredential(credential, identity.Credential{Servers: []string{srv.URL}, Token: "secret"}))
 	advance := func(answer string, flags ...string) (string, error) {
 		cmd := newRoot()
 		var out, errOut strings.Builder

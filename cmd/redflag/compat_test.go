@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/e2e/compat"
 )
 
@@ -45,7 +46,7 @@ func commandLines(c *cobra.Command) []string {
 			lines = append(lines, path+" -"+f.Shorthand)
 		}
 		if f.DefValue != "" && !defaults.MatchString(f.DefValue) {
-			lines = append(lines, flag+" is "+strings.Replace(f.DefValue, configDir(), recordedConfigDir, 1)+" by default")
+			lines = append(lines, flag+" is "+strings.Replace(f.DefValue, cli.ConfigDir(), recordedConfigDir, 1)+" by default")
 		}
 		if _, required := f.Annotations[cobra.BashCompOneRequiredFlag]; required {
 			lines = append(lines, path+" demands --"+f.Name)

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
+
+	"redflag/cmd/redflag/internal/cli"
 )
 
 func saved(t *testing.T, text string) string {
@@ -41,10 +43,10 @@ func TestConfigFilesMeanWhatTheySay(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, cmd.ParseFlags([]string{"--config", saved(t, c.text)}))
 		if c.refusal != "" {
-			require.ErrorContains(t, layer(cmd), c.refusal)
+			require.ErrorContains(t, cli.ApplyConfig(cmd), c.refusal)
 			continue
 		}
-		require.NoError(t, layer(cmd), c.text)
+		require.NoError(t, cli.ApplyConfig(cmd), c.text)
 		flag, _, _ := strings.Cut(c.text, ":")
 		require.Equal(t, c.want, cmd.Flag(flag).Value.String())
 	}
@@ -54,7 +56,7 @@ func TestCredentialsSavedOnWindows(t *testing.T) {
 	for _, e := range []encoding.Encoding{unicode.UTF8BOM, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)} {
 		text, err := e.NewEncoder().String(`{"token": "t"}` + "\r\n")
 		require.NoError(t, err)
-		cred, err := readCredential(saved(t, text))
+		cred, err := cli.ReadCredential(saved(t, text))
 		require.NoError(t, err)
 		require.Equal(t, "t", cred.Token)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/tier"
 )
 
@@ -70,7 +71,7 @@ func TestExampleConfigurations(t *testing.T) {
 		cmd, _, err := newRoot().Find([]string{role})
 		require.NoError(t, err)
 		require.NoError(t, cmd.ParseFlags([]string{"--config", file}))
-		require.NoError(t, layer(cmd))
+		require.NoError(t, cli.ApplyConfig(cmd))
 		require.Equal(t, "eu-west", cmd.Flag("region").Value.String())
 	}
 }

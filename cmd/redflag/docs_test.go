@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
+
+	"redflag/cmd/redflag/internal/cli"
 )
 
 const repository = "../.."
@@ -131,7 +133,7 @@ func redflagOf(command []string) ([]string, bool) {
 // arguments that the command does not take.
 func parse(args []string) error {
 	root := newRoot()
-	cmd, rest, err := root.Find(withListing(root, args))
+	cmd, rest, err := root.Find(cli.WithListing(root, args))
 	if err != nil {
 		return err
 	}
@@ -141,8 +143,8 @@ func parse(args []string) error {
 	if help, _ := cmd.Flags().GetBool("help"); help {
 		return nil
 	}
-	if _, group := cmd.Annotations[isGroup]; group {
-		return usageError{cobra.NoArgs(cmd, append(cmd.Flags().Args(), "?"))}
+	if _, group := cmd.Annotations[cli.IsGroup]; group {
+		return cli.WrongUsage(cobra.NoArgs(cmd, append(cmd.Flags().Args(), "?")))
 	}
 	return cmd.ValidateArgs(cmd.Flags().Args())
 }

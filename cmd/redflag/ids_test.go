@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // TestShortIDs: an argument or a flag can be the beginning of an ID, if only one object has
@@ -49,9 +50,9 @@ func TestShortIDs(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, cmd.ParseFlags([]string{"--credential", credential}))
 		cmd.SetContext(t.Context())
-		got, err := wholeIDs(cmd, []string{c.typed}, argumentsOf[c.command])
+		got, err := cli.WholeIDs(cmd, []string{c.typed}, cli.ArgumentsOf[c.command])
 		if c.want == "" {
-			require.Equal(t, exitUsage, exitCode(err), "%s %s: %v", c.command, c.typed, got)
+			require.Equal(t, cli.ExitUsage, cli.ExitCode(err), "%s %s: %v", c.command, c.typed, got)
 			continue
 		}
 		require.NoError(t, err, "%s %s", c.command, c.typed)
@@ -62,8 +63,8 @@ func TestShortIDs(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, cmd.ParseFlags([]string{"--credential", credential, "--rollout", "r-01K8"}))
 	cmd.SetContext(t.Context())
-	_, err = wholeIDs(cmd, nil, nil)
+	_, err = cli.WholeIDs(cmd, nil, nil)
 	require.NoError(t, err)
 	require.Equal(t, "r-01K8BBBBBBBBBBBBBBBBBBBBBB", cmd.Flag("rollout").Value.String())
-	require.Equal(t, exitConflict, exitCode((&api.CreateOperatorRequest{ID: api.Founder}).Validate()))
+	require.Equal(t, cli.ExitConflict, cli.ExitCode((&api.CreateOperatorRequest{ID: api.Founder}).Validate()))
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // newManualCommand is the hidden command that writes the man page for the packages.
@@ -17,7 +19,7 @@ func newManualCommand() *cobra.Command {
 		Use:     "manual",
 		Short:   "Print the help of all commands as one man page",
 		Example: "  redflag manual | man -l -",
-		Args:    exactArgs(),
+		Args:    cli.ExactArgs(),
 		Hidden:  true,
 		Run: func(cmd *cobra.Command, _ []string) {
 			out, root := cmd.OutOrStdout(), cmd.Root()
@@ -69,7 +71,7 @@ func describeCommands(out io.Writer, parent *cobra.Command) {
 			}
 			kind, usage := pflag.UnquoteUsage(f)
 			// The defaults of these two depend on the machine that builds the package.
-			if f.Name != "id" && !strings.HasPrefix(f.DefValue, configDir()) && !noDefault.MatchString(f.DefValue) {
+			if f.Name != "id" && !strings.HasPrefix(f.DefValue, cli.ConfigDir()) && !noDefault.MatchString(f.DefValue) {
 				usage += " (default " + f.DefValue + ")"
 			}
 			fmt.Fprintf(out, ".TP\n\\fB%s\\fR %s\n%s\n", roff("--"+f.Name), kind, roff(usage))

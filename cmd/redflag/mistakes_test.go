@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 )
 
 func TestConflictsPointToTheirObject(t *testing.T) {
 	for verb, want := range map[string]string{"pause": "rollout list", "create": "create --help"} {
 		cmd, _, err := newRoot().Find([]string{"rollout", verb})
 		require.NoError(t, err)
-		require.ErrorContains(t, withNextStep(cmd, api.Errorf(api.CodeConflict, "conflict")), want)
+		require.ErrorContains(t, cli.WithNextStep(cmd, api.Errorf(api.CodeConflict, "conflict")), want)
 	}
 }
 
@@ -36,7 +37,7 @@ func TestMistakesSayWhatToDo(t *testing.T) {
 	} {
 		err := run(t.Context(), strings.Fields(args))
 		require.ErrorContains(t, err, want, args)
-		require.Equal(t, exitUsage, exitCode(err), args)
+		require.Equal(t, cli.ExitUsage, cli.ExitCode(err), args)
 		require.Equal(t, 1, strings.Count(err.Error(), "next:"), args)
 	}
 }

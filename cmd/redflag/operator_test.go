@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/trust/pki"
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // operators answers like a node that knows the admin ada, and returns a function that runs
@@ -69,30 +69,9 @@ func TestRenewOwnKey(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(api.Operator{ID: req.ID})
 	})
 	require.NoError(t, run("renew"))
-	cred, err := readCredential(credential)
+	cred, err := cli.ReadCredential(credential)
 	require.NoError(t, err)
 	require.Equal(t, api.CreateOperatorRequest{
 		ID: "ada", Role: api.OperatorAdmin, TTL: api.Duration(90 * 24 * time.Hour), Renew: true, PublicKey: cred.Key.Public(),
 	}, req)
-}
-
-// Without any credential file, the CA of a node names the cluster.
-func TestRecoveryWithoutACredential(t *testing.T) {
-	authority, err := pki.NewAuthority("rf-lost", time.Now())
-	require.NoError(t, err)
-	ca := filepath.Join(t.TempDir(), "ca.pem")
-	require.NoError(t, os.WriteFile(ca, authority.CertificatePEM(), 0o600))
-	cmd, _, err := newRoot().Find([]string{"operator", "recover"})
-	require.NoError(t, err)
-	require.NoError(t, cmd.ParseFlags([]string{"--credential", filepath.Join(t.TempDir(), "lost.json")}))
-	_, err = lostCredential(cmd, "")
-	require.ErrorContains(t, err, "--ca FILE")
-	_, err = lostCredential(cmd, ca)
-	require.ErrorContains(t, err, "--server")
-	require.NoError(t, cmd.ParseFlags([]string{"--server", "https://eu1.example.org:7421"}))
-	cred, err := lostCredential(cmd, ca)
-	require.NoError(t, err)
-	require.Equal(t, []string{"https://eu1.example.org:7421"}, cred.Servers)
-	require.Equal(t, string(authority.CertificatePEM()), cred.Authorities)
-	require.Equal(t, "rf-lost", cred.Key.Cluster)
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // TestCommandTree: every command is listed once and says what it does.
@@ -29,7 +31,7 @@ func TestCommandTree(t *testing.T) {
 func TestUnknownSubcommands(t *testing.T) {
 	for _, args := range []string{"craete", "rollout craete", "keys revokee KEY", "token lst --json"} {
 		err := run(t.Context(), strings.Fields(args))
-		require.Equal(t, exitUsage, exitCode(err), "%s: %v", args, err)
+		require.Equal(t, cli.ExitUsage, cli.ExitCode(err), "%s: %v", args, err)
 	}
 	require.Equal(t, 1, strings.Count(run(t.Context(), []string{"rollout", "craete"}).Error(), "next:"))
 	require.NoError(t, run(t.Context(), []string{"snapshot"}))
@@ -42,7 +44,7 @@ func TestGroupsList(t *testing.T) {
 		"keys": "keys status", "ca": "ca status", "swarm --limit 5": "swarm list --limit 5", "snapshot": "snapshot",
 		"rollout r-01K9 --watch": "rollout show r-01K9 --watch", "rollout --help": "rollout --help", "rollout craete": "rollout craete", "agents": "agents",
 	} {
-		require.Equal(t, want, strings.Join(withListing(newRoot(), strings.Fields(args)), " "))
+		require.Equal(t, want, strings.Join(cli.WithListing(newRoot(), strings.Fields(args)), " "))
 	}
 }
 
@@ -55,7 +57,7 @@ func TestListingsShareTheirFlags(t *testing.T) {
 	} {
 		c, _, err := newRoot().Find(strings.Fields(path))
 		require.NoError(t, err)
-		require.Equal(t, path, pathOf(c))
+		require.Equal(t, path, cli.PathOf(c))
 		for _, flag := range []string{"json", "limit"} {
 			require.NotNil(t, c.Flag(flag), "%s has no --%s", path, flag)
 		}
@@ -86,16 +88,16 @@ func TestExamplesAreCommands(t *testing.T) {
 
 // TestObjectsOfCommands: the table of arguments has no command that was renamed.
 func TestObjectsOfCommands(t *testing.T) {
-	for path := range argumentsOf {
+	for path := range cli.ArgumentsOf {
 		c, _, err := newRoot().Find(strings.Fields(path))
 		require.NoError(t, err)
-		require.Equal(t, path, pathOf(c))
+		require.Equal(t, path, cli.PathOf(c))
 		require.NotNil(t, c.ValidArgsFunction, path)
 	}
-	for _, path := range namesInFull {
+	for _, path := range cli.NamesInFull {
 		c, _, err := newRoot().Find(strings.Fields(path))
 		require.NoError(t, err)
-		require.Equal(t, path, pathOf(c))
+		require.Equal(t, path, cli.PathOf(c))
 	}
 }
 
@@ -103,6 +105,6 @@ func TestObjectsOfCommands(t *testing.T) {
 // acted on.
 func TestTablesDoATerminalNoHarm(t *testing.T) {
 	var out bytes.Buffer
-	require.NoError(t, PrintTable(&out, "", []string{"A"}, [][]string{{"red\x1b[2K\u009b2K\u202eflag\r\n"}}))
+	require.NoError(t, cli.PrintTable(&out, "", []string{"A"}, [][]string{{"red\x1b[2K\u009b2K\u202eflag\r\n"}}))
 	require.Equal(t, "A\nred [2K 2K flag\n", strings.ReplaceAll(out.String(), "  \n", "\n"))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/trust/trusttest"
 )
 
@@ -33,5 +34,5 @@ func TestTUFClient(t *testing.T) {
 	require.NoError(t, client("init", root))
 	require.NoError(t, client("refresh"))
 	repo.RollBackTo(1)
-	require.Equal(t, 1, exitCode(client("refresh")), "rollback")
+	require.Equal(t, 1, cli.ExitCode(client("refresh")), "rollback")
 }

@@ -5,6 +5,8 @@ import (
 	"runtime"
 
 	"github.com/spf13/cobra"
+
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // versionLine is what both `redflag version` and `redflag --version` print.
@@ -17,10 +19,10 @@ func newVersionCommand() *cobra.Command {
 		Use:     "version",
 		Short:   "Print the version of this binary",
 		Example: "  redflag version --json",
-		Args:    exactArgs(),
+		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if WantsJSON(cmd) {
-				return PrintJSON(cmd.OutOrStdout(), map[string]string{
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), map[string]string{
 					"version": version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
 				})
 			}
@@ -28,6 +30,6 @@ func newVersionCommand() *cobra.Command {
 			return err
 		},
 	}
-	AddJSONFlag(cmd)
+	cli.AddJSONFlag(cmd)
 	return cmd
 }

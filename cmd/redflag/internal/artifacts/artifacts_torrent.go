@@ -1,0 +1,102 @@
+package artifacts
+
+import (
+	"bytes"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/anacrolix/torrent/metainfo"
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/durable"
+)
+
+func newArtifactTorrentCommand() *cobra.Command {
+	var out, tracker string
+	cmd := &cobra.Command{
+		Use:   "torrent ARTIFACT[@VERSION]",
+		Short: "Write a .torrent file for standard BitTorrent clients",
+		Long: `Write a .torrent file for standard BitTorrent clients.
+
+The torrent is private, and names the downloaded file ARTIFACT-VERSION. Without
+--tracker it contains the tracker of the node that answers. That node must run in
+plain mode: with --plain-listen, and with the setting swarm.plain on. Without a
+version, the one published last is used.
+
+Clients download the payload as it is published: compressed with zstd if redflag
+publish compressed it. They verify pieces against the file, but no signature.`,
+		Example: `  redflag artifacts torrent app@1.4.0
+  redflag artifacts torrent app --out app.torrent --tracker http://tracker.example.org/announce`,
+		Args: cli.ExactArgs("ARTIFACT[@VERSION]"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			a, err := publishedAs(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			path := "/v1/artifacts/" + url.PathEscape(a.Name) + "/" + url.PathEscape(a.Version) + "/torrent"
+			if tracker != "" {
+				path += "?" + url.Values{"tracker": {tracker}}.Encode()
+			}
+			b, err := client.Raw(cmd.Context(), path, api.MaxBody)
+			if err != nil {
+				return err
+			}
+			if out == "-" {
+				_, err = cmd.OutOrStdout().Write(b)
+				return err
+			}
+			if out == "" {
+				out = a.Name + "-" + a.Version + ".torrent"
+			}
+			if err := durable.WriteFile(out, b, 0o644); err != nil {
+				return api.Errorf(api.CodeInvalid, "cannot write the torrent: %v", err).WithHint("choose another file with --out")
+			}
+			torrent, err := metainfo.Load(bytes.NewReader(b))
+			if err != nil {
+				return fmt.Errorf("read the torrent: %w", err)
+			}
+			infoHash := torrent.HashInfoBytes().HexString()
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), struct {
+					File     string `json:"file"`
+					InfoHash string `json:"info_hash"`
+				}{out, infoHash})
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s: %s %s, %s, info hash %s\n", out, a.Name, a.Version, api.Bytes(a.Length), infoHash)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&out, "out", "", "file to write, - for standard output (default: ARTIFACT-VERSION.torrent)")
+	cmd.Flags().StringVar(&tracker, "tracker", "", "announce URL for the file (default: the tracker of the node that answers)")
+	return cmd
+}
+
+// publishedAs finds ARTIFACT@VERSION, or the version of ARTIFACT that was published
+// last.
+func publishedAs(cmd *cobra.Command, arg string) (api.Artifact, error) {
+	name, version, exact := strings.Cut(arg, "@")
+	if exact {
+		return findArtifact(cmd, name, version)
+	}
+	all, err := All(cmd)
+	if err != nil {
+		return api.Artifact{}, err
+	}
+	var last api.Artifact
+	for _, a := range all {
+		if a.Name == name && !a.PublishedAt.Before(last.PublishedAt) {
+			last = a
+		}
+	}
+	if last.Name == "" {
+		return last, api.Errorf(api.CodeNotFound, "%s is not published", name).WithHint("redflag artifacts lists the published versions")
+	}
+	return last, nil
+}

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v4"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// ApplyConfig sets the flags that are not on the command line, from the environment or
+// else from the --config file.
+func ApplyConfig(cmd *cobra.Command) error {
+	if _, group := cmd.Annotations[IsGroup]; group { // prints its help only
+		return nil
+	}
+	path, _ := cmd.Flags().GetString("config")
+	path = cmp.Or(path, os.Getenv("REDFLAG_CONFIG"))
+	file, err := readConfigFile(path)
+	if err != nil {
+		return usageError{err}
+	}
+	var errs []error
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		entry, inFile := file[f.Name]
+		delete(file, f.Name)
+		switch env, inEnv := os.LookupEnv(envName(f.Name)); {
+		case f.Changed || f.Name == "help":
+		case inEnv:
+			if err := setFlag(cmd, f, env); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", envName(f.Name), err))
+			}
+		case inFile:
+			if err := setFromFile(cmd, f, &entry); err != nil {
+				errs = append(errs, fmt.Errorf("%s:%d: %s: %w", path, entry.Line, f.Name, err))
+			}
+		}
+	})
+	for _, name := range slices.Sorted(maps.Keys(file)) {
+		errs = append(errs, fmt.Errorf("%s: %q is not a flag of %s%s", path, name, cmd.CommandPath(), DidYouMean(name, "", flagNames(cmd))))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return usageError{err}
+	}
+	return nil
+}
+
+func envName(flag string) string {
+	return "REDFLAG_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// setFlag gives a flag values. Its error does not name the flag.
+func setFlag(cmd *cobra.Command, f *pflag.Flag, values ...string) error {
+	for _, v := range values {
+		if err := cmd.Flags().Set(f.Name, v); err != nil {
+			return cmp.Or(errors.Unwrap(err), err)
+		}
+	}
+	return nil
+}
+
+// readConfigFile returns the entries of a YAML mapping, or none if path is empty.
+func readConfigFile(path string) (map[string]yaml.Node, error) {
+	file := map[string]yaml.Node{}
+	if path == "" {
+		return file, nil
+	}
+	b, err := ReadText(path)
+	if err != nil {
+		return nil, fmt.Errorf("read config: %w\n  next: check the path in --config or REDFLAG_CONFIG", err)
+	}
+	if strings.TrimSpace(string(b)) == "" {
+		return file, nil
+	}
+	if err := yaml.Unmarshal(b, &file); err != nil {
+		return nil, fmt.Errorf("read config %s: %w\n  next: write each flag once, as in \"region: eu-west\", with plain spaces and no tabs", path, err)
+	}
+	return file, nil
+}
+
+// setFromFile gives a flag the text of an entry: 1.10 is a version, not the number 1.1. Lists and
+// mappings become repeated values ("key=value" for a mapping).
+func setFromFile(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
+	entry = cmp.Or(entry.Alias, entry)
+	if entry.Kind == yaml.ScalarNode {
+		return setFromScalar(cmd, f, entry)
+	}
+	var list []string
+	var pairs map[string]string
+	if entry.Decode(&pairs) != nil && (entry.Decode(&list) != nil || len(list) != len(entry.Content)) {
+		return errors.New("want a value, a list of values, or lines of KEY: VALUE")
+	}
+	for key, value := range pairs {
+		list = append(list, key+"="+value)
+	}
+	return setFlag(cmd, f, list...)
+}
+
+func setFromScalar(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
+	var value any
+	if err := entry.Decode(&value); err != nil {
+		return err
+	}
+	switch converted := fmt.Sprint(value); {
+	case value == nil && f.Value.Type() == "string":
+		return nil
+	case value == nil: // an empty list of machines or windows must not mean all of them
+		return errors.New("the value is missing: write one, or remove the line")
+	case f.Value.Type() == "int":
+		return setFlag(cmd, f, converted)
+	case converted != entry.Value && (f.Name == "id" || f.Name == "region"):
+		// Members have enrolled under the converted name, and would not start under another one.
+		PrintWarning(cmd, fmt.Sprintf("%s: YAML reads %s as %s; put the name that you mean in quotes", f.Name, entry.Value, converted))
+		return setFlag(cmd, f, converted)
+	}
+	return setFlag(cmd, f, entry.Value)
+}
+
+// ReadText reads a file that an editor or PowerShell may have saved with a byte order mark, in
+// UTF-8 or UTF-16.
+func ReadText(path string) ([]byte, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	b, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	return b, err
+}

@@ -1,0 +1,111 @@
+package cli
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/internal/outbound"
+	"redflag/node/identity"
+	"redflag/trust/pki"
+)
+
+// AddClientFlags adds the flags that connect needs.
+func AddClientFlags(cmd *cobra.Command) {
+	cmd.PersistentFlags().String("credential", defaultCredential(), "credential file; the first node writes one to operator.json in its data directory")
+	cmd.PersistentFlags().StringSlice("server", nil, "API address to use instead of those in the credential, http(s)://host:port")
+}
+
+// ConfigDir returns the directory of the operator's credential and keys.
+func ConfigDir() string {
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return ".redflag"
+	}
+	return filepath.Join(dir, "redflag")
+}
+
+func defaultCredential() string { return filepath.Join(ConfigDir(), "operator.json") }
+
+// Connect returns a client for the cluster that the flags name.
+func Connect(cmd *cobra.Command) (*api.Client, error) {
+	path, _ := cmd.Flags().GetString("credential")
+	cred, err := ReadCredential(path)
+	if err != nil {
+		return nil, err
+	}
+	known := ServersFor(cred)
+	if known == nil || cmd.Flags().Changed("server") {
+		return ClientFor(cmd, cred)
+	}
+	cred.Servers = known.Known
+	client, err := ClientFor(cmd, cred)
+	cmd.PostRun = func(cmd *cobra.Command, _ []string) { known.refresh(cmd.Context(), client) }
+	return client, err
+}
+
+// ClientFor returns a client with a credential, for the servers in it or in --server.
+func ClientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error) {
+	if servers, _ := cmd.Flags().GetStringSlice("server"); len(servers) > 0 {
+		cred.Servers = servers
+	}
+	cred.Servers = slices.Clone(cred.Servers)
+	for i, s := range cred.Servers {
+		cred.Servers[i] = strings.TrimRight(s, "/") // as a browser shows it; the path of a request is signed
+		if !isServer(s) {
+			return nil, api.Errorf(api.CodeInvalid, "%.80q is not the address of a node's API", s).
+				WithHint("use https://HOST:7421, or http://127.0.0.1:7421 on the node itself")
+		}
+	}
+	client, err := NewClient(cred)
+	if err != nil {
+		return nil, err
+	}
+	var printed sync.Map // a command that repeats its request prints each warning once
+	client.OnWarning = func(text string) {
+		if _, known := printed.LoadOrStore(text, true); !known {
+			PrintWarning(cmd, text)
+		}
+	}
+	return client, nil
+}
+
+// isServer reports whether s is the base URL of a server.
+func isServer(s string) bool {
+	u, err := url.Parse(s)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+}
+
+// NewClient returns a client for the servers in a credential.
+func NewClient(cred identity.Credential) (*api.Client, error) {
+	conf := &tls.Config{MinVersion: tls.VersionTLS13}
+	if cred.Authorities != "" {
+		conf.RootCAs, conf.ServerName = x509.NewCertPool(), pki.NodeServerName
+		if !conf.RootCAs.AppendCertsFromPEM([]byte(cred.Authorities)) {
+			return nil, api.Errorf(api.CodeInvalid, "the credential has no certificate in authorities")
+		}
+	}
+	patience := outbound.DefaultPatience
+	if len(cred.Servers) > 1 {
+		patience = 5 * time.Second // then the next one is tried
+	}
+	return &api.Client{
+		Servers: cred.Servers, Key: cred.Key, Bearer: cred.Token,
+		// This bounds the wait for an answer, not the time that an upload takes.
+		Timeout: 30 * time.Second,
+		HTTP: &http.Client{Transport: &http.Transport{
+			DialContext:     (&outbound.Dialer{Patience: func(string) time.Duration { return patience }}).DialContext,
+			TLSClientConfig: conf, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: 2 * time.Minute,
+		}},
+	}, nil
+}

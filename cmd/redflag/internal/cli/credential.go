@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/node/identity"
+)
+
+// ReadCredential reads a credential file.
+func ReadCredential(path string) (cred identity.Credential, err error) {
+	b, err := ReadText(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return cred, api.Errorf(api.CodeUnauthenticated, "credential file %s does not exist", path).
+			WithHint("copy operator.json from the first node's data directory to that path, or pass --credential FILE")
+	}
+	if err != nil {
+		return cred, fmt.Errorf("read credential: %w\n  next: pass --credential with a copy of operator.json that you can read", err)
+	}
+	if err := json.Unmarshal(b, &cred); err != nil {
+		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: %v", path, err).
+			WithHint("use an unchanged copy of the first node's operator.json, or the file from redflag operator create --out")
+	}
+	return cred, nil
+}
+
+// WriteCredential replaces a credential file.
+func WriteCredential(path string, cred identity.Credential) error {
+	b, err := json.MarshalIndent(cred, "", "  ")
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(path, append(b, '\n'), 0o600)
+}
+
+// CreateCredential writes a new credential file. It replaces none, because the key in that
+// would be lost.
+func CreateCredential(path string, cred identity.Credential) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	switch {
+	case errors.Is(err, fs.ErrExist):
+		return api.Errorf(api.CodeConflict, "%s exists already", path).WithHint("choose another file, or delete it if nobody needs the key in it")
+	case err != nil:
+		return api.Errorf(api.CodeInvalid, "cannot write the credential: %v", err).WithHint("choose a file in a directory that exists")
+	}
+	if err = errors.Join(f.Close(), WriteCredential(path, cred)); err != nil {
+		_ = os.Remove(path)
+	}
+	return err
+}
+
+// UpgradeCredential replaces the API token in a credential file of an earlier version by a
+// key. The key is in a file of its own before the cluster knows it, so that a repeated call
+// continues after a failure.
+func UpgradeCredential(cmd *cobra.Command, path string) error {
+	old, err := ReadCredential(path)
+	if err != nil {
+		return err
+	}
+	if old.Key != nil {
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s has a key already\n", path)
+		return err
+	}
+	nextPath := path + ".new"
+	next, err := ReadCredential(nextPath)
+	resumed := err == nil
+	if api.CodeOf(err) == api.CodeUnauthenticated { // it does not exist
+		next, err = newCredential(cmd, old)
+		if err == nil {
+			err = WriteCredential(nextPath, next)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if !resumed || !knowsKey(cmd, next) {
+		client, err := ClientFor(cmd, old)
+		if err != nil {
+			return err
+		}
+		if err := client.Do(cmd.Context(), http.MethodPost, "/v1/operators/self/upgrade", api.UpgradeOperatorRequest{PublicKey: next.Key.Public()}, nil); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(nextPath, path); err != nil {
+		return fmt.Errorf("replace credential: %w", err)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s has a key instead of an API token; replace all copies of the file\n", path)
+	return err
+}
+
+// knowsKey reports whether the cluster accepts a credential.
+func knowsKey(cmd *cobra.Command, cred identity.Credential) bool {
+	client, err := ClientFor(cmd, cred)
+	return err == nil && client.Do(cmd.Context(), http.MethodGet, "/v1/operators/self", nil, nil) == nil
+}
+
+// newCredential returns a credential like old, with a new key for the same operator.
+func newCredential(cmd *cobra.Command, old identity.Credential) (identity.Credential, error) {
+	client, err := ClientFor(cmd, old)
+	if err != nil {
+		return old, err
+	}
+	self, err := Whoami(cmd, client)
+	if err != nil {
+		return old, err
+	}
+	key := api.NewOperatorKey(self.ClusterID, self.ID)
+	old.Key, old.Token = &key, ""
+	return old, nil
+}
+
+// Whoami returns the caller, as the cluster knows it.
+func Whoami(cmd *cobra.Command, client *api.Client) (self api.Whoami, err error) {
+	err = client.Do(cmd.Context(), http.MethodGet, "/v1/operators/self", nil, &self)
+	if err == nil && self.ClusterID == "" {
+		err = api.Errorf(api.CodeUnavailable, "the node runs a version that does not know keys of operators").WithHint("upgrade all nodes first")
+	}
+	return self, err
+}

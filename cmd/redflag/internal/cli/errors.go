@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"redflag/api"
+)
+
+// Exit codes, as --help documents them.
+const (
+	ExitFailed   = 1 // the operation failed
+	ExitUsage    = 2 // the command line or the configuration is wrong
+	exitNotFound = 3 // the named object does not exist
+	exitAuth     = 4 // the credential is missing, invalid or lacks the role
+	ExitNoAnswer = 5 // no server answered, or the outcome is unknown
+	ExitConflict = 6 // the object exists already, or its state does not allow the change
+)
+
+// usageError is a mistake on the command line.
+type usageError struct{ error }
+
+func (e usageError) Unwrap() error { return e.error }
+
+// WrongUsage marks an error as a mistake on the command line.
+func WrongUsage(err error) error { return usageError{err} }
+
+// Usagef is WrongUsage for a new error.
+func Usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// silentError sets the exit code when the output already explains the failure.
+type silentError struct{ code int }
+
+func (e silentError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
+
+// ExitWith returns an error that sets the exit code and prints nothing.
+func ExitWith(code int) error { return silentError{code} }
+
+// Report prints an error with its next step.
+func Report(err error) {
+	if _, ok := errors.AsType[silentError](err); ok {
+		return
+	}
+	if errors.Is(err, context.Canceled) {
+		fmt.Fprintln(os.Stderr, "redflag: interrupted")
+		return
+	}
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		fmt.Fprintln(os.Stderr, "redflag:", Plain(e.Message)) // a node's answer can contain text from machines
+		if e.Hint != "" {
+			fmt.Fprintln(os.Stderr, "  next:", Plain(e.Hint))
+		}
+		return
+	}
+	for line := range strings.SplitSeq("redflag: "+err.Error(), "\n") {
+		fmt.Fprintln(os.Stderr, Plain(line))
+	}
+}
+
+// ExitCode returns the exit code for an error.
+func ExitCode(err error) int {
+	if e, ok := errors.AsType[silentError](err); ok {
+		return e.code
+	}
+	if _, ok := errors.AsType[usageError](err); ok {
+		return ExitUsage
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return exitNotFound
+	}
+	switch api.CodeOf(err) {
+	case api.CodeInvalid:
+		return ExitUsage
+	case api.CodeNotFound:
+		return exitNotFound
+	case api.CodeConflict:
+		return ExitConflict
+	case api.CodeUnauthenticated, api.CodeDenied:
+		return exitAuth
+	case api.CodeUnavailable, api.CodeIndeterminate, api.CodeBehind, api.CodeRateLimited:
+		return ExitNoAnswer
+	default:
+		return ExitFailed
+	}
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/text"
+)
+
+// All listings print values with these functions, and sizes with api.Bytes.
+
+// Day is 24 hours.
+const Day = 24 * time.Hour
+
+// Stamp renders a point in time in UTC, or "-" if there is none.
+func Stamp(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339)
+}
+
+// FineStamp is stamp with milliseconds, for logs and timelines.
+func FineStamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
+
+// Ago renders the time since t, such as "5m ago".
+func Ago(t time.Time) string {
+	if t.IsZero() {
+		return "never"
+	}
+	d := time.Since(t)
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds ago", max(0, int(d.Seconds())))
+	case d < time.Hour:
+		return fmt.Sprintf("%dm ago", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh ago", int(d.Hours()))
+	}
+	return fmt.Sprintf("%dd ago", int(d.Hours()/24))
+}
+
+// Span renders a measured duration, such as "1.25ms", "4.2s" or "3m20s".
+func Span[D time.Duration | api.Duration](took D) string {
+	d, step := time.Duration(took), time.Second
+	switch {
+	case d < 10*time.Millisecond:
+		step = 10 * time.Microsecond
+	case d < time.Second:
+		step = time.Millisecond
+	case d < time.Minute:
+		step = 100 * time.Millisecond
+	}
+	return d.Round(step).String()
+}
+
+// RateOf renders a measured rate, such as "48kbit" or "1.2mbit".
+func RateOf(r api.Rate) string {
+	if r <= 0 {
+		return "-"
+	}
+	step := api.Rate(1)
+	for r/step >= 1000 {
+		step *= 10
+	}
+	return ((r + step/2) / step * step).String()
+}
+
+// Percent renders a share. It rounds down, so that "100 %" means all.
+func Percent(part, all int64) string {
+	if all == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d %%", part*100/all)
+}
+
+// SettingText renders the stored value of a setting as people write it, without rounding: "90d" for
+// "2160h", and "2GB" for "2000000000B".
+func SettingText(key api.SettingKey, value string) string {
+	spec, _ := api.Spec(key)
+	if d, err := api.ParseDuration(value); spec.Type == api.SettingDuration && err == nil && d > Day && d%Day == 0 {
+		return fmt.Sprintf("%dd", d/Day)
+	}
+	if n, err := api.ParseBytes(value); spec.Type == api.SettingBytes && err == nil && strings.HasSuffix(value, "000B") {
+		units := []string{"B", "kB", "MB", "GB", "TB"}
+		for n%1000 == 0 && len(units) > 1 {
+			n, units = n/1000, units[1:]
+		}
+		return fmt.Sprintf("%d%s", n, units[0])
+	}
+	return value
+}
+
+// Counted renders a number of things: "1 node" or "3 nodes".
+func Counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// FromNodes returns the bytes that came from nodes, in the swarm or over HTTPS.
+func FromNodes(t api.Transfer) api.Bytes { return api.Bytes(t.FromNodes + t.FromFallback) }
+
+// LabelText renders labels as KEY=VALUE, sorted by key.
+func LabelText(labels map[string]string) string {
+	var out []string
+	for _, k := range slices.Sorted(maps.Keys(labels)) {
+		out = append(out, k+"="+labels[k])
+	}
+	return strings.Join(out, ",")
+}
+
+// YesOrDash renders a cell that is either true or empty.
+func YesOrDash(v bool) string {
+	if v {
+		return "yes"
+	}
+	return "-"
+}
+
+// Plain replaces control characters: text from machines must not control the
+// operator's terminal.
+func Plain(v any) string {
+	return text.Printable(fmt.Sprint(v))
+}
+
+// Clipped truncates a table cell to 60 bytes: a selector can name thousands of agents.
+func Clipped(s string) string { return ClippedTo(60, s) }
+
+// ClippedTo truncates s to most bytes.
+func ClippedTo(most int, s string) string {
+	if len(s) <= most {
+		return s
+	}
+	return text.Head(s, most-1) + "…"
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"redflag/api"
+	"redflag/internal/text"
+)
+
+// WithNextStep makes the error of a mistake say what to do next, unless it does already.
+func WithNextStep(cmd *cobra.Command, err error) error {
+	code, next := ExitCode(err), cmd.CommandPath()+" --help"
+	switch objects := ArgumentsOf[PathOf(cmd)]; {
+	case code != ExitUsage && code != exitNotFound && code != ExitConflict:
+		return err
+	case code != ExitUsage && len(objects) > 0 && cmd.Name() != "create": // whose argument is not the new object
+		next = fmt.Sprintf("list the %s: redflag %s", objects[0].plural, cmp.Or(objects[0].listing, objects[0].plural))
+	}
+	e, ok := errors.AsType[*api.Error](err)
+	switch {
+	case ok && e.Hint != "", strings.Contains(err.Error(), "\n  next: "):
+		return err
+	case !ok:
+		return fmt.Errorf("%w\n  next: %s", err, next)
+	case code == ExitUsage:
+		return usageError{e.WithHint("%s", next)}
+	}
+	return e.WithHint("%s", next)
+}
+
+// otherWords has the commands and flags that a word of another tool, or of another command, may
+// stand for.
+var otherWords = map[string][]string{
+	"get": {"show", "explain"}, "describe": {"show"}, "status": {"show"}, "ls": {"list"},
+	"add": {"create"}, "new": {"create"}, "start": {"create"}, "stop": {"abort", "cancel"},
+	"delete": {"remove", "revoke", "unset"}, "rm": {"remove", "revoke", "unset"}, "remove": {"revoke", "unset"},
+	"region": {"select", "to"}, "label": {"select", "to"}, "agent": {"select", "to"}, "select": {"to"}, "to": {"select", "until"},
+	"since": {"from"}, "from": {"since"}, "until": {"to"}, "watch": {"follow"}, "follow": {"watch"}, "f": {"follow"},
+	"o": {"out", "json"}, "output": {"out", "json"}, "format": {"json"}, "y": {"yes"}, "n": {"limit"},
+}
+
+// DidYouMean returns ": did you mean NAME?" for the known names that typed may stand for, or "".
+// It puts prefix before each name.
+func DidYouMean(typed, prefix string, known []string) string {
+	bare := strings.NewReplacer("-", "", "_", "", ".", "", " ", "").Replace
+	typed = strings.ToLower(typed)
+	meant := slices.DeleteFunc(slices.Clone(known), func(name string) bool {
+		_, last, _ := strings.Cut(name, ".")
+		return bare(name) != bare(typed) && (last == "" || bare(last) != bare(typed)) && !slices.Contains(otherWords[typed], name)
+	})
+	names := cmp.Or(strings.Join(meant, " or "+prefix), text.Similar(typed, known))
+	if names == "" {
+		return ""
+	}
+	return ": did you mean " + prefix + names + "?"
+}
+
+// unknownCommand returns the error for a word that is no subcommand of cmd.
+func unknownCommand(cmd *cobra.Command, word string) error {
+	var known []string
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			known = append(known, sub.Name())
+		}
+	}
+	next := "use " + strings.Join(known, ", ") + " or --help"
+	_, group := cmd.Annotations[IsGroup]
+	switch {
+	case cmd.GroupID == "run": // agent and node
+		next += fmt.Sprintf("; redflag %ss is for those of the cluster", cmd.Name())
+	case !group:
+		next += "; " + cmd.CommandPath() + " also works without a command"
+	}
+	return Usagef("unknown command %.40q for %q%s\n  next: %s", word, cmd.CommandPath(), DidYouMean(word, "", known), next)
+}
+
+// FlagError explains why the flags of a command line cannot be read.
+func FlagError(cmd *cobra.Command, err error) error {
+	if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		return Usagef("--%s: %w", e.GetFlag().Name, e.Unwrap())
+	}
+	e, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return usageError{err}
+	}
+	if args := cmd.Flags().Args(); cmd.HasAvailableSubCommands() && cmd.ValidateArgs(args) != nil && len(args) > 0 {
+		return unknownCommand(cmd, args[0]) // the flag may be right for the command that was meant
+	}
+	return Usagef("%w%s", err, DidYouMean(cmp.Or(e.GetSpecifiedShortnames(), e.GetSpecifiedName()), "--", flagNames(cmd)))
+}
+
+func flagNames(cmd *cobra.Command) (names []string) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	return names
+}
+
+// PrintWarning says that a value may not mean what its author thinks, unless text is empty.
+func PrintWarning(cmd *cobra.Command, text string) {
+	if text != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+Plain(text))
+	}
+}
+
+// Warn is PrintWarning with a next step, which may be empty.
+func Warn(cmd *cobra.Command, text, next string) {
+	PrintWarning(cmd, text)
+	if next != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "  next: "+Plain(next))
+	}
+}

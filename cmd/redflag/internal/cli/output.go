@@ -1,0 +1,99 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+)
+
+// AddJSONFlag adds --json to a listing.
+func AddJSONFlag(cmd *cobra.Command) {
+	cmd.Flags().Bool("json", false, "print JSON instead of a table")
+}
+
+// WithLimit adds --limit to a listing, see LimitOf and FirstOf.
+func WithLimit(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Int("limit", 0, "maximum number of rows; 0 for all")
+	return cmd
+}
+
+// LimitOf returns the value of --limit. Zero means no limit.
+func LimitOf(cmd *cobra.Command) int {
+	n, _ := cmd.Flags().GetInt("limit")
+	return n
+}
+
+// FirstOf returns the first --limit elements of a listing that the API returns as a whole.
+func FirstOf[T any](cmd *cobra.Command, all []T) []T {
+	if n := LimitOf(cmd); n > 0 && n < len(all) {
+		return all[:n]
+	}
+	return all
+}
+
+// WantsJSON reports whether --json is set.
+func WantsJSON(cmd *cobra.Command) bool {
+	v, _ := cmd.Flags().GetBool("json")
+	return v
+}
+
+// PrintJSON prints an indented JSON value.
+func PrintJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}
+
+// PrintJSONLine prints one JSON value on one line.
+func PrintJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
+
+// PrintTable prints aligned columns, or the text empty if there are no rows. It
+// replaces control characters.
+func PrintTable(w io.Writer, empty string, header []string, rows [][]string) error {
+	clean := make([][]string, len(rows))
+	for i, row := range rows {
+		for _, cell := range row {
+			clean[i] = append(clean[i], Plain(cell))
+		}
+	}
+	return PrintColoured(w, empty, header, clean)
+}
+
+// PrintColoured is PrintTable for cells that may contain escape sequences.
+func PrintColoured(w io.Writer, empty string, header []string, rows [][]string) error {
+	if len(rows) == 0 {
+		_, err := fmt.Fprintln(w, empty)
+		return err
+	}
+	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
+	fmt.Fprintln(tw, strings.Join(header, "\t"))
+	for _, row := range rows {
+		fmt.Fprintln(tw, strings.Join(row, "\t"))
+	}
+	return tw.Flush()
+}
+
+// IsTerminal reports whether f is a terminal.
+func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
+
+// OrDash returns s, or "-" if it is empty.
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// PrintIndented prints indented lines without control characters.
+func PrintIndented(out io.Writer, lines []string) {
+	for _, line := range slices.Compact(lines) { // two architectures have the same line
+		fmt.Fprintln(out, "  "+Plain(line))
+	}
+}

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+// barWidth is the number of cells of a progress bar.
+const barWidth = 30
+
+// Bar shows the progress of consecutive steps: as a bar on a terminal, and elsewhere as
+// one line at the start and one at the end of each step.
+type Bar struct {
+	out   io.Writer
+	live  bool
+	step  string
+	last  time.Time
+	start time.Time
+}
+
+// NewBar returns a Bar that writes to out.
+func NewBar(out io.Writer) *Bar {
+	f, ok := out.(*os.File)
+	return &Bar{out: out, live: ok && IsTerminal(f)}
+}
+
+// Update shows the progress of a step.
+func (b *Bar) Update(step string, done, total int64) {
+	now := time.Now()
+	fresh, complete := step != b.step, done >= total
+	if fresh {
+		b.step, b.start = step, now
+	}
+	if !b.live {
+		if fresh && !complete {
+			fmt.Fprintf(b.out, "%s: started\n", step)
+		}
+		if complete {
+			fmt.Fprintf(b.out, "%s: done in %s\n", step, Span(now.Sub(b.start)))
+			b.step = ""
+		}
+		return
+	}
+	if !fresh && !complete && now.Sub(b.last) < 100*time.Millisecond {
+		return
+	}
+	b.last = now
+	fmt.Fprintf(b.out, "\r\x1b[K%-8s %s %s", step, Cells(done, total), share(done, total))
+	if complete {
+		fmt.Fprintln(b.out)
+		b.step = ""
+	}
+}
+
+// Done ends the line of an interrupted bar.
+func (b *Bar) Done() {
+	if b.live && b.step != "" {
+		fmt.Fprintln(b.out)
+	}
+}
+
+// Cells renders progress as a bar of fixed width.
+func Cells(done, total int64) string {
+	n := 0
+	if total > 0 {
+		n = int(min(done, total) * barWidth / total)
+	}
+	return "[" + strings.Repeat("#", n) + strings.Repeat(".", barWidth-n) + "]"
+}
+
+func share(done, total int64) string {
+	if total <= 1 {
+		return ""
+	}
+	return fmt.Sprintf("%5s  %s of %s", Percent(min(done, total), total), api.Bytes(done), api.Bytes(total))
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// once is a flag with one value, or with one value for each key. A second value replaces the first
+// one, which is rarely meant: it prints a warning. For a key it is an error.
+type once struct {
+	pflag.Value
+	name   string
+	values map[string]string // by key; "" for a flag without keys
+}
+
+// Set implements pflag.Value.
+func (o *once) Set(text string) error {
+	pairs := map[string]string{"": text}
+	if o.Type() == "stringToString" {
+		pairs = map[string]string{}
+		for pair := range strings.SplitSeq(text, ",") {
+			key, value, _ := strings.Cut(pair, "=")
+			pairs[key] = value
+		}
+	}
+	for key, value := range pairs {
+		have, twice := o.values[key]
+		switch {
+		case !twice || have == value:
+		case key != "":
+			return fmt.Errorf("%s has two values, %s and %s", key, have, value)
+		default:
+			fmt.Fprintf(os.Stderr, "warning: --%s takes one value: %s replaces %s\n", o.name, value, have)
+		}
+		o.values[key] = value
+	}
+	return o.Value.Set(text)
+}
+
+// NoteRepeated makes the flags of all commands below c notice a second value.
+func NoteRepeated(c *cobra.Command) {
+	EachFlag(c, func(f *pflag.Flag) {
+		if _, done := f.Value.(*once); !done && (f.Value.Type() == "string" || f.Value.Type() == "stringToString") {
+			f.Value = &once{f.Value, f.Name, map[string]string{}}
+		}
+	})
+}

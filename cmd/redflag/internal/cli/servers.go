@@ -1,0 +1,103 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/node/identity"
+)
+
+const (
+	// serversAge is the age at which a list of nodes is refreshed.
+	serversAge = 10 * time.Minute
+	// fewServers is the length below which every command refreshes a list: the cluster may just be
+	// getting the nodes with which it survives the loss of one.
+	fewServers = 3
+	// maxServers bounds the list. A command tries them one after the other.
+	maxServers = 16
+)
+
+// Servers lists the nodes of a cluster whose API a command can use, in a file of the user's
+// cache. So the loss of the node in the credential does not end every command. Only nodes are
+// listed that prove with a certificate of the credential's CA who they are.
+type Servers struct {
+	// Credential has the servers of the credential. When they change, the list is obsolete.
+	Credential []string `json:"credential"`
+	// Known begins with the server that has answered last.
+	Known []string `json:"known"`
+
+	path string
+	age  time.Duration
+}
+
+// ServersFor returns the list for a credential, or nil if it has no CA for the nodes.
+func ServersFor(cred identity.Credential) *Servers {
+	dir, err := os.UserCacheDir()
+	if err != nil || cred.Authorities == "" || cred.Key == nil || !api.ValidID(cred.Key.Cluster) {
+		return nil
+	}
+	fresh := Servers{Credential: cred.Servers, Known: cred.Servers, path: filepath.Join(dir, "redflag", "servers-"+cred.Key.Cluster+".json"), age: serversAge}
+	s := fresh
+	b, err := durable.ReadFile(s.path, 64<<10)
+	if err != nil || json.Unmarshal(b, &s) != nil || !slices.Equal(s.Credential, cred.Servers) || len(s.Known) == 0 {
+		return &fresh
+	}
+	if info, err := os.Stat(s.path); err == nil {
+		s.age = time.Since(info.ModTime())
+	}
+	return &s
+}
+
+// refresh asks the server that has answered last for all nodes, if the list is old or short, or its
+// first server has not answered. The command has succeeded already, so errors are ignored.
+func (s *Servers) refresh(ctx context.Context, client *api.Client) {
+	current := s.age < serversAge && client.Server() == s.Known[0]
+	if current && len(s.Known) >= fewServers {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	var nodes []api.Node
+	if client.Do(ctx, http.MethodGet, "/v1/nodes", nil, &nodes) != nil {
+		return
+	}
+	known := reachable(client.Server(), nodes, s.Known)
+	if current && slices.Equal(known, s.Known) {
+		return
+	}
+	s.Known = known
+	if b, err := json.Marshal(s); err == nil && os.MkdirAll(filepath.Dir(s.path), 0o700) == nil {
+		_ = durable.WriteFile(s.path, b, 0o600)
+	}
+}
+
+// reachable returns the server that has answered, and after it the other nodes, the nearest
+// first. While a node is not alive, the address of its API is not known: then the servers that
+// were known before stay.
+func reachable(answered string, nodes []api.Node, before []string) []string {
+	next := []string{answered}
+	add := func(server string) {
+		if strings.HasPrefix(server, "https://") && isServer(server) && !slices.Contains(next, server) && len(next) < maxServers {
+			next = append(next, server)
+		}
+	}
+	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b api.Node) int { return cmp.Compare(a.RTT, b.RTT) })
+	for _, n := range nodes {
+		add(n.API)
+	}
+	if slices.ContainsFunc(nodes, func(n api.Node) bool { return !n.Alive }) {
+		for _, server := range before {
+			add(server)
+		}
+	}
+	return next
+}

@@ -1,0 +1,162 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent"
+	"redflag/agent/install"
+	"redflag/agent/packages/transaction"
+	"redflag/agent/service"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/telemetry"
+)
+
+func newAgentCommand() *cobra.Command {
+	var cfg agent.Config
+	var down, up, budget, metered, reboot string
+	var windows []string
+	cmd := &cobra.Command{
+		Use:     "agent",
+		GroupID: "run",
+		Short:   "Run the agent on this machine",
+		Long: `Run the agent on this machine.
+
+The agent enrols once, with --token. It then polls the nearest node, installs
+payloads that the operator has signed and the cluster has commanded, and shares
+pieces with the peers of its region. Once enrolled it needs only --data-dir.
+It listens on one port, for swarm peers only.`,
+		Example: `  REDFLAG_TOKEN=rf1.… redflag agent --region eu-west --node 10.0.0.5:7420 --data-dir /var/lib/redflag-agent
+  redflag agent --data-dir /var/lib/redflag-agent --upload-limit 2mbit`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var err error
+			// Scripts and modules run in directories of their own, where a relative
+			// path would lead elsewhere.
+			if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
+				return fmt.Errorf("find the data directory: %w", err)
+			}
+			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
+			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
+			warn := func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) }
+			if cfg.DownloadLimit, err = cli.RateFlag("--download-limit", down, warn); err != nil {
+				return err
+			}
+			if cfg.UploadLimit, err = cli.RateFlag("--upload-limit", up, warn); err != nil {
+				return err
+			}
+			if text := api.BareSizeWarning("--versions-budget", budget); text != "" {
+				warn(text)
+			}
+			cfg.VersionsBudget, err = keepBytes(budget)
+			if err != nil {
+				return err
+			}
+			if cfg.Metered, err = parseMetered(metered); err != nil {
+				return err
+			}
+			if cfg.Windows, err = cli.WindowsFlag(windows); err != nil {
+				return err
+			}
+			cfg.RebootCommand = strings.Fields(reboot)
+			cfg.Version = cmd.Root().Version
+			if err := agent.RunSuccessor(cfg.DataDir); err != nil {
+				return err
+			}
+			a, err := agent.New(cfg)
+			if err != nil {
+				return err
+			}
+			ctx, stop := service.UntilStopped(cmd.Context())
+			defer stop()
+			err = a.Run(ctx)
+			if errors.Is(err, install.ErrRestart) {
+				return agent.Restart(cfg.DataDir, cmd.ErrOrStderr())
+			}
+			return err
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&cfg.ID, "id", "", "ID of this agent in the cluster (default: the host name)")
+	f.StringVar(&cfg.Region, "region", "", "region of this machine; required for enrolment")
+	f.StringToStringVar(&cfg.Labels, "label", nil, "label to enrol with, KEY=VALUE, if the token allows it; may be repeated")
+	f.StringSliceVar(&cfg.Nodes, "node", nil, "mesh host:port of a node to enrol with; may be repeated")
+	f.StringVar(&cfg.Token, "token", "", "registration token; required for enrolment only")
+	f.StringVar(&cfg.RootFile, "root", "", "root.json of the operator to trust, instead of the root hash in the token")
+	f.StringVar(&cfg.DataDir, "data-dir", "redflag-agent", "directory for identity, journal, payloads and installed versions")
+	f.StringVar(&cfg.SwarmAddr, "swarm-listen", ":0", "host:port for swarm peers; port 0 picks a free port")
+	f.StringVar(&down, "download-limit", "unlimited", "download cap of this machine, such as 8mbit; the stricter of this and the cluster's cap applies")
+	f.StringVar(&up, "upload-limit", "unlimited", "upload cap of this machine, such as 2mbit; the stricter of this and the cluster's cap applies")
+	f.StringVar(&cfg.ModulesDir, "modules-dir", install.DefaultModulesDir, "directory of update modules")
+	f.IntVar(&cfg.KeepVersions, "keep-versions", 2, "previous versions of each artifact to keep for a rollback")
+	f.StringVar(&budget, "versions-budget", "", "disk space for the previous versions of one artifact, such as 2GiB; one is always kept")
+	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; may be repeated")
+	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
+	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages through the mesh")
+	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow commands to reboot this machine")
+	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
+	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
+	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
+	cmd.AddCommand(newAgentEnrol(), newAgentRunService())
+	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentReset(), newAgentPackages(), newAgentImages())
+	return cmd
+}
+
+func keepBytes(budget string) (int64, error) {
+	if budget == "" {
+		return 0, nil
+	}
+	b, err := api.ParseBytes(budget)
+	if err != nil {
+		return 0, cli.Usagef("--versions-budget: %w", err)
+	}
+	return int64(b), nil
+}
+
+func parseMetered(s string) (*bool, error) {
+	if s == "auto" {
+		return nil, nil //nolint:nilnil // ask the system
+	}
+	if metered, err := api.ParseBool(s); err == nil {
+		return &metered, nil
+	}
+	return nil, cli.Usagef("--metered %.20q: use yes, no or auto", s)
+}
+
+// newAgentProve is the hidden command that a running agent executes with a new
+// binary before it switches to it.
+func newAgentProve() *cobra.Command {
+	var cfg agent.Config
+	cmd := &cobra.Command{
+		Use:     "prove",
+		Short:   "Poll once with the identity of the running agent, to prove that this binary works",
+		Example: "  redflag agent prove --data-dir /var/lib/redflag-agent",
+		Args:    cli.ExactArgs(),
+		Hidden:  true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg.Version = cmd.Root().Version
+			return agent.Prove(cmd.Context(), cfg)
+		},
+	}
+	cmd.Flags().StringVar(&cfg.DataDir, "data-dir", "", "data directory of the agent")
+	return cmd
+}
+
+// newAgentRunTransaction is the hidden command with which an agent runs a package manager
+// in a process of its own.
+func newAgentRunTransaction() *cobra.Command {
+	return &cobra.Command{
+		Use:     transaction.HelperArgs[1] + " DIR",
+		Short:   "Run the package manager as an agent has prepared it in DIR",
+		Example: "  redflag agent run-transaction /var/lib/redflag-agent/artifacts/app/transaction",
+		Args:    cli.ExactArgs("DIR"),
+		Hidden:  true,
+		RunE:    func(_ *cobra.Command, args []string) error { return transaction.Help(args[0]) },
+	}
+}

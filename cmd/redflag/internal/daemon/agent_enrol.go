@@ -1,0 +1,125 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v4"
+
+	"redflag/agent"
+	"redflag/agent/service"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/durable"
+	"redflag/packaging"
+)
+
+func newAgentEnrol() *cobra.Command {
+	cfg := agent.Config{DataDir: service.DefaultDataDir}
+	var system bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:     "enrol",
+		Aliases: []string{"enroll"},
+		Short:   "Enrol this machine and start its agent as a service",
+		Long: `Enrol this machine and start its agent as a service.
+
+redflag token create prints this command, ready to paste. It needs root on Linux. It writes
+/etc/redflag/agent.yaml unless that exists, and does not store the token. On a machine that is
+enrolled already it only starts the service.`,
+		Example: "  REDFLAG_TOKEN=rf1.… redflag agent enrol --node eu1.example.org:7420 --region eu-west --system",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if runtime.GOOS != "linux" || os.Geteuid() != 0 {
+				return api.Errorf(api.CodeDenied, "this command needs root on Linux").
+					WithHint("put sudo in front of the line, or run redflag agent with the same token, node and region")
+			}
+			cfg.Version = cmd.Root().Version
+			if err := enrolMachine(cmd, cfg, timeout); err != nil {
+				return err
+			}
+			return startEnrolled(cmd, system)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&cfg.Token, "token", "", "registration token; other users cannot see it in REDFLAG_TOKEN")
+	f.StringSliceVar(&cfg.Nodes, "node", nil, "mesh host:port of a node; may be repeated")
+	f.StringVar(&cfg.Region, "region", "", "region of this machine")
+	f.StringVar(&cfg.ID, "id", "", "ID of this agent in the cluster (default: the host name)")
+	f.StringToStringVar(&cfg.Labels, "label", nil, "label to enrol with, KEY=VALUE, if the token allows it; may be repeated")
+	f.BoolVar(&system, "system", false, "allow the agent to change the whole system, as patches, packages and scripts need")
+	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for a node")
+	return cmd
+}
+
+func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) error {
+	configured, err := adoptAgentConfig(&cfg)
+	if err != nil {
+		return err
+	}
+	cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: cmd.ErrOrStderr(), Level: hclog.Warn, DisableTime: true})
+	a, err := agent.New(cfg)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+	defer cancel()
+	id, fresh, err := a.Enrol(ctx)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return api.Errorf(api.CodeUnavailable, "no node has answered within %s", timeout).
+			WithHint("check this machine's clock, and that it can connect to %v; then repeat the command", cfg.Nodes)
+	case err != nil:
+		return err
+	case fresh:
+		fmt.Fprintf(cmd.OutOrStdout(), "enrolled as %s in region %s\n", id.ID, id.Region)
+	default:
+		fmt.Fprintf(cmd.OutOrStdout(), "enrolled already as %s in region %s; to enrol anew, see: redflag agent reset-identity --help\n", id.ID, id.Region)
+	}
+	if configured {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(service.ConfigFile()), 0o755); err != nil {
+		return err
+	}
+	return durable.WriteFile(service.ConfigFile(), []byte(packaging.AgentConfig(id.Region, cfg.Nodes)), 0o644)
+}
+
+// adoptAgentConfig completes cfg from the service's configuration file, and reports whether there
+// is one. It refuses contradictions, with which the service would not start.
+func adoptAgentConfig(cfg *agent.Config) (bool, error) {
+	text, err := os.ReadFile(service.ConfigFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	var file struct{ ID, Region, Root string }
+	if err := errors.Join(err, yaml.Unmarshal(text, &file)); err != nil {
+		return true, fmt.Errorf("read %s: %w", service.ConfigFile(), err)
+	}
+	cfg.RootFile = file.Root
+	for flag, value := range map[*string]string{&cfg.ID: file.ID, &cfg.Region: file.Region} {
+		if *flag == "" {
+			*flag = value
+		} else if value != "" && value != *flag {
+			return true, api.Errorf(api.CodeConflict, "%s has %s where this command has %s", service.ConfigFile(), value, *flag).WithHint("change one of them")
+		}
+	}
+	return true, nil
+}
+
+// startEnrolled starts the agent's service. The unit of the package stays in force.
+func startEnrolled(cmd *cobra.Command, system bool) error {
+	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent install-service, or in a container: redflag agent --config %s --data-dir %s\n", service.ConfigFile(), service.DefaultDataDir)
+		return nil
+	}
+	return installService(cmd, service.Options{System: system, KeepUnit: true})
+}

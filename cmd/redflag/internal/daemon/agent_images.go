@@ -1,0 +1,223 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent/images"
+	"redflag/agent/loopback"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newAgentImages() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "images",
+		Short: "Let Docker, Podman and containerd on this machine pull images through the mesh",
+		Long: `Let Docker, Podman and containerd on this machine pull images through the mesh.
+
+The names of images stay as they are. The engines ask the agent of this machine
+first, which gets layers from peers or from a node of the region. What the agent
+cannot provide, the engines pull from the registry, with their own credentials.`,
+		Example: "  redflag agent images enable --dry-run\n  redflag agent images enable\n  redflag agent images disable",
+	}
+	cmd.AddCommand(newAgentImagesEnable(), newAgentImagesDisable())
+	return cmd
+}
+
+// imagesFlags are the flags of enable and disable.
+type imagesFlags struct {
+	dataDir string
+	chosen  map[images.Engine]*bool
+	dryRun  bool
+}
+
+func (f *imagesFlags) add(cmd *cobra.Command) {
+	f.chosen = map[images.Engine]*bool{}
+	for _, engine := range images.Engines {
+		f.chosen[engine] = cmd.Flags().Bool(string(engine), false, "only "+string(engine)+"; may be combined (default: every engine of this machine)")
+	}
+	cmd.Flags().StringVar(&f.dataDir, "data-dir", "/var/lib/redflag-agent", "data directory of the agent")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the files instead of writing them")
+}
+
+// engines returns the engines that the flags name, or else fallback.
+func (f *imagesFlags) engines(fallback []images.Engine) []images.Engine {
+	named := slices.DeleteFunc(slices.Clone(images.Engines), func(e images.Engine) bool { return !*f.chosen[e] })
+	if len(named) > 0 {
+		return named
+	}
+	return fallback
+}
+
+func newAgentImagesEnable() *cobra.Command {
+	var f imagesFlags
+	var addr, credentials string
+	var registries []string
+	var share bool
+	cmd := &cobra.Command{
+		Use:   "enable",
+		Short: "Make the container engines pull images by the agent",
+		Long: `Make the container engines pull images by the agent.
+
+The command adds to the configuration of the engines, and changes nothing that
+somebody else has written. If an engine cannot be configured, the others still are.
+Docker uses the agent for images of Docker Hub, and for other registries if it has the
+image store of containerd. Podman, with Skopeo and Buildah, needs a list of registries:
+--registry adds to it. At the end the command asks Docker and Podman whether they have
+the mirror, and sends a request to the agent.
+
+With --credentials, private images come from the mesh too. Nodes get a token that reads one
+repository for some minutes. A registry that issues none needs --share-passwords.`,
+		Example: `  redflag agent images enable
+  redflag agent images enable --podman --registry registry.example.org:5000
+  redflag agent images enable --credentials /etc/redflag/docker/config.json
+  redflag agent images enable --containerd --dry-run`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			engines := f.engines(images.Installed("/"))
+			if len(engines) == 0 {
+				return api.Errorf(api.CodeInvalid, "this machine has neither Docker, Podman nor containerd").WithHint("name one, to configure it before it is installed: --podman")
+			}
+			all := append(slices.Clone(images.DefaultRegistries), registries...)
+			slices.Sort(all)
+			if share && credentials == "" {
+				return cli.WrongUsage(errors.New("--share-passwords needs --credentials FILE"))
+			}
+			if credentials != "" && !f.dryRun {
+				note, err := images.NameCredentials(f.dataDir, credentials, share)
+				if err != nil {
+					return err
+				}
+				if note != "" {
+					fmt.Fprintln(cmd.OutOrStdout(), "note:", note)
+				}
+			}
+			return f.enable(cmd, engines, addr, slices.Compact(all))
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().StringVar(&addr, "listen", images.DefaultAddress, "address of the agent for the engines, on this machine only")
+	cmd.Flags().StringVar(&credentials, "credentials", "", "file of docker login or podman login with which the agent pulls private images, for everybody on this machine")
+	cmd.Flags().BoolVar(&share, "share-passwords", false, "send nodes the password for registries that issue no tokens; use an account that can only read")
+	cmd.Flags().StringSliceVar(&registries, "registry", nil, "further registries, for engines that need a list; may be repeated")
+	return cmd
+}
+
+// enable configures each engine by itself, and checks the effect.
+func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr string, registries []string) error {
+	if !f.dryRun {
+		if err := loopback.Enable(images.AddressFile(f.dataDir), addr); err != nil {
+			return err
+		}
+	}
+	out, configured := cmd.OutOrStdout(), false
+	err := eachEngine(engines, func(engine images.Engine) error {
+		p, err := images.Enable("/", engine, addr, registries)
+		for _, note := range p.Notes {
+			fmt.Fprintln(out, "note:", note)
+		}
+		if err == nil {
+			err = f.apply(out, engine, p)
+		}
+		if err != nil || f.dryRun {
+			return err
+		}
+		if configured = true; p.Incomplete {
+			fmt.Fprintf(out, "%s is prepared; the notes say what is left to do\n", engine)
+		} else if err = images.Confirm(cmd.Context(), engine, addr); err == nil {
+			fmt.Fprintf(out, "%s pulls images by the agent\n", engine)
+		}
+		return err
+	})
+	if configured {
+		fmt.Fprintln(out, "  next: redflag mirror origins --allow docker.io, where an operator allows the registries")
+		if err := images.Probe(cmd.Context(), addr); err != nil {
+			cli.Warn(cmd, fmt.Sprintf("the agent does not answer at %s yet, so the engines use the registries: %v", addr, err), "is the agent running with the data directory "+f.dataDir+"?")
+		}
+	}
+	return err
+}
+
+// eachEngine calls change for all engines, also if it fails for some. It returns the last error,
+// and prints the others.
+func eachEngine(engines []images.Engine, change func(images.Engine) error) (last error) {
+	for _, engine := range engines {
+		if err := change(engine); err != nil {
+			if last != nil {
+				cli.Report(last)
+			}
+			last = err
+		}
+	}
+	return last
+}
+
+func newAgentImagesDisable() *cobra.Command {
+	var f imagesFlags
+	cmd := &cobra.Command{
+		Use:     "disable",
+		Short:   "Make the container engines pull images from the registries again",
+		Example: "  redflag agent images disable\n  redflag agent images disable --docker",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			engines := f.engines(images.Engines)
+			addr, err := loopback.Address(images.AddressFile(f.dataDir))
+			if err != nil {
+				return err
+			}
+			err = eachEngine(engines, func(engine images.Engine) error {
+				p, err := images.Disable("/", engine, cmp.Or(addr, images.DefaultAddress))
+				if err != nil {
+					return err
+				}
+				return f.apply(cmd.OutOrStdout(), engine, p)
+			})
+			if err != nil || f.dryRun {
+				return err
+			}
+			if !images.OthersMayPull("/", engines) {
+				if err := errors.Join(loopback.Disable(images.AddressFile(f.dataDir)), loopback.Disable(images.CredentialsFile(f.dataDir))); err != nil {
+					return err
+				}
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s pulls images from the registries\n", joined(engines))
+			return err
+		},
+	}
+	f.add(cmd)
+	return cmd
+}
+
+// apply makes the changes for an engine, or prints them.
+func (f *imagesFlags) apply(out io.Writer, engine images.Engine, p images.Plan) error {
+	if f.dryRun {
+		for _, c := range p.Changes {
+			if c.Text == nil {
+				fmt.Fprintf(out, "delete %s\n", c.Path)
+			} else {
+				fmt.Fprintf(out, "write %s:\n%s\n", c.Path, c.Text)
+			}
+		}
+		return nil
+	}
+	err := p.Apply()
+	if err == nil && engine == images.Docker && len(p.Changes) > 0 {
+		_, err = images.ReloadDocker()
+	}
+	return err
+}
+
+func joined(engines []images.Engine) string {
+	names := make([]string, len(engines))
+	for i, e := range engines {
+		names[i] = string(e)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,127 @@
+package daemon
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent/mirror"
+	"redflag/agent/packages"
+	"redflag/agent/packages/apt"
+	"redflag/agent/system"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newAgentPackages() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "packages",
+		Short: "Let apt, dnf and zypper on this machine fetch packages through the mesh",
+		Long: `Let apt, dnf and zypper on this machine fetch packages through the mesh.
+
+They keep their sources, and check signatures and hashes as before. They get each
+file from the agent of this machine, which has it from peers or from a node of the
+region. What the agent cannot provide, such as files of hosts that are not in the
+setting mirror.origins, they fetch by themselves.
+
+Of dnf, version 4 is supported. dnf 5 fetches packages by itself. zypper waits 25 seconds
+for the agent, and then fetches what is missing.`,
+		Example: "  redflag agent packages enable\n  redflag agent packages disable",
+	}
+	cmd.AddCommand(newAgentPackagesEnable(), newAgentPackagesDisable())
+	return cmd
+}
+
+func newAgentPackagesEnable() *cobra.Command {
+	var dataDir string
+	cmd := &cobra.Command{
+		Use:     "enable",
+		Short:   "Make package managers fetch packages by the agent",
+		Example: "  redflag agent packages enable --data-dir /var/lib/redflag-agent",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			dir, err := filepath.Abs(dataDir)
+			if err != nil {
+				return err
+			}
+			binary, err := os.Executable()
+			if err != nil {
+				return fmt.Errorf("find own binary: %w", err)
+			}
+			managers, err := packages.Of(&system.System{}).Enable(binary, mirror.Socket(dir))
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: packages come by the agent\n  next: redflag mirror origins, where an operator allows the hosts\n", strings.Join(managers, ", "))
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&dataDir, "data-dir", "/var/lib/redflag-agent", "data directory of the agent")
+	return cmd
+}
+
+func newAgentPackagesDisable() *cobra.Command {
+	return &cobra.Command{
+		Use:     "disable",
+		Short:   "Make package managers fetch packages by themselves again",
+		Example: "  redflag agent packages disable",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			managers, err := packages.Of(&system.System{}).Disable()
+			if err != nil {
+				return err
+			}
+			text := "no package manager used the agent"
+			if len(managers) > 0 {
+				text = strings.Join(managers, ", ") + ": packages come from their sources again"
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
+			return err
+		},
+	}
+}
+
+// newAptMethod is the hidden command that apt starts to fetch files.
+func newAptMethod() *cobra.Command {
+	cfg := apt.Config{}
+	cmd := &cobra.Command{
+		Use:     "apt-method http|https",
+		Short:   "Fetch files for apt, which starts this program",
+		Example: "  redflag apt-method --socket /var/lib/redflag-agent/mirror/socket http",
+		Args:    cli.ExactArgs("http|https"),
+		Hidden:  true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg.Scheme, cfg.In, cfg.Out = args[0], cmd.InOrStdin(), cmd.OutOrStdout()
+			if cfg.Own == "" {
+				cfg.Own = "/usr/lib/apt/methods/" + cfg.Scheme
+			}
+			return apt.Run(cmd.Context(), cfg)
+		},
+	}
+	cmd.Flags().StringVar(&cfg.Socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
+	cmd.Flags().StringVar(&cfg.PatchSet, "patch-set", "", "file with the patch set that apt installs")
+	cmd.Flags().StringVar(&cfg.Own, "own", "", "apt's own program for the scheme (default: in /usr/lib/apt/methods)")
+	return cmd
+}
+
+// newPluginCommands returns the hidden commands that the plugins of package managers start.
+func newPluginCommands() (all []*cobra.Command) {
+	for _, plugin := range packages.Plugins() {
+		var socket string
+		cmd := &cobra.Command{
+			Use:     plugin.PluginCommand(),
+			Short:   "Put files into the cache of " + plugin.Name() + ", whose plugin starts this program",
+			Example: "  redflag " + plugin.PluginCommand() + " --socket /var/lib/redflag-agent/mirror/socket",
+			Args:    cli.ExactArgs(),
+			Hidden:  true,
+			RunE: func(cmd *cobra.Command, _ []string) error {
+				return plugin.RunPlugin(cmd.Context(), socket, cmd.InOrStdin(), cmd.OutOrStdout())
+			},
+		}
+		cmd.Flags().StringVar(&socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
+		all = append(all, cmd)
+	}
+	return all
+}

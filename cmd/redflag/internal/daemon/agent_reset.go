@@ -1,0 +1,42 @@
+package daemon
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newAgentReset() *cobra.Command {
+	var dataDir string
+	cmd := &cobra.Command{
+		Use:   "reset-identity",
+		Short: "Make this machine forget its identity, so that it enrols as a new agent",
+		Long: `Make this machine forget its identity, so that it enrols as a new agent.
+
+Use it on a machine that was cloned from another one, before you make an image of a
+machine, to move it to another region, or if others may have read its key. Stop the agent
+first. Payloads and installed versions stay. The next start needs --token, and an ID that no
+other agent has: by default the host name. To use its former ID in the same region, run
+redflag agents revoke ID before.`,
+		Example: "  redflag agent reset-identity --data-dir /var/lib/redflag-agent",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, err := os.Stat(filepath.Join(dataDir, "identity")); err != nil {
+				return api.Errorf(api.CodeNotFound, "%s has no identity", dataDir).WithHint("pass the --data-dir of the agent")
+			}
+			if err := agent.ResetIdentity(dataDir); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s has no identity any more\n  next: start the agent with --token; make one with: redflag token create\n", dataDir)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&dataDir, "data-dir", "redflag-agent", "data directory of the agent")
+	return cmd
+}

@@ -1,0 +1,76 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/node"
+	"redflag/node/snapshots"
+)
+
+func newNodeRecoverCommand() *cobra.Command {
+	var dataDir string
+	var yes, force bool
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Make a stopped node the only voter after a permanent loss of the majority",
+		Long: `Make a stopped node the only voter after a permanent loss of the majority.
+
+If the other nodes are only unreachable, do not use this: they continue, and there are
+two clusters. The command looks for other nodes that are running, lists the consequences
+and asks for confirmation. It keeps a copy of the node's present state.
+
+Changes that only the lost nodes had are lost. Never start those nodes with their old
+data again: remove them once this node runs, and let them join with empty data
+directories and new tokens.`,
+		Example: "  redflag node recover --data-dir /var/lib/redflag-node",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := snapshots.PrepareRecovery(cmd.Context(), dataDir)
+			if err != nil {
+				return err
+			}
+			return errors.Join(recoverNode(cmd, r, yes, force), r.Close())
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&force, "force", false, "continue even if another node seems to be running")
+	return cmd
+}
+
+func recoverNode(cmd *cobra.Command, r *snapshots.Recovering, yes, force bool) error {
+	out := cmd.OutOrStdout()
+	fmt.Fprintf(out, "node       %s at %s becomes the only voter, with the state that it has\n", r.Node.ID, r.Node.Mesh)
+	fmt.Fprintf(out, "copied     the current state to %s\n", r.Kept)
+	fmt.Fprintln(out, "lost       all changes that only the other nodes have")
+	for _, n := range r.Others {
+		fmt.Fprintf(out, "excluded   %s at %s: it must be lost for good, and never start with its old data\n", n.ID, n.MeshAddr)
+	}
+	if err := refuseRunning(r.Running, force); err != nil {
+		return err
+	}
+	if err := cli.Confirm(cmd, yes, "Recover this node?", "nothing was changed"); err != nil {
+		return err
+	}
+	if err := r.Do(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "\nnode %s is the only voter now\n  next: start it, then remove the lost nodes with redflag nodes remove ID\n", r.Node.ID)
+	return err
+}
+
+// refuseRunning returns an error if other nodes accept connections, unless force is set.
+func refuseRunning(running []string, force bool) error {
+	if len(running) == 0 || force {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "other nodes seem to be running: %s accepts connections", strings.Join(running, ", ")).
+		WithHint("nothing was changed; stop those nodes, or pass --force if another program is listening there")
+}

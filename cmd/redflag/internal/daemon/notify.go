@@ -1,0 +1,133 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/fleet"
+	"redflag/internal/notify"
+	"redflag/internal/telemetry"
+)
+
+const notifyLong = `Pass events on: by mail, to Alertmanager, or to a command.
+
+This polls the cluster from any machine; the credential of a viewer is enough. It starts with
+the events that are unresolved, and after a restart continues where it stopped. An event is
+passed on when it opens, when it affects more agents, and when it is resolved. A destination
+that fails gets its events later.
+
+The command of --exec runs once for each event. It gets the event as JSON on its standard input,
+and in REDFLAG_EVENT_ID, _KIND, _SEVERITY, _STATE, _SUMMARY and _ADVICE. It must exit with 0
+within a minute, or it gets the same event again.
+
+To run this as a service, write the flags to /etc/redflag/notify.yaml and enable
+redflag-notify.service: see docs/operations/events.md.`
+
+// notifyFlags are the flags of notify that name destinations.
+type notifyFlags struct {
+	mail, alertmanagers, commands []string
+	from, sendmail                string
+}
+
+func newNotifyCommand() *cobra.Command {
+	var to notifyFlags
+	var cfg notify.Config
+	var once, test bool
+	cmd := &cobra.Command{
+		Use:     "notify",
+		GroupID: "operate",
+		Short:   "Pass events on: by mail, to Alertmanager, or to a command",
+		Long:    notifyLong,
+		Example: `  redflag notify --mail ops@example.org --test
+  redflag notify --alertmanager http://127.0.0.1:9093 --severity warning
+  redflag notify --once --exec 'logger "$REDFLAG_EVENT_STATE: $REDFLAG_EVENT_SUMMARY"'`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cfg.Destinations, err = to.destinations(); err != nil {
+				return err
+			}
+			cfg.Connect = func() (*api.Client, error) { return reconnect(cmd) }
+			cfg.Logger = telemetry.NewLogger("notify", cmd.ErrOrStderr(), false)
+			if once { // cron mails all output
+				cfg.Logger = hclog.NewNullLogger()
+			}
+			if !test {
+				return runNotify(cmd, cfg, once)
+			}
+			if err = notify.Test(cmd.Context(), cfg); err == nil {
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "every destination has accepted a test event")
+			}
+			return err
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&to.mail, "mail", nil, "address that gets one mail with the events of each poll; may be repeated")
+	f.StringVar(&to.from, "mail-from", "", "sender of the mails (default: that of the sendmail program)")
+	f.StringVar(&to.sendmail, "sendmail", "/usr/sbin/sendmail", "program that sends the mails, with its options")
+	f.StringSliceVar(&to.alertmanagers, "alertmanager", nil, "URL of an Alertmanager; repeat it for each member of its cluster")
+	f.StringArrayVar(&to.commands, "exec", nil, "shell command to run for each event; may be repeated")
+	fleet.AddSeverityFlag(cmd, &cfg.Severity)
+	f.DurationVar(&cfg.Interval, "interval", 30*time.Second, "time between two polls")
+	f.DurationVar(&cfg.UnreachableAfter, "unreachable-after", 5*time.Minute, "how long polls may fail before that is passed on as a critical event; 0 for never")
+	f.StringVar(&cfg.Dir, "state-dir", filepath.Join(cli.ConfigDir(), "notify"), "directory that records what has been passed on; one for each cluster")
+	f.BoolVar(&once, "once", false, "poll once and exit, for cron; prints only errors")
+	f.BoolVar(&test, "test", false, "send a test event to each destination and exit")
+	cli.AddClientFlags(cmd)
+	return cmd
+}
+
+func (f *notifyFlags) destinations() (all []notify.Destination, err error) {
+	if len(f.mail) > 0 {
+		m, err := notify.NewMail(f.sendmail, f.from, f.mail)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m)
+	}
+	for _, address := range f.alertmanagers {
+		a, err := notify.NewAlertmanager(address)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, a)
+	}
+	for _, command := range f.commands {
+		if strings.TrimSpace(command) == "" {
+			return nil, cli.WrongUsage(errors.New("the command of --exec is empty"))
+		}
+		all = append(all, notify.Command(command))
+	}
+	return all, nil
+}
+
+func runNotify(cmd *cobra.Command, cfg notify.Config, once bool) error {
+	n, err := notify.Open(cfg)
+	if err != nil {
+		return err
+	}
+	if once {
+		return errors.Join(n.Poll(cmd.Context()), n.Close())
+	}
+	if _, err = cli.Connect(cmd); err == nil { // a missing credential is a mistake, not an outage
+		err = n.Run(cmd.Context())
+	}
+	return errors.Join(err, n.Close())
+}
+
+// reconnect is connect for each poll of a command that keeps running. Other commands learn of
+// further nodes when they end; this does so at once.
+func reconnect(cmd *cobra.Command) (*api.Client, error) {
+	client, err := cli.Connect(cmd)
+	if err == nil && cmd.PostRun != nil {
+		cmd.PostRun(cmd, nil)
+	}
+	return client, err
+}

@@ -1,0 +1,108 @@
+package fleet
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/rollouts"
+)
+
+func newAgentsCommand() *cobra.Command {
+	var selectors []string
+	var search, order string
+	var differing, silent bool
+	cmd := &cobra.Command{
+		Use:     "agents [ID]",
+		GroupID: "operate",
+		Short:   "List agents, or show one agent",
+		Example: `  redflag agents --select region:eu-west --select label:role=kiosk
+  redflag agents --silent
+  redflag agents --search berlin --sort activity
+  redflag agents kiosk-17 --json`,
+		Args: cli.AtMostOneArg,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			if len(args) == 1 {
+				return showAgent(cmd, client, args[0])
+			}
+			query := url.Values{"select": selectors}
+			if search != "" {
+				query.Set("search", search)
+			}
+			if order != "" {
+				query.Set("sort", order)
+			}
+			if differing {
+				query.Set("differing", "true")
+			}
+			if silent {
+				query.Set("silent", "true")
+			}
+			agents, err := api.List[api.Agent](cmd.Context(), client, "/v1/agents", query, cli.LimitOf(cmd))
+			if err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), agents)
+			}
+			rows := make([][]string, 0, len(agents))
+			for _, a := range agents {
+				rows = append(rows, agentRow(a))
+			}
+			none := "No agents are enrolled. Create a token with redflag token create, then start redflag agent with it on a machine."
+			if differing || silent || search != "" || len(selectors) > 0 {
+				none = "No agents match."
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), none, agentColumns, rows)
+		},
+	}
+	cli.WithLimit(cmd)
+	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)
+	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this")
+	cmd.Flags().StringVar(&order, "sort", "", "order: id (the default), region, activity, system or updates; -updates is the reverse order")
+	cmd.Flags().BoolVar(&silent, "silent", false, "only agents that have missed their last polls")
+	cmd.Flags().BoolVar(&differing, "differing", false, "only agents that are online and do not have an assigned version; redflag desired --agent ID says why")
+	cli.AddClientFlags(cmd)
+	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
+	cmd.AddCommand(newAgentsShow(), newAgentsReadiness(), newAgentsOutdated(), rollouts.NewAgentsUpdate(),
+		rollouts.NewAgentsCollectLogs(), rollouts.NewAgentsReboot(), rollouts.NewAgentsRun(), newAgentsRevoke(), newAgentsLabel(), newAgentsMove())
+	return cmd
+}
+
+// agentColumns are the headings of agentRow.
+var agentColumns = []string{"AGENT", "REGION", "LABELS", "ACTIVITY", "LAST POLL", "NODE", "NOT READY", "INSTALLED"}
+
+func agentRow(a api.Agent) []string {
+	row := []string{a.ID, a.Region, cli.OrDash(cli.LabelText(a.Labels)), "silent", "never", "-", "-", "-"}
+	p := a.Presence
+	if p == nil {
+		return row
+	}
+	var installed []string
+	for _, i := range p.Installed {
+		installed = append(installed, installedText(i))
+	}
+	row[3], row[4], row[5] = string(p.Activity), cli.Ago(p.LastPoll), p.Node
+	obstacles := notReady(p.Readiness)
+	if len(p.Copies) > 0 {
+		obstacles = append([]string{"identity was copied, polls come from " + strings.Join(p.Copies, " and ") + ", see redflag health"}, obstacles...)
+	}
+	row[6], row[7] = cli.OrDash(strings.Join(obstacles, ", ")), cli.OrDash(strings.Join(installed, ", "))
+	return row
+}
+
+// installedText names an installed version. It has no hash if its install has failed, or if files are
+// missing.
+func installedText(i api.Installed) string {
+	if i.SHA256 == "" {
+		return i.Name + " " + i.Version + " (incomplete)"
+	}
+	return i.Name + " " + i.Version
+}

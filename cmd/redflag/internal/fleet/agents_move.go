@@ -1,0 +1,43 @@
+package fleet
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newAgentsMove() *cobra.Command {
+	return &cobra.Command{
+		Use:   "move ID REGION",
+		Short: "Move an agent to another region (admins only)",
+		Long: `Move an agent to another region, for example because it enrolled with a mistyped one.
+
+Selectors, settings and assigned versions use the new region at once. With its next polls the
+agent gets a certificate for the region, and then uses the nodes and peers there. Nothing has to be
+changed on the machine: the agent ignores --region from then on. An agent of an older version moves
+once it is updated.`,
+		Example: "  redflag agents move kiosk-17 eu-west",
+		Args:    cli.ExactArgs("ID", "REGION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var moved api.Agent
+			path := "/v1/agents/" + url.PathEscape(args[0]) + "/region"
+			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPut, path, api.MoveRequest{Region: args[1]}, &moved); err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), moved)
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s is in the region %s\n", moved.ID, moved.Region)
+			return err
+		},
+	}
+}

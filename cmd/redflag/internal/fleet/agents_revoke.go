@@ -1,0 +1,41 @@
+package fleet
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newAgentsRevoke() *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{
+		Use:   "revoke ID",
+		Short: "Revoke an agent: nodes and peers refuse its certificate",
+		Long: `Revoke an agent: nodes and peers refuse its certificate.
+
+Nodes refuse it at once, peers from their next poll on. The same ID can enrol
+again, with a new key and a new token.`,
+		Example: "  redflag agents revoke kiosk-17 --reason stolen",
+		Args:    cli.ExactArgs("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			err = client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/agents/"+url.PathEscape(args[0])+"/revoke",
+				api.RevokeRequest{Reason: reason}, nil)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s is revoked\n", args[0])
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "reason for the audit log")
+	return cmd
+}

@@ -1,0 +1,166 @@
+package fleet
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/patches"
+)
+
+func newAgentsShow() *cobra.Command {
+	return patches.WithPackages(&cobra.Command{
+		Use:     "show ID",
+		Short:   "Show an agent: its readiness, installed versions and the result of its last scan",
+		Example: "  redflag agents show kiosk-17",
+		Args:    cli.ExactArgs("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			return showAgent(cmd, client, args[0])
+		},
+	})
+}
+
+func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
+	var a api.Agent
+	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/agents/"+url.PathEscape(id), nil, &a); err != nil {
+		return err
+	}
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), a)
+	}
+	line := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(cmd.OutOrStdout(), "%-14s %s\n", name, cli.Plain(value))
+		}
+	}
+	line("agent", a.ID+" in "+a.Region)
+	line("labels", cli.LabelText(a.Labels))
+	if own := ownLabels(a); own != "" {
+		line("own labels", own)
+	}
+	line("enrolled", cli.Stamp(a.EnrolledAt))
+	if !a.RevokedAt.IsZero() {
+		line("revoked", cli.Stamp(a.RevokedAt))
+	}
+	showPresence(a.Presence, line)
+	showInventory(a.ID, a.Inventory, line)
+	return nil
+}
+
+// ownLabels renders the machine's own labels if they differ from the cluster's.
+func ownLabels(a api.Agent) string {
+	if a.Presence == nil || maps.Equal(a.Labels, a.Presence.Machine.Labels) {
+		return ""
+	}
+	return cli.OrDash(cli.LabelText(a.Presence.Machine.Labels)) + " (signed constraints use these; change them on the machine: redflag agent label)"
+}
+
+func showPresence(p *api.Presence, line func(name, value string)) {
+	if p == nil {
+		line("activity", "silent: has not polled any node since the nodes started")
+		return
+	}
+	line("activity", string(p.Activity)+", "+cli.Ago(p.LastPoll)+" via "+p.Node)
+	line("version", p.Version)
+	for _, i := range p.Installed {
+		text := installedText(i)
+		if i.Previous != "" {
+			text += " (previous: " + i.Previous + ")"
+		}
+		line("installed", text)
+	}
+	for _, w := range p.Waiting {
+		line("waiting", w.CommandID+": "+w.Reason)
+	}
+	showReadiness(p.Readiness, line)
+}
+
+func showReadiness(r *api.Readiness, line func(name, value string)) {
+	if r == nil {
+		return
+	}
+	if r.DiskFree != nil && r.DiskTotal != nil {
+		line("disk", api.Bytes(*r.DiskFree).String()+" free of "+api.Bytes(*r.DiskTotal).String())
+	}
+	if r.LoadPercent != nil {
+		line("load", strconv.Itoa(*r.LoadPercent)+" % per CPU")
+	}
+	battery := ""
+	if r.Battery != nil {
+		battery = ", battery " + strconv.Itoa(*r.Battery) + "%"
+	}
+	line("power", either(r.OnBattery, "battery", "mains")+battery)
+	line("package lock", either(r.PackageLock, "held", "free"))
+	line("reboot", either(r.RebootPending, "pending", "not needed"))
+	line("link", either(r.Metered, "metered", "not metered"))
+	if r.WindowOpen != nil {
+		line("own window", either(r.WindowOpen, "open", "closed"))
+	}
+	for _, b := range r.Blocked {
+		line("blocked", b.Gate+": "+b.Reason)
+	}
+	line("degraded", r.Degraded)
+}
+
+// either renders a fact that may be unknown.
+func either(v *bool, yes, no string) string {
+	switch {
+	case v == nil:
+		return "unknown"
+	case *v:
+		return yes
+	default:
+		return no
+	}
+}
+
+// notReady lists the reasons why a machine is not ready for an update.
+func notReady(r *api.Readiness) []string {
+	all := r.Conditions()
+	for i := range all {
+		all[i] = strings.ReplaceAll(all[i], "_", " ")
+	}
+	return all[min(1, len(all)):] // the first condition only says that the agent reports
+}
+
+func showInventory(id string, inv *api.Inventory, line func(name, value string)) {
+	if inv == nil {
+		line("scan", "none yet; start one with redflag rollout create --kind scan --to agent:"+id)
+		return
+	}
+	line("system", strings.Join(strings.Fields(inv.OS.Name+" ("+inv.OS.ID+" "+inv.OS.Version+") "+inv.OS.Kernel+" "+inv.OS.Arch), " "))
+	line("scanned", cli.Ago(inv.At))
+	if inv.Manager == "" {
+		line("packages", "no supported package manager")
+		return
+	}
+	text := fmt.Sprintf("%d outdated, %d of them security updates, according to %s", inv.Pending, inv.Security, inv.Manager)
+	if !inv.Refreshed.IsZero() {
+		text += "; package lists refreshed " + cli.Ago(inv.Refreshed)
+	}
+	if inv.Pending > 0 {
+		text += "; see redflag patches --agent " + id
+	}
+	if inv.Unknown() {
+		text = "unknown, because the last scan failed; the last answer: " + text
+	}
+	if inv.At.IsZero() {
+		text = "unknown, because no scan has succeeded"
+	}
+	line("packages", text)
+	line("upgraded by", inv.SelfUpgrades)
+	line("problem", inv.Problem)
+	line("restart due", inv.Reboot)
+	line("old code in", strings.Join(inv.Services, ", "))
+}

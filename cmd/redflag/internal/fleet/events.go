@@ -1,0 +1,148 @@
+package fleet
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/backoff"
+	"redflag/internal/notify"
+)
+
+const eventsLong = `Show what needs attention: rollouts that have halted or failed, agents that are silent, broken or
+cloned, overdue security updates, lost nodes, and certificates near their end.
+
+Without flags this lists the events that are not resolved, the most urgent first. An event is
+resolved automatically when its cause has gone. One event stands for all agents of a region or a
+rollout that have the same problem; "events show" names them and says what to do.
+
+redflag notify passes events on by mail, to Alertmanager or to a command.`
+
+func newEventsCommand() *cobra.Command {
+	var severity api.Severity
+	var state, since string
+	var all, follow bool
+	cmd := &cobra.Command{
+		Use:     "events [ID]",
+		GroupID: "operate",
+		Short:   "Show what needs attention, and what has happened",
+		Long:    eventsLong,
+		Example: "  redflag events\n  redflag events --since 24h\n  redflag events --follow --severity warning",
+		Args:    cli.AtMostOneArg,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return showEvent(cmd, args)
+			}
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			q := url.Values{"severity": {string(severity)}, "state": {state}}
+			if since != "" {
+				at, err := cli.ParseMoment(since)
+				if err != nil {
+					return err
+				}
+				q.Set("since", at)
+			} else if !all && state == "" {
+				q.Set("state", string(api.EventUnresolved))
+			}
+			if follow {
+				return followEvents(cmd, client, q, api.EventState(state))
+			}
+			return listEvents(cmd, client, q)
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&all, "all", false, "also show resolved events, the newest first")
+	f.StringVar(&since, "since", "", "like --all, for events that have changed since this time, such as 24h")
+	f.StringVar(&state, "state", "", "only events that are open, acknowledged or resolved")
+	f.BoolVarP(&follow, "follow", "f", false, "keep printing events as they open and are resolved, one on each line")
+	AddSeverityFlag(cmd, &severity)
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cli.WithLimit(cmd))
+	cmd.AddCommand(newEventsShow(), newEventsAck(), newEventsResolve())
+	return cmd
+}
+
+// AddSeverityFlag adds --severity.
+func AddSeverityFlag(cmd *cobra.Command, into *api.Severity) {
+	cmd.Flags().StringVar((*string)(into), "severity", string(api.SeverityInfo), "lowest severity: info, warning or critical")
+}
+
+func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
+	events, err := api.List[api.FleetEvent](cmd.Context(), client, "/v1/events", q, 0)
+	if err != nil {
+		return notify.Explain(err)
+	}
+	empty := "No events match."
+	if q.Get("state") == string(api.EventUnresolved) {
+		slices.SortStableFunc(events, func(a, b api.FleetEvent) int { return b.Urgency() - a.Urgency() })
+		if q.Get("severity") == string(api.SeverityInfo) {
+			empty = "Nothing needs attention; --since 24h shows what has happened."
+		}
+	}
+	if events = cli.FirstOf(cmd, events); cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), events)
+	}
+	var rows [][]string
+	for _, e := range events {
+		rows = append(rows, []string{strconv.FormatUint(e.ID, 10), string(e.Severity), string(e.State), cli.Ago(e.OpenedAt), e.Summary})
+	}
+	if err := cli.PrintTable(cmd.OutOrStdout(), empty, []string{"ID", "SEVERITY", "STATE", "OPENED", "EVENT"}, rows); err != nil {
+		return err
+	}
+	if len(events) > 0 && events[0].State == api.EventOpen {
+		fmt.Fprintf(cmd.ErrOrStderr(), "  next: redflag events show %d\n", events[0].ID)
+	}
+	return nil
+}
+
+// followEvents prints the events of the listing q, and then all new ones in a state. It outlasts
+// the loss of a node.
+func followEvents(cmd *cobra.Command, client *api.Client, q url.Values, state api.EventState) error {
+	ctx, severity := cmd.Context(), api.Severity(q.Get("severity"))
+	start, err := notify.Read(ctx, client, 0, api.EventOpen, severity)
+	if err != nil {
+		return err
+	}
+	earlier, err := api.List[api.FleetEvent](ctx, client, "/v1/events", q, cli.LimitOf(cmd))
+	if err != nil {
+		return err
+	}
+	slices.Reverse(earlier)
+	seq, failing := start.Seq, false
+	for events := slices.DeleteFunc(earlier, func(e api.FleetEvent) bool { return e.Seq > seq }); ; {
+		for _, e := range events {
+			seq = max(seq, e.Seq)
+			if err := printEventLine(cmd, &e); err != nil {
+				return err
+			}
+		}
+		if !backoff.Sleep(ctx, time.Second) {
+			return nil
+		}
+		news, err := notify.Read(ctx, client, seq, state, severity)
+		if err != nil && cli.ExitCode(err) != cli.ExitNoAnswer {
+			return err
+		}
+		if err != nil && !failing && ctx.Err() == nil {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning: trying again:", cli.Plain(err))
+		}
+		events, failing = news.Items, err != nil
+	}
+}
+
+func printEventLine(cmd *cobra.Command, e *api.FleetEvent) error {
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSONLine(cmd.OutOrStdout(), e)
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %d  %s\n", cli.Stamp(e.ChangedAt), e.ID, cli.Plain(e.Title()))
+	return err
+}

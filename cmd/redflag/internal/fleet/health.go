@@ -1,0 +1,107 @@
+package fleet
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newHealthCommand() *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use:     "health",
+		GroupID: "operate",
+		Short:   "Show the health checks that do not pass; exit code 0 ok, 1 warn, 2 critical",
+		Example: "  redflag health && echo healthy\n  redflag health --all",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var nodes []api.Health
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/cluster/health", nil, &nodes); err != nil {
+				return err
+			}
+			if err := ShowHealth(cmd, nodes, all); err != nil {
+				return err
+			}
+			return HealthExit(nodes)
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "also show the checks that pass")
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// ShowHealth prints the checks that do not pass, or all of them.
+func ShowHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), nodes)
+	}
+	out, live := cmd.OutOrStdout().(*os.File)
+	colour := live && cli.IsTerminal(out) && os.Getenv("NO_COLOR") == ""
+	var rows [][]string
+	passed := 0
+	reported := map[string]bool{}
+	for _, h := range nodes {
+		for _, c := range h.Checks {
+			if c.Status == api.StatusOK {
+				passed++
+			}
+			// Every node reports a problem of the cluster, such as a halted rollout.
+			if !all && (c.Status == api.StatusOK || reported[c.Name+c.Detail]) {
+				continue
+			}
+			reported[c.Name+c.Detail] = true
+			since := "-"
+			if !c.Since.IsZero() {
+				since = cli.Ago(c.Since)
+			}
+			rows = append(rows, []string{h.Node, h.Region, cli.Plain(c.Name), statusText(c.Status, colour), since, cli.Plain(c.Detail), cli.OrDash(cli.Plain(c.Advice))})
+		}
+	}
+	status := "STATUS"
+	if colour { // tabwriter counts escape sequences as width: the heading needs them too
+		status = "\x1b[39m" + status + "\x1b[0m"
+	}
+	if len(rows) > 0 || len(nodes) == 0 {
+		if err := cli.PrintColoured(cmd.OutOrStdout(), "No node answered.",
+			[]string{"NODE", "REGION", "CHECK", status, "SINCE", "DETAIL", "NEXT"}, rows); err != nil || all || passed == 0 {
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%d checks on %s pass; --all lists them\n", passed, cli.Counted(len(nodes), "node"))
+	return err
+}
+
+var statusColours = map[api.Status]string{api.StatusOK: "32", api.StatusWarn: "33", api.StatusCritical: "31"}
+
+func statusText(s api.Status, colour bool) string {
+	if !colour {
+		return string(s)
+	}
+	return "\x1b[" + statusColours[s] + "m" + string(s) + "\x1b[0m"
+}
+
+// HealthExit returns the exit code for the worst status as an error, or nil if all is well.
+func HealthExit(nodes []api.Health) error {
+	worst := api.StatusOK
+	for _, h := range nodes {
+		worst = worst.Worse(h.Status)
+	}
+	switch worst {
+	case api.StatusCritical:
+		return cli.ExitWith(2)
+	case api.StatusWarn:
+		return cli.ExitWith(1)
+	default:
+		return nil
+	}
+}

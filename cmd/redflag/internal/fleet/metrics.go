@@ -1,0 +1,93 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newMetricsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "metrics",
+		GroupID: "operate",
+		Short:   "Show statistics of the last 30 days",
+		Example: `  redflag metrics updates --from 24h --by artifact`,
+	}
+	cmd.AddCommand(newMetricsUpdates())
+	return cmd
+}
+
+func newMetricsUpdates() *cobra.Command {
+	var from, to, by string
+	var step time.Duration
+	cmd := &cobra.Command{
+		Use:   "updates",
+		Short: "Show the results of commands, per hour or per five minutes",
+		Example: `  redflag metrics updates --from 7d
+  redflag metrics updates --from 2h --step 5m --by class --json`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			q := url.Values{"step": {step.String()}, "by": {by}}
+			for name, v := range map[string]string{"from": from, "to": to} {
+				if v != "" {
+					q.Set(name, v)
+				}
+			}
+			var m api.UpdateMetrics
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/metrics/updates?"+q.Encode(), nil, &m); err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), m)
+			}
+			return printUpdates(cmd, &m)
+		},
+	}
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&from, "from", "24h", "start: 2026-03-01T12:00:00Z, or 24h for 24 hours ago")
+	f.StringVar(&to, "to", "", "end, in the same format (default: now)")
+	f.DurationVar(&step, "step", api.UpdatesLongStep, "interval of the counts: 1h or 5m")
+	f.StringVar(&by, "by", "", "group by artifact, region, result or class")
+	return cmd
+}
+
+func printUpdates(cmd *cobra.Command, m *api.UpdateMetrics) error {
+	type line struct {
+		at    time.Time
+		cells []string
+	}
+	var lines []line
+	for _, s := range m.Series {
+		for _, p := range s.Points {
+			failed := p.Counts[api.StateFailed] + p.Counts[api.StateTimedOut] + p.Counts[api.StateRolledBack]
+			lines = append(lines, line{p.At, []string{
+				cli.Stamp(p.At), s.Name, fmt.Sprint(p.Counts[api.StateSucceeded]), fmt.Sprint(failed),
+				fmt.Sprint(p.Counts[api.StateCancelled]), cli.Span(time.Duration(p.MeanSeconds * float64(time.Second))),
+				api.Bytes(p.FromPeers).String(), api.Bytes(p.FromNodes).String(), api.Bytes(p.FromOtherRegions).String(),
+				fmt.Sprint(p.Counts[api.StateKeptBack]),
+			}})
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
+	rows := make([][]string, 0, len(lines))
+	for _, l := range lines {
+		rows = append(rows, l.cells)
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), "No command finished in this period. A rollout creates commands: redflag rollout create",
+		[]string{"FROM (UTC)", strings.ToUpper(cmp.Or(string(m.By), "series")), "SUCCEEDED", "FAILED", "CANCELLED", "MEAN TIME", "PEERS", "NODES", "OTHER REGIONS", "KEPT BACK"}, rows)
+}

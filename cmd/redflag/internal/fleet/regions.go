@@ -1,0 +1,78 @@
+package fleet
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newRegionsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "regions",
+		GroupID: "operate",
+		Short:   "List regions and their coordinators",
+		Long: `List regions and their coordinators.
+
+The coordinator of a region is the one node that fetches payloads from other regions;
+the other nodes of the region fetch from it. The leader chooses it according to the
+setting region.coordinator (nearest, least_loaded or pinned:NODE) and renews its lease
+while it responds. After region.coordinator_lease of silence another node of the region
+takes over. If the region has none, the nearest node of another region stands in until
+one is available again, and the region's agents poll that node.`,
+		Example: `  redflag regions
+  redflag settings set --region eu-west region.coordinator=pinned:eu-west-2`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var regions []api.Region
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/regions", nil, &regions); err != nil {
+				return err
+			}
+			regions = cli.FirstOf(cmd, regions)
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), regions)
+			}
+			rows := make([][]string, 0, len(regions))
+			for _, r := range regions {
+				rows = append(rows, []string{
+					r.Name, fmt.Sprintf("%d of %d", r.Alive, r.Nodes), strconv.Itoa(r.Agents),
+					coordinatorOf(r), sinceOf(r), r.Policy, time.Duration(r.Lease).String(),
+				})
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), "No regions.",
+				[]string{"REGION", "NODES ALIVE", "AGENTS", "COORDINATOR", "SINCE", "POLICY", "LEASE"}, rows)
+		},
+	}
+	cli.WithLimit(cmd)
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// coordinatorOf names the acting coordinator, and marks a stand-in and one without a
+// lease.
+func coordinatorOf(r api.Region) string {
+	switch {
+	case r.StandIn:
+		return r.Acting + " (stand-in)"
+	case r.Coordinator == nil && r.Acting != "":
+		return r.Acting + " (no lease)"
+	}
+	return cli.OrDash(r.Acting)
+}
+
+func sinceOf(r api.Region) string {
+	if r.Coordinator == nil {
+		return "-"
+	}
+	return cli.Ago(r.Coordinator.Since)
+}

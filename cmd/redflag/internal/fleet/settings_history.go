@@ -1,0 +1,137 @@
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newSettingsExplain() *cobra.Command {
+	var agent, node string
+	cmd := &cobra.Command{
+		Use:   "explain [KEY]",
+		Short: "Show which layer determines each setting of an agent or a node",
+		Example: `  redflag settings explain debug --agent kiosk-17
+  redflag settings explain --node eu1`,
+		Args: cli.AtMostOneArg,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if (agent == "") == (node == "") {
+				return cli.WrongUsage(errors.New("missing flag: --agent ID or --node ID"))
+			}
+			q := memberQuery(agent, node)
+			if len(args) == 1 {
+				q.Set("key", args[0])
+			}
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var all []api.SettingExplained
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/settings/explain?"+q.Encode(), nil, &all); err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), all)
+			}
+			return printExplained(cmd, all)
+		},
+	}
+	cmd.Flags().StringVar(&agent, "agent", "", "ID of the agent")
+	cmd.Flags().StringVar(&node, "node", "", "ID of the node")
+	return cmd
+}
+
+// printExplained prints the effective value of each setting first, and then the values
+// that it overrides.
+func printExplained(cmd *cobra.Command, all []api.SettingExplained) error {
+	var rows [][]string
+	for _, e := range all {
+		def := e.Value
+		if spec, ok := api.Spec(e.Key); ok {
+			def = cli.SettingText(e.Key, spec.Default)
+		}
+		for i, v := range slices.Backward(e.Layers) {
+			mark := "overridden"
+			if i == len(e.Layers)-1 {
+				mark = "effective"
+			}
+			rows = append(rows, append([]string{mark}, layerRow(v)...))
+		}
+		mark := "overridden"
+		if e.Default {
+			mark = "effective"
+		}
+		rows = append(rows, []string{mark, "default", string(e.Key), def, "-", "-", "-"})
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), "No settings.",
+		[]string{"", "LAYER", "SETTING", "VALUE", "SET BY", "SET", "EXPIRES"}, rows)
+}
+
+func newSettingsHistory() *cobra.Command {
+	return cli.WithLimit(&cobra.Command{
+		Use:     "history",
+		Short:   "List the changes of settings, newest first",
+		Example: "  redflag settings history --json",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			records, err := api.List[api.SettingsRecord](cmd.Context(), client, "/v1/settings/history", url.Values{}, cli.LimitOf(cmd))
+			if err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), records)
+			}
+			var rows [][]string
+			for _, r := range records {
+				note := "-"
+				switch {
+				case r.UndoneBy != 0:
+					note = fmt.Sprintf("undone by %d", r.UndoneBy)
+				case r.Undoes != 0:
+					note = fmt.Sprintf("undoes %d", r.Undoes)
+				}
+				rows = append(rows, []string{strconv.FormatUint(r.Change, 10), cli.Ago(r.At), cli.OrDash(r.By), r.Layer, r.String(), note})
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), "No setting has been changed yet.",
+				[]string{"CHANGE", "WHEN", "BY", "LAYER", "VALUES", "NOTE"}, rows)
+		},
+	})
+}
+
+func newSettingsUndo() *cobra.Command {
+	return &cobra.Command{
+		Use:     "undo CHANGE",
+		Short:   "Restore the values that a change replaced; settings history lists the numbers",
+		Example: "  redflag settings undo 12",
+		Args:    cli.ExactArgs("CHANGE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var record api.SettingsRecord
+			path := "/v1/settings/history/" + url.PathEscape(args[0]) + "/undo"
+			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, nil, &record); err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), record)
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "change %d on %s is undone: change %[4]d restored %[3]s\n",
+				record.Change, record.Layer, record, record.UndoneBy)
+			return err
+		},
+	}
+}

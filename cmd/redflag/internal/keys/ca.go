@@ -1,0 +1,126 @@
+package keys
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newCACommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "ca",
+		GroupID: "trust",
+		Short:   "Show and rotate the cluster's certificate authority",
+		Long: `Show and rotate the cluster's certificate authority.
+
+A rotation has stages. Each starts when every node and agent has confirmed the one
+before: "spread" distributes the next authority, "reissue" issues a certificate of it
+to every node and agent, and then the old authority is retired. Agents can poll
+throughout. A node or agent that is offline blocks the rotation; redflag ca advance
+--force continues without it, and it then has to enrol again. The command names such
+nodes and agents, and asks first.`,
+		Example: "  redflag ca rotate && redflag ca status",
+	}
+	cli.AddClientFlags(cmd)
+	var force, yes bool
+	advance := &cobra.Command{
+		Use:     "advance",
+		Short:   "Start the next stage of a rotation now",
+		Example: "  redflag ca advance --force",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if force && !yes {
+				if err := confirmForced(cmd); err != nil {
+					return err
+				}
+			}
+			return caDo(cmd, http.MethodPost, "/v1/ca/advance", api.CAAdvance{Force: force})
+		},
+	}
+	advance.Flags().BoolVar(&force, "force", false, "do not wait for nodes and agents that have not confirmed; they have to enrol again")
+	advance.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation with --force")
+	for _, c := range []*cobra.Command{{
+		Use: "status", Short: "Show the authorities, and which nodes and agents a rotation waits for", Example: "  redflag ca status --json", Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return caDo(cmd, http.MethodGet, "/v1/ca", nil) },
+	}, {
+		Use: "rotate", Short: "Start a rotation of the authority", Example: "  redflag ca rotate", Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return caDo(cmd, http.MethodPost, "/v1/ca/rotate", nil) },
+	}, advance} {
+		cli.AddJSONFlag(c)
+		cmd.AddCommand(c)
+	}
+	return cmd
+}
+
+// confirmForced lists the members that the next stage of a rotation can exclude, and asks.
+func confirmForced(cmd *cobra.Command) error {
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	var status api.CAStatus
+	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/ca", nil, &status); err != nil || len(status.Waiting) == 0 {
+		return err
+	}
+	count := strconv.Itoa(len(status.Waiting))
+	if len(status.Waiting) >= api.MaxCAWaiting {
+		count += " or more"
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "not confirmed: %s\n", strings.Join(status.Waiting, " "))
+	return cli.Confirm(cmd, false, fmt.Sprintf("Continue without %s nodes and agents, which then have to enrol again?", count), "nothing was changed")
+}
+
+func caDo(cmd *cobra.Command, method, path string, in any) error {
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	var status api.CAStatus
+	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), method, path, in, &status); err != nil {
+		return err
+	}
+	if err := refreshCredential(cmd, status.Bundle); err != nil {
+		return err
+	}
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), status)
+	}
+	var rows [][]string
+	for i, a := range status.Authorities {
+		role := "trusted"
+		if i == 0 {
+			role = "signs"
+		}
+		rows = append(rows, []string{a.ID, role, cli.Stamp(a.NotAfter)})
+	}
+	if err := cli.PrintTable(cmd.OutOrStdout(), "", []string{"AUTHORITY", "ROLE", "EXPIRES"}, rows); err != nil {
+		return err
+	}
+	if status.Stage == api.CASteady {
+		return nil
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nstage %s since %s, waiting for: %s\n  next: redflag ca status\n",
+		status.Stage, cli.Ago(status.Since), cli.OrDash(strings.Join(status.Waiting, " ")))
+	return err
+}
+
+// refreshCredential updates the CA bundle in the credential file. Otherwise the
+// operator is locked out once the old authority is retired.
+func refreshCredential(cmd *cobra.Command, bundle []byte) error {
+	path, _ := cmd.Flags().GetString("credential")
+	cred, err := cli.ReadCredential(path)
+	if err != nil {
+		return err
+	}
+	if cred.Authorities == "" || cred.Authorities == string(bundle) || len(bundle) == 0 {
+		return nil
+	}
+	cred.Authorities = string(bundle)
+	return cli.WriteCredential(path, cred)
+}

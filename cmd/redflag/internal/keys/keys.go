@@ -1,0 +1,262 @@
+package keys
+
+import (
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/publish"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+// DefaultDir returns the default of --keys.
+func DefaultDir() string { return filepath.Join(cli.ConfigDir(), "keys") }
+
+func newKeysCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "keys",
+		GroupID: "trust",
+		Short:   "Create, change and show the operator's signing keys",
+		Long: `Create, change and show the operator's signing keys.
+
+The root role says which keys are valid. The targets role says what may be installed,
+and can delegate a product to keys of its own (redflag keys delegate). Both are signed
+on your machine, offline, by as many keys as their thresholds demand. A change that
+needs several people is staged: pass the directory KEYS/staged to each of them for
+redflag keys sign, and run redflag keys push when enough keys have signed.`,
+		Example: "  redflag keys init --root-keys 3 --root-threshold 2 --targets-keys 3 --targets-threshold 2",
+	}
+	cmd.PersistentFlags().String("keys", DefaultDir(), "directory of the signing keys; they never leave your machine")
+	AddPassphraseFlags(cmd)
+	cli.AddClientFlags(cmd)
+	cmd.AddCommand(newKeysInit(), newKeysStatus(), newKeysNew(), newKeysAdd(), newKeysRotate(), newKeysRevoke(),
+		newKeysDelegate(), newKeysRenew(), newKeysSign(), newKeysPush())
+	return cmd
+}
+
+// Dir returns the value of --keys.
+func Dir(cmd *cobra.Command) string {
+	dir, _ := cmd.Flags().GetString("keys")
+	return dir
+}
+
+// recoverable is the default for root keys: either of two can sign, and one is kept offline.
+var recoverable = signing.Quorum{Keys: 2, Threshold: 1}
+
+func newKeysInit() *cobra.Command {
+	var plan signing.Plan
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Create the root and targets keys, and the cluster's root of trust",
+		Long: `Create the root and targets keys, and the cluster's root of trust.
+
+The keys stay in --keys, encrypted with a passphrase. Nodes receive signed metadata
+only, so a stolen node cannot make an agent install anything that you have not signed.
+By default there is a second root key, the recovery key, in KEYS/recovery. Keep that
+directory offline: with it you can replace lost keys, and create an admin if none is left.
+
+With several keys, move each file of KEYS/keys to the machine of the person who will
+hold it, together with 1.root.json, root.json and targets.json. Keep backups: with
+fewer keys than the threshold nothing can be published any more.`,
+		Example: `  redflag keys init
+  redflag keys init --root-keys 3 --root-threshold 2 --targets-keys 3 --targets-threshold 2`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			repo, err := publish.InitTrust(api.WithCorrelation(cmd.Context(), ""), client, Dir(cmd), plan, newKeyOptions(cmd))
+			if err != nil {
+				return err
+			}
+			keep := "each key of " + filepath.Join(Dir(cmd), "keys") + " on the machine of its holder, with a backup"
+			mine, err := repo.Keys()
+			if err != nil {
+				return err
+			}
+			if plan.Root == recoverable && slices.ContainsFunc(mine, func(k signing.Key) bool { return k.Name == "root-2" }) {
+				recovery, err := repo.SetAside("root-2")
+				if err != nil {
+					return err
+				}
+				keep = "a backup of " + Dir(cmd) + ", and the passphrase: you need both to publish\n" +
+					"  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the signing keys are in %s; the cluster trusts root %s\n  keep: %s\n  next: redflag token create\n",
+				Dir(cmd), trust.RootHash(repo.First()), keep)
+			return err
+		},
+	}
+	f := cmd.Flags()
+	f.IntVar(&plan.Root.Keys, "root-keys", recoverable.Keys, "number of root keys to create")
+	f.IntVar(&plan.Root.Threshold, "root-threshold", 1, "number of root keys that must sign")
+	f.IntVar(&plan.Targets.Keys, "targets-keys", 1, "number of targets keys to create")
+	f.IntVar(&plan.Targets.Threshold, "targets-threshold", 1, "number of targets keys that must sign a publication")
+	addPlainKeysFlag(cmd)
+	return cmd
+}
+
+// Open opens the directory of keys and updates its metadata from the cluster.
+func Open(cmd *cobra.Command, opts signing.Options) (*signing.Repository, *api.Client, error) {
+	repo, err := signing.Open(Dir(cmd), opts)
+	if err != nil {
+		return nil, nil, err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return nil, nil, err
+	}
+	return repo, client, publish.Sync(cmd.Context(), client, repo)
+}
+
+func newKeysStatus() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "status",
+		Short:   "Show the keys and expiry of each role, and its version in the cluster",
+		Example: "  redflag keys status --json",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			repo, client, err := Open(cmd, signing.Options{})
+			if err != nil {
+				return err
+			}
+			if err := publish.SyncTargets(cmd.Context(), client, repo); err != nil {
+				return err
+			}
+			var status api.TrustStatus
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/trust", nil, &status); err != nil {
+				return err
+			}
+			delegated, err := publish.Delegated(cmd.Context(), client, repo)
+			if err != nil {
+				return err
+			}
+			return printKeys(cmd, repo, status, delegated)
+		},
+	}
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// keysReport is what keys status prints.
+type keysReport struct {
+	Root    string             `json:"root"` // hash that tokens pin
+	Cluster string             `json:"cluster"`
+	Roles   []keysRole         `json:"roles"`
+	Staged  []signing.Standing `json:"staged,omitempty"`
+}
+
+type keysRole struct {
+	trust.RoleStatus
+	Here    []string `json:"here"` // ids of the keys that this machine holds
+	Cluster int64    `json:"cluster_version"`
+	// Problem says why agents reject the metadata of a delegated role.
+	Problem string `json:"problem,omitempty"`
+}
+
+// fromFile completes the row of a delegated role from its metadata.
+func (r *keysRole) fromFile(repo *signing.Repository, file []byte) {
+	if file == nil {
+		r.Problem = "no metadata is signed yet"
+		return
+	}
+	if at, err := trust.ExpiryOf(r.Role, file); err == nil {
+		r.Expires = at
+	}
+	if _, err := repo.Check(r.Role, file, time.Now()); err != nil {
+		r.Problem = err.Error()
+	}
+}
+
+func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustStatus, delegated map[string][]byte) error {
+	roles, err := trust.Roles(repo.Root(), repo.Targets())
+	if err != nil {
+		return err
+	}
+	mine, err := repo.Keys()
+	if err != nil {
+		return err
+	}
+	report := keysReport{Root: trust.RootHash(repo.First()), Cluster: status.ClusterID}
+	for _, r := range roles {
+		row := keysRole{RoleStatus: r, Cluster: status.Versions[r.Role], Here: []string{}}
+		for _, k := range mine {
+			if slices.Contains(r.Keys, k.ID) {
+				row.Here = append(row.Here, k.ID)
+			}
+		}
+		if len(r.Paths) > 0 {
+			row.fromFile(repo, delegated[r.Role])
+		}
+		report.Roles = append(report.Roles, row)
+	}
+	staged, err := signing.ReadStaged(signing.StagedDir(Dir(cmd)))
+	if err != nil {
+		return err
+	}
+	if report.Staged, err = repo.Standings(staged); err != nil {
+		return err
+	}
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), report)
+	}
+	var rows [][]string
+	for _, r := range report.Roles {
+		for _, id := range r.Keys {
+			where := "elsewhere"
+			if slices.Contains(r.Here, id) {
+				where = "here"
+			}
+			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, cli.Stamp(r.Expires), cli.OrDash(fmt.Sprint(r.Cluster))})
+		}
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "root %s\n\n", report.Root)
+	if err := cli.PrintTable(cmd.OutOrStdout(), "", []string{"ROLE", "NEEDS", "KEY", "HELD", "EXPIRES", "VERSION IN CLUSTER"}, rows); err != nil {
+		return err
+	}
+	if err := printDelegations(cmd, report.Roles); err != nil {
+		return err
+	}
+	return printStandings(cmd, report.Staged)
+}
+
+// printDelegations lists what each delegated role may sign, and why agents reject its
+// metadata if they do.
+func printDelegations(cmd *cobra.Command, roles []keysRole) error {
+	var rows [][]string
+	for _, r := range roles {
+		if len(r.Paths) > 0 {
+			rows = append(rows, []string{r.Role, strings.Join(r.Paths, " "), cli.OrDash(r.Problem)})
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(cmd.OutOrStdout())
+	return cli.PrintTable(cmd.OutOrStdout(), "", []string{"DELEGATED", "MAY SIGN", "PROBLEM"}, rows)
+}
+
+func printStandings(cmd *cobra.Command, standings []signing.Standing) error {
+	if len(standings) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, s := range standings {
+		state := "waiting"
+		if s.Complete() {
+			state = "complete"
+		}
+		rows = append(rows, []string{s.File, fmt.Sprint(s.Version), s.By, fmt.Sprintf("%d of %d", len(s.Signed), s.Need), state, cli.OrDash(strings.Join(s.Missing, " "))})
+	}
+	fmt.Fprintln(cmd.OutOrStdout())
+	return cli.PrintTable(cmd.OutOrStdout(), "", []string{"STAGED", "VERSION", "ROLE", "SIGNED", "STATE", "KEYS THAT CAN STILL SIGN"}, rows)
+}

@@ -1,0 +1,171 @@
+package keys
+
+import (
+	"context"
+	"crypto"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+func newKeysNew() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "new NAME",
+		Short: "Create a key on this machine, for the holders of the root keys to add to a role",
+		Long: `Create a key on this machine, for the holders of the root keys to add to a role.
+
+Send only the .pub file to them, for redflag keys add. They send back 1.root.json,
+root.json and targets.json: put these into the --keys directory.`,
+		Example: "  redflag keys new alice --keys ./alice",
+		Args:    cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			key, err := signing.NewKey(Dir(cmd), args[0], newKeyOptions(cmd))
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "created key %s; its public key is in %s\n  next, on a machine with a root key: redflag keys add targets --public-key %s.pub\n",
+				key.ID, signing.PublicKeyPath(Dir(cmd), args[0]), args[0])
+			return err
+		},
+	}
+	addPlainKeysFlag(cmd)
+	return cmd
+}
+
+func newKeysAdd() *cobra.Command {
+	var file, name string
+	var threshold int
+	cmd := &cobra.Command{
+		Use:   "add ROLE",
+		Short: "Add a key to the role root or targets",
+		Example: `  redflag keys add targets --public-key alice.pub
+  redflag keys add root --name root-3 --threshold 2`,
+		Args: cli.ExactArgs("ROLE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) {
+				public, err := addedKey(cmd, file, name)
+				if err != nil {
+					return ceremony.Result{}, err
+				}
+				return k.Add(ctx, args[0], public, threshold)
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&file, "public-key", "", "file with the public key, from redflag keys new")
+	f.StringVar(&name, "name", "", "create the key here, with this name, instead")
+	f.IntVar(&threshold, "threshold", 0, "new number of keys of the role that must sign; 0 keeps it")
+	addPlainKeysFlag(cmd)
+	return cmd
+}
+
+func addedKey(cmd *cobra.Command, file, name string) (crypto.PublicKey, error) {
+	switch {
+	case (file == "") == (name == ""):
+		return nil, cli.Usagef("pass either --public-key or --name")
+	case name != "":
+		key, err := signing.NewKey(Dir(cmd), name, newKeyOptions(cmd))
+		return key.Public, err
+	}
+	text, err := cli.ReadText(file)
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
+	}
+	return signing.ParsePublicKey(text)
+}
+
+func newKeysRevoke() *cobra.Command {
+	var threshold int
+	var role string
+	cmd := &cobra.Command{
+		Use:   "revoke KEY",
+		Short: "Remove a lost or stolen key from every role",
+		Long: `Remove a lost or stolen key from every role.
+
+Agents reject its signatures as soon as the cluster has the change. The targets role is
+signed again with the remaining keys. Payloads that only this key signed for a delegated
+role become invalid: publish them again with another key of that role.`,
+		Example: "  redflag keys revoke 3f1a…",
+		Args:    cli.ExactArgs("KEY"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) {
+				return k.Revoke(ctx, args[0], role, threshold)
+			})
+		},
+	}
+	cmd.Flags().IntVar(&threshold, "threshold", 0, "new number of keys of --role that must sign; 0 keeps it")
+	cmd.Flags().StringVar(&role, "role", "targets", "role that --threshold applies to")
+	return cmd
+}
+
+func newKeysRotate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "rotate ROLE",
+		Short: "Replace this machine's key of a role, or the nodes' online key",
+		Long: `Replace this machine's key of a role, or the nodes' online key.
+
+For a delegated role this machine needs a targets key too. If other people hold those,
+run redflag keys new; they run keys delegate ROLE --public-key; then run keys renew ROLE
+with the new key, and they run keys revoke for the old one.
+
+The nodes sign snapshot and timestamp with the online key. Rotate it after a node was
+stolen: agents then also accept lower version numbers again, in case the thief has
+raised them.`,
+		Example: `  redflag keys rotate targets
+  redflag keys rotate app
+  redflag keys rotate online`,
+		Args: cli.ExactArgs("ROLE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch role := args[0]; {
+			case role == "root" || role == trust.RoleTargets || role == ceremony.RoleOnline:
+			case trust.CheckRole(role) != nil:
+				return cli.Usagef("unknown role %q\n  next: use root, targets, online or a delegated role", role)
+			}
+			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) { return k.Rotate(ctx, args[0]) })
+		},
+	}
+	addPlainKeysFlag(cmd)
+	return cmd
+}
+
+func newKeysRenew() *cobra.Command {
+	return &cobra.Command{
+		Use:   "renew ROLE",
+		Short: "Extend the expiry of root, targets or a delegated role",
+		Example: `  redflag keys renew targets
+  redflag keys renew root
+  redflag keys renew app`,
+		Args: cli.ExactArgs("ROLE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) { return k.Renew(ctx, args[0]) })
+		},
+	}
+}
+
+// changeKeys opens the keys of this machine with the cluster's metadata, changes them, and prints
+// what became of it.
+func changeKeys(cmd *cobra.Command, change func(context.Context, *ceremony.Keys) (ceremony.Result, error)) error {
+	repo, err := signing.Open(Dir(cmd), Options(cmd))
+	if err != nil {
+		return err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	k := &ceremony.Keys{Client: client, Repo: repo, Dir: Dir(cmd), New: newKeyOptions(cmd)}
+	if err := k.Sync(cmd.Context()); err != nil {
+		return err
+	}
+	r, err := change(cmd.Context(), k)
+	if err != nil {
+		return err
+	}
+	return printResult(cmd, r)
+}

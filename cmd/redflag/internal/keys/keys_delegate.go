@@ -1,0 +1,82 @@
+package keys
+
+import (
+	"context"
+	"crypto"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/publish/ceremony"
+	"redflag/trust/signing"
+)
+
+func newKeysDelegate() *cobra.Command {
+	var change signing.DelegationChange
+	var files, names []string
+	cmd := &cobra.Command{
+		Use:   "delegate ROLE",
+		Short: "Delegate the signing of one product to other keys",
+		Long: `Delegate the signing of one product to other keys.
+
+The targets keys sign, offline, that ROLE may sign payloads that match --path, by
+default ROLE/*. The holders of its keys then publish on their own, with redflag publish
+--role ROLE. Agents and nodes reject all other paths from them. If the patterns of two
+roles match a path, the role that was created first is responsible for it.
+
+Run the command again to add keys, change the threshold or replace the patterns. Remove
+a key with redflag keys revoke, and the whole role with --remove.`,
+		Example: `  redflag keys delegate app --public-key dev.pub
+  redflag keys delegate app --public-key dev.pub --public-key build.pub --threshold 2
+  redflag keys delegate tools --name tools --path 'tools/*' --path 'tools-*/*'
+  redflag keys delegate app --remove`,
+		Args: cli.ExactArgs("ROLE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			change.Role = args[0]
+			if change.Remove && (len(files)+len(names)+len(change.Paths) > 0 || change.Threshold != 0) {
+				return cli.Usagef("--remove cannot be combined with other flags")
+			}
+			if change.Threshold < 0 {
+				return cli.Usagef("--threshold %d is not positive", change.Threshold)
+			}
+			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (r ceremony.Result, err error) {
+				if change.Grant, err = delegatedKeys(cmd, files, names); err != nil {
+					return r, err
+				}
+				return k.Delegate(ctx, change)
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&files, "public-key", nil, "file with a public key, from redflag keys new; may be repeated")
+	f.StringArrayVar(&names, "name", nil, "create a key here, with this name, instead; may be repeated")
+	f.StringArrayVar(&change.Paths, "path", nil, "pattern of payloads that the role may sign, NAME/VERSION with * and ?; may be repeated; replaces the previous patterns")
+	f.IntVar(&change.Threshold, "threshold", 0, "number of its keys that must sign; 0 keeps it, the default of a new role is 1")
+	f.BoolVar(&change.Remove, "remove", false, "remove the role: agents reject everything that it has signed")
+	addPlainKeysFlag(cmd)
+	return cmd
+}
+
+func delegatedKeys(cmd *cobra.Command, files, names []string) ([]crypto.PublicKey, error) {
+	var keys []crypto.PublicKey
+	for _, file := range files {
+		text, err := cli.ReadText(file)
+		if err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
+		}
+		key, err := signing.ParsePublicKey(text)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key)
+	}
+	for _, name := range names {
+		key, err := signing.NewKey(Dir(cmd), name, newKeyOptions(cmd))
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key.Public)
+	}
+	return keys, nil
+}

@@ -1,0 +1,121 @@
+package keys
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/publish/ceremony"
+	"redflag/trust/signing"
+)
+
+func newKeysSign() *cobra.Command {
+	var dir string
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "sign",
+		Short: "Add the signatures of this machine's keys to staged metadata",
+		Long: `Add the signatures of this machine's keys to staged metadata.
+
+This needs no connection to the cluster: the staged directory can travel on a disk. The
+changes are printed first, and signed only after you confirm them.`,
+		Example: "  redflag keys sign --keys ./alice --staged ./staged",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			repo, err := signing.Open(Dir(cmd), Options(cmd))
+			if err != nil {
+				return err
+			}
+			staged, err := readStaged(cmd, &dir)
+			if err != nil {
+				return err
+			}
+			lines, err := repo.Review(staged)
+			if err != nil {
+				return err
+			}
+			for _, l := range lines {
+				fmt.Fprintln(cmd.ErrOrStderr(), l)
+			}
+			if err := cli.Confirm(cmd, yes, "Sign this?", "nothing was signed"); err != nil {
+				return err
+			}
+			if staged, err = repo.Sign(staged); err != nil {
+				return err
+			}
+			if err := staged.Write(dir); err != nil {
+				return err
+			}
+			r, err := ceremony.Standing(repo, staged, dir)
+			if err != nil {
+				return err
+			}
+			return printResult(cmd, r)
+		},
+	}
+	cmd.Flags().StringVar(&dir, "staged", "", "directory of the staged metadata (default: KEYS/staged)")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	return cmd
+}
+
+func readStaged(cmd *cobra.Command, dir *string) (signing.Staged, error) {
+	if *dir == "" {
+		*dir = signing.StagedDir(Dir(cmd))
+	}
+	staged, err := signing.ReadStaged(*dir)
+	if err == nil && staged.Empty() {
+		err = api.Errorf(api.CodeNotFound, "nothing is staged in %s", *dir).WithHint("pass the directory with --staged")
+	}
+	return staged, err
+}
+
+func newKeysPush() *cobra.Command {
+	var dir string
+	cmd := &cobra.Command{
+		Use:     "push",
+		Short:   "Send staged metadata to the cluster once enough keys have signed",
+		Example: "  redflag keys push --staged ./staged",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			repo, client, err := Open(cmd, signing.Options{})
+			if err != nil {
+				return err
+			}
+			staged, err := readStaged(cmd, &dir)
+			if err != nil {
+				return err
+			}
+			r, err := (&ceremony.Keys{Client: client, Repo: repo, Dir: Dir(cmd)}).Push(cmd.Context(), staged, dir)
+			if err != nil && !r.Complete() {
+				return errors.Join(printResult(cmd, r), err)
+			}
+			if err != nil {
+				return err
+			}
+			return printResult(cmd, r)
+		},
+	}
+	cmd.Flags().StringVar(&dir, "staged", "", "directory of the staged metadata (default: KEYS/staged)")
+	return cmd
+}
+
+// printResult says what became of a change of the signed metadata.
+func printResult(cmd *cobra.Command, r ceremony.Result) error {
+	out := cmd.OutOrStdout()
+	if r.Sent {
+		_, err := fmt.Fprintln(out, "the cluster has the new metadata; agents use it from their next refresh on\n  next: redflag keys status")
+		return err
+	}
+	if err := printStandings(cmd, r.Standings); err != nil {
+		return err
+	}
+	next := "redflag keys push"
+	if !r.Complete() {
+		next = "pass " + r.Dir + " to the next signer, for redflag keys sign --staged"
+	}
+	_, err := fmt.Fprintln(out, "  next:", next)
+	return err
+}

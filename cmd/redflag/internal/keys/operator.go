@@ -1,0 +1,202 @@
+package keys
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newOperatorCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "operator",
+		GroupID: "trust",
+		Short:   "Create, list and revoke operators and their keys",
+		Long: `Create, list and revoke operators and their keys.
+
+A person has a credential file with a key, which signs each request. Every node verifies
+the signature, so that no node can make a change by itself. A program that cannot sign,
+such as Prometheus or curl, has an API token instead, and cannot be an admin.
+
+A viewer can read everything. An operator can also publish and create rollouts. An admin
+can also change settings, registration tokens, trust and operators. A scope limits the
+agents that an operator can act on. The credential that the first node wrote belongs to the
+admin "founder"; revoke it once there is another admin.`,
+		Example: "  redflag operator create alice --role operator --scope region:eu-west --out alice.json",
+	}
+	cli.AddClientFlags(cmd)
+	list := &cobra.Command{
+		Use: "list", Short: "List operators", Example: "  redflag operator list --json", Args: cli.ExactArgs(), RunE: operatorList,
+	}
+	self := &cobra.Command{
+		Use: "whoami", Short: "Show the operator that the credential belongs to", Example: "  redflag operator whoami", Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var op api.Whoami
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/operators/self", nil, &op); err != nil {
+				return err
+			}
+			return cli.PrintJSON(cmd.OutOrStdout(), op)
+		},
+	}
+	cli.AddJSONFlag(cli.WithLimit(list))
+	upgrade := &cobra.Command{
+		Use: "upgrade", Short: "Replace the API token in a credential file of an earlier version by a key",
+		Long: `Replace the API token in a credential file of an earlier version by a key.
+
+Run this once for each credential file, after all nodes have been upgraded. As soon as each
+operator who can make changes has a key, the cluster accepts only signed changes.`,
+		Example: "  redflag operator upgrade --credential operator.json", Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			path, _ := cmd.Flags().GetString("credential")
+			return cli.UpgradeCredential(cmd, path)
+		},
+	}
+	cmd.AddCommand(newOperatorCreate(), newOperatorRenew(), newOperatorRecover(), list, self, upgrade, &cobra.Command{
+		Use: "revoke NAME", Short: "Revoke an operator's key or token",
+		Example: "  redflag operator revoke alice", Args: cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodDelete, "/v1/operators/"+url.PathEscape(args[0]), nil, nil); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is revoked\n", args[0])
+			return err
+		},
+	})
+	return cmd
+}
+
+func newOperatorCreate() *cobra.Command {
+	var role, out string
+	var scope []string
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create an operator with a credential file, or with an API token",
+		Long: `Create an operator with a credential file, or with an API token.
+
+--out writes a credential file for a person. Without it the command prints an API token for
+a program. The key is created by this command; the cluster only gets its public half.`,
+		Example: `  redflag operator create alice --role operator --scope region:eu-west --ttl 30d --out alice.json
+  redflag operator create prometheus --ttl 1y`,
+		Args: cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := api.CreateOperatorRequest{ID: args[0], Role: api.OperatorRole(role), TTL: api.Duration(ttl), Token: out == ""}
+			if len(scope) > 0 {
+				s, err := api.ParseSelector(strings.Join(scope, ","))
+				if err != nil {
+					return err
+				}
+				req.Scope = &s
+			}
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			self, err := cli.Whoami(cmd, client)
+			if err != nil {
+				return err
+			}
+			return createOperator(cmd, client, self.ClusterID, req, out)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&role, "role", string(api.OperatorViewer), "viewer, operator or admin")
+	f.StringSliceVar(&scope, "scope", nil, "agents that the operator can act on (default: all): "+cli.TermsHelp)
+	f.DurationVar(&ttl, "ttl", 90*24*time.Hour, "lifetime of the key or token")
+	f.StringVar(&out, "out", "", "write a credential file with a key instead of printing an API token")
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// createOperator creates a key for an operator. It writes the key to the credential file out,
+// or prints it as an API token if out is "".
+func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req api.CreateOperatorRequest, out string) error {
+	key := api.NewOperatorKey(cluster, req.ID)
+	req.PublicKey = key.Public()
+	if out != "" { // first, because a key that cannot be written would be lost
+		if err := writeNewCredential(cmd, out, key); err != nil {
+			return err
+		}
+	}
+	var made api.Operator
+	err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/operators", req, &made)
+	switch {
+	case out == "" && err != nil:
+		return err
+	case api.CodeOf(err) == api.CodeIndeterminate:
+		return fmt.Errorf("%w\n  the key is in %s; delete the file if this refuses it: redflag operator whoami --credential %s", err, out, out)
+	case err != nil:
+		_ = os.Remove(out)
+		return err
+	case out != "":
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, cli.Stamp(made.ExpiresAt))
+		return err
+	case cli.WantsJSON(cmd):
+		return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; whatever uses it then needs a new one (--ttl changes the time)\n", cli.Stamp(made.ExpiresAt))
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), key.APIToken())
+	return err
+}
+
+// writeNewCredential writes a credential file for a new operator, with the servers and
+// authorities of the caller's file.
+func writeNewCredential(cmd *cobra.Command, out string, key api.OperatorKey) error {
+	path, _ := cmd.Flags().GetString("credential")
+	cred, err := cli.ReadCredential(path)
+	if err != nil {
+		return err
+	}
+	if known := cli.ServersFor(cred); known != nil {
+		cred.Servers = known.Known
+	}
+	cred.Key, cred.Token = &key, ""
+	return cli.CreateCredential(out, cred)
+}
+
+func operatorList(cmd *cobra.Command, _ []string) error {
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	var ops []api.Operator
+	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/operators", nil, &ops); err != nil {
+		return err
+	}
+	ops = cli.FirstOf(cmd, ops)
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), ops)
+	}
+	var rows [][]string
+	for _, o := range ops {
+		state := "valid"
+		switch {
+		case !o.RevokedAt.IsZero():
+			state = "revoked"
+		case !o.Live(time.Now()):
+			state = "expired"
+		}
+		scope := "all"
+		if o.Scope != nil {
+			scope = o.Scope.String()
+		}
+		rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), "There are no operators.",
+		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
+}

@@ -1,0 +1,78 @@
+package keys
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"redflag/api"
+	"redflag/trust/signing"
+)
+
+// passphraseEnv is the alternative to --passphrase-file. No flag takes the passphrase
+// itself, because ps shows the arguments of every process.
+const passphraseEnv = "REDFLAG_PASSPHRASE" //nolint:gosec // the name of a variable, not a passphrase
+
+// AddPassphraseFlags adds the flags that Options reads.
+func AddPassphraseFlags(cmd *cobra.Command) {
+	cmd.PersistentFlags().String("passphrase-file", "", "file with the passphrase of the signing keys (default: "+passphraseEnv+", or a prompt)")
+}
+
+// Options takes the passphrase from the flags, the environment or the terminal, but
+// only if a key is encrypted.
+func Options(cmd *cobra.Command) signing.Options {
+	return signing.Options{Passphrase: func() (string, error) { return passphrase(cmd, false) }}
+}
+
+// newKeyOptions is Options for new keys: the terminal asks for the passphrase
+// twice, and with --plain-keys there is none.
+func newKeyOptions(cmd *cobra.Command) signing.Options {
+	if plain, _ := cmd.Flags().GetBool("plain-keys"); plain {
+		return signing.Options{}
+	}
+	return signing.Options{Passphrase: func() (string, error) { return passphrase(cmd, true) }}
+}
+
+func addPlainKeysFlag(cmd *cobra.Command) {
+	cmd.Flags().Bool("plain-keys", false, "create keys without a passphrase, for tests: anyone with a copy of the file can sign")
+}
+
+func passphrase(cmd *cobra.Command, twice bool) (string, error) {
+	if path, _ := cmd.Flags().GetString("passphrase-file"); path != "" {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return "", api.Errorf(api.CodeInvalid, "cannot read the passphrase file: %v", err)
+		}
+		return strings.TrimRight(string(b), "\r\n"), nil
+	}
+	if p := os.Getenv(passphraseEnv); p != "" {
+		return p, nil
+	}
+	if !term.IsTerminal(int(os.Stdin.Fd())) {
+		return "", api.Errorf(api.CodeInvalid, "the signing keys need a passphrase, and standard input is not a terminal").
+			WithHint("set %s, or pass --passphrase-file FILE", passphraseEnv)
+	}
+	first, err := ask(cmd, "Passphrase of the signing keys: ")
+	if err != nil || !twice {
+		return first, err
+	}
+	again, err := ask(cmd, "Repeat the passphrase: ")
+	if err == nil && again != first {
+		err = api.Errorf(api.CodeInvalid, "the two passphrases differ")
+	}
+	return first, err
+}
+
+func ask(cmd *cobra.Command, prompt string) (string, error) {
+	fmt.Fprint(cmd.ErrOrStderr(), prompt)
+	b, err := term.ReadPassword(int(os.Stdin.Fd()))
+	fmt.Fprintln(cmd.ErrOrStderr())
+	if err != nil {
+		return "", errors.Join(errors.New("read passphrase"), err)
+	}
+	return string(b), nil
+}

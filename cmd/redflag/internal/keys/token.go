@@ -1,0 +1,181 @@
+package keys
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/publish"
+	"redflag/trust/enrol"
+	"redflag/trust/pki"
+)
+
+func newTokenCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "token",
+		GroupID: "trust",
+		Short:   "Create, list and revoke registration tokens",
+		Example: "  redflag token create --seats 100 --label site=berlin",
+	}
+	cli.AddClientFlags(cmd)
+	cmd.AddCommand(newTokenCreate(), newTokenList(), &cobra.Command{
+		Use:     "revoke ID",
+		Short:   "Revoke a token; agents and nodes that enrolled with it stay enrolled",
+		Example: "  redflag token revoke t-9F3K",
+		Args:    cli.ExactArgs("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			if token, err := pki.ParseRegistrationToken(args[0]); err == nil {
+				args[0] = token.ID // the secret must not get into a URL, which is logged
+			}
+			if err := client.Do(cmd.Context(), http.MethodDelete, "/v1/tokens/"+url.PathEscape(args[0]), nil, nil); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", args[0])
+			return err
+		},
+	})
+	return cmd
+}
+
+func newTokenCreate() *cobra.Command {
+	var keys string
+	var quiet bool
+	var ttl time.Duration
+	var req api.CreateTokenRequest
+	cmd := &cobra.Command{
+		Use:   "create",
+		Short: "Create a token that agents or nodes enrol with; it is shown only once",
+		Long: `Create a token that agents or nodes enrol with; it is shown only once.
+
+The token goes to standard output. For agents, standard error has two lines that enrol a
+machine: one for machines with the package, and one that fetches the binary from a node.
+
+The token contains the public key of the cluster's CA and, for agents, the hash of the
+operator's root metadata. With these an agent or node verifies the cluster when it
+enrols.
+
+A machine gets the labels of its token, and cannot choose others, since selectors, settings
+and pools go by them. With --allow-label KEY it can choose the value of KEY itself
+(redflag agent --label KEY=VALUE). --region and --id-prefix limit where, and under which
+names, machines can enrol.`,
+		Example: `  redflag token create --seats 100 --ttl 3d --label site=berlin
+  redflag token create --seats 40 --region eu --id-prefix kiosk- --allow-label hardware
+  redflag token create --kind node`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			req.TTL = api.Duration(ttl)
+			token, resp, err := publish.Token(api.WithCorrelation(cmd.Context(), ""), client, req, keys)
+			if err != nil {
+				return err
+			}
+			return printToken(cmd, token, resp, quiet)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar((*string)(&req.Kind), "kind", string(api.TokenAgent), "kind of member that can enrol: agent or node")
+	f.IntVar(&req.Seats, "seats", 1, "number of agents or nodes that can enrol")
+	f.DurationVar(&ttl, "ttl", 24*time.Hour, "lifetime of the token")
+	f.StringToStringVar(&req.Labels, "label", nil, "label for the agents that enrol, KEY=VALUE; may be repeated")
+	f.StringSliceVar(&req.AllowLabels, "allow-label", nil, "key of a label whose value the machine can choose; may be repeated")
+	f.StringVar(&req.Region, "region", "", "the only region in which members can enrol (default any)")
+	f.StringVar(&req.IDPrefix, "id-prefix", "", "text with which their ids must start (default any)")
+	f.StringVar(&keys, "keys", DefaultDir(), "directory of the signing keys whose root the agents will trust")
+	f.BoolVar(&quiet, "quiet", false, "print only the token, without the lines that contain it: for scripts whose errors are logged")
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// printToken prints a new token. It writes the enrolment lines itself, instead of passing on a
+// node's text to a root shell.
+func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool) error {
+	lines, noLines := enrol.Lines(token, resp.Contact)
+	if cli.WantsJSON(cmd) {
+		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
+		if noLines == nil {
+			out["lines"] = lines
+		}
+		return cli.PrintJSON(cmd.OutOrStdout(), out)
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)
+	switch out := cmd.ErrOrStderr(); {
+	case quiet || resp.Token.Kind != api.TokenAgent:
+	case noLines != nil:
+		fmt.Fprintln(out, "warning: there is no enrolment line:", cli.Plain(noLines.Error()))
+	default:
+		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Package, lines.Curl, resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+		if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
+			fmt.Fprintf(out, "Other machines cannot reach %s: for them, start the node with --mesh-listen.\n", addr)
+		}
+	}
+	return err
+}
+
+const enrolmentHelp = `
+To enrol a machine in region %s, paste one line there, as root or after sudo.
+If it has the package:
+
+  %s
+
+If it has only curl:
+
+  %s
+
+Append --system to allow patches and scripts, or --id NAME for another name than the host's.
+Seats: %d. Valid until %s.
+`
+
+func newTokenList() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List tokens",
+		Example: "  redflag token list --json",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			tokens, err := api.List[api.Token](cmd.Context(), client, "/v1/tokens", nil, cli.LimitOf(cmd))
+			if err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), tokens)
+			}
+			var rows [][]string
+			for _, t := range tokens {
+				rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d of %d", t.Used, t.Seats), tokenState(t), cli.Stamp(t.ExpiresAt), cli.OrDash(cli.LabelText(t.Labels))})
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), "No tokens. Create one with: redflag token create",
+				[]string{"TOKEN", "KIND", "SEATS", "STATE", "EXPIRES", "LABELS"}, rows)
+		},
+	}
+	cli.AddJSONFlag(cmd)
+	return cli.WithLimit(cmd)
+}
+
+func tokenState(t api.Token) string {
+	switch {
+	case t.Revoked:
+		return "revoked"
+	case time.Now().After(t.ExpiresAt):
+		return "expired"
+	case t.Used >= t.Seats:
+		return "used up"
+	}
+	return "valid"
+}

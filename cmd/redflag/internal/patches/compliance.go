@@ -1,0 +1,116 @@
+package patches
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+const (
+	trendWidth   = 30 // characters
+	shownOverdue = 20
+)
+
+func newComplianceCommand() *cobra.Command {
+	var selectors []string
+	cmd := &cobra.Command{
+		Use:     "compliance",
+		GroupID: "operate",
+		Short:   "Show how well machines keep up with security updates",
+		Long: `Show how well machines keep up with security updates.
+
+A machine is compliant if a scan of the last 8 days has found no missing security update,
+and unknown without such a scan. TREND is the compliant share over the period, today on
+the right; --json has each day. FIXED counts the security updates that machines have
+installed in the period, and MEDIAN and 95% say how long these had been missing.
+
+"redflag report" writes the details of a month for auditors.`,
+		Example: `  redflag compliance
+  redflag compliance --by label:ring --days 30 --limit-days 3`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var c api.Compliance
+			q := queryOfFlags(cmd, selectors, "by", "days", "limit-days")
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/compliance?"+q.Encode(), nil, &c); err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), c)
+			}
+			return printCompliance(cmd.OutOrStdout(), strings.TrimPrefix(cmd.Flag("by").Value.String(), "label:"), c)
+		},
+	}
+	cmd.Flags().Int("days", 90, "length of the period that ends today")
+	addComplianceFlags(cmd, &selectors)
+	return cmd
+}
+
+func addComplianceFlags(cmd *cobra.Command, selectors *[]string) {
+	cmd.Flags().String("by", "region", "group machines by region or by label:KEY")
+	cmd.Flags().Int("limit-days", 0, "days after which a missing security update is overdue (default: the setting events.security_after)")
+	cmd.Flags().StringArrayVar(selectors, "select", nil, cli.SelectHelp)
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+}
+
+func printCompliance(w io.Writer, by string, c api.Compliance) error {
+	var rows [][]string
+	for _, g := range c.Groups {
+		rows = append(rows, complianceRow(cmp.Or(g.Name, "(none)"), g))
+	}
+	if len(rows) > 1 {
+		rows = append(rows, complianceRow("(all)", c.Total))
+	}
+	header := []string{strings.ToUpper(by), "MACHINES", "COMPLIANT", "LACKING", "OVERDUE", "UNKNOWN", "FIXED", "MEDIAN", "95%", "TREND"}
+	if err := cli.PrintTable(w, "No machine is selected.", header, rows); err != nil {
+		return err
+	}
+	if c.Total.Unknown > 0 {
+		fmt.Fprintln(w, "\nUnknown machines have no recent scan of a package manager.\n  next: redflag rollout create --kind scan --to all")
+	}
+	if len(c.Overdue) == 0 {
+		return nil
+	}
+	rows = nil
+	for _, a := range c.Overdue[:min(len(c.Overdue), shownOverdue)] {
+		rows = append(rows, []string{a.Agent, a.Region, strconv.Itoa(a.Packages), cli.Ago(a.Since)})
+	}
+	fmt.Fprintf(w, "\nBeyond the limit of %d days (%d of %d; redflag report lists all):\n", c.LimitDays, len(rows), c.Total.Overdue)
+	return cli.PrintTable(w, "", []string{"AGENT", "REGION", "SECURITY", "SINCE"}, rows)
+}
+
+func complianceRow(name string, g api.ComplianceGroup) []string {
+	took := func(seconds int64) string {
+		if g.Fixed.Count == 0 {
+			return "-"
+		}
+		return strings.TrimSuffix(cli.Ago(time.Now().Add(-time.Duration(seconds)*time.Second)), " ago")
+	}
+	return []string{
+		name, strconv.Itoa(g.Agents), fmt.Sprintf("%v %%", g.Percent()), strconv.Itoa(g.Lacking), strconv.Itoa(g.Overdue), strconv.Itoa(g.Unknown),
+		strconv.Itoa(g.Fixed.Count), took(g.Fixed.MedianSeconds), took(g.Fixed.P95Seconds), trend(g.Days),
+	}
+}
+
+// trend draws the compliant share of evenly spaced days, up to the last one.
+func trend(days []api.ComplianceDay) string {
+	bars := []rune("▁▂▃▄▅▆▇█")
+	out := make([]rune, min(len(days), trendWidth))
+	for i := range out {
+		out[i] = bars[int(days[(i+1)*len(days)/len(out)-1].Percent())*(len(bars)-1)/100]
+	}
+	return string(out)
+}

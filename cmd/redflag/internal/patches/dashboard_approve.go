@@ -1,0 +1,86 @@
+package patches
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/approvals"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+// pageFlags are the flags of "patches approve" that the page may set. None of them names a file or
+// a server, or skips a check.
+var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", "except", "reboot", "check", "allow-remove", "keep-unused", "confirmed-only"}
+
+// pageApprover approves patch sets for the dashboard by the steps of "patches approve", so that
+// both check and say the same.
+type pageApprover struct {
+	client     *api.Client
+	keys, role string
+	keyrings   []string
+}
+
+// Approver returns the function with which the dashboard prepares an approval. keys is the directory
+// of the signing keys.
+func Approver(client *api.Client, keys, role string, keyrings []string) approvals.Prepare {
+	return pageApprover{client, keys, role, keyrings}.prepare
+}
+
+func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progress func(string, int64, int64)) (*approvals.Proposal, error) {
+	a := &approval{}
+	cmd := a.command()
+	a.keys, a.role, a.keyrings = p.keys, p.role, p.keyrings
+	for name, values := range req.Flags {
+		for _, v := range values {
+			if !slices.Contains(pageFlags, name) || cmd.Flags().Set(name, v) != nil {
+				return nil, api.Errorf(api.CodeInvalid, "the dashboard cannot approve with --%.40s %.80q", name, v)
+			}
+		}
+	}
+	if err := p.check(req.Version); err != nil {
+		return nil, err
+	}
+	how, err := a.install()
+	if err != nil {
+		return nil, err
+	}
+	of, err := a.ceremony(p.client, cli.NewBar(io.Discard))
+	if err != nil {
+		return nil, err
+	}
+	of.Progress = progress
+	shown, err := a.preview(api.WithCorrelation(ctx, ""), of)
+	if err != nil {
+		return nil, err
+	}
+	var notes strings.Builder
+	cmd.SetErr(&notes)
+	warnUnsure(cmd, of.Unsure)
+	shown.printNotes(cmd)
+	sign := func(ctx context.Context, passphrase string) (warnings []string, err error) {
+		publisher, err := a.publisher(p.client, signing.Options{Passphrase: func() (string, error) { return passphrase, nil }})
+		if err != nil {
+			return nil, err
+		}
+		publisher.Warn = func(message, next string) { warnings = append(warnings, strings.TrimSuffix(message+": "+next, ": ")) }
+		_, err = publisher.PatchSet(api.WithCorrelation(ctx, ""), &shown.Set, req.Version, how)
+		return warnings, err
+	}
+	return &approvals.Proposal{Packages: shown.Set.Packages, Pending: shown.Pending, Notes: notes.String(), Sign: sign}, nil
+}
+
+// check finds what would prevent the signature, before machines spend minutes on a rehearsal.
+func (p pageApprover) check(version string) error {
+	if err := trust.CheckVersion(version); err != nil {
+		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("name the set by its date, such as 2026-12")
+	}
+	if _, err := signing.Open(p.keys, signing.Options{}); err != nil {
+		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("if the keys are in another directory, start redflag dashboard with --keys DIR")
+	}
+	return nil
+}

@@ -1,0 +1,21 @@
+package patches
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/cmd/redflag/internal/approvals"
+)
+
+// The page can neither choose the keys nor skip the rehearsal.
+func TestDashboardApprovesWithKnownFlagsOnly(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]string{
+		"keys": "cannot approve with", "role": "cannot approve with", "rehearse-within": "cannot approve with", "only": "no signing keys",
+	} {
+		req := approvals.Request{Version: "2026-12", Flags: map[string][]string{flag: {"0"}}}
+		_, err := pageApprover{keys: t.TempDir()}.prepare(t.Context(), req, nil)
+		require.ErrorContains(t, err, want, flag)
+	}
+}

@@ -1,0 +1,12 @@
+// Package patches has the commands for what machines get from others: patches, packages,
+// compliance reports, the mirror and container images.
+package patches
+
+import "github.com/spf13/cobra"
+
+// Commands returns the commands that this package adds to the root.
+func Commands() []*cobra.Command {
+	return []*cobra.Command{
+		newPatchesCommand(), newInventoryCommand(), newComplianceCommand(), newReportCommand(), newMirrorCommand(), newImagesCommand(),
+	}
+}

@@ -1,0 +1,111 @@
+package patches
+
+import (
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/rollouts"
+)
+
+func newImagesCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "images [IMAGE]",
+		GroupID: "operate",
+		Short:   "List the container images of machines, and bring images to them",
+		Long: `List the container images of machines, and bring images to them.
+
+The list comes from the last scan of each machine, and has the images of Docker and
+Podman, where the agent may ask them. With an IMAGE it has every digest under that
+name, and the machines that have images but not this one.`,
+		Example: `  redflag rollout create --kind scan --to all --watch
+  redflag images
+  redflag images ghcr.io/example/shop
+  redflag images prefetch ghcr.io/example/shop:2.1 --to label:site=berlin`,
+		Args: cli.AtMostOneArg,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			path := "/v1/images"
+			if len(args) == 1 {
+				image, err := imageName(args[0])
+				if err != nil {
+					return err
+				}
+				path += "?image=" + url.QueryEscape(image)
+			}
+			var uses []api.ImageUse
+			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &uses); err != nil {
+				return err
+			}
+			uses = cli.FirstOf(cmd, uses)
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), uses)
+			}
+			var rows [][]string
+			for _, u := range uses {
+				digest := u.Digest
+				if digest == "" {
+					digest = "missing"
+				}
+				rows = append(rows, []string{u.Name, digest, strconv.Itoa(u.Machines), cli.Clipped(strings.Join(u.Agents, " "))})
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
+				[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
+		},
+	}
+	cli.WithLimit(cmd)
+	cli.AddClientFlags(cmd)
+	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
+	cmd.AddCommand(newImagesPrefetch())
+	return cmd
+}
+
+// imageName returns the whole name of an image: debian is docker.io/library/debian.
+func imageName(text string) (string, error) {
+	ref, err := name.ParseReference(text)
+	if err != nil {
+		return "", api.Errorf(api.CodeInvalid, "%.200q is not an image: %v", text, err).WithHint("write it as for docker pull, such as debian:12")
+	}
+	image := api.Registry(ref.Context().RegistryStr()) + "/" + ref.Context().RepositoryStr()
+	if strings.HasSuffix(text, ":"+ref.Identifier()) {
+		image += ":" + ref.Identifier()
+	}
+	return image, nil
+}
+
+func newImagesPrefetch() *cobra.Command {
+	var flags rollouts.Prefetch
+	cmd := &cobra.Command{
+		Use:   "prefetch IMAGE",
+		Short: "Make machines fetch an image, so that a later pull is local",
+		Long: `Make machines fetch an image, so that a later pull is local.
+
+The command creates a rollout. Its agents get the layers for their architecture by
+the mesh and keep them within agent.mirror_quota. Docker, Podman and containerd find
+them there when they pull the image: see redflag agent images enable. A tag is looked
+up when each machine fetches the image, and again when it is pulled. Private images
+cannot be prefetched.`,
+		Example: `  redflag images prefetch debian:12 --to all --watch
+  redflag images prefetch ghcr.io/example/shop:2.1 --to label:site=berlin --window "daily 01:00-05:00 Europe/Berlin"`,
+		Args: cli.ExactArgs("IMAGE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ref, err := name.ParseReference(args[0])
+			if err != nil {
+				return api.Errorf(api.CodeInvalid, "%.200q is not an image: %v", args[0], err).WithHint("write it as for docker pull, such as debian:12")
+			}
+			image := api.Registry(ref.Context().RegistryStr()) + "/" + ref.Context().RepositoryStr()
+			return flags.Start(cmd, api.KindPrefetchImage, image, ref.Identifier())
+		},
+	}
+	flags.Add(cmd)
+	return cmd
+}

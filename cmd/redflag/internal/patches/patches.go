@@ -1,0 +1,219 @@
+package patches
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// patchesFlags select patches and machines.
+type patchesFlags struct {
+	selectors   []string
+	cves        []string
+	security    bool
+	name, below string
+	agent, by   string
+	limit       int
+}
+
+func newPatchesCommand() *cobra.Command {
+	var flags patchesFlags
+	cmd := &cobra.Command{
+		Use:     "patches",
+		GroupID: "operate",
+		Short:   "Show which packages of the operating system machines lack",
+		Long: `Show which packages of the operating system machines lack.
+
+The list comes from the last scan of each machine, and a scan knows what is in the
+package lists of its machine. Agents scan once a day (agent.scan_interval) and after each
+patch set. A machine whose last scan failed is "unknown". To scan now:
+
+  redflag rollout create --kind scan --to all
+
+SINCE is when a scan first found this version. INSTALLED is the version that most of
+these machines have, "-" if an update of another package needs a new one.
+
+FIXES and SEVERITY are what the changelog and the advisories of an update say about the
+versions after the installed one. --package lists all CVEs of an update, and --cve the
+machines that lack a fix. Neither says whether a machine is vulnerable.
+
+--below compares versions as the package manager does. To find the machines that lack
+openssl 3.0.17, see the examples.`,
+		Example: `  redflag patches --security
+  redflag patches --cve CVE-2024-3094
+  redflag patches --package openssl --below 3.0.17 --by machine
+  redflag patches --by machine --select region:eu-west
+  redflag patches --agent kiosk-17`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			if len(flags.cves) > 0 && !cmd.Flags().Changed("by") {
+				flags.by = "machine"
+			}
+			switch flags.by {
+			case "package":
+				err = listPatches(cmd, client, flags)
+			case "machine":
+				err = listPatchAgents(cmd, client, flags)
+			default:
+				err = cli.Usagef("--by %s is not known\n  next: use --by package or --by machine", flags.by)
+			}
+			if err != nil || len(flags.cves) == 0 {
+				return err
+			}
+			return explainCVEs(cmd, client, flags)
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&flags.security, "security", false, "only security updates")
+	f.StringVar(&flags.name, "package", "", "only this package")
+	f.StringVar(&flags.below, "below", "", "only machines that have a lower version of --package than this")
+	f.StringSliceVar(&flags.cves, "cve", nil, "only updates that fix this CVE, by machine unless --by is given; may be repeated")
+	f.StringVar(&flags.by, "by", "package", "list by package or by machine")
+	f.StringVar(&flags.agent, "agent", "", "only the machine of this agent")
+	f.StringArrayVar(&flags.selectors, "select", nil, cli.SelectHelp)
+	f.IntVar(&flags.limit, "limit", 0, "maximum number of rows; 0 for all")
+	cli.AddClientFlags(cmd)
+	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
+	cmd.AddCommand(newPatchesApprove(), newPatchesPrefetch(), newPatchesSets())
+	return cmd
+}
+
+func (f patchesFlags) query() url.Values {
+	q := url.Values{"select": f.selectors, "cve": f.cves, "limit": {"1000"}}
+	if f.agent != "" {
+		q.Add("select", "agent:"+f.agent)
+	}
+	if f.security {
+		q.Set("security", "true")
+	}
+	for key, value := range map[string]string{"package": f.name, "below": f.below} {
+		if value != "" {
+			q.Set(key, value)
+		}
+	}
+	return q
+}
+
+func listPatches(cmd *cobra.Command, client *api.Client, flags patchesFlags) error {
+	q := flags.query()
+	var all api.PatchList
+	for {
+		var page api.PatchList
+		if err := client.Do(cmd.Context(), http.MethodGet, "/v1/patches?"+q.Encode(), nil, &page); err != nil {
+			return err
+		}
+		page.Items = append(all.Items, page.Items...)
+		all = page
+		if flags.limit > 0 && len(all.Items) >= flags.limit {
+			all.Items = all.Items[:flags.limit]
+			break
+		}
+		if page.Next == "" {
+			break
+		}
+		q.Set("after", page.Next)
+	}
+	all.Next = ""
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), all)
+	}
+	return printPatches(cmd, all)
+}
+
+func printPatches(cmd *cobra.Command, list api.PatchList) error {
+	rows := make([][]string, 0, len(list.Items))
+	for _, p := range list.Items {
+		installed := cli.OrDash(strings.Join(p.Installed[:min(1, len(p.Installed))], ""))
+		if len(p.Installed) > 1 {
+			installed += ", …"
+		}
+		agents := strconv.Itoa(p.Agents)
+		if p.Held > 0 {
+			agents += fmt.Sprintf(" (%d on hold)", p.Held)
+		}
+		rows = append(rows, []string{p.Package, installed, p.Candidate, cli.YesOrDash(p.Security), agents, agoOrDash(p.Since), cli.OrDash(string(p.Severity)), fixesCell(p.Fixes)})
+	}
+	empty := "No machine lacks such a package."
+	if list.Scanned+list.Unknown == 0 {
+		empty = "No machine has been scanned.\n  next: redflag rollout create --kind scan --to all"
+	}
+	if err := cli.PrintTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE", "SEVERITY", "FIXES"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
+		return err
+	}
+	printFixes(cmd.OutOrStdout(), list.Items)
+	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated, list.Scanned, list.Insecure)
+	if !list.InsecureSince.IsZero() {
+		text += ", the oldest known for " + strings.TrimSuffix(cli.Ago(list.InsecureSince), " ago")
+	}
+	if list.Reboot > 0 {
+		text += fmt.Sprintf("; %d should restart", list.Reboot)
+	}
+	text += "."
+	if missing := list.Agents - list.Scanned - list.Unknown; missing > 0 {
+		text += fmt.Sprintf(" %d more have no scan.", missing)
+	}
+	if list.Unknown > 0 {
+		text += fmt.Sprintf("\nunknown: %s whose last scan failed; redflag patches --by machine says why", machines(list.Unknown))
+	}
+	if list.SelfUpgrading > 0 {
+		text += fmt.Sprintf("\nautomatic updates are on, so patch sets do not decide the versions, on %s", machines(list.SelfUpgrading))
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
+	if !list.OldestLists.IsZero() && time.Since(list.OldestLists) > 7*cli.Day {
+		cli.Warn(cmd, "a machine with old package lists can lack updates that its scan does not show", "check that apt-daily.timer or dnf-makecache.timer refreshes them")
+	}
+	return err
+}
+
+func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags) error {
+	agents, err := api.List[api.PatchAgent](cmd.Context(), client, "/v1/patches/agents", flags.query(), flags.limit)
+	if err != nil {
+		return err
+	}
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), agents)
+	}
+	header := []string{"AGENT", "REGION", "OUTDATED", "SECURITY", "SINCE", "RESTART", "SCANNED"}
+	if flags.name != "" {
+		header = append(header, "INSTALLED", "CANDIDATE")
+	}
+	if len(flags.cves) > 0 {
+		header = append(header, "FIXED BY")
+	}
+	rows := make([][]string, 0, len(agents))
+	for _, a := range agents {
+		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), cli.YesOrDash(a.Reboot != ""), cli.Ago(a.Scanned)}
+		if flags.name != "" {
+			row = append(row, cli.OrDash(a.Installed), a.Candidate)
+		}
+		if len(flags.cves) > 0 {
+			row = append(row, cli.OrDash(a.Fixing))
+		}
+		if a.Problem != "" {
+			row[2], row[3] = "unknown", "unknown"
+			cli.Warn(cmd, "the last scan of "+a.Agent+" failed: "+cli.Plain(a.Problem), "repair it, then: redflag rollout create --kind scan --to agent:"+a.Agent)
+		}
+		rows = append(rows, row)
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), "No scanned machine lacks such a package.", header, rows)
+}
+
+// agoOrDash is ago for a time that may be unknown.
+func agoOrDash(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return cli.Ago(t)
+}

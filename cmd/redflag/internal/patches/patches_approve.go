@@ -1,0 +1,256 @@
+package patches
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/artifacts"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/publish"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+// approval holds the flags of "patches approve".
+type approval struct {
+	rule                          publish.PatchRule
+	to, from, remove, cves        []string
+	keyrings                      []string
+	olderThan, reboot, keys, role string
+	how                           artifacts.InstallFlags
+	yes, dryRun, noWait           bool
+	keepUnused, confirmedOnly     bool
+	within                        time.Duration
+}
+
+func newPatchesApprove() *cobra.Command { return new(approval).command() }
+
+// command returns the command whose flags set a.
+func (a *approval) command() *cobra.Command {
+	a.how.Kind = string(api.InstallPatches)
+	cmd := &cobra.Command{
+		Use:   "approve VERSION",
+		Short: "Approve updates, so that a rollout can install them",
+		Long: `Approve updates, so that a rollout can install them.
+
+The nodes fetch the indexes of the machines' package sources as they are now. This command
+reads in them what the machines can get, and selects updates by the flags. Then it rehearses:
+one machine of each kind says what it would do, and changes nothing. What the updates need
+comes along. You see the result, and sign it with your signing keys.
+
+The nodes of each region then keep the files: every machine gets exactly these versions, also
+if its package sources have moved on. Machines install nothing else, and remove only what
+--allow-remove names, old kernels, and what only the replaced versions needed. What would
+need more is kept back, and the rest is installed. The package manager on the machine still
+checks the signatures of the distribution.
+
+Updates are known from the last scans. "Older than" counts from the time at which the mesh
+first saw a version. Packages on hold stay as they are.`,
+		Example: `  redflag patches approve 2026-12 --security
+  redflag patches approve 2026-12 --security --older-than 3d --except 'linux-image*' --from label:ring=canary
+  redflag patches approve 2026-12.1 --only openssl --only libssl3 --reboot never`,
+		Args: cli.ExactArgs("VERSION"),
+		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&a.to, "to", []string{"all"}, "machines whose updates you approve: "+strings.TrimPrefix(cli.ToHelp, "agents to include: "))
+	f.BoolVar(&a.rule.Security, "security", false, "only security updates")
+	f.StringVar(&a.olderThan, "older-than", "", "only versions that the mesh has known for this long, such as 3d or 12h")
+	f.StringArrayVar(&a.rule.Only, "only", nil, "only packages with such a name, such as 'libssl*'; may be repeated")
+	f.StringSliceVar(&a.cves, "cve", nil, "only updates that fix this CVE; may be repeated")
+	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with such a name, such as 'linux-image*'; may be repeated")
+	f.StringArrayVar(&a.from, "from", nil, "leave out what these machines still lack, such as label:ring=canary: you approve what they have installed")
+	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
+	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine returns to the versions before, as far as its sources have them; may be repeated")
+	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
+	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update needs that; may be repeated")
+	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
+	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, besides those of this computer; may be repeated")
+	f.BoolVar(&a.confirmedOnly, "confirmed-only", false, "leave out package sources that this computer can neither verify by a key nor reach")
+	f.DurationVar(&a.within, "rehearse-within", 3*time.Minute, "how long to wait for the answers of machines; 0 to sign without a rehearsal")
+	f.BoolVar(&a.dryRun, "dry-run", false, "show what would be approved, and sign nothing")
+	f.BoolVar(&a.yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&a.noWait, "no-wait", false, "do not wait until every region has the files")
+	f.StringVar(&a.keys, "keys", keys.DefaultDir(), "directory of the signing keys")
+	f.StringVar(&a.role, "role", "", "delegated role to sign as (default: targets)")
+	keys.AddPassphraseFlags(cmd)
+	return cmd
+}
+
+func (a *approval) run(cmd *cobra.Command, version string) error {
+	if err := trust.CheckVersion(version); err != nil {
+		return cli.Usagef("%w\n  next: name the set by its date, such as 2026-12", err)
+	}
+	how, err := a.install()
+	if err != nil {
+		return err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	ctx, bar := api.WithCorrelation(cmd.Context(), ""), cli.NewBar(cmd.ErrOrStderr())
+	of, err := a.ceremony(client, bar)
+	if err != nil {
+		return err
+	}
+	shown, err := a.preview(ctx, of)
+	bar.Done()
+	if err != nil {
+		return err
+	}
+	warnUnsure(cmd, of.Unsure)
+	draft := shown.Draft
+	if a.dryRun && cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), shown)
+	}
+	if err := shown.print(cmd); err != nil || a.dryRun {
+		return err
+	}
+	if len(draft.Set.Packages) == 0 { // not a failure: timers approve by a rule, and some weeks are quiet
+		fmt.Fprintln(cmd.ErrOrStderr(), "There is nothing to approve, and nothing was signed. redflag patches lists what the machines lack.")
+		return nil
+	}
+	if err := cli.Confirm(cmd, a.yes, "Sign this patch set?", "nothing was signed"); err != nil {
+		return err
+	}
+	p, err := a.publisher(client, keys.Options(cmd))
+	if err != nil {
+		return err
+	}
+	p.Warn = func(message, next string) { cli.Warn(cmd, message, next) }
+	p.Progress = func(step publish.Step, done, total int64) { bar.Update(string(step), done, total) }
+	published, err := p.PatchSet(ctx, &draft.Set, version, how)
+	bar.Done()
+	if err != nil {
+		return err
+	}
+	if !a.noWait {
+		if err := waitForRegions(ctx, cmd, of, version, bar); err != nil {
+			return err
+		}
+	}
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), published)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "approved %s: %s\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%%\n", version, cli.Counted(len(draft.Set.Packages), "package"), version)
+	return err
+}
+
+// publisher opens the signing keys.
+func (a *approval) publisher(client *api.Client, opts signing.Options) (*publish.Publisher, error) {
+	repo, err := signing.Open(a.keys, opts)
+	if err != nil {
+		return nil, err
+	}
+	return &publish.Publisher{Client: client, Keys: repo, Dir: a.keys, Role: a.role, Level: patchSetLevel}, nil
+}
+
+// install returns how machines install the set.
+func (a *approval) install() (*api.Install, error) {
+	how, err := a.how.Install()
+	if err != nil {
+		return nil, err
+	}
+	how.Reboot = api.RebootPolicy(a.reboot)
+	return how, how.Validate()
+}
+
+// ceremony returns the approval that the flags describe.
+func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approval, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = os.TempDir()
+	}
+	of := &ceremony.Approval{Client: client, Progress: bar.Update, Remove: a.remove, Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
+	if of.Machines, err = api.ParseSelector(a.to...); err != nil {
+		return nil, err
+	}
+	if len(a.from) > 0 {
+		tested, err := api.ParseSelector(a.from...)
+		if err != nil {
+			return nil, err
+		}
+		of.Tested = &tested
+	}
+	if a.olderThan != "" {
+		if a.rule.OlderThan, err = api.ParseDuration(a.olderThan); err != nil {
+			return nil, cli.WrongUsage(err)
+		}
+	}
+	of.Rule, of.CVEs, of.KeepUnused = a.rule, a.cves, a.keepUnused
+	of.Keyrings, of.Origins, of.ConfirmedOnly = a.keyrings, http.DefaultClient, a.confirmedOnly
+	return of, nil
+}
+
+// preview makes the draft and has machines rehearse it.
+func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview, error) {
+	draft, err := of.Draft(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &preview{Draft: draft}
+	if a.within > 0 && len(draft.Set.Packages) > 0 {
+		p.Rehearsal, err = of.Rehearse(ctx, draft)
+	}
+	return p, err
+}
+
+// waitForRegions waits until the nodes have the files of a set, and warns about files that
+// they cannot get.
+func waitForRegions(ctx context.Context, cmd *cobra.Command, of *ceremony.Approval, version string, bar *cli.Bar) error {
+	status, err := of.Wait(ctx, version)
+	bar.Done()
+	for _, r := range status.Regions {
+		if r.Here < r.Total {
+			cli.Warn(cmd, fmt.Sprintf("region %s has %d of %d files: %s", r.Region, r.Here, r.Total, r.Problem), "the nodes try again; redflag patches sets shows the progress")
+		}
+	}
+	return err
+}
+
+// patchSetLevel is the zstd level of patch sets: they are small, and agents on thin links
+// fetch them.
+const patchSetLevel = 11
+
+func newPatchesSets() *cobra.Command {
+	return cli.WithLimit(&cobra.Command{
+		Use:     "sets",
+		Short:   "List the approved patch sets, and how far the regions have their files",
+		Example: "  redflag patches sets --json",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var all []api.PatchSetStatus
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/patchsets", nil, &all); err != nil {
+				return err
+			}
+			all = cli.FirstOf(cmd, all)
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), all)
+			}
+			var rows [][]string
+			for _, s := range all {
+				for _, r := range s.Regions {
+					rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), cli.Ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), cli.OrDash(r.Problem), cli.OrDash(s.By)})
+				}
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
+				[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
+		},
+	})
+}

@@ -1,0 +1,169 @@
+package patches
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/publish/ceremony"
+)
+
+// preview is what an operator sees before signing a patch set.
+type preview struct {
+	*ceremony.Draft
+
+	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
+}
+
+func (p *preview) print(cmd *cobra.Command) error {
+	if err := p.printPackages(cmd.ErrOrStderr()); err != nil {
+		return err
+	}
+	p.printNotes(cmd)
+	return nil
+}
+
+// printNotes shows all that an operator has to know besides the packages. The dashboard shows it too.
+func (p *preview) printNotes(cmd *cobra.Command) {
+	p.printSources(cmd)
+	if len(p.Set.Packages) > 0 {
+		p.printRemovals(cmd.ErrOrStderr())
+	}
+	if p.Rehearsal != nil {
+		p.printRehearsal(cmd)
+	}
+	for _, w := range []struct {
+		names      []string
+		text, next string
+	}{
+		{p.Superseded, "newer versions have replaced %s", "to approve the newer ones, scan the machines first: redflag rollout create --kind scan --to all"},
+		{p.Unknown, "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
+		{p.NoFix, "a scan calls it a security update, and no package source of the set does: %s", "to approve it all the same, use --only without --security"},
+		{p.Failed, "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
+		{p.SelfUpgrading, "automatic updates install other versions than the approved ones on %s", "switch them off there; redflag agents show names the program"},
+	} {
+		if len(w.names) > 0 {
+			cli.Warn(cmd, fmt.Sprintf(w.text, someOf(w.names)), w.next)
+		}
+	}
+	if p.Unscanned > 0 {
+		cli.Warn(cmd, "never scanned: "+machines(p.Unscanned), "redflag rollout create --kind scan --to all")
+	}
+}
+
+// printRemovals shows what the signature allows, also to machines that have not rehearsed.
+func (p *preview) printRemovals(out io.Writer) {
+	if len(p.Set.Removals) > 0 {
+		fmt.Fprintf(out, "machines may remove, if an update needs that: %s\n", strings.Join(p.Set.Removals, ", "))
+	}
+	if p.Set.RemoveUnused {
+		fmt.Fprintln(out, "old kernels and what only the replaced versions needed will go; --keep-unused keeps them")
+	}
+}
+
+// printPackages shows what an approval comes to.
+func (p *preview) printPackages(out io.Writer) error {
+	var rows [][]string
+	machines, regions := 0, map[string]int64{}
+	for i, x := range p.Set.Packages {
+		pending := p.Pending[i]
+		machines = max(machines, pending.Agents)
+		for _, r := range pending.Regions {
+			regions[r] += x.Size
+		}
+		why := ""
+		if x.Security {
+			why = "security"
+		}
+		if pending.For != "" {
+			why = "for " + pending.For
+		}
+		rows = append(rows, []string{x.Name, x.Version, x.Arch, why, strconv.Itoa(pending.Agents), api.Bytes(x.Size).String(), agoOrDash(pending.Since)})
+	}
+	if err := cli.PrintTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s for up to %d of %s; %s left out\n", cli.Counted(len(rows), "package"), machines, cli.Counted(p.Agents, "machine"), cli.Counted(p.Left, "other update"))
+	for _, r := range slices.Sorted(maps.Keys(regions)) {
+		fmt.Fprintf(out, "region %s fetches at most %s\n", r, api.Bytes(regions[r]))
+	}
+	return nil
+}
+
+// printSources shows who has signed the package sources, and which are left out.
+func (p *preview) printSources(cmd *cobra.Command) {
+	for _, s := range p.Sources {
+		signed := "signed by " + s.Signer + ", key " + s.Key
+		if s.Key == "" {
+			signed = "not signed: whoever controls it or the way to it decides what it has"
+		} else if s.Signer == "" {
+			signed = "signed with the key " + s.Key + ", which this computer cannot check"
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("source "+s.URL+" is "+signed))
+		if !s.Confirmed {
+			cli.Warn(cmd, "this computer does not reach that source, so only the node vouches for it", "name its key with --keyring, or leave it out with --confirmed-only")
+		}
+	}
+	for _, s := range p.Set.Skipped {
+		if len(s.Agents) > 0 {
+			s.URL += " of " + someOf(s.Agents)
+		}
+		cli.Warn(cmd, cli.Plain("left out: "+s.URL+": "+s.Reason), "its packages stay as they are; to approve them too, repair the source and run this again")
+	}
+}
+
+// printRehearsal shows what machines would do, most machines first.
+func (p *preview) printRehearsal(cmd *cobra.Command) {
+	out, fits, all := cmd.ErrOrStderr(), 0, p.Rehearsal.Unasked
+	for _, a := range p.Rehearsal.Answers {
+		if a.Result == nil {
+			continue
+		}
+		if all += a.Agents; len(a.Result.Kept) == 0 {
+			fits += a.Agents
+		}
+	}
+	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of it, %d would keep something back, %d are not known\n",
+		fits, all, all-fits-p.Rehearsal.Unasked, p.Rehearsal.Unasked)
+	for _, a := range p.Rehearsal.Answers {
+		who := machines(a.Agents) + " (" + someOf(a.Members) + ")"
+		if a.Result == nil {
+			cli.Warn(cmd, "not known for "+who+": "+cli.Plain(a.Problem), "nobody has seen their plan; run this again later, or with a longer --rehearse-within")
+		} else if lines := p.planLines(a.Result); len(lines) > 0 {
+			fmt.Fprintf(out, "%s with %s:\n", who, cli.Plain(a.System))
+			cli.PrintIndented(out, lines)
+		}
+	}
+}
+
+// planLines describes what a machine would do besides installing approved packages.
+func (p *preview) planLines(r *api.PatchResult) []string {
+	lines := rollouts.KeptLines("would keep back ", r.Kept)
+	for _, c := range r.Removals {
+		if slices.Contains(p.Set.Removals, c.Name) {
+			lines = append(lines, "would remove "+c.Name+" "+c.Installed)
+		} else {
+			lines = append(lines, "to remove "+c.Name+" for "+c.For+": --allow-remove "+c.Name)
+		}
+	}
+	return append(lines, rollouts.RemovedLines("would remove unused ", r.Unused)...)
+}
+
+func machines(n int) string { return cli.Counted(n, "machine") }
+
+// someOf names the first entries of a list.
+func someOf(agents []string) string {
+	const shown = 5
+	if len(agents) <= shown {
+		return cli.Plain(strings.Join(agents, ", "))
+	}
+	return someOf(agents[:shown]) + " and others"
+}

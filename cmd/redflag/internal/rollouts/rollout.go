@@ -1,0 +1,366 @@
+package rollouts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// Descriptions of flags that several commands have.
+const (
+	watchHelp     = "show progress until every agent that is online has finished"
+	rolloutIDHelp = "ID of the new rollout; repeating a request with the same ID has no effect (default: a new ID)"
+)
+
+func newRolloutCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "rollout",
+		GroupID: "operate",
+		Short:   "Create, show, pause, abort and roll back rollouts",
+		Example: "  redflag rollout create app --version 1.4.0 --to region:eu-west --watch",
+	}
+	cli.AddClientFlags(cmd)
+	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
+	cmd.AddCommand(newRolloutCreate(), newRolloutShow(), newRolloutList())
+	cmd.AddCommand(newRolloutSteer()...)
+	return cmd
+}
+
+func newRolloutCreate() *cobra.Command {
+	req := api.CreateRolloutRequest{}
+	var to []string
+	var rollback, watch, yes bool
+	var plan planFlags
+	kind := string(api.KindInstall)
+	cmd := &cobra.Command{
+		Use:   "create [ARTIFACT]",
+		Short: "Create a rollout: install a version, roll back, scan or run another kind of command",
+		Example: `  redflag rollout create app --version 1.4.0 --to all --watch
+  redflag rollout create app@1.4.0 --to region:eu-west --to label:role=kiosk
+  redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 --max-failure-ratio 5 \
+      --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
+  redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --window "sat 02:00-05:00 Europe/Berlin"
+  redflag rollout create app --rollback --to agent:kiosk-17
+  redflag rollout create --kind scan --to label:role=kiosk`,
+		Args: cli.AtMostOneArg,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if req.Selector, err = selectTo(to); err != nil {
+				return err
+			}
+			req.Kind = api.Kind(kind)
+			if rollback {
+				req.Kind = api.KindRollback
+			}
+			if err := refuseOldKind(req.Kind); err != nil {
+				return err
+			}
+			if len(args) == 1 {
+				req.Artifact = args[0]
+			} else if req.Kind.NeedsArtifact() {
+				return cli.Usagef("missing argument: ARTIFACT\n  next: redflag artifacts lists the published artifacts")
+			}
+			if req.Plan, err = plan.plan(); err != nil {
+				return err
+			}
+			if req.ID == "" {
+				req.ID = "r-" + ulid.Make().String()
+			}
+			if err := completeVersion(cmd, &req); err != nil {
+				return err
+			}
+			if err := confirmReboot(cmd, req, to, yes); err != nil {
+				return err
+			}
+			return startRollout(cmd, req, watch)
+		},
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&to, "to", nil, cli.ToHelp)
+	f.StringVar(&req.Version, "version", "", "version to install")
+	f.StringVar(&kind, "kind", kind, fmt.Sprintf("kind of command, one of %v", api.Kinds))
+	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
+	f.BoolVar(&rollback, "rollback", false, "return to the previously installed version")
+	f.BoolVar(&watch, "watch", false, watchHelp)
+	f.BoolVar(&yes, "yes", false, yesRebootHelp)
+	plan.add(cmd)
+	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)
+	return cmd
+}
+
+// selectTo parses the values of --to.
+func selectTo(to []string) (api.Selector, error) {
+	if len(to) == 0 {
+		return api.Selector{}, cli.WrongUsage(errors.New("missing --to\n  next: --to all, --to region:NAME, --to label:KEY=VALUE or --to agent:ID"))
+	}
+	return api.ParseSelector(to...)
+}
+
+// startRollout creates a rollout and prints it. With watch it shows progress until the
+// rollout has finished.
+func startRollout(cmd *cobra.Command, req api.CreateRolloutRequest, watch bool) error {
+	if err := req.Validate(); err != nil {
+		return err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	ctx := api.WithCorrelation(cmd.Context(), "")
+	r, err := client.CreateRollout(ctx, req)
+	if err != nil {
+		return explainUnpublished(cmd, req, err)
+	}
+	if !watch {
+		return printRollout(cmd, r)
+	}
+	return watchRollout(cmd, client, r.ID)
+}
+
+func newRolloutShow() *cobra.Command {
+	var watch bool
+	cmd := &cobra.Command{
+		Use:     "show ID",
+		Short:   "Show the state and progress of a rollout",
+		Example: "  redflag rollout show r-01K9 --watch",
+		Args:    cli.ExactArgs("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			if watch {
+				return watchRollout(cmd, client, args[0])
+			}
+			r, err := getRollout(cmd.Context(), client, args[0])
+			if err != nil {
+				return err
+			}
+			return printRollout(cmd, r)
+		},
+	}
+	cmd.Flags().BoolVar(&watch, "watch", false, watchHelp)
+	return cmd
+}
+
+func newRolloutList() *cobra.Command {
+	return cli.WithLimit(&cobra.Command{
+		Use:     "list",
+		Short:   "List rollouts, newest first",
+		Example: "  redflag rollout list --json",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			rollouts, err := api.List[api.Rollout](cmd.Context(), client, "/v1/rollouts", nil, cli.LimitOf(cmd))
+			if err != nil {
+				return err
+			}
+			if cli.WantsJSON(cmd) {
+				return cli.PrintJSON(cmd.OutOrStdout(), rollouts)
+			}
+			var rows [][]string
+			for _, r := range rollouts {
+				rows = append(rows, []string{r.ID, string(r.Kind), cli.OrDash(artifactText(r.Artifact, r.Version)), cli.Clipped(r.Selector.String()), r.Outcome(), countText(r), cli.Ago(r.CreatedAt)})
+			}
+			return cli.PrintTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create",
+				[]string{"ROLLOUT", "KIND", "ARTIFACT", "TO", "STATE", "AGENTS", "CREATED"}, rows)
+		},
+	})
+}
+
+func getRollout(ctx context.Context, client *api.Client, id string) (api.Rollout, error) {
+	var r api.Rollout
+	err := client.Do(ctx, http.MethodGet, "/v1/rollouts/"+url.PathEscape(id), nil, &r)
+	return r, err
+}
+
+// forecastInterval is the time between two forecasts. Their node asks all others.
+const forecastInterval = 10 * time.Second
+
+// getForecast returns when the agents of a rollout will have its payload; empty if that
+// is not known.
+func getForecast(ctx context.Context, client *api.Client, id string) string {
+	var s api.Swarm
+	if err := client.Do(ctx, http.MethodGet, "/v1/rollouts/"+url.PathEscape(id)+"/swarm", nil, &s); err != nil || s.Forecast == nil {
+		return ""
+	}
+	return s.Forecast.Summary
+}
+
+// watchRollout shows progress until the rollout has finished or halted, or only offline
+// agents are left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
+func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
+	screen := NewRegionScreen(os.Stderr)
+	answered := true
+	var forecastAt time.Time
+	for {
+		r, err := getRollout(cmd.Context(), client, id)
+		if err != nil && api.CodeOf(err) != api.CodeUnavailable {
+			return err
+		}
+		if err != nil && answered {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%v; retrying\n", err)
+		}
+		answered = err == nil
+		if err == nil {
+			if r.State.Ended() {
+				screen.forecast = ""
+			} else if r.Kind == api.KindInstall && time.Since(forecastAt) >= forecastInterval {
+				forecastAt = time.Now()
+				screen.forecast = getForecast(cmd.Context(), client, id)
+			}
+			screen.Draw(r)
+			if r.State.Ended() || r.State == api.RolloutHalted || r.OnlyOffline() {
+				if err := printRollout(cmd, r); err != nil {
+					return err
+				}
+				if r.Failures() > 0 || r.State == api.RolloutCancelled || r.State == api.RolloutHalted {
+					return cli.ExitWith(cli.ExitFailed)
+				}
+				return nil
+			}
+		}
+		select {
+		case <-cmd.Context().Done():
+			return cmd.Context().Err()
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+func printRollout(cmd *cobra.Command, r api.Rollout) error {
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), r)
+	}
+	out := cmd.OutOrStdout()
+	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
+	fmt.Fprintf(out, "%s  %s  to %s\n%s: %s\n", r.ID, what, r.Selector, r.Outcome(), countText(r))
+	printReasons(cmd, r)
+	fmt.Fprintf(out, "correlation %s\n", r.CorrelationID)
+	fmt.Fprintf(out, "from peers %s, from nodes %s\n", api.Bytes(r.Transfer.FromPeers), cli.FromNodes(r.Transfer))
+	printPlan(cmd, r)
+	if r.Remaining != nil {
+		fmt.Fprintln(out, remainingText(r))
+	}
+	if r.Waiting != "" && r.State == api.RolloutRunning { // a halted or paused one has its reason above
+		fmt.Fprintf(out, "waiting for %s\n", cli.Plain(r.Waiting))
+	}
+	if r.State == api.RolloutHalted || r.State == api.RolloutPaused {
+		fmt.Fprintf(out, "  next: redflag rollout resume %s, or abort or rollback instead of resume\n", r.ID)
+	} else if r.Failures() > 0 {
+		fmt.Fprintf(out, "  next: redflag commands --failed --rollout %s, then redflag rollout retry %s\n", r.ID, r.ID)
+	} else if r.State == api.RolloutRunning {
+		fmt.Fprintf(out, "  next: redflag rollout show %s --watch\n", r.ID)
+	}
+	if r.Counts[api.StateKeptBack] > 0 {
+		fmt.Fprintf(out, "  what was kept back, and why: redflag commands --state kept_back --rollout %s\n", r.ID)
+	}
+	return nil
+}
+
+// remainingText says which agents still have the version that a rollback undoes.
+func remainingText(r api.Rollout) string {
+	const most = 10
+	version := artifactText(r.Artifact, r.Undoes)
+	if r.Remaining.Agents == 0 {
+		return "no agent has " + version + " any more"
+	}
+	named := r.Remaining.IDs[:min(len(r.Remaining.IDs), most)]
+	text := fmt.Sprintf("%d still have %s: %s", r.Remaining.Agents, version, strings.Join(named, ", "))
+	if more := r.Remaining.Agents - len(named); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// artifactText renders "app 1.4.0", "app" or nothing.
+func artifactText(name, version string) string { return strings.TrimSpace(name + " " + version) }
+
+// maxReasons is the number of different reasons to print for a failed rollout.
+const maxReasons = 5
+
+// printReasons says why agents failed, the most frequent class of errors first.
+func printReasons(cmd *cobra.Command, r api.Rollout) {
+	if r.Failures() == 0 {
+		return
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return
+	}
+	failed, err := api.List[api.Command](cmd.Context(), client, "/v1/commands", url.Values{"rollout": {r.ID}, "failed": {"true"}}, cli.MaxCompletions)
+	if err != nil {
+		return // the state of the rollout is known, and the next line says how to list the reasons
+	}
+	byClass := map[api.ErrorClass][]api.Command{}
+	for _, c := range failed {
+		if c.Failure != nil {
+			byClass[c.Failure.Class] = append(byClass[c.Failure.Class], c)
+		}
+	}
+	classes := slices.SortedFunc(maps.Keys(byClass), func(a, b api.ErrorClass) int {
+		return cmp.Or(len(byClass[b])-len(byClass[a]), cmp.Compare(a, b))
+	})
+	for _, class := range classes[:min(len(classes), maxReasons)] {
+		first := byClass[class][0]
+		fmt.Fprintf(cmd.OutOrStdout(), "  %d failed, such as %s: %s\n", len(byClass[class]), first.AgentID, cli.Plain(first.Failure))
+	}
+}
+
+// printPlan prints the parts of a rollout's plan that differ from the defaults.
+func printPlan(cmd *cobra.Command, r api.Rollout) {
+	out := cmd.OutOrStdout()
+	if r.Reason != "" {
+		fmt.Fprintf(out, "reason: %s\n", cli.Plain(r.Reason))
+	}
+	if r.Waves > 1 {
+		fmt.Fprintf(out, "wave %d of %d, %d of %d agents released\n", r.Wave, r.Waves, r.Released, r.Agents)
+	}
+	for _, w := range r.Plan.Windows {
+		fmt.Fprintf(out, "window: %s\n", w)
+	}
+	if r.RollbackOf != "" {
+		fmt.Fprintf(out, "rolls back %s\n", r.RollbackOf)
+	}
+	if r.FollowUpOf != "" && r.RetryOf == "" {
+		does := "installs its version on agents that do not have it"
+		if r.Kind == api.KindRollback {
+			does = "its version was rolled back, and these agents still had it"
+		}
+		fmt.Fprintf(out, "follows up on %s: %s\n", r.FollowUpOf, does)
+	}
+	if r.RetryOf != "" {
+		fmt.Fprintf(out, "retry of %s\n", r.RetryOf)
+	}
+	if !r.State.Ended() {
+		fmt.Fprintf(out, "expires %s\n", cli.Stamp(r.ExpiresAt))
+	}
+}
+
+// countText renders "3 succeeded, 1 running of 4".
+func countText(r api.Rollout) string {
+	var parts []string
+	for _, s := range api.States {
+		if n := r.Counts[s]; n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", n, s))
+		}
+	}
+	return strings.Join(parts, ", ") + fmt.Sprintf(" of %d", r.Agents)
+}

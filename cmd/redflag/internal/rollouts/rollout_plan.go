@@ -1,0 +1,146 @@
+package rollouts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// stagedFailures is the default of --max-failure-ratio for a rollout with several waves. The
+// dashboard has the same.
+const stagedFailures = 10
+
+// planFlags are the flags for the plan of a rollout.
+type planFlags struct {
+	cmd                            *cobra.Command
+	waves, windows, gates, retries []string
+	regions                        []string
+	success, failures              int
+	noRetry, dynamic               bool
+	timeout, expiry                time.Duration
+}
+
+func (p *planFlags) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	p.cmd = cmd
+	f.StringSliceVar(&p.waves, "wave", nil, "total number or share of agents released once this wave is open, such as 10 or 25%, or a label whose agents come first, such as label:ring=canary; may be repeated; the last wave has the rest")
+	f.StringSliceVar(&p.regions, "region-order", nil, "regions to update first, in this order; without --wave each region is a wave")
+	f.IntVar(&p.success, "success-threshold", 100, "percentage of a wave that must succeed before the next wave opens")
+	f.IntVar(&p.failures, "max-failure-ratio", 0, fmt.Sprintf("halt the rollout if more than this percentage of a wave fails; 0 disables this; with --wave or --region-order the default is %d, or more if --success-threshold allows more", stagedFailures))
+	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin"; may be repeated`)
+	f.StringSliceVar(&p.gates, "gate", nil, "condition that a machine must meet: disk=2GiB (free in addition to the payload), load=150 (at most, in percent per CPU), power, battery=50, lock (package manager not locked), unmetered")
+	f.StringSliceVar(&p.retries, "retry", nil, "retry rule for an error class: network=4 for four tries, or network=4:1m:30m with the shortest and longest wait between them")
+	f.BoolVar(&p.noRetry, "no-retry", false, "disable automatic retries")
+	f.DurationVar(&p.timeout, "timeout", time.Duration(api.DefaultTimeout), "time that an agent has from receiving the command to finishing it")
+	p.addOld(f)
+	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "time after which commands that no agent has received time out")
+}
+
+func (p *planFlags) plan() (api.Plan, error) {
+	plan := api.Plan{
+		RegionOrder: p.regions, SuccessPercent: p.success, MaxFailurePercent: p.failures, Dynamic: p.dynamic,
+		Timeout: api.Duration(p.timeout), Expiry: api.Duration(p.expiry),
+	}
+	if len(p.waves)+len(p.regions) > 0 && !p.cmd.Flags().Changed("max-failure-ratio") {
+		plan.MaxFailurePercent = max(stagedFailures, 100-p.success)
+	}
+	if p.success < 1 {
+		return plan, api.Errorf(api.CodeInvalid, "--success-threshold %d is out of range", p.success).WithHint("use 1 to 100")
+	}
+	var err error
+	if len(p.waves) > 0 {
+		if plan.Waves, err = api.ParseWaves(strings.Join(p.waves, ",")); err != nil {
+			return plan, err
+		}
+	}
+	for i := 1; i < len(plan.Waves); i++ {
+		if a, b := plan.Waves[i-1], plan.Waves[i]; (b.Agents > 0 && b.Agents <= a.Agents) || (b.Percent > 0 && b.Percent <= a.Percent) {
+			cli.PrintWarning(p.cmd, fmt.Sprintf("--wave %s adds no agents after %s: each wave is a total, as in 10%%,20%%,50%%", b, a))
+		}
+	}
+	if plan.Windows, err = cli.WindowsFlag(p.windows); err != nil {
+		return plan, err
+	}
+	for _, s := range p.gates {
+		if err := p.addGate(&plan.Gates, s); err != nil {
+			return plan, err
+		}
+	}
+	if err := p.addRetries(&plan); err != nil {
+		return plan, err
+	}
+	return plan, plan.Validate()
+}
+
+func (p *planFlags) addGate(g *api.Gates, s string) error {
+	name, value, _ := strings.Cut(strings.TrimSpace(s), "=")
+	var err error
+	switch name {
+	case "power":
+		g.Power, err = api.ParseBool(cmp.Or(value, "true"))
+	case "lock":
+		g.PackageLock, err = api.ParseBool(cmp.Or(value, "true"))
+	case "unmetered":
+		g.Unmetered, err = api.ParseBool(cmp.Or(value, "true"))
+	case "disk":
+		var b api.Bytes
+		b, err = api.ParseBytes(value)
+		g.DiskFree = int64(b)
+		cli.PrintWarning(p.cmd, api.BareSizeWarning("--gate disk", value))
+	case "load":
+		g.LoadPercent, err = api.ParsePercent(value)
+	case "battery":
+		g.Power = true
+		g.Battery, err = api.ParsePercent(value)
+	default:
+		err = fmt.Errorf("unknown gate")
+	}
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "gate %q: %v", s, err).
+			WithHint("use disk=2GiB, load=150, power, battery=50, lock or unmetered")
+	}
+	return nil
+}
+
+// addRetries changes the default rules. For --no-retry it sets a policy without any
+// real error class: an empty one would mean the defaults.
+func (p *planFlags) addRetries(plan *api.Plan) error {
+	if p.noRetry {
+		plan.Retries = api.RetryPolicy{"none": {Tries: 1}}
+		return nil
+	}
+	if len(p.retries) == 0 {
+		return nil
+	}
+	plan.Retries = api.DefaultRetries()
+	for _, s := range p.retries {
+		class, rule, _ := strings.Cut(strings.TrimSpace(s), "=")
+		parts := strings.Split(rule, ":")
+		tries, err := strconv.Atoi(parts[0])
+		r := api.RetryRule{Tries: tries, Base: api.Duration(time.Minute), Limit: api.Duration(30 * time.Minute)}
+		for i, into := range []*api.Duration{&r.Base, &r.Limit} {
+			if err == nil && len(parts) > i+1 {
+				var wait time.Duration
+				wait, err = api.ParseDuration(parts[i+1])
+				*into = api.Duration(wait)
+			}
+		}
+		if err != nil || len(parts) > 3 {
+			return api.Errorf(api.CodeInvalid, "invalid retry rule %q", s).WithHint("use network=4 or network=4:1m:30m")
+		}
+		if !slices.Contains(api.ErrorClasses, api.ErrorClass(class)) { // newer agents may know it
+			cli.PrintWarning(p.cmd, fmt.Sprintf("--retry: the error class %q is not one of %v", class, api.ErrorClasses))
+		}
+		r.Limit = max(r.Limit, r.Base)
+		plan.Retries[api.ErrorClass(class)] = r
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package rollouts
+
+import (
+	"net/http"
+	"net/url"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// newRolloutSteer returns the commands that change a running rollout.
+func newRolloutSteer() []*cobra.Command {
+	var reason string
+	pause := rolloutAction("pause ID", "Pause a rollout: no agent receives a new command, commands that agents have continue",
+		"  redflag rollout pause r-01K9 --reason \"store opens\"", "pause",
+		func(string) any { return api.ChangeRolloutRequest{Reason: reason} })
+	pause.Flags().StringVar(&reason, "reason", "", "reason, shown with the rollout")
+	resume := rolloutAction("resume ID", "Resume a paused or halted rollout; the count of failures restarts",
+		"  redflag rollout resume r-01K9", "resume", func(string) any { return api.ChangeRolloutRequest{} })
+	abort := rolloutAction("abort ID", "Abort a rollout: cancel waiting commands, and request agents to stop running ones",
+		"  redflag rollout abort r-01K9", "cancel", func(string) any { return nil })
+	abort.Aliases = []string{"cancel"}
+
+	back := api.RollbackRequest{}
+	var plan planFlags
+	rollback := rolloutAction("rollback ID", "Abort a rollout, and return all agents that have its version to the one before",
+		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --wave 10% --max-failure-ratio 5", "rollback",
+		func(string) any { return &back })
+	plan.add(rollback)
+	rollback.Long = `Abort a rollout, and return all agents that have its version to the one before.
+
+That includes agents that got the version later, and those that turn up with it after the rollback,
+for example because they were off. An agent that never had the version before downloads it. Where no
+earlier version is known, agents keep what they have. "redflag rollout show" lists the agents that
+still have the version.`
+	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
+	rollback.Flags().Bool("watch", false, watchHelp)
+	rollback.PreRunE = func(*cobra.Command, []string) (err error) {
+		if back.ID == "" {
+			back.ID = "r-" + ulid.Make().String()
+		}
+		back.Plan, err = plan.plan()
+		return err
+	}
+	again := api.RetryRequest{}
+	retry := rolloutAction("retry ID", "Repeat a rollout on all agents on which it failed, as a new rollout",
+		"  redflag rollout retry r-01K9", "retry", func(string) any { return again })
+	retry.Flags().StringVar(&again.ID, "rollout-id", "", rolloutIDHelp)
+	retry.Flags().Bool("watch", false, watchHelp)
+	retry.PreRun = func(*cobra.Command, []string) {
+		if again.ID == "" {
+			again.ID = "r-" + ulid.Make().String()
+		}
+	}
+	return []*cobra.Command{pause, resume, abort, rollback, retry}
+}
+
+func rolloutAction(use, short, example, action string, body func(id string) any) *cobra.Command {
+	return &cobra.Command{
+		Use:     use,
+		Short:   short,
+		Example: example,
+		Args:    cli.ExactArgs("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			var r api.Rollout
+			path := "/v1/rollouts/" + url.PathEscape(args[0]) + "/" + action
+			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, body(args[0]), &r); err != nil {
+				return err
+			}
+			if watch, err := cmd.Flags().GetBool("watch"); err == nil && watch {
+				return watchRollout(cmd, client, r.ID)
+			}
+			return printRollout(cmd, r)
+		},
+	}
+}

@@ -1,0 +1,45 @@
+package rollouts
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// maxSites is the number of sites to list; --json has all.
+const maxSites = 20
+
+// printSites lists the sites with several machines, those first whose links carried most copies
+// of the payload, and the warnings below them. A machine alone cannot share its link.
+func printSites(out io.Writer, all []api.SwarmSite) error {
+	shared := slices.DeleteFunc(slices.Clone(all), func(s api.SwarmSite) bool { return s.Agents < 2 })
+	if len(shared) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(shared, func(a, b api.SwarmSite) int { return cmp.Compare(b.DownCopies, a.DownCopies) })
+	rows := make([][]string, 0, maxSites)
+	for _, s := range shared[:min(len(shared), maxSites)] {
+		rows = append(rows, []string{
+			s.Site, s.Region, fmt.Sprintf("%d of %d", s.Complete, s.Agents), copies(s.DownCopies), api.Bytes(s.Down).String(), copies(s.UpCopies), api.Bytes(s.Up).String(),
+		})
+	}
+	fmt.Fprintln(out)
+	if err := cli.PrintTable(out, "", []string{"SITE", "IN REGION", "HAVE IT", "COPIES DOWN", "DOWN", "COPIES UP", "UP"}, rows); err != nil {
+		return err
+	}
+	if more := len(shared) - len(rows); more > 0 {
+		fmt.Fprintf(out, "%d more sites with fewer copies; --json lists all\n", more)
+	}
+	for _, s := range shared {
+		if s.Warning != "" {
+			fmt.Fprintf(out, "warning: %s\n", s.Warning)
+		}
+	}
+	return nil
+}
+
+func copies(n float64) string { return fmt.Sprintf("%.2f", n) }
