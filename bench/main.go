@@ -56,7 +56,7 @@ type measured struct {
 	Machine string    `json:"machine"`
 	Seconds float64   `json:"seconds"`
 	Rows    []row.Row `json:"rows"`
-	// Against is what another binary has achieved just before.
+	// Against holds the results of another binary, measured just before.
 	Against *measured `json:"against,omitempty"`
 }
 
@@ -136,7 +136,7 @@ func (r results) save() error {
 	return durable.WriteFile(pageFile, r.page(), 0o644)
 }
 
-// compare runs a suite, and before that with the binary against, unless that is empty.
+// compare runs a suite. If against is not empty, it first runs the suite with that binary.
 func (s suite) compare(ctx context.Context, version, against string) (measured, error) {
 	if against == "" {
 		return s.run(ctx, version)

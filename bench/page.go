@@ -45,7 +45,7 @@ func (r results) page() []byte {
 	return b.Bytes()
 }
 
-// table writes the rows, beside those of the other binary if there was one.
+// table writes the rows, next to the rows of the other binary if one was measured.
 func (m measured) table(b *bytes.Buffer) {
 	if m.Against == nil {
 		b.WriteString("| what | measured | goal |\n|---|---:|---|\n")

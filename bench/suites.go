@@ -171,7 +171,7 @@ func caseRows(name string, http bool) []string {
 	return rows
 }
 
-// siteRows returns the rows that make bench-swarm leaves for sites with some machines each.
+// siteRows returns the rows that make bench-swarm writes for a number of sites and of machines per site.
 func siteRows(sites, machines int) []string {
 	return []string{
 		fmt.Sprintf("time / bound, %d × %d machines", sites, machines), "copies down the link of a site", "copies up",
@@ -185,7 +185,7 @@ var fleetRows = []string{
 	"processor time of a poll during the rollout", "the same / that of an idle poll", "node, most memory",
 }
 
-// herdRows returns the rows that make fleet leaves for one herd.
+// herdRows returns the rows that make fleet writes for one herd.
 func herdRows(name string) []string {
 	return []string{name + ": time until all have polled", "polls in the busiest second", "poll, worst second, p99", "full handshakes", "errors and refusals"}
 }

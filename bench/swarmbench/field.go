@@ -50,7 +50,7 @@ type field struct {
 	trace   *trace // nil without -trace
 }
 
-// ground is where the machines of a race are.
+// ground describes the network of a race.
 type ground struct {
 	node   netlab.Link
 	agents []netlab.Link // each with a link of its own
@@ -165,7 +165,7 @@ type result struct {
 	cpu                   float64 // share of all CPUs that the machines used
 	rss                   int64   // of the largest agent, bytes
 	complete              int     // agents with the correct payload
-	down, up              float64 // bytes that crossed the link of a site, at most, divided by the payload
+	down, up              float64 // the most bytes that crossed any site's link, divided by the payload size
 }
 
 // race distributes the payload to all agents once.

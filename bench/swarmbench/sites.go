@@ -13,20 +13,20 @@ import (
 	"redflag/internal/netlab"
 )
 
-// siteSize is the payload for sites, in bytes.
+// siteSize is the size of the payload for sites, in bytes.
 const siteSize = 32 << 20
 
 // siteLink is the link of a site: a thin one, as shops and ships have.
 var siteLink = netlab.Link{Up: 2_000_000, Down: 8_000_000}
 
-// sites are shops, ships or branch offices: in each some machines behind one router with NAT,
-// which share its link.
+// sites are shops, ships or branch offices. Each has several machines behind one NAT router,
+// and the machines share the router's link.
 type sites struct {
 	count, machines int
 	link            netlab.Link
 }
 
-// parseSites reads a list such as 3x4,1x8. An empty one is no error.
+// parseSites reads a list such as 3x4,1x8. An empty list is not an error.
 func parseSites(list string) (all []sites, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		if text == "" {
@@ -48,7 +48,7 @@ func (s sites) bound(size int64) time.Duration {
 	return time.Duration(float64(size) / s.link.Down.BytesPerSecond() * float64(time.Second))
 }
 
-// crossing is what has crossed the link of a site, in bytes with their frames.
+// crossing counts the bytes that have crossed the link of a site, including frame headers.
 type crossing struct{ down, up int64 }
 
 func (f *field) traffic() ([]crossing, error) {
@@ -62,7 +62,7 @@ func (f *field) traffic() ([]crossing, error) {
 	return all, nil
 }
 
-// measureSites measures the cases with sites, and beside each one HTTP server for all machines.
+// measureSites measures each layout of sites, and for comparison one HTTP server that serves all machines.
 func (o options) measureSites(ctx context.Context) error {
 	if len(o.sites) == 0 {
 		return nil
@@ -74,7 +74,7 @@ func (o options) measureSites(ctx context.Context) error {
 			return err
 		}
 		goal := "≤ 1.15"
-		if s.count > 4 { // so many connections at once, and a late piece delays all of its site
+		if s.count > 4 { // many connections run at once, and a late piece delays its whole site
 			goal = "≤ 1.20"
 		}
 		err = errors.Join(

@@ -58,7 +58,7 @@ func TestSnapshotBringsAClusterBack(t *testing.T) {
 	}
 	require.Equal(t, []int{3, 1, 1, 1}, []int{counts["nodes"], counts["agents"], counts["artifacts"], counts["rollouts"]})
 
-	m.Run("settings", "set", "poll.failing=9s") // what is to be undone
+	m.Run("settings", "set", "poll.failing=9s") // a change that the restore must undo
 	restore := []string{"snapshot", "restore", file, "--data-dir", m.Path("n1"), "--yes"}
 	_, errOut, err := m.Try(restore...)
 	require.Error(t, err)

@@ -15,12 +15,12 @@ import (
 
 // BuildAsRecorded builds today's binary in dir as if it ran when and where data was recorded, and
 // returns its path. Its clock is ahead by shift, because recorded data ages: tokens and signatures
-// expire, and history is trimmed. Its agents claim to run on machine, which is api.Agent.Machine,
-// because nodes refuse an agent's data on any other.
+// expire, and history is trimmed. Its agents report machine as their api.Agent.Machine,
+// because nodes refuse an agent's data on any other machine.
 //
 // Linux has no namespace for the wall clock, and the product must have no switch for it. So the binary
-// is linked with a changed package time. That exports the same as the original, and all other packages
-// come from the build cache; go build would compile them again, for minutes.
+// is linked with a modified package time. Its exports match the original's, so all other packages can
+// come from the build cache; go build would recompile them, which takes minutes.
 func BuildAsRecorded(ctx context.Context, dir string, shift time.Duration, machine string) (string, error) {
 	clock, err := insertCode(ctx, dir, "time", "time.go", "sec, nsec, mono := runtimeNow()", fmt.Sprintf("; sec += %d", shift/time.Second))
 	if err != nil {
@@ -47,8 +47,8 @@ func BuildAsRecorded(ctx context.Context, dir string, shift time.Duration, machi
 	return binary, err
 }
 
-// insertCode returns a file in dir for go's -overlay, with which a file of a package has more code
-// at the end of a line.
+// insertCode writes a file for go's -overlay flag to dir, and returns its path. The overlay appends code
+// to a line in one file of a package.
 func insertCode(ctx context.Context, dir, pkg, file, line, code string) (string, error) {
 	original, err := goCommand(ctx, "list", "-f", "{{.Dir}}/"+file, pkg)
 	if err != nil {

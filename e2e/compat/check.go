@@ -17,7 +17,7 @@ import (
 )
 
 // RecordTo is the environment variable with the absolute path of a directory. If it is set, tests
-// write there what this version offers, and compare nothing.
+// write what this version offers to that directory, and compare nothing.
 const RecordTo = "REDFLAG_RECORD"
 
 //go:embed versions/*/*.txt versions/*/*.json
@@ -32,8 +32,8 @@ const demands = " demands "
 
 // Surface is one way in which programs use the product.
 type Surface struct {
-	File string // of each version's directory
-	// Lines lists what a recording offers. Without it, the recording consists of the lines.
+	File string // file name in each version's directory
+	// Lines lists what a recording offers. If it is nil, the recording's own lines are used.
 	Lines func(recording []byte) ([]string, error)
 	// Renamed returns today's form of a recorded line, for names that have an alias. Optional.
 	Renamed func(line string) string
@@ -67,14 +67,14 @@ func (s Surface) Check(t *testing.T, today []byte) {
 	}
 }
 
-// Compare fails the test for each line that a released version had and that is not in now, unless
-// this section of replaced.txt has it.
+// Compare fails the test for each line that a released version had and that is missing from now, unless
+// the given section of replaced.txt lists the line.
 func Compare(t *testing.T, version, section string, old, now []string) {
 	t.Helper()
 	report(t, version, section, Surface{}.missing(old, now))
 }
 
-// report fails the test for missing lines, and returns the lines of replaced.txt that cover others.
+// report fails the test for missing lines that replaced.txt does not cover, and returns the entries that it used.
 func report(t *testing.T, version, section string, missing []string) (used []string) {
 	t.Helper()
 	reviewed := replacements(section)
@@ -99,7 +99,7 @@ func (s Surface) lines(t *testing.T, recording []byte) []string {
 	return lines
 }
 
-// missing returns the old lines that are not in now, and the demands of now that are new.
+// missing returns the lines of old that are missing from now, and the demands that are new in now.
 func (s Surface) missing(old, now []string) (out []string) {
 	has, had := set(now), map[string]bool{}
 	for _, line := range old {
@@ -140,7 +140,7 @@ func Versions() []string {
 	return names
 }
 
-// replacements returns the lines of replaced.txt for a file, with what replaces each.
+// replacements returns the lines of replaced.txt for a file, each mapped to its replacement.
 func replacements(file string) map[string]string {
 	out, section := map[string]string{}, ""
 	for line := range strings.Lines(replaced) {
@@ -155,7 +155,7 @@ func replacements(file string) map[string]string {
 }
 
 // covering returns the reviewed line that covers a missing one, or "". A line that ends with *
-// covers all that begin like it.
+// covers every line with that prefix.
 func covering(reviewed map[string]string, line string) string {
 	if _, ok := reviewed[line]; ok {
 		return line

@@ -11,7 +11,7 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// Unpack writes what users of a released version had stored to a directory: the data directories of
+// Unpack extracts the data that users of a released version had stored into dir: the data directories of
 // three nodes and two agents, keys, credentials, tokens, a snapshot and a bundle, and in dump/ what
 // the CLI of that version listed.
 func Unpack(archive, dir string) error {

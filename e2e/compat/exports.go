@@ -82,7 +82,7 @@ func (e *exporter) declaration(decl ast.Decl) {
 	}
 }
 
-// values lists constants and variables. Texts of constants are part of files and messages.
+// values lists constants and variables. The text of a constant counts, because it appears in files and messages.
 func (e *exporter) values(tok token.Token, spec *ast.ValueSpec) {
 	for i, name := range spec.Names {
 		if !name.IsExported() {
@@ -166,8 +166,8 @@ func signature(f *ast.FuncType) string {
 	return types(f.Params) + " " + types(f.Results)
 }
 
-// renamer returns a function that writes a recorded line with the names that types have today:
-// "type Old = New" keeps programs working that use Old.
+// renamer returns a function that rewrites a recorded line with the current type names:
+// "type Old = New" keeps programs that use Old working.
 func renamer(today []string) func(string) string {
 	var rules []func(string) string
 	for _, line := range today {

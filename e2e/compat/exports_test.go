@@ -14,7 +14,7 @@ import (
 // promised lists the directories whose Go packages other programs may import.
 var promised = []string{"api", "trust", "payload", "ratelimit", "publish"}
 
-// What Go programs use of these packages is still there.
+// Everything that Go programs can use from these packages still exists.
 func TestExportedIdentifiers(t *testing.T) {
 	const root = "../.."
 	var folders []string

@@ -23,7 +23,7 @@ func OpenAPI(document []byte) ([]string, error) {
 	return slices.Sorted(maps.Keys(d.lines)), nil
 }
 
-// pathParameter is a parameter in a path. Its name is of no importance to callers.
+// pathParameter matches a parameter in a path. Its name does not matter to callers.
 var pathParameter = regexp.MustCompile(`\{[^}]*\}`)
 
 type openAPI struct {
@@ -84,7 +84,7 @@ func (d *openAPI) operation(name string, op operation) {
 }
 
 // fields adds a line for each field below a schema, and for each value that it can have.
-// within has the references on the way, because schemas can contain themselves.
+// within lists the references followed so far, because schemas can be recursive.
 func (d *openAPI) fields(where, at string, s schema, within []string) {
 	s, within = d.resolve(s, within)
 	if typ := typeOf(s.Type); typ != "" {

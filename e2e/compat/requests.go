@@ -20,7 +20,7 @@ type Request struct {
 	Path    string   `json:"path"` // with the query
 	Body    []byte   `json:"body,omitempty"`
 	Status  int      `json:"status"`
-	Shape   []string `json:"shape,omitempty"` // of the answer, see Shape
+	Shape   []string `json:"shape,omitempty"` // shape of the response: see Shape
 }
 
 // Recorder is a proxy that records requests on their way to a node.
@@ -61,7 +61,7 @@ func (r *Recorder) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	same := func(o Request) bool {
 		return o.Command == one.Command && o.Method == http.MethodGet && o.Path == one.Path
 	}
-	if i := slices.IndexFunc(r.requests, same); i >= 0 { // the CLI looks until something has happened
+	if i := slices.IndexFunc(r.requests, same); i >= 0 { // the CLI polls, so it repeats requests
 		r.requests[i] = one
 		return
 	}
@@ -83,7 +83,7 @@ func (r *recording) Write(b []byte) (int, error) {
 	return r.ResponseWriter.Write(b)
 }
 
-// Save writes the requests to a file, one a line.
+// Save writes the requests to a file, one per line.
 func (r *Recorder) Save(path string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 )
 
 // Rows returns the rows of a replicated state by their keys, and the log index of the state. The
-// text is a snapshot file, or the stream that a state writes.
+// input is a snapshot file, or the stream that a state writes.
 func Rows(snapshot []byte) (index uint64, rows map[string]string, err error) {
 	at := bytes.Index(snapshot, []byte("RFSTATE1"))
 	if at < 0 || len(snapshot) < at+16 {
@@ -36,7 +36,7 @@ func Rows(snapshot []byte) (index uint64, rows map[string]string, err error) {
 	}
 }
 
-// Differences returns the keys of the rows that two states do not have alike.
+// Differences returns the keys of the rows that differ between two states.
 func Differences(a, b map[string]string) (keys []string) {
 	all := maps.Clone(a)
 	maps.Copy(all, b)

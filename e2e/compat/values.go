@@ -15,8 +15,8 @@ var changing = strings.Fields(`last_poll next_poll last_seen seen_at rtt load ve
 	activity observed_at started_at commit_index applied_index seeding wan_bytes raft_state from to until description
 	last_contact bytes unit`)
 
-// Values lists the fields of JSON text, which can be several values, and what they contain: one
-// line each. Elements of a list have the name that identifies them.
+// Values lists the fields in JSON text with their contents, one per line. The text may hold several JSON
+// values. Elements of a list are labelled with the name that identifies them.
 func Values(text []byte) ([]string, error) {
 	var docs []any
 	for dec := json.NewDecoder(strings.NewReader(string(text))); ; {
@@ -52,7 +52,7 @@ func OtherTypes(old, now []string) (out []string) {
 	return out
 }
 
-// Shape is Values with types instead of values, for all fields.
+// Shape is like Values, but lists types instead of values, and includes all fields.
 func Shape(text []byte) []string {
 	var v any
 	if json.Unmarshal(text, &v) != nil {

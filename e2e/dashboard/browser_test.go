@@ -335,7 +335,7 @@ func (b *browser) accessible(name, options string) {
 	}
 }
 
-// shoot checks a settled page: it fits a phone, and axe accepts it. The long form also checks the
+// shoot checks that a settled page fits a phone, and that axe accepts it. The long form also checks the
 // dark scheme, as does every run that takes pictures.
 func (b *browser) shoot(name string) {
 	b.t.Helper()

@@ -54,7 +54,7 @@ func (b *browser) clickIn(row, button string) {
 	b.run("click "+button+" of "+row, chromedp.Click(fmt.Sprintf(`//tr[contains(., %q)]//button[normalize-space(.)=%q]`, row, button), chromedp.NodeVisible))
 }
 
-// seeRow waits for a row of a table that has two texts.
+// seeRow waits for a table row that contains both texts.
 func (b *browser) seeRow(row, text string) {
 	b.t.Helper()
 	b.until(row+" has "+text, fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.offsetHeight && r.innerText.includes(%q) && r.innerText.includes(%q))`, row, text))

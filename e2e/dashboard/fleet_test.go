@@ -49,7 +49,7 @@ func TestDashboardWithFailures(t *testing.T) {
 	b.asksAboutPackages(m, good, bad)
 	b.exportsAudit(m)
 	b.allowsOrigin(m, good)
-	b.visit("fleet-mirror", "/packages", "Saved on the WAN") // its former address
+	b.visit("fleet-mirror", "/packages", "Saved on the WAN") // the page's former address
 	b.visit("fleet-swarm", "/swarm", "Transfers between regions")
 	b.visit("fleet-command", b.first("/commands?state=any+failure&agent="+bad.Agent), "Why it failed")
 	b.visit("fleet-machines", "/patches?by=machine", "is not known on line 1")
@@ -57,8 +57,8 @@ func TestDashboardWithFailures(t *testing.T) {
 	b.requireQuiet()
 }
 
-// outdatedMachines returns three machines that lack updates. The update of shop fails on bad, and
-// apt does not work on broken.
+// outdatedMachines returns three machines that lack updates. Updating the package shop fails on the machine bad, and
+// apt does not work on the machine broken.
 func outdatedMachines(m *harness.Mesh) (good, bad, broken *harness.PrivateRoot) {
 	good, bad, broken = harness.NewPrivateRootOf(m), harness.NewPrivateRootOf(m), harness.NewPrivateRootOf(m)
 	s := harness.NewPatchSource(m.T, good)
@@ -166,7 +166,7 @@ func (b *browser) installsPatches(m *harness.Mesh) {
 	b.shoot("fleet-sets")
 }
 
-// allowsOrigin lets nodes fetch from a package source that a machine has got since its last scan.
+// allowsOrigin lets nodes fetch from a package source that was added to a machine after its last scan.
 func (b *browser) allowsOrigin(m *harness.Mesh, r *harness.PrivateRoot) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b.t, err)

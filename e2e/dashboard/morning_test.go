@@ -48,7 +48,7 @@ func (b *browser) asksAboutPackages(m *harness.Mesh, good, bad *harness.PrivateR
 	b.shoot("fleet-installed")
 	b.click(bad.Agent)
 	b.seeRow(bad.Agent, "shop 1.0")
-	b.open("/patches?tab=installed&package=shop&version=2.0") // a version is no number
+	b.open("/patches?tab=installed&package=shop&version=2.0") // a version must not be parsed as a number
 	b.see("Installed on 1 of")
 
 	b.open("/patches?tab=compliance")

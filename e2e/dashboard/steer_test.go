@@ -128,7 +128,7 @@ func (b *browser) paints(m *harness.Mesh) {
 	})
 
 	m.Publish("1.3.0", harness.Random(5, size))
-	// The others are in another region: what a neighbour passes on does not count against the cap.
+	// The other agents are in another region, because data from a neighbour does not count against the cap.
 	r := m.RollOut("--version", "1.3.0", "--to", "agent:kiosk-1,kiosk-3,kiosk-4")
 	b.open("/swarm?rollout=" + r.ID)
 	row := func(id string) string {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Agent starts an agent that enrols at a node, and waits until it has started or ended.
+// Agent starts an agent that enrols at a node, and waits until it has started or exited.
 func (m *Mesh) Agent(id, region string, via *Proc, extra ...string) *Proc {
 	m.T.Helper()
 	create := []string{"token", "create"}
@@ -20,7 +20,7 @@ func (m *Mesh) Agent(id, region string, via *Proc, extra ...string) *Proc {
 		}
 	}
 	starts := func() int {
-		log, _ := os.ReadFile(m.Path(id + ".log")) // there is none before the first start
+		log, _ := os.ReadFile(m.Path(id + ".log")) // the log does not exist before the first start
 		return bytes.Count(log, []byte(`"agent started"`))
 	}
 	before := starts()
@@ -70,13 +70,13 @@ type AgentView struct {
 	} `json:"inventory"`
 }
 
-// LastPoll tells where and when an agent has polled last.
+// LastPoll tells where and when an agent last polled.
 type LastPoll struct {
 	Node string    `json:"node"`
 	At   time.Time `json:"last_poll"`
 }
 
-// AwaitAgent waits for a poll of a1, and for one of a version if that is not empty.
+// AwaitAgent waits until a1 polls. If version is not empty, the agent must report that version.
 func (m *Mesh) AwaitAgent(version string) {
 	m.T.Helper()
 	m.Eventually("a1 polls "+version, func() bool {

@@ -58,7 +58,7 @@ func NewAptSource(t *testing.T, ln net.Listener) *AptSource {
 	return s
 }
 
-// NewKey makes the key with which index signs.
+// NewKey generates the key that Index signs with.
 func (s *AptSource) NewKey() {
 	s.t.Helper()
 	s.gpg = newGPGHome(s.t)
@@ -74,7 +74,7 @@ func newGPGHome(t *testing.T) string {
 	return dir
 }
 
-// Sh runs a script in the directory of the source. $gpg is the home of its key.
+// Sh runs a script in the directory of the source. $gpg is the GnuPG home that holds the source's key.
 func (s *AptSource) Sh(script string) {
 	s.t.Helper()
 	cmd := exec.Command("sh", "-ec", script)
@@ -137,12 +137,12 @@ func (s *AptSource) Requests(name, version string) []string {
 	return slices.Clone(s.agents["/pool/"+filepath.Base(s.Pool(name, version))])
 }
 
-// Line is the source in the form of sources.list.
+// Line returns the source as a line of sources.list.
 func (s *AptSource) Line(key string) string {
 	return fmt.Sprintf("deb [signed-by=%s] http://%s stable main", key, s.Host)
 }
 
-// AptRoot is a machine as far as apt and dpkg look at it: a directory.
+// AptRoot is a directory that apt and dpkg treat as the root of a machine.
 type AptRoot struct {
 	Dir string
 	on  Runner
@@ -183,7 +183,7 @@ Acquire::Languages "none";
 #clear APT::Update::Post-Invoke;
 `, "ROOT", a.Dir)
 	if method != "" {
-		// The transport asks apt-get for the sources, and passes no APT_CONFIG on.
+		// The transport asks apt-get for the sources, and does not pass APT_CONFIG on.
 		write("bin/apt-get", "#!/bin/sh\nAPT_CONFIG="+a.Dir+"/apt.conf exec /usr/bin/apt-get \"$@\"\n")
 		write("method", "#!/bin/sh\nPATH="+a.Dir+"/bin:$PATH exec "+method+"\n")
 		conf += fmt.Sprintf("Dir::Bin::Methods::http %q;\n", filepath.Join(a.Dir, "method"))

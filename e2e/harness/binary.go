@@ -17,7 +17,7 @@ import (
 func Binary(t *testing.T) string {
 	t.Helper()
 	if bin := os.Getenv("REDFLAG_BINARY"); bin != "" {
-		_, err := os.Stat(bin) // so that go test runs again for another binary
+		_, err := os.Stat(bin) // makes go test ignore cached results when the binary changes
 		require.NoError(t, err)
 		return bin
 	}
@@ -36,13 +36,13 @@ func ReleasedBinary(t *testing.T, version string) string {
 	return path
 }
 
-// built has the paths of the programs that Build has made, by its arguments.
+// built caches the paths of the programs that Build has made, keyed by Build's arguments.
 var built struct {
 	sync.Mutex
 	paths map[string]string
 }
 
-// Build returns the path of a program of this module, linked with further flags. All tests of a
+// Build returns the path of a program of this module, linked with the extra ldflags. All tests of a
 // package share one build.
 func Build(t *testing.T, pkg string, ldflags ...string) string {
 	t.Helper()
@@ -54,7 +54,7 @@ func Build(t *testing.T, pkg string, ldflags ...string) string {
 	}
 	path := filepath.Join(lastingDir(t), filepath.Base(pkg))
 	goCommand(t, "build", flags, "-o", path, pkg)
-	// go test repeats a result until a file changes that the test has looked at.
+	// go test reuses a cached result until a file that the test has accessed changes.
 	for dir := range strings.Lines(goCommand(t, "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", pkg)) {
 		_, err := os.ReadDir(strings.TrimSpace(dir))
 		require.NoError(t, err)
@@ -66,7 +66,7 @@ func Build(t *testing.T, pkg string, ldflags ...string) string {
 	return path
 }
 
-// goCommand runs go with the flags of make build, whose results are in the build cache.
+// goCommand runs go with the same flags as make build, to reuse its results from the build cache.
 func goCommand(t *testing.T, verb string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{verb, "-trimpath", "-gcflags=all=-dwarf=false"}, args...)...)

@@ -51,7 +51,7 @@ func AgentPackage(t *testing.T, bin, version string) string {
 }
 
 // BootPrivateRoot starts a private root whose first process is the real systemd, which runs the
-// agent of a package. It skips the test on a machine where that cannot be had.
+// agent from a package. It skips the test on a machine that does not support this.
 func BootPrivateRoot(t *testing.T, debPath string) *PrivateRoot {
 	t.Helper()
 	NeedPrivateRoots(t)

@@ -25,7 +25,7 @@ func (m *Mesh) Try(args ...string) (stdout, stderr string, err error) {
 	cmd.Env = append(os.Environ(),
 		"REDFLAG_CREDENTIAL="+m.Path("n1", "operator.json"), "REDFLAG_KEYS="+m.Path("keys"), "REDFLAG_PLAIN_KEYS=true",
 		"XDG_CACHE_HOME="+m.Path("cache"),
-		"GOGC=400") // or a third of a short command's time is its first garbage collection
+		"GOGC=400") // otherwise a short command spends a third of its time in its first GC
 	cmd.Env = append(cmd.Env, m.Env...)
 	var out, errOut bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errOut
@@ -41,7 +41,7 @@ func (m *Mesh) Run(args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// Retry repeats a command until it succeeds. what names the reason to wait.
+// Retry repeats a command until it succeeds. what describes what the test is waiting for.
 func (m *Mesh) Retry(what string, args ...string) {
 	m.T.Helper()
 	var problem string
@@ -60,15 +60,15 @@ func (m *Mesh) Retry(what string, args ...string) {
 	})
 }
 
-// RunJSON decodes what a command prints. What into held before is gone: a field
-// that is left out would keep its value inside a slice that is used again.
+// RunJSON decodes what a command prints. It clears into first: otherwise an omitted field
+// would keep its old value inside a reused slice.
 func (m *Mesh) RunJSON(into any, args ...string) {
 	m.T.Helper()
 	reflect.ValueOf(into).Elem().SetZero()
 	require.NoError(m.T, json.Unmarshal([]byte(m.Run(append(args, "--json")...)), into))
 }
 
-// Sh types commands of an operator into a shell.
+// Sh runs an operator's commands in a shell.
 func (m *Mesh) Sh(script string) string {
 	m.T.Helper()
 	bin := m.Path("bin")
@@ -86,7 +86,7 @@ func (m *Mesh) Sh(script string) string {
 	return string(out)
 }
 
-// ShBlocks returns what stands in the sh blocks of a document.
+// ShBlocks returns the contents of the sh blocks in a document.
 func ShBlocks(t *testing.T, file string) (blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)

@@ -39,10 +39,10 @@ func (m *Mesh) Voters(via *Proc) int {
 	return len(slices.DeleteFunc(m.Nodes(via), func(n NodeView) bool { return !n.Voter || !n.Alive }))
 }
 
-// HealthOf returns what a node says about itself, or nothing if it does not answer.
+// HealthOf returns the health that a node reports, or the zero value if it does not answer.
 func (m *Mesh) HealthOf(id string) api.Health {
 	var all []api.Health
-	out, _, _ := m.Try("health", "--json") // problems cause an exit code
+	out, _, _ := m.Try("health", "--json") // health exits non-zero if there are problems
 	_ = json.Unmarshal([]byte(out), &all)
 	for _, h := range all {
 		if h.Node == id {

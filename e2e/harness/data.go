@@ -35,7 +35,7 @@ func Program(version byte) []byte {
 	return b
 }
 
-// LeaveRow hands a figure to make bench.
+// LeaveRow reports a measurement to make bench.
 func LeaveRow(t *testing.T, name string, value float64, unit, goal string) {
 	t.Helper()
 	require.NoError(t, row.Add(name, value, unit, goal))

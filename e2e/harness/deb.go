@@ -19,7 +19,7 @@ type Deb struct {
 	Depends       string
 	Source        string // name of its source package
 	DocsIn        string // package to which /usr/share/doc/NAME is a link
-	Fields        string // further lines of its control file
+	Fields        string // extra lines for its control file
 	// The lines of its maintainer scripts; none if empty.
 	Preinst, Postinst, Prerm, Postrm string
 	Conffile                         string            // content of /etc/NAME.conf
@@ -79,8 +79,8 @@ func (r *PrivateRoot) InstallByHand(debPath string) {
 	r.Must("DEBIAN_FRONTEND=noninteractive dpkg --install /root/by-hand.deb")
 }
 
-// Dpkg returns the version and the state of a package in the words of
-// Dpkg-query, such as "1.0 install ok installed", or "none".
+// Dpkg returns the version and the state of a package as printed by
+// dpkg-query, such as "1.0 install ok installed", or "none".
 func (r *PrivateRoot) Dpkg(name string) string {
 	r.T.Helper()
 	out, err := r.Sh("dpkg-query --show --showformat='${Version} ${Status}' " + name)

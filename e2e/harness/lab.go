@@ -12,7 +12,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// NewLab returns an empty test network. It skips the test where none can be built.
+// NewLab returns an empty test network. It skips the test if this machine cannot build one.
 func NewLab(t *testing.T) *netlab.Lab {
 	t.Helper()
 	tier.Root(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Repository is the root of the checkout, as a test of a directory of e2e sees it.
+// Repository is the root of the checkout, relative to a test package in e2e.
 const Repository = "../.."
 
 // sideBySide is how many tests of a package run at the same time: they wait more than they work.

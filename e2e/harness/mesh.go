@@ -29,13 +29,13 @@ func NewMesh(t *testing.T) *Mesh {
 // Path returns a path in the directory of the mesh. Each process has its data in the directory of its ID.
 func (m *Mesh) Path(elem ...string) string { return filepath.Join(append([]string{m.Dir}, elem...)...) }
 
-// Found starts the first node, makes the keys and shortens the waits.
+// Found bootstraps a cluster: it starts the first node, creates the keys and shortens the waits.
 func (m *Mesh) Found() *Proc {
 	m.T.Helper()
 	return m.FoundBy(m.Node("n1", "eu"))
 }
 
-// FoundBy makes a cluster of the first node.
+// FoundBy is like Found for a first node that the caller has started.
 func (m *Mesh) FoundBy(first *Proc) *Proc {
 	m.T.Helper()
 	m.First = first

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The ports of FreeAddr are below those of outgoing connections, and are divided into blocks.
+// FreeAddr uses ports below the range for outgoing connections, divided into blocks.
 const firstPort, lastPort, portsPerBlock = 15000, 25000, 100
 
-// ports has the next port of the block that this process has reserved. The tests of other packages run in
+// ports holds the next port of the block that this process has reserved. The tests of other packages run in
 // other processes; a listener at the first port of the block keeps them out.
 var ports struct {
 	sync.Mutex

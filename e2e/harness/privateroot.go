@@ -23,7 +23,7 @@ import (
 
 // PrivateRoot is a machine of its own for one test: an agent that runs as root
 // in an overlay copy of this machine, with an empty dpkg database and no package sources.
-// What an install does there touches nothing else. All private roots share one node.
+// An install there affects nothing outside it. All private roots share one node.
 //
 // Mounts and processes live in namespaces that end with the test, also when the
 // test binary is killed: the first process of the root reads a pipe of ours.
@@ -72,7 +72,7 @@ cat' sh "$@"
 var rootsMade atomic.Int32
 
 // NewPrivateRoot starts an agent in a private root and waits until it is
-// enrolled. flags are further ones of redflag agent. It skips the test on a
+// enrolled. flags are extra flags for redflag agent. It skips the test on a
 // machine where that cannot be had.
 func NewPrivateRoot(t *testing.T, flags ...string) *PrivateRoot {
 	t.Helper()
@@ -80,7 +80,7 @@ func NewPrivateRoot(t *testing.T, flags ...string) *PrivateRoot {
 	return NewPrivateRootOf(SharedNode(t), flags...)
 }
 
-// NeedPrivateRoots skips the test where private roots cannot be had.
+// NeedPrivateRoots skips the test if this machine does not support private roots.
 func NeedPrivateRoots(t *testing.T) {
 	t.Helper()
 	tier.Root(t)
@@ -90,7 +90,7 @@ func NeedPrivateRoots(t *testing.T) {
 	}
 }
 
-// NewPrivateRootOf is newPrivateRoot with a node of the caller's.
+// NewPrivateRootOf is like NewPrivateRoot, but uses the caller's node.
 func NewPrivateRootOf(m *Mesh, flags ...string) *PrivateRoot {
 	t := m.T
 	t.Helper()
@@ -145,7 +145,7 @@ func (r *PrivateRoot) Path(name string) string {
 	return filepath.Join("/proc", strconv.Itoa(r.holder.Process.Pid), "root", r.root, name)
 }
 
-// Read returns the content of a file in the root, or the reason why there is none.
+// Read returns the content of a file in the root, or the reason why it cannot be read.
 func (r *PrivateRoot) Read(name string) string {
 	r.T.Helper()
 	b, err := os.ReadFile(r.Path(name))
@@ -176,7 +176,7 @@ func (r *PrivateRoot) Sh(script string) (output string, err error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// Must is sh for a script that has to succeed.
+// Must is like Sh for a script that must succeed.
 func (r *PrivateRoot) Must(script string) string {
 	r.T.Helper()
 	out, err := r.Sh(script)

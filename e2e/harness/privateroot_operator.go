@@ -43,7 +43,7 @@ func (r *PrivateRoot) RollOut(name, version string, flags ...string) Command {
 	return r.CommandOf(made, r.Agent)
 }
 
-// Succeeds rolls a version out to the agent, which must end well.
+// Succeeds rolls a version out to the agent, and requires the command to succeed.
 func (r *PrivateRoot) Succeeds(name, version string) Command {
 	r.T.Helper()
 	c := r.RollOut(name, version)
@@ -51,7 +51,7 @@ func (r *PrivateRoot) Succeeds(name, version string) Command {
 	return c
 }
 
-// WantState fails the test with the command's reason.
+// WantState fails the test, showing the command's reason, unless the command is in the given state.
 func (r *PrivateRoot) WantState(state string, c Command) {
 	r.T.Helper()
 	require.Equal(r.T, state, c.State, "%+v", c.Failure)
@@ -63,7 +63,7 @@ func (r *PrivateRoot) Allow(host string) {
 	r.Retry(host+" is allowed", "mirror", "origins", "--allow", host)
 }
 
-// Scan has the agent look at its machine.
+// Scan makes the agent scan its machine.
 func (r *PrivateRoot) Scan() {
 	r.T.Helper()
 	made := r.Finish("rollout", "create", "--kind", "scan", "--to", "agent:"+r.Agent, "--no-retry")

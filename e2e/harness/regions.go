@@ -18,9 +18,9 @@ import (
 const (
 	// wanRate is the cable of a region, each way.
 	wanRate = api.Rate(20_000_000)
-	// Framing is what a payload byte takes on a wire of full segments.
+	// Framing is the number of bytes on the wire per payload byte, with full segments.
 	Framing = 1514.0 / 1448
-	// Acked is what comes back for a byte sent: one acknowledgement for two
+	// Acked is the return traffic per byte sent: one acknowledgement for two
 	// full segments.
 	Acked = 66.0 / (2 * 1514)
 )
@@ -30,14 +30,14 @@ type WideMesh struct {
 	*Mesh
 	WAN    *netlab.Switch
 	Cables map[string]*netlab.Switch // by region
-	Hosts  map[string]*netlab.Host   // of the nodes by region, of the agents by id
+	Hosts  map[string]*netlab.Host   // nodes by region, agents by id
 	Nodes  map[string]*Proc          // by region
 	Agents map[string][]string       // ids by region
-	Procs  map[string]*Proc          // of the agents, by id
+	Procs  map[string]*Proc          // agents by id
 }
 
-// NewWideMesh starts a node and some agents in each of three regions. Those that
-// small names have a small disk of their own, of so many bytes.
+// NewWideMesh starts a node and some agents in each of three regions. Each member listed in
+// small gets a disk of its own, of the given size in bytes.
 func NewWideMesh(t *testing.T, agentsPerRegion int, small map[string]int) *WideMesh {
 	t.Helper()
 	return NewWideMeshOf(t, []string{"eu", "us", "ap"}, agentsPerRegion, small)

@@ -119,7 +119,7 @@ func (r *ImageRegistry) Write(ref string, img v1.Image) {
 	require.NoError(r.T, remote.Write(to, img, remote.WithTransport(&http.Transport{DialContext: r.Dial})))
 }
 
-// Pulls returns how many times a blob or manifest was sent to programs other than RedFlag.
+// Pulls returns how many times a blob or manifest was sent to other programs, and how many times to RedFlag.
 func (r *ImageRegistry) Pulls(digest string) (others, nodes int) {
 	r.T.Helper()
 	b, err := os.ReadFile(r.log)
@@ -137,7 +137,7 @@ func (r *ImageRegistry) Pulls(digest string) (others, nodes int) {
 	return others, nodes
 }
 
-// ImageClient is a machine whose skopeo pulls by its agent.
+// ImageClient is a machine whose skopeo pulls through its agent.
 type ImageClient struct {
 	on   Runner
 	Conf string

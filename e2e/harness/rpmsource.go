@@ -29,9 +29,9 @@ type RPMSource struct {
 	Host string // with the port
 	Dir  string
 	gpg  string // home of gpg with the key that signs
-	// Preamble has further lines for the specs of new versions, by the names of the packages.
+	// Preamble holds extra lines for the specs of new versions, by package name.
 	Preamble map[string]string
-	// Changelog is that of new packages.
+	// Changelog is the changelog for new packages.
 	Changelog string
 
 	mu     sync.Mutex
@@ -66,7 +66,7 @@ func NewRPMSource(t *testing.T) *RPMSource {
 	return s
 }
 
-// NewKey makes the key with which publish signs.
+// NewKey generates the key that Publish signs with.
 func (s *RPMSource) NewKey() {
 	s.t.Helper()
 	s.gpg = newGPGHome(s.t)
@@ -84,7 +84,7 @@ func (s *RPMSource) Use(r *PrivateRoot) {
 		"gpgcheck=1\nrepo_gpgcheck=1\nmetadata_expire=0\n", 0o644)
 }
 
-// Sh runs a script in the directory of the repository. $gpg is the home of its key.
+// Sh runs a script in the directory of the repository. $gpg is the GnuPG home that holds the repository's key.
 func (s *RPMSource) Sh(script string) {
 	s.t.Helper()
 	cmd := exec.Command("sh", "-ec", script)
@@ -113,7 +113,7 @@ func (s *RPMSource) Publish(version string, sizes map[string]int) {
 gpg --homedir $gpg --batch --yes --armor --detach-sign www/repodata/repomd.xml`)
 }
 
-// RPM returns the path of a package in a URL.
+// RPM returns the URL path of a package.
 func (s *RPMSource) RPM(name, version string) string { return "/" + name + "-" + version + ".rpm" }
 
 // Requests returns the user agents that have fetched the files whose path contains text.
@@ -128,7 +128,7 @@ func (s *RPMSource) Requests(text string) (agents []string) {
 	return agents
 }
 
-// OnRequest calls f for each request. The client gets the end of the file afterwards.
+// OnRequest calls f for each request. The client receives the end of the file only after f returns.
 func (s *RPMSource) OnRequest(f func(path string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

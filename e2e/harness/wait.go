@@ -5,8 +5,8 @@ import "time"
 // Patience bounds every wait for something that must happen.
 const Patience = 120 * time.Second
 
-// The pause between two looks at a condition grows from firstPause to longestPause. Most looks
-// start a process, so short pauses during a long wait would take the processor from what is tested.
+// The pause between two checks of a condition grows from firstPause to longestPause. Most checks
+// start a process, so short pauses during a long wait would take CPU time from the code under test.
 const firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
 
 // Eventually waits until ok returns true, and fails the test if it does not within Patience.

@@ -25,8 +25,8 @@ import (
 	"redflag/e2e/harness"
 )
 
-// stolenMesh is a mesh whose nodes belong to an attacker. They say that each tag names the image
-// evil, and have all of that.
+// stolenMesh is a mesh whose nodes belong to an attacker. They claim that every tag names the image
+// evil, and serve all parts of that image.
 type stolenMesh struct {
 	evil  api.ImageDescriptor
 	parts map[string][]byte // by SHA-256
@@ -68,7 +68,7 @@ type opened struct{ *bytes.Reader }
 
 func (opened) Close() error { return nil }
 
-// Open verifies contents, as the agent's mirror does.
+// Open verifies content, as the agent's mirror does.
 func (m *stolenMesh) Open(_ context.Context, c api.Content) (io.ReadSeekCloser, error) {
 	if b, ok := m.parts[c.SHA256]; ok {
 		return opened{bytes.NewReader(b)}, nil
@@ -82,7 +82,7 @@ func (m *stolenMesh) Add(context.Context, api.Content, io.Reader) error { return
 
 func (m *stolenMesh) Quota() int64 { return 1 << 30 }
 
-// TestStolenNodeCannotChangeWhatATagNames pulls by tag with each engine, by an agent whose nodes
+// TestStolenNodeCannotChangeWhatATagNames pulls by tag with each engine, through an agent whose nodes
 // are stolen.
 func TestStolenNodeCannotChangeWhatATagNames(t *testing.T) {
 	t.Parallel()

@@ -61,7 +61,7 @@ func TestComposeReturnsToThePreviousImages(t *testing.T) {
 	m := harness.NewMesh(t)
 	addr := harness.FreeAddr(t)
 	pushServer(r, "web:latest", busybox, addr, "one")
-	composetest.Start(t, harness.PlainHTTP(t, r.Host)) // the agent's scripts find its docker
+	composetest.Start(t, harness.PlainHTTP(t, r.Host)) // the agent's scripts use this engine's docker
 	m.Found()
 	m.Agent("a1", "eu", m.First)
 	require.NoError(t, os.WriteFile(m.Path("compose.yaml"), []byte("services:\n  web:\n    image: "+r.Host+"/web\n    network_mode: host\n"), 0o600))

@@ -229,7 +229,7 @@ func pullWithPodman(t *testing.T, conf, image string) string {
 	return strings.TrimSpace(podman("image", "inspect", "--format", "{{.Digest}}", image))
 }
 
-// pullWithContainerd pulls an image by the agent at an address, and returns its digest.
+// pullWithContainerd pulls an image through the agent at an address, and returns its digest.
 func pullWithContainerd(t *testing.T, agent, image string) string {
 	t.Helper()
 	tier.Root(t)

@@ -82,7 +82,7 @@ func TestPublishedImagesOutliveTheirRegistry(t *testing.T) {
 	deleteFrom(r, "web", "blobs", webLayers...)
 	deleteFrom(r, "app", "manifests", harness.Must(app.Digest()).String())
 	deleteFrom(r, "app", "blobs", appLayers...)
-	m.First.Kill() // it forgets what the registry has granted
+	m.First.Kill() // the node forgets what the registry has granted
 	m.First.Start()
 	m.Retry("the node answers", "nodes")
 	m.Agent("a2", "eu", m.First)

@@ -66,7 +66,7 @@ func TestOneLineEnrols(t *testing.T) {
 	sum := fmt.Sprintf("%x", sha256.Sum256(binary))
 	r.Write("/usr/local/bin/redflag."+sum+".part", "another beginning", 0o644)
 	refused(lines.Curl, "the download is damaged")
-	r.Write("/usr/local/bin/redflag."+sum+".part", string(binary[:1<<20]), 0o644) // the link has failed
+	r.Write("/usr/local/bin/redflag."+sum+".part", string(binary[:1<<20]), 0o644) // left by an interrupted download
 	paste(lines.Curl, r.Agent+"-curl", "/etc/systemd/system/")
 	require.Equal(t, sum+"  /usr/local/bin/redflag", r.Must("sha256sum /usr/local/bin/redflag*"))
 	require.Contains(t, r.Must(lines.Curl), "enrolled already as "+r.Agent+"-curl")
@@ -76,8 +76,8 @@ func TestOneLineEnrols(t *testing.T) {
 	refused(lines.Curl, "no free seat")
 }
 
-// Another server at the node's address gets neither the token nor a script run, although the machine
-// trusts its certificate, as it does that of a company's proxy.
+// Another server at the node's address neither gets the token nor has its script run, even though the machine
+// trusts its certificate, as it would trust that of a company's proxy.
 func TestEnrolmentLineRefusesAnotherServer(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "curl")

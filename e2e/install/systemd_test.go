@@ -56,7 +56,7 @@ func TestAgentUpgradesItsOwnPackage(t *testing.T) {
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("waits"))
 }
 
-// i386Program returns a program for i386 that ends with success. ok is false if this machine
+// i386Program returns a program for i386 that exits with code 0. ok is false if this machine
 // cannot run it.
 func i386Program(t *testing.T) (program []byte, ok bool) {
 	t.Helper()

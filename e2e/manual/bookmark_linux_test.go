@@ -17,7 +17,7 @@ type bookmark struct {
 	values []string // pairs of what the page says and what the reader types instead
 }
 
-// open starts at the top of a page. A name without a directory is that of a page for operators.
+// open starts at the top of a page. A name without a directory refers to a page for operators.
 func (r *reader) open(name string) *bookmark {
 	r.t.Helper()
 	for _, path := range []string{name, "docs/operations/" + name} {
@@ -44,7 +44,7 @@ func (b *bookmark) skipTo(text string) *bookmark {
 	return b
 }
 
-// through types commands, up to the next one that contains a text, and returns the output of that.
+// through types the commands up to and including the next one that contains text, and returns that command's output.
 func (b *bookmark) through(text string, m *machine) string {
 	b.t.Helper()
 	return b.typeUntil(b.find(text)+1, m)
@@ -62,7 +62,7 @@ func (b *bookmark) rest(m *machine) string {
 	return b.typeUntil(len(b.commands), m)
 }
 
-// start is through for a last command that keeps running.
+// start is like through, for a last command that keeps running.
 func (b *bookmark) start(text string, m *machine) {
 	b.t.Helper()
 	b.before(text, m)

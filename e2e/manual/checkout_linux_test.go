@@ -48,7 +48,7 @@ func buildsInACheckout(r *reader) {
 	r.open("quickstart.md").through("sudo install", you)
 
 	p := r.open("CONTRIBUTING.md")
-	you.run(`export ARGS="--payload README.md"`) // a small one
+	you.run(`export ARGS="--payload README.md"`) // a small payload
 	p.start("make demo", you)
 	you.await("cat /var/log/services.log", "Ctrl-C")
 	you.stop()
@@ -68,7 +68,7 @@ func buildsInACheckout(r *reader) {
 	you.awaitNode("ap-south-1", ".*")
 	you.run("kill $(jobs -p); wait; rm -r /tmp/redflag-example; git clean -fdq")
 
-	// The other platforms of a release compile for many minutes.
+	// Compiling for the other platforms of a release takes many minutes.
 	if tier.Long() {
 		you.patience = 30 * time.Minute
 		r.open("docs/release.md").skipTo("make release").rest(you)

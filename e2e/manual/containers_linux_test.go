@@ -29,7 +29,7 @@ func runsContainers(r *reader) {
 
 	p := r.open("images.md")
 	require.Contains(r.t, p.through("--allow", you), "nodes may fetch from: docker.io")
-	you.run("redflag mirror origins --allow " + registry.ip) // it is in our own network
+	you.run("redflag mirror origins --allow " + registry.ip) // the registry is in our own network
 	p.before("prefetch", kiosk)
 	kiosk.run("podman pull --quiet ghcr.io/example/shop:2.1")
 	you.await("redflag logs --agent kiosk-17 --grep content", `bytes=\d{6,} .*from=eu1`)
@@ -54,14 +54,14 @@ func runsContainers(r *reader) {
 	you.await("redflag notify --alertmanager http://127.0.0.1:9093 --test", ".")
 	you.run("curl -fsS http://127.0.0.1:9093/api/v2/alerts | grep RedFlagEvent")
 
-	// The engine has no networks, so the commands for the node's container are typed beside it.
+	// The engine has no networks, so the commands for the node's container are typed outside a container.
 	registry.start("redflag node --id eu1 --region eu-west --data-dir /data")
 	registry.await("redflag nodes --credential /data/operator.json", "leader")
 	r.open("deployment.md").with("docker compose -f packaging/compose.yaml exec eu1 /", "REDFLAG_PASSPHRASE=only-an-example ").
 		skipTo("exec eu1").through("token create", registry)
 }
 
-// runsAUnit types the example for Quadlet. The podman of Debian 12 lacks that, so the machine has
+// runsAUnit types the example for Quadlet. The podman of Debian 12 lacks Quadlet, so the machine has
 // a unit in place of the generated one.
 func runsAUnit(you, kiosk *machine) {
 	kiosk.run("redflag agent images enable --podman")

@@ -43,7 +43,7 @@ func followsTheREADME(r *reader) {
 	require.Empty(r.t, kiosk.run("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 }
 
-// followsTheQuickStart types it into one shell, and before its end the pages that use its cluster.
+// followsTheQuickStart types the quick start into one shell. Before the end, it types the pages that use its cluster.
 func followsTheQuickStart(r *reader) {
 	you := r.machine("you")
 	quick := r.open("quickstart.md").skipTo("mkdir")

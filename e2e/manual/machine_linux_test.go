@@ -22,7 +22,7 @@ const home = "/home/reader"
 // patience bounds each command, and each wait.
 const patience = 2 * time.Minute
 
-// machine is a host with an open shell of root.
+// machine is a host with an open root shell.
 type machine struct {
 	*systemdtest.Machine
 	*reader
@@ -34,8 +34,8 @@ type machine struct {
 	screen   *bufio.Reader // reads pipe
 }
 
-// failure starts what the shell prints for a command that fails, also inside of a pipe, a loop or
-// $(…). Exit code 141 is no failure: grep or awk has read enough.
+// failure is the prefix of what the shell prints when a command fails, even inside a pipe, a loop or
+// $(…). Exit code 141 is not a failure: grep or awk has read enough.
 const failure = "FAILED with exit code"
 
 const shellSetup = `exec 9>&1
@@ -123,7 +123,7 @@ func (m *machine) write(path, text string) {
 	m.run(fmt.Sprintf("install -D -m 644 /dev/stdin %s <<'END-OF-FILE'\n%s\nEND-OF-FILE", path, text))
 }
 
-// fetch copies files of the test, or of another machine by its Path, into a directory below home.
+// fetch copies files into a directory below home. They come from the test, or from another machine through its Path.
 func (m *machine) fetch(folder string, files ...string) {
 	m.t.Helper()
 	to := m.Path(filepath.Join(home, folder))

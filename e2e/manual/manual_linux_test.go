@@ -20,7 +20,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// readers are the ways through the manual, the longest first. Each has a network of its own.
+// readers are the paths through the manual, longest first. Each has a network of its own.
 var readers = []struct {
 	name string
 	read func(*reader)
@@ -35,7 +35,7 @@ var readers = []struct {
 	{"keys", sharesKeys},
 }
 
-// TestManual prints each command with its output; see that with -v.
+// TestManual prints each command with its output; run it with -v to see them.
 func TestManual(t *testing.T) {
 	if os.Getenv("REDFLAG_MANUAL") == "" {
 		t.Skip("make test-manual runs this test")
@@ -128,7 +128,7 @@ echo 'hosts: files' >/etc/nsswitch.conf`)
 	return m
 }
 
-// resolve gives a machine names. As on Debian, a machine's own name means 127.0.1.1 there.
+// resolve makes names resolve to a machine. As on Debian, a machine resolves its own name to 127.0.1.1.
 func (r *reader) resolve(to *machine, names ...string) {
 	r.t.Helper()
 	r.hosts += to.ip + " " + strings.Join(names, " ") + "\n"
@@ -175,7 +175,7 @@ func (m *machine) cluster() {
 	m.run("redflag keys init")
 }
 
-// enrol pastes the line of a new token on a machine, whose agent may then change the system.
+// enrol pastes the enrolment line of a new token on a machine, whose agent may then change the system.
 func (m *machine) enrol(agent *machine, labels string) {
 	m.t.Helper()
 	agent.run(packageLineIn(m.run("redflag token create --region eu-west --label "+labels)) + " --system")

@@ -19,7 +19,7 @@ const repository = "../.."
 // page is one document.
 type page struct {
 	text     string
-	commands []*command // of its blocks, in their order
+	commands []*command // the commands in its blocks, in order
 }
 
 // command is what a reader types before the shell answers. It can have several lines.

@@ -29,7 +29,7 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 
 	p = r.open("packages.md")
 	p.before("sudo", you)
-	you.run("redflag mirror origins --allow " + source.ip) // it is in our own network
+	you.run("redflag mirror origins --allow " + source.ip) // the source is in our own network
 	p.through("sudo", kiosk)
 	p.rest(you)
 

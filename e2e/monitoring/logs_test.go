@@ -42,7 +42,7 @@ func logLines(m *harness.Mesh, via *harness.Proc, args ...string) []logLine {
 func TestOneCorrelationID(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
-	m.Env = []string{"REDFLAG_DEBUG=true"} // else nodes write only of finished commands
+	m.Env = []string{"REDFLAG_DEBUG=true"} // otherwise nodes log only finished commands
 	procs := m.Cluster()
 	leader, others := "", []string{}
 	for _, n := range m.Nodes(procs["n1"]) {

@@ -106,7 +106,7 @@ func TestLogStorm(t *testing.T) {
 	procs["n2"].Kill()
 	require.NoError(t, storm.Wait())
 	require.NoError(t, os.Remove(m.Path("n2", "runtime.json")))
-	procs["n2"].Start() // what it had taken is on its disk alone
+	procs["n2"].Start() // the lines that it had accepted exist only on its disk
 	m.Eventually("the killed node is back", func() bool { return harness.ReadJSON(m.Path("n2", "runtime.json"), &procs["n2"].Runtime) == nil })
 
 	missing, total := all, 0

@@ -13,8 +13,8 @@ import (
 	"redflag/packaging"
 )
 
-// TestNotifyService runs the packaged unit under a real systemd. Its sendmail needs what that of
-// Postfix needs: a setgid program that writes to /var/spool.
+// TestNotifyService runs the packaged unit under a real systemd. Like Postfix, its sendmail
+// needs a setgid program that writes to /var/spool.
 func TestNotifyService(t *testing.T) {
 	t.Parallel()
 	bin := harness.Binary(t)

@@ -50,7 +50,7 @@ func firing(addr string) string {
 }
 
 // TestNotify passes the events of three nodes on to msmtp, to Alertmanager and to a command, while
-// each of these, the leader and redflag notify itself go away.
+// each of these, the leader and redflag notify itself are stopped at some point.
 func TestNotify(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "prometheus-alertmanager", "msmtp", "msmtpd")
@@ -78,7 +78,7 @@ func TestNotify(t *testing.T) {
 	common := []string{"notify", "--credential", m.Path("viewer.json"), "--state-dir", m.Path("state"), "--interval", "500ms"}
 	notifier := m.Start("notify", append(slices.Clip(common), "--alertmanager", "http://"+alerts,
 		"--mail", "ops@example.org", "--mail-from", "redflag@example.org", "--sendmail", "msmtp --host=127.0.0.1 --port="+port)...)
-	// The first time, this command kills redflag notify between the delivery and its record.
+	// On its first run, this command kills redflag notify after the delivery, but before the delivery is recorded.
 	command := fmt.Sprintf(`cd %s; echo $REDFLAG_EVENT_KIND:$REDFLAG_EVENT_STATE >>got; if mkdir killed; then kill -9 $PPID; fi`, m.Dir)
 	runner := m.Start("runner", append(slices.Clip(common), "--exec", command)...)
 

@@ -47,7 +47,7 @@ func newOffice(t *testing.T) (m *harness.Mesh, internet, site *netlab.Switch) {
 	return m, internet, site
 }
 
-// connectProxy is a proxy that knows CONNECT only. It wants a password.
+// connectProxy is a proxy that supports only CONNECT, and requires a password.
 type connectProxy struct {
 	addr string
 	// names are hosts that only the proxy can resolve.
@@ -109,7 +109,7 @@ func (p *connectProxy) serve(on *netlab.Host, c net.Conn) {
 	_, _ = io.Copy(c, up)
 }
 
-// TestSiteBehindAProxy has a machine without a way to the internet but through a proxy.
+// TestSiteBehindAProxy has a machine that can reach the internet only through a proxy.
 func TestSiteBehindAProxy(t *testing.T) {
 	t.Parallel()
 	m, internet, site := newOffice(t)
@@ -146,7 +146,7 @@ func TestSiteBehindAProxy(t *testing.T) {
 	require.NotContains(t, m.Log("a1"), "pass")
 }
 
-// TestTunnelThatLosesLargePackets has a router with a small MTU that tells nobody.
+// TestTunnelThatLosesLargePackets has a router with a small MTU that silently drops larger packets.
 func TestTunnelThatLosesLargePackets(t *testing.T) {
 	t.Parallel()
 	m, _, site := newOffice(t)
@@ -163,8 +163,8 @@ func TestTunnelThatLosesLargePackets(t *testing.T) {
 	require.Contains(t, m.Log("a1"), "trying small packets")
 }
 
-// TestNamesAsMachinesHaveThem has a node whose name means 127.0.1.1 on its own host, and a machine
-// that waits for a dead DNS server before it finds that name.
+// TestNamesAsMachinesHaveThem has a node whose name resolves to 127.0.1.1 on its own host, and a machine
+// that waits for a dead DNS server before it resolves that name.
 func TestNamesAsMachinesHaveThem(t *testing.T) {
 	t.Parallel()
 	m, _, site := newOffice(t)
@@ -230,13 +230,13 @@ func newSecureOrigin(t *testing.T, m *harness.Mesh, internet *netlab.Switch) sec
 
 	setEtc(t, m.First.Host.(*netlab.Host), "hosts", o.ip+" "+o.name)
 	m.First.Stop()
-	m.First.Start() // with these names
+	m.First.Start() // restart so that the node sees these names
 	m.Retry("the node is back", "mirror", "origins", "--allow", o.name)
 	m.Run("settings", "set", "mirror.origins="+o.name+","+o.ip+"/32")
 	return o
 }
 
-// pullImage pulls an image on a machine by its agent.
+// pullImage pulls an image on a machine through its agent.
 func (o secureOrigin) pullImage(t *testing.T, m *harness.Mesh, machine *netlab.Host) {
 	t.Helper()
 	_, layers := o.registry.Push("app:1", 100_000)
@@ -249,7 +249,7 @@ func (o secureOrigin) pullImage(t *testing.T, m *harness.Mesh, machine *netlab.H
 	require.Positive(t, nodes)
 }
 
-// upgrade installs a package on a machine. apt gets the index by the proxy, and the package by
+// upgrade installs a package on a machine. apt gets the index through the proxy, and the package through
 // the agent.
 func (o secureOrigin) upgrade(t *testing.T, m *harness.Mesh, machine *netlab.Host, proxy string) {
 	t.Helper()

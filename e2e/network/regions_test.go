@@ -16,7 +16,7 @@ import (
 
 // TestOneCopyCrossesTheWAN publishes in one region of three, and looks at what
 // the cables of the others carry; then again, with a node killed halfway, and
-// with one killed as soon as it has the whole, which comes back or does not. Only the long form
+// with a node killed as soon as it has the whole payload, which then either returns or stays down. Only the long form
 // has these two cases, because the region waits half a minute for its node.
 func TestOneCopyCrossesTheWAN(t *testing.T) {
 	t.Parallel()

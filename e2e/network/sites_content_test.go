@@ -59,7 +59,7 @@ func (m *siteMesh) together(size int64, machines []string, prepare func(id strin
 	return down
 }
 
-// TestPackagesOfASite has four machines upgrade at the same time, and a fifth later. That one sends
+// TestPackagesOfASite has four machines upgrade at the same time, and a fifth later. The fifth sends
 // no broadcasts, as if it were in another VLAN.
 func TestPackagesOfASite(t *testing.T) {
 	t.Parallel()

@@ -30,7 +30,7 @@ type siteMesh struct {
 	sites    map[string]*netlab.Switch
 	hosts    map[string]*netlab.Host // of the machines
 	machines map[string]*harness.Proc
-	flags    []string // of the next agents
+	flags    []string // flags for agents that start from now on
 }
 
 func newSiteMesh(t *testing.T) *siteMesh {
@@ -83,7 +83,7 @@ func (m *siteMesh) awaitPolls() {
 	})
 }
 
-// join adds a machine to a site. As on a real one, its agent listens on all its addresses.
+// join adds a machine to a site. As on a real machine, the agent listens on all addresses.
 func (m *siteMesh) join(site, id, token string) {
 	m.T.Helper()
 	host, err := m.sites[site].Host(netlab.Link{})
@@ -103,8 +103,8 @@ func (m *siteMesh) of(site string) (ids []string) {
 	return ids
 }
 
-// crossing counts what crosses the link of a site from now on. The result returns copies of
-// size bytes, down and up, without the frames of full packets.
+// crossing counts the traffic on the link of a site from now on. The returned function reports it in copies of
+// size bytes, down and up, excluding the framing overhead of full packets.
 func (m *siteMesh) crossing(site string, size int64) func() (down, up float64) {
 	m.T.Helper()
 	downBefore, upBefore, err := m.sites[site].Counters()
@@ -149,8 +149,8 @@ func (m *siteMesh) install(version string, to ...string) (id string) {
 	return r.ID
 }
 
-// mostCopies is what may cross the link of a site for one copy, and lateCopies for a machine that
-// comes later. Polls and metadata cross the same link.
+// mostCopies is the most traffic, in copies, that may cross a site's link for one payload. lateCopies is the limit
+// for a machine that comes later. Polls and metadata cross the same link.
 const mostCopies, lateCopies = 1.10, 0.02
 
 // TestSiteBehindRouter has four machines behind one router. Whatever happens to them, a payload
@@ -190,7 +190,7 @@ func TestSiteBehindRouter(t *testing.T) {
 	t.Logf("with a killed machine: %.3f copies down", down)
 	require.LessOrEqual(t, down, mostCopies+0.1, "what the killed machine had begun may come again")
 
-	// A machine that is new, or was off, finds everything with its neighbours.
+	// A machine that is new, or was off, gets everything from its neighbours.
 	token := m.Run("token", "create")
 	crossed = m.crossing("shop", size)
 	m.join("shop", "shop5", token)
@@ -199,11 +199,11 @@ func TestSiteBehindRouter(t *testing.T) {
 	t.Logf("a late machine: %.3f copies down", down)
 	require.LessOrEqual(t, down, lateCopies, "its enrolment, polls and metadata")
 
-	// The link is lost after all have their command, and one machine has the payload.
+	// The link goes down after all machines have their command and one machine has the payload.
 	payload = m.fresh("3.0.0", size)
 	m.install("3.0.0", "agent:shop1")
 	m.Eventually("one machine has the payload", func() bool { return m.has(payload, "shop1") })
-	wake, err := m.machines["shop1"].Pause() // as a machine that sleeps
+	wake, err := m.machines["shop1"].Pause() // like a machine that sleeps
 	require.NoError(t, err)
 	require.NoError(t, m.sites["shop"].Shape(netlab.Link{Up: 1_000_000, Down: 1_000_000}))
 	id = m.install("3.0.0", "all")
@@ -219,7 +219,7 @@ func TestSiteBehindRouter(t *testing.T) {
 		return running == 4
 	})
 	require.NoError(t, m.sites["shop"].Cut(true))
-	// One machine has not got the signed metadata in time, and starts anew without a node.
+	// One machine did not get the signed metadata in time, and restarts without a node.
 	m.machines["shop2"].Kill()
 	require.NoError(t, os.RemoveAll(m.Path("shop2", "trust")))
 	m.machines["shop2"].Start()
@@ -227,7 +227,7 @@ func TestSiteBehindRouter(t *testing.T) {
 	m.Eventually("the others get it from the first", func() bool { return m.has(payload, m.of("shop")...) })
 }
 
-// TestIsolatedSiteIsNamed has two machines that cannot reach each other. Each loads its own copy,
+// TestIsolatedSiteIsNamed has two machines that cannot reach each other. Each downloads its own copy,
 // and the operator is told why.
 func TestIsolatedSiteIsNamed(t *testing.T) {
 	t.Parallel()
@@ -280,7 +280,7 @@ func TestMeteredSite(t *testing.T) {
 	require.InDelta(t, 1, s.Sites[0].DownCopies, 0.2)
 }
 
-// TestSiteWithOldAgents has two agents that fetched a copy each behind a router, and two of today.
+// TestSiteWithOldAgents has two old agents behind a router, which each fetched a copy, and two current agents.
 func TestSiteWithOldAgents(t *testing.T) {
 	t.Parallel()
 	old := harness.ReleasedBinary(t, "993e4e2")

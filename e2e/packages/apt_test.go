@@ -46,7 +46,7 @@ func TestAptKeepsTheLimitInTotal(t *testing.T) {
 	require.Greater(t, time.Since(began), least*8/10)
 }
 
-// TestAptByTheMeshBehavesLikeApt looks at what an administrator notices of a transport: times of
+// TestAptByTheMeshBehavesLikeApt checks the parts of a transport that an administrator notices: timestamps of
 // files, the download limit, progress, and a scheme that is switched off.
 func TestAptByTheMeshBehavesLikeApt(t *testing.T) {
 	t.Parallel()

@@ -15,7 +15,7 @@ import (
 	"redflag/e2e/harness"
 )
 
-// fixes waits until the nodes have read what an agent lacks, and returns it by package.
+// fixes waits until the nodes have read which fixes an agent lacks, and returns them by package.
 func fixes(r *harness.PrivateRoot) map[string]api.Fixes {
 	r.T.Helper()
 	var list api.PatchList
@@ -30,7 +30,7 @@ func fixes(r *harness.PrivateRoot) map[string]api.Fixes {
 	return out
 }
 
-// TestInventoryDoc types the operators' page on the day of a CVE. Then the node that the machine
+// TestInventoryDoc types the commands of the operators' page for the day of a CVE. Then the node that the machine
 // polled, and that has read and recorded everything, is lost for good.
 func TestInventoryDoc(t *testing.T) {
 	t.Parallel()

@@ -19,12 +19,12 @@ type managed struct {
 	// requests returns the user agents that have fetched a version of a package.
 	requests func(name, version string) []string
 	set      string // version of the patch set
-	kernels  string // that the machine has after the second one was installed
+	kernels  string // the kernels that the machine has after the second kernel was installed
 	// Scripts of the machine's administrator.
 	install, refresh, lock, installed string
 }
 
-// managers has a machine for each package manager. Another one needs a line here.
+// managers has a machine for each package manager. A new package manager needs an entry here.
 var managers = map[string]func(*testing.T) managed{
 	"apt": func(t *testing.T) managed {
 		t.Helper()
@@ -88,8 +88,8 @@ func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) manag
 	}
 }
 
-// TestPackageManagers has what every package manager must do: fetch packages through the mesh, tell
-// what the machine lacks, install exactly what was approved, and return to the versions before.
+// TestPackageManagers checks what every package manager must do: fetch packages through the mesh, report
+// what the machine lacks, install exactly what was approved, and roll back to the previous versions.
 func TestPackageManagers(t *testing.T) {
 	for name, machine := range managers {
 		t.Run(name, func(t *testing.T) {

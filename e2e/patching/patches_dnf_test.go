@@ -26,7 +26,7 @@ func TestPatchSetForDnfNeedsBothSignatures(t *testing.T) {
 	require.Contains(t, got.Failure.Message, "GPG")
 	require.Equal(t, "safe-1.0", rpms(r))
 
-	// A power cut before rpm has removed the old version leaves both. That is no success either.
+	// A power cut before rpm has removed the old version leaves both versions. This must not count as success either.
 	file, err := os.ReadFile(s.Dir + "/www" + s.RPM("safe", "2.0"))
 	require.NoError(t, err)
 	r.Write("/etc/safe.rpm", string(file), 0o644)

@@ -36,7 +36,7 @@ func TestPatchSetWithABrokenPackage(t *testing.T) {
 		return made.State == "halted"
 	})
 	first, second := canary, rest
-	if rest.Dpkg("solid") != "1.0 install ok installed" { // the wave takes either of them
+	if rest.Dpkg("solid") != "1.0 install ok installed" { // the first wave may pick either machine
 		first, second = rest, canary
 	}
 	got := first.CommandOf(made, first.Agent)
@@ -104,7 +104,7 @@ func TestPatchSetNeedsBothSignatures(t *testing.T) {
 
 	r.WantState("succeeded", r.RollOut("patches", "2026.8"))
 	require.Equal(t, "2.1 install ok installed", r.Dpkg("safe"))
-	r.WantState("succeeded", r.RollOut("patches", "2026.5")) // sets have no order, and its package is there in a newer version
+	r.WantState("succeeded", r.RollOut("patches", "2026.5")) // patch sets have no order, and a newer version of the package is installed
 	require.Equal(t, "2.1 install ok installed", r.Dpkg("safe"))
 }
 

@@ -14,7 +14,7 @@ import (
 	"redflag/e2e/harness"
 )
 
-// armBinary runs a binary for armv7 in place of that for this machine.
+// armBinary runs an armv7 binary in place of the binary for this machine.
 type armBinary string
 
 func (a armBinary) Command(ctx context.Context, _ string, args ...string) *exec.Cmd {
@@ -45,8 +45,8 @@ func (g *guest) installService() {
 	g.AwaitAgent("")
 }
 
-// restartsAndStops checks that the service survives a kill of the agent, and ends the agent when
-// it is stopped.
+// restartsAndStops checks that the service survives a kill of the agent, and that stopping the service
+// stops the agent.
 func (g *guest) restartsAndStops(flags ...string) {
 	g.T.Helper()
 	g.shell("kill -9 $(busybox pidof redflag)")

@@ -55,7 +55,7 @@ func newGuest(t *testing.T) *guest {
 	return g
 }
 
-// guestInit is the first process of a guest. It ends with its standard input, and so with the test.
+// guestInit is the first process of a guest. It exits when its standard input closes, which is when the test ends.
 const guestInit = `
 mount --make-rprivate /
 mkdir -p guest/upper guest/work guest/root

@@ -20,7 +20,7 @@ type slotDevice struct {
 	*guest
 	process   *harness.Proc
 	extension string
-	flags     []string // of publish
+	flags     []string // flags for redflag publish
 }
 
 func newSlotDevice(t *testing.T, kind, extension string, flags ...string) *slotDevice {
@@ -31,7 +31,7 @@ func newSlotDevice(t *testing.T, kind, extension string, flags ...string) *slotD
 	d.write("/device.sh", string(harness.Must(os.ReadFile("testdata/"+kind+".sh"))))
 	d.shell("sh /device.sh setup; sh /device.sh boot; echo boot >/device/boots")
 	d.Host = d.guest
-	// RAUC reads bundles from the root file system, and from others only if it sees their disk.
+	// RAUC reads bundles from the root file system, and from other file systems only if it sees their disk.
 	d.process = d.Agent("a1", "eu", d.First, "--data-dir", "/data", "--reboot-command", "touch /run/reboot", "--boot-id-file", "/device/boots")
 	t.Cleanup(d.powerOff)
 	d.AwaitAgent("")
@@ -66,7 +66,7 @@ func (d *slotDevice) ship(file, version string, flags ...string) string {
 	return d.shipToAgent(file, "system", version, append(flags, d.flags...)...)
 }
 
-// runs requires that a slot with a system has booted, and is confirmed.
+// runs requires that the given slot has booted the given system, and is confirmed.
 func (d *slotDevice) runs(slot, system string) {
 	d.T.Helper()
 	require.Equal(d.T, slot+"\n"+system, d.shell("readlink /device/running; head -n 1 /device/running"))

@@ -136,8 +136,8 @@ func (w *windowsPC) runsBundles() {
 	require.Equal(w.T, "back to 1", w.read(driveC+"till.txt"))
 }
 
-// TestPlatformWindowsInstallers installs the service without the MSI, and then packages that wixl
-// has built and setup programs of NSIS.
+// TestPlatformWindowsInstallers installs the service without the MSI, and then installs packages built with wixl
+// and setup programs built with NSIS.
 func TestPlatformWindowsInstallers(t *testing.T) {
 	tier.Release(t, "builds and runs many installers under Wine")
 	w := newWindowsPC(t)

@@ -10,7 +10,7 @@ import (
 )
 
 // TestRollbackReachesEveryMachine: a version turns out to be bad. A machine that was added since
-// has it too, and never had the one before. Another one is off during the rollback.
+// has it too, and never had the previous version. Another machine is off during the rollback.
 func TestRollbackReachesEveryMachine(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
@@ -45,7 +45,7 @@ func TestRollbackReachesEveryMachine(t *testing.T) {
 	m.Eventually("the version is still assigned", func() bool { return m.Has("last", "1.0.0") })
 }
 
-// TestMistypedNames: a name that nobody has is refused, or there is a warning. An agent that has
+// TestMistypedNames: an unknown name is refused, or causes a warning. An agent that has
 // enrolled in a mistyped region is moved, and nothing changes on its machine.
 func TestMistypedNames(t *testing.T) {
 	t.Parallel()

@@ -41,7 +41,7 @@ func TestAgentUpdatesItself(t *testing.T) {
 	starts := 0
 	m.Eventually("the broken build is taken back", func() bool {
 		select {
-		case <-agent.Done: // what a service manager does
+		case <-agent.Done: // restart the agent, as a service manager does
 			agent.Start()
 			starts++
 		default:

@@ -18,7 +18,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// The values of REDFLAG_FLEET that choose another measurement than that of a rollout.
+// The values of REDFLAG_FLEET that select a measurement other than the rollout.
 const (
 	pollCost = "polls"
 	herds    = "herds"
@@ -56,7 +56,7 @@ func TestFleet(t *testing.T) {
 		hugePages(t)
 	}
 	m := harness.NewMesh(t)
-	// As docs/scaling.md has it for a node with few cores.
+	// The settings that docs/scaling.md gives for a node with few cores.
 	m.Env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}
 	n1 := m.Found()
 	busy := min(run.interval, 5*time.Second).String()
@@ -152,7 +152,7 @@ type fleet struct {
 	t       *testing.T
 	process *os.Process
 	out     *bufio.Scanner
-	stop    func() // what a fleet does as its time ends
+	stop    func() // called when the fleet's time is up
 }
 
 // fleetWindow is what a fleet says about a stretch of time. See examples/fleet.
@@ -231,7 +231,7 @@ func (f *fleet) windows(span time.Duration) (all fleetWindow) {
 	return all
 }
 
-// until adds up the figures up to a moment, at least one line.
+// until adds up the figures until end, reading at least one line.
 func (f *fleet) until(end time.Time) (all fleetWindow) {
 	f.t.Helper()
 	for all.End.Before(end) {

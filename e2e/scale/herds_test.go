@@ -15,7 +15,7 @@ import (
 	"redflag/internal/netlab"
 )
 
-// TestHerds: after a restart of the node, and after one of all agents, every agent polls again
+// TestHerds: after a restart of the node, and after a restart of all agents, every agent polls again
 // without an error.
 func TestHerds(t *testing.T) {
 	run := fleetRun{agents: 200, interval: 2 * time.Second}

@@ -17,7 +17,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// TestInventoryOfAFleet asks who has xz 5.6.1, after the agents and their node are gone, on a node that
+// TestInventoryOfAFleet asks which machines have xz 5.6.1, after the agents and their node are gone. It asks a node that
 // has joined since. REDFLAG_INVENTORY sets the number of agents for a measurement.
 func TestInventoryOfAFleet(t *testing.T) {
 	t.Parallel()

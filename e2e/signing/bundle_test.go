@@ -52,7 +52,7 @@ func TestBundle(t *testing.T) {
 	require.NotContains(t, there.Run("artifacts"), "2.0.0")
 
 	require.Contains(t, there.Run("bundle", "import", bundle, "--root", root), "published app 2.0.0")
-	there.Run("bundle", "import", bundle, "--root", root) // once more is fine
+	there.Run("bundle", "import", bundle, "--root", root) // importing twice is harmless
 	require.NotContains(t, there.Run("artifacts"), "1.0.0", "it was not asked for")
 	require.Equal(t, "done", there.RollOut("--version", "2.0.0", "--to", "all").State)
 	require.Equal(t, string(good), there.Installed("a1"))

@@ -24,17 +24,17 @@ import (
 //go:embed boot.sh
 var bootScript string
 
-// Log is the file of a machine that has the standard error of all its services.
+// Log is the file on a machine that receives the standard error of all its services.
 const Log = "/var/log/services.log"
 
-// patience bounds the start and the end of a machine.
+// patience bounds a machine's boot and shutdown.
 const patience = time.Minute
 
 // Config describes a machine.
 type Config struct {
 	Name    string   // its host name
-	Network string   // path of its network namespace; empty for that of the test
-	Shared  []string // directories that it has at the same paths, and can change
+	Network string   // path of its network namespace; empty to use the test's namespace
+	Shared  []string // directories that the machine sees at the same paths, and can change
 }
 
 // Machine is a running machine.
@@ -43,7 +43,7 @@ type Machine struct {
 	Root   string    // the machine's root, as that process sees it
 }
 
-// Boot starts a machine that ends with the test, also if the test is killed. It skips the test on
+// Boot starts a machine that stops with the test, even if the test is killed. It skips the test on
 // a system that cannot run one.
 func Boot(t *testing.T, c Config) *Machine {
 	t.Helper()
@@ -89,13 +89,13 @@ func (m *Machine) Command(ctx context.Context, name string, args ...string) *exe
 	return exec.CommandContext(ctx, "nsenter", slices.Concat(enter, args)...)
 }
 
-// Path returns where the test finds a file of the machine. An absolute link on the way leads out
+// Path returns the path at which the test finds a file of the machine. An absolute link in the path leads out
 // of the machine.
 func (m *Machine) Path(name string) string {
 	return filepath.Join("/proc", strconv.Itoa(m.Holder.Process.Pid), "root", m.Root, name)
 }
 
-// controlGroup makes a control group for one systemd, which is removed with all that systemd makes
+// controlGroup creates a control group for one systemd. The group is removed along with everything that systemd creates
 // in it.
 func controlGroup(t *testing.T) string {
 	t.Helper()
@@ -106,7 +106,7 @@ func controlGroup(t *testing.T) string {
 		require.NoError(t, err)
 		parent = filepath.Join(mounted, strings.TrimPrefix(strings.TrimSpace(string(b)), "0::"))
 	}
-	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is no directory for files
+	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is a control group, not a temporary directory
 	if err != nil {
 		tier.Missing(t, "no control group can be made: "+err.Error())
 	}

@@ -40,8 +40,8 @@ func TestDelta(t *testing.T) {
 	require.Equal(t, string(harness.Program(2)), m.Installed("a1"))
 	require.Contains(t, m.Run("artifacts", "show", "app", "2.0"), "delta")
 
-	// Somebody changes what is installed: no delta can start from there. With an assignment the
-	// agent might repair that first.
+	// Somebody modifies the installed file, so no delta can be applied to it. With an assignment the
+	// agent might repair the file first.
 	var made []harness.Rollout
 	m.RunJSON(&made, "rollout", "list")
 	m.Run("desired", "remove", made[0].ID)

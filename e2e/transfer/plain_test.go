@@ -82,7 +82,7 @@ func TestStandardBitTorrentClients(t *testing.T) {
 	t.Parallel()
 	const limit = api.Rate(16_000_000)
 	m := harness.NewMesh(t)
-	// Transmission dials nobody at a loopback address.
+	// Transmission does not connect to peers at loopback addresses.
 	network, err := harness.NewLab(t).Switch(nil, netlab.Link{})
 	require.NoError(t, err)
 	host, err := network.Host(netlab.Link{})

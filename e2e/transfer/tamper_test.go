@@ -48,7 +48,7 @@ func TestPeerTampersWithPayload(t *testing.T) {
 	m.AwaitIdle(2)
 
 	good := harness.Random(2, 3<<20)
-	m.Run("settings", "set", "node.upload_limit=8mbit") // so that it cannot give all before a peer is asked
+	m.Run("settings", "set", "node.upload_limit=8mbit") // so that the node cannot send everything before a peer is asked
 	m.Publish("1.0.0", harness.Random(1, 300<<10))
 	m.RollOut("--version", "1.0.0", "--to", "all")
 	m.Publish("2.0.0", good)

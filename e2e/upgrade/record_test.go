@@ -34,7 +34,7 @@ func TestRecordRelease(t *testing.T) {
 	r.recordExitCodes(dir)
 }
 
-// create founds the cluster, and enrols its agents.
+// create bootstraps the cluster, and enrols its agents.
 func (r released) create() (nodes, agents []*harness.Proc) {
 	nodes = []*harness.Proc{r.startNode(r.nodes[0])}
 	r.Retry("the first node founds a cluster", "nodes")
@@ -53,7 +53,7 @@ func (r released) create() (nodes, agents []*harness.Proc) {
 	return nodes, agents
 }
 
-// recordData founds a cluster, and stores what users store. Each line of setup.txt is a command of
+// recordData bootstraps a cluster, and stores typical user data. Each line of setup.txt is a command of
 // the CLI; "> FILE" keeps what it prints.
 func recordData(t *testing.T, version string) {
 	t.Helper()
@@ -83,7 +83,7 @@ func recordData(t *testing.T, version string) {
 	require.NoError(t, compat.Pack(filepath.Join(os.Getenv(compat.RecordTo), "data.tar.xz"), r.Dir))
 }
 
-// recordListings writes what the version before listed, as today's version lists it.
+// recordListings records the same listings as for the previous version, in the output of today's version.
 func (r released) recordListings() {
 	require.NoError(r.T, os.MkdirAll(r.Path("dump"), 0o700))
 	for _, name := range append(strings.Fields(`agents agents-outdated nodes artifacts rollout-list commands settings settings-history
@@ -112,13 +112,13 @@ func (r released) recordRequests(dir string) {
 		line = strings.TrimSpace(line)
 		recorder.Next(line)
 		if _, errOut, err := r.Try(strings.Fields(strings.ReplaceAll(line, "DIR", r.Dir))...); err != nil {
-			r.T.Logf("redflag %s: %v %.300s", line, err, errOut) // other versions may know it
+			r.T.Logf("redflag %s: %v %.300s", line, err, errOut) // other versions may support the command
 		}
 	}
 	require.NoError(r.T, recorder.Save(filepath.Join(dir, "requests.jsonl")))
 }
 
-// recordExitCodes records how the CLI ends for each line of mistakes.txt.
+// recordExitCodes records the CLI's exit code for each line of mistakes.txt.
 func (r released) recordExitCodes(dir string) {
 	commands, err := os.ReadFile(filepath.Join("..", "compat", "mistakes.txt"))
 	require.NoError(r.T, err)

@@ -91,7 +91,7 @@ func (r released) openNodes() {
 		r.startNode(n)
 	}
 	r.Eventually("the nodes reach each other", func() bool {
-		out, _, _ := r.Try("health", "--json") // warnings cause an exit code
+		out, _, _ := r.Try("health", "--json") // health exits non-zero if there are warnings
 		return strings.Count(out, `"serving": true`) == len(r.nodes) && !strings.Contains(out, `"alive": false`)
 	})
 }
@@ -111,8 +111,8 @@ func (r released) openAgents() {
 	})
 }
 
-// Everything that users have stored with released versions opens, and programs that were written
-// for them get their answers.
+// All data that users stored with released versions still opens, and programs that were written
+// for those versions still get their answers.
 func TestReleasedVersions(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "links a binary for each version")
@@ -153,7 +153,7 @@ func commandOf(file string) []string {
 }
 
 // checkListings compares each value that the released version listed. A file whose name is a whole
-// command has something that agents would report anew, so it is compared before they start.
+// command holds values that agents would report again, so it is compared before the agents start.
 func (r released) checkListings(beforeAgents bool) {
 	files, err := filepath.Glob(r.Path("dump", "*.json"))
 	require.NoError(r.T, err)
@@ -246,8 +246,8 @@ func (r released) checkFiles() {
 	}
 }
 
-// replayRequests repeats what the CLI of the released version has sent. A node of today answers
-// with the same status, and no field has another type. TestReleasedAPI looks for missing ones.
+// replayRequests repeats the requests of the released version's CLI. A current node must answer
+// with the same status, and no field may change its type. TestReleasedAPI looks for missing fields.
 func (r released) replayRequests(shift time.Duration) {
 	requests, err := compat.Requests(filepath.Join("..", "compat", "versions", r.version, "requests.jsonl"))
 	require.NoError(r.T, err)

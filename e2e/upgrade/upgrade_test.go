@@ -22,7 +22,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			old := harness.ReleasedBinary(t, version)
-			r := newReleased(t, version)                                            // old binaries open recorded data only on its machine, until it expires
+			r := newReleased(t, version)                                            // old binaries open recorded data only on the recording machine, until it expires
 			r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
 			for i := range r.nodes {
 				r.nodes[i].mesh, r.nodes[i].api = harness.FreeAddr(t), harness.FreeAddr(t)
@@ -74,7 +74,7 @@ func (r released) rollOutTwice(number int, cli string) {
 }
 
 // checkEqualStates compares the states of all nodes, without the rows that change with each
-// request: saving a snapshot is one.
+// request. Saving a snapshot is itself a request.
 func (r released) checkEqualStates() {
 	r.T.Helper()
 	var different []string
@@ -83,7 +83,7 @@ func (r released) checkEqualStates() {
 		different = nil
 		for _, n := range r.nodes {
 			file := r.Path(n.id + ".snapshot")
-			_ = os.Remove(file) // of the previous look
+			_ = os.Remove(file) // left by the previous attempt
 			r.Run("snapshot", "save", file, "--server", "http://"+n.api)
 			b, err := os.ReadFile(file)
 			require.NoError(r.T, err)

@@ -59,7 +59,7 @@ func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	}
 }
 
-// NowAndEvery is Every with a first round at once.
+// NowAndEvery is like Every, but the first round starts immediately.
 func NowAndEvery(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		if yield(time.Now()) {

@@ -108,7 +108,7 @@ func TestBundleHasTheServicesOfDockerCompose(t *testing.T) {
 	}
 }
 
-// TestBundleRefusesWhatMachinesWouldLack names what is missing.
+// TestBundleRefusesWhatMachinesWouldLack checks that the error names what is missing.
 func TestBundleRefusesWhatMachinesWouldLack(t *testing.T) {
 	t.Setenv("PASSWORD", "secret")
 	for text, reason := range map[string]string{

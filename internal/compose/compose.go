@@ -1,8 +1,8 @@
-// Package compose makes a bundle of scripts of a Compose project, so that agents can run its
+// Package compose turns a Compose project into a bundle of scripts, so that agents can run its
 // services.
 //
-// It owns what is published of a project, and what docker compose would make of it: images are
-// pinned by digest, and what machines would lack is refused. It must never put a value into the
+// It decides which parts of a project are published, and reads them as docker compose would. It pins images by
+// digest, and refuses a project that needs something machines would lack. It must never put a value into the
 // bundle that the publisher has not written into the project.
 package compose
 
@@ -27,19 +27,19 @@ var scripts embed.FS
 // Files of a bundle, beside the scripts.
 const (
 	dirProject   = "project"   // the published files
-	filePlan     = "plan"      // what the scripts need to know, as variables of the shell
+	filePlan     = "plan"      // the scripts' settings, as shell variables
 	fileFiles    = "files"     // the published files: see manifest
 	fileDirs     = "dirs"      // permissions and path of each published directory
-	fileWritable = "writable"  // the published paths that services can write to, one a line
-	fileImages   = "images"    // one a line
+	fileWritable = "writable"  // the published paths that services can write to, one per line
+	fileImages   = "images"    // the images, one per line
 	filePins     = "pins.yaml" // the last override of the project: images by digest
 )
 
-// Pin returns an image by digest.
+// Pin resolves an image name to a reference by digest.
 type Pin func(ctx context.Context, image string) (string, error)
 
-// Bundle writes a bundle of scripts to the empty directory dir, which runs the services of a
-// Compose project as an artifact. source is the project's file, or a directory with it and the
+// Bundle writes a bundle of scripts to the empty directory dir. The scripts run the services of a
+// Compose project as an artifact. source is the Compose file, or a directory that holds this file and the
 // files that it needs.
 func Bundle(ctx context.Context, artifact, source, dir string, pin Pin) error {
 	l := loader{artifact: artifact}
@@ -126,7 +126,7 @@ func planOf(l *loader, p *types.Project) (string, error) {
 		switch {
 		case bool(v.External):
 		case v.Name == p.Name+"_"+key:
-			volumes = append(volumes, "+"+key) // with the project's name on the machine
+			volumes = append(volumes, "+"+key) // the machine prefixes it with the project's name
 		default:
 			volumes = append(volumes, v.Name)
 		}
@@ -146,7 +146,7 @@ func planOf(l *loader, p *types.Project) (string, error) {
 		}
 		fmt.Fprintf(&plan, "%s='%s'\n", v.name, v.value)
 	}
-	if l.early { // such bundles use the containers and volumes that they find
+	if l.early { // early bundles take over existing containers and volumes
 		plan.WriteString("REDFLAG_PARAM_takeover=yes\n")
 	}
 	return plan.String(), nil

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// earlyScripts is the SHA-256 of the scripts in testdata/early, one after the other.
+	// earlyScripts is the SHA-256 of the concatenated scripts in testdata/early.
 	earlyScripts   = "4a02db64a11a3fb1e46c1ead3bde439d804e1735bd70d3f264155b3f03d52d45"
 	maxEarlyScript = 4 << 10 // bytes
 )

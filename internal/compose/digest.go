@@ -11,7 +11,7 @@ import (
 	"redflag/internal/registry"
 )
 
-// Digest returns an image by its full name and digest. It looks a tag up with the credentials of
+// Digest resolves an image to its full name and digest. It looks up a tag with the credentials of
 // docker login and podman login, and with the certificates of this machine's engines.
 func Digest(ctx context.Context, image string) (string, error) {
 	ref, err := name.ParseReference(image)
@@ -36,7 +36,7 @@ func Digest(ctx context.Context, image string) (string, error) {
 	client.Credentials = func(string, string) registry.Login { return *login }
 	d, err := client.Head(ctx, manifest)
 	if err != nil {
-		return "", api.Errorf(api.CodeUnavailable, "the registry does not give the digest of %s: %v", image, err).
+		return "", api.Errorf(api.CodeUnavailable, "the registry did not return the digest of %s: %v", image, err).
 			WithHint("is the image pushed? for a private one, run docker login on this machine; a registry without TLS must be in insecure-registries of /etc/docker/daemon.json")
 	}
 	return full + "@sha256:" + d.SHA256, nil

@@ -19,14 +19,14 @@ import (
 type entry struct {
 	path string // within the project
 	mode fs.FileMode
-	sum  string // of the content, or of the target of a link with a newline
+	sum  string // hash of the content, or of a link's target plus a newline
 }
 
-// ignored has the directories that are never published.
+// ignored lists the directories that are never published.
 var ignored = []string{".git", ".svn", ".hg"}
 
-// publishFiles copies a project to root: one file of the directory source, or all of it if file is
-// empty. The permissions are those that machines can keep; the result has all.
+// publishFiles copies a project to root: one file of the directory source, or the whole directory if file is
+// empty. The copies get permissions that machines can keep; the returned entries have the original ones.
 func publishFiles(source, file, root string) (entries []entry, err error) {
 	if err := os.Mkdir(root, 0o755); err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func hashOf(text string) string {
 
 func unreadable(path string, err error) error {
 	return api.Errorf(api.CodeInvalid, "%s cannot be published: %v", path, err).
-		WithHint("publish a directory without what services have written on this machine")
+		WithHint("publish a directory without the files that services have written on this machine")
 }
 
 // manifest returns what the scripts compare and create on a machine. A line of files has the

@@ -11,11 +11,11 @@ import (
 	"redflag/api"
 )
 
-// stepTime is how long a script may run besides its wait for the services. One of them pulls the
-// images, maybe over a thin link.
+// stepTime is how long a script may run in addition to waiting for the services. One script pulls the
+// images, possibly over a slow link.
 const stepTime = time.Hour
 
-// Complete checks the parameters for the bundle in dir, and adds what operators sign with it: its
+// Complete checks the parameters for the bundle in dir, and fills in what operators sign with the bundle: its
 // images, and a timeout that suits the parameters.
 func Complete(how *api.Install, dir string) error {
 	for _, name := range []string{"takeover", "remove"} {
@@ -25,7 +25,7 @@ func Complete(how *api.Install, dir string) error {
 	}
 	text := cmp.Or(how.Params["wait"], "0")
 	wait, err := strconv.ParseUint(text, 10, 16)
-	if err != nil || strconv.FormatUint(wait, 10) != text { // the shell takes 010 for 8
+	if err != nil || strconv.FormatUint(wait, 10) != text { // the shell reads 010 as octal
 		return api.Errorf(api.CodeInvalid, "the parameter wait is %.40q", text).WithHint("write at most 65535 seconds: --param wait=900")
 	}
 	how.StepTimeout = cmp.Or(how.StepTimeout, api.Duration(stepTime+time.Duration(wait)*time.Second))
@@ -34,7 +34,7 @@ func Complete(how *api.Install, dir string) error {
 		return err
 	}
 	for image := range strings.FieldsSeq(string(images)) {
-		if _, err := api.PinnedImage(image); err == nil { // the mesh carries only those with a SHA-256
+		if _, err := api.PinnedImage(image); err == nil { // the mesh carries only images with a SHA-256 digest
 			how.Images = append(how.Images, image)
 		}
 	}

@@ -23,30 +23,30 @@ import (
 	"redflag/api"
 )
 
-// machineVariables are those of the publisher's shell that each machine has too, maybe with
-// another value.
+// machineVariables are the variables that both the publisher's shell and every machine set, possibly to
+// different values.
 var machineVariables = []string{"HOME", "PATH", "PWD", "TMPDIR", "TZ", "LANG", "LC_ALL"}
 
 // loader reads a project from the files that are published, as docker compose does on a machine.
-// What these files lack, it does not find either.
+// It finds nothing that is missing from these files.
 type loader struct {
 	artifact string
 	source   string // the publisher's directory
-	file     string // the only published file of source; empty for all
+	file     string // the only published file of source; empty if all are published
 	root     string // the copy that is published
 	early    bool   // source is a bundle of an earlier version: see Renew
-	// perMachine has the values that depend on variables which only machines have.
+	// perMachine holds the values that depend on variables which are set only on machines.
 	perMachine map[string]bool
-	// pinnedVariables are required by names of images, and only the publisher's shell has them.
-	// Machines give them any value: the pins replace these names.
+	// pinnedVariables are the variables that image names require and that only the publisher's shell sets.
+	// Machines may give them any value, because the pins replace these image names.
 	pinnedVariables []string
-	required        map[string]bool // variables that were required and missing in some reading
+	required        map[string]bool // required variables that were missing in any call of read
 }
 
 // load returns the project with the variables of the publisher's shell, so that CI can set the tag
-// of an image there. Everything else must be the same without them.
+// of an image there. Apart from the images, the project must be the same without these variables.
 func (l *loader) load(ctx context.Context) (*types.Project, error) {
-	logrus.SetOutput(io.Discard) // compose-go warns there
+	logrus.SetOutput(io.Discard) // compose-go logs its warnings through logrus
 	all := utils.GetAsEqualsMap(os.Environ())
 	all["PWD"] = l.root // machines run Compose in the project
 	machine := map[string]string{}
@@ -76,7 +76,7 @@ func (l *loader) load(ctx context.Context) (*types.Project, error) {
 	if err := l.checkWithin(written); err != nil {
 		return nil, err
 	}
-	// The pins give machines the images, also where only the publisher's shell names them.
+	// Machines get the images from the pins, even if only the publisher's shell names them.
 	there, err := l.read(ctx, machine, used, cli.WithConsistency(false))
 	if err != nil {
 		return nil, err
@@ -102,10 +102,10 @@ func (l *loader) load(ctx context.Context) (*types.Project, error) {
 	}
 	slices.Sort(missing)
 	return nil, api.Errorf(api.CodeInvalid, "machines would not have these variables, which only your shell or an unpublished .env sets: %s", strings.Join(missing, ", ")).
-		WithHint("write them into the file .env of the published directory; for a value of each machine, use its labels, such as ${REDFLAG_LABEL_site}")
+		WithHint("write them into the file .env of the published directory; for a value that differs between machines, use labels, such as ${REDFLAG_LABEL_site}")
 }
 
-// addDotEnv adds the variables of the file .env in dir that env does not have.
+// addDotEnv adds the variables of the file .env in dir to env, unless env already has them.
 func (l *loader) addDotEnv(env map[string]string, dir string) error {
 	file := filepath.Join(dir, ".env")
 	if info, err := os.Stat(file); err != nil || info.IsDir() {
@@ -123,11 +123,11 @@ func (l *loader) addDotEnv(env map[string]string, dir string) error {
 	return nil
 }
 
-// read reads the project with some variables, and adds to used those that it names.
+// read reads the project with the variables in env, and adds each variable that the project references to used.
 func (l *loader) read(ctx context.Context, env map[string]string, used map[string]bool, more ...cli.ProjectOptionsFn) (*types.Project, error) {
 	options := []cli.ProjectOptionsFn{
 		cli.WithEnv(pairs(env)), l.defaultFiles, cli.WithDefaultProfiles(), cli.WithResolvedPaths(true),
-		cli.WithoutEnvironmentResolution, cli.WithoutLabelsResolution, // such files may be on the machines only
+		cli.WithoutEnvironmentResolution, cli.WithoutLabelsResolution, // env and label files may exist only on the machines
 		cli.WithLoadOptions(func(o *composeloader.Options) {
 			if o.Interpolate != nil {
 				o.Interpolate.Substitute = func(text string, env template.Mapping) (string, error) { return l.substitute(text, env, used) }
@@ -148,7 +148,7 @@ func (l *loader) read(ctx context.Context, env map[string]string, used map[strin
 	return p, nil
 }
 
-// defaultName returns the name of a project whose files have none.
+// defaultName returns the name for a project whose files do not set one.
 func (l *loader) defaultName() string {
 	return composeloader.NormalizeProjectName(strings.NewReplacer(".", "_", "+", "_").Replace(l.artifact))
 }
@@ -176,8 +176,8 @@ func (l *loader) chosen(env map[string]string) (files []string) {
 	return files
 }
 
-// defaultFiles finds compose.yaml and its relatives in the published directory, unless files were
-// chosen. compose-go alone would search the parents too.
+// defaultFiles finds compose.yaml and the other default file names in the published directory, unless files were
+// chosen. By default compose-go would search the parent directories too.
 func (l *loader) defaultFiles(o *cli.ProjectOptions) error {
 	if len(o.ConfigPaths) > 0 {
 		return nil
@@ -202,7 +202,7 @@ func namesProject(files []string) bool {
 	})
 }
 
-// published returns the path of a file or directory within the project, and whether it is in there.
+// published returns path relative to the project, and whether it lies inside the project.
 func (l *loader) published(path string) (rel string, ok bool) {
 	rel, err := filepath.Rel(l.root, path)
 	return rel, err == nil && filepath.IsLocal(rel)
@@ -227,7 +227,7 @@ func (l *loader) named(path string) string {
 	return path
 }
 
-// explain returns an error of compose-go in terms of the publisher's files.
+// explain rewords an error of compose-go in terms of the publisher's files.
 func (l *loader) explain(err error) error {
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e
@@ -236,9 +236,9 @@ func (l *loader) explain(err error) error {
 	text = strings.ReplaceAll(text, filepath.Dir(l.root)+string(filepath.Separator), "../")
 	e := api.Errorf(api.CodeInvalid, "the Compose project cannot be published: %s", text)
 	if l.file != "" && errors.Is(err, os.ErrNotExist) {
-		return e.WithHint("publish the directory %s, with all that the file needs", l.source)
+		return e.WithHint("publish the directory %s, with everything that the file needs", l.source)
 	}
-	return e.WithHint("docker compose config shows what Compose makes of it; all that it needs must be in the published directory")
+	return e.WithHint("docker compose config shows how Compose reads the project; everything that the project needs must be in the published directory")
 }
 
 func pairs(env map[string]string) []string {

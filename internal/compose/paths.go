@@ -41,8 +41,8 @@ func usesOf(p *types.Project, s *types.ServiceConfig) (uses []use) {
 	return uses
 }
 
-// checkWithin refuses relative paths that lead out of the project. The paths of p are as they were
-// written.
+// checkWithin refuses relative paths that lead out of the project. The paths in p are not yet
+// resolved.
 func (l *loader) checkWithin(p *types.Project) error {
 	for name, s := range p.AllServices() {
 		for _, u := range usesOf(p, &s) {
@@ -69,7 +69,7 @@ func (l *loader) publishedFor(p *types.Project, s *types.ServiceConfig) (paths [
 			}
 			continue
 		}
-		// The engine would mount an empty directory instead, which is right for data only.
+		// The engine would mount an empty directory instead, which is correct only for data directories.
 		theirs, err := os.Stat(l.named(u.path))
 		if u.required || err == nil && (u.readOnly || !theirs.IsDir()) {
 			return nil, api.Errorf(api.CodeInvalid, "service %s needs %s, which is not published", s.Name, rel).WithHint("publish a directory that has it")
@@ -78,18 +78,18 @@ func (l *loader) publishedFor(p *types.Project, s *types.ServiceConfig) (paths [
 	return paths, nil
 }
 
-// matching returns the published paths that a path within the project can mean: several if it
+// matching returns the published paths that match a path within the project. There can be several if the path
 // depends on a label.
 func (l *loader) matching(rel string) []string {
 	if _, err := os.Stat(filepath.Join(l.root, rel)); err == nil {
 		return []string{filepath.ToSlash(rel)}
 	}
-	found, _ := fs.Glob(os.DirFS(l.root), filepath.ToSlash(rel)) // a wrong pattern matches nothing
+	found, _ := fs.Glob(os.DirFS(l.root), filepath.ToSlash(rel)) // a malformed pattern matches nothing
 	return found
 }
 
-// usedPaths returns the paths within the project that services use, and those that they can write
-// to: these may have data.
+// usedPaths returns the paths within the project that services use, and the paths that services can write
+// to, which may therefore hold data.
 func (l *loader) usedPaths(p *types.Project) (used, writable []string) {
 	for _, s := range p.AllServices() {
 		for _, u := range usesOf(p, &s) {

@@ -20,18 +20,18 @@ import (
 	"redflag/api"
 )
 
-// pinnedService is what the last override says of a service.
+// pinnedService is a service's entry in the last override file.
 type pinnedService struct {
 	Image string `yaml:"image"`
 	// PullPolicy lets a rollback work while the registry cannot be reached.
 	PullPolicy string                      `yaml:"pull_policy"`
 	Labels     map[string]string           `yaml:"labels"`
-	Volumes    []types.ServiceVolumeConfig `yaml:"volumes,omitempty"` // the images that it mounts
+	Volumes    []types.ServiceVolumeConfig `yaml:"volumes,omitempty"` // the images that the service mounts
 }
 
 // Labels of containers.
 const (
-	labelArtifact = "redflag.artifact" // whose container it is
+	labelArtifact = "redflag.artifact" // the artifact that owns the container
 	labelFiles    = "redflag.files"    // changes with the published files that the service uses
 )
 
@@ -111,14 +111,14 @@ func publishable(s *types.ServiceConfig) error {
 	return nil
 }
 
-// uses returns a digest of the published files that a service uses, so that Compose replaces its
+// uses returns a digest of the published files that a service uses, so that Compose replaces the service's
 // container when one of them changes. It returns an error if machines would lack a file.
 func (l *loader) uses(p *types.Project, s *types.ServiceConfig) (string, error) {
 	paths, err := l.publishedFor(p, s)
 	if err != nil {
 		return "", err
 	}
-	var inline strings.Builder // Compose copies these into new containers only
+	var inline strings.Builder // Compose copies inline content only into new containers
 	for _, r := range s.Configs {
 		inline.WriteString(p.Configs[r.Source].Content)
 	}
@@ -132,7 +132,7 @@ func (l *loader) uses(p *types.Project, s *types.ServiceConfig) (string, error) 
 	return l.digest(inline.String(), slices.Compact(paths))
 }
 
-// digest returns a short digest of a text, of files, and of all files and links in directories.
+// digest returns a short digest of text and of the files at paths, including all files and links in directories.
 func (l *loader) digest(text string, paths []string) (string, error) {
 	sum := sha256.New()
 	sum.Write([]byte(text))
@@ -141,7 +141,7 @@ func (l *loader) digest(text string, paths []string) (string, error) {
 		return "", err
 	}
 	for _, path := range paths {
-		if target, err := filepath.EvalSymlinks(path); err == nil { // the engine mounts that
+		if target, err := filepath.EvalSymlinks(path); err == nil { // the engine mounts the link's target
 			if rel, err := filepath.Rel(root, target); err == nil && filepath.IsLocal(rel) {
 				path = filepath.Join(l.root, rel)
 			}

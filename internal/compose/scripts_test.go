@@ -47,7 +47,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// free returns an address of this machine that nobody uses.
+// free returns an unused address on this machine.
 func free(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -231,7 +231,7 @@ func stackOfAnEarlierVersion(m *machine) {
 	same()
 }
 
-// earlierBundles returns to a bundle whose own scripts would delete the data of any other version.
+// earlierBundles rolls back to a bundle whose own scripts would delete the data of any other version.
 func earlierBundles(m *machine) {
 	m.name, m.oldAgent = "twice", true
 	second := m.earlierBundle(m.project("ignored", m.image, "sleep, '2000000'"))
@@ -252,7 +252,7 @@ func (m *machine) byHand(dir string, args ...string) {
 	require.NoError(m, err, string(out))
 }
 
-// stoppedStackInASubdirectory takes over a project at the second try.
+// stoppedStackInASubdirectory takes over a project on the second try.
 func stoppedStackInASubdirectory(m *machine) {
 	m.name = "stopped"
 	project := func(command string) string {
@@ -270,7 +270,7 @@ func stoppedStackInASubdirectory(m *machine) {
 	require.Equal(m, "orders", m.Podman("exec", "stopped-db-1", "cat", "/data/orders"))
 }
 
-// rollbackThatDoesNotHelp leaves data with which the version before cannot start.
+// rollbackThatDoesNotHelp leaves data with which the previous version cannot start.
 func rollbackThatDoesNotHelp(m *machine) {
 	m.name = "schema"
 	require.NoError(m, m.install("1", m.project("schema", "tool:1", "sh, -c, 'test ! -e /data/new && sleep 1000000'"), nil))
@@ -301,7 +301,7 @@ func (m *machine) has(files map[string]string) {
 	}
 }
 
-// filesOfTheMachine publishes files whose paths have contents that only the machine has.
+// filesOfTheMachine publishes files at paths that already hold content which only the machine has.
 func filesOfTheMachine(m *machine) {
 	m.name = "files"
 	require.NoError(m, m.install("1", m.mounting("./data:/data", map[string]string{"data/db": "seed"}), filesOnly))

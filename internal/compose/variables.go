@@ -10,20 +10,20 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// labelPrefix begins the variables that have the labels of a machine.
+// labelPrefix is the prefix of the variables that hold a machine's labels.
 const labelPrefix = "REDFLAG_LABEL_"
 
 // requiredPattern matches a variable that must be set, such as ${DISK:?name a directory}.
 var requiredPattern = regexp.MustCompile(`\$\{(\w+):?\?[^}]*\}`)
 
-// substitute replaces the variables of a text. Labels and required variables may be set on the
-// machines only. Without them a port or a volume must still be one for the loader.
+// substitute replaces the variables in text. Labels and required variables may be set only on the
+// machines, but the loader must still be able to parse a port or a volume without them.
 func (l *loader) substitute(text string, env template.Mapping, used map[string]bool) (string, error) {
 	label := false
 	lookUp := func(name string) (string, bool) {
 		used[name], label = true, label || strings.HasPrefix(name, labelPrefix)
 		if strings.HasPrefix(name, labelPrefix) && (strings.HasPrefix(text, "./") || strings.HasPrefix(text, "../")) {
-			return "*", true // the path stands for those of all machines: see matching
+			return "*", true // a wildcard covers the paths of all machines: see matching
 		}
 		return env(name)
 	}
@@ -44,7 +44,7 @@ func (l *loader) substitute(text string, env template.Mapping, used map[string]b
 	return out, err
 }
 
-// sameButImages reports whether two readings of a project differ in the names of images at most.
+// sameButImages reports whether two loads of a project are equal apart from their image names.
 func sameButImages(a, b *types.Project) bool {
 	without := func(services types.Services) types.Services {
 		out := types.Services{}

@@ -12,10 +12,10 @@ import (
 )
 
 // Access lists are written in SDDL. D:P inherits nothing, and OICI passes an entry on to the
-// contents of a directory. FA is full access, FRFX reading and running. SY is the system, BA the
+// contents of a directory. FA is full access, FRFX is read and execute. SY is the system, BA the
 // administrators and BU all users.
 
-// privateFile admits this user, the system and administrators.
+// privateFile returns an access list that allows only this user, the system and administrators.
 func privateFile() (*windows.SECURITY_DESCRIPTOR, error) {
 	user, err := currentUser()
 	if err != nil {
@@ -25,7 +25,7 @@ func privateFile() (*windows.SECURITY_DESCRIPTOR, error) {
 }
 
 // folderAccess returns the owner and access list of a directory. The directory of an elevated process
-// belongs to the administrators: their programs that are not elevated must not change it.
+// belongs to the Administrators group, so that an administrator's non-elevated programs cannot change it.
 func folderAccess(user *windows.SID, perm fs.FileMode) (*windows.SECURITY_DESCRIPTOR, error) {
 	owner, list := "BA", "(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)"
 	if !windows.GetCurrentProcessToken().IsElevated() {
@@ -39,7 +39,7 @@ func folderAccess(user *windows.SID, perm fs.FileMode) (*windows.SECURITY_DESCRI
 }
 
 // MkdirAll creates a directory that other users cannot change, and can read only if perm says so.
-// Its contents inherit that. It refuses an existing directory of another user: everybody can create
+// Its contents inherit these rights. It refuses an existing directory of another user: anyone can create
 // directories in ProgramData, and could leave files there for a service to find.
 func MkdirAll(dir string, perm fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(filepath.Clean(dir)), perm); err != nil {
@@ -66,8 +66,8 @@ func MkdirAll(dir string, perm fs.FileMode) error {
 	return nil
 }
 
-// adopt sets the access to an existing directory, unless it has a list of its own already, which an
-// administrator may have adapted.
+// adopt sets the access list of an existing directory, unless the directory already has its own list, which an
+// administrator may have customized.
 func adopt(dir string, user *windows.SID, access *windows.SECURITY_DESCRIPTOR) error {
 	const parts = windows.OWNER_SECURITY_INFORMATION | windows.DACL_SECURITY_INFORMATION
 	found, err := windows.GetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT, parts)

@@ -40,8 +40,8 @@ func WriteFile(path string, data []byte, perm fs.FileMode) (err error) {
 	return SyncDir(filepath.Dir(path))
 }
 
-// Create creates a file that must not exist yet. If perm gives other users no access, they have
-// none on Windows either, where package os ignores permissions.
+// Create creates a file that must not exist yet. If perm denies other users access, Create enforces
+// this on Windows too, where package os ignores permissions.
 func Create(path string, perm fs.FileMode) (*os.File, error) { return create(path, os.O_EXCL, perm) }
 
 // CreateBeside creates a temporary file in the directory of path. Close it before it is renamed:
@@ -102,7 +102,7 @@ func Rename(from, to string) error {
 // SyncFile syncs a file that is not open for writing.
 func SyncFile(path string) error {
 	flag := os.O_RDONLY
-	if runtime.GOOS == "windows" { // where syncing needs write access
+	if runtime.GOOS == "windows" { // Windows needs write access to sync a file
 		flag = os.O_RDWR
 	}
 	f, err := os.OpenFile(path, flag, 0)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// create creates a file; flag is os.O_EXCL or os.O_TRUNC. A private file has its access list from
-// the start, so that nobody can open it first. Other files inherit the list of their directory.
+// create creates a file; flag is os.O_EXCL or os.O_TRUNC. A private file gets its access list when it is
+// created, so that no other user can open it in between. Other files inherit the list of their directory.
 func create(path string, flag int, perm fs.FileMode) (*os.File, error) {
 	if perm&0o077 != 0 {
 		return os.OpenFile(path, os.O_RDWR|os.O_CREATE|flag, perm)
@@ -62,7 +62,7 @@ func rename(from, to string) error {
 	return nil
 }
 
-// whileInUse repeats an operation for about four seconds while its file is open elsewhere: a
+// whileInUse retries an operation for up to about four seconds while its file is open elsewhere: a
 // reader or a virus scanner blocks a rename, and a rename blocks readers.
 func whileInUse(op func() error) error {
 	for pause := time.Millisecond; ; pause *= 2 {

@@ -10,21 +10,21 @@ import (
 	"redflag/api"
 )
 
-// Version is the version of this binary. What it writes names it, so that an older binary can say
-// which one is needed. Package main sets it.
+// Version is the version of this binary. It is recorded with the data, so that an older binary can say
+// which version is needed. Package main sets it.
 var Version = "dev"
 
-// formatFile says how the other files of a directory are to be read.
+// formatFile names the file that records the format of the other files in a directory.
 const formatFile = "format.json"
 
 // Format is the file format.json of a data directory or key directory. Directories without it have
 // format 1, which all versions know.
 type Format struct {
 	Number  int    `json:"format"`
-	Version string `json:"version"` // that has written this format first
+	Version string `json:"version"` // the version that first wrote this format
 }
 
-// UseFormat is CheckFormat, and then says in the directory which format it has.
+// UseFormat calls CheckFormat, and then records the format in the directory.
 func UseFormat(dir, what string, known int) error {
 	have, err := folderFormat(dir, what)
 	if err != nil || have.Number >= known {

@@ -11,7 +11,7 @@ import (
 	"redflag/internal/durable/sqlite"
 )
 
-// A directory of a newer version is refused with the version that is needed, and stays as it is.
+// A directory written by a newer version is refused and left unchanged. The error names the version that is needed.
 func TestNewerFormatIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, durable.CheckFormat(dir, "data directory", 1), "folders of the first versions have no number")

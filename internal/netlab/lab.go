@@ -65,9 +65,9 @@ func (l *Lab) Close() error {
 // Switch connects hosts and other switches.
 type Switch struct {
 	lab    *Lab
-	ns     string // of the namespace that holds it
+	ns     string // the namespace that holds the switch
 	name   string
-	site   int // third part of the addresses of its hosts; 0 for the first switch
+	site   int // third octet of its hosts' addresses; 0 for the first switch
 	hosts  int
 	router *Host // nil unless the switch belongs to a router
 }
@@ -107,8 +107,8 @@ type Host struct {
 	NS     string // of the namespace
 	IP     string
 	lab    *Lab
-	portNS string // of the namespace that holds the switch
-	port   string // the other end of its cable, there
+	portNS string // the namespace that holds the switch
+	port   string // the other end of the host's cable, in portNS
 	master string // the switch
 }
 
@@ -132,7 +132,7 @@ func (s *Switch) Host(link Link) (*Host, error) {
 	return s.connect(n, fmt.Sprintf("10.77.%d.%d", site, inSite), 16, link)
 }
 
-// connect adds the host with number n and an address in a network with a prefix of bits.
+// connect adds host number n with the address ip, in a network whose prefix length is bits.
 func (s *Switch) connect(n int, ip string, bits int, link Link) (*Host, error) {
 	l := s.lab
 	h := &Host{

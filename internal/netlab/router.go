@@ -8,23 +8,23 @@ import (
 	"os/exec"
 )
 
-// Every router gives its machines addresses of the same private network, as routers do when
-// nobody has changed their settings: 192.168.1.1 is the router.
+// Every router gives its machines addresses in the same private network, as routers with factory
+// settings do: 192.168.1.1 is the router.
 const (
 	privateNet  = "192.168.1."
 	privateBits = 24
-	firstHost   = 20 // last part of the first machine's address
-	// A bridge without an address of its own takes that of a port, and changes it when
+	firstHost   = 20 // last octet of the first machine's address
+	// A bridge without its own MAC address uses that of a port, and changes it when
 	// another machine is connected: the first machines would lose their router.
 	routerMAC = "02:00:00:00:00:01"
 )
 
 // Router connects a site to s: a shop or a ship behind one outer address (NAT) and one cable
-// with the rates of link. It returns the switch of the site. Machines behind it reach the other
-// hosts of the lab, and these cannot reach them. It needs the nft command too.
+// with the rates of link. It returns the switch of the site. Machines behind the router can reach the other
+// hosts of the lab, but not the other way round. Router also needs the nft command.
 func (s *Switch) Router(link Link) (*Switch, error) {
 	if _, err := exec.LookPath("nft"); err != nil {
-		return nil, fmt.Errorf("%w, and for routers nft; install Debian's package nftables", ErrUnavailable)
+		return nil, fmt.Errorf("%w, and nft for routers; install Debian's package nftables", ErrUnavailable)
 	}
 	r, err := s.Host(link)
 	if err != nil {
@@ -62,8 +62,8 @@ func (s *Switch) hostBehindRouter(n int, link Link) (*Host, error) {
 	return h, run("ip", "-n", h.NS, "route", "add", "default", "via", privateNet+"1")
 }
 
-// Isolate forbids the machines of a site to reach each other, as "client isolation" in a
-// wireless network does. It holds for the hosts that the switch has so far.
+// Isolate prevents the machines of a site from reaching each other, as "client isolation" in a
+// wireless network does. It applies only to the hosts that are already connected.
 func (s *Switch) Isolate() error {
 	for _, h := range s.lab.hosts {
 		if h.portNS != s.ns || h.master != s.name {
@@ -79,6 +79,6 @@ func (s *Switch) Isolate() error {
 // Shape changes the rates of the cable between a router and the switch above it.
 func (s *Switch) Shape(link Link) error { return s.router.Shape(link) }
 
-// Gateway returns the router of a site, for tests that change how it forwards; nil for a switch
-// without one.
+// Gateway returns the router of a site, for tests that change how it forwards. It returns nil for a switch
+// without a router.
 func (s *Switch) Gateway() *Host { return s.router }

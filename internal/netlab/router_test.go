@@ -19,7 +19,7 @@ import (
 // of the attempts must fail.
 const dialTimeout = 500 * time.Millisecond
 
-// TestRouterHidesItsMachines has two sites with the same private addresses, as most have.
+// TestRouterHidesItsMachines has two sites with the same private addresses, as most real sites do.
 func TestRouterHidesItsMachines(t *testing.T) {
 	t.Parallel()
 	tier.Root(t)
@@ -94,7 +94,7 @@ func answer(t *testing.T, h *netlab.Host, name string) {
 	}))
 }
 
-// call returns who answers at an address, and how the caller looks from there.
+// call returns the name of the host that answers at ip, and the caller's address as that host sees it.
 func call(t *testing.T, from *netlab.Host, ip string) (name, seen string) {
 	t.Helper()
 	_ = from.Do(func() error {

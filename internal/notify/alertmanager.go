@@ -22,11 +22,11 @@ const (
 	// firingFor is how long an alert fires unless it is sent again. Alertmanager's default of five
 	// minutes would report a problem as resolved only because this program has stopped.
 	firingFor = 30 * 24 * time.Hour
-	// briefFor is how long an event fires that was over before Alertmanager heard of it. It is
+	// briefFor is how long an alert fires for an event that was resolved before Alertmanager received it. It is
 	// longer than the default group_interval, so that somebody is notified.
 	briefFor = 10 * time.Minute
-	// clockSkew is how far in the past an alert is ended. Alertmanager ignores an earlier end
-	// unless that has passed by its own clock.
+	// clockSkew is how far the end time of a resolved alert is backdated. Alertmanager ignores an earlier end time
+	// unless that time has passed on its own clock.
 	clockSkew = 5 * time.Minute
 )
 
@@ -87,8 +87,8 @@ func (a *Alertmanager) Deliver(ctx context.Context, notices []Notice) error {
 	return nil
 }
 
-// alert is a postableAlert of Alertmanager's API. Its labels identify it, so they contain only what
-// never changes in an event.
+// alert is a postableAlert of Alertmanager's API. Its labels identify it, so they contain only the fields
+// of an event that never change.
 type alert struct {
 	Labels      map[string]string `json:"labels"`
 	Annotations map[string]string `json:"annotations"`
@@ -109,7 +109,7 @@ func alertsFor(n *Notice, now time.Time) []alert {
 	if n.State != api.EventResolved {
 		return []alert{a}
 	}
-	// This is sent even if the record lacks the event: a kill may have come after its delivery.
+	// Send the end even if the record lacks the event: the process may have been killed right after delivering it.
 	ended := a
 	if ended.EndsAt = now.Add(-clockSkew); ended.StartsAt.After(ended.EndsAt) {
 		ended.StartsAt = ended.EndsAt

@@ -18,7 +18,7 @@ import (
 // on its standard input, and the main fields in its environment. Exit code 0 accepts the event.
 type Command string
 
-// Name implements Destination. The command itself may contain a secret.
+// Name implements Destination. It uses a digest, because the command may contain a secret.
 func (c Command) Name() string { return "command " + digest(string(c)) }
 
 // Batch implements Destination.
@@ -32,7 +32,7 @@ func (c Command) Deliver(ctx context.Context, notices []Notice) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", string(c))
-	if runtime.GOOS == "windows" { // cmd.exe would run what the variables contain
+	if runtime.GOOS == "windows" { // cmd.exe would execute the contents of the variables
 		cmd = exec.CommandContext(ctx, "powershell", "-NoProfile", "-NonInteractive", "-Command", string(c))
 	}
 	cmd.Env = cmd.Environ()
@@ -45,7 +45,7 @@ func (c Command) Deliver(ctx context.Context, notices []Notice) error {
 	return run(cmd, append(input, '\n'))
 }
 
-// run runs a program with an input. Its error has the end of the program's output.
+// run runs a program with input on stdin. The returned error includes the end of the program's output.
 func run(cmd *exec.Cmd, input []byte) error {
 	var output tail
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &output, &output

@@ -4,5 +4,5 @@ package notify
 
 import "os/exec"
 
-// cancelWithChildren does nothing without process groups: a timeout kills only the program.
+// cancelWithChildren does nothing on systems without process groups: a timeout kills only the program.
 func cancelWithChildren(*exec.Cmd) {}

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 )
 
-// Read returns the events after a position of the feed that have at least a severity, the oldest
+// Read returns the events that follow the feed position after and have severity least or higher, oldest
 // first. An empty state selects all states.
 func Read(ctx context.Context, c *api.Client, after uint64, state api.EventState, least api.Severity) (api.EventList, error) {
 	q := url.Values{
@@ -30,10 +30,10 @@ func Read(ctx context.Context, c *api.Client, after uint64, state api.EventState
 	return api.EventList{}, api.Errorf(api.CodeTooLarge, "the list of events at %s does not end", c.Server())
 }
 
-// maxPages is several times what a cluster keeps.
+// maxPages is several times the number of pages of events that a cluster keeps.
 const maxPages = 100
 
-// Explain replaces the error of a node that has no list of events.
+// Explain rewords the error from a node whose version does not support events.
 func Explain(err error) error {
 	if api.CodeOf(err) == api.CodeNotFound {
 		return api.Errorf(api.CodeUnavailable, "the node runs a version without events").WithHint("upgrade all nodes: see redflag nodes")

@@ -19,10 +19,10 @@ import (
 	"redflag/internal/text"
 )
 
-// Mail sends the events of each poll as one mail, with a program that works like sendmail.
+// Mail sends the events of each poll as one email, through a sendmail-compatible program.
 type Mail struct {
 	program []string
-	from    *mail.Address // nil leaves it to the program
+	from    *mail.Address // nil lets the program choose the sender
 	to      []string
 }
 
@@ -82,8 +82,8 @@ func (m *Mail) Deliver(ctx context.Context, notices []Notice) error {
 	return run(exec.CommandContext(ctx, m.program[0], append(args, m.to...)...), message)
 }
 
-// compose returns the message, with the most urgent event first and as its subject. Its lines end
-// as those of local files do, which is what sendmail reads.
+// compose returns the message. The most urgent event comes first and is also the subject. The message has
+// local line endings, which is what sendmail expects.
 func (m *Mail) compose(notices []Notice) ([]byte, error) {
 	notices = slices.SortedStableFunc(slices.Values(notices), func(a, b Notice) int { return b.Urgency() - a.Urgency() })
 	subject := fmt.Sprintf("[RedFlag] %.160s", text.OneLine(notices[0].Title()))

@@ -18,7 +18,7 @@ import (
 type Notice struct {
 	api.FleetEvent
 	Cluster string `json:"cluster"`
-	// Update says that the destination has received this event before: now it is resolved, or
+	// Update means that the destination has received this event before, and the event is now resolved or
 	// affects more agents.
 	Update bool `json:"update"`
 }
@@ -53,9 +53,9 @@ type Config struct {
 	// nodes are used without a restart.
 	Connect      func() (*api.Client, error)
 	Destinations []Destination
-	// Dir has the records of the destinations.
+	// Dir is the directory that holds the records of the destinations.
 	Dir string
-	// Severity is the lowest one that is passed on.
+	// Severity is the lowest severity that is passed on.
 	Severity api.Severity
 	// Interval is the time between two polls.
 	Interval time.Duration
@@ -122,7 +122,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 	return nil
 }
 
-// Poll passes on what is new. A destination that fails does not hold up the others.
+// Poll passes on new events. A destination that fails does not hold up the others.
 func (n *Notifier) Poll(ctx context.Context) error {
 	client, err := n.cfg.Connect()
 	if err == nil {
@@ -165,8 +165,8 @@ func Test(ctx context.Context, cfg Config) error {
 	return err
 }
 
-// send delivers notices. The end of ctx does not interrupt that, because nobody would know whether
-// they have arrived.
+// send delivers notices. Cancelling ctx does not interrupt the delivery, because it would then be unknown whether
+// the notices arrived.
 func send(ctx context.Context, to Destination, notices []Notice) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -21,8 +21,8 @@ import (
 	"redflag/api"
 )
 
-// poller runs one Notifier after the other with the same records. Its feeds are those that a real
-// cluster rarely has; e2e has the tests with real nodes.
+// poller runs one Notifier after another on the same records. It simulates feeds that a real
+// cluster rarely produces; the tests with real nodes are in e2e.
 type poller struct {
 	t   *testing.T
 	dir string
@@ -131,7 +131,7 @@ func TestBadDestinations(t *testing.T) {
 	require.NotContains(t, err.Error(), "secret")
 }
 
-// No text of a node can add a header to a mail, or make a line that is too long for SMTP.
+// No text from a node can add a header to a mail, or make a line that is too long for SMTP.
 func FuzzMail(f *testing.F) {
 	f.Add("x\r\nBcc: other@example.org\n\n.\n")
 	f.Add(strings.Repeat("größer ", 400))

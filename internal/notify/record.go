@@ -27,11 +27,11 @@ type record struct {
 	// been passed on.
 	Start uint64 `json:"start"`
 	Seq   uint64 `json:"seq"`
-	// Unresolved has the delivered events whose end is not delivered yet, by keyOf.
+	// Unresolved holds the delivered events whose resolution has not been delivered yet, keyed by keyOf.
 	Unresolved map[string]api.FleetEvent `json:"unresolved"`
-	// FailingSince is the time of the first poll that failed after the last one that did not.
+	// FailingSince is the time of the first failed poll since the last successful poll.
 	FailingSince time.Time `json:"failing_since,omitzero"`
-	// BehindSince is the time since which the feed has ended before Seq or Start.
+	// BehindSince is when the end of the feed was first found to be before Seq or Start.
 	BehindSince time.Time `json:"behind_since,omitzero"`
 
 	path  string

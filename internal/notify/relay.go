@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 )
 
-// rewindAfter is how long a node may be behind the record before its feed counts as the true one.
+// rewindAfter is how long a node may be behind the record before the record is rewound to match its feed.
 const rewindAfter = 10 * time.Minute
 
 var errBehind = errors.New("the node's events end before those that were passed on: it is behind, or was restored from a backup")
@@ -43,7 +43,7 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 		return r.unreachable(ctx, err)
 	}
 	rec.FailingSince = time.Time{}
-	// If the record cannot be written, nothing is sent: each run would send it again.
+	// Send nothing if the record cannot be written: otherwise every run would send the same events again.
 	if err := rec.save(); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 	return nil
 }
 
-// checkPosition returns errBehind if the feed ends before the record does. When that has lasted
+// checkPosition returns errBehind if the feed ends before the recorded position. Once this has lasted
 // for rewindAfter, the record starts again at the end of the feed.
 func (r *relay) checkPosition(end uint64) error {
 	rec := r.record
@@ -80,7 +80,7 @@ func (r *relay) checkPosition(end uint64) error {
 	return nil
 }
 
-// unwanted reports whether an event is not severe enough, or was over before the first poll.
+// unwanted reports whether an event is not severe enough, or was resolved before the first poll.
 func (r *relay) unwanted(e api.FleetEvent) bool {
 	_, delivered := r.record.Unresolved[keyOf(&e)]
 	return !delivered && (e.Severity.Rank() < r.cfg.Severity.Rank() || e.State == api.EventResolved && e.Seq <= r.record.Start)
@@ -114,7 +114,7 @@ func (r *relay) notices(events []api.FleetEvent) []Notice {
 	return out
 }
 
-// endExcept takes the present words of the cluster's unresolved events, and resolves all other
+// endExcept updates the record with the current text of the cluster's unresolved events, and resolves all other
 // delivered events: KindUnreachable, and those that a restored backup does not have.
 func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) error {
 	gone := maps.Clone(r.record.Unresolved)
@@ -123,7 +123,7 @@ func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) erro
 		if _, delivered := gone[keyOf(&e)]; delivered {
 			r.record.note(&e)
 			delete(gone, keyOf(&e))
-		} else if !r.unwanted(e) { // it is open again in the backup, or the severity was lowered
+		} else if !r.unwanted(e) { // the event is open again after a restore, or Config.Severity was lowered
 			due = append(due, e)
 		}
 	}
@@ -134,7 +134,7 @@ func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) erro
 }
 
 // unreachable tells the destination when polls have failed for too long: a cluster without a
-// majority cannot record that itself. It returns cause.
+// majority cannot record such an event itself. It returns cause.
 func (r *relay) unreachable(ctx context.Context, cause error) error {
 	rec := r.record
 	if ctx.Err() != nil {

@@ -18,15 +18,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// DefaultPatience is how long a connection may take if nobody else can be tried instead. A
+// DefaultPatience is how long connecting may take when there is no other host to try. A
 // resolver waits 5 s for a dead DNS server before it asks the next one, and a satellite link
 // can have round trips of 3 s.
 const DefaultPatience = 15 * time.Second
 
 // Dialer opens connections. The zero value is ready to use. It is safe for concurrent use.
 type Dialer struct {
-	// Patience returns how long the connection to addr may take, with the resolution of its
-	// name, and how long the handshake after it. The default is DefaultPatience for each.
+	// Patience returns the time limit for connecting to addr, including name resolution. The same limit
+	// applies again to the handshake. The default is DefaultPatience.
 	Patience func(addr string) time.Duration
 	// Proxy returns the proxy for a request; http.ProxyFromEnvironment by default. Direct
 	// ignores all proxies.
@@ -34,14 +34,14 @@ type Dialer struct {
 	// Control can refuse the address of each direct connection, as in net.Dialer. It is
 	// optional.
 	Control func(network, addr string, c syscall.RawConn) error
-	// Logger receives a line when the way to a host changes. It is optional.
+	// Logger receives a line when the route to a host changes. It is optional.
 	Logger hclog.Logger
 }
 
-// Direct is a value for Dialer.Proxy.
-func Direct(*http.Request) (*url.URL, error) { return nil, nil } //nolint:nilnil // no proxy is an answer
+// Direct is a value for Dialer.Proxy that never uses a proxy.
+func Direct(*http.Request) (*url.URL, error) { return nil, nil } //nolint:nilnil // nil means no proxy
 
-// DialContext opens a connection to addr, a host:port. If the proxy fails, it tries without:
+// DialContext opens a connection to addr, a host:port. If the proxy fails, it tries a direct connection:
 // the host may be inside the site although no_proxy does not list it.
 func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	proxy, err := d.proxyFor(addr)
@@ -98,9 +98,9 @@ func (d *Dialer) Secure(ctx context.Context, addr string, handshake func(context
 	return nil
 }
 
-// Stalled reports that a connection to addr was made, but that no answer came in time. Where
-// a tunnel carries only small packets, and a firewall drops the messages that say so, large
-// packets are lost. So connections use small ones for smallTime.
+// Stalled records that a connection to addr was made, but that no answer came in time. Large packets are
+// lost if a tunnel carries only small ones and a firewall drops the messages that report this. Later
+// connections to addr therefore use small packets for smallTime.
 func (d *Dialer) Stalled(addr string) {
 	was := wayTo(addr).small()
 	change(addr, func(w *way) { w.smallUntil = time.Now().Add(smallTime) })
@@ -137,7 +137,7 @@ func (d *Dialer) proxyFor(addr string) (*url.URL, error) {
 		find = http.ProxyFromEnvironment
 	}
 	proxy, err := find(&http.Request{URL: &url.URL{Scheme: "https", Host: addr}})
-	if err != nil { // the error has the password
+	if err != nil { // do not wrap err: it contains the password
 		return nil, errors.New("https_proxy is not the URL of a proxy: write http://HOST:PORT")
 	}
 	return proxy, nil

@@ -96,7 +96,7 @@ func TestThroughAProxy(t *testing.T) {
 	t.Parallel()
 	p := newProxy(t)
 	p.User = url.UserPassword("shop", "geheim")
-	addr := listen(t, func(c net.Conn) { // like TLS, it answers the client
+	addr := listen(t, func(c net.Conn) { // as in TLS, the client speaks first
 		if b := make([]byte, 1); readAll(c, b) {
 			_, _ = io.WriteString(c, "hello\n")
 		}

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// smallSegment is the size in bytes of the segments that pass every network with IPv6,
-	// whose smallest MTU is 1280.
+	// smallSegment is a segment size in bytes that fits through every IPv6 network,
+	// where the minimum MTU is 1280.
 	smallSegment = 1200
-	// ackTimeout is how long sent data may stay unacknowledged, and ackRoundTrips the same in
-	// round trips: a lost packet is sent again after three, and may be lost again. This detects
+	// ackTimeout is how long sent data may stay unacknowledged, and ackRoundTrips is the same limit in
+	// round trips: a lost packet is resent after three round trips, and may be lost again. This detects
 	// a host that is cut off long before a request times out. A host that is only slow to
 	// answer still acknowledges the data (TCP_USER_TIMEOUT, RFC 5482).
 	ackTimeout    = 5 * time.Second
 	ackRoundTrips = 10
 )
 
-// useSmallSegments makes both ends of a connection send small packets: the other one learns
+// useSmallSegments makes both ends of a connection send small packets: the remote end learns
 // the size when the connection is opened.
 func useSmallSegments(c syscall.RawConn) error {
 	return control(c, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_MAXSEG, smallSegment) })
@@ -36,7 +36,7 @@ func detectLoss(conn net.Conn) {
 	if err != nil {
 		return
 	}
-	// Without the option, the time limits of requests detect it later.
+	// If the option cannot be set, request timeouts detect the loss later.
 	_ = control(raw, func(fd int) error {
 		limit := ackTimeout
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {

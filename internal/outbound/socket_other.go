@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// useSmallSegments does nothing on this system, whose kernel looks for the largest packet by
+// useSmallSegments does nothing on this system, whose kernel discovers the largest packet size by
 // itself.
 func useSmallSegments(syscall.RawConn) error { return nil }
 

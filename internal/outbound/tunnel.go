@@ -20,7 +20,7 @@ import (
 // maxHeader bounds the answer of a proxy, in bytes.
 const maxHeader = 64 << 10
 
-// tunnel opens a connection to addr through a proxy. The proxy carries it unchanged, so TLS
+// tunnel opens a connection to addr through a proxy. The proxy relays the bytes unchanged, so TLS
 // is between this machine and the host.
 func (d *Dialer) tunnel(ctx context.Context, via *url.URL, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*d.patience(addr)) // for the connection to the proxy, and for its answer

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// smallTime is how long connections use small packets after a stall. If their size was not the
-// reason, that costs 1 % more headers.
+// smallTime is how long connections use small packets after a stall. If packet size did not cause the
+// stall, the cost is 1 % more header overhead.
 const smallTime = 24 * time.Hour
 
-// way is what earlier connections have shown about the way to a host.
+// way holds what earlier connections have shown about the route to a host.
 type way struct {
 	known        bool
 	withoutProxy bool // the proxy failed, and a direct connection worked
@@ -19,7 +19,7 @@ type way struct {
 // small reports whether large packets seem to be lost.
 func (w way) small() bool { return time.Now().Before(w.smallUntil) }
 
-// ways has the way to each address. All dialers of the process share it, because it describes
+// ways holds the route to each address. All dialers of the process share it, because it describes
 // the network of the machine.
 var ways = struct {
 	sync.Mutex
@@ -35,7 +35,7 @@ func wayTo(addr string) way {
 	return ways.to[addr]
 }
 
-// change updates the way to addr, and reports whether it is different now.
+// change updates the route to addr, and reports whether it has changed.
 func change(addr string, update func(*way)) bool {
 	ways.Lock()
 	defer ways.Unlock()

@@ -20,7 +20,7 @@ func tagAt(srv *httptest.Server) api.ImageObject {
 	return api.ImageObject{Registry: srv.Listener.Addr().String(), Repository: "shop/app", Kind: api.ImageManifests, Reference: "1"}
 }
 
-// demanding starts a registry that has a manifest for requests with this authorization.
+// demanding starts a registry that serves a manifest only to requests with this authorization.
 func demanding(t *testing.T, challenge, authorization string) api.ImageObject {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -34,7 +34,7 @@ func demanding(t *testing.T, challenge, authorization string) api.ImageObject {
 	return tagAt(srv)
 }
 
-// issuing starts a registry whose token server has another port of a private address.
+// issuing starts a registry whose token server listens on another port of a private address.
 func issuing(t *testing.T, token string) api.ImageObject {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"token":%q}`, token) }))

@@ -13,7 +13,7 @@ import (
 	"redflag/internal/durable"
 )
 
-// certsFolders have a directory for each registry with a private CA (*.crt) or with client
+// certsFolders contain one subdirectory for each registry that has a private CA (*.crt) or needs client
 // certificates (*.cert and *.key).
 var certsFolders = []string{"etc/docker/certs.d", "etc/containers/certs.d", "etc/containerd/certs.d"}
 
@@ -21,7 +21,7 @@ var certsFolders = []string{"etc/docker/certs.d", "etc/containers/certs.d", "etc
 const certsTTL = 5 * time.Minute
 
 // WithCertsOf returns a transport that uses, for each registry, the certificates that the container
-// engines of the machine below root have for it.
+// engines are configured with. root is the machine's root directory.
 func WithCertsOf(root string, base *http.Transport) http.RoundTripper {
 	return &certsTransport{root: root, base: base, hosts: map[string]expiring[*http.Transport]{}}
 }
@@ -31,7 +31,7 @@ type certsTransport struct {
 	base *http.Transport
 
 	mu    sync.Mutex
-	hosts map[string]expiring[*http.Transport] // those with certificates
+	hosts map[string]expiring[*http.Transport] // only hosts that have certificates
 }
 
 // RoundTrip implements http.RoundTripper.

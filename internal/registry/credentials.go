@@ -21,11 +21,11 @@ type Login = authn.AuthConfig
 // Credentials finds the login for a repository.
 type Credentials func(registry, repository string) Login
 
-// Logins has logins by registry, or by a registry with the start of a repository's name.
+// Logins maps a registry, or a registry plus a prefix of repository names, to a login.
 type Logins map[string]Login
 
 // ReadLogins reads a file that docker login or podman login has written. It leaves out entries whose
-// password a credential helper has.
+// password is kept by a credential helper.
 func ReadLogins(file string) (Logins, error) {
 	var config struct {
 		Auths map[string]Login `json:"auths"`
@@ -75,7 +75,7 @@ func (c *Client) login(ctx context.Context, o api.ImageObject) Login {
 		return login
 	}
 	if encoded, ok := strings.CutPrefix(TokenOf(ctx), basicPrefix); ok {
-		pair, _ := base64.StdEncoding.DecodeString(encoded) // the registry refuses what is wrong
+		pair, _ := base64.StdEncoding.DecodeString(encoded) // the registry rejects a malformed login
 		user, password, _ := strings.Cut(string(pair), ":")
 		return Login{Username: user, Password: password}
 	}
@@ -89,7 +89,7 @@ func authenticator(login Login) authn.Authenticator {
 	return authn.FromConfig(login)
 }
 
-// loginKey names a repository together with a login, so that a new password is used at once.
+// loginKey returns a cache key for a repository and a login, so that a new password takes effect immediately.
 func loginKey(o api.ImageObject, login Login) string {
 	return fmt.Sprintf("%s/%s %x", o.Registry, o.Repository, sha256.Sum256(fmt.Appendf(nil, "%q", login)))
 }

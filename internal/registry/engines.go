@@ -33,15 +33,15 @@ type PodmanMirror struct{ Location string }
 // Covers reports whether the entry applies to all images of a registry.
 func (e PodmanEntry) Covers(host string) bool { return Covers(cmp.Or(e.Prefix, e.Location), host) }
 
-// Covers reports whether a name in Podman's configuration, such as *.example.org, means a registry.
+// Covers reports whether a name in Podman's configuration, such as *.example.org, matches a registry host.
 func Covers(name, host string) bool {
 	domain, wildcard := strings.CutPrefix(name, "*")
 	hostname, _, _ := strings.Cut(host, ":")
 	return name == host || wildcard && strings.HasSuffix(hostname, domain)
 }
 
-// PodmanEntries returns the entries of the machine below root, in the order in which Podman reads
-// them. With an error it returns those of the other files.
+// PodmanEntries returns the entries of the machine whose root directory is root, in the order in which Podman reads
+// them. If a file fails, it returns the error together with the entries of the other files.
 func PodmanEntries(root string) (entries []PodmanEntry, err error) {
 	first := cmp.Or(os.Getenv("CONTAINERS_REGISTRIES_CONF"), filepath.Join(root, "etc/containers/registries.conf"))
 	more, _ := filepath.Glob(filepath.Join(root, "etc/containers/registries.conf.d/*.conf")) // the pattern is valid
@@ -68,7 +68,7 @@ func PodmanEntries(root string) (entries []PodmanEntry, err error) {
 	return entries, err
 }
 
-// ReadTOML reads a configuration file of an engine. A missing file is an empty one.
+// ReadTOML reads a configuration file of an engine. A missing file is treated as empty.
 func ReadTOML(file string, into any) error {
 	b, err := durable.ReadFile(file, maxConfig)
 	if err == nil {
@@ -80,8 +80,8 @@ func ReadTOML(file string, into any) error {
 	return nil
 }
 
-// PlainOn returns a function that reports whether the container engines of the machine below root may
-// use a registry without TLS: its administrator has allowed that for Podman with insecure = true, or
+// PlainOn returns a function that reports whether the container engines of the machine at root may
+// use a registry without TLS. The administrator allows this for Podman with insecure = true, and
 // for Docker with insecure-registries.
 func PlainOn(root string) func(host string) bool {
 	return func(host string) bool {
@@ -94,7 +94,7 @@ func PlainOn(root string) func(host string) bool {
 		}
 		entries, _ := PodmanEntries(root) // a damaged file allows nothing
 		return slices.ContainsFunc(entries, func(e PodmanEntry) bool {
-			location, _, _ := strings.Cut(cmp.Or(e.Location, e.Prefix), "/") // insecure is about the location
+			location, _, _ := strings.Cut(cmp.Or(e.Location, e.Prefix), "/") // insecure applies to the location
 			return e.Insecure && Covers(location, host)
 		})
 	}

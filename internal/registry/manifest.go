@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// MaxManifest is the maximum size of a manifest in bytes, which is the limit of the usual registries.
+	// MaxManifest is the maximum size of a manifest in bytes. Common registries have the same limit.
 	MaxManifest = 4 << 20
 	// MaxParts bounds the manifests and blobs of an image.
 	MaxParts = 1024
@@ -19,7 +19,7 @@ const (
 
 // Manifest is an image, or an index of images.
 type Manifest struct {
-	// MediaType follows from the text: a digest does not cover the headers of an answer.
+	// MediaType is derived from the manifest's text, because a digest does not cover the response headers.
 	MediaType types.MediaType
 	Parts     []Part
 }
@@ -31,7 +31,7 @@ type Part struct {
 	Platform *v1.Platform // nil for any
 }
 
-// Content returns the part as the mesh carries it. SHA256 is empty for another kind of digest.
+// Content returns the part as the mesh carries it. SHA256 is empty if the digest uses another algorithm.
 func (p Part) Content() api.Content {
 	return api.Content{SHA256: p.Object.SHA256(), Size: p.Size, Origins: []string{p.Object.URL()}}
 }
@@ -50,7 +50,7 @@ type descriptor struct {
 }
 
 // ParseManifest parses the text of the manifest o. It leaves out layers that engines download from
-// other addresses than the registry's.
+// addresses outside the registry.
 func ParseManifest(o api.ImageObject, text []byte) (m Manifest, err error) {
 	var fields struct {
 		MediaType types.MediaType `json:"mediaType"`

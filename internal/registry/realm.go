@@ -8,7 +8,7 @@ import (
 )
 
 // privateRealms lets a registry name its token server by a private IPv4 address, as container
-// engines do. go-containerregistry accepts only names there, so it gets a name that stands for the
+// engines do. go-containerregistry accepts only host names for it, so it is given a name that stands for the
 // address. The next transport sees the address, and decides whether it is allowed.
 type privateRealms struct{ next http.RoundTripper }
 
@@ -36,7 +36,7 @@ func (t privateRealms) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // isPrivate reports whether a host is an address of a private network or of this machine.
-// Link-local addresses, where clouds serve credentials, are not.
+// Link-local addresses, where clouds serve credentials, do not count as private.
 func isPrivate(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && (ip.IsPrivate() || ip.IsLoopback())

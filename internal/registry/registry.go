@@ -32,16 +32,16 @@ const (
 	sessionTTL = 30 * time.Minute
 	// maxRemembered bounds the grants, and the sessions.
 	maxRemembered = 8192
-	// headTimeout bounds a question to a registry, with that for a token: ten round trips,
-	// which may go by satellite.
+	// headTimeout bounds a request to a registry, including the request for a token: ten round trips,
+	// possibly over a satellite link.
 	headTimeout  = 30 * time.Second
 	maxRedirects = 5
-	// A registry that is busy is asked again busyTries times, if it wants at most busyWait each time.
+	// A request to a busy registry is retried busyTries times, if the registry asks to wait at most busyWait.
 	busyTries = 3
 	busyWait  = 5 * time.Second
 )
 
-// ErrRefused means that a registry demands credentials, or other ones.
+// ErrRefused means that a registry requires credentials, or rejects the ones that were sent.
 var ErrRefused = errors.New("access denied")
 
 // manifestTypes are the forms of manifests that all current clients know.
@@ -51,10 +51,10 @@ var manifestTypes = strings.Join([]string{
 
 // Client reads from registries. It is safe for concurrent use.
 type Client struct {
-	// Credentials are used where they are found; nil for none. Set it before the first request.
+	// Credentials looks up logins; nil means none. Set it before the first request.
 	Credentials Credentials
 
-	// SharesPasswords reports whether Token may return a password; nil for never.
+	// SharesPasswords reports whether Token may return a password; nil means never.
 	SharesPasswords func() bool
 
 	base    http.RoundTripper
@@ -73,7 +73,7 @@ type expiring[T any] struct {
 }
 
 // New returns a Client that sends its requests with base. plain reports whether a registry may be
-// used without TLS if it has none; nil for those on private addresses.
+// used without TLS if it offers no TLS. A nil plain allows this for registries on private addresses.
 func New(base http.RoundTripper, plain func(host string) bool) *Client {
 	return &Client{base: privateRealms{base}, plain: plain, sessions: map[string]expiring[http.RoundTripper]{}, grants: map[string]expiring[api.ImageDescriptor]{}, tokens: map[string]expiring[string]{}}
 }
@@ -129,7 +129,7 @@ func (c *Client) head(ctx context.Context, o api.ImageObject) (api.ImageDescript
 	if e, ok := errors.AsType[*transport.Error](err); ok && (e.StatusCode == http.StatusUnauthorized || e.StatusCode == http.StatusNotFound) || ctx.Err() != nil {
 		return d, explain(o, cmp.Or(err, ctx.Err()))
 	}
-	// Some registries, and the stores of their blobs, answer only GET, or HEAD without a length.
+	// Some registries and their blob stores answer only GET, or answer HEAD without a length.
 	if err != nil || !api.ValidSHA256(d.SHA256) || d.Size <= 0 {
 		if d, err = c.measure(ctx, o); err != nil {
 			return api.ImageDescriptor{}, err
@@ -143,7 +143,7 @@ func (c *Client) head(ctx context.Context, o api.ImageObject) (api.ImageDescript
 	return d, nil
 }
 
-// measure reads a manifest to learn its digest and size, or the first byte of a blob.
+// measure learns an object's digest and size by reading a whole manifest, or the first byte of a blob.
 func (c *Client) measure(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 	part := ""
 	if o.Kind == api.ImageBlobs {
@@ -189,7 +189,7 @@ func (c *Client) Get(ctx context.Context, o api.ImageObject, at, last int64) (*h
 	return c.do(ctx, http.MethodGet, o, part)
 }
 
-// Pass sends a request of another client, with its header Range, which may be empty. The caller closes
+// Pass forwards another client's request. part is its Range header, and may be empty. The caller closes
 // the body.
 func (c *Client) Pass(ctx context.Context, method string, o api.ImageObject, part string) (*http.Response, error) {
 	if err := o.Validate(); err != nil {
@@ -199,7 +199,7 @@ func (c *Client) Pass(ctx context.Context, method string, o api.ImageObject, par
 }
 
 // CanRead reports whether the registry lists the tags of an object's repository. Some registries
-// answer 404 for what the caller must not see, so only this tells that an object was deleted.
+// answer 404 for objects that the caller may not see, so only this check shows that an object was deleted.
 func (c *Client) CanRead(ctx context.Context, o api.ImageObject) bool {
 	o.Kind, o.Reference = "tags", "list?n=1"
 	resp, err := c.send(ctx, http.MethodGet, o, "")

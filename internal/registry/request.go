@@ -24,7 +24,7 @@ func (c *Client) do(ctx context.Context, method string, o api.ImageObject, part 
 	return resp, nil
 }
 
-// send is do with the errors of the transport.
+// send is like do, but returns the transport's errors unchanged.
 func (c *Client) send(ctx context.Context, method string, o api.ImageObject, part string) (*http.Response, error) {
 	session, scheme, err := c.session(ctx, o)
 	if err != nil {
@@ -104,8 +104,8 @@ func (c *Client) session(ctx context.Context, o api.ImageObject) (http.RoundTrip
 	return s, host.Scheme(), nil
 }
 
-// options let the client use a registry without TLS, if it has none: where that is allowed, and for
-// names of a local network (RFC 6762), for which there are no public certificates.
+// options lets the client use a registry that offers no TLS in two cases: if this is explicitly allowed, and for
+// local network names (RFC 6762), for which there are no public certificates.
 func (c *Client) options(o api.ImageObject) []name.Option {
 	host, _, _ := strings.Cut(o.Registry, ":")
 	if strings.HasSuffix(host, ".local") || c.plain != nil && c.plain(o.Registry) {

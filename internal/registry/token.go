@@ -21,8 +21,8 @@ type tokenKey struct{}
 // HeaderToken is the header with which an agent passes a token on to a node.
 const HeaderToken = "Redflag-Registry-Token"
 
-// WithToken returns a context in which requests have a registry's token: a permission to read one
-// repository for some minutes.
+// WithToken returns a context whose requests carry a registry token: a permission to read one
+// repository for a few minutes.
 func WithToken(ctx context.Context, token string) context.Context {
 	if token == "" {
 		return ctx
@@ -36,7 +36,7 @@ func TokenOf(ctx context.Context) string {
 	return token
 }
 
-// scoped returns a key for what a registry has answered to the holder of the context's token.
+// scoped returns a cache key that is specific to the context's token, for storing a registry's response.
 func scoped(ctx context.Context, key string) string {
 	if token := TokenOf(ctx); token != "" {
 		sum := sha256.Sum256([]byte(token))
@@ -46,11 +46,11 @@ func scoped(ctx context.Context, key string) string {
 }
 
 const (
-	minTokenTTL = 60 * time.Second // if the registry names none
-	tokenMargin = 20 * time.Second // for the request that uses it
-	// noTokenTTL is how long a registry that has issued no token is not asked for one.
+	minTokenTTL = 60 * time.Second // used if the registry states no lifetime
+	tokenMargin = 20 * time.Second // time left for the request that uses the token
+	// noTokenTTL is how long to wait before asking again after a registry has issued no token.
 	noTokenTTL = 15 * time.Second
-	// basicPrefix begins a token that has a user and a password, as in HTTP.
+	// basicPrefix marks a token that holds a user and a password, as in HTTP Basic authentication.
 	basicPrefix = "Basic "
 )
 
@@ -106,7 +106,7 @@ func (c *Client) exchange(ctx context.Context, o api.ImageObject, login Login) (
 // reveals reports whether a token is a password in another form, and so neither expires nor is
 // limited to one repository.
 func reveals(token, password string) bool {
-	decoded, _ := base64.StdEncoding.DecodeString(token) // most tokens are something else
+	decoded, _ := base64.StdEncoding.DecodeString(token) // most tokens are not base64
 	return strings.HasPrefix(token, basicPrefix) || password != "" && (token == password || strings.HasSuffix(string(decoded), password))
 }
 
@@ -119,7 +119,7 @@ func Authorize(r *http.Request) *http.Request {
 	return r
 }
 
-// Authorized returns the context of a request from another member, with the token that it has passed on.
+// Authorized returns the context of a request from another member, with the token that the member sent.
 func Authorized(r *http.Request) context.Context {
 	return WithToken(r.Context(), r.Header.Get(HeaderToken))
 }

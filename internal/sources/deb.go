@@ -16,8 +16,8 @@ import (
 	"redflag/internal/sources/changelog"
 )
 
-// freezeDeb skips lists that the source lacks, unless it lacks all: mirrors leave out architectures,
-// and a list that one machine names must not take the source away from the others.
+// freezeDeb skips lists that the source lacks, unless all are missing: mirrors leave out architectures,
+// and a missing list that one machine names must not make the source unusable for the other machines.
 func freezeDeb(ctx context.Context, m Mirror, url string, lists map[string][]string) (out api.FrozenIndex, skipped []api.SkippedSource, err error) {
 	base := url[:strings.LastIndexByte(url, '/')+1]
 	if out, err = fetchRelease(ctx, m, url, base); err != nil {
@@ -42,7 +42,7 @@ func freezeDeb(ctx context.Context, m Mirror, url string, lists map[string][]str
 	return out, skipped, nil
 }
 
-// keepFirst fetches the first form of a list that the source has, and returns that one alone.
+// keepFirst fetches the first form of a list that the source has, and returns only that form.
 func keepFirst(ctx context.Context, m Mirror, forms []api.Content) (_ []api.Content, err error) {
 	for form := range slices.Chunk(forms, 1) {
 		if err = keepLists(ctx, m, form); err == nil {
@@ -91,7 +91,7 @@ func debOffers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 	})
 }
 
-// debFixes names no single versions: security updates have package sources of their own.
+// debFixes reports no individual versions, because security updates come from separate package sources.
 func debFixes(index *api.FrozenIndex, open Open, _ func(name, version string)) (all bool, err error) {
 	release, err := parse(open, index.Content, ReadRelease)
 	return err == nil && isSecurity(release.Origin+" "+release.Label+" "+release.Suite+" "+release.Codename), err
@@ -117,7 +117,7 @@ func debSigner(index *api.FrozenIndex, open Open, keys Keys) (Signer, error) {
 	return openPGPSigner(url, block.Bytes, signature, keys)
 }
 
-// maxLinks is the number of links to other packages that are followed to a changelog.
+// maxLinks is the maximum number of links to other packages that are followed to find a changelog.
 const maxLinks = 3
 
 // debLogs reads the changelogs in Debian packages.
@@ -133,7 +133,7 @@ func debChangelogs(files Files, all []*Update, _ map[string]bool) ReadChangelog 
 }
 
 // read reads a Debian package. If its changelog is a link to another package of the same
-// source, it depends on that package, which is therefore among the updates.
+// source, the package depends on the linked package, which is therefore also among the updates.
 func (d *debLogs) read(ctx context.Context, u *Update, links int) (log *changelog.Log, err error) {
 	if log = d.logs[u.SHA256]; log == nil {
 		err = d.files.Read(ctx, u.File(), u.Security, func(r io.Reader) (err error) {

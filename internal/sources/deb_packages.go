@@ -19,7 +19,7 @@ type Package struct {
 	Name, Arch, Version string
 	// Source is the source package from which this one was built, if the list says so.
 	Source string
-	// Depends, Breaks and Provides have names of other packages. Breaks includes conflicts.
+	// Depends, Breaks and Provides list names of other packages. Breaks includes conflicts.
 	Depends, Breaks, Provides []string
 	// File is the path of the file below the root of the package source.
 	File   string
@@ -30,8 +30,8 @@ type Package struct {
 // maxList bounds an unpacked list of packages, in bytes.
 const maxList = 2 << 30
 
-// readList calls each with the packages of a list for apt, which may be compressed. It leaves out
-// packages without a SHA-256: apt of today refuses them too.
+// readList calls each for every package in an apt package list, which may be compressed. It leaves out
+// packages without a SHA-256, which current apt refuses too.
 func readList(r io.Reader, each func(Package)) error {
 	plain, done, err := repomd.Unpack(r)
 	if err != nil {
@@ -55,7 +55,7 @@ func readList(r io.Reader, each func(Package)) error {
 			flush()
 		case "Package":
 			p.Name, p.Source = value, cmp.Or(p.Source, value)
-		case "Source": // some name the version too, such as "glibc (2.36-9)"
+		case "Source": // may include the version, as in "glibc (2.36-9)"
 			p.Source, _, _ = strings.Cut(value, " ")
 		case "Depends", "Pre-Depends":
 			p.Depends = appendNames(p.Depends, value)
@@ -94,7 +94,7 @@ func appendNames(names []string, relation string) []string {
 	return names
 }
 
-// maxFile is the largest length of a path in a package source, in bytes.
+// maxFile is the maximum length of a path in a package source, in bytes.
 const maxFile = 1 << 10
 
 func (p *Package) valid() bool {
@@ -110,8 +110,8 @@ func debRoot(index string) string {
 	return strings.TrimSuffix(index[:strings.LastIndexByte(index, '/')+1], "./")
 }
 
-// urls returns where a file of a package source for apt can be. Without the directory "dists" the
-// index can be in the directory from which the paths count, or in one below.
+// urls returns the possible URLs of a file in an apt source. If the source has no "dists" directory, the
+// index can be in the directory that paths are relative to, or in a subdirectory of it.
 func urls(index, file string) []string {
 	root, file := debRoot(index), strings.TrimPrefix(path.Clean("/"+file), "/")
 	own := root + escaper.Replace(file)
@@ -123,5 +123,5 @@ func urls(index, file string) []string {
 	return []string{own}
 }
 
-// escaper writes the name of a file as apt requests it. S3 takes a plus for a blank.
+// escaper escapes a file name as apt does in requests. S3 reads a plus as a space.
 var escaper = strings.NewReplacer("%", "%25", "+", "%2b", " ", "%20")

@@ -44,7 +44,7 @@ func ReadRelease(r io.Reader) (*Release, error) {
 			case fields[key] != nil:
 				*fields[key] = value
 			case key == "Date":
-				out.Date, _ = time.Parse(time.RFC1123, value) // it only informs people
+				out.Date, _ = time.Parse(time.RFC1123, value) // the date is informational only
 			case strings.EqualFold(key, "Acquire-By-Hash"):
 				out.byHash = strings.EqualFold(value, "yes")
 			}
@@ -66,12 +66,12 @@ func ReadRelease(r io.Reader) (*Release, error) {
 	return out, nil
 }
 
-// forms are the endings of a list of packages, in apt's order of preference.
+// forms are the file name suffixes of a package list, in apt's order of preference.
 var forms = []string{".xz", ".gz", ".zst", ".bz2", ""}
 
-// Forms returns the files that have one list of packages, the best first. Mirrors do not have all
-// that their index names. base is the URL of the index's directory. There are none for a list that the
-// index does not name: apt ignores that too.
+// Forms returns the files that hold one package list, best first. A mirror may not have every file
+// that its index names. base is the URL of the index's directory. The result is empty for a list that the
+// index does not name; apt ignores such a list too.
 func (r *Release) Forms(base, name string) (out []api.Content) {
 	for _, form := range forms {
 		c := r.files[name+form]

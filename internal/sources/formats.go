@@ -37,25 +37,25 @@ type Format struct {
 	Managers []string
 	// Programs are the names of the managers' own processes. Any other child is a package's script.
 	Programs []string
-	// Older is the order of versions.
+	// Older compares two versions.
 	Older pkgversion.Order
-	// ScansNameFiles says that a scan has the URL and the hash of each update. Otherwise only the
+	// ScansNameFiles is true if a scan includes the URL and the hash of each update. Otherwise only the
 	// indexes have them.
 	ScansNameFiles bool
-	// ListsRelations says that Offers reports which packages depend on or break each other.
+	// ListsRelations is true if Offers reports which packages depend on or break each other.
 	ListsRelations bool
 
-	// Index is how the URL of an index ends.
+	// Index is the suffix of an index's URL.
 	Index string
 	// Root returns the URL below which the source of an index has its packages.
 	Root func(index string) string
-	// Freeze fetches an index with its signature and its lists of packages. lists has the names of the
-	// lists that machines use, each with some of these machines. skipped are lists that the source lacks.
+	// Freeze fetches an index with its signature and its package lists. lists maps the name of each list
+	// in use to some of the machines that use it. skipped are the lists that the source lacks.
 	Freeze func(ctx context.Context, m Mirror, url string, lists map[string][]string) (_ api.FrozenIndex, skipped []api.SkippedSource, _ error)
-	// Offers calls each with the packages of a frozen index. It refuses a list that the index does not
-	// name, because whoever has sent both may have replaced the list.
+	// Offers calls each for every package in a frozen index. It refuses a list that the index does not
+	// name, because the sender of the index and the list may have replaced the list.
 	Offers func(index *api.FrozenIndex, open Open, each func(Offer)) error
-	// Fixes calls each with the versions that a frozen index calls security updates. all says that
+	// Fixes calls each for every version that a frozen index marks as a security update. all is true if
 	// the source has only security updates.
 	Fixes func(index *api.FrozenIndex, open Open, each func(name, version string)) (all bool, err error)
 
@@ -63,11 +63,11 @@ type Format struct {
 	KeyDirs []string
 	// IsKey reports whether a file has a key that Signer can use.
 	IsKey func(file []byte) bool
-	// Signer returns who has signed a frozen index, and an error if the signature is wrong.
+	// Signer returns the signer of a frozen index, or an error if the signature is invalid.
 	Signer func(index *api.FrozenIndex, open Open, keys Keys) (Signer, error)
 
-	// Changelogs returns a function that reads the changelogs of updates, and each file only once.
-	// all are the updates of this format that machines lack. due has the names of those to be read.
+	// Changelogs returns a function that reads the changelogs of updates, reading each file only once.
+	// all are the updates of this format that machines lack. due names the packages whose changelogs are needed.
 	Changelogs func(files Files, all []*Update, due map[string]bool) ReadChangelog
 	// FixedSince returns what a package fixes for a machine that has the installed version.
 	FixedSince func(log *changelog.Log, installed string) api.Fixes

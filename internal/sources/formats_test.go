@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A row that lacks a function would crash a node at the first scan of such a machine, and one that
+// A row that lacks a function would crash a node at the first scan of a machine with that format. A row that
 // shares a name with another row would never be chosen.
 func TestEveryFormatIsComplete(t *testing.T) {
 	for _, f := range Formats {

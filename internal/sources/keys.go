@@ -13,9 +13,9 @@ import (
 // Keys are the contents of files with the public keys of package sources.
 type Keys [][]byte
 
-// Signer says who has signed an index.
+// Signer identifies the key that signed an index.
 type Signer struct {
-	// Key is the fingerprint of the key, or "" if nobody has signed the index.
+	// Key is the fingerprint of the key, or "" if the index is unsigned.
 	Key string
 	// Name is the name in the key, if the key is known and has verified the signature.
 	Name string
@@ -24,12 +24,12 @@ type Signer struct {
 // maxKeyFile is the largest file that is read as a key, in bytes.
 const maxKeyFile = 1 << 20
 
-// ReadKeys returns the keys of package sources that this machine has, and those in some files.
+// ReadKeys returns this machine's keys for package sources, plus the keys in files.
 func ReadKeys(files []string) (all Keys, err error) {
 	for _, f := range Formats {
 		for _, dir := range f.KeyDirs {
 			_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
-				if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // many are links
+				if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // many key files are links
 					b, _ := durable.ReadFile(path, maxKeyFile) // an unreadable file has no key
 					all = append(all, b)
 				}
@@ -43,7 +43,7 @@ func ReadKeys(files []string) (all Keys, err error) {
 			return nil, api.Errorf(api.CodeInvalid, "read the keyring: %v", err)
 		}
 		if !slices.ContainsFunc(Formats, func(f *Format) bool { return f.IsKey(b) }) {
-			return nil, api.Errorf(api.CodeInvalid, "%s has no OpenPGP key", file).WithHint("take the file that signed-by or gpgkey names on a machine")
+			return nil, api.Errorf(api.CodeInvalid, "%s has no OpenPGP key", file).WithHint("use the file that signed-by or gpgkey names on a machine")
 		}
 		all = append(all, b)
 	}

@@ -16,7 +16,7 @@ import (
 	"redflag/api"
 )
 
-// openPGPKeys returns the keys in a file, and none if it is something else.
+// openPGPKeys returns the keys in a file, or nil if it is not an OpenPGP key file.
 func openPGPKeys(file []byte) openpgp.EntityList {
 	read := openpgp.ReadKeyRing
 	if bytes.HasPrefix(bytes.TrimSpace(file), []byte("-----BEGIN")) {
@@ -41,7 +41,7 @@ func detachedSigner(index *api.FrozenIndex, file *api.Content, open Open, keys K
 	return openPGPSigner(index.Origins[0], signed, signature, keys)
 }
 
-// openPGPSigner returns who has signed the index at url.
+// openPGPSigner returns the signer of the index at url.
 func openPGPSigner(url string, signed, signature []byte, keys Keys) (s Signer, err error) {
 	if len(signature) == 0 {
 		return s, nil
@@ -52,13 +52,13 @@ func openPGPSigner(url string, signed, signature []byte, keys Keys) (s Signer, e
 	}
 	if s.Key, s.Name, err = check(ring, signed, signature); err != nil {
 		return s, api.Errorf(api.CodeInvalid, "the signature of %s is wrong: %v", url, err).
-			WithHint("try another node with --server; if that has the same file, ask the vendor")
+			WithHint("try another node with --server; if that node has the same file, ask the vendor")
 	}
 	return s, nil
 }
 
-// check verifies a signature with the first key that keys has. Without any it only tells the
-// fingerprint of the last one.
+// check verifies a signature with the first of its signing keys that is in keys. If none is, check only returns the
+// fingerprint of the last signing key.
 func check(keys openpgp.KeyRing, signed, signature []byte) (key, signer string, err error) {
 	if bytes.HasPrefix(bytes.TrimSpace(signature), []byte("-----BEGIN")) {
 		block, err := armor.Decode(bytes.NewReader(signature))
@@ -92,7 +92,7 @@ func check(keys openpgp.KeyRing, signed, signature []byte) (key, signer string, 
 	}
 	entity, err := openpgp.CheckDetachedSignature(keys, bytes.NewReader(signed), bytes.NewReader(signature), nil)
 	if errors.Is(err, pgperrors.ErrKeyExpired) || errors.Is(err, pgperrors.ErrSignatureExpired) {
-		return strings.ToUpper(key), "", nil // machines may have a prolonged key, and the rehearsal tells
+		return strings.ToUpper(key), "", nil // machines may have the key with a later expiry; the rehearsal will show
 	}
 	if err != nil {
 		return "", "", err

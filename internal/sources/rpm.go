@@ -11,7 +11,7 @@ import (
 	"redflag/internal/sources/repomd"
 )
 
-// signatureSuffix turns the URL of an index into that of its signature. Not all repositories have one.
+// signatureSuffix is appended to the URL of an index to get its signature. Not all repositories are signed.
 const signatureSuffix = ".asc"
 
 func rpmRoot(index string) string { return strings.TrimSuffix(index, repomd.IndexPath) }

@@ -25,7 +25,7 @@ func rpmChangelogs(files Files, _ []*Update, due map[string]bool) ReadChangelog 
 	return (&rpmLogs{files: files, due: due, repositories: map[string]*repository{}}).read
 }
 
-// repository is what a repository for dnf or zypper says about the packages that are due.
+// repository holds what a dnf or zypper repository says about the packages whose changelogs are needed.
 type repository struct {
 	files      map[string]api.Content // by repomd.Spec
 	advisories map[[2]string][]advice // by name and architecture
@@ -38,7 +38,7 @@ type advice struct {
 	advisory *repomd.Advisory
 }
 
-// read reads the advisories of the repository that has an update, and its changelog. Fedora
+// read reads the changelog of an update, and the advisories of the repository that offers it. Fedora
 // keeps only the latest advisory of a package, and CentOS Stream has none.
 func (p *rpmLogs) read(ctx context.Context, u *Update) (*changelog.Log, error) {
 	var problem error
@@ -55,7 +55,7 @@ func (p *rpmLogs) read(ctx context.Context, u *Update) (*changelog.Log, error) {
 		err := p.files.Read(ctx, file, u.Security, log.ReadRPM)
 		if len(log.Advisories) > 0 {
 			log.Unread = err != nil
-			return log, nil // they are a part of the answer without the changelog too
+			return log, nil // the advisories are useful even without the changelog
 		}
 		return log, err
 	}

@@ -1,7 +1,7 @@
 // Package sources knows the package formats, such as deb and RPM: the order of their versions, and
 // the indexes, signatures and changelogs of their package sources. Formats has one row for each.
 //
-// It must never decide whom to trust: the machine's package manager does that, and the operator
+// It must never decide which source to trust: the machine's package manager decides, and so does the operator
 // when approving updates. It opens no connection: callers provide the files.
 package sources
 
@@ -52,7 +52,7 @@ type Mirror interface {
 }
 
 // errUpdating is returned for a mirror whose index is newer than its lists.
-var errUpdating = api.Errorf(api.CodeUnavailable, "the mirror is being updated: it lacks a list that its index names. Try again in some minutes")
+var errUpdating = api.Errorf(api.CodeUnavailable, "the mirror is being updated: it lacks a list that its index names. Try again in a few minutes")
 
 func keepLists(ctx context.Context, m Mirror, lists []api.Content) error {
 	for _, l := range lists {
@@ -71,20 +71,20 @@ func keepLists(ctx context.Context, m Mirror, lists []api.Content) error {
 type Update struct {
 	api.PackageUpdate
 
-	// URLs are those of the file if scans name it, and otherwise those of the machines' indexes.
+	// URLs are the URLs of the file if scans name it, and otherwise the URLs of the machines' indexes.
 	URLs []string
 }
 
-// File returns the file of an update whose scans name it.
+// File returns the file of an update, for formats whose scans name the file.
 func (u *Update) File() api.Content {
 	return api.Content{SHA256: u.SHA256, Size: u.Size, Origins: u.URLs}
 }
 
-// Files provides what changelogs are read from, within the limits of a node.
+// Files provides the files from which changelogs are read, within the limits of a node.
 type Files interface {
 	// Latest fetches the file that is at url now.
 	Latest(ctx context.Context, url string) (api.Content, error)
-	// Read calls read with a file. It fetches a large one only with anySize.
+	// Read calls read with a file. It fetches a large file only if anySize is set.
 	Read(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error
 }
 
@@ -101,8 +101,8 @@ func parse[T any](open Open, c api.Content, read func(io.Reader) (T, error)) (pa
 	return read(r)
 }
 
-// readLists calls read with the lists of an index. named has the SHA-256 of each file that the index
-// names, and whether to read it. Any other list is refused.
+// readLists calls read for the lists of an index. named maps the SHA-256 of each file that the index
+// names to whether the file should be read. Any other list is refused.
 func readLists(url string, lists []api.Content, named map[string]bool, open Open, read func(io.Reader) error) error {
 	for _, l := range lists {
 		wanted, ok := named[l.SHA256]

@@ -2,8 +2,8 @@ package text
 
 import "slices"
 
-// Similar returns the known name that differs from name by one typing mistake, or "": a letter that
-// is missing, too much or wrong, or two that are exchanged. Names that differ by a digit, such as
+// Similar returns the known name that differs from name by one typo, or "". A typo is a missing, extra
+// or wrong letter, or two swapped letters. Names that differ by a digit, such as
 // kiosk-1 and kiosk-2, are not similar.
 func Similar(name string, known []string) string {
 	for _, k := range slices.Sorted(slices.Values(known)) {

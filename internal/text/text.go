@@ -1,7 +1,7 @@
 // Package text shortens and cleans text for people to read, and suggests spellings.
 //
-// The replicated state must never depend on it: a better result here would make nodes of two
-// versions differ.
+// The replicated state must never depend on this package: an improvement here would make the state differ
+// between nodes of different versions.
 package text
 
 import (

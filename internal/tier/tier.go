@@ -15,10 +15,10 @@ import (
 	"testing"
 )
 
-// Short reports whether make test runs.
+// Short reports whether the tests run under make test.
 func Short() bool { return testing.Short() }
 
-// Long reports whether make test-release runs.
+// Long reports whether the tests run under make test-release.
 func Long() bool { return os.Getenv("REDFLAG_TESTS") == "release" }
 
 // CI keeps a test out of make test. why completes the sentence "The test …".
@@ -59,7 +59,7 @@ func Programs(tb testing.TB, names ...string) {
 }
 
 // Missing skips a test because this machine lacks something. A release must pass every test, so
-// there it fails instead.
+// under make test-release the test fails instead.
 func Missing(tb testing.TB, why any) {
 	tb.Helper()
 	if Long() {
@@ -68,7 +68,7 @@ func Missing(tb testing.TB, why any) {
 	tb.Skip(why)
 }
 
-// Size returns the value for the tier that runs, such as a number of rounds.
+// Size returns the value for the current tier, such as a number of rounds.
 func Size[T any](quick, ci, long T) T {
 	switch {
 	case Short():

@@ -1,5 +1,5 @@
-// Package composetest is a container engine for tests: podman plays the Docker daemon, with a
-// storage of its own.
+// Package composetest is a container engine for tests: podman stands in for the Docker daemon, with
+// its own storage.
 //
 // It must never touch the containers and images of the machine.
 package composetest
@@ -26,11 +26,11 @@ type Engine struct {
 	dir     string
 	podman  string
 	busybox string
-	conf    string // registries.conf; empty for the machine's
+	conf    string // registries.conf; empty to use the machine's own
 }
 
-// Start starts an engine, and puts a docker with the compose plugin before all others in PATH that
-// uses it. registriesConf may be empty. Start skips the test if a program is missing, or podman
+// Start starts an engine, and puts a docker command that uses it, with the compose plugin, first in
+// PATH. registriesConf may be empty. Start skips the test if a program is missing, or podman
 // cannot run containers here.
 func Start(t *testing.T, registriesConf string) *Engine {
 	t.Helper()
@@ -70,22 +70,22 @@ func Start(t *testing.T, registriesConf string) *Engine {
 	require.NoError(t, os.Mkdir(e.path("bin"), 0o700))
 	docker := fmt.Sprintf(dockerScript, e.path("version"), e.path("socket"), tools[1])
 	require.NoError(t, os.WriteFile(e.path("version"), version, 0o600))
-	// No test cuts the power, and sync would wait for all that other tests have written.
+	// No test cuts the power, and a real sync would wait for the writes of all other tests.
 	require.NoError(t, os.WriteFile(e.path("bin", "sync"), []byte("#!/bin/sh\n"), 0o700))
 	require.NoError(t, os.WriteFile(e.path("bin", "docker"), []byte(docker), 0o700))
 	t.Setenv("PATH", e.path("bin")+":"+os.Getenv("PATH"))
 	return e
 }
 
-// dockerScript runs docker with the engine. Every script of a bundle asks for the version of the
-// plugin, which takes two large programs to tell.
+// dockerScript runs docker against the engine. Every script of a bundle asks for the version of the
+// plugin, and finding that out normally starts two large programs.
 const dockerScript = `#!/bin/sh
 test "$*" != "compose version" || exec cat %s
 export DOCKER_HOST=unix://%s
 exec %s "$@"
 `
 
-// For returns the same engine for a subtest, which its failures then end.
+// For returns the same engine bound to a subtest, so that the engine's failures end the subtest.
 func (e *Engine) For(t *testing.T) *Engine {
 	t.Helper()
 	same := *e
@@ -93,8 +93,8 @@ func (e *Engine) For(t *testing.T) *Engine {
 	return &same
 }
 
-// podmanScript runs podman without the project's network: podman-compose 1.0.3 adds that whatever
-// network_mode says, and a test must not create a bridge on the machine.
+// podmanScript runs podman without the project's network: podman-compose 1.0.3 adds the network regardless of
+// network_mode, and a test must not create a bridge on the machine.
 const podmanScript = `#!/bin/sh
 case $1 in compose) exit 1 ;; network) exit 0 ;; esac
 for arg; do
@@ -105,7 +105,7 @@ done
 CONTAINERS_CONF=%s exec %s "$@"
 `
 
-// WithoutDocker makes the engine that of a machine which has only podman.
+// WithoutDocker makes the engine behave like a machine that has only podman.
 func (e *Engine) WithoutDocker() {
 	e.tb.Helper()
 	podman := fmt.Sprintf(podmanScript, e.path("containers.conf"), strings.Join(e.command().Args, " "))
@@ -134,8 +134,8 @@ func (e *Engine) Podman(args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Image makes an image with the programs of busybox, as the official one has them, and returns its
-// name by digest. Its file /name has the name.
+// Image builds an image with the busybox programs, laid out as in the official image, and returns its
+// reference by digest. The file /name in the image contains name.
 func (e *Engine) Image(name string) string {
 	e.tb.Helper()
 	program, err := os.ReadFile(e.busybox)

@@ -50,13 +50,13 @@ var settings = []string{
 }
 
 // format is the user_version of every file. Raise it when an older binary would misread or damage
-// one of them. Files of the first versions have 0.
+// one of the files. Files written by the earliest versions have 0.
 const format = 1
 
-// headerFormat is where SQLite stores the user_version in a file.
+// headerFormat is the offset at which SQLite stores the user_version in a file.
 const headerFormat = 60
 
-// checkFormat refuses a file of a newer version, without opening the database: that would change
+// checkFormat refuses a file written by a newer version. It does not open the database, which would change
 // the file.
 func checkFormat(path string) error {
 	f, err := os.Open(path)
@@ -71,7 +71,7 @@ func checkFormat(path string) error {
 	if _, err := f.ReadAt(number[:], headerFormat); err != nil {
 		return nil // SQLite says what is wrong with a file that is too short
 	}
-	if have := binary.BigEndian.Uint32(number[:]); have <= 1<<16 { // more is no number, but damage
+	if have := binary.BigEndian.Uint32(number[:]); have <= 1<<16 { // a larger value means that the file is damaged
 		return durable.Format{Number: int(have)}.Check(path, format)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 	"redflag/internal/sources/repomd"
 )
 
-// Limits of one changelog. A longer one counts as cut. That of a kernel has some megabytes, and
+// Limits for one changelog. A longer one is treated as truncated. A kernel's changelog has several megabytes and
 // thousands of CVEs.
 const (
 	maxText    = 32 << 20 // bytes
@@ -32,12 +32,12 @@ type Log struct {
 	SourceVersion string  `cbor:"4,keyasint,omitempty"`
 	Entries       []Entry `cbor:"5,keyasint,omitempty"` // the newest first
 	Advisories    []Entry `cbor:"6,keyasint,omitempty"`
-	// Link names the package that has the changelog, if this one only has a link to it.
+	// Link names the package that has the changelog, if this package contains only a link to it.
 	Link string `cbor:"7,keyasint,omitempty"`
-	// Unread says that the package could not be read, so that there are only Advisories.
+	// Unread means that the package could not be read, so the log has only Advisories.
 	Unread bool `cbor:"8,keyasint,omitempty"`
 
-	cves int // in all entries, while they are read
+	cves int // number of CVEs in all entries, counted while reading
 }
 
 // Entry is what a changelog or an advisory says about one version.
@@ -47,19 +47,19 @@ type Entry struct {
 	CVEs     []string        `cbor:"3,keyasint,omitempty"`
 }
 
-// since returns what the entries after an installed version fix, together with the advisories.
-// whole says that no such entry is missing.
+// since returns the fixes in the advisories and in entries, which are the entries after the installed version.
+// whole means that none of these entries is missing.
 func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, whole bool) (fixes api.Fixes) {
 	var found api.Fixes
 	for _, e := range entries {
-		if len(e.CVEs) > 0 { // otherwise the urgency is not about security
+		if len(e.CVEs) > 0 { // without CVEs, the urgency is not about security
 			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
 		}
 	}
 	for _, e := range l.Advisories {
 		if older(installed, e.Version) {
 			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
-			whole = whole || len(l.Entries) == 0 // SUSE has advisories instead of versions in changelogs
+			whole = whole || len(l.Entries) == 0 // SUSE's changelogs name no versions, so its advisories count instead
 		}
 	}
 	switch {
@@ -79,7 +79,7 @@ func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, w
 	return fixes
 }
 
-// Advise adds an advisory that a version of an RPM package resolves, unless that version is newer.
+// Advise adds an advisory that is resolved by version of an RPM package, unless version is newer than l.Version.
 func (l *Log) Advise(version string, a *repomd.Advisory) {
 	if pkgversion.RPM(l.Version, version) || len(l.Advisories) == maxEntries {
 		return
@@ -94,7 +94,7 @@ func (l *Log) Advise(version string, a *repomd.Advisory) {
 	l.Advisories = append(l.Advisories, e)
 }
 
-// severities translates the words of Debian, Red Hat and SUSE.
+// severities maps the severity names of Debian, Red Hat and SUSE.
 var severities = map[string]api.FixSeverity{
 	"low": api.FixLow, "medium": api.FixMedium, "moderate": api.FixMedium, "high": api.FixHigh, "important": api.FixHigh,
 	"critical": api.FixCritical, "emergency": api.FixCritical,
@@ -103,7 +103,7 @@ var severities = map[string]api.FixSeverity{
 // cvePattern matches CVE-2024-3094, and the short form CVE-2023-{4911,4527}.
 var cvePattern = regexp.MustCompile(`(CVE-\d{4}-)(\d{4,9}|\{\d{4,9}(?:, ?\d{4,9}){0,50}\})`)
 
-// findCVEs returns the CVEs that a text names, as far as the log has room for them.
+// findCVEs returns the CVEs that text names, up to the log's limit.
 func (l *Log) findCVEs(text string) (ids []string) {
 	for _, m := range cvePattern.FindAllStringSubmatch(strings.ToUpper(text), maxCVEs) {
 		for number := range strings.SplitSeq(m[2], ",") {

@@ -34,7 +34,7 @@ func ReadDeb(r io.Reader) (*Log, error) {
 		case h.Typeflag == tar.TypeSymlink && file == dir:
 			l.linkTo(h.Linkname)
 			return true, nil
-		case !packaging && file != dir+"/changelog": // the name in native packages; in others it is upstream's
+		case !packaging && file != dir+"/changelog": // native packages use this name; in others it is upstream's changelog
 		case h.Typeflag == tar.TypeSymlink:
 			l.linkTo(path.Dir(h.Linkname))
 		default:
@@ -53,7 +53,7 @@ func (l *Log) linkTo(dir string) {
 // debHeading matches "openssl (3.0.17-1~deb12u2) bookworm-security; urgency=medium".
 var debHeading = regexp.MustCompile(`^\w[\w+.-]* \(([\w.+:~-]{1,128})\) [^;]*;(?i:.*urgency=(\w+))?`)
 
-// readEntries reads a changelog up to its end or its first damage. Since notices missing entries.
+// readEntries reads a changelog up to its end or the first damaged part. Missing entries are detected later.
 func (l *Log) readEntries(r io.Reader) {
 	plain, release, err := repomd.Unpack(r)
 	if err != nil {
@@ -76,7 +76,7 @@ func (l *Log) DebFixes(installed string) api.Fixes {
 	return l.since(installed, pkgversion.Debian, entries, whole)
 }
 
-// debSince returns the entries after an installed version, and whether these are all.
+// debSince returns the entries after an installed version, and whether the list is complete.
 func (l *Log) debSince(installed string) (entries []Entry, whole bool) {
 	source, ok := l.sourceVersionOf(installed)
 	if !ok {
@@ -113,7 +113,7 @@ func (l *Log) sourceVersionOf(installed string) (version string, ok bool) {
 	case binary[whole] == source[whole]:
 		return have[whole], true
 	case strings.ReplaceAll(binary[whole], "-", "+") == source[whole]:
-		return have[whole], true // of a signed kernel or boot loader, whose newest entry alone has the plus
+		return have[whole], true // a signed kernel or boot loader: only its newest entry has the plus
 	case binary[upstream] == source[upstream]:
 		return source[epoch] + have[upstream] + have[revision], true
 	case binary[upstream] == have[upstream] && binary[revision] == source[revision]:

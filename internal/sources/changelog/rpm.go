@@ -23,7 +23,7 @@ const (
 
 var errNotRPM = errors.New("not an RPM package, or a damaged one")
 
-// rpmHeader has the values of tags.
+// rpmHeader holds the tag values of an RPM header.
 type rpmHeader struct {
 	tags []rpmTag
 	data []byte
@@ -88,7 +88,7 @@ func (h rpmHeader) texts(tag uint32) []string {
 	return nil
 }
 
-// distTag is the part of a release that most changelogs leave out: they have 25.1 for 25.el9_3.1.
+// distTag matches the part of a release that most changelogs leave out: they write 25.1 for 25.el9_3.1.
 var distTag = regexp.MustCompile(`\.(el|fc|amzn)\d+(_\d+)?`)
 
 // RPMFixes returns what an RPM package fixes for a machine that has the installed version.
@@ -97,7 +97,7 @@ func (l *Log) RPMFixes(installed string) api.Fixes {
 	return l.since(installed, pkgversion.RPM, entries, whole)
 }
 
-// rpmSince returns the entries after an installed version, and whether these are all.
+// rpmSince returns the entries after an installed version, and whether the list is complete.
 func (l *Log) rpmSince(installed string) (entries []Entry, whole bool) {
 	installed = distTag.ReplaceAllString(installed, "")
 	for i, e := range l.Entries {

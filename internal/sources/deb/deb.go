@@ -27,12 +27,12 @@ const (
 
 // Package is a package that is being read.
 type Package struct {
-	// Control has the first line of each field of the control file.
+	// Control holds the first line of each field of the control file.
 	Control map[string]string
 
 	in   *bufio.Reader
-	rest io.LimitedReader // of the present member of the ar archive
-	pad  int64            // bytes after that member
+	rest io.LimitedReader // unread part of the current member of the ar archive
+	pad  int64            // padding bytes after that member
 }
 
 // Open reads a package up to its control file.
@@ -69,7 +69,7 @@ func (p *Package) readControl(h *tar.Header, content io.Reader) (done bool, err 
 // Visit is called with a file of a package. The name in h is absolute and clean.
 type Visit func(h *tar.Header, content io.Reader) (done bool, err error)
 
-// Files visits the files that the package installs until visit is done. It can be called once.
+// Files calls visit for each file that the package installs, until visit returns done. Call it only once.
 func (p *Package) Files(visit Visit) error { return p.walk("data.tar", maxDataArchive, visit) }
 
 func (p *Package) walk(member string, limit int64, visit Visit) error {

@@ -1,4 +1,4 @@
-// Package pkgversion compares the versions of packages as their package managers do, and with
+// Package pkgversion compares package versions as their package managers do. It also compares them with
 // versions as people write them.
 //
 // It must never run a package manager.
@@ -34,15 +34,15 @@ func Debian(a, b string) bool {
 // RPM is the Order of rpm.
 func RPM(a, b string) bool { return rpm.NewVersion(a).LessThan(rpm.NewVersion(b)) }
 
-// Below reports whether an installed version is older than one that a person has written. Few
-// people know the epoch of a package, the number before a colon: without one in limit, it does not
-// count.
+// Below reports whether an installed version is older than limit, which a person has written. Few
+// people know the epoch of a package, the number before a colon, so the epoch is ignored unless limit
+// has one.
 func Below(older Order, installed, limit string) bool {
 	return older(epochLike(installed, limit), limit)
 }
 
 // Matches reports whether an installed version begins with all parts of wanted: 5.6.1 matches
-// 1:5.6.1-2, but not 5.6.10. Debian names a return to an older release like 5.6.1+really5.4.5-1,
+// 1:5.6.1-2, but not 5.6.10. Debian writes a return to an older release as 5.6.1+really5.4.5-1,
 // which matches 5.4.5 and not 5.6.1.
 func Matches(installed, wanted string) bool {
 	installed = epochLike(installed, wanted)

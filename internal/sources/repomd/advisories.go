@@ -14,7 +14,7 @@ const KindUpdateinfo = "updateinfo"
 type Advisory struct {
 	Security bool
 	Severity string // in the distribution's words, such as Important
-	// References are the IDs of its CVEs. Fedora has none, and names CVEs in Text.
+	// References are the IDs of the advisory's CVEs. Fedora leaves them out, and names CVEs in Text.
 	References []string
 	Text       string
 	Packages   []Package // without their files
@@ -40,7 +40,7 @@ type update struct {
 	} `xml:"pkglist>collection>package"`
 }
 
-// Advisories calls each with the advisories in a list of the kind KindUpdateinfo, which may be
+// Advisories calls each for every advisory in a list of the kind KindUpdateinfo, which may be
 // compressed.
 func Advisories(r io.Reader, each func(*Advisory)) error {
 	return elements(r, "update", func(u *update) {

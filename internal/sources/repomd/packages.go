@@ -52,7 +52,7 @@ func Packages(r io.Reader, each func(Package)) error {
 	})
 }
 
-// elements calls each with the XML elements of a name in a list, which may be compressed.
+// elements calls each for every XML element with the given name in a list, which may be compressed.
 func elements[E any](r io.Reader, name string, each func(*E)) error {
 	plain, done, err := Unpack(r)
 	if err != nil {

@@ -119,7 +119,7 @@ func ParseIndex(b []byte) (*Index, error) {
 		if r.Checksum.Type != "sha256" || !api.ValidSHA256(r.Checksum.Value) || r.Size <= 0 {
 			return nil, fmt.Errorf("%w: %s has no SHA-256 or no size", ErrIndex, name)
 		}
-		if made, err := strconv.ParseInt(r.Time, 10, 64); err == nil { // the revision may never change
+		if made, err := strconv.ParseInt(r.Time, 10, 64); err == nil { // some repositories never change their revision
 			index.Revision = max(index.Revision, made)
 		}
 		index.Files = append(index.Files, File{Kind: r.Kind, Path: r.Location.Href, SHA256: r.Checksum.Value, Size: r.Size})
