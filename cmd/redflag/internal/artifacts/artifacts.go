@@ -33,28 +33,19 @@ func newArtifactsCommand() *cobra.Command {
 }
 
 func listArtifacts(cmd *cobra.Command, _ []string) error {
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return err
-	}
-	artifacts, err := api.List[api.Artifact](cmd.Context(), client, "/v1/artifacts", nil, cli.LimitOf(cmd))
-	if err != nil {
-		return err
-	}
-	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), artifacts)
-	}
-	var rows [][]string
-	for _, a := range artifacts {
-		length, sum := a.Content()
-		deltas := "-"
-		if len(a.Deltas) > 0 {
-			deltas = strconv.Itoa(len(a.Deltas))
+	return cli.ShowPages(cmd, "/v1/artifacts", nil, func(artifacts []api.Artifact) error {
+		var rows [][]string
+		for _, a := range artifacts {
+			length, sum := a.Content()
+			deltas := "-"
+			if len(a.Deltas) > 0 {
+				deltas = strconv.Itoa(len(a.Deltas))
+			}
+			rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, cli.Ago(a.PublishedAt), a.OriginNode, sum, cli.OrDash(a.PublishedBy)})
 		}
-		rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, cli.Ago(a.PublishedAt), a.OriginNode, sum, cli.OrDash(a.PublishedBy)})
-	}
-	return cli.PrintTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
-		[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256", "BY"}, rows)
+		return cli.PrintTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
+			[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256", "BY"}, rows)
+	})
 }
 
 func newArtifactShowCommand() *cobra.Command {

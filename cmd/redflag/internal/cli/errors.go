@@ -15,8 +15,8 @@ import (
 const (
 	ExitFailed   = 1 // the operation failed
 	ExitUsage    = 2 // the command line or the configuration is wrong
-	exitNotFound = 3 // the named object does not exist
-	exitAuth     = 4 // the credential is missing, invalid or lacks the role
+	ExitNotFound = 3 // the named object does not exist
+	ExitAuth     = 4 // the credential is missing, invalid or lacks the role
 	ExitNoAnswer = 5 // no server answered, or the outcome is unknown
 	ExitConflict = 6 // the object exists already, or its state does not allow the change
 )
@@ -70,17 +70,17 @@ func ExitCode(err error) int {
 		return ExitUsage
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return exitNotFound
+		return ExitNotFound
 	}
 	switch api.CodeOf(err) {
 	case api.CodeInvalid:
 		return ExitUsage
 	case api.CodeNotFound:
-		return exitNotFound
+		return ExitNotFound
 	case api.CodeConflict:
 		return ExitConflict
 	case api.CodeUnauthenticated, api.CodeDenied:
-		return exitAuth
+		return ExitAuth
 	case api.CodeUnavailable, api.CodeIndeterminate, api.CodeBehind, api.CodeRateLimited:
 		return ExitNoAnswer
 	default:

@@ -18,7 +18,7 @@ import (
 func WithNextStep(cmd *cobra.Command, err error) error {
 	code, next := ExitCode(err), cmd.CommandPath()+" --help"
 	switch objects := ArgumentsOf[PathOf(cmd)]; {
-	case code != ExitUsage && code != exitNotFound && code != ExitConflict:
+	case code != ExitUsage && code != ExitNotFound && code != ExitConflict:
 		return err
 	case code != ExitUsage && len(objects) > 0 && cmd.Name() != "create": // whose argument is not the new object
 		next = fmt.Sprintf("list the %s: redflag %s", objects[0].plural, cmp.Or(objects[0].listing, objects[0].plural))

@@ -33,20 +33,10 @@ redflag agent label. redflag agents show prints both sets if they differ.`,
 				return err
 			}
 			req := api.LabelRequest{Set: set, Remove: remove}
-			client, err := cli.Connect(cmd)
-			if err != nil {
+			return cli.Send(cmd, http.MethodPatch, "/v1/agents/"+url.PathEscape(args[0])+"/labels", req, func(changed api.Agent) error {
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "agent %s: %s\n", changed.ID, cli.OrDash(cli.LabelText(changed.Labels)))
 				return err
-			}
-			var changed api.Agent
-			err = client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, "/v1/agents/"+url.PathEscape(args[0])+"/labels", req, &changed)
-			if err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), changed)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s: %s\n", changed.ID, cli.OrDash(cli.LabelText(changed.Labels)))
-			return err
+			})
 		},
 	}
 }

@@ -24,20 +24,11 @@ once it is updated.`,
 		Example: "  redflag agents move kiosk-17 eu-west",
 		Args:    cli.ExactArgs("ID", "REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var moved api.Agent
 			path := "/v1/agents/" + url.PathEscape(args[0]) + "/region"
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPut, path, api.MoveRequest{Region: args[1]}, &moved); err != nil {
+			return cli.Send(cmd, http.MethodPut, path, api.MoveRequest{Region: args[1]}, func(moved api.Agent) error {
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "agent %s is in the region %s\n", moved.ID, moved.Region)
 				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), moved)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s is in the region %s\n", moved.ID, moved.Region)
-			return err
+			})
 		},
 	}
 }

@@ -23,16 +23,11 @@ again, with a new key and a new token.`,
 		Example: "  redflag agents revoke kiosk-17 --reason stolen",
 		Args:    cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
+			if err := cli.Do(cmd, http.MethodPost, "/v1/agents/"+url.PathEscape(args[0])+"/revoke",
+				api.RevokeRequest{Reason: reason}, nil); err != nil {
 				return err
 			}
-			err = client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/agents/"+url.PathEscape(args[0])+"/revoke",
-				api.RevokeRequest{Reason: reason}, nil)
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "agent %s is revoked\n", args[0])
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "agent %s is revoked\n", args[0])
 			return err
 		},
 	}

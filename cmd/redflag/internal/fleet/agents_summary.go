@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -20,31 +19,22 @@ func newAgentsReadiness() *cobra.Command {
 		Example: "  redflag agents readiness --select label:role=kiosk",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var regions []api.ReadinessCounts
 			path := "/v1/agent-readiness?" + url.Values{"select": selectors}.Encode()
-			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &regions); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), regions)
-			}
-			header := []string{"REGION"}
-			for _, c := range api.Conditions {
-				header = append(header, strings.ToUpper(strings.ReplaceAll(c, "_", " ")))
-			}
-			rows := make([][]string, 0, len(regions))
-			for _, r := range regions {
-				row := []string{r.Region}
+			return cli.Show(cmd, path, func(regions []api.ReadinessCounts) error {
+				header := []string{"REGION"}
 				for _, c := range api.Conditions {
-					row = append(row, strconv.Itoa(r.Counts[c]))
+					header = append(header, strings.ToUpper(strings.ReplaceAll(c, "_", " ")))
 				}
-				rows = append(rows, row)
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No agent has polled recently.", header, rows)
+				rows := make([][]string, 0, len(regions))
+				for _, r := range regions {
+					row := []string{r.Region}
+					for _, c := range api.Conditions {
+						row = append(row, strconv.Itoa(r.Counts[c]))
+					}
+					rows = append(rows, row)
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No agent has polled recently.", header, rows)
+			})
 		},
 	}
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)
@@ -67,24 +57,14 @@ For packages of the operating system, see redflag patches.`,
 		Example: "  redflag agents outdated --select region:eu-west",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var outdated []api.OutdatedArtifact
 			path := "/v1/agent-updates?" + url.Values{"select": selectors}.Encode()
-			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &outdated); err != nil {
-				return err
-			}
-			outdated = cli.FirstOf(cmd, outdated)
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), outdated)
-			}
-			rows := make([][]string, 0, len(outdated))
-			for _, a := range outdated {
-				rows = append(rows, []string{a.Name, a.Installed, a.Newest, strconv.Itoa(a.Agents), a.Example})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No artifact is outdated.", []string{"ARTIFACT", "INSTALLED", "NEWEST", "AGENTS", "EXAMPLE"}, rows)
+			return cli.ShowList(cmd, path, func(outdated []api.OutdatedArtifact) error {
+				rows := make([][]string, 0, len(outdated))
+				for _, a := range outdated {
+					rows = append(rows, []string{a.Name, a.Installed, a.Newest, strconv.Itoa(a.Agents), a.Example})
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No artifact is outdated.", []string{"ARTIFACT", "INSTALLED", "NEWEST", "AGENTS", "EXAMPLE"}, rows)
+			})
 		},
 	}
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)

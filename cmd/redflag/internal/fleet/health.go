@@ -20,12 +20,8 @@ func newHealthCommand() *cobra.Command {
 		Example: "  redflag health && echo healthy\n  redflag health --all",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			var nodes []api.Health
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/cluster/health", nil, &nodes); err != nil {
+			if err := cli.Do(cmd, http.MethodGet, "/v1/cluster/health", nil, &nodes); err != nil {
 				return err
 			}
 			if err := ShowHealth(cmd, nodes, all); err != nil {

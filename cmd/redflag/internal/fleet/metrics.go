@@ -3,7 +3,6 @@ package fleet
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -36,24 +35,15 @@ func newMetricsUpdates() *cobra.Command {
   redflag metrics updates --from 2h --step 5m --by class --json`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			q := url.Values{"step": {step.String()}, "by": {by}}
 			for name, v := range map[string]string{"from": from, "to": to} {
 				if v != "" {
 					q.Set(name, v)
 				}
 			}
-			var m api.UpdateMetrics
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/metrics/updates?"+q.Encode(), nil, &m); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), m)
-			}
-			return printUpdates(cmd, &m)
+			return cli.Show(cmd, "/v1/metrics/updates?"+q.Encode(), func(m api.UpdateMetrics) error {
+				return printUpdates(cmd, &m)
+			})
 		},
 	}
 	cli.AddClientFlags(cmd)

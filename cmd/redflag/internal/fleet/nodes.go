@@ -20,23 +20,13 @@ func newNodesCommand() *cobra.Command {
 		Example: "  redflag nodes --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var nodes []api.Node
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/nodes", nil, &nodes); err != nil {
-				return err
-			}
-			nodes = cli.FirstOf(cmd, nodes)
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), nodes)
-			}
-			rows := make([][]string, 0, len(nodes))
-			for _, n := range nodes {
-				rows = append(rows, []string{n.ID, n.Region, nodeRole(n), aliveText(n.Alive), n.MeshAddr, fmt.Sprintf("%d %%", n.Load), roundTrip(n), cli.OrDash(n.Version)})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No nodes.", []string{"NODE", "REGION", "ROLE", "STATE", "MESH", "LOAD", "RTT", "VERSION"}, rows)
+			return cli.ShowList(cmd, "/v1/nodes", func(nodes []api.Node) error {
+				rows := make([][]string, 0, len(nodes))
+				for _, n := range nodes {
+					rows = append(rows, []string{n.ID, n.Region, nodeRole(n), aliveText(n.Alive), n.MeshAddr, fmt.Sprintf("%d %%", n.Load), roundTrip(n), cli.OrDash(n.Version)})
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No nodes.", []string{"NODE", "REGION", "ROLE", "STATE", "MESH", "LOAD", "RTT", "VERSION"}, rows)
+			})
 		},
 	}
 	cli.WithLimit(cmd)

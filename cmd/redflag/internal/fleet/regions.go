@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"fmt"
-	"net/http"
 	"strconv"
 	"time"
 
@@ -29,27 +28,17 @@ one is available again, and the region's agents poll that node.`,
   redflag settings set --region eu-west region.coordinator=pinned:eu-west-2`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var regions []api.Region
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/regions", nil, &regions); err != nil {
-				return err
-			}
-			regions = cli.FirstOf(cmd, regions)
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), regions)
-			}
-			rows := make([][]string, 0, len(regions))
-			for _, r := range regions {
-				rows = append(rows, []string{
-					r.Name, fmt.Sprintf("%d of %d", r.Alive, r.Nodes), strconv.Itoa(r.Agents),
-					coordinatorOf(r), sinceOf(r), r.Policy, time.Duration(r.Lease).String(),
-				})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No regions.",
-				[]string{"REGION", "NODES ALIVE", "AGENTS", "COORDINATOR", "SINCE", "POLICY", "LEASE"}, rows)
+			return cli.ShowList(cmd, "/v1/regions", func(regions []api.Region) error {
+				rows := make([][]string, 0, len(regions))
+				for _, r := range regions {
+					rows = append(rows, []string{
+						r.Name, fmt.Sprintf("%d of %d", r.Alive, r.Nodes), strconv.Itoa(r.Agents),
+						coordinatorOf(r), sinceOf(r), r.Policy, time.Duration(r.Lease).String(),
+					})
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No regions.",
+					[]string{"REGION", "NODES ALIVE", "AGENTS", "COORDINATOR", "SINCE", "POLICY", "LEASE"}, rows)
+			})
 		},
 	}
 	cli.WithLimit(cmd)

@@ -35,13 +35,9 @@ cluster < region < label < agent, and cluster < region < node.`,
   redflag settings explain debug --agent kiosk-17`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			var view api.SettingsView
 			path := "/v1/settings?" + memberQuery(agent, node).Encode()
-			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &view); err != nil {
+			if err := cli.Do(cmd, http.MethodGet, path, nil, &view); err != nil {
 				return err
 			}
 			warnAboutValues(cmd, view.Layers)

@@ -30,18 +30,9 @@ func newSettingsExplain() *cobra.Command {
 			if len(args) == 1 {
 				q.Set("key", args[0])
 			}
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var all []api.SettingExplained
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/settings/explain?"+q.Encode(), nil, &all); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), all)
-			}
-			return printExplained(cmd, all)
+			return cli.Show(cmd, "/v1/settings/explain?"+q.Encode(), func(all []api.SettingExplained) error {
+				return printExplained(cmd, all)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&agent, "agent", "", "ID of the agent")
@@ -82,30 +73,21 @@ func newSettingsHistory() *cobra.Command {
 		Example: "  redflag settings history --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			records, err := api.List[api.SettingsRecord](cmd.Context(), client, "/v1/settings/history", url.Values{}, cli.LimitOf(cmd))
-			if err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), records)
-			}
-			var rows [][]string
-			for _, r := range records {
-				note := "-"
-				switch {
-				case r.UndoneBy != 0:
-					note = fmt.Sprintf("undone by %d", r.UndoneBy)
-				case r.Undoes != 0:
-					note = fmt.Sprintf("undoes %d", r.Undoes)
+			return cli.ShowPages(cmd, "/v1/settings/history", url.Values{}, func(records []api.SettingsRecord) error {
+				var rows [][]string
+				for _, r := range records {
+					note := "-"
+					switch {
+					case r.UndoneBy != 0:
+						note = fmt.Sprintf("undone by %d", r.UndoneBy)
+					case r.Undoes != 0:
+						note = fmt.Sprintf("undoes %d", r.Undoes)
+					}
+					rows = append(rows, []string{strconv.FormatUint(r.Change, 10), cli.Ago(r.At), cli.OrDash(r.By), r.Layer, r.String(), note})
 				}
-				rows = append(rows, []string{strconv.FormatUint(r.Change, 10), cli.Ago(r.At), cli.OrDash(r.By), r.Layer, r.String(), note})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No setting has been changed yet.",
-				[]string{"CHANGE", "WHEN", "BY", "LAYER", "VALUES", "NOTE"}, rows)
+				return cli.PrintTable(cmd.OutOrStdout(), "No setting has been changed yet.",
+					[]string{"CHANGE", "WHEN", "BY", "LAYER", "VALUES", "NOTE"}, rows)
+			})
 		},
 	})
 }
@@ -117,21 +99,12 @@ func newSettingsUndo() *cobra.Command {
 		Example: "  redflag settings undo 12",
 		Args:    cli.ExactArgs("CHANGE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var record api.SettingsRecord
 			path := "/v1/settings/history/" + url.PathEscape(args[0]) + "/undo"
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, nil, &record); err != nil {
+			return cli.Send(cmd, http.MethodPost, path, nil, func(record api.SettingsRecord) error {
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "change %d on %s is undone: change %[4]d restored %[3]s\n",
+					record.Change, record.Layer, record, record.UndoneBy)
 				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), record)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "change %d on %s is undone: change %[4]d restored %[3]s\n",
-				record.Change, record.Layer, record, record.UndoneBy)
-			return err
+			})
 		},
 	}
 }

@@ -77,12 +77,8 @@ func confirmForced(cmd *cobra.Command) error {
 }
 
 func caDo(cmd *cobra.Command, method, path string, in any) error {
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return err
-	}
 	var status api.CAStatus
-	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), method, path, in, &status); err != nil {
+	if err := cli.Do(cmd, method, path, in, &status); err != nil {
 		return err
 	}
 	if err := refreshCredential(cmd, status.Bundle); err != nil {
@@ -105,7 +101,7 @@ func caDo(cmd *cobra.Command, method, path string, in any) error {
 	if status.Stage == api.CASteady {
 		return nil
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nstage %s since %s, waiting for: %s\n  next: redflag ca status\n",
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "\nstage %s since %s, waiting for: %s\n  next: redflag ca status\n",
 		status.Stage, cli.Ago(status.Since), cli.OrDash(strings.Join(status.Waiting, " ")))
 	return err
 }

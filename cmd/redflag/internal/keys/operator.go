@@ -38,12 +38,8 @@ admin "founder"; revoke it once there is another admin.`,
 	self := &cobra.Command{
 		Use: "whoami", Short: "Show the operator that the credential belongs to", Example: "  redflag operator whoami", Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			var op api.Whoami
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/operators/self", nil, &op); err != nil {
+			if err := cli.Do(cmd, http.MethodGet, "/v1/operators/self", nil, &op); err != nil {
 				return err
 			}
 			return cli.PrintJSON(cmd.OutOrStdout(), op)
@@ -66,14 +62,10 @@ operator who can make changes has a key, the cluster accepts only signed changes
 		Use: "revoke NAME", Short: "Revoke an operator's key or token",
 		Example: "  redflag operator revoke alice", Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
+			if err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodDelete, "/v1/operators/"+url.PathEscape(args[0]), nil, nil); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is revoked\n", args[0])
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is revoked\n", args[0])
 			return err
 		},
 	})
@@ -170,33 +162,23 @@ func writeNewCredential(cmd *cobra.Command, out string, key api.OperatorKey) err
 }
 
 func operatorList(cmd *cobra.Command, _ []string) error {
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return err
-	}
-	var ops []api.Operator
-	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/operators", nil, &ops); err != nil {
-		return err
-	}
-	ops = cli.FirstOf(cmd, ops)
-	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), ops)
-	}
-	var rows [][]string
-	for _, o := range ops {
-		state := "valid"
-		switch {
-		case !o.RevokedAt.IsZero():
-			state = "revoked"
-		case !o.Live(time.Now()):
-			state = "expired"
+	return cli.ShowList(cmd, "/v1/operators", func(ops []api.Operator) error {
+		var rows [][]string
+		for _, o := range ops {
+			state := "valid"
+			switch {
+			case !o.RevokedAt.IsZero():
+				state = "revoked"
+			case !o.Live(time.Now()):
+				state = "expired"
+			}
+			scope := "all"
+			if o.Scope != nil {
+				scope = o.Scope.String()
+			}
+			rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
 		}
-		scope := "all"
-		if o.Scope != nil {
-			scope = o.Scope.String()
-		}
-		rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
-	}
-	return cli.PrintTable(cmd.OutOrStdout(), "There are no operators.",
-		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
+		return cli.PrintTable(cmd.OutOrStdout(), "There are no operators.",
+			[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
+	})
 }

@@ -145,23 +145,14 @@ func newTokenList() *cobra.Command {
 		Example: "  redflag token list --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			tokens, err := api.List[api.Token](cmd.Context(), client, "/v1/tokens", nil, cli.LimitOf(cmd))
-			if err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), tokens)
-			}
-			var rows [][]string
-			for _, t := range tokens {
-				rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d of %d", t.Used, t.Seats), tokenState(t), cli.Stamp(t.ExpiresAt), cli.OrDash(cli.LabelText(t.Labels))})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No tokens. Create one with: redflag token create",
-				[]string{"TOKEN", "KIND", "SEATS", "STATE", "EXPIRES", "LABELS"}, rows)
+			return cli.ShowPages(cmd, "/v1/tokens", nil, func(tokens []api.Token) error {
+				var rows [][]string
+				for _, t := range tokens {
+					rows = append(rows, []string{t.ID, string(t.Kind), fmt.Sprintf("%d of %d", t.Used, t.Seats), tokenState(t), cli.Stamp(t.ExpiresAt), cli.OrDash(cli.LabelText(t.Labels))})
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No tokens. Create one with: redflag token create",
+					[]string{"TOKEN", "KIND", "SEATS", "STATE", "EXPIRES", "LABELS"}, rows)
+			})
 		},
 	}
 	cli.AddJSONFlag(cmd)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -38,19 +37,10 @@ installed in the period, and MEDIAN and 95% say how long these had been missing.
   redflag compliance --by label:ring --days 30 --limit-days 3`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var c api.Compliance
 			q := queryOfFlags(cmd, selectors, "by", "days", "limit-days")
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/compliance?"+q.Encode(), nil, &c); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), c)
-			}
-			return printCompliance(cmd.OutOrStdout(), strings.TrimPrefix(cmd.Flag("by").Value.String(), "label:"), c)
+			return cli.Show(cmd, "/v1/compliance?"+q.Encode(), func(c api.Compliance) error {
+				return printCompliance(cmd.OutOrStdout(), strings.TrimPrefix(cmd.Flag("by").Value.String(), "label:"), c)
+			})
 		},
 	}
 	cmd.Flags().Int("days", 90, "length of the period that ends today")

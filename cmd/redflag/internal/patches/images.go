@@ -1,7 +1,6 @@
 package patches
 
 import (
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -30,10 +29,6 @@ name, and the machines that have images but not this one.`,
   redflag images prefetch ghcr.io/example/shop:2.1 --to label:site=berlin`,
 		Args: cli.AtMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			path := "/v1/images"
 			if len(args) == 1 {
 				image, err := imageName(args[0])
@@ -42,24 +37,18 @@ name, and the machines that have images but not this one.`,
 				}
 				path += "?image=" + url.QueryEscape(image)
 			}
-			var uses []api.ImageUse
-			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &uses); err != nil {
-				return err
-			}
-			uses = cli.FirstOf(cmd, uses)
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), uses)
-			}
-			var rows [][]string
-			for _, u := range uses {
-				digest := u.Digest
-				if digest == "" {
-					digest = "missing"
+			return cli.ShowList(cmd, path, func(uses []api.ImageUse) error {
+				var rows [][]string
+				for _, u := range uses {
+					digest := u.Digest
+					if digest == "" {
+						digest = "missing"
+					}
+					rows = append(rows, []string{u.Name, digest, strconv.Itoa(u.Machines), cli.Clipped(strings.Join(u.Agents, " "))})
 				}
-				rows = append(rows, []string{u.Name, digest, strconv.Itoa(u.Machines), cli.Clipped(strings.Join(u.Agents, " "))})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
-				[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
+				return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
+					[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
+			})
 		},
 	}
 	cli.WithLimit(cmd)

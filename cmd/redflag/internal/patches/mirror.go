@@ -28,18 +28,9 @@ without the mirror.`,
 		Example: "  redflag mirror\n  redflag mirror origins\n  redflag mirror --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var nodes []api.MirrorNode
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/mirror", nil, &nodes); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), nodes)
-			}
-			return printMirror(cmd, nodes)
+			return cli.Show(cmd, "/v1/mirror", func(nodes []api.MirrorNode) error {
+				return printMirror(cmd, nodes)
+			})
 		},
 	}
 	cli.AddClientFlags(cmd)

@@ -231,26 +231,16 @@ func newPatchesSets() *cobra.Command {
 		Example: "  redflag patches sets --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var all []api.PatchSetStatus
-			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/patchsets", nil, &all); err != nil {
-				return err
-			}
-			all = cli.FirstOf(cmd, all)
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), all)
-			}
-			var rows [][]string
-			for _, s := range all {
-				for _, r := range s.Regions {
-					rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), cli.Ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), cli.OrDash(r.Problem), cli.OrDash(s.By)})
+			return cli.ShowList(cmd, "/v1/patchsets", func(all []api.PatchSetStatus) error {
+				var rows [][]string
+				for _, s := range all {
+					for _, r := range s.Regions {
+						rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), cli.Ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), cli.OrDash(r.Problem), cli.OrDash(s.By)})
+					}
 				}
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
-				[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
+				return cli.PrintTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
+					[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
+			})
 		},
 	})
 }

@@ -67,12 +67,8 @@ func confirmReboot(cmd *cobra.Command, req api.CreateRolloutRequest, to []string
 	if req.Kind != api.KindReboot || yes {
 		return nil
 	}
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return err
-	}
 	var affected api.AgentSummary
-	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/agent-counts?"+url.Values{"select": to}.Encode(), nil, &affected); err != nil {
+	if err := cli.Do(cmd, http.MethodGet, "/v1/agent-counts?"+url.Values{"select": to}.Encode(), nil, &affected); err != nil {
 		return err
 	}
 	if affected.Agents < 2 {

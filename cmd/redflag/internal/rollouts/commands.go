@@ -143,16 +143,12 @@ gates and deadlines. Its command has the first one's ID in retry_of.`,
 		Example: "  redflag commands retry r-01K9:kiosk-17",
 		Args:    cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			if req.ID == "" {
 				req.ID = "r-" + ulid.Make().String()
 			}
 			var r api.Rollout
 			path := "/v1/commands/" + url.PathEscape(args[0]) + "/retry"
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, req, &r); err != nil {
+			if err := cli.Do(cmd, http.MethodPost, path, req, &r); err != nil {
 				return err
 			}
 			return printRollout(cmd, r)
@@ -174,42 +170,24 @@ interrupted, finishes it and reports why.`,
 		Example: "  redflag commands cancel r-01K9:kiosk-17",
 		Args:    cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			var c api.Command
 			path := "/v1/commands/" + url.PathEscape(args[0]) + "/cancel"
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, nil, &c); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), c)
-			}
-			if c.State.Terminal() {
-				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", c.ID, c.State)
+			return cli.Send(cmd, http.MethodPost, path, nil, func(c api.Command) error {
+				if c.State.Terminal() {
+					fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", c.ID, c.State)
+					return nil
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s; its agent gets the request to stop with its next poll\n  next: redflag commands show %s\n", c.ID, c.State, c.ID)
 				return nil
-			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s is %s; its agent gets the request to stop with its next poll\n  next: redflag commands show %s\n", c.ID, c.State, c.ID)
-			return nil
+			})
 		},
 	}
 }
 
 func showCommand(cmd *cobra.Command, id string) error {
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return err
-	}
-	var c api.CommandDetail
-	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/commands/"+url.PathEscape(id), nil, &c); err != nil {
-		return err
-	}
-	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), c)
-	}
-	printCommand(cmd, c)
-	return nil
+	return cli.Show(cmd, "/v1/commands/"+url.PathEscape(id), func(c api.CommandDetail) error {
+		printCommand(cmd, c)
+		return nil
+	})
 }
 
 func printCommand(cmd *cobra.Command, c api.CommandDetail) {

@@ -118,14 +118,10 @@ rollout of the artifact has assigned a version to them, that applies again.`,
 		Example: "  redflag desired remove r-01K9",
 		Args:    cli.ExactArgs("ROLLOUT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
+			if err := cli.Do(cmd, http.MethodDelete, "/v1/desired/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodDelete, "/v1/desired/"+url.PathEscape(args[0]), nil, nil); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the assignment of %s is removed\n", args[0])
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "the assignment of %s is removed\n", args[0])
 			return err
 		},
 	}

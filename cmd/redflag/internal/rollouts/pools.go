@@ -29,13 +29,9 @@ before its task goes to the next agent.`,
   redflag pools --region eu-west`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
 			var p api.Pool
 			path := "/v1/pool?" + url.Values{"region": {region}}.Encode()
-			if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &p); err != nil {
+			if err := cli.Do(cmd, http.MethodGet, path, nil, &p); err != nil {
 				return err
 			}
 			p.Members = cli.FirstOf(cmd, p.Members)
@@ -84,19 +80,10 @@ func newPoolsRun() *cobra.Command {
 			if err := req.Validate(); err != nil {
 				return err
 			}
-			client, err := cli.Connect(cmd)
-			if err != nil {
+			return cli.Send(cmd, http.MethodPost, "/v1/pool/tasks", req, func(t api.PoolTask) error {
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "task %s is assigned to %s\n  next: redflag pools tasks\n", t.ID, t.Agent)
 				return err
-			}
-			var t api.PoolTask
-			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/pool/tasks", req, &t); err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), t)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "task %s is assigned to %s\n  next: redflag pools tasks\n", t.ID, t.Agent)
-			return err
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -113,23 +100,14 @@ func newPoolsTasks() *cobra.Command {
 		Example: "  redflag pools tasks --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			tasks, err := api.List[api.PoolTask](cmd.Context(), client, "/v1/pool/tasks", nil, cli.LimitOf(cmd))
-			if err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), tasks)
-			}
-			rows := make([][]string, 0, len(tasks))
-			for _, t := range tasks {
-				rows = append(rows, []string{t.ID, string(t.Kind), cli.OrDash(strings.TrimSpace(t.Artifact + " " + t.Version)), t.Agent, strconv.Itoa(t.Attempts), cli.OrDash(string(t.Outcome)), cli.Ago(t.CreatedAt)})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No tasks. Create one with: redflag pools run collect_specs",
-				[]string{"TASK", "KIND", "ARTIFACT", "AGENT", "AGENTS TRIED", "STATE", "CREATED"}, rows)
+			return cli.ShowPages(cmd, "/v1/pool/tasks", nil, func(tasks []api.PoolTask) error {
+				rows := make([][]string, 0, len(tasks))
+				for _, t := range tasks {
+					rows = append(rows, []string{t.ID, string(t.Kind), cli.OrDash(strings.TrimSpace(t.Artifact + " " + t.Version)), t.Agent, strconv.Itoa(t.Attempts), cli.OrDash(string(t.Outcome)), cli.Ago(t.CreatedAt)})
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No tasks. Create one with: redflag pools run collect_specs",
+					[]string{"TASK", "KIND", "ARTIFACT", "AGENT", "AGENTS TRIED", "STATE", "CREATED"}, rows)
+			})
 		},
 	})
 }

@@ -164,23 +164,14 @@ func newRolloutList() *cobra.Command {
 		Example: "  redflag rollout list --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
-			rollouts, err := api.List[api.Rollout](cmd.Context(), client, "/v1/rollouts", nil, cli.LimitOf(cmd))
-			if err != nil {
-				return err
-			}
-			if cli.WantsJSON(cmd) {
-				return cli.PrintJSON(cmd.OutOrStdout(), rollouts)
-			}
-			var rows [][]string
-			for _, r := range rollouts {
-				rows = append(rows, []string{r.ID, string(r.Kind), cli.OrDash(artifactText(r.Artifact, r.Version)), cli.Clipped(r.Selector.String()), r.Outcome(), countText(r), cli.Ago(r.CreatedAt)})
-			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create",
-				[]string{"ROLLOUT", "KIND", "ARTIFACT", "TO", "STATE", "AGENTS", "CREATED"}, rows)
+			return cli.ShowPages(cmd, "/v1/rollouts", nil, func(rollouts []api.Rollout) error {
+				var rows [][]string
+				for _, r := range rollouts {
+					rows = append(rows, []string{r.ID, string(r.Kind), cli.OrDash(artifactText(r.Artifact, r.Version)), cli.Clipped(r.Selector.String()), r.Outcome(), countText(r), cli.Ago(r.CreatedAt)})
+				}
+				return cli.PrintTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create",
+					[]string{"ROLLOUT", "KIND", "ARTIFACT", "TO", "STATE", "AGENTS", "CREATED"}, rows)
+			})
 		},
 	})
 }
