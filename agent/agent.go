@@ -60,7 +60,7 @@ func (a *Agent) Run(ctx context.Context) error {
 const fullPause = 10 * time.Second
 
 func (a *Agent) enrolAndWork(ctx context.Context) error {
-	if err := ensureTempDir(a.cfg.DataDir); err != nil { // the agent itself needs none
+	if err := ensureTempDir(a.cfg.DataDir); err != nil { // the agent itself needs no temporary directory
 		a.log.Warn("scripts have no directory for temporary files", telemetry.KeyError, err)
 	}
 	creds, err := a.openIdentity(ctx)

@@ -137,8 +137,8 @@ func (c *Config) validateValues() error {
 	return nil
 }
 
-// EnrolmentFlags checks what c says about enrolment, and returns it as the values of a
-// configuration file. Without Nodes it returns none.
+// EnrolmentFlags validates the enrolment options of c, and returns them as values for a
+// configuration file. It returns no values if Nodes is empty.
 func (c *Config) EnrolmentFlags() (map[string]any, error) {
 	flags := map[string]any{}
 	if len(c.Nodes) == 0 {

@@ -12,7 +12,7 @@ import (
 )
 
 // Enrol enrols the machine without running the agent, and returns its identity. fresh is false if
-// the machine was a member of the token's cluster already; its agent may be running then.
+// the machine was already a member of the token's cluster; in that case its agent may be running.
 func (a *Agent) Enrol(ctx context.Context) (id pki.Identity, fresh bool, err error) {
 	creds, err := identity.Load(a.cfg.DataDir)
 	if err == nil {
@@ -43,7 +43,7 @@ func (a *Agent) openIdentity(ctx context.Context) (*pki.Credentials, error) {
 	})
 }
 
-// checkCluster returns an error if the token is of another cluster than the credentials.
+// checkCluster returns an error if the token and the credentials belong to different clusters.
 func (a *Agent) checkCluster(creds *pki.Credentials) error {
 	token, err := pki.ParseRegistrationToken(a.cfg.Token)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // dataDirMode is private, because files inherit it. Other users still reach the installed
-// artifacts: Windows does not check the folders on the way to a file.
+// artifacts: Windows does not check permissions on a file's parent directories.
 const dataDirMode = 0o700
 
 // lockFile takes the lock on f, or returns errLocked.

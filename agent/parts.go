@@ -52,7 +52,7 @@ func (p *parts) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// build opens the agent's files and adds its parts to p. The caller closes p, also after an error.
+// build opens the agent's files and adds its parts to p. The caller closes p, even after an error.
 func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) error {
 	commands, err := journal.Open(filepath.Join(a.cfg.DataDir, "journal.db"))
 	if err != nil {
@@ -174,7 +174,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 // else: the package manager needs room for the same packages.
 const minFreeForPackages = 256 << 20
 
-// freeShare is the part of a small disk that the mirror leaves free at most.
+// freeShare caps the space that the mirror leaves free on a small disk, at 1/freeShare of the disk.
 const freeShare = 10
 
 func (a *Agent) resumeSwarm(ctx context.Context, s *swarm.Swarm, store *versions.Store) error {

@@ -15,7 +15,7 @@ import (
 	"redflag/internal/durable"
 )
 
-// Restart replaces this process by the binary that the machine's service starts. That one
+// Restart replaces this process with the binary that the machine's service starts. That binary
 // then starts the agent that is current in dataDir. Restart returns only after an error, or
 // under the Windows service, which starts that binary once this process has ended.
 func Restart(dataDir string, stderr io.Writer) error {

@@ -115,7 +115,7 @@ func TestCrashMatrix(t *testing.T) {
 			found[i].ends = map[string]*[2]string{}
 			t.Run(string(s.kind), func(t *testing.T) {
 				t.Parallel()
-				if s.kind != api.InstallFile && s.kind != api.InstallExec { // one can repeat its steps, the other cannot
+				if s.kind != api.InstallFile && s.kind != api.InstallExec { // the file installer can repeat its steps, exec cannot
 					tier.CI(t, "kills an agent ten times for each installer")
 				}
 				for _, well := range []bool{true, false} {
@@ -128,9 +128,9 @@ func TestCrashMatrix(t *testing.T) {
 }
 
 // killsAt reports whether the matrix kills an agent at a step. The long form kills at every step.
-// The short form kills where the work of a stage is done and the journal does not know yet, and
-// before the machine changes. With a version that is not well it begins at the rollback.
-// TestStoreCrashMatrix has the steps of the store.
+// The short form kills where the work of a stage is done but not journalled yet, and
+// before the machine changes. With an unhealthy version it begins at the rollback.
+// TestStoreCrashMatrix covers the steps of the store.
 func killsAt(step string, well, reverting bool) bool {
 	short := (well || reverting) && (strings.HasPrefix(step, "before ") || step == string(install.StageApplying)+" journalled")
 	return tier.Size(short, short, true)

@@ -16,11 +16,11 @@ import (
 // fullPause is the longest time between two attempts while the disk is full.
 const fullPause = 10 * time.Second
 
-// waitsForRoom is what operators see meanwhile. It starts with the class of the failure.
+// waitsForRoom is the status that operators see while the disk is full. It starts with the error class.
 const waitsForRoom = "disk: no space left on the machine; the command continues when there is room"
 
 // whileFull performs a command. If the disk is full before the command has changed the machine,
-// it tries again for networkTimeout: somebody else may make room, and the download is kept.
+// it retries for up to networkTimeout: somebody may free space, and the download is kept.
 func (e *Executor) whileFull(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
 	wait, since := backoff.Backoff{Base: e.retryBase, Limit: fullPause}, time.Now()
 	defer e.setWaiting("")
@@ -39,7 +39,7 @@ func (e *Executor) whileFull(ctx context.Context, log hclog.Logger, en *journal.
 	}
 }
 
-// setWaiting sets why the running command does not continue.
+// setWaiting records why the running command is waiting.
 func (e *Executor) setWaiting(reason string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

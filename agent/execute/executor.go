@@ -111,11 +111,11 @@ type Config struct {
 	// the machine can take a change now.
 	System    *packages.Machine
 	Readiness func() *api.Readiness
-	// Settings returns the settings of this agent. Without them it scans on command only.
+	// Settings returns the settings of this agent. If it is nil, the agent scans only on command.
 	Settings func() api.Settings
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
-	// Windows are the machine's own maintenance windows; none means always.
+	// Windows are the machine's own maintenance windows. Without any, changes are allowed at all times.
 	Windows []api.Window
 	// NetworkTimeout is how long a command keeps trying without reaching a node or
 	// receiving a byte.
@@ -155,7 +155,7 @@ func (e *Executor) Run(ctx context.Context) error {
 		err = e.execute(ctx, en)
 		if install.IsDiskFull(err) && !errors.Is(err, install.ErrRestart) {
 			e.log.Warn("the journal cannot be written: the disk is full", telemetry.KeyCommand, en.Command.ID, telemetry.KeyError, err)
-			backoff.Sleep(ctx, fullPause) // then the command continues as after a restart
+			backoff.Sleep(ctx, fullPause) // the command then resumes as it would after a restart
 			continue
 		}
 		if err != nil {

@@ -41,7 +41,7 @@ func (e *Executor) install(ctx context.Context, log hclog.Logger, en *journal.En
 		if order, err = trust.CompareVersions(cmd.Version, cur.Version); err != nil {
 			return err
 		}
-		if order < 0 && cmd.Artifact != api.PatchesArtifact { // machines compare the packages of a set, not sets
+		if order < 0 && cmd.Artifact != api.PatchesArtifact { // for patch sets, package versions are compared instead
 			return api.Failf(api.ErrorDowngrade, "%s %s is older than the installed %s", cmd.Artifact, cmd.Version, cur.Version)
 		}
 	}
@@ -298,7 +298,7 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 		return err
 	}
 	if r.Install.Kind() == api.InstallPatches && en.Install.Begun() {
-		// Scan after a patch set or its rollback, so that the operator need not.
+		// Scan after a patch set or its rollback, so that the operator does not have to request a scan.
 		if inv := e.inventory(ctx, log); ctx.Err() == nil {
 			en.Inventory = inv
 		}

@@ -19,7 +19,7 @@ import (
 	"redflag/api"
 )
 
-// poolMachine is the machine of a box whose package manager installs packages of the directory pool
+// poolMachine returns a box's machine with a package manager that installs from the directory pool
 // with dpkg, and plans nothing. Tests that kill an agent a hundred times have no time for apt.
 func poolMachine(b installtest.Box) *packages.Machine {
 	s := &system.System{Dpkg: b.DpkgArgs()}

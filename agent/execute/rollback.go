@@ -15,9 +15,9 @@ import (
 	"redflag/trust"
 )
 
-// maxReturn is how many signed versions a machine can go back from the newest one that it has
-// had, if it has to download the version before. A stolen node could otherwise return it to the
-// oldest version that was ever signed.
+// maxReturn is how many signed versions a machine may roll back from the newest version it has had,
+// when it has to download the earlier version. Without this limit, a stolen node could roll the machine
+// back to the oldest version that was ever signed.
 const maxReturn = 5
 
 // rollback returns to the version before the current one, by the current version's
@@ -63,7 +63,7 @@ func (e *Executor) rollback(ctx context.Context, log hclog.Logger, en *journal.E
 	return e.continueInstall(ctx, log, en)
 }
 
-// returnTo installs the version before the current one on a machine that has not kept it, or never
+// returnTo installs the previous version on a machine that has not kept that version, or never
 // had it.
 func (e *Executor) returnTo(ctx context.Context, log hclog.Logger, en *journal.Entry, cur *versions.Record) error {
 	cmd := en.Command
@@ -92,8 +92,8 @@ func (e *Executor) returnTo(ctx context.Context, log hclog.Logger, en *journal.E
 	return e.continueInstall(ctx, log, en)
 }
 
-// checkReturn returns an error unless target is one of the signed versions before those that the
-// machine has had.
+// checkReturn returns an error unless target is a signed version that is older than the current one
+// and within the limit of maxReturn.
 func (e *Executor) checkReturn(ctx context.Context, target trust.Target, cur *versions.Record) error {
 	signed, err := e.targets.Versions(ctx, target.Path)
 	if err != nil {
@@ -114,7 +114,7 @@ func (e *Executor) checkReturn(ctx context.Context, target trust.Target, cur *ve
 		}
 	}
 	if order, err := trust.CompareVersions(to, cur.Version); err != nil || order >= 0 || back > maxReturn {
-		return api.Failf(api.ErrorDowngrade, "a rollback from %s %s does not go to %s; it goes to an earlier version, and at most %d versions before the newest one that the machine has had, which is %s",
+		return api.Failf(api.ErrorDowngrade, "cannot roll back from %s %s to %s: the target must be an earlier version, and at most %d versions before the newest one that the machine has had, which is %s",
 			cur.Name, cur.Version, to, maxReturn, newestOf(cur))
 	}
 	return nil

@@ -17,7 +17,7 @@ func (m *machine) undo(undoes, returnTo string) api.Report {
 	return m.work()
 }
 
-// A machine that came with the bad version gets the one before, and no later rollback returns it
+// A machine that started out with the bad version gets the previous version, and no later rollback returns it
 // to the bad one.
 func TestRollbackToAVersionThatTheMachineNeverHad(t *testing.T) {
 	m := newMachine(t, "1.0", "2.0", "3.0")
@@ -36,7 +36,7 @@ func TestRollbackToAVersionThatTheMachineNeverHad(t *testing.T) {
 	require.Equal(t, "payload 1.0", running(t, m.versions.Dir), "a kept version takes precedence")
 }
 
-// Whatever a node says, a machine goes back only a few versions.
+// Whatever a node says, a machine rolls back only a few versions.
 func TestRollbackGoesBackAFewVersions(t *testing.T) {
 	m := newMachine(t, "1.0", "2.0", "3.0", "4.0", "5.0", "6.0", "7.0", "8.0")
 	require.Equal(t, api.StateSucceeded, m.install("7.0").State)

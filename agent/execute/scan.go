@@ -19,8 +19,8 @@ func (e *Executor) scan(ctx context.Context, log hclog.Logger, en *journal.Entry
 	}
 	en.Inventory = inv
 	logScan(log, inv)
-	if inv.Unknown() && en.Command.Kind == api.KindScan { // the specs of a machine need no package manager
-		return api.Failf(api.ErrorInstall, "the package manager does not say what the machine lacks: %s", inv.Problem)
+	if inv.Unknown() && en.Command.Kind == api.KindScan { // a machine can report its specs without a package manager
+		return api.Failf(api.ErrorInstall, "the package manager could not list the updates that the machine lacks: %s", inv.Problem)
 	}
 	return nil
 }

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// scanDelay is the shortest time between the agent's start and a scheduled scan, and half of
-	// the longest: the machines of a site often start together.
+	// scanDelay is the minimum time between the agent's start and a scheduled scan; the maximum is twice
+	// as long. The spread is needed because the machines of a site often start together.
 	scanDelay = 10 * time.Minute
-	// scanRetry is the time after which a scheduled scan without an answer is repeated. The agent
+	// scanRetry is the time after which a scheduled scan that got no result is repeated. The agent
 	// also reads the clock this often, because timers stop while a machine sleeps.
 	scanRetry = time.Hour
 )
@@ -21,12 +21,12 @@ const (
 // schedule decides when the agent scans without a command.
 type schedule struct {
 	since time.Time     // the agent's start, or its last scheduled scan
-	pause time.Duration // before the next one, at least
+	pause time.Duration // minimum time until the next scan
 }
 
 func newSchedule() schedule { return schedule{time.Now(), scanDelay + rand.N(scanDelay)} }
 
-// wait returns the time until the next scan. last is the last one with an answer.
+// wait returns the time until the next scan. last is the time of the last scan that got a result.
 func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duration {
 	wait := min(s.pause, interval) - now.Sub(s.since)
 	if last.After(now) { // the clock was wrong
@@ -35,11 +35,11 @@ func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duratio
 	return max(wait, last.Add(interval).Sub(now))
 }
 
-// idle scans the machine if that is due. Otherwise it returns when there may be something to do.
+// idle scans the machine if a scan is due. Otherwise it waits until there may be something to do.
 func (e *Executor) idle(ctx context.Context) {
 	wait := scanRetry
 	if interval := e.scanInterval(); interval > 0 {
-		last, _ := e.journal.LastScan() // a time that cannot be read is none
+		last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
 		wait = min(wait, e.scans.wait(time.Now(), last, max(interval, time.Second)))
 	}
 	if wait <= 0 {
@@ -64,7 +64,7 @@ func (e *Executor) scanInterval() time.Duration {
 // scheduledScan scans the machine and reports the result.
 func (e *Executor) scheduledScan(ctx context.Context) {
 	if locked := e.system.PackageLocked(); locked != nil && *locked {
-		return // packages are half-way installed now, and the machine would look broken
+		return // packages are partly installed right now, so the machine would look broken
 	}
 	inv := e.inventory(ctx, e.log)
 	if ctx.Err() != nil {

@@ -30,7 +30,7 @@ func (e *Executor) awaitWindow(ctx context.Context, log hclog.Logger, cmd api.Co
 }
 
 // mayRestart reports whether the windows of the rollout, the settings and the machine are open.
-// Windows that this version cannot read do not count: they would block the agent for ever.
+// Windows that this version cannot parse are ignored: they would block the agent forever.
 func (e *Executor) mayRestart(cmd api.Command, now time.Time) bool {
 	ofRollout, _ := api.ParseWindows(cmd.Windows)
 	var set []api.Window

@@ -149,7 +149,7 @@ func (c *Config) enrol(ctx context.Context) error {
 	if err := saveLabels(c.DataDir, resp.Labels); err != nil {
 		return err
 	}
-	if resp.Region != "" && resp.Region != c.Region { // it enrols again after an operator has moved it
+	if resp.Region != "" && resp.Region != c.Region { // the agent is enrolling again after an operator moved it
 		if err := saveLeft(dir(c.DataDir), c.Region); err != nil {
 			return err
 		}

@@ -43,7 +43,7 @@ type Membership struct {
 	revoked     revocations
 	authorities uint64 // version of the CA bundle; 0 requests it again
 	incidents   []api.Incident
-	region      string    // to which an operator has moved the agent; empty if its node has not said so
+	region      string    // the region an operator moved the agent to; empty until a node reports a move
 	fallback    *fallback // nil if the present trust is confirmed
 }
 
@@ -243,8 +243,8 @@ func (m *Membership) RemoveIncidents(n int) {
 
 // RenewCertificate replaces a certificate that nodes no longer accept, for example
 // because it expired while the machine was off. Nodes renew it for the enrolled key
-// without a valid certificate. What a node sends is a change of trust like any other: other
-// nodes must not become unreachable by it, or the next node is tried.
+// without a valid certificate. The node's answer is checked like any other change of trust: if it
+// would make other nodes unreachable, the next node is tried.
 func (m *Membership) RenewCertificate(ctx context.Context, list *nodes.List) error {
 	csr, err := m.creds.CSR()
 	if err != nil {
@@ -258,7 +258,7 @@ func (m *Membership) RenewCertificate(ctx context.Context, list *nodes.List) err
 			return err
 		}
 		others := slices.DeleteFunc(list.Ranked(), func(o api.NodeAddr) bool { return o.Addr == n.Addr || o.ID == n.ID })
-		// The time for one call does not suffice to ask the others.
+		// The timeout of a single call is too short to ask the other nodes.
 		if _, err := m.Update(ctx, &api.TrustNews{Certificate: resp.Certificate, Authorities: resp.Authorities}, n.ID, others); err != nil {
 			m.AddIncident(api.Incident{Class: "trust", Node: n.ID, Detail: err.Error()})
 			return api.Errorf(api.CodeUnavailable, "node %.64s: %v", n.ID, err)
@@ -272,8 +272,8 @@ func (m *Membership) RenewCertificate(ctx context.Context, list *nodes.List) err
 	return nil
 }
 
-// renew replaces the certificate and the CA bundle. It first records the region that the agent
-// leaves with a certificate for another one.
+// renew replaces the certificate and the CA bundle. If the new certificate is for a different region,
+// it first records the region that the agent leaves.
 func (m *Membership) renew(certificate, authorities []byte) error {
 	next, err := m.creds.Trial(certificate, authorities)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"redflag/internal/durable"
 )
 
-// fileLeft has the region that the machine's configuration names although an operator has moved
-// the agent to another one.
+// fileLeft stores the region that the machine's configuration still names after an operator has moved
+// the agent to another region.
 const fileLeft = "left-region"
 
-// saveLeft records the region in which the agent enrolled. It keeps the first one.
+// saveLeft records the region in which the agent enrolled. It never overwrites an earlier record.
 func saveLeft(dir, region string) error {
 	if have, err := readLeft(dir); err != nil || have != "" {
 		return err

@@ -12,12 +12,12 @@ import (
 	"redflag/trust"
 )
 
-// metadataName is the name of a metadata file in a repository: a version, if any, and the name under
-// which a machine stores it.
+// metadataName matches the name of a metadata file in a repository: an optional version, then the name
+// under which a machine stores the file.
 var metadataName = regexp.MustCompile(`^(?:(\d+)\.)?(\w[\w.-]*\.json)$`)
 
-// Stored returns a metadata file that this machine trusts, such as "7.targets.json". It has only the
-// newest version of each.
+// Stored returns a metadata file that this machine trusts, such as "7.targets.json". Only the
+// newest version of each file is stored.
 func (s *Targets) Stored(name string) ([]byte, error) {
 	parts := metadataName.FindStringSubmatch(name)
 	if parts == nil {
@@ -34,9 +34,9 @@ func (s *Targets) Stored(name string) ([]byte, error) {
 	return b, nil
 }
 
-// lookUp calls find with the metadata of nodes or, if that is not available, with that of one
-// neighbour after the other. What a neighbour sends never makes a command fail: the error stays that
-// of the nodes.
+// lookUp calls find with the nodes' metadata or, if that is unavailable, with each neighbour's metadata
+// in turn. Data from a neighbour never makes a command fail: if no neighbour helps, lookUp returns the
+// error from the nodes.
 func lookUp[T any](ctx context.Context, s *Targets, find func(*trust.Verifier, trust.FetchFunc) (T, error)) (T, error) {
 	try := func(fetch trust.FetchFunc) (found T, err error) {
 		v, err := s.open(ctx, fetch)

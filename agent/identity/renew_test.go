@@ -56,7 +56,7 @@ func TestRenewalNeedsASecondOpinion(t *testing.T) {
 		})}
 		go func() { _ = srv.Serve(tls.NewListener(ln, creds.ServerTLS(pki.ALPNHTTP))) }()
 		t.Cleanup(func() { _ = srv.Close() })
-		known = append(known, api.NodeAddr{ID: id, Region: []string{"eu", "us", "us"}[i], Addr: ln.Addr().String()}) // the thief is the nearest
+		known = append(known, api.NodeAddr{ID: id, Region: []string{"eu", "us", "us"}[i], Addr: ln.Addr().String()}) // the stolen node is the nearest
 	}
 
 	dir, creds := member(pki.RoleAgent, "a1", time.Now().Add(-2*time.Hour))

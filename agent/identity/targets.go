@@ -18,7 +18,7 @@ import (
 // Targets looks up signed targets. Its trust starts from the root hash that was pinned at
 // enrolment, never from a node.
 type Targets struct {
-	// Neighbours returns other sources of metadata, for the time without a node. It is optional, and
+	// Neighbours returns other sources of metadata, for use while no node is reachable. It is optional, and
 	// must be set before the first look-up.
 	Neighbours func(context.Context) []trust.FetchFunc
 

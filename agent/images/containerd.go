@@ -15,14 +15,14 @@ const (
 	dockerCerts      = "/etc/docker/certs.d"
 )
 
-// criRegistry is the section of containerd's configuration by which Kubernetes pulls images.
+// criRegistry is the section of containerd's configuration that controls how Kubernetes pulls images.
 type criRegistry struct {
 	ConfigPath string `toml:"config_path"`
 	Mirrors    map[string]any
 	Configs    map[string]struct{ TLS map[string]any }
 }
 
-// excludesConfigPath reports whether the section has settings with which containerd refuses a
+// excludesConfigPath reports whether the section has settings that make containerd reject a
 // config_path.
 func (r criRegistry) excludesConfigPath() bool {
 	for _, c := range r.Configs {
@@ -46,7 +46,7 @@ func readCRI(root string) (section criRegistry, err error) {
 		if err := registry.ReadTOML(files[i], &settings); err != nil {
 			return section, err
 		}
-		for _, plugin := range []string{"cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images"} { // by version of the format
+		for _, plugin := range []string{"cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images"} { // the name depends on the format version
 			if r := settings.Plugins[plugin].Registry; r.ConfigPath != "" || r.excludesConfigPath() {
 				section = r
 			}
@@ -56,14 +56,14 @@ func readCRI(root string) (section criRegistry, err error) {
 			if filepath.IsAbs(pattern) {
 				base = root
 			}
-			more, _ := filepath.Glob(filepath.Join(base, pattern)) // a wrong pattern imports nothing
+			more, _ := filepath.Glob(filepath.Join(base, pattern)) // a malformed pattern imports nothing
 			files = append(files, slices.DeleteFunc(more, func(f string) bool { return slices.Contains(files, f) })...)
 		}
 	}
 	return section, nil
 }
 
-// directories returns those in which containerd looks for a registry, below root. Without a
+// folders returns the directories below root in which containerd looks for a registry. Without a
 // config_path they are the defaults of nerdctl and of containerd 2.2.
 func (r criRegistry) folders(root string) []string {
 	folders := []string{containerdCerts, dockerCerts}
@@ -114,7 +114,7 @@ func enableContainerd(root, addr string, registries []string) (p Plan, err error
 }
 
 func disableContainerd(root string) (Plan, error) {
-	cri, _ := readCRI(root) // a damaged file must not keep the agent in use
+	cri, _ := readCRI(root) // a damaged file must not prevent disabling
 	return removeHosts(slices.Compact([]string{filepath.Join(root, containerdCerts), cri.folders(root)[0]})...)
 }
 
@@ -123,8 +123,8 @@ const k3sFile = "etc/rancher/k3s/registries.yaml"
 
 func enableK3s(root, addr string, registries []string) (Plan, error) {
 	path := filepath.Join(root, k3sFile)
-	if old, _ := read(path); !isOurs(old) && strings.Contains(string(old), "http://"+addr) { // write reports the error
-		return Plan{}, nil // by hand
+	if old, _ := read(path); !isOurs(old) && strings.Contains(string(old), "http://"+addr) { // write, below, reports a read error
+		return Plan{}, nil // configured by hand
 	}
 	text := []byte("mirrors:\n")
 	for _, r := range registries {

@@ -16,13 +16,13 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// CredentialsFile returns the file whose first line names the file with the credentials for private
-// images. Its second line may be sharePasswords.
+// CredentialsFile returns the path of a pointer file. Its first line is the path of the credentials for
+// private images, and its second line may be sharePasswords.
 func CredentialsFile(dataDir string) string { return filepath.Join(dataDir, "images", "credentials") }
 
 const sharePasswords = "share-passwords"
 
-// homePattern matches the paths that ProtectHome of systemd hides.
+// homePattern matches the paths that systemd's ProtectHome hides.
 var homePattern = regexp.MustCompile(`^/(root|home|run/user)/`)
 
 // NameCredentials makes the agent with this data directory pull private images with the logins in a
@@ -53,7 +53,7 @@ func NameCredentials(dataDir, file string, share bool) (note string, err error) 
 	return note, durable.WriteFile(CredentialsFile(dataDir), []byte(text), 0o600)
 }
 
-// logins reads the named credentials each time that they are needed: passwords change.
+// logins rereads the configured credentials on every use, because passwords change.
 type logins struct {
 	dataDir string
 	log     hclog.Logger
@@ -61,7 +61,7 @@ type logins struct {
 }
 
 func (l *logins) named() (file, option string) {
-	b, _ := os.ReadFile(CredentialsFile(l.dataDir)) // none is the usual case
+	b, _ := os.ReadFile(CredentialsFile(l.dataDir)) // usually the file does not exist
 	file, option, _ = strings.Cut(strings.TrimSpace(string(b)), "\n")
 	return file, option
 }
@@ -83,9 +83,9 @@ func (l *logins) find(host, repository string) registry.Login {
 	return all.Find(host, repository)
 }
 
-// authorized returns a context in which nodes may read a repository in the name of this machine, for
-// some minutes, if its administrator has named credentials for that. What the machine has already
-// does not wait for a registry that cannot be reached.
+// authorized returns a context that lets nodes read a repository on behalf of this machine for a few
+// minutes, if the administrator has configured credentials for it. Objects that the machine already has
+// are served without waiting for an unreachable registry.
 func (h *Handler) authorized(ctx context.Context, o api.ImageObject) context.Context {
 	if p, _ := h.memory.part(o.URL()); p.Granted && h.cfg.Mirror.Has(api.Content{SHA256: o.SHA256(), Size: p.Size}) {
 		return ctx

@@ -16,8 +16,8 @@ import (
 // mirrorsKey is the list of mirrors for Docker Hub in daemon.json.
 const mirrorsKey = "registry-mirrors"
 
-// enableDocker makes Docker use the agent for Docker Hub, and for other registries where it has the
-// image store of containerd. The older store ignores these files.
+// enableDocker makes Docker use the agent for Docker Hub and, if Docker uses containerd's image store,
+// for other registries too. The older image store ignores the files for those registries.
 func enableDocker(root, addr string, registries []string) (Plan, error) {
 	path := filepath.Join(root, dockerFile)
 	if docker := runningDocker(); docker != nil && slices.ContainsFunc(docker.args, func(a string) bool { return strings.HasPrefix(a, "--registry-mirror") }) {
@@ -86,7 +86,7 @@ func changeDocker(path string, change func([]string) []string) (Plan, error) {
 	default:
 		members = append(members, member{mirrorsKey, value})
 	}
-	if target, _ := os.Readlink(path); len(members) == 0 && target == "" { // a link keeps its file
+	if target, _ := os.Readlink(path); len(members) == 0 && target == "" { // a symlinked file is not deleted
 		return Plan{Changes: []Change{{Path: path}}}, nil
 	}
 	return Plan{Changes: []Change{{Path: path, Text: formatObject(members)}}}, nil

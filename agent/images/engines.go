@@ -70,14 +70,14 @@ func Installed(root string) []Engine {
 	return slices.DeleteFunc(slices.Clone(Engines), func(e Engine) bool { return !slices.ContainsFunc(signs[e], exists) })
 }
 
-// OthersMayPull reports whether the machine below root has further engines than these.
+// OthersMayPull reports whether the machine below root has engines other than the given ones.
 func OthersMayPull(root string, engines []Engine) bool {
 	return slices.ContainsFunc(Installed(root), func(e Engine) bool { return !slices.Contains(engines, e) })
 }
 
-// Enable returns the changes that make an engine of the machine below root pull images by the
-// agent at addr. registries are those for engines that need a list. What the owner has written stays:
-// Enable returns an error with CodeConflict if that is impossible, and notes that say what to do.
+// Enable returns the changes that make an engine of the machine below root pull images through the
+// agent at addr. registries is for engines that need a list. Enable preserves the owner's configuration;
+// if it cannot, it returns an error with CodeConflict, and notes that say what to do.
 func Enable(root string, engine Engine, addr string, registries []string) (Plan, error) {
 	for _, r := range registries {
 		o := api.ImageObject{Registry: r, Repository: "any", Kind: api.ImageManifests, Reference: "any"}
@@ -117,14 +117,14 @@ func Disable(root string, engine Engine, addr string) (Plan, error) {
 func (p Plan) Apply() error {
 	for _, c := range p.Changes {
 		if target, err := filepath.EvalSymlinks(c.Path); err == nil {
-			c.Path = target // a link of the owner stays
+			c.Path = target // keep the owner's symlink
 		}
 		if c.Text == nil {
 			if err := os.Remove(c.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 			if filepath.Base(c.Path) == hostsFile {
-				_ = os.Remove(filepath.Dir(c.Path)) // if it is empty: it would still hide other directories from containerd
+				_ = os.Remove(filepath.Dir(c.Path)) // only if empty; an empty directory would still hide others from containerd
 			}
 			continue
 		}
@@ -164,7 +164,7 @@ func write(path, text string) (Plan, error) {
 	}
 	if old != nil && !isOurs(old) {
 		if containsLines(old, text) {
-			return Plan{}, nil // by hand
+			return Plan{}, nil // configured by hand
 		}
 		return Plan{Notes: []string{"add these lines to " + path + ":\n" + strings.TrimSpace(text)}},
 			api.Errorf(api.CodeConflict, "%s was not written by RedFlag", path).WithHint("add the lines shown to it, then run this command again")
@@ -183,7 +183,7 @@ func remove(path string) (Plan, error) {
 	return Plan{Changes: []Change{{Path: path}}}, nil
 }
 
-// containsLines reports whether a file has all lines of a text that are not empty.
+// containsLines reports whether file contains every non-empty line of text.
 func containsLines(file []byte, text string) bool {
 	has := map[string]bool{}
 	for line := range strings.Lines(string(file)) {
@@ -197,13 +197,13 @@ func containsLines(file []byte, text string) bool {
 	return true
 }
 
-// add adds the changes and notes of another plan, and returns its error.
+// add appends the changes and notes of another plan, and returns err.
 func (p *Plan) add(other Plan, err error) error {
 	p.Changes, p.Notes = append(p.Changes, other.Changes...), append(p.Notes, other.Notes...)
 	return err
 }
 
-// leave notes that an engine keeps pulling from a registry by itself.
+// leave notes that an engine keeps pulling directly from a registry.
 func (p *Plan) leave(registry, reason string) {
 	p.Notes = append(p.Notes, registry+" is left as it is, because "+reason)
 }

@@ -123,14 +123,14 @@ func TestContainerdFileOfSomebodyElseStays(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(root, containerdFile))
 }
 
-// TestEachEngineIsRead has configurations as administrators have them.
+// TestEachEngineIsRead uses configurations like those that administrators write.
 func TestEachEngineIsRead(t *testing.T) {
 	registries := []string{"docker.io", "ghcr.io", "quay.io"}
 	for name, c := range map[string]struct {
 		engine Engine
 		files  map[string]string
-		notes  string   // a part of them
-		paths  []string // of the changes
+		notes  string   // a substring of the expected notes
+		paths  []string // paths of the expected changes
 	}{
 		"containerd with mirrors for Kubernetes": {
 			Containerd,

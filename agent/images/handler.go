@@ -34,7 +34,7 @@ const DefaultAddress = "127.0.0.1:7428"
 // on. It has the address.
 func AddressFile(dataDir string) string { return filepath.Join(dataDir, "images", "address") }
 
-// Mesh brings contents to this machine. Its descriptions are claims of nodes.
+// Mesh fetches content to this machine. The descriptors that it returns are only claims by nodes.
 type Mesh interface {
 	Image(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error)
 	// Open returns content whose bytes are verified.
@@ -119,8 +119,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// fromProgram reports whether a request is for the address of this registry, and not from a browser:
-// a web site could make one read images, under a name of its own for this address.
+// fromProgram reports whether a request is addressed to this registry and does not come from a browser.
+// A website could point its own host name at this address, and make a browser read images.
 func fromProgram(r *http.Request) bool {
 	if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
 		return false
@@ -133,7 +133,7 @@ func fromProgram(r *http.Request) bool {
 	return err == nil && (r.Host == own.String() || r.Host == net.JoinHostPort("localhost", port))
 }
 
-// serveManifest answers a request for a manifest. After an error nothing was sent.
+// serveManifest answers a request for a manifest. If it returns an error, it has sent nothing.
 func (h *Handler) serveManifest(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
 	m, err := h.manifest(ctx, o)
 	if err != nil {
@@ -145,7 +145,7 @@ func (h *Handler) serveManifest(ctx context.Context, w http.ResponseWriter, r *h
 	return nil
 }
 
-// serveBlob answers a request for a blob. After an error nothing was sent.
+// serveBlob answers a request for a blob. If it returns an error, it has sent nothing.
 func (h *Handler) serveBlob(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
 	if o.SHA256() == emptySHA256 {
 		describe(w, o, "application/octet-stream")
@@ -163,7 +163,7 @@ func (h *Handler) serveBlob(ctx context.Context, w http.ResponseWriter, r *http.
 	return nil
 }
 
-// emptySHA256 is the SHA-256 of no bytes. Some images have such parts.
+// emptySHA256 is the SHA-256 of empty input. Some images have empty parts.
 const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 func describe(w http.ResponseWriter, o api.ImageObject, mediaType string) {
@@ -172,7 +172,7 @@ func describe(w http.ResponseWriter, o api.ImageObject, mediaType string) {
 	w.Header().Set("Etag", `"`+o.Reference+`"`)
 }
 
-// pass sends the answer of the registry for a part that the mesh cannot bring. The engine verifies it.
+// pass relays the registry's response for a part that the mesh cannot deliver. The engine verifies the part.
 func (h *Handler) pass(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
 	resp, err := h.registries.Pass(ctx, r.Method, o, r.Header.Get("Range"))
 	if err != nil {
@@ -187,7 +187,7 @@ func (h *Handler) pass(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}
 	w.WriteHeader(resp.StatusCode)
 	if _, err := io.Copy(w, resp.Body); err != nil {
-		panic(http.ErrAbortHandler) // the engine must not take it for the end
+		panic(http.ErrAbortHandler) // the engine must not mistake a truncated body for a complete one
 	}
 	return nil
 }

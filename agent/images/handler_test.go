@@ -43,7 +43,7 @@ func TestSmallRange(t *testing.T) {
 	}
 }
 
-// TestOnlyProgramsOfThisMachineAreServed sends requests as browsers send them for web sites.
+// TestOnlyProgramsOfThisMachineAreServed sends the requests that a browser would send for a website.
 func TestOnlyProgramsOfThisMachineAreServed(t *testing.T) {
 	srv := httptest.NewServer(New(Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()}))
 	t.Cleanup(srv.Close)

@@ -9,7 +9,7 @@ import (
 // hostsFile configures one registry for containerd, and for Docker with containerd's image store.
 const hostsFile = "hosts.toml"
 
-// hosts returns the file with which containerd reads a registry by the agent.
+// hosts returns the text of the file that makes containerd pull from a registry through the agent.
 func hosts(addr string) string {
 	return fmt.Sprintf("[host.%q]\n  capabilities = [\"pull\", \"resolve\"]\n", "http://"+addr)
 }
@@ -18,7 +18,7 @@ func hosts(addr string) string {
 // directories, or "". registry may be a pattern.
 func ownersFile(folders []string, registry string) string {
 	for _, folder := range folders {
-		files, _ := filepath.Glob(filepath.Join(folder, registry, "*")) // a wrong pattern finds nothing
+		files, _ := filepath.Glob(filepath.Join(folder, registry, "*")) // a malformed pattern matches nothing
 		for _, file := range files {
 			if text, err := read(file); err != nil || !isOurs(text) {
 				return file
@@ -29,7 +29,7 @@ func ownersFile(folders []string, registry string) string {
 }
 
 // perRegistry writes a file for each registry into the first directory, unless that would hide
-// certificates or mirrors of the machine's owner in any of the directories.
+// the owner's certificates or mirrors in any of the directories.
 func perRegistry(folders []string, addr string, registries []string) (p Plan, err error) {
 	for _, r := range registries {
 		file := cmp.Or(ownersFile(folders, r), ownersFile(folders, "_default"))
@@ -42,7 +42,7 @@ func perRegistry(folders []string, addr string, registries []string) (p Plan, er
 	return p, nil
 }
 
-// removeHosts removes the files of this package below some directories.
+// removeHosts removes the files that this package wrote below the given directories.
 func removeHosts(folders ...string) (p Plan, err error) {
 	for _, folder := range folders {
 		files, err := filepath.Glob(filepath.Join(folder, "*", hostsFile))

@@ -15,21 +15,21 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// meshWait is how long the mesh may take to bring a manifest, which has some kilobytes, before its
-// registry is asked. If that fails, the mesh has meshPatience.
+// meshWait is how long the mesh may take to deliver a manifest (a few kilobytes) before the agent asks
+// the registry. If the registry fails too, the agent waits up to meshPatience for the mesh.
 const (
 	meshWait     = 4 * time.Second
 	meshPatience = 30 * time.Second
 )
 
-// manifest is a manifest with the digest that its name has.
+// manifest is a manifest whose text matches the digest in its reference.
 type manifest struct {
 	registry.Manifest
-	object api.ImageObject // by digest
+	object api.ImageObject // refers to the manifest by digest
 	text   []byte
 }
 
-// manifest returns a manifest that its registry gives to this machine, and remembers its parts.
+// manifest returns a manifest that this machine is allowed to pull, and remembers its parts.
 func (h *Handler) manifest(ctx context.Context, o api.ImageObject) (*manifest, error) {
 	d, err := h.describe(ctx, o)
 	if err != nil {
@@ -50,8 +50,8 @@ func (h *Handler) manifest(ctx context.Context, o api.ImageObject) (*manifest, e
 	return m, nil
 }
 
-// describe returns the descriptor of an object. The registry itself says what a tag names: a node
-// could name another image.
+// describe returns the descriptor of an object. Only the registry may resolve a tag: a node
+// could point the tag at a different image.
 func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 	if o.IsTag() {
 		return h.resolve(ctx, o)
@@ -63,10 +63,10 @@ func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageD
 	d.Content = api.Content{SHA256: o.SHA256(), Size: known.Size, Origins: []string{o.URL()}}
 	here := ok && h.cfg.Mirror.Has(d.Content)
 	if ok && (known.Granted || !here) {
-		return d, nil // its manifest has the size, and a node asks the registry before it delivers
+		return d, nil // the size is known from the manifest, and a node asks the registry before it delivers
 	}
-	// A node knows the images of published versions, also those that the registry has deleted. Its
-	// claim about a size does no harm to a manifest, whose text is verified as a whole.
+	// A node knows the images of published versions, even those that the registry has deleted. A false
+	// size from a node is harmless for a manifest, whose text is verified as a whole.
 	if ok || o.Kind == api.ImageManifests {
 		answer, err := h.cfg.Mirror.Image(ctx, o)
 		if err == nil && answer.SHA256 == d.SHA256 {
@@ -77,11 +77,11 @@ func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageD
 			return d, err // the engine asks the registry itself
 		}
 	}
-	// The content may be here because another repository has it, which need not be public.
+	// The mirror may have the content from another repository, which may be private.
 	return h.registries.Head(ctx, o)
 }
 
-// read returns a manifest from the mesh, or else from its registry, with the digest that it has.
+// read returns a manifest from the mesh, or else from its registry, verified against its digest.
 func (h *Handler) read(ctx context.Context, o api.ImageObject, c api.Content) ([]byte, error) {
 	if c.Size > registry.MaxManifest {
 		return nil, api.Errorf(api.CodeTooLarge, "manifest %s has %s", o.URL(), api.Bytes(c.Size))
@@ -92,7 +92,7 @@ func (h *Handler) read(ctx context.Context, o api.ImageObject, c api.Content) ([
 	}
 	telemetry.For(ctx, h.log).Debug("fetching the manifest from the registry", "object", o.URL(), telemetry.KeyError, meshErr)
 	b, err := h.readRegistry(ctx, o, c)
-	if err != nil && errors.Is(meshErr, context.DeadlineExceeded) { // a slow link, and only the mesh has it
+	if err != nil && errors.Is(meshErr, context.DeadlineExceeded) { // the link is slow, and only the mesh has the manifest
 		return h.readMesh(ctx, c, meshPatience)
 	}
 	return b, err
@@ -108,7 +108,7 @@ func (h *Handler) readRegistry(ctx context.Context, o api.ImageObject, c api.Con
 		return nil, api.Errorf(api.CodeUnavailable, "registry %s: %v", o.Registry, err)
 	}
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != c.SHA256 {
-		return nil, api.Errorf(api.CodeUnavailable, "registry %s has sent another manifest than %s", o.Registry, o.Reference)
+		return nil, api.Errorf(api.CodeUnavailable, "registry %s has sent a manifest that does not match %s", o.Registry, o.Reference)
 	}
 	c.Size = int64(len(b))
 	if err := h.cfg.Mirror.Add(ctx, c, bytes.NewReader(b)); err != nil {
@@ -120,7 +120,7 @@ func (h *Handler) readRegistry(ctx context.Context, o api.ImageObject, c api.Con
 func (h *Handler) readMesh(ctx context.Context, c api.Content, wait time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	file, err := h.cfg.Mirror.Open(ctx, c) // verified
+	file, err := h.cfg.Mirror.Open(ctx, c) // Open verifies the content
 	if err != nil {
 		return nil, err
 	}

@@ -15,47 +15,47 @@ import (
 )
 
 const (
-	// maxRemembered bounds the tags, and the parts of images, that are remembered.
+	// maxRemembered limits how many tags, and how many parts of images, are remembered.
 	maxRemembered = 4096
 	// saveDelay is how long changes are collected before they are written to the disk.
 	saveDelay = 5 * time.Second
 )
 
-// memory has what registries themselves have told this machine. It must never have the word of a
+// memory stores what registries have told this machine directly. It must never store a claim by a
 // node.
 type memory struct {
 	path string
 	log  hclog.Logger
 
 	mu      sync.Mutex
-	pending bool // a write to the disk
+	pending bool // a write to disk is scheduled
 	state   memoryState
 }
 
 type memoryState struct {
 	Tags  map[string]seenTag `json:"tags"`  // by URL
-	Parts map[string]part    `json:"parts"` // by URL, with a digest
+	Parts map[string]part    `json:"parts"` // by URL, which includes the digest
 }
 
-// seenTag is what a tag has named.
+// seenTag is the last known resolution of a tag.
 type seenTag struct {
 	api.ImageDescriptor
 	At time.Time `json:"at"`
-	// Took is how long the registry has taken to answer.
+	// Took is how long the registry took to answer.
 	Took time.Duration `json:"took,omitempty"`
 }
 
-// part is a manifest or blob that a manifest has named.
+// part is a manifest or blob that a manifest refers to.
 type part struct {
 	Size int64 `json:"size"`
-	// Granted says that this machine has got the part from this repository.
+	// Granted says that this repository has given the part to this machine.
 	Granted bool `json:"granted,omitempty"`
 }
 
 func openMemory(dataDir string, log hclog.Logger) *memory {
 	m := &memory{path: filepath.Join(dataDir, "images", "memory.json"), log: log}
 	if b, err := durable.ReadFile(m.path, 16<<20); err == nil {
-		_ = json.Unmarshal(b, &m.state) // without it, registries are asked again
+		_ = json.Unmarshal(b, &m.state) // if the file is damaged, the registries are asked again
 	}
 	if m.state.Tags == nil {
 		m.state.Tags = map[string]seenTag{}
@@ -96,7 +96,7 @@ func (m *memory) forgetTag(url string) {
 	}
 }
 
-// putPart remembers a part. Once it is granted it stays so.
+// putPart remembers a part. A granted part stays granted.
 func (m *memory) putPart(url string, p part) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,7 +115,7 @@ func put[T any](in map[string]T, key string, value T) {
 		if len(in) < maxRemembered {
 			break
 		}
-		delete(in, k) // any other: it is asked for again
+		delete(in, k) // evict an arbitrary entry; it can be looked up again
 	}
 	in[key] = value
 }

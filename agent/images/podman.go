@@ -25,7 +25,7 @@ func enablePodman(root, addr string, registries []string) (p Plan, err error) {
 	var text strings.Builder
 	for _, r := range registries {
 		mirror := addr + "/" + strings.ReplaceAll(r, ":", "_")
-		// An entry of this file would replace the owner's, which may block the registry.
+		// An entry in our file would override the owner's entry, which may block the registry.
 		switch i := slices.IndexFunc(entries, func(e registry.PodmanEntry) bool { return e.Covers(r) }); {
 		case signed(r):
 			p.leave(r, "policy.json requires signatures, which Podman would look for under the name of the agent")
@@ -34,7 +34,7 @@ func enablePodman(root, addr string, registries []string) (p Plan, err error) {
 		case entries[i].Blocked:
 			p.leave(r, entries[i].File+" blocks it")
 		case !slices.Contains(entries[i].Mirror, registry.PodmanMirror{Location: mirror}):
-			p.leave(r, entries[i].File+" configures it. To pull it by the agent, add below its [[registry]]:\n"+mirrorTable(mirror))
+			p.leave(r, entries[i].File+" configures it. To pull it through the agent, add below its [[registry]]:\n"+mirrorTable(mirror))
 		}
 	}
 	p.Incomplete = len(p.Notes) == len(registries)
@@ -46,7 +46,7 @@ func mirrorTable(location string) string {
 	return fmt.Sprintf("[[registry.mirror]]\nlocation = %q\ninsecure = true # on this machine", location)
 }
 
-// signaturesRequired returns a function that reports whether a policy of Podman requires signatures for
+// signaturesRequired returns a function that reports whether Podman's policy requires signatures for
 // images of a registry.
 func signaturesRequired(path string) (func(host string) bool, error) {
 	type requirements []struct {

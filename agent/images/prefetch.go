@@ -14,8 +14,8 @@ import (
 )
 
 // Prefetch gets the image of a manifest or, for an index, the images that this machine can run.
-// It succeeds if all of it is in the mirror of the agent afterwards, which keeps it until it needs
-// the room. progress is called after each part.
+// It succeeds if the whole image is then in the agent's mirror, which keeps the image until it needs
+// the space. progress is called after each part.
 func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress func(api.Transfer)) error {
 	blobs, size, err := h.blobs(h.authorized(ctx, image), image)
 	if err != nil {
@@ -26,7 +26,7 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 	}
 	done := api.Transfer{Total: size}
 	for _, b := range blobs {
-		if err := h.fetch(h.authorized(ctx, image), b); err != nil { // a token lasts minutes
+		if err := h.fetch(h.authorized(ctx, image), b); err != nil { // authorize each blob: a token lasts only minutes
 			return fmt.Errorf("get %s: %w", b.Object.URL(), classified(err))
 		}
 		done.Done += b.Size
@@ -34,7 +34,7 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 	}
 	for _, b := range blobs {
 		if !h.cfg.Mirror.Has(b.Content()) {
-			return api.Failf(api.ErrorDisk, "%s was deleted again, because other contents needed the room; raise the setting %s", b.Object.URL(), api.SettingAgentMirror)
+			return api.Failf(api.ErrorDisk, "%s was deleted again, because other content needed the space; raise the setting %s", b.Object.URL(), api.SettingAgentMirror)
 		}
 	}
 	return nil
@@ -69,7 +69,7 @@ func (h *Handler) blobs(ctx context.Context, image api.ImageObject) (blobs []reg
 	return blobs, size, nil
 }
 
-// runnable returns the manifests of an index for this machine, or else those for no machine in particular.
+// runnable returns the manifests of an index that match this machine, or else those without a platform.
 func runnable(all []registry.Part) (parts []registry.Part) {
 	for _, p := range all {
 		if p.RunsOn(runtime.GOARCH) {

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	probeWait  = 5 * time.Second // the agent looks for its address each second
+	probeWait  = 5 * time.Second // the agent checks for its listen address every second
 	engineWait = 10 * time.Second
 	probeTick  = 200 * time.Millisecond
 )
 
-// Probe sends the first request of each pull to the agent's registry, until that answers.
+// Probe sends the agent's registry the request that starts every pull, and retries until it gets an answer.
 func Probe(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeWait)
 	defer cancel()
 	return repeat(ctx, func() error { return probe(ctx, addr) })
 }
 
-// Confirm asks an engine whether it has the agent as a mirror: it may read other files than the
-// usual ones. An engine that cannot tell, or does not run, passes.
+// Confirm asks an engine whether it uses the agent as a mirror, because the engine may read its configuration
+// from unusual files. The check passes if the engine cannot tell or is not running.
 func Confirm(ctx context.Context, engine Engine, addr string) error {
 	format := map[Engine]string{Docker: "{{json .RegistryConfig.Mirrors}}", Podman: "{{json .Registries}}"}[engine]
 	if format == "" || engine == Docker && runningDocker() == nil {
@@ -43,7 +43,7 @@ func Confirm(ctx context.Context, engine Engine, addr string) error {
 	})
 }
 
-// repeat calls try until that succeeds or ctx ends, and returns its last error.
+// repeat calls try until it succeeds or ctx ends, and returns the last error.
 func repeat(ctx context.Context, try func() error) error {
 	for {
 		err := try()

@@ -64,7 +64,7 @@ type site struct {
 	*Handler
 	tag   api.ImageObject
 	agent string
-	// status returns the answer of the registry to a request; 0 for the usual one.
+	// status returns the registry's status code for a request, or 0 for the normal response.
 	status atomic.Pointer[func(*http.Request) int]
 }
 

@@ -8,12 +8,12 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// registryWait is how long a registry may take for what this machine can also answer by itself. For
-// a tag, the time that its last look-up took is added: some links are slow without being down.
+// registryWait is how long to wait for a registry when this machine could also answer by itself. For
+// a tag, the duration of its last look-up is added: some links are slow without being down.
 const registryWait = 4 * time.Second
 
-// resolve looks up a tag at its registry. While that cannot be reached, the tag names what it has
-// named last, if the operators allow that.
+// resolve looks up a tag at its registry. While the registry is unreachable, it returns the tag's last
+// known image, if the operators allow this.
 func (h *Handler) resolve(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
 	last, known := h.memory.tag(o.URL())
 	if !known || !h.cfg.Settings().Bool(api.SettingAgentTags) {
@@ -24,7 +24,7 @@ func (h *Handler) resolve(ctx context.Context, o api.ImageObject) (api.ImageDesc
 		err error
 	}
 	answers := make(chan answer, 1)
-	go func() { // a late answer counts for the next pull
+	go func() { // a late answer is remembered for the next pull
 		d, err := h.lookUp(context.WithoutCancel(ctx), o)
 		answers <- answer{d, err}
 	}()

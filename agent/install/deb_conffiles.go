@@ -62,8 +62,8 @@ func (d *debInstaller) saveConffiles(ctx context.Context, job *Job, now dpkg.Pac
 	return out, nil
 }
 
-// saveFile copies path to dir/name. For a missing file only Path is set; for anything but a
-// regular file the result is zero.
+// saveFile copies path to dir/name. If the file is missing, only Path is set in the result. If it is not a
+// regular file, the result is the zero value.
 func saveFile(path, dir, name string) (savedFile, error) {
 	followed, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, fs.ErrNotExist) {

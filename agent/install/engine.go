@@ -157,7 +157,7 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 	case StageCleaning:
 		if job.Cause == nil {
 			job.New.Unproven = false
-			if job.Earlier { // a rollback from there must not lead to the version that was undone
+			if job.Earlier { // a later rollback must not return to the version that was just undone
 				job.New.Previous = ""
 			}
 			if err := e.Store.SaveRecord(job.New); err != nil {

@@ -11,7 +11,7 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// dirRenewed has the result of Host.Renew while one of its steps runs.
+// dirRenewed holds the bundle from Host.Renew while a step of that bundle runs.
 const dirRenewed = "renewed"
 
 // execInstaller runs the scripts of a signed bundle. A step is a program at the

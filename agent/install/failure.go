@@ -37,8 +37,8 @@ func ClassOf(err error) api.ErrorClass {
 	return api.ErrorInstall
 }
 
-// IsDiskFull reports whether err comes from a full disk. That can pass without anybody who
-// looks after the agent.
+// IsDiskFull reports whether err was caused by a full disk. This condition can clear without help
+// from the agent's administrator.
 func IsDiskFull(err error) bool {
 	return slices.ContainsFunc(diskFull, func(full error) bool { return errors.Is(err, full) })
 }

@@ -38,13 +38,13 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 	for {
 		began, out := time.Now(), process.Tail{Keep: job.out.Keep}
 		round := checks.Run(gate, wanted, &out)
-		// A round that had hardly begun when the gate ended says less than the one before it.
-		// One that ran for longer names the check that hangs.
+		// A round of checks that had barely started when the gate ended is less useful than the previous round.
+		// A round that ran longer is kept, because it names the check that hangs.
 		cutShort := round != nil && gate.Err() != nil && time.Since(began) < pause
 		if err == nil || !cutShort {
 			err = round
 			job.out.Reset()
-			_, _ = io.WriteString(&job.out.Tail, out.String()) // not into the report of a successful install
+			_, _ = io.WriteString(&job.out.Tail, out.String()) // keep it out of the report of a successful install
 		}
 		if err == nil {
 			return nil

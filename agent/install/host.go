@@ -45,9 +45,9 @@ type Host struct {
 	Executable string
 	// Contents is the socket at which the agent serves the contents of the mesh.
 	Contents string
-	// Machine has the package manager that installs patch sets.
+	// Machine provides the package manager that installs patch sets.
 	Machine *packages.Machine
-	// Labels returns the machine's own labels, which scripts get; nil for none. No node can
+	// Labels returns the machine's own labels, which are passed to scripts; nil means no labels. No node can
 	// change them.
 	Labels func() (map[string]string, error)
 	// Renew replaces scripts that an earlier version of RedFlag has generated. If bundle has such

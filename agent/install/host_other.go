@@ -19,5 +19,5 @@ func systemReboot() []string {
 	return []string{"systemctl", "reboot"}
 }
 
-// noteRestart does nothing: package managers record by themselves that a restart is due.
+// noteRestart does nothing: package managers record a pending restart themselves.
 func noteRestart(string) error { return nil }

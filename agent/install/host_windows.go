@@ -15,8 +15,8 @@ import (
 // diskFull lists the errors of a full disk.
 var diskFull = []error{windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
 
-// systemBootID returns a random ID that lasts until Windows restarts. The time of the boot would
-// not do: it moves when the clock is set.
+// systemBootID returns a random ID that lasts until Windows restarts. The boot time is not
+// suitable: it changes when the clock is set.
 func systemBootID() (string, error) {
 	key, err := openBootKey()
 	if err != nil {
@@ -36,7 +36,7 @@ func systemReboot() []string {
 	return []string{"shutdown.exe", "/r", "/t", "60", "/d", "p:4:2", "/c", "RedFlag restarts this machine to finish an update."}
 }
 
-// noteRestart records why a restart is due, until it has happened.
+// noteRestart records why a restart is due. The record lasts until the restart.
 func noteRestart(reason string) error {
 	key, err := openBootKey()
 	if err != nil {
@@ -46,7 +46,7 @@ func noteRestart(reason string) error {
 	return key.SetStringValue(system.ValueRestart, reason)
 }
 
-// Package registry cannot create a volatile key.
+// regCreateKeyEx is called directly because package registry cannot create a volatile key.
 var regCreateKeyEx = windows.NewLazySystemDLL("advapi32.dll").NewProc("RegCreateKeyExW")
 
 func openBootKey() (key registry.Key, err error) {

@@ -43,8 +43,8 @@ type Progress struct {
 	Old   *versions.Record `json:"old,omitempty"` // what was current; nil for nothing
 	// Kept says that New is in the store already: a rollback by command.
 	Kept bool `json:"kept,omitempty"`
-	// Earlier says that New is older than Old, and not in the store: a rollback by command on a
-	// machine that has not kept the version before.
+	// Earlier says that New is older than Old and not in the store. This happens in a rollback command on a
+	// machine that has not kept the previous version.
 	Earlier bool `json:"earlier,omitempty"`
 	// Restart is what the new version needs to restart, if anything.
 	Restart Restart `json:"restart,omitempty"`
@@ -55,9 +55,9 @@ type Progress struct {
 	Stuck string       `json:"stuck,omitempty"`
 	// Patches is what a patch set has changed, observed afterwards.
 	Patches *api.PatchResult `json:"patches,omitempty"`
-	// Origin is how a device booted before a system image was written.
+	// Origin is the device's boot state before a system image was written.
 	Origin *slots.Origin `json:"origin,omitempty"`
-	// Found is what the machine had of a Windows installer's product before the install.
+	// Found is the state of a Windows installer's product before the install.
 	Found setup.State `json:"found,omitempty"`
 }
 
@@ -121,8 +121,8 @@ func (o *output) Write(p []byte) (int, error) {
 // Output returns the end of what scripts, modules and package managers printed.
 func (j *Job) Output() string { return j.out.all.String() }
 
-// countTry journals another run of a program that may end the agent, by a restart of the machine
-// for example. It fails after maxTries, which ends such a loop.
+// countTry journals another run of a program that may terminate the agent, for example by restarting
+// the machine. It fails after maxTries, to break such a loop.
 func (j *Job) countTry() error {
 	if j.Tries >= maxTries {
 		return errInterrupted

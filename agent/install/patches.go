@@ -43,7 +43,7 @@ func (p *patchInstaller) manager() (packages.Manager, error) {
 	if m := p.host.Machine.Manager(); m != nil {
 		return m, nil
 	}
-	return nil, api.Failf(api.ErrorUnsupported, "RedFlag knows no package manager of this machine: it needs one of %s", strings.Join(p.host.Machine.Names(), ", "))
+	return nil, api.Failf(api.ErrorUnsupported, "this machine has no supported package manager: RedFlag needs one of %s", strings.Join(p.host.Machine.Names(), ", "))
 }
 
 // patchJob returns what a package manager needs to know to install a record.
@@ -92,7 +92,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	}
 	plan, err := prepare(ctx, manager, work, &job.out)
 	if err != nil && api.ClassOf(err) != "" {
-		job.out.Reset() // the error says all
+		job.out.Reset() // the error already has all the details
 	}
 	if err != nil {
 		return p.because(manager, job, err)
@@ -115,8 +115,8 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// prepare plans and fetches, and does so again if the installed packages have changed meanwhile. A
-// download can take hours, and the package manager resolves dependencies anew when it installs.
+// prepare plans and fetches, and repeats both if the installed packages have changed meanwhile. A
+// download can take hours, and the package manager resolves dependencies again when it installs.
 func prepare(ctx context.Context, manager packages.Manager, work *patchset.Job, out io.Writer) (*patchset.Plan, error) {
 	for range maxTries {
 		before, err := manager.Packages(ctx)
@@ -176,7 +176,7 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 }
 
 // replan plans the rest of an install that an earlier version of the agent began without a plan: a
-// patch set can have the agent's own package.
+// patch set can upgrade the agent's own package.
 func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
 	manager, work, err := p.current(job)
 	if err != nil {
@@ -192,8 +192,8 @@ func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
 	return err
 }
 
-// resume plans the rest of an install whose package manager has ended with the agent, as in a power
-// cut. The machine is no longer the one for which the plan was made.
+// resume plans the rest of an install whose package manager died together with the agent, as in a power
+// cut. The machine is no longer in the state for which the plan was made.
 func (p *patchInstaller) resume(ctx context.Context, job *Job) error {
 	if !job.resumed || transaction.Pending(p.transactionDir(job)) {
 		return nil
@@ -225,7 +225,7 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	return p.because(manager, job, p.run(ctx, job, command))
 }
 
-// because replaces the output of the package manager by the reason in it, if there is one.
+// because replaces the package manager's output with the reason for the failure, if the output has one.
 func (p *patchInstaller) because(manager packages.Manager, job *Job, err error) error {
 	if err == nil || errors.Is(err, transaction.ErrDetached) {
 		return err
@@ -239,7 +239,7 @@ func (p *patchInstaller) because(manager packages.Manager, job *Job, err error) 
 }
 
 // run runs a command of the package manager, if there is one. If the agent stops meanwhile,
-// the result is there for the next start.
+// the result is available at its next start.
 func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.Command) error {
 	if len(command.Argv) == 0 {
 		return nil
@@ -275,8 +275,8 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// commit removes the packages that only the replaced versions needed. Until now a failed check
-// could have brought those versions back.
+// commit removes the packages that only the replaced versions needed. They are kept until now because a
+// failed check could have rolled back to those versions.
 func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	manager, work, err := p.current(job)
 	if err != nil {
@@ -309,7 +309,7 @@ func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// holds returns nil if there is nothing to do for the set. What was kept back may fit now.
+// holds returns nil if there is nothing to do for the set. Packages that were kept back may be installable now.
 func (p *patchInstaller) holds(ctx context.Context, job *Job) error {
 	if strings.HasPrefix(job.New.Version, adoptedVersion("before.")) {
 		return nil
@@ -334,7 +334,7 @@ func names(all []api.KeptPackage) string {
 	return strings.Join(out, ", ")
 }
 
-// failed observes what the machine has after a failure.
+// failed records the state of the machine's packages after a failure.
 func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
 	err := p.observe(ctx, job)
 	if job.Patches != nil { // the cause of the failure is known

@@ -14,7 +14,7 @@ import (
 	"redflag/api"
 )
 
-// needing is a package with dependencies.
+// needing returns a package with dependencies.
 func needing(t *testing.T, name, version, depends string) []byte {
 	t.Helper()
 	return installtest.DebNamed(t, name, version, map[string]string{
@@ -70,7 +70,7 @@ func TestPatchSetChangesNothingElse(t *testing.T) {
 	}
 }
 
-// Somebody has left a package half-way. It makes apt fail, but it is not the set's to remove.
+// Somebody has left a package half-installed. It makes apt fail, but the set must not remove it.
 func TestPatchSetLeavesABrokenPackageAlone(t *testing.T) {
 	b := patchBox(t)
 	b.Offer(t, "stuck", "1.0", namedDeb(t, "stuck", "1.0", "echo no licence; exit 1"))
@@ -80,7 +80,7 @@ func TestPatchSetLeavesABrokenPackageAlone(t *testing.T) {
 	require.Equal(t, allNew+"\nstuck 1.0 half-configured", b.packages(t))
 }
 
-// A library for a second architecture fails. The one that was there stays.
+// Installing a library for a second architecture fails. The library that was already installed stays.
 func TestDebOfASecondArchitecture(t *testing.T) {
 	b := newBox(t)
 	b.NeedDpkg(t)

@@ -17,7 +17,7 @@ import (
 	"redflag/api"
 )
 
-// The power fails while dpkg unpacks a package. Another one is unpacked already, and needs it.
+// The power fails while dpkg unpacks a package on which an already unpacked package depends.
 func TestPatchSetContinuesAfterAPowerCut(t *testing.T) {
 	b := patchBox(t)
 	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "fragile (= 2.0)"))
@@ -41,7 +41,7 @@ func TestPatchSetContinuesAfterAPowerCut(t *testing.T) {
 	require.Equal(t, 2, b.result(t).Installed)
 }
 
-// During the download somebody installs a package that needs the one that the set may remove.
+// During the download, somebody installs a package that depends on a package that the set may remove.
 func TestPatchSetPlansAgainIfTheMachineChanges(t *testing.T) {
 	b := patchBox(t)
 	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "solid\nBreaks: fragile"))
@@ -59,7 +59,7 @@ func TestPatchSetPlansAgainIfTheMachineChanges(t *testing.T) {
 	require.Equal(t, "user would be removed", b.result(t).Kept[0].Reason)
 }
 
-// The source has no version to which the broken package could return, as is usual.
+// As usual, the source has no version to which the broken package could be rolled back.
 func TestPatchSetFailsAgainWhileAPackageIsBroken(t *testing.T) {
 	b := patchBox(t)
 	require.NoError(t, os.Remove(b.Path("pool", "fragile_1.0.deb")))

@@ -82,7 +82,7 @@ func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
 	return err
 }
 
-// partialError says what a machine has after a patch set that failed. It is an errNoRollback.
+// partialError describes the state of a machine after a failed patch set. It matches errNoRollback.
 type partialError string
 
 func (e partialError) Error() string { return string(e) }
@@ -143,8 +143,8 @@ func (p *patchInstaller) restored(ctx context.Context, job *Job, manager package
 	return nil
 }
 
-// unfinished returns the changes of the plan that have stopped half-way. Other broken packages
-// are not for the patch set to remove.
+// unfinished returns the plan's changes that stopped half-way. The patch set must not remove
+// other broken packages.
 func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) ([]api.PackageChange, error) {
 	left, err := manager.Unfinished(ctx)
 	if err != nil || len(left) == 0 {
@@ -157,8 +157,8 @@ func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Jo
 	return slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool { return !patchset.Has(left, c) }), nil
 }
 
-// drop removes the new packages that are still half-way, such as a kernel: they have no version
-// before. cause is why the packages could not go back.
+// drop removes new packages that are still half-installed, such as a kernel: they have no previous
+// version. cause is why the packages could not be rolled back.
 func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
 	left, err := unfinished(ctx, manager, work)
 	if err != nil || len(left) == 0 {
@@ -178,7 +178,7 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 	}
 	if !whole {
 		work.Set.Packages = slices.DeleteFunc(work.Set.Packages, func(x api.PatchPackage) bool {
-			return !slices.ContainsFunc(only, func(c api.PackageChange) bool { return c.Name == x.Name }) // all architectures have one version
+			return !slices.ContainsFunc(only, func(c api.PackageChange) bool { return c.Name == x.Name }) // all architectures share one version
 		})
 	}
 	out := &process.Tail{}

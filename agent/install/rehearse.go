@@ -14,11 +14,11 @@ import (
 // dirRehearsal is the directory of a rehearsal, beside the installed patch sets.
 const dirRehearsal = "rehearsal"
 
-// Rehearse says what the machine would do with a proposed patch set, which nobody has signed. The
-// nodes have its content. Nothing on the machine changes.
+// Rehearse reports what the machine would do with a proposed patch set, which is not signed yet. It
+// fetches the proposal from the nodes. Nothing on the machine changes.
 func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writer) (*api.PatchResult, error) {
 	dir := e.Store.Path(api.PatchesArtifact, dirRehearsal)
-	if err := os.RemoveAll(dir); err != nil { // of one that was killed
+	if err := os.RemoveAll(dir); err != nil { // left over from a killed rehearsal
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {

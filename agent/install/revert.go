@@ -152,8 +152,8 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 }
 
 // awaitWindow delays the restart for a system image or a Windows installer: its download may have
-// outlasted the window. A rollback does not wait. The boot is journalled first, so that a restart
-// by somebody else counts.
+// outlasted the window. A rollback does not wait. The boot ID is journalled first, so that a restart
+// by somebody else also counts as this restart.
 func (e *Engine) awaitWindow(ctx context.Context, job *Job, boot string) error {
 	kind := job.how().Kind()
 	if job.AwaitWindow == nil || job.Stage != StageRebooting || (!kind.UsesSlots() && !kind.IsSetup()) {

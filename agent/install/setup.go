@@ -10,8 +10,8 @@ import (
 	"redflag/api"
 )
 
-// setupInstaller runs .msi packages and setup programs. Windows says what is installed, so a
-// product that is there already is left alone, and an exit code alone is no success.
+// setupInstaller runs .msi packages and setup programs. It asks Windows what is installed, so it skips a
+// product that is already present, and does not trust an exit code alone as proof of success.
 type setupInstaller struct{ fileInstaller }
 
 func (s *setupInstaller) program(job *Job, r *versions.Record) *setup.Program {
@@ -48,7 +48,7 @@ func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	return restartFor(job, needed || job.resumed || job.how().Reboot == api.RebootAlways)
 }
 
-// restartFor returns the restart that the payload allows. Another one is reported as pending.
+// restartFor returns the restart that the payload allows. A needed restart that it forbids is reported as pending.
 func restartFor(job *Job, needed bool) (Restart, error) {
 	switch policy := job.how().Reboot; {
 	case !needed:
@@ -60,7 +60,7 @@ func restartFor(job *Job, needed bool) (Restart, error) {
 	}
 }
 
-// oldSetup returns the version before the job if that is an installer too, or nil.
+// oldSetup returns the version that the job replaces if that is also a Windows installer, or nil.
 func (j *Job) oldSetup() *versions.Record {
 	if j.Old == nil || !j.Old.Install.Kind().IsSetup() {
 		return nil
@@ -68,7 +68,7 @@ func (j *Job) oldSetup() *versions.Record {
 	return j.Old
 }
 
-// replace installs a version. If from is not nil it removes that one first, because installers
+// replace installs a version. If from is not nil, it removes that version first, because installers
 // refuse to downgrade.
 func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versions.Record) (restart bool, err error) {
 	if err := s.store.Intact(to); err != nil {
@@ -121,5 +121,5 @@ func (s *setupInstaller) undo(ctx context.Context, job *Job) (restart bool, err 
 	if now, err := s.program(job, &job.New).State(); err != nil || now == job.Found {
 		return false, err
 	}
-	return false, fmt.Errorf("%w: the product has changed, and RedFlag has no installer of a version before", errNoRollback)
+	return false, fmt.Errorf("%w: the product has changed, and RedFlag has no installer of a previous version", errNoRollback)
 }

@@ -8,19 +8,19 @@ import (
 	"redflag/api"
 )
 
-// slotInstaller writes a system image to the slot that does not run, and confirms that slot once
+// slotInstaller writes a system image to the inactive slot, and confirms that slot once
 // the device has booted it and passed the health gate. A rollback boots the untouched slot.
 type slotInstaller struct{ fileInstaller }
 
 // updater is the program that manages the slots of a device.
 type updater interface {
-	// Origin returns how the device has booted.
+	// Origin returns the device's current boot state.
 	Origin(ctx context.Context) (*slots.Origin, error)
-	// Install writes an image to the other slot, and has the bootloader try that one next.
+	// Install writes an image to the inactive slot, and makes the bootloader try that slot next.
 	Install(ctx context.Context, image string, from *slots.Origin) error
 	// Confirm tells the bootloader that the running slot works.
 	Confirm(ctx context.Context) error
-	// Restore has the bootloader start the slot of an origin again.
+	// Restore makes the bootloader start the origin's slot again.
 	Restore(ctx context.Context, to *slots.Origin) error
 }
 
@@ -81,7 +81,7 @@ func (s *slotInstaller) holds(ctx context.Context, job *Job) error {
 	return s.runs(ctx, job, job.New.Slot)
 }
 
-// commit looks at the slot again: a watchdog may have restarted the device during the checks.
+// commit checks the slot again: a watchdog may have restarted the device during the checks.
 func (s *slotInstaller) commit(ctx context.Context, job *Job) error {
 	if err := s.verify(ctx, job); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *slotInstaller) revert(ctx context.Context, job *Job) error {
 	return s.fileInstaller.revert(ctx, job)
 }
 
-// verifyRevert confirms the old slot if it runs, so that the bootloader stops counting its starts.
+// verifyRevert confirms the old slot if it is running, so that the bootloader stops counting boot attempts.
 func (s *slotInstaller) verifyRevert(ctx context.Context, job *Job) error {
 	if err := s.runs(ctx, job, job.Origin.Slot); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (s *slotInstaller) verifyRevert(ctx context.Context, job *Job) error {
 	return s.updater(job).Confirm(ctx)
 }
 
-// runs returns nil if the device has booted a slot.
+// runs returns nil if the device has booted the given slot.
 func (s *slotInstaller) runs(ctx context.Context, job *Job, slot string) error {
 	now, err := s.updater(job).Origin(ctx)
 	if err == nil && now.Slot != slot {

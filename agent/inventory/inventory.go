@@ -1,7 +1,7 @@
 // Package inventory tells the nodes which packages, images and payloads the machine has.
 //
-// It owns when a list is sent, and the copy of the last one, so that only changes cross the link.
-// It must never add to a poll, and never start a container engine: images are those of the last scan.
+// It decides when a list is sent, and keeps a copy of the last list, so that only changes cross the link.
+// It must never add data to a poll, and never start a container engine: the images come from the last scan.
 package inventory
 
 import (
@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// lookEvery is the time between two looks at the machine.
+	// lookEvery is how often the machine is checked for changes.
 	lookEvery = 30 * time.Second
 	// confirmEvery is the time after which the digest of an unchanged list is sent again, because
 	// the cluster may have been restored from a snapshot.
@@ -44,17 +44,17 @@ type Config struct {
 // Reporter reports the packages of one machine. It is safe for concurrent use.
 type Reporter struct {
 	cfg  Config
-	file string // has the last list that a node has stored
+	file string // holds the last list that a node has stored
 
 	mu       sync.Mutex
 	images   []api.Package
 	payloads []api.Installed // at the last report
-	changed  time.Time       // of the package manager's database at the last report
-	due      time.Time       // of the next report if nothing changes
+	changed  time.Time       // modification time of the package database at the last report
+	due      time.Time       // time of the next report if nothing changes
 	retry    backoff.Backoff
 }
 
-// New returns a Reporter that Run starts.
+// New returns a Reporter. Call Run to start it.
 func New(cfg Config) *Reporter {
 	r := &Reporter{cfg: cfg, file: filepath.Join(cfg.DataDir, "inventory.txt"), retry: backoff.Backoff{Base: time.Minute, Limit: time.Hour}}
 	for _, line := range r.saved() {
@@ -73,7 +73,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 	return nil
 }
 
-// Scanned reports at once, with the images that a scan has found.
+// Scanned sends a report immediately, with the images that a scan has found.
 func (r *Reporter) Scanned(ctx context.Context, scan *api.Inventory) {
 	r.mu.Lock()
 	r.images, r.due = nil, time.Time{}
@@ -84,7 +84,7 @@ func (r *Reporter) Scanned(ctx context.Context, scan *api.Inventory) {
 	r.look(ctx, time.Now())
 }
 
-// look reports if something has changed or a report is due. A report stays due until a second node
+// look sends a report if something has changed or a report is due. A report stays due until a second node
 // has the list.
 func (r *Reporter) look(ctx context.Context, now time.Time) {
 	r.mu.Lock()
@@ -104,7 +104,7 @@ func (r *Reporter) look(ctx context.Context, now time.Time) {
 		return
 	}
 	receipt, err := r.report(ctx, lines)
-	if err != nil { // no node answers, or it has an earlier version
+	if err != nil { // no node answers, or the node runs an earlier version
 		r.cfg.Logger.Debug("reporting the installed packages failed", telemetry.KeyError, err)
 	}
 	if receipt.Copied {
@@ -139,7 +139,7 @@ func (r *Reporter) report(ctx context.Context, lines api.PackageLines) (api.Pack
 	return receipt, durable.WriteFile(r.file, []byte(strings.Join(lines, "\n")), 0o600)
 }
 
-// saved returns the last list that a node has stored, or nil. No node knows a damaged one.
+// saved returns the last list that a node has stored, or nil. A damaged list matches no node's copy.
 func (r *Reporter) saved() api.PackageLines {
 	b, err := durable.ReadFile(r.file, maxSaved)
 	if err != nil || len(b) == 0 {

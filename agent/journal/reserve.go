@@ -35,6 +35,6 @@ func (j *Journal) keepReserve() {
 		return b.Put(bucketReserve, make([]byte, reserve))
 	})
 	if err == nil {
-		_ = j.db.Update(func(tx *bolt.Tx) error { return tx.DeleteBucket(bucketReserve) }) // the next call repeats it
+		_ = j.db.Update(func(tx *bolt.Tx) error { return tx.DeleteBucket(bucketReserve) }) // on failure, the next call tries again
 	}
 }

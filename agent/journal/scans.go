@@ -10,13 +10,13 @@ import (
 	"redflag/api"
 )
 
-// The time of the last scan that had an answer. The first such scan creates the bucket.
+// The bucket and key for the time of the last scan that got a result. The first such scan creates the bucket.
 var (
 	bucketScans = []byte("scans")
 	keyLastScan = []byte("last")
 )
 
-// LastScan returns when a scan last had an answer, or zero.
+// LastScan returns the time of the last scan that got a result, or zero.
 func (j *Journal) LastScan() (at time.Time, err error) {
 	err = j.db.View(func(tx *bolt.Tx) error {
 		if b := tx.Bucket(bucketScans); b != nil {
@@ -27,8 +27,8 @@ func (j *Journal) LastScan() (at time.Time, err error) {
 	return at, err
 }
 
-// ReportScan enqueues the result of a scheduled scan. It replaces one that still waits, so that
-// a machine without a link does not collect them.
+// ReportScan enqueues the result of a scheduled scan. It replaces an unsent result, so that
+// results do not pile up on a machine without a link.
 func (j *Journal) ReportScan(inv *api.Inventory) error {
 	report := newReport("", api.StateSucceeded)
 	report.Inventory = inv.Trim()
@@ -54,7 +54,7 @@ func (j *Journal) ReportScan(inv *api.Inventory) error {
 	return nil
 }
 
-// enqueueScan enqueues a report, and notes the time of its scan if it has one with an answer.
+// enqueueScan enqueues a report. If the report has a scan with a result, it records the time of that scan.
 func enqueueScan(tx *bolt.Tx, r api.Report) error {
 	if err := enqueue(tx, r); err != nil || r.Inventory == nil || r.Inventory.Unknown() {
 		return err

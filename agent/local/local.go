@@ -81,7 +81,7 @@ func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
 	if err != nil {
 		return err
 	}
-	resp, err := a.client.HTTP.Do(req) // the limit holds while it is open
+	resp, err := a.client.HTTP.Do(req) // the limit applies while the request is open
 	if err != nil {
 		return err
 	}
@@ -92,16 +92,16 @@ func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
 	return nil
 }
 
-// Get copies content to a file that everybody may read, and calls progress with the number
-// of bytes that have reached this machine, while it waits for more. The file at path does not change
-// until the content is complete, and then has the time of the origin's file.
+// Get copies content to a world-readable file. While it waits, it calls progress with the number
+// of bytes that have reached this machine. The file at path does not change until the content is
+// complete, and then gets the modification time of the file at the origin.
 func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress func(done int64)) error {
 	state, err := contentstore.Await(ctx, a.client, c, patience, func(done int64) {
 		if done > 0 {
 			progress(min(done, c.Size-1))
 		}
 	})
-	if err != nil && strings.Contains(err.Error(), contentstore.ErrNoRoom.Error()) { // the agent answers with a text
+	if err != nil && strings.Contains(err.Error(), contentstore.ErrNoRoom.Error()) { // the agent sends the error as text
 		return api.Failf(api.ErrorDisk, "%w", err)
 	}
 	if err != nil {
@@ -127,7 +127,7 @@ func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress fu
 		if err := save(path, body, size, func(int64) { watch.Reset(patience) }); err != nil || state.Modified.After(time.Now()) {
 			return err
 		}
-		return asOwner(filepath.Dir(path), func() error { return os.Chtimes(path, state.Modified, state.Modified) }) // zero changes nothing
+		return asOwner(filepath.Dir(path), func() error { return os.Chtimes(path, state.Modified, state.Modified) }) // a zero time changes nothing
 	})
 }
 
@@ -140,8 +140,8 @@ func save(path string, from io.Reader, size int64, progress func(done int64)) er
 		if err := os.Remove(part); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		// Everybody may read it, because apt checks signatures as another user. With O_EXCL, a
-		// link is an error.
+		// The file is world-readable, because apt checks signatures as another user. With O_EXCL, a
+		// symlink is an error.
 		f, err = os.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 		return err
 	})

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asOwner runs f with the access rights of the owner of a directory. apt runs its transports as root,
-// and lets them write to a directory of its unprivileged user, who can put links there. Its own
-// transports become that user. This one cannot, because only root may connect to the agent, so
-// f runs on a thread that has the user's rights to files, and ends with f.
+// asOwner runs f with the permissions of the directory's owner. apt runs its transports as root, and has
+// them write to a directory of its unprivileged user, who can plant symlinks there. apt's own transports
+// switch to that user. This transport cannot, because only root may connect to the agent. So f runs
+// on a thread with the user's file permissions, and the thread exits when f returns.
 func asOwner(dir string, f func() error) error {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -32,7 +32,7 @@ func asOwner(dir string, f func() error) error {
 	}
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // without unlocking, so that no other goroutine gets the thread
+		runtime.LockOSThread() // never unlocked, so that no other goroutine gets the thread
 		if _, _, failed := unix.RawSyscall(unix.SYS_SETGROUPS, 0, 0, 0); failed != 0 {
 			done <- failed
 			return

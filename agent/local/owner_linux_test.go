@@ -12,8 +12,8 @@ import (
 	"redflag/internal/tier"
 )
 
-// The user to whom apt's directory belongs can put links into it. A transport that runs as root must
-// not write where they lead.
+// The owner of apt's directory can plant symlinks in it. A transport that runs as root must
+// not write through them.
 func TestPlantedLinksAreNotFollowed(t *testing.T) {
 	t.Parallel()
 	tier.Root(t)
@@ -37,7 +37,7 @@ func TestPlantedLinksAreNotFollowed(t *testing.T) {
 	require.True(t, info.Mode().IsRegular())
 	require.EqualValues(t, apt, info.Sys().(*syscall.Stat_t).Uid)
 
-	// A directory behind a link that only root may write to.
+	// The link leads to a directory that only root may write to.
 	require.NoError(t, os.Symlink(filepath.Dir(secret), filepath.Join(folder, "away")))
 	require.Error(t, asOwner(folder, func() error { return os.WriteFile(filepath.Join(folder, "away", "new"), nil, 0o600) }))
 }

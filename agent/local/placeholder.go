@@ -13,15 +13,15 @@ type Placeholder struct{ file *os.File }
 // NewPlaceholder replaces the file at path by a placeholder, which Agent.Get replaces in turn.
 func NewPlaceholder(path string) (p Placeholder, err error) {
 	err = asOwner(filepath.Dir(path), func() (err error) {
-		_ = os.Remove(path) // mostly there is none
+		_ = os.Remove(path) // usually the file does not exist
 		p.file, err = os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 		return err
 	})
 	return p, err
 }
 
-// Grow sets the size. The file gets a time that no origin has: if this process is killed, apt's own
-// transport then starts anew instead of continuing the file.
+// Grow sets the size. The file gets a modification time that no origin has, so that if this process is
+// killed, apt's own transport starts over instead of resuming the file.
 func (p Placeholder) Grow(size int64) {
 	path, never := p.file.Name(), time.Unix(1, 0)
 	if p.file.Truncate(size) == nil {

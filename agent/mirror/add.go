@@ -16,8 +16,8 @@ import (
 // Quota returns the disk space of the mirror in bytes.
 func (m *Mirror) Quota() int64 { return m.cfg.Limits.Settings().Bytes(api.SettingAgentMirror) }
 
-// Add keeps content that a source outside the mesh has sent. It returns an error if that has sent
-// other bytes.
+// Add stores content from a source outside the mesh. It returns an error if the bytes do not
+// match c.
 func (m *Mirror) Add(ctx context.Context, c api.Content, from io.Reader) error {
 	release, err := m.store.Reserve(c.SHA256, c.Size)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// publicTime is how long an agent remembers whether a registry gives an object to everybody.
+// publicTime is how long an agent remembers whether an object of a registry is public.
 const publicTime = time.Minute
 
 // lending serves small content to neighbours. It is safe for concurrent use.
@@ -24,7 +24,7 @@ type lending struct {
 	verdicts   map[string]verdict // by origin
 }
 
-// verdict says whether a registry gives an object to everybody.
+// verdict says whether an object of a registry is public.
 type verdict struct {
 	public func() bool
 	until  time.Time
@@ -55,7 +55,7 @@ func errNotHere() error {
 	return api.Errorf(api.CodeNotFound, "this machine does not lend that content")
 }
 
-// lend makes content available to a neighbour. With the parameter have it only says whether the
+// lend makes content available to a neighbour. With the parameter "have", it only reports whether the
 // content is here, or on its way from a node.
 func (l *lending) lend(r *http.Request) (state api.ContentState, err error) {
 	var c api.Content
@@ -75,13 +75,13 @@ func (l *lending) lend(r *http.Request) (state api.ContentState, err error) {
 		return state, errNotHere()
 	}
 	if state, err = l.fetches.Obtain(r.Context(), c, answerWait); err == nil && !state.Ready {
-		state.Progress = time.Now().UnixNano() // the fetch ends by itself if it makes none
+		state.Progress = time.Now().UnixNano() // a stalled fetch ends by itself
 	}
 	return state, err
 }
 
-// lendable reports whether neighbours may have content. They get a part of an image only if its
-// registry gives it to everybody: a machine never sees the credentials of another.
+// lendable reports whether neighbours may have content. They get a part of an image only if it is
+// public at its registry: a machine never sees another machine's credentials.
 func (l *lending) lendable(ctx context.Context, c api.Content) bool {
 	if c.Size > api.SmallContent {
 		return false
@@ -96,7 +96,7 @@ func (l *lending) lendable(ctx context.Context, c api.Content) bool {
 	return ok && o.SHA256() == c.SHA256 && l.verdictOn(ctx, o).public()
 }
 
-// verdictOn returns the verdict on an object, which asks a node once for all neighbours.
+// verdictOn returns the verdict on an object. It asks a node once on behalf of all neighbours.
 func (l *lending) verdictOn(ctx context.Context, o api.ImageObject) verdict {
 	l.verdictsMu.Lock()
 	defer l.verdictsMu.Unlock()

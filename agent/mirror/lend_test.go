@@ -20,7 +20,7 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// Neighbours get small content that is here or that this machine can get, but nothing of private
+// Neighbours get small content that this machine has or can get, but no parts of private
 // images.
 func TestWhatNeighboursGet(t *testing.T) {
 	log := hclog.NewNullLogger()

@@ -29,7 +29,7 @@ const (
 	// many times the shortest duration of one piece under the agent's cap is added.
 	patience   = 10 * time.Second
 	pieceTimes = 16
-	// roundTrips is how many of them pass until the first piece is requested.
+	// roundTrips is the number of round trips before the first piece is requested.
 	roundTrips = 10
 	// silence is how long a node may take to answer a request.
 	silence = 8 * time.Second
@@ -60,13 +60,13 @@ type Mirror struct {
 	http *http.Client
 
 	neighbours *http.Client
-	fromNodes  sync.Map // the SHA-256 of contents that are being fetched from a node
+	fromNodes  sync.Map // SHA-256 of each file that is being fetched from a node
 
 	store   *contentstore.Store
 	fetches *contentstore.Fetches
 
 	mu     sync.Mutex
-	silent map[string]time.Time // until when nodes and neighbours are not used, by address
+	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address
 	usage  api.MirrorUsage      // since the last report
 }
 
@@ -140,8 +140,8 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	return "", err
 }
 
-// patience returns how long a source may make no progress. Under a low cap one piece takes
-// long, and over a satellite a new connection.
+// patience returns how long a source may make no progress. A single piece is slow under a low cap,
+// and a new connection is slow over a satellite link.
 func (m *Mirror) patience() time.Duration {
 	wait := patience + roundTrips*m.cfg.Swarm.RoundTrip()
 	if rate := m.cfg.Limits.Download(); rate != api.Unlimited && rate > 0 {

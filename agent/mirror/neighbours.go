@@ -12,19 +12,19 @@ import (
 	"redflag/p2p/plan"
 )
 
-// Small content is not worth a swarm. So that it crosses the link of a site once all the same, the
-// machines of a site request it from each other: from one that has it or is fetching it from a node
-// or, if there is none, from its keeper. All rank the machines alike, and none requests content
-// from a keeper below itself, so no two wait for each other.
+// Small content is not worth a swarm, but should still cross a site's link only once. So a machine
+// requests it from a neighbour that has it or is fetching it from a node or, failing that, from the
+// content's keeper. All machines compute the same ranking, and none requests content from a keeper
+// ranked below itself, so two machines never wait for each other.
 
 const (
 	// neighbourWait is how long neighbours may take to say whether they have content, and
-	// neighbourPause how long one that took longer is not asked.
+	// neighbourPause is how long a neighbour is skipped after it took longer.
 	neighbourWait  = 3 * time.Second
 	neighbourPause = time.Minute
 	// lendTime is how long a neighbour may take to fetch and send content.
 	lendTime = 2 * time.Minute
-	// maxNeighbours is how many of them are asked for each content.
+	// maxNeighbours is how many neighbours are asked for each file.
 	maxNeighbours = 16
 )
 
@@ -48,8 +48,8 @@ func (m *Mirror) neighbour(addr string) *api.Client {
 	return &api.Client{Servers: []string{"https://" + addr}, HTTP: m.neighbours}
 }
 
-// lender returns the first neighbour that says it has content, or else the keeper among this machine
-// and those that answer.
+// lender returns the first neighbour that says it has the content. Otherwise it returns the keeper, chosen
+// among this machine and the neighbours that answer.
 func (m *Mirror) lender(ctx context.Context, neighbours map[string]string, c api.Content) string {
 	type answer struct {
 		id  string
@@ -73,8 +73,8 @@ func (m *Mirror) lender(ctx context.Context, neighbours map[string]string, c api
 	return plan.Keeper(c.SHA256, candidates)
 }
 
-// ask returns nil if a neighbour has content. A machine that is switched off must not delay each
-// package, so the question outlives the fetch, and a neighbour that is too slow gets a pause.
+// ask returns nil if a neighbour has the content. A machine that is switched off must not delay every
+// package, so the request outlives the fetch, and a neighbour that is too slow is skipped for a while.
 func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)

@@ -91,7 +91,7 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 	answer(w, state, err)
 }
 
-// slow applies the download limit of a package manager for as long as that keeps its request open.
+// slow applies a package manager's download limit for as long as its request stays open.
 func (m *Mirror) slow(w http.ResponseWriter, r *http.Request) {
 	bits, err := strconv.ParseInt(r.URL.Query().Get("bits"), 10, 64)
 	if err != nil || bits <= 0 {

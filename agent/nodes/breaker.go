@@ -26,7 +26,7 @@ type breaker struct {
 	notBefore time.Time // no request at all before this time, as the node demanded
 	wait      backoff.Backoff
 	successes int // successful trials in a row
-	failures  int // since the node worked
+	failures  int // failures since the node last worked
 	err       error
 }
 

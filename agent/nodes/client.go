@@ -114,7 +114,7 @@ func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(co
 	return err
 }
 
-// Call sends one request to n. After failures the time limit grows like that of connections.
+// Call sends one request to n. Its timeout grows after failures, like the connection timeout.
 func (m *Client) Call(ctx context.Context, n api.NodeAddr, call func(context.Context, api.NodeAddr, *api.Client) error) error {
 	times := max(1, int(m.Nodes.Patience(n.Addr)/outbound.DefaultPatience))
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(times)*m.Timeout)

@@ -14,8 +14,8 @@ import (
 const (
 	// FileLastPoll is the name of the file in the data directory.
 	FileLastPoll = "last-poll.json"
-	// FileLastPollOld is the name that earlier versions have given it. It is read after an update,
-	// and stays for a return to such a version.
+	// FileLastPollOld is the name that earlier versions used. That file is read after an update,
+	// and kept for a rollback to such a version.
 	FileLastPollOld = "learnt.json"
 	// maxNodes bounds the list of nodes.
 	maxNodes    = 256
@@ -28,7 +28,7 @@ const (
 type LastPoll struct {
 	Nodes    []api.NodeAddr    `json:"nodes"`
 	Settings api.AgentSettings `json:"settings"`
-	// StartSpread is that of api.PollResponse.
+	// StartSpread comes from api.PollResponse.
 	StartSpread api.Duration `json:"start_spread,omitempty"`
 }
 

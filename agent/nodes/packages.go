@@ -8,7 +8,7 @@ import (
 	"redflag/api"
 )
 
-// slowestLink is the rate in bytes a second at which a list of packages still arrives in time.
+// slowestLink is the lowest rate, in bytes per second, at which a list of packages still arrives in time.
 const slowestLink = 1000
 
 // ReportPackages sends the machine's packages to the best node. It tries no other, and a failure

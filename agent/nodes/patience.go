@@ -16,9 +16,9 @@ const (
 	maxPatience   = time.Minute
 )
 
-// Patience returns how long a new connection to addr may take, and its handshake. That grows
-// with each failure, because some links need long: the agent must not give up on its only
-// node each time just before it would answer.
+// Patience returns how long a new connection to addr may take, including its handshake. The time grows
+// with each failure, because some links are slow: the agent must not keep giving up on its only
+// node just before the node would answer.
 func (l *List) Patience(addr string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"redflag/api"
 )
 
-// Enable makes the machine's package managers fetch packages by the agent with a socket, and
-// returns their names. They start the given binary. It can be repeated.
+// Enable makes the machine's package managers fetch packages through the agent at socket, and
+// returns their names. The package managers start the given binary. Enable is idempotent.
 func (m *Machine) Enable(binary, socket string) (names []string, err error) {
 	var unable error
 	for _, manager := range m.managers {

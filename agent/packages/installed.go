@@ -11,7 +11,7 @@ import (
 type Lister interface {
 	// Packages lists all installed packages.
 	Packages(ctx context.Context) ([]api.Package, error)
-	// PackagesChanged is when that list last changed, zero if that is not known. It starts no
+	// PackagesChanged returns when the installed packages last changed, or zero if unknown. It starts no
 	// program.
 	PackagesChanged() time.Time
 }

@@ -26,7 +26,7 @@ func With(s *system.System, managers ...Manager) *Machine {
 	return &Machine{System: s, managers: managers}
 }
 
-// Manager returns the package manager of the machine, nil if it has none that is known.
+// Manager returns the machine's package manager, or nil if the machine has no supported one.
 func (m *Machine) Manager() Manager {
 	for _, manager := range m.managers {
 		if manager.Present() {
@@ -36,7 +36,7 @@ func (m *Machine) Manager() Manager {
 	return nil
 }
 
-// Names returns the names of all package managers that are known.
+// Names returns the names of all supported package managers.
 func (m *Machine) Names() (names []string) {
 	for _, manager := range m.managers {
 		names = append(names, manager.Name())
@@ -62,7 +62,7 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 			inv.SetProblem(err)
 		}
 		inv.Sources = hosts(inv.Indexes)
-		if installed, err := manager.Packages(ctx); err == nil { // without it, machines are told apart by their updates
+		if installed, err := manager.Packages(ctx); err == nil { // without a fingerprint, machines are told apart by their updates
 			inv.Fingerprint = api.NewPackageLines(installed).Digest()[:16]
 		}
 	}
@@ -91,7 +91,7 @@ func hosts(indexes []api.PackageIndex) []string {
 }
 
 // PackageLocked reports whether another program holds the lock of a package manager. It
-// takes none. It is nil if there is no lock to look at.
+// takes no lock itself. It returns nil if there is no lock to check.
 func (m *Machine) PackageLocked() *bool {
 	var known *bool
 	for _, manager := range m.managers {

@@ -21,7 +21,7 @@ import (
 	"redflag/api"
 )
 
-// managers returns all package managers. The first one that a machine has counts.
+// managers returns all package managers. A machine uses the first one that is present.
 func managers(s *system.System) []Manager {
 	return []Manager{
 		apt.New(s),
@@ -30,13 +30,13 @@ func managers(s *system.System) []Manager {
 	}
 }
 
-// Manager is a package manager. TestPackageManagers in e2e has what every one of them must do.
+// Manager is a package manager. TestPackageManagers in e2e defines what every manager must do.
 type Manager interface {
 	// Name is the name that people know it by.
 	Name() string
-	// Present reports whether the machine has it.
+	// Present reports whether the machine has this package manager.
 	Present() bool
-	// Locked reports whether another program changes packages, nil if that is not known.
+	// Locked reports whether another program is changing packages, or nil if unknown.
 	Locked() *bool
 
 	Lister
@@ -50,32 +50,32 @@ type Manager interface {
 type Scanner interface {
 	// Refreshed is when the machine last fetched the lists of its sources.
 	Refreshed() time.Time
-	// Updates lists what the manager would upgrade, by the lists that the machine has.
+	// Updates lists what the manager would upgrade, according to the lists that the machine has.
 	Updates(ctx context.Context) ([]api.PackageUpdate, error)
 	// Indexes returns the indexes of the machine's package sources.
 	Indexes(ctx context.Context) ([]api.PackageIndex, error)
-	// SelfUpgrades names what installs updates without an approval, "" for nothing.
+	// SelfUpgrades names the mechanism that installs updates without approval, or "" if there is none.
 	SelfUpgrades(ctx context.Context) string
 	// RebootReason says why replaced packages need a reboot, "" if they need none, and nil if
 	// that is not known.
 	RebootReason(ctx context.Context) *string
 }
 
-// Fetcher makes the manager fetch packages by the agent.
+// Fetcher makes the manager fetch packages through the agent.
 type Fetcher interface {
-	// Enable has the manager start the given binary of redflag, which gets files from the agent
-	// with this socket. It can be repeated.
+	// Enable makes the manager start the given redflag binary, which gets files from the agent
+	// at socket. It is idempotent.
 	Enable(binary, socket string) error
 	// Disable undoes Enable, and reports whether there was something to undo.
 	Disable() (bool, error)
 }
 
-// Plugin is a manager whose plugin starts a hidden command of redflag.
+// Plugin is a manager whose plugin starts a hidden redflag command.
 type Plugin interface {
 	Manager
-	// PluginCommand is the name of that command.
+	// PluginCommand returns the name of the hidden command.
 	PluginCommand() string
-	// RunPlugin does its work. It gets files from the agent with this socket; in and out are
+	// RunPlugin runs the hidden command. It gets files from the agent at socket; in and out are
 	// connected to the manager.
 	RunPlugin(ctx context.Context, socket string, in io.Reader, out io.Writer) error
 }
@@ -93,23 +93,23 @@ func Plugins() (all []Plugin) {
 // Patcher installs patch sets.
 type Patcher interface {
 	// Prepare fetches the indexes and packages that the machine needs, and returns what Command
-	// will change: nothing that the set does not have. What needs more is left out. Prepare only
-	// finishes what was installed half-way, and can be repeated. Errors of the class network mean
-	// that files could not be fetched. out gets what the manager prints.
+	// will change, always within the set. Updates that need more are left out. Prepare changes nothing except
+	// to finish half-installed packages, and can be repeated. Errors of the class network mean
+	// that files could not be fetched. out receives the manager's output.
 	Prepare(ctx context.Context, job *patchset.Job, out io.Writer) (*patchset.Plan, error)
-	// Command returns the call of the manager that installs what Prepare has fetched. It needs
+	// Command returns the manager's command that installs what Prepare has fetched. The command needs
 	// no network. It is empty if there is nothing to install.
 	Command(job *patchset.Job, scriptTime time.Duration) (transaction.Command, error)
 	// Observe compares the machine with what Prepare has planned.
 	Observe(ctx context.Context, job *patchset.Job) (*api.PatchResult, error)
-	// Unfinished returns the packages that are installed half-way.
+	// Unfinished returns the half-installed packages.
 	Unfinished(ctx context.Context) ([]api.PackageChange, error)
-	// Finish returns the call of the manager that finishes what is installed half-way. It is
-	// empty for a manager that leaves nothing so.
+	// Finish returns the manager's command that finishes half-installed packages. The command is
+	// empty for a manager that never leaves packages half-installed.
 	Finish(scriptTime time.Duration) transaction.Command
-	// Remove returns the call of the manager that removes these packages and no others.
+	// Remove returns the manager's command that removes these packages and no others.
 	Remove(packages []api.PackageChange, scriptTime time.Duration) transaction.Command
-	// Cause returns the class of a failure and its reason in one line, by the output of the
-	// manager, or an empty reason if that does not say it.
+	// Cause derives the class of a failure and a one-line reason from the manager's output. The reason
+	// is empty if the output gives none.
 	Cause(output string) (class api.ErrorClass, reason string)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // restartLife is how long the answer of a package manager is cached while no package changes:
-// dnf's examines every process.
+// dnf examines every process to answer.
 const restartLife = time.Hour
 
 // RebootPending reports whether the machine needs a reboot, nil where it has nothing that

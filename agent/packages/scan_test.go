@@ -68,7 +68,7 @@ func TestRebootPending(t *testing.T) {
 	}
 }
 
-// A scan shortly before a patch set must not decide about the reboot after it.
+// A scan shortly before a patch set must not determine whether a reboot is pending afterwards.
 func TestRebootPendingFollowsThePackages(t *testing.T) {
 	s := root(t, map[string]string{"usr/bin/dnf": "", "var/lib/rpm/.rpm.lock": "", "usr/bin/needs-restarting": "#!/bin/sh\ntest ! -e \"${0%/usr/*}/var/lib/rpm/rpmdb.sqlite\"\n"})
 	require.False(t, *s.RebootPending(t.Context()))

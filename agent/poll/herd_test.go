@@ -54,7 +54,7 @@ func TestNoThunderingHerd(t *testing.T) {
 	}
 }
 
-// After a power cut, agents spread their first polls as their node has asked. One that has restarted
+// After a power cut, agents spread their first polls as their node has asked. An agent that has restarted
 // for a command reports at once.
 func TestFirstPollsAreSpread(t *testing.T) {
 	j, err := journal.Open(filepath.Join(t.TempDir(), "journal.db"))

@@ -41,7 +41,7 @@ type Logs struct {
 }
 
 // OpenLogs opens the spool in the data directory and writes the log to it from now on. It returns
-// nil if the log stays on this machine, because out is nil.
+// nil if out is nil, which means that the log stays on this machine.
 func OpenLogs(dataDir, id string, out *telemetry.Output, client *nodes.Client, log hclog.Logger) (*Logs, error) {
 	if out == nil {
 		return nil, nil //nolint:nilnil // no shipper is no error
@@ -62,7 +62,7 @@ func OpenLogs(dataDir, id string, out *telemetry.Output, client *nodes.Client, l
 	}, nil
 }
 
-// Close stops the spooling. Later lines go to standard error only. It does nothing for nil.
+// Close stops the spooling. Later lines go to standard error only. It does nothing if s is nil.
 func (s *Logs) Close() {
 	if s != nil {
 		s.out.Attach(nil)
@@ -70,7 +70,7 @@ func (s *Logs) Close() {
 	}
 }
 
-// Apply applies the log settings. It does nothing for nil.
+// Apply applies the log settings. It does nothing if s is nil.
 func (s *Logs) Apply(settings api.Settings) {
 	if s == nil {
 		return
@@ -83,7 +83,7 @@ func (s *Logs) Apply(settings api.Settings) {
 	s.limiter.SetLimit(limit)
 }
 
-// wake wakes Run after a successful poll. It does nothing for nil.
+// wake wakes Run after a successful poll. It does nothing if s is nil.
 func (s *Logs) wake() {
 	if s == nil {
 		return

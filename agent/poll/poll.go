@@ -52,7 +52,7 @@ type Config struct {
 	Limits   *swarm.Limits
 	Logs     *Logs // nil if the log stays on this machine
 	Settings api.AgentSettings
-	// StartSpread is that of the last poll before this start.
+	// StartSpread comes from the last poll before this start.
 	StartSpread api.Duration
 	// Save writes what the agent needs from the last poll at its next start.
 	Save func(nodes.LastPoll) error
@@ -96,7 +96,7 @@ type Poller struct {
 	doubtedAt  time.Time
 }
 
-// New returns a Poller that Run starts.
+// New returns a Poller. Call Run to start it.
 func New(cfg Config) *Poller {
 	return &Poller{
 		cfg: cfg, client: cfg.Client, journal: cfg.Journal, membership: cfg.Membership, log: cfg.Logger, settings: cfg.Settings,
@@ -254,8 +254,8 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 	return nextPoll(resp.NextPoll), nil
 }
 
-// Exchange tries the nodes in order until one answers. It leaves a node whose clock is wrong
-// like one that is down. If that is so for all nodes, the clock of this machine is wrong, and
+// Exchange tries the nodes in order until one answers. It treats a node whose clock is wrong
+// as down. If the clocks of all nodes seem wrong, it is this machine's clock that is wrong, and
 // the last answer counts.
 func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.PollResponse) error {
 	var untimely *api.PollResponse
@@ -293,7 +293,7 @@ func nextPoll(d api.Duration) time.Duration {
 	return min(max(time.Duration(d), pollGap), pollLimit)
 }
 
-// Request builds the next poll. more says that there are reports which do not fit.
+// Request builds the next poll. more is true if some reports did not fit.
 func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -371,7 +371,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 		p.membership.AddIncident(api.Incident{Class: "replay", Command: id, Detail: "a finished and reported command was sent again; it does not run twice"})
 	}
 	if accepted.Repeated > 0 {
-		p.RequestPoll() // their final reports are waiting again
+		p.RequestPoll() // the final reports of the repeated commands are queued again
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

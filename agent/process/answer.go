@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	// maxAnswer bounds what is read of a program's answer, in bytes: the list of files of a
+	// maxAnswer limits how many bytes of a program's answer are read. It is enough for the file list of a
 	// large package.
 	maxAnswer = 64 << 20
 	// maxLine bounds a line of an answer, in bytes.
 	maxLine = 64 << 10
-	// answerTime bounds a program that only answers a question.
+	// answerTime is the timeout of a program that only answers a question.
 	answerTime = 5 * time.Minute
 )
 
-// errTooLong says that a program printed more than is read.
+// errTooLong says that a program's output exceeded the limit.
 var errTooLong = errors.New("the answer is too long")
 
-// Question is a program that is run for what it prints.
+// Question is a program that is run for its output.
 type Question struct {
 	Argv []string
 	Env  []string // besides the basic ones
 	// Timeout is five minutes by default.
 	Timeout time.Duration
-	// Codes are the exit codes, besides 0, with which the program answers.
+	// Codes are the exit codes, besides 0, that count as success.
 	Codes []int
-	// Err gets the standard error; nil for nobody. The error of Ask has the end of it.
+	// Err receives the standard error, and may be nil. Ask's error includes the end of that output.
 	Err io.Writer
 }
 

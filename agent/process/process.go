@@ -152,8 +152,8 @@ func (t *Tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String returns what is kept. Of a line that a program has drawn again and again after a carriage
-// return, such as dpkg's percentages, it has the last state.
+// String returns the kept output. If a program has redrawn a line with carriage returns, as dpkg does
+// for percentages, only the last state of the line is included.
 func (t *Tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

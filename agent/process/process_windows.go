@@ -42,7 +42,7 @@ func killGroup(p *os.Process) error {
 }
 
 // close ends the capture when the program has ended. Pipes have no deadlines here, so the reader
-// goes on, and drops what a process in the background writes.
+// keeps running, and discards what background processes write.
 func (o *output) close() {
 	_ = o.w.Close()
 	select {

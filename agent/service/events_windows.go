@@ -17,12 +17,12 @@ const (
 // maxEvent limits the text of an event, in bytes. Windows refuses more than 31,839 characters.
 const maxEvent = 16 << 10
 
-// events writes the agent's output to the event log. It ignores errors of the log: a full one must
+// events writes the agent's output to the event log. It ignores write errors: a full event log must
 // not stop the agent.
 type events struct {
 	log     *eventlog.Log
 	partial []byte // the line so far
-	other   []byte // output that is no log line, such as the error with which the agent ends
+	other   []byte // output other than log lines, such as the error with which the agent exits
 }
 
 // Write implements io.Writer.
@@ -55,7 +55,7 @@ func (e *events) report(line []byte) {
 	_ = write(eventLine, string(bytes.TrimSpace(line)))
 }
 
-// failed reports the end of the agent and its last output in one event.
+// failed reports the agent's exit and its last output in one event.
 func (e *events) failed(err error) {
 	_ = e.log.Error(eventFailed, fmt.Sprintf("The agent has ended and is started again: %v\n%s%s", err, e.other, e.partial))
 	e.partial, e.other = nil, nil

@@ -11,7 +11,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// TestFiles has the program that reads each kind of file check it. The tests of make test-platforms
+// TestFiles validates each kind of file with the program that reads it. The tests of make test-platforms
 // run the scripts.
 func TestFiles(t *testing.T) {
 	for manager, check := range map[string][]string{"systemd": {"systemd-analyze", "verify", "--man=no"}, "openrc": {"sh", "-n"}, "script": {"sh", "-n"}} {

@@ -28,9 +28,9 @@ const (
 // ConfigFile returns the path of the service's configuration.
 func ConfigFile() string { return "/etc/redflag/agent.yaml" }
 
-// plan is how one service manager gets the service.
+// plan describes how to install the service with one service manager.
 type plan struct {
-	path, source string // of the unit or script; source is a name in package packaging
+	path, source string // locations of the unit or script; source is a file name in package packaging
 	mode         fs.FileMode
 	enable       [][]string // the commands that start the service with each boot
 	start        []string
@@ -60,13 +60,13 @@ func Install(ctx context.Context, o Options) (Result, error) {
 	if o.NoStart {
 		return Result{"wrote " + p.path, shellLine(append(p.enable, p.start)...)}, nil
 	}
-	if o.System || len(o.Config) > 0 { // an agent that runs does not have them yet
+	if o.System || len(o.Config) > 0 { // a running agent does not have the new settings yet
 		p.start[slices.Index(p.start, "start")] = "restart"
 	}
 	return p.activate(ctx)
 }
 
-// detect prefers the service manager that runs to one that is only installed, as in the root of
+// detect prefers a running service manager to one that is only installed, as in the root of
 // an image that is being built.
 func detect() string {
 	switch {
@@ -142,7 +142,7 @@ func (p plan) write(ctx context.Context, o Options) error {
 	return nil
 }
 
-// withDataDir moves the data directory of a unit or a script. systemd's StateDirectory is always
+// withDataDir changes the data directory in a unit or a script. systemd's StateDirectory is always
 // in /var/lib, which may be read-only.
 func withDataDir(text, dir string) string {
 	if dir == DefaultDataDir {

@@ -123,7 +123,7 @@ func copySelf(path string) error {
 	return durable.WriteFile(path, content, 0o755)
 }
 
-// describe has Windows start the service with each boot, and again after a failure.
+// describe configures Windows to start the service at boot, and to restart it after a failure.
 func describe(s *mgr.Service, binary string) error {
 	// UpdateConfig would also reset what an administrator has set, such as a delayed start.
 	line := windows.StringToUTF16Ptr(`"` + binary + `" agent run-service`)

@@ -22,7 +22,7 @@ import (
 const stopWait = 12 * time.Minute
 
 // Run is the main function of the Windows service. It runs the agent as a child process, because
-// Windows cannot replace a process with an updated binary. So even a crash reaches the event log.
+// Windows cannot replace a process with an updated binary. This way even a crash reaches the event log.
 func Run(ctx context.Context) error {
 	log, err := eventlog.Open(Name)
 	if err != nil {
@@ -83,7 +83,7 @@ func supervise(ctx context.Context, log *events) {
 	}
 }
 
-// runAgent runs the agent in the directory of its configuration, where its data directory is unless
+// runAgent runs the agent in the directory of its configuration. The data directory is there too, unless
 // the configuration names another.
 func runAgent(ctx context.Context, log *events) error {
 	binary, err := os.Executable()
@@ -92,7 +92,7 @@ func runAgent(ctx context.Context, log *events) error {
 	}
 	cmd := exec.CommandContext(ctx, binary, "agent", "--config", ConfigFile())
 	cmd.Dir, cmd.Env = filepath.Dir(ConfigFile()), append(os.Environ(), envSupervised+"=1")
-	if err := durable.MkdirAll(cmd.Dir, configDirMode); err != nil { // refuses a directory of another user
+	if err := durable.MkdirAll(cmd.Dir, configDirMode); err != nil { // refuses a directory that another user owns
 		return err
 	}
 	input, err := cmd.StdinPipe()

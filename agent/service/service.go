@@ -1,7 +1,7 @@
 // Package service makes the agent a service of its machine: with systemd, OpenRC, an init script,
 // or the service control manager of Windows.
 //
-// It owns the places of the service's files. It must never run the agent's own work.
+// It owns the locations of the service's files. It must never run the agent's own work.
 package service
 
 import (
@@ -31,11 +31,11 @@ type Options struct {
 	// unit or script.
 	Init, Dir string
 	DataDir   string
-	// System lifts the sandbox of systemd. Other service managers have none.
+	// System lifts systemd's sandbox. Other service managers have no sandbox.
 	System bool
-	// KeepUnit leaves a unit in force that systemd has already, such as that of the package.
+	// KeepUnit keeps an existing systemd unit in force, such as the one from the package.
 	KeepUnit bool
-	// NoStart only writes the service.
+	// NoStart writes the service's files without starting the service.
 	NoStart bool
 	// Config has flags of the agent to set in its configuration file.
 	Config map[string]any

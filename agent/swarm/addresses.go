@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 )
 
-// addressTTL is how long the machine's addresses are not looked up again.
+// addressTTL is how long the machine's addresses are cached.
 const addressTTL = 15 * time.Second
 
 // addresses knows the addresses at which other machines of the site can reach this one. It is
@@ -48,7 +48,7 @@ func ownAddresses(ctx context.Context, node string) (list []string) {
 			list = append(list, a)
 		}
 	}
-	if conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "udp", node); err == nil { // it sends nothing
+	if conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "udp", node); err == nil { // dialling UDP sends no packet
 		if from, ok := conn.LocalAddr().(*net.UDPAddr); ok && slices.ContainsFunc(local, func(n *net.IPNet) bool { return n.IP.Equal(from.IP) }) {
 			add(from.IP)
 		}
@@ -77,15 +77,15 @@ func lanAddresses() (list []*net.IPNet) {
 	return list
 }
 
-// isTap reports whether an interface of Linux belongs to a VPN that looks like Ethernet, such as
+// isTap reports whether a Linux interface belongs to a VPN that looks like Ethernet, such as
 // ZeroTier: its broadcasts reach other sites.
 func isTap(name string) bool {
 	_, err := os.Stat("/sys/class/net/" + name + "/tun_flags")
 	return err == nil
 }
 
-// withoutOwn removes from the addresses of peers those that this machine has itself: every
-// machine with Docker has the same one.
+// withoutOwn removes this machine's own addresses from the addresses of peers: every
+// machine with Docker has the same Docker address.
 func withoutOwn(peers []api.SwarmPeer, own []string) {
 	for i := range peers {
 		peers[i].Local = slices.DeleteFunc(peers[i].Local, func(at string) bool {

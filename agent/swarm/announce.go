@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// nodePatience is how long a download with neighbours waits for a node's answer before it goes on
-	// with them.
+	// nodePatience is how long a download that has neighbours waits for a node's answer before it continues
+	// with the neighbours alone.
 	nodePatience = 3 * time.Second
 	// searchRounds is how many announces of a download also return the neighbours that its node does
 	// not list. They may have the payload without announcing it.
@@ -22,10 +22,10 @@ const (
 )
 
 // announcer announces one download to a node, and adds this machine's neighbours to the answers.
-// Without a node, those are the answer. It is for one goroutine.
+// If no node answers, it returns only the neighbours. It is not safe for concurrent use.
 type announcer struct {
 	swarm    *Swarm
-	pending  chan answer // of a request that has outlasted nodePatience; or nil
+	pending  chan answer // result of a request that has outlasted nodePatience, or nil
 	rounds   int
 	siteOnly bool // in the node's last answer
 }
@@ -69,8 +69,8 @@ func (a *announcer) announce(ctx context.Context, infoHash string, left int64) (
 	return resp, nil
 }
 
-// await returns the node's answer if it comes in time. A slow request goes on, and the next call
-// takes its answer: over a satellite every answer is slow.
+// await returns the node's answer if it comes in time. A slow request keeps running, and the next call
+// takes its answer: over a satellite link every answer is slow.
 func (a *announcer) await(ctx context.Context) (got answer, ok bool) {
 	for {
 		select {
@@ -93,14 +93,14 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	req := api.AnnounceRequest{
 		Port: at.Port, Left: left, Local: s.addresses.get(ctx, at.IP, s.cfg.Nodes.Nodes.Ranked()), Metered: s.cfg.Metered(),
 	}
-	if sw != nil { // the first announces may come before it is set
+	if sw != nil { // the first announces may come before sw is set
 		stats, _ := sw.Stats(infoHash)
 		req.Neighbours = stats.Neighbours
 	}
 	asked := time.Now()
 	resp, err := s.cfg.Nodes.Announce(ctx, infoHash, req)
 	withoutOwn(resp.Peers, req.Local)
-	if err == nil { // a site that is cut off forgets nobody
+	if err == nil { // a site that is cut off from the nodes keeps all its known neighbours
 		s.site.see(resp.Peers, time.Now())
 	}
 	if err == nil && resp.Lease != nil {
@@ -112,7 +112,7 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	return resp, err
 }
 
-// addNeighbours adds those neighbours to a list of peers that it does not have.
+// addNeighbours appends the neighbours that are not in listed yet.
 func addNeighbours(listed, neighbours []api.SwarmPeer) []api.SwarmPeer {
 	for _, n := range neighbours {
 		if !slices.ContainsFunc(listed, func(p api.SwarmPeer) bool { return p.ID == n.ID }) {

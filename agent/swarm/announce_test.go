@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 )
 
-// Over a satellite, each answer of a node takes longer than a machine with neighbours waits.
+// Over a satellite link, every answer from a node takes longer than a machine with neighbours will wait.
 func TestSlowAnswerOfANodeIsUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Swarm{cfg: Config{Logger: hclog.NewNullLogger()}}

@@ -16,7 +16,7 @@ import (
 )
 
 // Peers connect to one port. Most of them speak BitTorrent; neighbours also request small content
-// there, by HTTP. Their TLS handshake says which (ALPN).
+// there, over HTTP. ALPN in the TLS handshake selects the protocol.
 
 const (
 	// maxHandshakes bounds the connections whose handshake is not complete.
@@ -28,7 +28,7 @@ const (
 	contentTimeout = 5 * time.Second
 )
 
-// portal divides the connections of one listener by their protocol.
+// portal splits the connections of one listener by protocol.
 type portal struct {
 	net.Listener
 	swarm, content chan net.Conn
@@ -94,13 +94,13 @@ func (p *portal) accept(from chan net.Conn) (net.Conn, error) {
 	}
 }
 
-// contentListener is the listener for requests of content.
+// contentListener is the listener for content requests.
 type contentListener struct{ *portal }
 
 // Accept implements net.Listener.
 func (l contentListener) Accept() (net.Conn, error) { return l.accept(l.content) }
 
-// ServeContent sets what answers the requests of neighbours for small content.
+// ServeContent sets the handler for neighbours' requests for small content.
 func (s *Swarm) ServeContent(h http.Handler) { s.content.Store(&h) }
 
 // serveContent answers neighbours until the portal is closed.

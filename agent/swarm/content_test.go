@@ -38,7 +38,7 @@ func TestPortalDividesConnectionsByProtocol(t *testing.T) {
 	}
 	silent, err := net.Dial("tcp", ln.Addr().String())
 	require.NoError(t, err)
-	defer silent.Close() // a pending handshake delays nobody
+	defer silent.Close() // a pending handshake does not delay other connections
 
 	peer := dial(pki.ALPNSwarm)
 	defer peer.Close()

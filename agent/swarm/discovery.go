@@ -20,20 +20,20 @@ import (
 )
 
 // Agents find each other in the local network without a node, so that a site that is cut off
-// still shares what one of its machines has. An agent that misses a payload broadcasts a question,
-// and others answer it. A message has nothing but the sender's port for swarm peers: who it is
-// shows its certificate, and what it has only its encrypted connections.
+// still shares what one of its machines has. An agent that lacks a payload broadcasts a question,
+// and others answer it. A message carries only the sender's port for swarm peers. The sender's identity
+// comes from its certificate, and its payloads are revealed only over encrypted connections.
 
 const (
 	// discoveryPort is the UDP port for questions.
 	discoveryPort = 7422
-	// searchInterval is the time between two questions of one agent, at least.
+	// searchInterval is the minimum time between two questions of one agent.
 	searchInterval = 3 * time.Second
-	// foundTTL is how long an agent is remembered after its last message, and probePause how long
-	// one is not called again whose certificate was wrong.
+	// foundTTL is how long an agent is remembered after its last message. probePause is how long
+	// to wait before reconnecting to an agent whose certificate was wrong.
 	foundTTL   = 10 * time.Minute
 	probePause = time.Minute
-	// maxFound bounds the agents that are remembered, and maxProbes the connections at a time that
+	// maxFound limits how many agents are remembered. maxProbes limits the concurrent connections that
 	// ask for a certificate.
 	maxFound     = 64
 	maxProbes    = 16
@@ -91,7 +91,7 @@ func (d *discovery) run(ctx context.Context) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // Windows reports a datagram that is too long
+		if err != nil { // Windows reports an oversized datagram as an error
 			backoff.Sleep(ctx, replyTime)
 			continue
 		}
@@ -128,7 +128,7 @@ func (d *discovery) meet(ctx context.Context, addr string, now time.Time) {
 	case d.probes <- struct{}{}:
 		c.probed = now
 		go d.probe(ctx, addr)
-	default: // its next message
+	default: // too many probes: try again on the sender's next message
 	}
 }
 
@@ -143,7 +143,7 @@ func (d *discovery) probe(ctx context.Context, addr string) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	// An agent has another port after each start.
+	// An agent uses a different port after each start.
 	maps.DeleteFunc(d.found, func(_ string, c *candidate) bool { return c.id == peer.ID })
 	if c := d.found[addr]; c != nil {
 		c.id = peer.ID
@@ -213,7 +213,7 @@ func inLAN(ip net.IP) bool {
 	return false
 }
 
-// broadcast returns the address of all machines in a network.
+// broadcast returns the broadcast address of a network.
 func broadcast(n netip.Prefix) net.IP {
 	ip := n.Addr().As4()
 	for bit := n.Bits(); bit < 32; bit++ {

@@ -33,7 +33,7 @@ type Limits struct {
 	shareEnds time.Time
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
 	otherTraffic yield.Caps
-	// slowed has the download limits of package managers that run now.
+	// slowed has the download limits of the package managers that are running.
 	slowed []api.Rate
 }
 

@@ -33,8 +33,8 @@ func (l swarmListener) Accept() (net.Conn, error) {
 	return tls.Server(socket.Wrap(raw), l.conf), nil
 }
 
-// Dial returns a function that connects to a swarm peer. isNode reports whether an address is
-// that of a node: only nodes may be behind a proxy. The machines of a site connect to each
+// Dial returns a function that connects to a swarm peer. isNode reports whether an address belongs
+// to a node: only nodes may be behind a proxy. The machines of a site connect to each
 // other directly.
 func Dial(creds *pki.Credentials, isNode func(addr string) bool) func(context.Context, string) (net.Conn, error) {
 	toNode := &outbound.Dialer{}

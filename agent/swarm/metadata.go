@@ -9,7 +9,7 @@ import (
 )
 
 // A machine needs the signed metadata of a payload before its first piece. While no node answers, it
-// gets that from its neighbours too, and verifies it as it does a node's.
+// gets the metadata from its neighbours, and verifies it just like metadata from a node.
 
 // pathMetadata is the route of metadata files, as on a node.
 const pathMetadata = "/v1/tuf/"

@@ -37,8 +37,8 @@ func (l *Limits) seedPolicy() seedPolicy {
 	}
 }
 
-// audience returns to whom to seed a payload of this length and age, of which given bytes have left
-// the site. What stays in the site costs nothing.
+// audience returns which peers may download a payload of this length and age. given is the number of its
+// bytes that were uploaded outside the site; uploads within the site are free.
 func (p seedPolicy) audience(given, length int64, age time.Duration, metered bool) p2p.Audience {
 	switch {
 	case p.period > 0 && age >= p.period:

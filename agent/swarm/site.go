@@ -15,16 +15,16 @@ import (
 // local network (discovery.go).
 
 const (
-	// siteRefresh is how often an agent that needs neighbours looks for them at most. It is shorter
+	// siteRefresh is the minimum time between two searches for neighbours. It is shorter
 	// than the lease of a site's caps, which the same request renews.
 	siteRefresh = 5 * time.Second
-	// siteInterval is how often an agent tells its node where it listens at least.
+	// siteInterval is the maximum time between two reports of the agent's listen address to its node.
 	siteInterval = 5 * time.Minute
-	// siteStale is the age of a search from which on callers wait for the next one.
+	// siteStale is the age at which a search is stale, so that callers wait for the next search.
 	siteStale = time.Minute
 	// replyTime is how long agents of the local network take to reply and to show their certificate.
 	replyTime = 200 * time.Millisecond
-	// neighbourTTL is how long a neighbour is remembered that no node has listed again.
+	// neighbourTTL is how long a neighbour is remembered after a node last listed it.
 	neighbourTTL = 3 * siteInterval
 )
 
@@ -32,12 +32,12 @@ const (
 type site struct {
 	mu    sync.Mutex
 	peers map[string]neighbour // by ID
-	// labelled says that the label site decides who is a neighbour, and that a node can be asked.
+	// labelled says that the "site" label defines the neighbours, and that a node is reachable.
 	labelled  bool
-	roundTrip time.Duration // of the last search at a node
-	running   chan struct{} // closed at the end of the present search; nil without one
-	began     time.Time     // of the present or last search
-	ended     time.Time     // of the last search
+	roundTrip time.Duration // duration of the last search at a node
+	running   chan struct{} // closed when the current search ends; nil if none is running
+	began     time.Time     // start of the current or last search
+	ended     time.Time     // end of the last search
 }
 
 type neighbour struct {
@@ -62,7 +62,7 @@ func (n *site) see(peers []api.SwarmPeer, now time.Time) {
 	maps.DeleteFunc(n.peers, func(_ string, p neighbour) bool { return now.Sub(p.seen) > neighbourTTL })
 }
 
-// with returns the neighbours that nodes have listed, and those of lan, the agents of the local
+// with returns the neighbours that nodes have listed, and the neighbours among lan, the agents of the local
 // network. One network can span several sites, which only their labels tell apart.
 func (n *site) with(lan []api.SwarmPeer) (list []api.SwarmPeer) {
 	n.mu.Lock()
@@ -77,8 +77,8 @@ func (n *site) with(lan []api.SwarmPeer) (list []api.SwarmPeer) {
 }
 
 // markLAN gives listed peers the addresses at which they were found in the local network. Unless the
-// site is labelled they are neighbours, even if the node has them in another site: one may call it
-// by IPv4 and the other by IPv6.
+// site is labelled, these peers are neighbours even if the node puts them in another site: one agent may
+// reach the node over IPv4 and another over IPv6.
 func markLAN(listed, lan []api.SwarmPeer, labelled bool) []api.SwarmPeer {
 	for _, n := range lan {
 		i := slices.IndexFunc(listed, func(p api.SwarmPeer) bool { return p.ID == n.ID })
@@ -89,7 +89,7 @@ func markLAN(listed, lan []api.SwarmPeer, labelled bool) []api.SwarmPeer {
 	return listed
 }
 
-// withLAN is markLAN with what this machine knows.
+// withLAN calls markLAN with the agents that this machine has found.
 func (s *Swarm) withLAN(listed []api.SwarmPeer) []api.SwarmPeer {
 	lan := s.inLAN(false)
 	s.site.mu.Lock()
@@ -97,21 +97,21 @@ func (s *Swarm) withLAN(listed []api.SwarmPeer) []api.SwarmPeer {
 	return markLAN(listed, lan, s.site.labelled)
 }
 
-// neighbours returns the agents of this site. It waits for a search only if what it knows is stale.
+// neighbours returns the agents of this site. It waits for a search only if the last search is stale.
 func (s *Swarm) neighbours(ctx context.Context) []api.SwarmPeer {
 	s.search(ctx, siteRefresh, siteStale)
 	return s.site.with(s.inLAN(false))
 }
 
-// search looks for neighbours, unless the last search is younger than refresh. If that is older than
-// stale, it waits for the result, but not for a slow node.
+// search looks for neighbours, unless the last search is more recent than refresh. If the last search is
+// older than stale, it waits for the result, but not for a slow node.
 func (s *Swarm) search(ctx context.Context, refresh, stale time.Duration) {
 	n := &s.site
 	n.mu.Lock()
 	age := time.Since(n.ended)
 	if n.running == nil && age >= refresh {
 		n.running, n.began = make(chan struct{}), time.Now()
-		go s.searchOnce(context.WithoutCancel(ctx)) // others wait for it too
+		go s.searchOnce(context.WithoutCancel(ctx)) // other callers wait for the same search
 	}
 	running, patience := n.running, nodePatience-time.Since(n.began)
 	n.mu.Unlock()
@@ -143,7 +143,7 @@ func (s *Swarm) searchOnce(ctx context.Context) {
 	n.labelled, n.running, n.ended = resp.Labelled, nil, time.Now()
 }
 
-// isNeighbour reports whether an agent is in this site. An unknown one may be new there.
+// isNeighbour reports whether an agent is in this site. An unknown agent may be new, so it triggers a search.
 func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
 	known := func() bool {
 		return slices.ContainsFunc(s.site.with(s.inLAN(false)), func(p api.SwarmPeer) bool { return p.ID == id })
@@ -156,7 +156,7 @@ func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
 		return known()
 	}
 	s.search(ctx, time.Second, siteStale)
-	return true // it counts this machine as its neighbour, and is in the same network
+	return true // the agent counts this machine as its neighbour, and is in the same network
 }
 
 // Neighbours returns the addresses of the agents of this site by their ID.
@@ -173,7 +173,7 @@ func (s *Swarm) Neighbours(ctx context.Context) map[string]string {
 	return list
 }
 
-// RoundTrip returns how long a small request to a node took lately; 0 if that is not known.
+// RoundTrip returns how long a recent small request to a node took, or 0 if unknown.
 func (s *Swarm) RoundTrip() time.Duration {
 	s.site.mu.Lock()
 	defer s.site.mu.Unlock()

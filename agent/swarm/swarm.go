@@ -168,7 +168,7 @@ func (s *Swarm) Resume(ctx context.Context, kept []string) error {
 	return sw.SeedAll(s.announce)
 }
 
-// inLAN returns the agents that were found in the local network. search looks for more.
+// inLAN returns the agents that were found in the local network. If search is true, it looks for more.
 func (s *Swarm) inLAN(search bool) []api.SwarmPeer {
 	lan := s.discovery()
 	if lan == nil {
@@ -186,7 +186,7 @@ func (s *Swarm) discovery() *discovery {
 	return s.lan
 }
 
-// findNeighbours starts the search in the local network, if peers can connect from there. It needs
+// findNeighbours starts the search in the local network, if peers can connect from there. The caller holds
 // mu.
 func (s *Swarm) findNeighbours(dial func(context.Context, string) (net.Conn, error)) {
 	if s.listens.IP.IsLoopback() {

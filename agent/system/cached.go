@@ -18,7 +18,7 @@ func (c *Cached[T]) Get(life time.Duration, ask func() *T) *T {
 	return c.GetFor(time.Time{}, life, ask)
 }
 
-// GetFor is Get for an answer about a file. It also calls ask if the file has another time stamp.
+// GetFor is like Get, for an answer about a file. It also calls ask if the file's timestamp has changed.
 func (c *Cached[T]) GetFor(stamp time.Time, life time.Duration, ask func() *T) *T {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Locked reports whether another process holds the lock of one of the files, nil where there
-// is none of them.
+// Locked reports whether another process holds a lock on one of the files. It returns nil if
+// none of the files exists.
 func (s *System) Locked(paths ...string) *bool {
 	var known *bool
 	for _, path := range paths {
@@ -21,7 +21,7 @@ func (s *System) Locked(paths ...string) *bool {
 	return known
 }
 
-// Changed returns when the first of the paths that exists was changed.
+// Changed returns the modification time of the first path that exists.
 func (s *System) Changed(paths ...string) time.Time {
 	for _, p := range paths {
 		if info, err := os.Stat(s.Path(p)); err == nil {

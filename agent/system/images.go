@@ -19,7 +19,7 @@ const engineTime = 20 * time.Second
 // options.
 var engines = []string{"docker", "podman"}
 
-// Images lists the container images of the machine. An engine that does not answer has none: it
+// Images lists the container images of the machine. An engine that does not answer is skipped: it
 // may be stopped, or not allowed for the agent.
 func (s *System) Images(ctx context.Context) []api.MachineImage {
 	var found []api.MachineImage

@@ -8,12 +8,12 @@ import (
 	"redflag/api"
 )
 
-// nativeFacts returns what the system says of itself without an os-release file.
+// nativeFacts returns the facts that the system provides without an os-release file.
 func (s *System) nativeFacts() api.OSFacts {
 	kernel, _ := s.Fact("proc/sys/kernel/osrelease")
 	return api.OSFacts{ID: runtime.GOOS, Arch: runtime.GOARCH, Kernel: clip(kernel)}
 }
 
 // RestartReason says why Windows needs a restart. It is nil on other systems, where package
-// managers know that.
+// managers provide the reason.
 func (s *System) RestartReason() *string { return nil }

@@ -18,10 +18,10 @@ const (
 	ValueRestart = "Restart"
 )
 
-// firstBuildOf11 tells Windows 11 from Windows 10: both have the same name in the registry.
+// firstBuildOf11 distinguishes Windows 11 from Windows 10: both have the same name in the registry.
 const firstBuildOf11 = 22000
 
-// nativeFacts returns what the system says of itself without an os-release file.
+// nativeFacts returns the facts that the system provides without an os-release file.
 func (s *System) nativeFacts() api.OSFacts {
 	const key = `SOFTWARE\Microsoft\Windows NT\CurrentVersion`
 	v := windows.RtlGetVersion()
@@ -40,14 +40,14 @@ func (s *System) nativeFacts() api.OSFacts {
 func (s *System) RestartReason() *string {
 	for _, key := range []string{`Component Based Servicing\RebootPending`, `WindowsUpdate\Auto Update\RebootRequired`} {
 		if _, exists := registryValue(`SOFTWARE\Microsoft\Windows\CurrentVersion\`+key, ""); exists {
-			return new("updates of Windows need it")
+			return new("Windows updates need it")
 		}
 	}
 	reason, _ := registryValue(KeyBoot, ValueRestart)
 	return new(clip(reason))
 }
 
-// registryValue returns a text from HKEY_LOCAL_MACHINE or "", and whether its key exists.
+// registryValue returns a string value from HKEY_LOCAL_MACHINE or "", and whether its key exists.
 func registryValue(path, name string) (string, bool) {
 	key, err := registry.OpenKey(registry.LOCAL_MACHINE, path, registry.QUERY_VALUE)
 	if err != nil {

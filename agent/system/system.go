@@ -1,9 +1,9 @@
 // Package system looks at the machine: whether it can be worked on now, what it is, and
 // what runs on it.
 //
-// It owns the parsers of what the system's tools print, each with a bound on its input. The
-// package must never change the machine, wait for a lock, or know a package manager, a
-// command or a node.
+// It owns the parsers for the output of the system's tools, each with a limit on its input. The
+// package must never change the machine, wait for a lock, or know about package managers,
+// commands or nodes.
 package system
 
 import (
@@ -30,7 +30,7 @@ type System struct {
 	metered Cached[bool]
 }
 
-// Path returns where a path of the machine is.
+// Path resolves a path below the machine's root.
 func (s *System) Path(elem ...string) string {
 	return filepath.Join(append([]string{"/", s.Root}, elem...)...)
 }
@@ -41,13 +41,13 @@ func (s *System) Exists(path string) bool {
 	return err == nil
 }
 
-// Fact returns a small file's text without the blanks around it.
+// Fact returns a small file's text with surrounding whitespace trimmed.
 func (s *System) Fact(path string) (string, bool) {
 	b, err := durable.ReadFile(s.Path(path), maxFact)
 	return strings.TrimSpace(string(b)), err == nil
 }
 
-// Program returns the path of a system's program, "" where there is none. That of the distribution
+// Program returns the path of a system program, or "" if it is missing. The distribution's copy
 // comes first; container engines are often installed by hand, or on Ubuntu as a snap.
 func (s *System) Program(name string) string {
 	for _, dir := range []string{"/usr/bin", "/usr/sbin", "/bin", "/sbin", "/usr/local/bin", "/snap/bin"} {

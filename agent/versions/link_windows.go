@@ -17,7 +17,7 @@ import (
 )
 
 // filePointer contains the path of the current version's directory. Symlinks need a privilege on
-// Windows, and not every file system has junctions. So the agent goes by this file, and the
+// Windows, and not every file system has junctions. So the agent relies on this file, and the
 // junction is for other programs.
 const (
 	filePointer = "current.txt"
@@ -57,7 +57,7 @@ func (s *Store) link(name, folder string) error {
 	return durable.WriteFile(s.Path(name, filePointer), []byte(target), 0o644)
 }
 
-// setJunction makes an empty directory or a junction lead to target, in one step.
+// setJunction atomically points an empty directory or a junction at target.
 func setJunction(dir, target string) error {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {

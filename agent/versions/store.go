@@ -59,7 +59,7 @@ type Record struct {
 	Replaces string `json:"replaces,omitempty"`
 	// Order is higher than that of all versions of the agent that were installed before.
 	Order int `json:"order,omitempty"`
-	// Newest is the newest version that the machine has had, if a rollback has left it. It
+	// Newest is the newest version that the machine has had, if the machine has rolled back from it. It
 	// limits how far rollbacks go.
 	Newest string `json:"newest,omitempty"`
 	// Slot is the slot that a system image runs in.

@@ -18,7 +18,7 @@ import (
 	"redflag/internal/tier"
 )
 
-// aptOnBox runs a program of apt on the machine to which the job in its arguments belongs. The
+// aptOnBox runs an apt program on the machine that owns the job named in its arguments. The
 // machine's package source is the directory pool, which UseApt serves.
 const aptOnBox = `#!/bin/sh
 set -e
@@ -40,7 +40,7 @@ exec $program "$@" -o Dir::Etc="$box/etc" -o Dir::Etc::sourceparts=- -o Dir::Bin
 // source is the address of the only index of a patch set.
 const source = "http://packages.test/InRelease"
 
-// UseApt has this process find an apt that works on the machines of this package.
+// UseApt makes this process use an apt that operates on this package's test machines.
 func UseApt(tb testing.TB) {
 	tb.Helper()
 	dir, temp := tb.TempDir(), filepath.Clean(os.TempDir())

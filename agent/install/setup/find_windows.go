@@ -23,7 +23,7 @@ func (p *Program) find() (product, error) {
 	return p.findApp()
 }
 
-// findApp looks for the product of a setup program among the apps of 64 and of 32 bits.
+// findApp looks for the product of a setup program among the 64-bit and 32-bit apps.
 func (p *Program) findApp() (product, error) {
 	found := product{
 		name: p.How.Product, version: cmp.Or(p.How.ProductVersion, p.Version),
@@ -76,7 +76,7 @@ func text(key registry.Key, name string) string {
 	return strings.TrimSpace(value)
 }
 
-// padding matches zeros at the end of a version, and at the beginning of its numbers.
+// padding matches trailing zero components of a version, and leading zeros in its numbers.
 var padding = regexp.MustCompile(`(?:\.0+)+$|\b0+\B`)
 
 // sameVersion compares versions as installers write them: 24.9 is 24.09.00.0.

@@ -14,12 +14,12 @@ import (
 	"redflag/internal/durable"
 )
 
-// ownUpgradeCode is that of packaging/redflag.wxs.
+// ownUpgradeCode is the upgrade code in packaging/redflag.wxs.
 const ownUpgradeCode = "{6F3C2A52-8D0E-4A5E-9A53-1F0D4A3B7C11}"
 
 // findPackage asks Windows Installer for the product that the package names.
 func (p *Program) findPackage() (product, error) {
-	runtime.LockOSThread() // handles and enumerations of Windows Installer belong to a thread
+	runtime.LockOSThread() // Windows Installer's handles and enumerations belong to a thread
 	defer runtime.UnlockOSThread()
 	props, err := properties(p.File)
 	if err != nil {
@@ -48,7 +48,7 @@ func (p *Program) msiexec(action, subject, log, args string) process.Command {
 	return process.Command{Argv: []string{"msiexec.exe", action, subject, "/qn", "/norestart", "/l*", log}, RawArgs: args}
 }
 
-// properties reads the table Property of a package, without values of unusual length.
+// properties reads the Property table of a package, and skips unusually long values.
 func properties(file string) (map[string]string, error) {
 	var db, view, row uint32
 	if err := call("MsiOpenDatabaseW", uintptr(wide(file)), 0, uintptr(unsafe.Pointer(&db))); err != nil {
@@ -70,7 +70,7 @@ func properties(file string) (map[string]string, error) {
 	return all, nil
 }
 
-// installedVersion returns the version of the product with a code, or "" if it is not installed.
+// installedVersion returns the version of the product with the given code, or "" if it is not installed.
 func installedVersion(code string) string {
 	return callForText("MsiGetProductInfoW", uintptr(wide(code)), uintptr(wide("VersionString")))
 }
@@ -115,7 +115,7 @@ func callForText(name string, a, b uintptr) string {
 
 func release(handle uint32) { _ = call("MsiCloseHandle", uintptr(handle)) }
 
-// wide returns a text as Windows takes it. One with a NUL becomes nil, which all functions refuse.
+// wide converts s to a Windows string. A string that contains NUL becomes nil, which all functions reject.
 func wide(s string) unsafe.Pointer {
 	p, _ := windows.UTF16PtrFromString(s)
 	return unsafe.Pointer(p)

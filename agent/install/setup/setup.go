@@ -1,8 +1,8 @@
-// Package setup runs installers on Windows, .msi packages and setup programs, and asks Windows
+// Package setup runs Windows installers (.msi packages and setup programs), and asks Windows
 // whether their products are installed.
 //
 // It owns their command lines and the meaning of their exit codes. It must never restart the
-// machine, and never remove another version than that of its installer.
+// machine, and never remove any version other than the installer's own.
 package setup
 
 import (
@@ -21,22 +21,22 @@ import (
 	"redflag/internal/backoff"
 )
 
-// State is what a machine has of a product.
+// State says whether a product is installed on a machine.
 type State string
 
 // The states.
 const (
 	Absent    State = "absent"
-	Other     State = "other" // only other versions
+	Other     State = "other" // only other versions are installed
 	Installed State = "installed"
 )
 
-// ErrNoUninstall says that a product cannot be removed without a user.
+// ErrNoUninstall says that a product cannot be removed without user interaction.
 var ErrNoUninstall = errors.New("the product has registered no silent uninstaller")
 
 // Exit codes of Windows Installer. Most setup programs use them too.
 const (
-	exitBusy           = 1618 // another installation runs
+	exitBusy           = 1618 // another installation is running
 	exitRestartStarted = 1641
 	exitRestartNeeded  = 3010
 )
@@ -48,7 +48,7 @@ var meanings = map[uint32]string{
 	1638: "another version is installed", 1639: "--args is not valid",
 }
 
-// pause is the time between two tries, and between two looks at a product that is being removed.
+// pause is the time between two tries, and between two checks on a product that is being removed.
 const pause = 2 * time.Second
 
 // Program is the installer of one version.
@@ -63,16 +63,16 @@ type Program struct {
 	Out     io.Writer
 }
 
-// product is what Windows knows of an installer's product.
+// product is what Windows knows about an installer's product.
 type product struct {
-	name, version string   // that the installer brings
-	installed     bool     // in that version
+	name, version string   // what the installer installs
+	installed     bool     // exactly this version is installed
 	others        []string // other installed versions
 	// install and remove are command lines. remove is empty if there is none.
 	install, remove process.Command
 }
 
-// State asks Windows for the product.
+// State asks Windows whether the product is installed.
 func (p *Program) State() (State, error) {
 	switch found, err := p.find(); {
 	case err != nil:
@@ -86,7 +86,7 @@ func (p *Program) State() (State, error) {
 	}
 }
 
-// Verify returns nil if the product is installed, and otherwise says what is.
+// Verify returns nil if the product is installed. Otherwise the error says what is installed instead.
 func (p *Program) Verify() error {
 	switch found, err := p.find(); {
 	case err != nil || found.installed:
@@ -119,7 +119,7 @@ func (p *Program) Remove(ctx context.Context) (restart bool, err error) {
 	if restart, err = p.run(ctx, found.remove); err != nil || restart {
 		return restart, err
 	}
-	// Many uninstallers start a copy of themselves, and end at once.
+	// Many uninstallers start a copy of themselves and exit immediately.
 	for began := time.Now(); p.Verify() == nil; {
 		if time.Since(began) > p.Timeout || !backoff.Sleep(ctx, pause) {
 			return false, fmt.Errorf("the uninstaller has not removed %q", found.name)
@@ -128,7 +128,7 @@ func (p *Program) Remove(ctx context.Context) (restart bool, err error) {
 	return false, nil
 }
 
-// run runs a command line, and again while Windows is busy with another installation.
+// run runs a command line, and retries while Windows is busy with another installation.
 func (p *Program) run(ctx context.Context, c process.Command) (restart bool, err error) {
 	c.Dir, c.Timeout, c.Out = filepath.Dir(p.File), p.Timeout, p.Out
 	for began := time.Now(); ; {

@@ -23,7 +23,7 @@ type RAUC struct {
 	Out     io.Writer
 }
 
-// Origin returns the slot that runs.
+// Origin returns the running slot.
 func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
 	if err := need("rauc"); err != nil {
 		return nil, err
@@ -64,11 +64,11 @@ func (r *RAUC) run(ctx context.Context, args ...string) error {
 	return process.Run(ctx, process.Command{Argv: append([]string{"rauc"}, args...), Timeout: r.Timeout, Out: r.Out})
 }
 
-// status returns the slot that runs, and the one that boots next. It waits for the service to
-// start, and to finish an install: that goes on when the agent is killed.
+// status returns the running slot and the slot that boots next. It waits for RAUC's service to
+// start, and to finish any install, which continues even if the agent is killed.
 func (r *RAUC) status(ctx context.Context) (booted, primary string, err error) {
 	for began := time.Now(); ; {
-		// JSON is an option of RAUC's build, which small systems leave out.
+		// JSON output is a build option of RAUC that small systems leave out.
 		text, err := process.Ask(ctx, process.Question{Argv: []string{"rauc", "status", "--output-format=shell"}, Timeout: r.Timeout})
 		if err == nil {
 			return parseStatus(text)

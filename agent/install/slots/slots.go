@@ -1,6 +1,6 @@
 // Package slots drives RAUC and SWUpdate, which update devices with two system partitions.
 //
-// It owns the command lines of these programs and the reading of their output. It must never
+// It owns the command lines of these programs and the parsing of their output. It must never
 // write to a partition itself, and never restart the device.
 package slots
 
@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 )
 
-// Origin is how a device has booted: all that a fallback needs. It is journalled.
+// Origin is a device's boot state, with everything that a fallback needs. It is journalled.
 type Origin struct {
 	Slot string `json:"slot"`
 	// Env is the environment of the bootloader, for SWUpdate. Changed names the variables that an
@@ -20,7 +20,7 @@ type Origin struct {
 	Changed []string          `json:"changed,omitempty"`
 }
 
-// need returns an error unless the device has all programs.
+// need returns an error unless the device has all the given programs.
 func need(programs ...string) error {
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
@@ -30,8 +30,8 @@ func need(programs ...string) error {
 	return nil
 }
 
-// variables reads lines of the form NAME=VALUE. It skips other lines, such as those of a boot
-// script that spans several.
+// variables parses lines of the form NAME=VALUE. It skips other lines, such as the rest of a
+// multi-line boot script.
 func variables(text string) map[string]string {
 	all := map[string]string{}
 	for line := range strings.SplitSeq(text, "\n") {

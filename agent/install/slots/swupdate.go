@@ -15,23 +15,23 @@ import (
 	"redflag/api"
 )
 
-// swupdateConfig is the usual place of SWUpdate's configuration. SWUpdate reads none by itself.
+// swupdateConfig is the usual path of SWUpdate's configuration. SWUpdate does not read it unless told to.
 const swupdateConfig = "/etc/swupdate.cfg"
 
-// SWUpdate installs images on devices with U-Boot. SWUpdate itself knows no slots: the kernel's
-// command line says which one runs, and an image switches them in the bootloader's environment.
+// SWUpdate installs images on devices with U-Boot. SWUpdate has no concept of slots: the kernel's command
+// line says which slot is running, and an image switches slots in the bootloader's environment.
 type SWUpdate struct {
-	// Slots and Args are those of api.Install.
+	// Slots and Args come from api.Install.
 	Slots map[string]string
 	Args  string
-	// TempDir is created for what SWUpdate unpacks, which may not fit into a /tmp in memory.
+	// TempDir is created for the files that SWUpdate unpacks, which may not fit into an in-memory /tmp.
 	TempDir string
 	// Timeout limits the install, and Out gets its output.
 	Timeout time.Duration
 	Out     io.Writer
 }
 
-// Origin returns the slot that runs, and the bootloader's environment.
+// Origin returns the running slot and the bootloader's environment.
 func (s *SWUpdate) Origin(ctx context.Context) (*Origin, error) {
 	if err := need("swupdate", "fw_printenv", "fw_setenv"); err != nil {
 		return nil, err
@@ -49,11 +49,11 @@ func (s *SWUpdate) Origin(ctx context.Context) (*Origin, error) {
 }
 
 // booted returns the kernel argument that identifies the running slot: one of Slots, or root=
-// without them. It never guesses, because a wrong answer would overwrite the running system.
+// if Slots is empty. It never guesses, because a wrong answer would overwrite the running system.
 func (s *SWUpdate) booted(cmdline string) (string, error) {
 	known := slices.Sorted(maps.Values(s.Slots))
 	var found []string
-	overridden := map[string]bool{} // of two arguments with one name, the last counts
+	overridden := map[string]bool{} // if an argument is repeated, the last one wins
 	for _, argument := range slices.Backward(strings.Fields(cmdline)) {
 		name, _, _ := strings.Cut(argument, "=")
 		if !overridden[name] && (slices.Contains(known, argument) || len(known) == 0 && name == "root") {
@@ -68,7 +68,7 @@ func (s *SWUpdate) booted(cmdline string) (string, error) {
 	return found[0], nil
 }
 
-// Install writes an image to the other slot, and notes in from which variables that has changed.
+// Install writes an image to the inactive slot, and records the variables that it changed in from.Changed.
 func (s *SWUpdate) Install(ctx context.Context, image string, from *Origin) error {
 	if err := errors.Join(os.RemoveAll(s.TempDir), os.Mkdir(s.TempDir, 0o700)); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (s *SWUpdate) Install(ctx context.Context, image string, from *Origin) erro
 }
 
 // command returns the command that installs an image. Without Slots and Args it hands the image to
-// the device's daemon if one runs, which has its own selection and keys.
+// the device's daemon, if one is running. The daemon has its own selection and keys.
 func (s *SWUpdate) command(image, booted string) process.Command {
 	if len(s.Slots) == 0 && s.Args == "" && daemonListens() {
 		return process.Command{Argv: []string{"swupdate-client", "-v", image}}
@@ -127,7 +127,7 @@ func (s *SWUpdate) Confirm(ctx context.Context) error {
 	return nil
 }
 
-// Restore gives the variables that the install has changed their old values.
+// Restore resets the variables that the install changed to their old values.
 func (s *SWUpdate) Restore(ctx context.Context, to *Origin) error {
 	env, err := readEnv(ctx)
 	if err != nil {

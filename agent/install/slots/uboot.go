@@ -9,7 +9,7 @@ import (
 	"redflag/agent/process"
 )
 
-// trialVariables make U-Boot count the starts of a new slot, and fall back after too many. They
+// trialVariables make U-Boot count the boot attempts of a new slot, and fall back after too many. They
 // are 0 for a confirmed slot.
 var trialVariables = []string{"bootcount", "upgrade_available", "ustate"}
 
@@ -21,8 +21,8 @@ func readEnv(ctx context.Context) (map[string]string, error) {
 	return variables(text), nil
 }
 
-// setEnv sets a variable, or deletes it for an empty value. The two programs that are called
-// fw_setenv have no common way to set several at once.
+// setEnv sets a variable, or deletes it if value is empty. The two implementations of
+// fw_setenv have no common way to set several variables at once.
 func setEnv(ctx context.Context, name, value string) error {
 	argv := []string{"fw_setenv", "--", name}
 	if value != "" {
@@ -32,7 +32,7 @@ func setEnv(ctx context.Context, name, value string) error {
 	return err
 }
 
-// changed returns the variables that differ. Those of the trial come last, so that the bootloader
+// changed returns the variables that differ. The trialVariables come last, so that the bootloader
 // can still fall back if the power fails while the others are restored.
 func changed(before, after map[string]string) []string {
 	all := maps.Clone(after)

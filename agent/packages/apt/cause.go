@@ -37,12 +37,12 @@ func (m *Manager) Cause(output string) (api.ErrorClass, string) {
 		return class, ""
 	}
 	if j := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "E: ") && classOf(line, "") != "" }); j >= 0 {
-		i = j // it says more than the first one
+		i = j // this line is more specific than the first error
 	}
 	return class, strings.TrimPrefix(lines[i], "E: ")
 }
 
-// classOf returns the class of a failure of apt, by what it printed.
+// classOf derives the class of an apt failure from apt's output.
 func classOf(text string, otherwise api.ErrorClass) api.ErrorClass {
 	for _, x := range []struct {
 		class api.ErrorClass

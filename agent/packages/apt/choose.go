@@ -16,17 +16,17 @@ import (
 type choice struct {
 	api.PackageChange
 
-	removes []api.PackageChange // what has to go for it, and may
+	removes []api.PackageChange // packages that the update needs removed, and that the set allows to remove
 }
 
-// approved are the versions of one package in a set: machines of several releases can share one.
+// approved lists the versions of one package in a set: machines of several releases can share a set.
 type approved []api.PatchPackage
 
 func (a approved) has(v version) bool {
 	return slices.ContainsFunc(a, func(p api.PatchPackage) bool { return p.Version == v.name })
 }
 
-// newest returns the first of versions that is approved and has at least a priority, or "".
+// newest returns the first of versions that is approved and has at least the given priority, or "".
 func (a approved) newest(versions []version, priority int) string {
 	for _, v := range versions {
 		if v.priority >= priority && a.has(v) {
@@ -52,7 +52,7 @@ func (j *job) readInstalled(ctx context.Context) error {
 	return err
 }
 
-// key returns how apt names a package: NAME, or NAME:ARCH for another architecture than the
+// key returns apt's name for a package: NAME, or NAME:ARCH if its architecture differs from the
 // machine's.
 func (j *job) key(name, arch string) string {
 	if arch == "" || arch == "all" || arch == j.native {
@@ -61,7 +61,7 @@ func (j *job) key(name, arch string) string {
 	return name + ":" + arch
 }
 
-// choose returns the updates of the set that apt would install by the machine's own preferences,
+// choose returns the updates of the set that apt would install under the machine's own preferences,
 // and notes those that the machine keeps back.
 func (j *job) choose(ctx context.Context) (take []choice, err error) {
 	all := map[string]approved{}
@@ -89,16 +89,16 @@ func (j *job) choose(ctx context.Context) (take []choice, err error) {
 
 // chooseNew chooses the version of a package that an update may need.
 func (j *job) chooseNew(key string, set approved, p policy) {
-	if at := p.rank(p.candidate); at >= 0 { // without a candidate, the machine's preferences forbid it
+	if at := p.rank(p.candidate); at >= 0 { // no candidate means that the machine's preferences forbid the package
 		if v := set.newest(p.versions, p.versions[at].priority); v != "" {
 			j.newPackages[key] = v
 		}
 	}
 }
 
-// chooseFor chooses the next version of an installed package, which is empty if it stays. A
-// version of a lower priority than the candidate is for other machines: that of another vendor,
-// for example.
+// chooseFor chooses the next version of an installed package; the version is empty if the package stays. A
+// version with a lower priority than the candidate, such as another vendor's, is meant for other
+// machines.
 func (j *job) chooseFor(have dpkg.Package, set approved, p policy) api.PackageChange {
 	c := api.PackageChange{Name: have.Name, Arch: have.Arch, Installed: have.Version}
 	if j.Back {

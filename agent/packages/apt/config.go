@@ -27,11 +27,11 @@ const (
 	fileCache    = "lists.bin"
 )
 
-// machineConfig is what a job needs of the machine's own configuration.
+// machineConfig is the part of the machine's own configuration that a job needs.
 type machineConfig struct {
 	methods     string   // directory of apt's transports
 	preferences []byte   // text of the file with the preferences
-	kinds       []string // of indexes that are not lists of packages
+	kinds       []string // kinds of indexes other than lists of packages
 }
 
 // configure writes apt's configuration for this job. The machine's own configuration is
@@ -67,20 +67,20 @@ func (j *job) config() []byte {
 	set("Dir::Cache::pkgcache", "")
 	set("Dir::Cache::srcpkgcache", "")
 	set("Dir::Etc::Preferences", filepath.Join(j.Dir, filePins))
-	set("APT::Sandbox::User", "root")          // no other user may enter the agent's directory, where the job is
-	set("Acquire::Check-Valid-Until", "false") // the patch set names the SHA-256 of each index,
-	set("Acquire::Check-Date", "false")        // so the machine's clock does not matter
-	set("Acquire::Retries::Delay", "false")    // apt 2.6 can wait for ever after a delayed retry of a dead source
+	set("APT::Sandbox::User", "root")          // only root may enter the agent's directory, which holds the job
+	set("Acquire::Check-Valid-Until", "false") // the patch set names the SHA-256 of each index
+	set("Acquire::Check-Date", "false")        // the machine's clock does not matter for a frozen index
+	set("Acquire::Retries::Delay", "false")    // apt 2.6 can hang forever after a delayed retry of a dead source
 	set("Acquire::Languages", "none")
-	b.WriteString("Acquire::CompressionTypes::Order { \"xz\"; \"gz\"; \"zst\"; \"bz2\"; };\n") // as nodes keep them
-	for _, kind := range j.own.kinds {                                                         // if one is missing, apt ignores the whole source
+	b.WriteString("Acquire::CompressionTypes::Order { \"xz\"; \"gz\"; \"zst\"; \"bz2\"; };\n") // the formats that nodes keep
+	for _, kind := range j.own.kinds {                                                         // apt ignores a whole source if one index is missing
 		set("Acquire::IndexTargets::deb::"+kind+"::DefaultEnabled", "false")
 	}
 	set("APT::Get::Always-Include-Phased-Updates", "true") // the operator's waves replace the distribution's phases
 	set("APT::Install-Recommends", "false")                // only what the approved packages need
-	set("APT::Solver", "internal")                         // that of apt 3 does not say why it adds a package
+	set("APT::Solver", "internal")                         // apt 3's solver does not say why it adds a package
 	for _, option := range []string{"Install-Suggests", "Get::AllowUnauthenticated", "Get::AutomaticRemove", "Get::AutomaticRemove::Kernels", "Get::Purge", "Get::Fix-Missing"} {
-		set("APT::"+option, "false") // whatever the administrators like for their own calls
+		set("APT::"+option, "false") // override what administrators have set for their own apt calls
 	}
 	if j.Back {
 		set("APT::Get::allow-downgrades", "true")

@@ -98,7 +98,7 @@ var situations = map[string]situation{
 	},
 }
 
-// TestPlanIsTheContract has the real apt plan patch sets on machines as people have them.
+// TestPlanIsTheContract has the real apt plan patch sets on realistic machines.
 func TestPlanIsTheContract(t *testing.T) {
 	t.Parallel()
 	for name, s := range situations {
@@ -161,7 +161,7 @@ func TestBrokenDependenciesAreNamed(t *testing.T) {
 	require.ErrorContains(t, err, "forced : Depends: gone")
 }
 
-// apt names only the first package that needs a new one.
+// apt names only the first of the packages that need a new package.
 func TestManyUpdatesNeedTheSamePackage(t *testing.T) {
 	t.Parallel()
 	installed, offered, set := list{}, list{"new 1"}, &api.PatchSet{Closed: true}

@@ -1,7 +1,7 @@
-// Package apt is the package manager of Debian: it scans, and installs patch sets. It also has
+// Package apt drives Debian's package manager: it scans, and installs patch sets. It also provides
 // a transport that apt starts instead of its own.
-// That gets files from the agent of the machine. What the agent cannot
-// provide at once, apt's own transport fetches.
+// This transport gets files from the machine's agent. apt's own transport fetches the files
+// that the agent cannot provide immediately.
 //
 // It must never tell apt the hash of a file: apt would believe that and not check the file.
 package apt

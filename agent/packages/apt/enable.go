@@ -58,7 +58,7 @@ func (m *Manager) Enable(binary, socket string) error {
 
 // Disable implements packages.Fetcher.
 func (m *Manager) Disable() (bool, error) {
-	err := os.Remove(m.Path(configFile)) // first, for the same reason
+	err := os.Remove(m.Path(configFile)) // first, so that apt never finds a configuration without the scripts
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

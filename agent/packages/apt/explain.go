@@ -22,7 +22,7 @@ func (j *job) explain(ctx context.Context, c *choice) bool {
 		return false
 	}
 	changes, _, err := j.simulate(ctx, "-o", "Dir::Etc::Preferences="+filepath.Join(j.Dir, fileOpenPins),
-		"-o", "Dir::Cache::srcpkgcache="+filepath.Join(j.Dir, fileCache), // else each call reads all lists
+		"-o", "Dir::Cache::srcpkgcache="+filepath.Join(j.Dir, fileCache), // otherwise each call reads all lists
 		"install", j.key(c.Name, c.Arch)+"="+c.Version)
 	if err != nil {
 		j.plan.KeepBack(c.PackageChange, api.KeptOther, err.Error())
@@ -38,12 +38,12 @@ func (j *job) explain(ctx context.Context, c *choice) bool {
 	return len(c.removes) > 0
 }
 
-// rootsOf returns the packages whose upgrade needs a new one, from lines of apt's debug output:
+// rootsOf returns the packages whose upgrade needs the named new package, from lines of apt's debug output:
 // "Installing NAME as Depends of OTHER".
 func rootsOf(text, name string) (roots []string) {
 	because := map[string][]string{}
 	for line := range strings.Lines(text) {
-		if i := strings.Index(line, "Installing "); i > 0 { // the first one is behind "Calculating upgrade..."
+		if i := strings.Index(line, "Installing "); i > 0 { // the first match follows "Calculating upgrade..." on the same line
 			line = line[i:]
 		}
 		f := strings.Fields(line)

@@ -18,7 +18,7 @@ const maxRelease = 32 << 20
 // frozen has the indexes of a patch set, by the URL at which apt requests them.
 type frozen struct {
 	indexes map[string]api.Content
-	skipped map[string]bool // at the approval: nobody waits for these sources again
+	skipped map[string]bool // sources that were skipped at approval; they are not waited for again
 }
 
 // readFrozen reads a patch set. Without a path there is none.
@@ -50,8 +50,8 @@ func readFrozen(path string) (*frozen, error) {
 
 // serveIndex answers a request for the signed index of a package source. apt gets the one
 // that the patch set names, or none: apt accepts each index that the distribution has ever
-// signed, so the patch set decides which one counts. An index at another address may be that
-// of a mirror: then the current one is fetched first, to compare it.
+// signed, so the patch set decides which one counts. An index at another address may belong to
+// a mirror; in that case the current index is fetched first, for comparison.
 func (m *method) serveIndex(ctx context.Context, msg Message) {
 	uri := msg.Get("URI")
 	c, ok := m.frozen.indexes[plainPath(uri)]
@@ -80,8 +80,8 @@ func (m *method) answer(ctx context.Context, msg Message, c api.Content, ok bool
 }
 
 // compare answers a request for the index of a source that the set does not name, once apt's
-// own transport has fetched the current one. If the set has an index of the same source, that
-// one is the answer. apt checks its signature as always.
+// own transport has fetched the current index. If the set has an index of the same source, apt gets
+// the set's index, and checks its signature as usual.
 func (m *method) compare(ctx context.Context, answer Message) {
 	value, _ := m.unknown.LoadAndDelete(answer.Get("URI"))
 	msg, _ := value.(Message)
@@ -100,7 +100,7 @@ func (m *method) compare(ctx context.Context, answer Message) {
 	m.answer(ctx, msg, api.Content{}, false)
 }
 
-// related reports whether an index and a frozen one are of the same source at different times:
+// related reports whether an index and a frozen index come from the same source at different times:
 // at least half of the files are the same.
 func (m *method) related(ctx context.Context, file string, index []byte, c api.Content) bool {
 	if !strings.HasSuffix(c.Origins[0], "/InRelease") {

@@ -10,7 +10,7 @@ import (
 	"redflag/api"
 )
 
-// What is read of a package manager can be sent, shown and approved, whatever it prints.
+// Whatever a package manager prints, the parsed result can be sent, shown and approved.
 func FuzzParseApt(f *testing.F) {
 	f.Add("Inst libssl3:i386 [3.0.15-1~deb12u1] (3.0.17-1~deb12u2 Debian-Security:12/oldstable-security [i386]) []\nInst ../evil [1] (2 Debian:12 [amd64])\n")
 	f.Fuzz(func(t *testing.T, output string) {

@@ -29,7 +29,7 @@ type job struct {
 	*patchset.Job
 
 	own         machineConfig
-	native      string                  // architecture
+	native      string                  // the machine's architecture
 	installed   map[string]dpkg.Package // by key
 	newPackages map[string]string       // versions of the set's packages that are not installed, by key
 	unfinished  []api.PackageChange     // see halfWay
@@ -53,7 +53,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 			return nil, err
 		}
 	}
-	if len(j.plan.Changes) == 0 && !of.Rehearsal { // otherwise apt finishes them, or fails
+	if len(j.plan.Changes) == 0 && !of.Rehearsal { // with changes, apt either finishes the unfinished packages or fails
 		for _, c := range j.unfinished {
 			j.plan.Fail(c, "it is installed half-way: dpkg --configure -a on the machine says why")
 		}
@@ -77,8 +77,8 @@ func (j *job) download(ctx context.Context, out io.Writer) error {
 	return api.Failf(classOf(output.String(), api.ErrorNetwork), "fetch packages: %s (%w)", reason, err)
 }
 
-// repair finishes what an interrupted dpkg has left: apt installs nothing before that.
-// What cannot be finished may be whole in its next version.
+// repair finishes the work of an interrupted dpkg: apt installs nothing until then. A package that
+// cannot be finished is not an error, because its next version may fix it.
 func (m *Manager) repair(ctx context.Context) error {
 	db := m.database()
 	if db.Problem(ctx) == "" {
@@ -92,7 +92,7 @@ func (m *Manager) repair(ctx context.Context) error {
 	return nil
 }
 
-// Command implements packages.Patcher. Unused kernels go first, because /boot is small.
+// Command implements packages.Patcher. Unused kernels are removed first, because /boot is small.
 func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transaction.Command, error) {
 	plan, err := of.Plan()
 	if err != nil || len(plan.Changes) == 0 {
@@ -127,7 +127,7 @@ func (m *Manager) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResu
 		if p.Version == c.Version {
 			return "", p.Status == dpkg.Installed
 		}
-		return p.Version, older(c.Version, p.Version) && !of.Back // something else has brought a newer one
+		return p.Version, older(c.Version, p.Version) && !of.Back // something else has installed a newer version
 	}), nil
 }
 
@@ -150,7 +150,7 @@ func (m *Manager) Remove(packages []api.PackageChange, scriptTime time.Duration)
 	return m.dpkg(scriptTime, append([]string{"--force-remove-reinstreq", "--remove"}, qualified(packages)...)...)
 }
 
-// qualified returns names with architectures: dpkg wants these where several are installed.
+// qualified returns package names with architectures, which dpkg requires if several are installed.
 func qualified(packages []api.PackageChange) (names []string) {
 	for _, p := range packages {
 		names = append(names, dpkg.Package{Name: p.Name, Arch: p.Arch}.Qualified())
@@ -158,7 +158,7 @@ func qualified(packages []api.PackageChange) (names []string) {
 	return names
 }
 
-// dpkg returns a call of dpkg that waits for other package managers.
+// dpkg returns a dpkg command that waits for other package managers.
 func (m *Manager) dpkg(scriptTime time.Duration, args ...string) transaction.Command {
 	db := m.database()
 	return transaction.Command{
@@ -171,7 +171,7 @@ func (j *job) argv(args ...string) []string {
 	return append(j.program("apt-get"), args...)
 }
 
-// program returns a call of one of apt's programs with the job's configuration.
+// program returns the command line of an apt program with the job's configuration.
 func (j *job) program(name string) []string {
 	return slices.Concat([]string{name}, j.Apt, []string{"--config-file", filepath.Join(j.Dir, fileConfig)})
 }
@@ -180,8 +180,8 @@ func (j *job) apt(ctx context.Context, out io.Writer, args ...string) error {
 	return process.Run(ctx, process.Command{Argv: j.argv(append([]string{quiet, "--yes"}, args...)...), Env: env, Timeout: patchset.FetchTime, Out: out})
 }
 
-// upgrade returns the arguments by which apt upgrades what it can, and keeps back the rest.
-// It removes nothing but what changes remove.
+// upgrade returns the arguments that make apt upgrade what it can and keep back the rest.
+// apt removes only the packages that changes lists for removal.
 func (j *job) upgrade(changes []api.PackageChange, args ...string) []string {
 	args = append(args, j.plan.Options...)
 	var removals []string
@@ -199,7 +199,7 @@ func (j *job) upgrade(changes []api.PackageChange, args ...string) []string {
 	return append(append(args, "--with-new-pkgs", "upgrade"), removals...)
 }
 
-// maxOutput is how much is kept of what apt prints, in bytes.
+// maxOutput is how many bytes of apt's output are kept.
 const maxOutput = 256 << 10
 
 func wrap(what string, err error) error {

@@ -19,7 +19,7 @@ import (
 // can use. It returns an error if none is left, or if a file of the set could not be fetched.
 func (j *job) update(ctx context.Context) error {
 	output := &process.Tail{Keep: maxOutput}
-	// apt fails if one source does. The others can be used, so the lists decide.
+	// apt fails if any source fails. The other sources are still usable, so check the lists instead.
 	if err := j.apt(ctx, output, "update"); err != nil {
 		if class, reason := j.Cause(output.String()); class == api.ErrorDisk {
 			return api.Failf(class, "fetch the lists of packages into %s: %s", j.Dir, reason)
@@ -48,7 +48,7 @@ func (j *job) update(ctx context.Context) error {
 	return patchset.NoSources(classOf(fmt.Sprint(j.plan.Result.Sources), api.ErrorRefused), j.plan.Result.Sources)
 }
 
-// skip notes why apt has no lists of a package source. output is that of the update.
+// skip notes why apt has no lists for a package source. output is the output of the update.
 func (j *job) skip(ctx context.Context, url, output string) error {
 	s := api.SkippedSource{URL: withoutPassword(url)}
 	i := slices.IndexFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return plainPath(folderOf(i.Origins[0])) == plainPath(url) })
@@ -88,7 +88,7 @@ func complaint(output, url string) string {
 			return strings.TrimSpace(line)
 		}
 	}
-	for line := range strings.Lines(output) { // apt has another name for it, such as that of a list of mirrors
+	for line := range strings.Lines(output) { // apt uses another name for the source, such as a mirror list's
 		if strings.HasPrefix(line, "E: ") {
 			return strings.TrimSpace(line)
 		}
@@ -114,7 +114,7 @@ func (j *job) sources(ctx context.Context, options ...string) (urls []string, er
 
 func folderOf(url string) string { return url[:strings.LastIndexByte(url, '/')+1] }
 
-// plainPath returns a URL without escapes and without empty parts of its path.
+// plainPath returns a URL without escapes or empty path segments.
 func plainPath(address string) string {
 	scheme, rest, ok := strings.Cut(address, "://")
 	if !ok {
@@ -129,8 +129,8 @@ func plainPath(address string) string {
 	return scheme + "://" + rest
 }
 
-// resolve returns the address that apt uses first for one of a list of mirrors on the machine,
-// such as mirror+file:/etc/apt/mirrors/debian.list/dists/stable/, and others as they are.
+// resolve returns the address that apt tries first for a local mirror list, such as
+// mirror+file:/etc/apt/mirrors/debian.list/dists/stable/. It returns other addresses unchanged.
 func resolve(address string) string {
 	rest, ok := strings.CutPrefix(address, "mirror+file:")
 	if !ok {
@@ -155,7 +155,7 @@ func resolve(address string) string {
 	return address
 }
 
-// withoutPassword returns an address as it may be shown.
+// withoutPassword returns an address in a form that is safe to display.
 func withoutPassword(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {

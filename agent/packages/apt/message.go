@@ -74,8 +74,8 @@ func ReadMessage(r *bufio.Reader) (Message, error) {
 	}
 }
 
-// NewMessage returns a message to send. Values can be text of others, such as the error of a node:
-// control characters in them become spaces, so that none of them begins a field or a message.
+// NewMessage returns a message to send. Values may be untrusted text, such as a node's error, so their
+// control characters become spaces: a value can never start a new field or message.
 func NewMessage(code int, title string, fields ...Field) Message {
 	text := fmt.Appendf(nil, "%d %s\n", code, title)
 	for i, f := range fields {

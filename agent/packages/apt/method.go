@@ -38,10 +38,10 @@ type method struct {
 	// unknown has the requests for indexes that the patch set does not name, by URI.
 	unknown sync.Map
 
-	limit func() api.Rate // of this machine; 0 for none
+	limit func() api.Rate // this machine's download limit; 0 for none
 
-	// The configuration of apt sets these. disabled says that an administrator forbids the scheme,
-	// and direct that the agent does not keep to apt's download limit.
+	// apt's configuration sets these two fields. disabled says that an administrator forbids the scheme.
+	// direct says that the agent does not apply apt's download limit.
 	disabled, direct bool
 
 	current sync.Mutex // held from the start of a file to its end, see transfer
@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config) error {
 	m := &method{cfg: cfg, agent: local.New(cfg.Socket)}
 	m.limit = sync.OnceValue(func() api.Rate {
 		limit, err := m.agent.Limit(ctx)
-		if err != nil || limit == api.Unlimited { // it is stopped or hangs, or has none
+		if err != nil || limit == api.Unlimited { // the agent is stopped, hangs, or has no limit
 			return 0
 		}
 		return max(0, limit)

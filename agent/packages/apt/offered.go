@@ -10,7 +10,7 @@ import (
 	"redflag/api"
 )
 
-// cacheProgram returns a call of apt-cache, or nothing if the machine has none.
+// cacheProgram returns an apt-cache command line, or nothing if the machine has no apt-cache.
 func (m *Manager) cacheProgram(args ...string) []string {
 	program := m.Program("apt-cache")
 	if program == "" {
@@ -19,8 +19,8 @@ func (m *Manager) cacheProgram(args ...string) []string {
 	return append(append([]string{program}, m.Apt...), args...)
 }
 
-// markSecurity marks updates that skip a security update: a newer version from another source
-// contains it.
+// markSecurity marks updates that skip over a security update: the newer version from another source
+// also contains the fix.
 func (m *Manager) markSecurity(ctx context.Context, updates []api.PackageUpdate) error {
 	var names []string
 	for _, u := range updates {
@@ -50,8 +50,8 @@ func (m *Manager) markSecurity(ctx context.Context, updates []api.PackageUpdate)
 	return err
 }
 
-// hasLists returns an error if apt has fetched the lists of none of its sources, as on a new
-// machine: then it knows of no update.
+// hasLists returns an error if apt has no lists for any of its sources, as on a new
+// machine. Without lists, apt sees no updates.
 func (m *Manager) hasLists(ctx context.Context) error {
 	argv := m.call("indextargets", "--format", "$(URI)", "Created-By: Packages")
 	fetched, err := process.Ask(ctx, process.Question{Argv: argv})
@@ -66,7 +66,7 @@ func (m *Manager) hasLists(ctx context.Context) error {
 }
 
 // offered lists the updates of a machine on which apt can plan nothing, such as one with a package
-// that lacks its dependencies. problem is what apt says.
+// that lacks its dependencies. problem is apt's error.
 func (m *Manager) offered(ctx context.Context, problem error) ([]api.PackageUpdate, error) {
 	program := m.Program("apt")
 	if program == "" {
@@ -77,7 +77,7 @@ func (m *Manager) offered(ctx context.Context, problem error) ([]api.PackageUpda
 		return nil, problem
 	}
 	updates := parseUpgradable(out)
-	_ = m.markSecurity(ctx, updates) // problem says more
+	_ = m.markSecurity(ctx, updates) // problem is the more useful error
 	argv := m.call("download", "--print-uris", "-o", "Acquire::ForceHash=sha256")
 	for _, u := range updates {
 		argv = append(argv, u.Name+":"+u.Arch+"="+u.Candidate)

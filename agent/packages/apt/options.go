@@ -22,16 +22,16 @@ const kibibyte = 1024
 func (m Message) option(key string) string {
 	for _, f := range m.Fields {
 		if name, value, _ := strings.Cut(f.Value, "="); strings.EqualFold(name, key) {
-			value, _ = url.PathUnescape(value) // a malformed one is none
+			value, _ = url.PathUnescape(value) // a malformed value counts as empty
 			return value
 		}
 	}
 	return ""
 }
 
-// configure applies apt's configuration, and returns it for apt's own transport. The agent gets
-// the download limit of apt, or else apt's own transport gets that of the agent: the transports of
-// the sources' schemes divide it.
+// configure applies apt's configuration, and returns it for apt's own transport. If apt has a download
+// limit, the agent adopts it. Otherwise apt's own transport gets the agent's limit, divided among the
+// schemes that the sources use.
 func (m *method) configure(ctx context.Context, msg Message) Message {
 	m.disabled = disabled(ctx, msg, m.cfg.Scheme)
 	limit, key := m.limit(), "Acquire::"+m.cfg.Scheme+"::Dl-Limit"
@@ -46,11 +46,11 @@ func (m *method) configure(ctx context.Context, msg Message) Message {
 	return msg.with(fmt.Sprintf("Config-Item: %s=%d", key, max(1, share/kibibyte)))
 }
 
-// configName matches the files that apt reads in the directory of its configuration.
+// configName matches the files that apt reads in its configuration directory.
 var configName = regexp.MustCompile(`^([\w:-]+|[\w:.-]+\.conf)$`)
 
-// disabled reports whether an administrator has switched a scheme off. The option that starts this
-// transport is the same one, so apt-config reads the administrators' files once more, after ours.
+// disabled reports whether an administrator has switched a scheme off. The same option also starts this
+// transport, so apt-config reads the administrators' files again, after ours.
 func disabled(ctx context.Context, config Message, scheme string) bool {
 	dir := "/"
 	for _, key := range []string{"Dir", "Dir::Etc", "Dir::Etc::parts"} {
@@ -60,7 +60,7 @@ func disabled(ctx context.Context, config Message, scheme string) bool {
 			dir = filepath.Join(dir, part)
 		}
 	}
-	files, _ := filepath.Glob(filepath.Join(dir, "*")) // a malformed name matches none
+	files, _ := filepath.Glob(filepath.Join(dir, "*")) // a malformed pattern matches nothing
 	argv := []string{"apt-config"}
 	for _, file := range append(files, filepath.Join(filepath.Dir(dir), fileConfig)) {
 		name := filepath.Base(file)

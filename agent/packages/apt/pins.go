@@ -15,19 +15,19 @@ import (
 const (
 	anyPriority      = math.MinInt
 	priorityNever    = -1
-	priorityOptional = 100 // and below: backports and experimental, which apt takes on request only
+	priorityOptional = 100 // this or lower: backports and experimental, which apt installs only on request
 	priorityInstall  = 500
 	priorityApproved = 1000
 	priorityBack     = 1001 // replaces a newer version
 )
 
-// namesPerPin bounds a line of apt's preferences.
+// namesPerPin limits the length of a line in apt's preferences.
 const namesPerPin = 200
 
 // pin writes apt preferences that allow the chosen versions: filePins keeps all other installed
-// packages as they are, and fileOpenPins leaves them to the machine's own preferences. Entries with
-// the name of a package are stronger than those for all, which lose to APT::Default-Release, and
-// the first one that matches counts. So these come before those of the machine's administrators.
+// packages as they are, and fileOpenPins leaves them to the machine's own preferences. Entries that
+// name a package override wildcard entries, which also lose to APT::Default-Release. The first
+// matching entry wins, so our entries come before those of the machine's administrators.
 func (j *job) pin(take []choice) error {
 	priority := priorityApproved
 	if j.Back {

@@ -11,15 +11,15 @@ import (
 	"redflag/api"
 )
 
-// solve has apt plan the upgrade, and compares every line with the set. What goes beyond it is
-// left out with what needs it, and apt plans again. The machine's own pins count when versions
-// are chosen; then all packages are pinned to what was chosen.
+// solve has apt plan the upgrade, and compares every line with the set. Changes outside the set are
+// dropped, along with the updates that need them, and apt plans again. The machine's own pins apply when
+// versions are chosen; after that, all packages are pinned to the chosen versions.
 func (j *job) solve(ctx context.Context) error {
 	if err := j.readInstalled(ctx); err != nil {
 		return err
 	}
 	if j.unfinished = j.halfWay(); len(j.unfinished) > 0 {
-		j.plan.Options = []string{"--fix-broken"} // they may lack what dpkg has not unpacked yet
+		j.plan.Options = []string{"--fix-broken"} // their dependencies may not be unpacked yet
 	}
 	take, err := j.choose(ctx)
 	if err != nil || len(take) == 0 && (j.Back || len(j.unfinished) == 0) {
@@ -56,8 +56,8 @@ func (j *job) halfWay() (left []api.PackageChange) {
 	return left
 }
 
-// sift returns the choices for the next round, and whether apt has planned all of this one.
-// blamed are those that need more than the set has.
+// sift returns the choices for the next round, and whether apt has planned all choices of this round.
+// blamed lists the choices that need more than the set has.
 func (j *job) sift(ctx context.Context, take []choice, changes []api.PackageChange, blamed map[string]bool) (next []choice, settled bool) {
 	settled = true
 	for _, c := range take {
@@ -73,7 +73,7 @@ func (j *job) sift(ctx context.Context, take []choice, changes []api.PackageChan
 	return next, settled
 }
 
-// causesOf returns the installed packages whose upgrades need some new ones.
+// causesOf returns the installed packages whose upgrades need the given new packages.
 func (j *job) causesOf(needs []api.PackageChange, debug string) map[string]bool {
 	causes := map[string]bool{}
 	for _, c := range needs {

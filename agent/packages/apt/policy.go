@@ -9,10 +9,10 @@ import (
 	"redflag/agent/process"
 )
 
-// namesPerCall bounds a command line.
+// namesPerCall limits the length of a command line.
 const namesPerCall = 500
 
-// policy is what apt knows of one package.
+// policy is what apt knows about one package.
 type policy struct {
 	installed, candidate string
 	versions             []version // the newest first
@@ -22,7 +22,7 @@ type policy struct {
 type version struct {
 	name     string
 	priority int
-	lists    []string // of the package sources that have it
+	lists    []string // lists of the package sources that offer this version
 }
 
 // rank returns the position of a version among all, 0 for the newest, or -1.
@@ -30,7 +30,7 @@ func (p policy) rank(name string) int {
 	return slices.IndexFunc(p.versions, func(v version) bool { return v.name == name })
 }
 
-// upgrades returns the versions from the candidate down to the installed one, without that.
+// upgrades returns the versions from the candidate down to, but excluding, the installed version.
 func (p policy) upgrades() []version {
 	from, to := p.rank(p.candidate), p.rank(p.installed)
 	if from < 0 || to < from {
@@ -39,7 +39,7 @@ func (p policy) upgrades() []version {
 	return p.versions[from:to]
 }
 
-// policies returns what a call of apt-cache says of packages.
+// policies returns the apt-cache policy of the named packages.
 func policies(ctx context.Context, aptCache, names []string) (map[string]policy, error) {
 	out := map[string]policy{}
 	for chunk := range slices.Chunk(names, namesPerCall) {
@@ -82,7 +82,7 @@ func parsePolicy(text string, out map[string]policy) {
 			p.candidate = f[1]
 		case err == nil:
 			p.versions = append(p.versions, version{name: f[0], priority: priority})
-		case len(p.versions) > 0 && len(f) > 2: // dpkg's own list has a path only
+		case len(p.versions) > 0 && len(f) > 2: // the line for dpkg's own list has only a path
 			v := &p.versions[len(p.versions)-1]
 			v.lists = append(v.lists, strings.Join(f[1:], " "))
 		}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// RebootReason implements packages.Scanner. Debian's package of the running kernel can be
-// upgraded since the machine started, which does not change the name of the kernel.
+// RebootReason implements packages.Scanner. The Debian package of the running kernel may have been
+// upgraded since boot, without any change to the kernel's name.
 func (m *Manager) RebootReason(ctx context.Context) *string {
 	release, _ := m.Fact("proc/sys/kernel/osrelease")
 	build, _ := m.Fact("proc/version") // ends with: Debian 6.1.153-1 (2025-09-20)

@@ -123,8 +123,8 @@ func (m *Manager) automatic(ctx context.Context) (map[string]bool, error) {
 	return auto, err
 }
 
-// parseApt reads the updates in a simulated upgrade. A package without an installed version is one
-// that another one needs.
+// parseApt reads the updates in a simulated upgrade. A package without an installed version is a new
+// dependency of another package.
 func parseApt(r io.Reader) ([]api.PackageUpdate, error) {
 	var out []api.PackageUpdate
 	err := process.Lines(r, func(line string) {

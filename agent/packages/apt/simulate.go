@@ -12,7 +12,7 @@ import (
 // aptFailed is the exit code of apt after an error.
 const aptFailed = 100
 
-// simulate returns what a call of apt-get would do, and what it says of its reasons. The error
+// simulate returns what an apt-get command would do, and the debug output with apt's reasons. The error
 // names the packages whose dependencies are not met.
 func simulate(ctx context.Context, argv []string) (plan, debug string, err error) {
 	output := &process.Tail{Keep: maxOutput}
@@ -34,14 +34,14 @@ func (j *job) simulate(ctx context.Context, args ...string) (changes []api.Packa
 	text, debug, err := simulate(ctx, j.argv(args...))
 	changes = changesIn(text)
 	for i, c := range changes {
-		if c.Arch == "" { // apt names that of a removed package only if it is foreign
+		if c.Arch == "" { // apt prints a removed package's architecture only if it is foreign
 			changes[i].Arch = j.installed[c.Name].Arch
 		}
 	}
 	return changes, debug, err
 }
 
-// unmet returns apt's reasons for an install that is impossible: the indented lines after "The
+// unmet returns why apt cannot install something: the indented lines after "The
 // following packages have unmet dependencies:".
 func unmet(text string) string {
 	_, text, _ = strings.Cut(text, " dependencies:\n")

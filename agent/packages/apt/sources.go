@@ -90,7 +90,7 @@ func parseIndexes(r io.Reader) ([]api.PackageIndex, error) {
 	return out, err
 }
 
-// schemesInUse returns those of Schemes that the machine's sources have.
+// schemesInUse returns the Schemes that the machine's sources use.
 func schemesInUse(ctx context.Context) []string {
 	out, err := process.Ask(ctx, process.Question{Argv: []string{"apt-get", "indextargets", "--format", "$(URI)", "Created-By: Packages"}})
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"redflag/api"
 )
 
-// transfer is a file on its way from the agent to apt. The agent gets several at the same time,
-// but apt shows the progress of one file of each transport: that whose start it heard last.
+// transfer is a file on its way from the agent to apt. The agent fetches several files at once,
+// but apt shows the progress of only one file per transport: the one that started last.
 type transfer struct {
 	method  *method
 	request Message
 	size    int64
-	// shown is what apt watches. While it is not nil, the transfer holds method.current.
+	// shown is the file that apt watches. While it is not nil, the transfer holds method.current.
 	shown *local.Placeholder
 }
 
@@ -31,7 +31,7 @@ func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		_ = m.forward(msg) // a failure here means that apt has gone, and then take ends too
+		_ = m.forward(msg) // a failure here means that apt has exited, which also ends take
 	default:
 		t.done()
 	}
@@ -73,7 +73,7 @@ func (t *transfer) tell(code int, title string, more ...Field) {
 	_ = t.method.tell(NewMessage(code, title, append([]Field{{"URI", t.request.Get("URI")}, {"Size", strconv.FormatInt(t.size, 10)}}, more...)...))
 }
 
-// fail tells apt that it does not get a file.
+// fail tells apt that a file cannot be delivered.
 func (m *method) fail(request Message, reason string) {
 	_ = m.tell(NewMessage(codeFailure, "URI Failure", Field{"URI", request.Get("URI")}, Field{"Message", reason}))
 }

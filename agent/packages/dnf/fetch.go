@@ -46,7 +46,7 @@ type Request struct {
 	Origins []string `json:"origins"`
 }
 
-// Event is what RunPlugin writes to the plugin, one on each line.
+// Event is what RunPlugin writes to the plugin, one event per line.
 type Event struct {
 	// Limit is the download limit of the machine in bytes per second, 0 for none. It comes
 	// first, and only from an agent that responds.

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 )
 
-// What is read of a package manager can be sent, shown and approved, whatever it prints.
+// Whatever a package manager prints, the parsed result can be sent, shown and approved.
 func FuzzParseDnf(f *testing.F) {
 	f.Add("bash.x86_64 5.2.26-3.fc40 updates\nObsoleting Packages\ngrub2-tools.x86_64 1:2.06-123.fc40 updates\n")
 	f.Fuzz(func(t *testing.T, output string) {

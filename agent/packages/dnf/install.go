@@ -23,7 +23,7 @@ const (
 	formatSpec = "--queryformat=%{name}-%{evr}.%{arch}"
 )
 
-// env keeps dnf from passing by the frozen repositories.
+// env keeps dnf from bypassing the proxy that serves the frozen repositories.
 var env = []string{"no_proxy=", "NO_PROXY="}
 
 // job installs a patch set with dnf 4. It implements rpm.Solver.
@@ -31,7 +31,7 @@ type job struct {
 	*patchset.Job
 
 	plan  *patchset.Plan
-	proxy string // the option that names it
+	proxy string // the dnf option that names the proxy
 	keys  error  // why keys of repositories are missing
 }
 
@@ -49,7 +49,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*
 	return d.plan, rpm.Prepare(ctx, of, d.plan, d, rpm.Repositories(ctx, m.System, folders))
 }
 
-// findDuplicates notes approved versions that are installed beside those that they replace: rpm
+// findDuplicates notes approved versions that are installed alongside the versions they replace: rpm
 // was interrupted, and has not run all scripts. dnf sees nothing to do for them.
 func (d *job) findDuplicates(ctx context.Context) error {
 	text, err := process.Ask(ctx, process.Question{Argv: d.argv("--quiet", "--disablerepo=*", "repoquery", "--duplicates", formatSpec)})
@@ -103,7 +103,7 @@ func (d *job) Choose(ctx context.Context, offered []api.PackageChange) ([]api.Pa
 	return wanted, err
 }
 
-// query returns a function that tells which of some packages dnf sees.
+// query returns a function that reports whether dnf sees one of the given packages.
 func (d *job) query(ctx context.Context, packages []api.PackageChange, options ...string) (func(api.PackageChange) bool, error) {
 	text, err := d.ask(ctx, slices.Concat(options, []string{"repoquery", formatSpec}, specs(packages))...)
 	found := strings.Fields(text)
@@ -122,7 +122,7 @@ func (d *job) Simulate(ctx context.Context, wanted []api.PackageChange, erase bo
 	changes := parseTable(text)
 	_, problem, _ := strings.Cut(output.String(), "\n Problem")
 	_, problem, _ = strings.Cut(problem, ":")
-	if len(changes) == 0 && problem == "" && !strings.Contains(text, "Nothing to do") && !strings.Contains(output.String(), "No packages marked") { // its exit code is the same
+	if len(changes) == 0 && problem == "" && !strings.Contains(text, "Nothing to do") && !strings.Contains(output.String(), "No packages marked") { // the exit code does not tell these cases apart
 		return nil, "", fmt.Errorf("dnf has no plan: %s", strings.TrimSpace(output.String()))
 	}
 	return changes, strings.Join(strings.Fields(strings.ReplaceAll(problem, "Operation aborted.", "")), " "), checkTable(text, changes)
@@ -136,7 +136,7 @@ func (d *job) Fetch(ctx context.Context, out io.Writer) error {
 // Command implements packages.Patcher.
 func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transaction.Command, error) {
 	plan, err := of.Plan()
-	if err != nil || len(plan.Wanted) == 0 { // without packages, dnf would upgrade all
+	if err != nil || len(plan.Wanted) == 0 { // without package names, dnf would upgrade everything
 		return transaction.Command{}, err
 	}
 	d := &job{Job: of, plan: plan}
@@ -167,8 +167,8 @@ func (d *job) argv(args ...string) []string {
 	}, d.plan.Options, args)
 }
 
-// upgrade returns the arguments that install versions. New packages and replaced ones come and go
-// by themselves.
+// upgrade returns the arguments that install the wanted versions. dnf itself adds new packages and
+// removes replaced ones.
 func (d *job) upgrade(wanted []api.PackageChange, erase bool) []string {
 	options, verb := []string{"--nobest"}, "upgrade"
 	if erase {

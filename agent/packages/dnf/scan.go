@@ -28,7 +28,7 @@ type Manager struct {
 // New returns the dnf of a machine.
 func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
 
-// directories are those of dnf.
+// folders lists dnf's directories.
 var folders = rpm.Folders{
 	Repos:   []string{"etc/yum.repos.d", "etc/distro.repos.d"},
 	Vars:    []string{"etc/yum/vars", "etc/dnf/vars"},
@@ -106,8 +106,8 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	return append(updates, slices.DeleteFunc(added, func(u api.PackageUpdate) bool { return installed.Newest(u.Name, u.Arch) != "" })...), err
 }
 
-// hasLists returns an error if dnf has repositories and the lists of none: it skips these, and
-// knows of no update.
+// hasLists returns an error if dnf has repositories but no lists for any of them. dnf skips such
+// repositories, and then sees no updates.
 func (m *Manager) hasLists(ctx context.Context) error {
 	if len(rpm.Repositories(ctx, m.System, folders)) == 0 {
 		return nil
@@ -147,8 +147,8 @@ func (m *Manager) dependencies(ctx context.Context, security bool) []api.Package
 	return found
 }
 
-// hasAdvisory reports whether a list of advisories that the machine lacks has the package: a later
-// version contains the fix. Its lines end with NAME-VERSION-RELEASE.ARCH.
+// hasAdvisory reports whether the package is in the list of advisories that the machine lacks: a later
+// version contains the fix. The lines of the list end with NAME-VERSION-RELEASE.ARCH.
 func hasAdvisory(list, name, arch string) bool {
 	for line := range strings.Lines(list) {
 		f := strings.Fields(line)
@@ -156,7 +156,7 @@ func hasAdvisory(list, name, arch string) bool {
 			continue
 		}
 		found, ok := strings.CutSuffix(f[len(f)-1], "."+arch)
-		for range 2 { // release and version
+		for range 2 { // strip the release and the version
 			found = found[:max(0, strings.LastIndexByte(found, '-'))]
 		}
 		if ok && found == name {

@@ -17,9 +17,9 @@ import (
 //	Installing dependencies:
 //	 …
 //
-// dnf wraps long lines, and prints bytes without a unit. What it skips is not among the changes, nor
-// are weak dependencies. Packages that are not installed yet have an empty Installed, others an
-// unknown one.
+// dnf wraps long lines, and prints bytes without a unit. The changes exclude skipped packages and weak
+// dependencies. Installed is empty for packages that are not installed yet, and unknown for all
+// others.
 func parseTable(text string) (changes []api.PackageChange) {
 	section := ""
 	var fields []string
@@ -41,7 +41,7 @@ func parseTable(text string) (changes []api.PackageChange) {
 			}
 			continue
 		}
-		if !strings.HasPrefix(line, "  ") { // else it continues a row
+		if !strings.HasPrefix(line, "  ") { // a line indented by two spaces continues the previous row
 			fields = nil
 		}
 		read := len(fields) >= 3
@@ -62,17 +62,17 @@ func parseTable(text string) (changes []api.PackageChange) {
 	return changes
 }
 
-// unknown is a version that dnf's table does not have.
+// unknown stands for a version that dnf's table does not show.
 const unknown = "?"
 
 var summaryLine = regexp.MustCompile(`(?m)^(?:Install|Upgrade|Downgrade|Remove) +(\d+) Package`)
 
-// checkTable returns an error unless changes are as many as dnf's own summary counts. A row that
-// was not understood would be a change that nobody has compared with the patch set.
+// checkTable returns an error if there are fewer changes than dnf's own summary counts. A row that
+// was not parsed would be a change that was never compared with the patch set.
 func checkTable(text string, changes []api.PackageChange) error {
 	counted, read := 0, 0
 	for _, match := range summaryLine.FindAllStringSubmatch(text, -1) {
-		n, _ := strconv.Atoi(match[1]) // they are digits
+		n, _ := strconv.Atoi(match[1]) // the pattern matches only digits
 		counted += n
 	}
 	for _, c := range changes {

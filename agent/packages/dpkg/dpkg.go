@@ -65,7 +65,7 @@ type Package struct {
 	// Hold says that an administrator keeps the package at its version.
 	Hold bool `json:"hold,omitempty"`
 
-	sideBySide bool // other architectures of it can be installed too
+	sideBySide bool // the package can be installed for several architectures at once
 }
 
 // String renders the package as "NAME VERSION STATUS".
@@ -81,8 +81,8 @@ func (d Database) Owns(ctx context.Context, p Package, path string) (bool, error
 
 const packageFormat = `${Package}\t${Architecture}\t${Version}\t${db:Status-Status}\t${db:Status-Want}\t${Multi-Arch}\n`
 
-// Package observes a package. With several architectures of it, the given one counts. One of
-// another architecture counts only if the given one would replace it.
+// Package returns the state of a package for the given architecture. The same package for another
+// architecture counts only if the given one would replace it.
 func (d Database) Package(ctx context.Context, name, arch string) (Package, error) {
 	found, err := d.Packages(ctx, "--", name)
 	if err != nil {
@@ -199,7 +199,7 @@ func Older(ctx context.Context, a, b string) (bool, error) {
 	return err == nil, err
 }
 
-// run returns what a program prints. Its error has the end of its standard error.
+// run returns a program's output. The error includes the end of the program's standard error.
 func run(ctx context.Context, argv ...string) (string, error) {
 	return process.Ask(ctx, process.Question{Argv: argv, Timeout: queryTime})
 }

@@ -7,7 +7,7 @@ import (
 	"redflag/api"
 )
 
-// Inventory lists the packages of which the machine has more than configuration files.
+// Inventory lists the machine's packages, except those that have only configuration files left.
 func (d Database) Inventory(ctx context.Context) (all []api.Package, err error) {
 	text, err := d.query(ctx, "--show", `--showformat=${Package}\t${Version}\t${Architecture}\t${source:Package}\t${db:Status-Status}\n`)
 	for line := range strings.Lines(text) {

@@ -7,7 +7,7 @@ import (
 	"redflag/api"
 )
 
-// Beyond returns the changes that the set does not allow: versions, and removals.
+// Beyond returns the changes that the set does not allow: unapproved versions in needs, and removals in removes.
 func (j *Job) Beyond(changes []api.PackageChange) (needs, removes []api.PackageChange) {
 	for _, c := range changes {
 		switch {
@@ -42,7 +42,7 @@ func Has(all []api.PackageChange, c api.PackageChange) bool {
 	return slices.ContainsFunc(all, func(a api.PackageChange) bool { return a.Name == c.Name && SameArch(a.Arch, c.Arch) })
 }
 
-// Merge adds the changes of packages that are not in all yet.
+// Merge appends the changes in more whose packages are not in all yet.
 func Merge(all, more []api.PackageChange) []api.PackageChange {
 	for _, c := range more {
 		if !Has(all, c) {
@@ -57,8 +57,8 @@ func (p *Plan) KeepBack(c api.PackageChange, cause api.KeptCause, reason string)
 	p.Result.Kept = append(p.Result.Kept, api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: cause, Reason: reason})
 }
 
-// Fail notes a package that an earlier try has left broken, and that the plan does not repair. Its
-// version alone would look like a success.
+// Fail notes a package that an earlier try has left broken, and that the plan does not repair. Judged by its
+// version alone, the package would look successfully installed.
 func (p *Plan) Fail(c api.PackageChange, reason string) {
 	p.Result.Failed = append(p.Result.Failed, api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: api.KeptOther, Reason: reason})
 }
@@ -78,13 +78,13 @@ func (p *Plan) KeepBeyond(c api.PackageChange, needs, removes []api.PackageChang
 	p.KeepBack(c, api.KeptNeeds, "needs "+Names(needs)+"; approve that too")
 }
 
-// KeepNewer notes a package whose installed version is newer than all that the sources had at the
+// KeepNewer notes a package whose installed version is newer than any that the sources had at
 // approval. Job.Keep drops the note if another patch set has installed that version.
 func (p *Plan) KeepNewer(c api.PackageChange) {
 	p.KeepBack(c, api.KeptNewer, "the machine has "+c.Installed+", which no patch set has installed: it upgrades by itself, or somebody upgrades it")
 }
 
-// Names returns the first packages of a list, for people.
+// Names formats the first packages of a list for display.
 func Names(all []api.PackageChange) string {
 	const most = 5
 	var out []string

@@ -9,11 +9,11 @@ import (
 )
 
 // remember adds the versions of a plan to the history. A version in the history was approved, so it
-// is no deviation if an older set has a lower one.
+// does not count as a deviation when an older set has a lower version.
 func (j *Job) remember(p *Plan) error {
 	history := map[string]string{} // the last version by name
 	if b, err := durable.ReadFile(j.History, api.MaxPatchSet); err == nil {
-		_ = json.Unmarshal(b, &history) // without it, the result only has a note more
+		_ = json.Unmarshal(b, &history) // a damaged history only adds a note to the result
 	}
 	p.Result.Kept = slices.DeleteFunc(p.Result.Kept, func(k api.KeptPackage) bool { return k.Cause == api.KeptNewer && history[k.Name] == k.Installed })
 	if j.Rehearsal || j.Ahead || len(p.Changes) == 0 {

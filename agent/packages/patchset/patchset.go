@@ -2,7 +2,7 @@
 // terms that package managers and their callers share.
 //
 // A package manager sees the package sources as they were when the set was approved, so that
-// each machine gets what the first one has tested. This package must never run a program.
+// every machine gets what the first machine tested. This package must never run a program.
 package patchset
 
 import (
@@ -29,11 +29,11 @@ type Job struct {
 	Back bool
 	// Rehearsal says that the job only plans, and fetches no packages.
 	Rehearsal bool
-	// Ahead says that the job fetches packages for a later one, and changes nothing.
+	// Ahead says that the job fetches packages for a later job, and changes nothing.
 	Ahead bool
 	// Begun are the changes of an interrupted plan that the job continues.
 	Begun []api.PackageChange
-	// History is the file with the versions that patch sets have brought to this machine.
+	// History is the file with the versions that patch sets have installed on this machine.
 	History string
 	// Dir is a directory that only this job uses.
 	Dir string
@@ -44,7 +44,7 @@ type Job struct {
 // Clear removes the files of the job.
 func (j *Job) Clear() error { return os.RemoveAll(j.Dir) }
 
-// Missing returns the error of a file that a job needs and could not get.
+// Missing returns the error for a file that a job needs and could not get.
 func Missing(what string, err error) error {
 	return api.Failf(cmp.Or(api.ClassOf(err), api.ErrorNetwork), "%s was not fetched: %w", what, err)
 }

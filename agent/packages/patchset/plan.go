@@ -9,17 +9,17 @@ import (
 	"redflag/internal/durable"
 )
 
-// suffixPlan is that of the file with the plan, beside that with the patch set.
+// suffixPlan is the suffix of the plan's file, which is stored next to the patch set's file.
 const suffixPlan = ".plan"
 
 // Plan is what a package manager does with a patch set on one machine.
 type Plan struct {
-	// Changes are what the package manager will do: all of it, with new packages and removals.
+	// Changes lists everything that the package manager will do, including new packages and removals.
 	Changes []api.PackageChange `json:"changes"`
-	// Begun is that of the Job.
+	// Begun is copied from the Job.
 	Begun []api.PackageChange `json:"begun,omitempty"`
-	// Kernels are old kernels that go with the changes, and Unneeded the packages that only the
-	// replaced versions needed. These go when the machine has passed its checks.
+	// Kernels are old kernels that are removed along with the changes. Unneeded are the packages that only
+	// the replaced versions needed; they are removed once the machine has passed its checks.
 	Kernels  []api.PackageChange `json:"kernels,omitempty"`
 	Unneeded []api.PackageChange `json:"unneeded,omitempty"`
 	// Result has what is left out, and why.
@@ -30,7 +30,7 @@ type Plan struct {
 	// Erase says that it may remove packages for them.
 	Wanted []api.PackageChange `json:"wanted,omitempty"`
 	Erase  bool                `json:"erase,omitempty"`
-	// Options are arguments of the package manager that the same work needs again.
+	// Options are package manager arguments that must be passed again to carry out the plan.
 	Options []string `json:"options,omitempty"`
 }
 
@@ -61,7 +61,7 @@ func (j *Job) Keep(p *Plan) error {
 	return durable.WriteFile(j.File+suffixPlan, b, 0o600)
 }
 
-// Plan returns the plan that Keep has kept.
+// Plan returns the plan that Keep has stored.
 func (j *Job) Plan() (*Plan, error) {
 	b, err := durable.ReadFile(j.File+suffixPlan, 2*api.MaxPatchSet)
 	if err != nil {
@@ -74,8 +74,8 @@ func (j *Job) Plan() (*Plan, error) {
 	return p, nil
 }
 
-// Observe returns the result of an installed plan. has returns nothing if the machine has a
-// change, or what it has instead.
+// Observe returns the result of an installed plan. has reports whether the machine has a
+// change and, if not, which version it has instead.
 func (p *Plan) Observe(has func(api.PackageChange) (instead string, ok bool)) *api.PatchResult {
 	out := p.Result
 	out.Installed, out.Removals, out.Companions, out.Failed = 0, nil, nil, slices.Clone(out.Failed)

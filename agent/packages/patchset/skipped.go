@@ -8,7 +8,7 @@ import (
 	"redflag/internal/sources"
 )
 
-// NotFrozen returns why the set lacks a package source of the machine. url is that of its index,
+// NotFrozen returns why the set lacks a package source of the machine. url is the URL of the source's index,
 // or of the index's directory.
 func (j *Job) NotFrozen(url string) string {
 	if i := j.leftOut(url); i >= 0 {
@@ -23,7 +23,7 @@ func (j *Job) leftOut(url string) int {
 	})
 }
 
-// NoSources returns the error of a machine that can use none of its package sources.
+// NoSources returns the error for a machine that can use none of its package sources.
 func NoSources(class api.ErrorClass, skipped []api.SkippedSource) error {
 	reasons := []string{"the machine can use none of the package sources in the patch set"}
 	for _, s := range skipped {
@@ -44,18 +44,18 @@ func (j *Job) KeepSkipped(plan *Plan, p api.PatchPackage, installed string) bool
 	return false
 }
 
-// misses reports whether a skipped source can have approved updates at all. A local one has none.
-// One that the approval has left out is mostly a vendor's dead one, unless it is the machine's only
-// source of a suite: the set may have another mirror of that.
+// misses reports whether a skipped source can have approved updates at all. A local source has none.
+// A source left out at approval is usually a dead vendor source, and has none either. The exception is
+// the machine's only source of a suite: the set may have another mirror of that suite.
 func (j *Job) misses(plan *Plan, url string) bool {
 	if j.leftOut(url) < 0 {
-		return strings.HasPrefix(url, "http") || !strings.Contains(url, ":") // the ID of a repository whose mirrors are unknown
+		return strings.HasPrefix(url, "http") || !strings.Contains(url, ":") // no colon: the ID of a repository whose mirrors are unknown
 	}
 	_, suite, ok := strings.Cut(url, "/dists")
 	return ok && !slices.ContainsFunc(plan.Used, func(used string) bool { return strings.HasSuffix(used, suite) })
 }
 
-// mayHave reports whether p comes from a source, or from one of which that may be a mirror.
+// mayHave reports whether p comes from the source at url, or from a source that url may mirror.
 func (j *Job) mayHave(url string, p api.PatchPackage) bool {
 	from := func(index string) bool {
 		return slices.ContainsFunc(p.Origins, func(origin string) bool { return strings.HasPrefix(origin, sources.Root(index)) })

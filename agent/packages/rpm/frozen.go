@@ -161,7 +161,7 @@ func (f *Frozen) Problem() error {
 	return f.problem
 }
 
-// offers returns the names of the files of all packages in some repositories, by their specs.
+// offers returns the file names of all packages in the given repositories, keyed by spec.
 func (f *Frozen) offers(in []Repository) map[string]string {
 	all := map[string]string{}
 	for _, r := range in {

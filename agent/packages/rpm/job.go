@@ -16,13 +16,13 @@ import (
 
 // Solver is a package manager that works on frozen repositories.
 type Solver interface {
-	// Use has it read these repositories through a proxy, and no others.
+	// Use makes the solver read only these repositories, through a proxy.
 	Use(ctx context.Context, repositories []Repository, proxy string, out io.Writer) error
-	// Choose returns the versions that it would install by the machine's configuration, and
+	// Choose returns the versions that the solver would install under the machine's configuration, and
 	// keeps back those that an administrator has excluded.
 	Choose(ctx context.Context, offered []api.PackageChange) ([]api.PackageChange, error)
-	// Simulate returns what it would do to install versions, and what it says of those that it
-	// cannot install. With erase it may remove packages that are in the way.
+	// Simulate returns what the solver would do to install the wanted versions, and its explanation for those
+	// it cannot install. With erase it may remove conflicting packages.
 	Simulate(ctx context.Context, wanted []api.PackageChange, erase bool) (changes []api.PackageChange, problem string, err error)
 	// Fetch downloads the packages of the plan, and checks their signatures.
 	Fetch(ctx context.Context, out io.Writer) error
@@ -40,7 +40,7 @@ type job struct {
 }
 
 // Prepare does the work of packages.Patcher.Prepare: it serves the frozen repositories to the
-// solver, which plans and then downloads what it would install. The solver works on plan too.
+// solver, which plans and then downloads what it would install. The solver shares plan with Prepare.
 func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver Solver, all []Repository) (err error) {
 	if err := patchset.Writable("/usr"); err != nil && !of.Ahead {
 		return err
@@ -117,7 +117,7 @@ func (j *job) use(ctx context.Context, all []Repository, proxy string) error {
 	return err
 }
 
-// because adds the class and the reason in a package manager's output to its error.
+// because adds the error class and the reason from a package manager's output to err.
 func because(err error, output string) error {
 	if err == nil {
 		return nil

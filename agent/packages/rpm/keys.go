@@ -18,9 +18,9 @@ const (
 )
 
 // FetchKeys fetches the keys of a repository that its .repo file names by a web address, because
-// the package manager sees the frozen repositories only. Vendors add keys there. It returns
-// the addresses of all keys, with files in dir instead, or "" if there is nothing to fetch.
-// Without a key that cannot be fetched, the package manager uses those that it has.
+// the package manager sees only the frozen repositories. Vendors add keys at those addresses. It returns
+// the addresses of all keys, with fetched keys replaced by files in dir, or "" if there is nothing to fetch.
+// If a key cannot be fetched, the package manager uses the keys that it already has.
 func (r *Repository) FetchKeys(ctx context.Context, dir string) (keys string, problem error) {
 	if !strings.Contains(strings.Join(r.Keys, " "), "http") {
 		return "", nil

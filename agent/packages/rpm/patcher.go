@@ -34,7 +34,7 @@ func (Patcher) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResult,
 	}), nil
 }
 
-// Unfinished implements packages.Patcher: rpm knows of no such packages.
+// Unfinished implements packages.Patcher: rpm has no half-installed state.
 func (Patcher) Unfinished(context.Context) ([]api.PackageChange, error) { return nil, nil }
 
 // Finish implements packages.Patcher.

@@ -14,7 +14,7 @@ import (
 	"redflag/api"
 )
 
-// maxOutput is how much is kept of what a package manager prints, in bytes.
+// maxOutput is how many bytes of a package manager's output are kept.
 const maxOutput = 256 << 10
 
 // solve plans the upgrade and fetches its packages. Updates whose signature the machine refuses
@@ -38,7 +38,7 @@ func (j *job) solve(ctx context.Context) error {
 	return err
 }
 
-// fetch downloads the packages of the plan. If it keeps some back, it returns the others, which
+// fetch downloads the packages of the plan. If it keeps some packages back, it returns the rest, which
 // need a new plan.
 func (j *job) fetch(ctx context.Context) (others []api.PackageChange, err error) {
 	out := &process.Tail{Keep: maxOutput}
@@ -99,8 +99,8 @@ func (j *job) change(p api.PatchPackage) api.PackageChange {
 	return api.PackageChange{Name: p.Name, Arch: p.Arch, Installed: j.installed.Newest(p.Name, p.Arch), Version: p.Version}
 }
 
-// explainStay notes why the machine does not get an approved version. It returns false for one that
-// is for other machines.
+// explainStay notes why the machine does not get an approved version. It returns false if the version
+// is meant for other machines.
 func (j *job) explainStay(p api.PatchPackage) bool {
 	c := j.change(p)
 	if Older(c.Installed, c.Version) {
@@ -113,8 +113,8 @@ func (j *job) explainStay(p api.PatchPackage) bool {
 	return true
 }
 
-// fit adds updates to the plan, as far as it stays within the set. It halves them to find those
-// that do not, so that a few among hundreds need few calls of the solver.
+// fit adds updates to the plan, as long as the plan stays within the set. It bisects the updates to find
+// those that do not fit, so that a few among hundreds cost only a few solver calls.
 func (j *job) fit(ctx context.Context, some []api.PackageChange) error {
 	t, err := j.try(ctx, some, j.plan.Erase)
 	if err != nil || t.fits() {
@@ -142,13 +142,13 @@ func (j *job) fit(ctx context.Context, some []api.PackageChange) error {
 
 // trial says why updates do not fit into the set.
 type trial struct {
-	problem        string // the solver cannot install them
+	problem        string // why the solver cannot install the updates
 	needs, removes []api.PackageChange
 }
 
 func (t trial) fits() bool { return t.problem == "" && len(t.needs)+len(t.removes) == 0 }
 
-// try has the solver plan some more updates, and makes that the plan if it fits.
+// try has the solver plan additional updates, and adopts the result as the plan if it fits the set.
 func (j *job) try(ctx context.Context, more []api.PackageChange, erase bool) (t trial, err error) {
 	wanted := slices.Concat(j.plan.Wanted, more)
 	all, problem, err := j.solver.Simulate(ctx, wanted, erase)
@@ -166,7 +166,7 @@ func (j *job) try(ctx context.Context, more []api.PackageChange, erase bool) (t 
 }
 
 // split separates old kernels from other changes. A new kernel is installed beside the others, and
-// the oldest one goes by the machine's own limit.
+// the oldest is removed according to the machine's own limit.
 func (j *job) split(all []api.PackageChange) (changes, kernels []api.PackageChange) {
 	for _, c := range all {
 		newest := j.installed.Newest(c.Name, c.Arch)
@@ -181,8 +181,8 @@ func (j *job) split(all []api.PackageChange) (changes, kernels []api.PackageChan
 	return changes, kernels
 }
 
-// Best returns the newest version of each package for which ok returns true, and the other
-// packages in their newest version.
+// Best returns, for each package, the newest version that ok accepts. rest has the newest version of
+// each package for which ok accepts none.
 func Best(offered []api.PackageChange, ok func(api.PackageChange) bool) (best, rest []api.PackageChange) {
 	offered = slices.SortedFunc(slices.Values(offered), func(a, b api.PackageChange) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), version.NewVersion(b.Version).Compare(version.NewVersion(a.Version)))
@@ -196,7 +196,7 @@ func Best(offered []api.PackageChange, ok func(api.PackageChange) bool) (best, r
 }
 
 // Within reports whether a version is at most the one to which the package manager would upgrade.
-// A higher one is that of another vendor or of a repository with a lower priority.
+// A higher version comes from another vendor, or from a repository with a lower priority.
 func Within(updates []api.PackageUpdate, c api.PackageChange) bool {
 	return slices.ContainsFunc(updates, func(u api.PackageUpdate) bool {
 		return u.Name == c.Name && patchset.SameArch(u.Arch, c.Arch) && !Older(u.Candidate, c.Version)

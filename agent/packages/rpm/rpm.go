@@ -1,4 +1,4 @@
-// Package rpm has what the package managers of systems with RPM packages share: their .repo
+// Package rpm has the code that RPM-based package managers share. It handles their .repo
 // files, the installed packages, and repositories as they were when a patch set was approved.
 //
 // It must never change the system, nor what a package manager trusts.

@@ -25,8 +25,8 @@ const (
 	maxMirrors = 8
 )
 
-// Directories are where a package manager has its configuration: the directories with .repo files, those
-// with a file for each variable in them, and a directory with what it last got from mirror lists.
+// Folders says where a package manager has its configuration: the directories with .repo files, the
+// directories with one file per variable, and a directory with the cached results of mirror lists.
 type Folders struct {
 	Repos, Vars []string
 	Mirrors     string
@@ -52,7 +52,7 @@ type Repository struct {
 // Value returns a setting of the repository as its .repo file has it.
 func (r *Repository) Value(key string) string { return r.values[key] }
 
-// Skipped returns the repository as one that is not used. Without a web address its URL is such as
+// Skipped describes the repository as a skipped source. Without a web address, its URL has a form such as
 // file:ID, or the ID alone if dnf knows no mirror.
 func (r *Repository) Skipped(reason string) api.SkippedSource {
 	s := api.SkippedSource{URL: r.ID, Reason: reason}
@@ -88,7 +88,7 @@ func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Re
 			expand := func(text string) string { return os.Expand(text, func(name string) string { return vars[name] }) }
 			var urls []string
 			if r.values["metalink"]+r.values["mirrorlist"] != "" {
-				urls = strings.Fields(expand(strings.Join(mirrors(root, in.Mirrors, r.id), " "))) // AlmaLinux's have $basearch
+				urls = strings.Fields(expand(strings.Join(mirrors(root, in.Mirrors, r.id), " "))) // AlmaLinux's mirror URLs contain $basearch
 			}
 			urls = append(urls, strings.FieldsFunc(expand(r.values["baseurl"]), func(c rune) bool { return strings.ContainsRune(" \t\n,", c) })...)
 			for i, u := range urls {
@@ -115,7 +115,7 @@ func Sources(ctx context.Context, s *system.System, in Folders) (urls []string) 
 	return urls
 }
 
-// EnabledTimer returns the name of an enabled timer of systemd that matches one of the patterns,
+// EnabledTimer returns the name of an enabled systemd timer that matches one of the patterns,
 // or "".
 func EnabledTimer(s *system.System, patterns ...string) string {
 	for _, pattern := range patterns {
@@ -173,8 +173,8 @@ func parseRepos(text string) (repos []repo) {
 	return repos
 }
 
-// releaseOf returns what package managers use as $releasever: the version that the package with
-// the release states. That of os-release has a minor version in some systems.
+// releaseOf returns what package managers use as $releasever: the version that the release package
+// states. The version in os-release includes a minor version on some systems.
 func releaseOf(ctx context.Context, s *system.System) string {
 	const provided = "system-release(releasever)"
 	otherwise := s.Facts().Version
@@ -194,7 +194,7 @@ func releaseOf(ctx context.Context, s *system.System) string {
 }
 
 // mirrors returns the mirrors in dnf's cache of a repository, the best first. The directory is called
-// ID-HASH. Older ones are those of earlier releases, and epel-testing-HASH is not that of epel.
+// ID-HASH. Older directories belong to earlier releases, and epel-testing-HASH does not belong to epel.
 func mirrors(root, dir, id string) (urls []string) {
 	var newest time.Time
 	for _, file := range files(root, []string{dir + "/" + id + "-*"}, "m*") {

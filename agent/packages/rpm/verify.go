@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// Verify removes a file that does not have its SHA-256: package managers do not check lists of
+// Verify removes a file that does not match its SHA-256: package managers do not check lists of
 // packages that are in their cache.
 func Verify(path, sha256Hex string) error {
 	file, err := os.Open(path)

@@ -76,7 +76,7 @@ func (r *result) run(dir string, c Command) error {
 	return nil
 }
 
-// watch runs a program, and ends scripts that take too long.
+// watch runs a program, and terminates scripts that take too long.
 func (r *result) watch(c Command, argv []string, output *os.File) error {
 	cmd := exec.Command(argv[0], argv[1:]...) //nolint:noctx // the watchdog ends what hangs
 	cmd.Env = process.Env(c.Env...)

@@ -32,7 +32,7 @@ import (
 type Command struct {
 	Argv []string `json:"argv"`
 	Env  []string `json:"env,omitempty"` // besides the basic variables
-	// Before is another call of it that comes first. Its result does not count.
+	// Before is another command of the package manager that runs first. Its result is ignored.
 	Before []string `json:"before,omitempty"`
 	// HoldLock is a file whose lock the helper holds while the package manager runs,
 	// and AwaitLock one whose lock nobody may hold when it starts. Both may be empty.
@@ -117,7 +117,7 @@ func UntilStop(ctx context.Context, stop <-chan struct{}) (context.Context, cont
 	return ctx, cancel
 }
 
-// Wait returns when no transaction runs in dir.
+// Wait blocks until no transaction is running in dir.
 func Wait(ctx context.Context, dir string) error { return wait(ctx, dir) }
 
 // Pending reports whether dir holds a transaction whose result Run has not returned.

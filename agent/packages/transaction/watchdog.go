@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// killAfter is how long a program that is told to end may take for it. Tests shorten it.
+// killAfter is how long a program may take to exit after it is told to. Tests shorten it.
 var killAfter = 5 * time.Second
 
 // watchdog ends programs that hang below a package manager: the script of a package

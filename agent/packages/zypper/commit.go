@@ -26,11 +26,11 @@ const (
 	// answerWithin is how long the plugin may take. zypper ignores plugins that do not answer for
 	// 30 seconds, and fetches the packages that are still missing.
 	answerWithin = 25 * time.Second
-	// maxFrame bounds a message of zypper in bytes, and maxConcurrent the files that the agent
-	// is getting at the same time.
+	// maxFrame limits the size of a zypper message in bytes. maxConcurrent limits how many files the agent
+	// fetches at the same time.
 	maxFrame      = 32 << 20
 	maxConcurrent = 32
-	// cacheDir has what zypper fetched of each repository.
+	// cacheDir holds the files that zypper has fetched from each repository.
 	cacheDir = "var/cache/zypp"
 )
 
@@ -53,7 +53,7 @@ func (m *Manager) RunPlugin(ctx context.Context, socket string, from io.Reader, 
 		command, body, _ := strings.Cut(strings.TrimSuffix(frame, "\x00"), "\n")
 		if command == "COMMITBEGIN" {
 			if err := fill(ctx, m.System, socket, body); err != nil {
-				_, _ = fmt.Fprintln(os.Stderr, err) // zypper logs it, and goes on
+				_, _ = fmt.Fprintln(os.Stderr, err) // zypper logs the error and continues
 			}
 		}
 		if _, err := io.WriteString(to, "ACK\n\n\x00"); err != nil || command == "_DISCONNECT" {
@@ -95,7 +95,7 @@ func wanted(body string) (map[string]bool, error) {
 	return out, nil
 }
 
-// fill puts the packages of an installation into zypper's cache, as far as the agent has them in
+// fill puts the packages of an installation into zypper's cache. It skips those that the agent cannot get in
 // time.
 func fill(ctx context.Context, s *system.System, socket, body string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
@@ -108,7 +108,7 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 	if _, err := agent.Limit(ctx); err != nil {
 		return err
 	}
-	var unread error // one repository must not keep the packages of the others from the mesh
+	var unread error // an unreadable repository must not keep the other repositories from using the mesh
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)
 	for _, r := range rpm.Repositories(ctx, s, folders) {
@@ -137,7 +137,7 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 	return errors.Join(unread, group.Wait())
 }
 
-// listed calls do with the packages of a repository, by the lists in zypper's cache.
+// listed calls do with the packages of a repository, according to the lists in zypper's cache.
 func listed(dir string, do func(repomd.Package)) error {
 	b, err := durable.ReadFile(filepath.Join(dir, repomd.Dir, repomd.IndexName), repomd.MaxIndex)
 	if err != nil {

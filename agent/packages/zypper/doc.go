@@ -1,6 +1,6 @@
-// Package zypper is the package manager of SUSE's systems and openSUSE. A plugin of zypper
-// lets it fetch packages by the agent of the machine.
+// Package zypper drives the package manager of SUSE and openSUSE. A zypper plugin
+// lets zypper fetch packages through the machine's agent.
 //
-// zypper verifies all files, and fetches what is missing or wrong by itself. The package must
+// zypper verifies all files, and fetches missing or corrupt ones itself. This package must
 // never change what zypper trusts, nor the owner's configuration of repositories.
 package zypper

@@ -53,8 +53,8 @@ func (z *job) Use(ctx context.Context, repositories []rpm.Repository, proxy stri
 	return z.run(ctx, out, "refresh")
 }
 
-// write writes a .repo file for each frozen repository. What the machine's own file says of
-// signatures stays in force.
+// write writes a .repo file for each frozen repository. The signature settings in the machine's own
+// file stay in force.
 func (z *job) write(repositories []rpm.Repository, proxy string) error {
 	dir := filepath.Join(z.Dir, dirRepos)
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
@@ -130,8 +130,8 @@ func (z *job) ask(ctx context.Context, args ...string) (*answer, error) {
 	return parse(text)
 }
 
-// install returns the arguments that install packages in their versions. New and removed
-// packages come and go by themselves.
+// install returns the arguments that install the wanted versions. zypper itself adds and removes
+// other packages as needed.
 func (z *job) install(wanted []api.PackageChange, erase bool, options ...string) []string {
 	args := append([]string{"install", "--no-recommends"}, options...)
 	if erase {
@@ -146,7 +146,7 @@ func (z *job) install(wanted []api.PackageChange, erase bool, options ...string)
 	return args
 }
 
-// argv returns a call of zypper that sees the frozen repositories only.
+// argv returns a zypper command line that sees only the frozen repositories.
 func (z *job) argv(args ...string) []string {
 	return append([]string{
 		"zypper", "--non-interactive", "--reposd-dir", filepath.Join(z.Dir, dirRepos), "--cache-dir", filepath.Join(z.Dir, dirCache),

@@ -24,14 +24,14 @@ type Manager struct {
 // New returns the zypper of a machine.
 func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
 
-// directories are those of zypper.
+// folders lists zypper's directories.
 var folders = rpm.Folders{Repos: []string{"etc/zypp/repos.d"}, Vars: []string{"etc/zypp/vars.d"}}
 
-// Exit codes of zypper that are no failures.
+// Exit codes of zypper that are not failures.
 const (
 	rebootNeeded      = 102
-	restartNeeded     = 103 // of zypper itself
-	skippedRepository = 106 // the answer is that of the others
+	restartNeeded     = 103 // zypper itself needs a restart
+	skippedRepository = 106 // the answer covers the remaining repositories
 )
 
 // Name implements packages.Manager.
@@ -54,8 +54,8 @@ func (m *Manager) Refreshed() time.Time {
 	return m.Changed("var/cache/zypp/solv", "var/cache/zypp/raw")
 }
 
-// ask returns what zypper says to a question, by the lists of packages that it has. codes are
-// further exit codes of an answer.
+// ask runs a zypper query against the lists of packages that zypper already has. codes are
+// additional exit codes that count as success.
 func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer, error) {
 	argv := append([]string{m.Program("zypper"), "--non-interactive", "--no-refresh", "--xmlout"}, args...)
 	text, err := process.Ask(ctx, process.Question{Argv: argv, Codes: append(codes, skippedRepository)})
@@ -65,8 +65,8 @@ func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer
 	return parse(text)
 }
 
-// Updates implements packages.Scanner. Security updates are those that patches of this category
-// would install, also if another package had to go for that.
+// Updates implements packages.Scanner. Security updates are those that zypper's security patches
+// would install, even if another package would have to be removed.
 func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	list, err := m.ask(ctx, nil, "list-updates")
 	if err != nil {
@@ -88,7 +88,7 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	return merge(out, everything.changes(), false), nil
 }
 
-// merge adds to updates what else a plan installs, such as new packages.
+// merge adds to updates the other packages that a plan installs, such as new ones.
 func merge(updates []api.PackageUpdate, plan []api.PackageChange, security bool) []api.PackageUpdate {
 	for _, c := range plan {
 		i := slices.IndexFunc(updates, func(u api.PackageUpdate) bool { return u.Name == c.Name && u.Arch == c.Arch })
@@ -103,7 +103,7 @@ func merge(updates []api.PackageUpdate, plan []api.PackageChange, security bool)
 	return updates
 }
 
-// hasLists returns an error if zypper has repositories and the lists of none.
+// hasLists returns an error if zypper has repositories but no lists for any of them.
 func (m *Manager) hasLists(ctx context.Context) error {
 	all := rpm.Repositories(ctx, m.System, folders)
 	if len(all) == 0 || slices.ContainsFunc(all, func(r rpm.Repository) bool { return m.Exists(cacheDir + "/solv/" + r.ID + "/solv") }) {

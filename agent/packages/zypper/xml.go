@@ -9,7 +9,7 @@ import (
 
 const kindPackage = "package"
 
-// answer is what zypper prints with --xmlout, as far as it matters here.
+// answer is the relevant part of zypper's --xmlout output.
 type answer struct {
 	Messages      []string   `xml:"message"`
 	Updates       []solvable `xml:"update-status>update-list>update"`

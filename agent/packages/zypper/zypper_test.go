@@ -29,7 +29,7 @@ func TestReadsWhatZypperWouldDo(t *testing.T) {
 	}, a.changes())
 }
 
-// The plugin answers every message, also without an agent: zypper then fetches by itself.
+// The plugin answers every message, even without an agent: zypper then fetches the packages itself.
 func TestPluginAlwaysAnswers(t *testing.T) {
 	var out bytes.Buffer
 	in := "PLUGINBEGIN\n\n\x00COMMITBEGIN\n\n{\"TransactionStepList\": [{\"type\": \"+\", \"solvable\": {\"n\": \"tool\", \"v\": \"2.0\", \"r\": \"1\", \"a\": \"noarch\"}}]}\x00_DISCONNECT\n\n\x00"

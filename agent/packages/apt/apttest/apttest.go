@@ -43,8 +43,8 @@ func stanza(spec string) string {
 	return strings.Join(append(lines, strings.Split(spec, "; ")[1:]...), "\n") + "\n"
 }
 
-// Source serves a package source without a signature, and returns its URL. release has the first
-// lines of its index, which is sent without a length.
+// Source serves an unsigned package source, and returns its URL. release is the first
+// lines of its index, which is sent without a Content-Length.
 func Source(tb testing.TB, release string, packages ...string) string {
 	tb.Helper()
 	var list []byte
@@ -66,14 +66,14 @@ func Source(tb testing.TB, release string, packages ...string) string {
 	return server.URL
 }
 
-// Machine is a directory that apt takes for a machine.
+// Machine is a directory that apt treats as a machine.
 type Machine struct {
 	*system.System
 
 	tb testing.TB
 }
 
-// Config is the file with a machine's configuration of apt.
+// Config is the file with a machine's apt configuration.
 const Config = "apt.conf"
 
 const config = `Dir "%[1]s";
@@ -86,7 +86,7 @@ Acquire::Languages "none";
 #clear APT::Update;
 `
 
-// NewMachine returns a machine with package sources and installed packages. These may have the
+// NewMachine returns a machine with package sources and installed packages. The packages may have the
 // fields "Auto: yes" and "Hold: yes".
 func NewMachine(tb testing.TB, sources []string, installed ...string) *Machine {
 	tb.Helper()
@@ -122,7 +122,7 @@ func (m *Machine) Append(name, text string) {
 	m.tb.Helper()
 	file := m.Path(name)
 	require.NoError(m.tb, os.MkdirAll(filepath.Dir(file), 0o755))
-	before, _ := os.ReadFile(file) // it may be new
+	before, _ := os.ReadFile(file) // the file may not exist yet
 	require.NoError(m.tb, os.WriteFile(file, append(before, text...), 0o755))
 }
 
@@ -133,7 +133,7 @@ func (m *Machine) Update() {
 	require.NoError(m.tb, err, "%s", out)
 }
 
-// Rehearse returns what the machine would do with a set. apt reads the sources themselves.
+// Rehearse returns what the machine would do with a set. apt reads the sources directly.
 func (m *Machine) Rehearse(ctx context.Context, set *api.PatchSet) (*patchset.Plan, error) {
 	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), Rehearsal: true, File: m.Path("set"), Dir: m.Path("job")}
 	return apt.New(m.System).Prepare(ctx, job, io.Discard)
