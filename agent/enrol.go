@@ -53,6 +53,6 @@ func (a *Agent) checkCluster(creds *pki.Credentials) error {
 	if err != nil || slices.ContainsFunc(trusted, func(ca pki.AuthorityInfo) bool { return ca.Key.Equal(token.CA) }) {
 		return err
 	}
-	return api.Errorf(api.CodeConflict, "this machine is enrolled as %s with another CA than the token's", creds.Identity().ID).
+	return api.Errorf(api.CodeConflict, "this machine is enrolled as %s with a CA that differs from the token's", creds.Identity().ID).
 		WithHint("to leave that cluster, stop the agent and run: redflag agent reset-identity --data-dir %s", a.cfg.DataDir)
 }

@@ -22,7 +22,7 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 		return err
 	}
 	if quota := h.cfg.Mirror.Quota(); size > quota {
-		return api.Failf(api.ErrorDisk, "image %s has %s, and the mirror of this machine %s; raise the setting %s", image.URL(), api.Bytes(size), api.Bytes(quota), api.SettingAgentMirror)
+		return api.Failf(api.ErrorDisk, "image %s needs %s, but the mirror of this machine is limited to %s; raise the setting %s", image.URL(), api.Bytes(size), api.Bytes(quota), api.SettingAgentMirror)
 	}
 	done := api.Transfer{Total: size}
 	for _, b := range blobs {
