@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry/otlp"
 	"redflag/node/access"
@@ -198,10 +199,8 @@ func (n *Node) sweep(ctx context.Context) error {
 		n.presence.Sweep(time.Now())
 		n.polls.Sweep(time.Now())
 		n.payloads.SweepUploads(time.Now())
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, time.Minute) {
 			return nil
-		case <-time.After(time.Minute):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 // patchWait is the time between two looks at the progress of a patch set.
@@ -88,10 +89,8 @@ func DraftPatchSet(ctx context.Context, client *api.Client, machines api.Selecto
 			return d, nil
 		}
 		progress(int64(d.Done), int64(d.Total))
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, patchWait) {
 			return d, ctx.Err()
-		case <-time.After(patchWait):
 		}
 	}
 }
@@ -136,10 +135,8 @@ func WaitPatchSet(ctx context.Context, client *api.Client, version string, progr
 				return all[i], nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, patchWait) {
 			return api.PatchSetStatus{}, ctx.Err()
-		case <-time.After(patchWait):
 		}
 	}
 }

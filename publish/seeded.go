@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 const (
@@ -55,10 +56,8 @@ func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell fu
 		if time.Since(progressed) > seedPatience || time.Since(answered) > deadPatience {
 			return missing, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 250*time.Millisecond) {
 			return missing, ctx.Err()
-		case <-time.After(250 * time.Millisecond):
 		}
 	}
 }

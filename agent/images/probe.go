@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 const (
@@ -50,10 +51,8 @@ func repeat(ctx context.Context, try func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, probeTick) {
 			return err
-		case <-time.After(probeTick):
 		}
 	}
 }

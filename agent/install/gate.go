@@ -8,6 +8,7 @@ import (
 	"redflag/agent/install/checks"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 const (
@@ -49,10 +50,8 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-gate.Done():
+		if !backoff.Sleep(gate, pause) {
 			return api.Failf(api.ErrorHealth, "the health checks did not pass within %s: %w", within, err)
-		case <-time.After(pause):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 // do sends a request and returns the response if it was successful.
@@ -65,10 +66,8 @@ func patiently(client *http.Client, req *http.Request) (*http.Response, error) {
 			return resp, nil
 		}
 		_ = resp.Body.Close()
-		select {
-		case <-req.Context().Done():
+		if !backoff.Sleep(req.Context(), wait) {
 			return nil, req.Context().Err()
-		case <-time.After(wait):
 		}
 	}
 }

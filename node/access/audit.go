@@ -16,6 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -199,10 +200,8 @@ func (e *eventRates) allow(who string, now time.Time) bool {
 // Run replicates queued events until ctx ends. Without a leader they stay queued.
 func (a *Audit) Run(ctx context.Context) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, a.replica.Pause(auditEvery)) {
 			return nil
-		case <-time.After(a.replica.Pause(auditEvery)):
 		}
 		if _, err := a.writeAuditBatch(ctx); err != nil && ctx.Err() == nil {
 			a.log.Warn("audit events not replicated yet", telemetry.KeyError, err)

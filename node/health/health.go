@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/node/access"
 	"redflag/node/events"
@@ -180,10 +181,8 @@ func (mon *Monitor) Run(ctx context.Context) error {
 			mon.cfg.SaveVotingTerms()
 		}
 		mon.runChecks()
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, mon.replica.Pause(healthRound)) {
 			return nil
-		case <-time.After(mon.replica.Pause(healthRound)):
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
@@ -355,10 +356,8 @@ func (i *Identity) join(ctx context.Context) error {
 		default:
 			return fmt.Errorf("join: %w", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return ctx.Err()
-		case <-time.After(wait):
 		}
 	}
 }

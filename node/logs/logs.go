@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable/sqlite"
 	"redflag/internal/telemetry"
 	"redflag/internal/telemetry/logstore"
@@ -148,10 +149,8 @@ func (l *Logs) KeepOwn(ctx context.Context) error {
 			case <-l.spool.Written():
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 	}
 }
@@ -159,10 +158,8 @@ func (l *Logs) KeepOwn(ctx context.Context) error {
 // Trim deletes lines that exceed the limits for age and size, until ctx ends.
 func (l *Logs) Trim(ctx context.Context) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, l.replica.Pause(logTrimRound)) {
 			return nil
-		case <-time.After(l.replica.Pause(logTrimRound)):
 		}
 		s := l.replica.Settings()
 		if l.spool != nil {

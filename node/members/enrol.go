@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/identity"
@@ -239,10 +240,8 @@ func (m *Members) checkToken(r *http.Request, kind api.TokenKind, id string, sec
 		if refusal.Code != api.CodeUnauthenticated || time.Now().After(deadline) {
 			return refusal
 		}
-		select {
-		case <-r.Context().Done():
+		if !backoff.Sleep(r.Context(), 200*time.Millisecond) {
 			return r.Context().Err()
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/node/mesh"
 	"redflag/node/replica"
 	"redflag/trust/pki"
@@ -34,10 +35,8 @@ func enrolled(ctx context.Context, r *replica.Replica, id pki.Identity, keyID st
 		case r.Cluster.Stale() > replica.MaxStale:
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return api.Errorf(api.CodeDenied, "node %s is not enrolled", id.ID)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

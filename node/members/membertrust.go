@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/web"
 	"redflag/trust/pki"
@@ -137,10 +138,8 @@ func (m *Members) confirm(have, c state.Confirmation) {
 // repeated with the member's next poll.
 func (m *Members) ProposeConfirmations(ctx context.Context) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, m.replica.Pause(confirmEvery)) {
 			return nil
-		case <-time.After(m.replica.Pause(confirmEvery)):
 		}
 		entry := m.confirmed.take()
 		if len(entry.Members) == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/web"
@@ -82,10 +83,8 @@ func (n *Nodes) Remove(r *http.Request) (any, error) {
 // node, and the leader among them accepts it.
 func (n *Nodes) AnnounceAddress(ctx context.Context) error {
 	for wait := time.Duration(0); ; wait = time.Second {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 		known, ok := n.replica.State().Node(n.self.ID)
 		if ok && known.MeshAddr == n.self.MeshAddr && known.NonVoter == n.self.NonVoter {
@@ -127,10 +126,8 @@ func (n *Nodes) announce(ctx context.Context, moved state.PutNode) error {
 // returns it in percent of the poll budget.
 func (n *Nodes) GossipLoad(ctx context.Context, load func() int) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, loadEvery) {
 			return nil
-		case <-time.After(loadEvery):
 		}
 		if err := n.gossip.SetLoad(load()); err != nil {
 			n.log.Warn("load not sent to other nodes", telemetry.KeyError, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/replica"
@@ -82,10 +83,8 @@ func (n *Nodes) AliveByID() []gossip.Member {
 // remembers dead nodes.
 func (n *Nodes) KeepGossiping(ctx context.Context) error {
 	for wait := time.Duration(0); ; wait = n.replica.Pause(2 * time.Second) {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 		missing := n.unseen()
 		if len(missing) == 0 {

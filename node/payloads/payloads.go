@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
@@ -205,10 +206,8 @@ func (p *Store) Run(ctx context.Context) error {
 				p.mu.Unlock()
 			})
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, p.replica.Pause(500*time.Millisecond)) {
 			return nil
-		case <-time.After(p.replica.Pause(500 * time.Millisecond)):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry/otlp"
 )
 
@@ -67,10 +68,8 @@ func (rp *Replica) Follow(ctx context.Context, limit time.Duration, look func() 
 			continue
 		case <-changed:
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, rp.Pause(settle)) {
 			return ctx.Err()
-		case <-time.After(rp.Pause(settle)):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
@@ -39,10 +40,8 @@ func (ro *Rollouts) KeepHistory(ctx context.Context) error {
 			cursor = next
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, ro.replica.Pause(archiveEvery)) {
 			return nil
-		case <-time.After(ro.replica.Pause(archiveEvery)):
 		}
 	}
 }

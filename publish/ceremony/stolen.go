@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -218,10 +219,8 @@ func (s *Stolen) rotateCA(ctx context.Context) error {
 			told = status.Waiting
 			s.Wait(told)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, time.Second) {
 			return ctx.Err()
-		case <-time.After(time.Second):
 		}
 	}
 }
