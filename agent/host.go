@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -68,11 +67,7 @@ func (a *Agent) prove(ctx context.Context, path string, p *poll.Poller) error {
 		return err
 	}
 	req.Reports = nil // this process sends them
-	b, err := json.Marshal(req)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(filepath.Join(a.cfg.DataDir, fileProve), b, 0o600); err != nil {
+	if err := durable.WriteJSON(filepath.Join(a.cfg.DataDir, fileProve), req); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, proveWait)
@@ -94,13 +89,9 @@ func Prove(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	b, err := durable.ReadFile(filepath.Join(cfg.DataDir, fileProve), maxProve)
-	if err != nil {
-		return fmt.Errorf("read prepared poll: %w", err)
-	}
 	var req api.PollRequest
-	if err := json.Unmarshal(b, &req); err != nil {
-		return fmt.Errorf("decode prepared poll: %w", err)
+	if err := durable.ReadJSON(filepath.Join(cfg.DataDir, fileProve), maxProve, &req); err != nil {
+		return fmt.Errorf("read prepared poll: %w", err)
 	}
 	req.AgentVersion = cfg.Version
 	creds, err := identity.Load(a.cfg.DataDir)

@@ -73,11 +73,7 @@ func (c *Clock) RaiseFloor(theirs time.Time) error {
 	if now.Sub(c.written) < clockInterval {
 		return nil
 	}
-	b, err := json.Marshal(clockFile{NotBefore: now})
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(c.path, b, 0o600); err != nil {
+	if err := durable.WriteJSON(c.path, clockFile{NotBefore: now}); err != nil {
 		return fmt.Errorf("write clock: %w", err)
 	}
 	c.written = now

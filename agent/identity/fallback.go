@@ -67,11 +67,7 @@ func (m *Membership) keepFallback(from string) error {
 		return nil
 	}
 	f := &fallback{Certificate: m.creds.CertificatePEM(), Authorities: m.creds.Authorities(), Revoked: m.revoked, From: from}
-	b, err := json.Marshal(f)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(m.fallbackPath(), b, 0o600); err != nil {
+	if err := durable.WriteJSON(m.fallbackPath(), f); err != nil {
 		return fmt.Errorf("write previous trust: %w", err)
 	}
 	m.fallback = f

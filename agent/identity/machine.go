@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -45,11 +44,7 @@ func labelsPath(dataDir string) string { return filepath.Join(dir(dataDir), "lab
 
 // saveLabels stores the labels that the machine enrolled with.
 func saveLabels(dataDir string, labels map[string]string) error {
-	b, err := json.Marshal(labels)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(labelsPath(dataDir), b, 0o600)
+	return durable.WriteJSON(labelsPath(dataDir), labels)
 }
 
 // Relabel changes the labels that signed constraints are checked against, and returns
@@ -77,12 +72,9 @@ func Relabel(dataDir string, set map[string]string, remove []string) (map[string
 }
 
 func loadLabels(dataDir string) (labels map[string]string, err error) {
-	b, err := durable.ReadFile(labelsPath(dataDir), maxLabelsFile)
+	err = durable.ReadJSON(labelsPath(dataDir), maxLabelsFile, &labels)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &labels)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read labels: %w", err)

@@ -168,11 +168,7 @@ func (m *Membership) changes(news *api.TrustNews) bool {
 }
 
 func (m *Membership) saveRevoked(next revocations) error {
-	b, err := json.Marshal(next)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(m.revokedPath(), b, 0o600); err != nil {
+	if err := durable.WriteJSON(m.revokedPath(), next); err != nil {
 		return fmt.Errorf("write revocations: %w", err)
 	}
 	m.mu.Lock()

@@ -54,9 +54,7 @@ type part struct {
 
 func openMemory(dataDir string, log hclog.Logger) *memory {
 	m := &memory{path: filepath.Join(dataDir, "images", "memory.json"), log: log}
-	if b, err := durable.ReadFile(m.path, 16<<20); err == nil {
-		_ = json.Unmarshal(b, &m.state) // if the file is damaged, the registries are asked again
-	}
+	_ = durable.ReadJSON(m.path, 16<<20, &m.state) // if the file is damaged, the registries are asked again
 	if m.state.Tags == nil {
 		m.state.Tags = map[string]seenTag{}
 	}

@@ -2,7 +2,6 @@ package install
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -69,25 +68,18 @@ func (d *debInstaller) keepBefore(ctx context.Context, job *Job, now dpkg.Packag
 	if b.Files, err = d.saveConffiles(ctx, job, now, dir); err != nil {
 		return err
 	}
-	raw, err := json.Marshal(b)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(filepath.Join(dir, fileBefore), raw, 0o600)
+	return durable.WriteJSON(filepath.Join(dir, fileBefore), b)
 }
 
 // readBefore returns what keepBefore kept. An older agent kept nothing but the version
 // before.
 func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, error) {
 	b := &debBefore{}
-	raw, err := durable.ReadFile(d.store.Path(job.New.Name, dirBefore, fileBefore), maxBefore)
+	err := durable.ReadJSON(d.store.Path(job.New.Name, dirBefore, fileBefore), maxBefore, b)
 	if errors.Is(err, fs.ErrNotExist) {
 		next, err := dpkg.ReadControl(ctx, d.file(job.New))
 		b.Package = dpkg.Package{Name: next.Package, Status: dpkg.NotInstalled}
 		return b, err
-	}
-	if err == nil {
-		err = json.Unmarshal(raw, b)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read what was installed before: %w", err)

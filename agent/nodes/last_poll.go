@@ -1,7 +1,6 @@
 package nodes
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -36,29 +35,19 @@ type LastPoll struct {
 // caller can ignore an error, because the next poll writes the file again.
 func LoadLastPoll(dataDir string) (LastPoll, error) {
 	var l LastPoll
-	b, err := durable.ReadFile(filepath.Join(dataDir, FileLastPoll), maxLastPoll)
+	err := durable.ReadJSON(filepath.Join(dataDir, FileLastPoll), maxLastPoll, &l)
 	if errors.Is(err, fs.ErrNotExist) {
-		b, err = durable.ReadFile(filepath.Join(dataDir, FileLastPollOld), maxLastPoll)
+		err = durable.ReadJSON(filepath.Join(dataDir, FileLastPollOld), maxLastPoll, &l)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return l, nil
-	}
-	if err != nil {
-		return l, fmt.Errorf("read last poll: %w", err)
-	}
-	if err := json.Unmarshal(b, &l); err != nil {
-		return LastPoll{}, fmt.Errorf("decode last poll: %w", err)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return LastPoll{}, fmt.Errorf("read last poll: %w", err)
 	}
 	return l, nil
 }
 
 // Save writes the file into the data directory.
 func (l LastPoll) Save(dataDir string) error {
-	b, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(filepath.Join(dataDir, FileLastPoll), b, 0o600); err != nil {
+	if err := durable.WriteJSON(filepath.Join(dataDir, FileLastPoll), l); err != nil {
 		return fmt.Errorf("write last poll: %w", err)
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -150,13 +149,9 @@ func (s *Store) Current(name string) (*Record, error) {
 
 // Record returns the record in a version's directory.
 func (s *Store) Record(name, folder string) (*Record, error) {
-	b, err := durable.ReadFile(s.Path(name, dirVersions, folder, FileRecord), maxRecord)
-	if err != nil {
-		return nil, fmt.Errorf("read record of %s %s: %w", name, folder, err)
-	}
 	r := &Record{}
-	if err := json.Unmarshal(b, r); err != nil {
-		return nil, fmt.Errorf("decode record of %s %s: %w", name, folder, err)
+	if err := durable.ReadJSON(s.Path(name, dirVersions, folder, FileRecord), maxRecord, r); err != nil {
+		return nil, fmt.Errorf("read record of %s %s: %w", name, folder, err)
 	}
 	return r, nil
 }
@@ -301,11 +296,7 @@ func (s *Store) stage(r *Record, fill func(dir string) error) error {
 		}
 		r.SHA256 = sum
 	}
-	b, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(filepath.Join(staging, FileRecord), b, 0o600); err != nil {
+	if err := durable.WriteJSON(filepath.Join(staging, FileRecord), r); err != nil {
 		return err
 	}
 	return s.mark("record written")
@@ -313,11 +304,7 @@ func (s *Store) stage(r *Record, fill func(dir string) error) error {
 
 // SaveRecord replaces the record of a stored version.
 func (s *Store) SaveRecord(r Record) error {
-	b, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(s.Files(&r, FileRecord), b, 0o600)
+	return durable.WriteJSON(s.Files(&r, FileRecord), r)
 }
 
 // reveal renames the staging directory to the version's directory.

@@ -68,12 +68,9 @@ func openRecord(dir, destination string) (*record, error) {
 }
 
 func (r *record) load() error {
-	b, err := durable.ReadFile(r.path, maxRecord)
+	err := durable.ReadJSON(r.path, maxRecord, r)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	}
-	if err == nil {
-		err = json.Unmarshal(b, r)
 	}
 	if err == nil && r.Unresolved == nil {
 		err = errors.New("the unresolved events are missing")

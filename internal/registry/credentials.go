@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"path"
 	"strings"
@@ -30,10 +29,7 @@ func ReadLogins(file string) (Logins, error) {
 	var config struct {
 		Auths map[string]Login `json:"auths"`
 	}
-	b, err := durable.ReadFile(file, maxConfig)
-	if err == nil {
-		err = json.Unmarshal(b, &config)
-	}
+	err := durable.ReadJSON(file, maxConfig, &config)
 	if err != nil {
 		return nil, fmt.Errorf("read credentials: %w", err)
 	}

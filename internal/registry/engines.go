@@ -2,7 +2,6 @@ package registry
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -88,8 +87,8 @@ func PlainOn(root string) func(host string) bool {
 		var docker struct {
 			Registries []string `json:"insecure-registries"`
 		}
-		b, err := durable.ReadFile(filepath.Join(root, "etc/docker/daemon.json"), maxConfig)
-		if err == nil && json.Unmarshal(b, &docker) == nil && (slices.Contains(docker.Registries, host) || slices.Contains(docker.Registries, "http://"+host)) {
+		err := durable.ReadJSON(filepath.Join(root, "etc/docker/daemon.json"), maxConfig, &docker)
+		if err == nil && (slices.Contains(docker.Registries, host) || slices.Contains(docker.Registries, "http://"+host)) {
 			return true
 		}
 		entries, _ := PodmanEntries(root) // a damaged file allows nothing

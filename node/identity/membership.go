@@ -365,11 +365,7 @@ func (i *Identity) join(ctx context.Context) error {
 // savePeers writes the addresses of the cluster's nodes to peers.json. The node needs them
 // after a restart as long as its Raft log does not contain them.
 func (i *Identity) savePeers(nodes []api.NodeAddr) error {
-	b, err := json.Marshal(nodes)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(i.cfg.Path("peers.json"), b, 0o600)
+	return durable.WriteJSON(i.cfg.Path("peers.json"), nodes)
 }
 
 // FirstNodes returns the mesh addresses from the configuration and from savePeers.

@@ -20,11 +20,7 @@ type Runtime struct {
 
 // WriteRuntime writes runtime.json.
 func (i *Identity) WriteRuntime() error {
-	b, err := json.Marshal(Runtime{ID: i.cfg.ID, Region: i.cfg.Region, Mesh: i.cfg.MeshAddr, API: i.cfg.APIURL, PID: os.Getpid()})
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(i.cfg.Path("runtime.json"), b, 0o600)
+	return durable.WriteJSON(i.cfg.Path("runtime.json"), Runtime{ID: i.cfg.ID, Region: i.cfg.Region, Mesh: i.cfg.MeshAddr, API: i.cfg.APIURL, PID: os.Getpid()})
 }
 
 // ReadRuntime returns the addresses with which the node of a data directory last ran.

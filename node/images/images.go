@@ -7,7 +7,6 @@ package images
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"sync"
 	"time"
@@ -57,8 +56,7 @@ type Keeper struct {
 func New(cfg Config) *Keeper {
 	cfg.Logger = cfg.Logger.Named("images")
 	k := &Keeper{cfg: cfg}
-	b, err := durable.ReadFile(cfg.Replica.Path(publicFile), maxPublicFile)
-	if err != nil || json.Unmarshal(b, &k.public) != nil || k.public == nil {
+	if durable.ReadJSON(cfg.Replica.Path(publicFile), maxPublicFile, &k.public) != nil || k.public == nil {
 		k.public = map[string]api.Content{} // the registries will be asked again
 	}
 	return k
@@ -154,11 +152,7 @@ func (k *Keeper) notePublic(o api.ImageObject, c api.Content) error {
 	k.mu.Unlock()
 	maps.DeleteFunc(public, func(_ string, c api.Content) bool { return !pinned[c.SHA256] && !k.cfg.Mirror.Complete(c) })
 	public[o.URL()] = c
-	b, err := json.Marshal(public)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(k.cfg.Replica.Path(publicFile), b, 0o600); err != nil {
+	if err := durable.WriteJSON(k.cfg.Replica.Path(publicFile), public); err != nil {
 		return err
 	}
 	k.mu.Lock()

@@ -1,7 +1,6 @@
 package presence
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,24 +31,17 @@ func (g *Registry) Save() error {
 	if len(g.replica.State().Nodes()) != 1 {
 		return nil
 	}
-	b, err := json.Marshal(saved{At: time.Now(), Polls: g.Here()})
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(g.replica.Path(fileSaved), b, 0o600)
+	return durable.WriteJSON(g.replica.Path(fileSaved), saved{At: time.Now(), Polls: g.Here()})
 }
 
 // Load reads and deletes what Save has written, so that agents do not look silent after a restart of
 // their node. Call it before the first poll.
 func (g *Registry) Load() error {
 	path := g.replica.Path(fileSaved)
-	b, err := durable.ReadFile(path, maxSaved)
+	var s saved
+	err := durable.ReadJSON(path, maxSaved, &s)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	}
-	var s saved
-	if err == nil {
-		err = json.Unmarshal(b, &s)
 	}
 	if err = errors.Join(err, os.Remove(path)); err != nil {
 		return fmt.Errorf("load last polls: %w", err)

@@ -2,7 +2,6 @@ package contentstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -151,10 +150,7 @@ func (s *Store) load(f fs.DirEntry) (*Item, bool) {
 		return nil, false
 	}
 	item := &Item{LastUse: info.ModTime()}
-	b, err := durable.ReadFile(s.path(f.Name()), maxRecord)
-	if err == nil {
-		err = json.Unmarshal(b, item)
-	}
+	err = durable.ReadJSON(s.path(f.Name()), maxRecord, item)
 	if err != nil || item.SHA256 != sum || item.Size <= 0 || item.InfoHash == "" {
 		s.log.Warn("unreadable record removed from the mirror", "file", f.Name(), telemetry.KeyError, err)
 		_ = os.Remove(s.path(f.Name()))
@@ -259,11 +255,7 @@ func (s *Store) AddFile(path string, item Item) error {
 // AddShared records content whose payload is, or is about to be, in the swarm. To record it
 // first means that no payload is forgotten on the disk after a crash.
 func (s *Store) AddShared(item Item) error {
-	b, err := json.Marshal(item)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(s.path(item.SHA256+recordSuffix), b, 0o600); err != nil {
+	if err := durable.WriteJSON(s.path(item.SHA256+recordSuffix), item); err != nil {
 		return fmt.Errorf("add content to mirror: %w", err)
 	}
 	item.LastUse = time.Now()

@@ -1,7 +1,6 @@
 package patchset
 
 import (
-	"encoding/json"
 	"slices"
 
 	"redflag/api"
@@ -12,9 +11,8 @@ import (
 // does not count as a deviation when an older set has a lower version.
 func (j *Job) remember(p *Plan) error {
 	history := map[string]string{} // the last version by name
-	if b, err := durable.ReadFile(j.History, api.MaxPatchSet); err == nil {
-		_ = json.Unmarshal(b, &history) // a damaged history only adds a note to the result
-	}
+	// A damaged history only adds a note to the result.
+	_ = durable.ReadJSON(j.History, api.MaxPatchSet, &history)
 	p.Result.Kept = slices.DeleteFunc(p.Result.Kept, func(k api.KeptPackage) bool { return k.Cause == api.KeptNewer && history[k.Name] == k.Installed })
 	if j.Rehearsal || j.Ahead || len(p.Changes) == 0 {
 		return nil
@@ -22,9 +20,5 @@ func (j *Job) remember(p *Plan) error {
 	for _, c := range p.Changes {
 		history[c.Name] = c.Version
 	}
-	b, err := json.Marshal(history)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(j.History, b, 0o600)
+	return durable.WriteJSON(j.History, history)
 }

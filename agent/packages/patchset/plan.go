@@ -1,7 +1,6 @@
 package patchset
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -54,21 +53,13 @@ func (j *Job) Keep(p *Plan) error {
 	if err := j.remember(p); err != nil {
 		return err
 	}
-	b, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(j.File+suffixPlan, b, 0o600)
+	return durable.WriteJSON(j.File+suffixPlan, p)
 }
 
 // Plan returns the plan that Keep has stored.
 func (j *Job) Plan() (*Plan, error) {
-	b, err := durable.ReadFile(j.File+suffixPlan, 2*api.MaxPatchSet)
-	if err != nil {
-		return nil, fmt.Errorf("read what the patch set changes: %w", err)
-	}
 	p := &Plan{}
-	if err := json.Unmarshal(b, p); err != nil {
+	if err := durable.ReadJSON(j.File+suffixPlan, 2*api.MaxPatchSet, p); err != nil {
 		return nil, fmt.Errorf("read what the patch set changes: %w", err)
 	}
 	return p, nil

@@ -4,7 +4,6 @@ package transaction
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -34,22 +33,15 @@ func Help(dir string) error {
 	unix.CloseOnExec(3)
 	// Whoever stops the agent by its name means the agent, not this.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
-	b, err := durable.ReadFile(filepath.Join(dir, fileCommand), maxFile)
-	if err != nil {
-		return fmt.Errorf("read command of transaction: %w", err)
-	}
 	var c Command
-	if err := json.Unmarshal(b, &c); err != nil {
-		return fmt.Errorf("decode command of transaction: %w", err)
+	if err := durable.ReadJSON(filepath.Join(dir, fileCommand), maxFile, &c); err != nil {
+		return fmt.Errorf("read command of transaction: %w", err)
 	}
 	r := &result{}
 	if err := r.run(dir, c); err != nil {
 		r.Problem = err.Error()
 	}
-	if b, err = json.Marshal(r); err != nil {
-		return err
-	}
-	return durable.WriteFile(filepath.Join(dir, fileResult), b, 0o600)
+	return durable.WriteJSON(filepath.Join(dir, fileResult), r)
 }
 
 func (r *result) run(dir string, c Command) error {

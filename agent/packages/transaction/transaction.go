@@ -12,7 +12,6 @@ package transaction
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -143,10 +142,7 @@ func (r *result) err() error {
 // begin starts the helper, unless one for the same command is at work or done.
 func begin(ctx context.Context, dir string, c Command, unit bool) error {
 	var old Command
-	b, err := durable.ReadFile(filepath.Join(dir, fileCommand), maxFile)
-	if err == nil {
-		err = json.Unmarshal(b, &old)
-	}
+	err := durable.ReadJSON(filepath.Join(dir, fileCommand), maxFile, &old)
 	if err == nil && reflect.DeepEqual(old, c) && Pending(dir) {
 		return nil
 	}
@@ -159,10 +155,7 @@ func begin(ctx context.Context, dir string, c Command, unit bool) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of transaction: %w", err)
 	}
-	if b, err = json.Marshal(c); err != nil {
-		return err
-	}
-	if err := durable.WriteFile(filepath.Join(dir, fileCommand), b, 0o600); err != nil {
+	if err := durable.WriteJSON(filepath.Join(dir, fileCommand), c); err != nil {
 		return err
 	}
 	return start(dir, unit)
@@ -179,13 +172,9 @@ func wait(ctx context.Context, dir string) error {
 }
 
 func readResult(dir string) (*result, error) {
-	b, err := durable.ReadFile(filepath.Join(dir, fileResult), maxFile)
-	if err != nil {
-		return nil, err
-	}
 	r := &result{}
-	if err := json.Unmarshal(b, r); err != nil {
-		return nil, fmt.Errorf("decode result of the package manager: %w", err)
+	if err := durable.ReadJSON(filepath.Join(dir, fileResult), maxFile, r); err != nil {
+		return nil, err
 	}
 	return r, nil
 }
