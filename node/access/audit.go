@@ -199,14 +199,12 @@ func (e *eventRates) allow(who string, now time.Time) bool {
 
 // Run replicates queued events until ctx ends. Without a leader they stay queued.
 func (a *Audit) Run(ctx context.Context) error {
-	for {
-		if !backoff.Sleep(ctx, a.replica.Pause(auditEvery)) {
-			return nil
-		}
+	for backoff.Sleep(ctx, a.replica.Pause(auditEvery)) {
 		if _, err := a.writeAuditBatch(ctx); err != nil && ctx.Err() == nil {
 			a.log.Warn("audit events not replicated yet", telemetry.KeyError, err)
 		}
 	}
+	return nil
 }
 
 // Flush replicates the rest of the queue. Call it when no more events can occur.

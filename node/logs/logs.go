@@ -157,10 +157,7 @@ func (l *Logs) KeepOwn(ctx context.Context) error {
 
 // Trim deletes lines that exceed the limits for age and size, until ctx ends.
 func (l *Logs) Trim(ctx context.Context) error {
-	for {
-		if !backoff.Sleep(ctx, l.replica.Pause(logTrimRound)) {
-			return nil
-		}
+	for backoff.Sleep(ctx, l.replica.Pause(logTrimRound)) {
 		s := l.replica.Settings()
 		if l.spool != nil {
 			l.spool.SetLimit(s.Bytes(api.SettingLogSpool))
@@ -169,6 +166,7 @@ func (l *Logs) Trim(ctx context.Context) error {
 			l.log.Warn("log store not trimmed", telemetry.KeyError, err)
 		}
 	}
+	return nil
 }
 
 // Take stores the lines of an agent, and acknowledges them when they are on disk.

@@ -137,10 +137,7 @@ func (m *Members) confirm(have, c state.Confirmation) {
 // ProposeConfirmations replicates confirmations in batches, until ctx ends. A lost one is
 // repeated with the member's next poll.
 func (m *Members) ProposeConfirmations(ctx context.Context) error {
-	for {
-		if !backoff.Sleep(ctx, m.replica.Pause(confirmEvery)) {
-			return nil
-		}
+	for backoff.Sleep(ctx, m.replica.Pause(confirmEvery)) {
 		entry := m.confirmed.take()
 		if len(entry.Members) == 0 {
 			continue
@@ -149,6 +146,7 @@ func (m *Members) ProposeConfirmations(ctx context.Context) error {
 			m.log.Debug("confirmations not replicated", telemetry.KeyError, err)
 		}
 	}
+	return nil
 }
 
 func (c *confirmations) take() (entry state.ConfirmTrust) {

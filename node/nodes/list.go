@@ -125,14 +125,12 @@ func (n *Nodes) announce(ctx context.Context, moved state.PutNode) error {
 // GossipLoad regularly sends this node's load to the other nodes until ctx ends. load
 // returns it in percent of the poll budget.
 func (n *Nodes) GossipLoad(ctx context.Context, load func() int) error {
-	for {
-		if !backoff.Sleep(ctx, loadEvery) {
-			return nil
-		}
+	for backoff.Sleep(ctx, loadEvery) {
 		if err := n.gossip.SetLoad(load()); err != nil {
 			n.log.Warn("load not sent to other nodes", telemetry.KeyError, err)
 		}
 	}
+	return nil
 }
 
 // loadEvery is how often a node sends its load.
