@@ -13,13 +13,13 @@ import (
 	"redflag/e2e/compat"
 )
 
-// Scripts that were written for a released version find its commands and flags.
+// The commands and flags of released versions still exist, so scripts written for them keep working.
 func TestReleasedCommandLine(t *testing.T) {
 	s := compat.Surface{File: "cli.txt"}
 	s.Check(t, []byte(strings.Join(commandLines(newRoot()), "\n")+"\n"))
 }
 
-// recordedConfigDir stands for the configuration of whichever user runs the test.
+// recordedConfigDir stands for the configuration directory of whichever user runs the test.
 const recordedConfigDir = "/root/.config/redflag"
 
 var (
@@ -27,8 +27,8 @@ var (
 	defaults = regexp.MustCompile(`^(0|false|\[\]|0s)$`)
 )
 
-// commandLines lists the commands below c with their arguments and flags. Old forms are hidden,
-// and count too.
+// commandLines lists the commands below c with their arguments and flags, including the hidden
+// old forms.
 func commandLines(c *cobra.Command) []string {
 	path := c.CommandPath()
 	lines := []string{path}

@@ -15,12 +15,12 @@ import (
 	"redflag/internal/tier"
 )
 
-// TestDocumentsBuildWhatThereIs tries the commands for make and go of all pages in this checkout,
-// as dry runs: benchmarks take hours. The package e2e/manual runs those that build.
+// TestDocumentsBuildWhatThereIs tries the make and go commands from all pages in this checkout,
+// as dry runs, because benchmarks take hours. The package e2e/manual runs the commands that build.
 func TestDocumentsBuildWhatThereIs(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "has make and go list all packages several times")
-	dryMake, dryGo := []string{"make", "--dry-run", "--old-file=sim-check"}, []string{"go", "list", "-find"} // make would run that one
+	dryMake, dryGo := []string{"make", "--dry-run", "--old-file=sim-check"}, []string{"go", "list", "-find"} // even a dry run would run sim-check
 	for path, text := range pages(t) {
 		lines := append(codeLines(text), regexp.MustCompile("`(make|go test|go run) [^`]+`").FindAllString(text, -1)...)
 		for _, line := range lines {

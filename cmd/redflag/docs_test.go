@@ -167,8 +167,8 @@ func TestDocumentsCallWhatThereIs(t *testing.T) {
 		}
 	}
 	require.Greater(t, calls, 150)
-	seen := map[string]bool{}          // a new tree of commands for each call takes most of the time
-	for path, text := range pages(t) { // what stands in a sentence may lack arguments, but not be something else
+	seen := map[string]bool{}          // skips repeats: building the command tree takes most of the time
+	for path, text := range pages(t) { // a command in a sentence may lack arguments, but must otherwise be valid
 		for _, m := range regexp.MustCompile("`(redflag [^`]+)`").FindAllStringSubmatch(text, -1) {
 			if seen[m[1]] {
 				continue

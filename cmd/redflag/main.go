@@ -1,7 +1,7 @@
 // Command redflag distributes signed updates to machines in many regions:
 // one binary is the regional node, the agent and the operator's tool.
 //
-// The subcommands are in the packages below internal, by subject, and internal/cli has what
+// The subcommands are in the packages below internal, by subject, and internal/cli has the code that
 // they share. A subcommand parses flags, prints output and chooses the exit code. Its logic
 // belongs in other packages.
 package main

@@ -70,7 +70,7 @@ func describeCommands(out io.Writer, parent *cobra.Command) {
 				return
 			}
 			kind, usage := pflag.UnquoteUsage(f)
-			// The defaults of these two depend on the machine that builds the package.
+			// The defaults of --id and of paths in the configuration directory depend on the build machine.
 			if f.Name != "id" && !strings.HasPrefix(f.DefValue, cli.ConfigDir()) && !noDefault.MatchString(f.DefValue) {
 				usage += " (default " + f.DefValue + ")"
 			}
@@ -88,7 +88,7 @@ var (
 	escapes   = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "\n.", "\n\\&.", "…", `\&...`, "\t", "  ")
 )
 
-// roff escapes text. Indented lines stay lines of their own.
+// roff escapes text for a man page. Indented lines stay on separate lines.
 func roff(text string) string { return escapes.Replace("\n" + text)[1:] }
 
 func paragraphs(text string) string {

@@ -24,7 +24,7 @@ Every flag can also be set in the environment (REDFLAG_DATA_DIR for --data-dir)
 or in the YAML file that --config names (data-dir: …). A flag takes precedence
 over the environment, and the environment over the file.
 
-IDs can be shortened to a beginning that no other ID has (r-01K9). Commands that change an
+IDs can be shortened to a prefix that no other ID has (r-01K9). Commands that change an
 agent, a node or an operator need its whole name. The shell completes IDs, names and
 selectors: see redflag completion --help.
 

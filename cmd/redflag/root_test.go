@@ -26,7 +26,7 @@ func TestCommandTree(t *testing.T) {
 	walk(newRoot())
 }
 
-// TestUnknownSubcommands: a word that is no command is wrong usage, also below a
+// TestUnknownSubcommands: a word that is not a command is wrong usage, even below a
 // group of commands.
 func TestUnknownSubcommands(t *testing.T) {
 	for _, args := range []string{"craete", "rollout craete", "keys revokee KEY", "token lst --json"} {

@@ -1,5 +1,5 @@
 // Package approvals lets the dashboard approve patch sets with the signing keys on the operator's
-// machine. The browser names a rule, sees what it comes to, and confirms that. The package must
+// machine. The browser sends a rule, shows the resulting patch set, and confirms it. The package must
 // never take the content of a set from the browser, give out a key, or keep a passphrase.
 package approvals
 
@@ -13,8 +13,8 @@ import (
 	"redflag/api"
 )
 
-// previewLife is how long a preview can be signed. After that its rehearsal says too little
-// about the machines.
+// previewLife is how long a preview can be signed. After this time, the machines may have changed too much
+// since the rehearsal.
 const previewLife = time.Hour
 
 // Request describes an approval by the argument and the flags of "redflag patches approve".
@@ -36,7 +36,7 @@ type Proposal struct {
 // Prepare carries out the ceremony up to the signature.
 type Prepare func(ctx context.Context, req Request, progress func(step string, done, total int64)) (*Proposal, error)
 
-// approval is what the page sees. Without Proposal and Error it is still being prepared.
+// approval is the state that the page sees. While Proposal and Error are empty, it is still being prepared.
 type approval struct {
 	ID       string     `json:"id"`
 	Step     string     `json:"step"`
@@ -50,16 +50,16 @@ type approval struct {
 	cancel  context.CancelFunc
 }
 
-// server has one approval at a time. It is safe for concurrent use.
+// server holds one approval at a time. It is safe for concurrent use.
 type server struct {
 	prepare Prepare
-	signing sync.Mutex // held while the directory of the keys is in use
+	signing sync.Mutex // held while the key directory is in use
 
 	mu      sync.Mutex
 	current *approval
 }
 
-// start replaces the current approval by a new one, and prepares that until ctx ends.
+// start replaces the current approval with a new one, and prepares it until ctx ends.
 func (s *server) start(ctx context.Context, req Request) approval {
 	ctx, cancel := context.WithCancel(ctx)
 	// Round drops the monotonic clock, which stands still while a laptop sleeps.
@@ -93,13 +93,13 @@ func (s *server) find(id string) (approval, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current == nil || s.current.ID != id || time.Now().After(s.current.expires) {
-		return approval{}, api.Errorf(api.CodeNotFound, "this preview is signed, has expired, or a newer one has replaced it").
+		return approval{}, api.Errorf(api.CodeNotFound, "this preview is already signed, has expired, or was replaced by a newer one").
 			WithHint("look at the approved patch sets, or make a new preview")
 	}
 	return *s.current, nil
 }
 
-// sign signs a proposal once. After a failure, such as a wrong passphrase, it can be repeated.
+// sign signs a proposal at most once. After a failure, such as a wrong passphrase, the call can be repeated.
 func (s *server) sign(ctx context.Context, id, passphrase string) (warnings []string, err error) {
 	s.signing.Lock()
 	defer s.signing.Unlock()
@@ -121,7 +121,7 @@ func (s *server) sign(ctx context.Context, id, passphrase string) (warnings []st
 	return warnings, nil
 }
 
-// explained returns an error with its text. Unlike a node, this process has nothing to hide from
+// explained converts err to an API error that keeps its text. Unlike a node, this process has nothing to hide from
 // its operator.
 func explained(err error) *api.Error {
 	if e, ok := errors.AsType[*api.Error](err); ok {

@@ -11,19 +11,19 @@ import (
 	"redflag/node/web"
 )
 
-// Prefix begins the paths of Handler. Nodes have no such routes, so they never see a signature
-// that is valid for one.
+// Prefix is the start of every path that Handler serves. Nodes have no such routes, so they never see a
+// signature that is valid for these paths.
 const Prefix = "/local/"
 
-// requestLife is how far the time of a signed request may be from this machine's.
+// requestLife is how far the time of a signed request may differ from this machine's clock.
 const requestLife = 5 * time.Minute
 
 // Handler serves approvals to the holder of an operator's key, and to nobody if key is nil. Work
-// that has begun continues when the page is closed, until ctx ends.
+// in progress continues after the page is closed, until ctx ends.
 func Handler(ctx context.Context, srv *web.Server, key *api.OperatorKey, prepare Prepare) http.Handler {
 	s := &server{prepare: prepare}
 	mux := http.NewServeMux()
-	// This tells the page that it was not opened at the address of a node.
+	// This route tells the page that "redflag dashboard" serves it, not a node.
 	mux.Handle("GET /local/approvals", srv.Serve(web.MaxSmallBody, func(*http.Request) (any, error) { return struct{}{}, nil }))
 	for pattern, h := range map[string]web.Handler{
 		"POST /local/approvals": func(r *http.Request) (any, error) {
@@ -51,8 +51,8 @@ func Handler(ctx context.Context, srv *web.Server, key *api.OperatorKey, prepare
 	return mux
 }
 
-// signedBy admits requests that key has signed. Every user of this machine can reach the port.
-// No node is asked who the caller is, because a stolen one could vouch for anybody.
+// signedBy admits only requests signed with key, because every user of this machine can reach the port.
+// It does not ask a node who the caller is: a stolen node could vouch for anybody.
 func signedBy(key *api.OperatorKey, h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
 		if key == nil {
@@ -66,10 +66,10 @@ func signedBy(key *api.OperatorKey, h web.Handler) web.Handler {
 		signed, err := api.SignatureOf(r)
 		if err != nil || !signed.Verify(key.Cluster, key.Public()) || !signed.Covers(body) {
 			return nil, api.Errorf(api.CodeDenied, "only the operator who started redflag dashboard can use its signing keys").
-				WithHint("sign in with the credential file that the command has named")
+				WithHint("sign in with the credential file that redflag dashboard printed")
 		}
 		if time.Since(time.Unix(signed.Time, 0)).Abs() > requestLife {
-			return nil, api.Errorf(api.CodeDenied, "the request was not signed just now").WithHint("check the clock of the machine with the browser")
+			return nil, api.Errorf(api.CodeDenied, "the time in the request's signature is not current").WithHint("check the clock of the machine with the browser")
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		return h(r)

@@ -83,7 +83,7 @@ func downloadRow(from, how string, fetched, length int64, infoHash string) []str
 	return []string{from, how, api.Bytes(fetched).String(), fmt.Sprintf("%s (%s)", api.Bytes(saved), cli.Percent(saved, length)), infoHash}
 }
 
-// All connects, and returns all published versions.
+// All connects to the cluster and returns all published versions.
 func All(cmd *cobra.Command) ([]api.Artifact, error) {
 	client, err := cli.Connect(cmd)
 	if err != nil {
@@ -105,7 +105,7 @@ func findArtifact(cmd *cobra.Command, name, version string) (api.Artifact, error
 	return api.Artifact{}, api.Errorf(api.CodeNotFound, "%s %s is not published", name, version).WithHint("%s", WhatIsPublished(all, name))
 }
 
-// WhatIsPublished is the hint for a version of an artifact that is missing or unknown.
+// WhatIsPublished returns the hint to show when the version of an artifact is missing or unknown.
 func WhatIsPublished(all []api.Artifact, name string) string {
 	const most = 5
 	add := "redflag publish"
@@ -118,7 +118,7 @@ func WhatIsPublished(all []api.Artifact, name string) string {
 	return fmt.Sprintf("add it with %s, or see redflag artifacts%s", add, cli.DidYouMean(name, "", cli.NamesOf(all, cli.ArtifactName)))
 }
 
-// VersionsOf returns the versions of an artifact, the last published first.
+// VersionsOf returns the versions of an artifact, most recently published first.
 func VersionsOf(all []api.Artifact, name string) (versions []string) {
 	for _, a := range slices.SortedFunc(slices.Values(all), func(a, b api.Artifact) int { return b.PublishedAt.Compare(a.PublishedAt) }) {
 		if a.Name == name {

@@ -24,7 +24,7 @@ func newArtifactTorrentCommand() *cobra.Command {
 The torrent is private, and names the downloaded file ARTIFACT-VERSION. Without
 --tracker it contains the tracker of the node that answers. That node must run in
 plain mode: with --plain-listen, and with the setting swarm.plain on. Without a
-version, the one published last is used.
+version, the most recently published one is used.
 
 Clients download the payload as it is published: compressed with zstd if redflag
 publish compressed it. They verify pieces against the file, but no signature.`,

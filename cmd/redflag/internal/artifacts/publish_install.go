@@ -19,7 +19,7 @@ import (
 // signed metadata is lower.
 const maxMetaData = 1 << 20
 
-// InstallFlags say how agents install the payload.
+// InstallFlags are the flags that determine how agents install the payload.
 type InstallFlags struct {
 	Kind, module        string
 	metaData            string // path of a file
@@ -72,7 +72,7 @@ func (i *InstallFlags) bundle(ctx context.Context, artifact, source string) (dir
 	return dir, clean, nil
 }
 
-// Install returns nil for a plain file with default options.
+// Install returns the install options that the flags describe, or nil for a plain file with default options.
 func (i *InstallFlags) Install() (*api.Install, error) {
 	how := &api.Install{
 		Type: api.InstallType(i.Kind), Module: i.module, Params: i.params,

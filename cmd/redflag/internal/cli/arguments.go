@@ -52,7 +52,7 @@ func WithListing(root *cobra.Command, args []string) []string {
 // IsGroup marks a command that only groups subcommands.
 const IsGroup = "group"
 
-// Arguments requires a number of arguments in a range.
+// Arguments requires between least and most arguments.
 func Arguments(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -67,7 +67,7 @@ func Arguments(least, most int) cobra.PositionalArgs {
 	}
 }
 
-// Checks of the number of arguments.
+// Common validators for the number of arguments.
 var (
 	AtMostOneArg  = Arguments(0, 1)
 	AtLeastOneArg = Arguments(1, math.MaxInt)

@@ -19,7 +19,7 @@ import (
 // ApplyConfig sets the flags that are not on the command line, from the environment or
 // else from the --config file.
 func ApplyConfig(cmd *cobra.Command) error {
-	if _, group := cmd.Annotations[IsGroup]; group { // prints its help only
+	if _, group := cmd.Annotations[IsGroup]; group { // a group only prints its help
 		return nil
 	}
 	path, _ := cmd.Flags().GetString("config")
@@ -57,7 +57,7 @@ func envName(flag string) string {
 	return "REDFLAG_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// setFlag gives a flag values. Its error does not name the flag.
+// setFlag sets a flag to the given values. Its error does not name the flag.
 func setFlag(cmd *cobra.Command, f *pflag.Flag, values ...string) error {
 	for _, v := range values {
 		if err := cmd.Flags().Set(f.Name, v); err != nil {
@@ -117,7 +117,7 @@ func setFromScalar(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
 	case f.Value.Type() == "int":
 		return setFlag(cmd, f, converted)
 	case converted != entry.Value && (f.Name == "id" || f.Name == "region"):
-		// Members have enrolled under the converted name, and would not start under another one.
+		// Existing members enrolled under the converted name, and would not start under a different name.
 		PrintWarning(cmd, fmt.Sprintf("%s: YAML reads %s as %s; put the name that you mean in quotes", f.Name, entry.Value, converted))
 		return setFlag(cmd, f, converted)
 	}

@@ -20,7 +20,7 @@ import (
 	"redflag/trust/pki"
 )
 
-// AddClientFlags adds the flags that connect needs.
+// AddClientFlags adds the flags that Connect needs.
 func AddClientFlags(cmd *cobra.Command) {
 	cmd.PersistentFlags().String("credential", defaultCredential(), "credential file; the first node writes one to operator.json in its data directory")
 	cmd.PersistentFlags().StringSlice("server", nil, "API address to use instead of those in the credential, http(s)://host:port")
@@ -54,14 +54,14 @@ func Connect(cmd *cobra.Command) (*api.Client, error) {
 	return client, err
 }
 
-// ClientFor returns a client with a credential, for the servers in it or in --server.
+// ClientFor returns a client that uses cred, for the servers in cred or in --server.
 func ClientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error) {
 	if servers, _ := cmd.Flags().GetStringSlice("server"); len(servers) > 0 {
 		cred.Servers = servers
 	}
 	cred.Servers = slices.Clone(cred.Servers)
 	for i, s := range cred.Servers {
-		cred.Servers[i] = strings.TrimRight(s, "/") // as a browser shows it; the path of a request is signed
+		cred.Servers[i] = strings.TrimRight(s, "/") // browsers add a slash, which would change the signed path
 		if !isServer(s) {
 			return nil, api.Errorf(api.CodeInvalid, "%.80q is not the address of a node's API", s).
 				WithHint("use https://HOST:7421, or http://127.0.0.1:7421 on the node itself")
@@ -97,7 +97,7 @@ func NewClient(cred identity.Credential) (*api.Client, error) {
 	}
 	patience := outbound.DefaultPatience
 	if len(cred.Servers) > 1 {
-		patience = 5 * time.Second // then the next one is tried
+		patience = 5 * time.Second // after this time, the next server is tried
 	}
 	return &api.Client{
 		Servers: cred.Servers, Key: cred.Key, Bearer: cred.Token,

@@ -41,7 +41,7 @@ func WriteCredential(path string, cred identity.Credential) error {
 	return durable.WriteFile(path, append(b, '\n'), 0o600)
 }
 
-// CreateCredential writes a new credential file. It replaces none, because the key in that
+// CreateCredential writes a new credential file. It never replaces an existing file, whose key
 // would be lost.
 func CreateCredential(path string, cred identity.Credential) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -57,8 +57,8 @@ func CreateCredential(path string, cred identity.Credential) error {
 	return err
 }
 
-// UpgradeCredential replaces the API token in a credential file of an earlier version by a
-// key. The key is in a file of its own before the cluster knows it, so that a repeated call
+// UpgradeCredential replaces the API token in a credential file of an earlier version with a
+// key. It saves the key to a separate file before the cluster learns of it, so that a repeated call
 // continues after a failure.
 func UpgradeCredential(cmd *cobra.Command, path string) error {
 	old, err := ReadCredential(path)
@@ -118,7 +118,7 @@ func newCredential(cmd *cobra.Command, old identity.Credential) (identity.Creden
 	return old, nil
 }
 
-// Whoami returns the caller, as the cluster knows it.
+// Whoami returns the caller's identity, as the cluster knows it.
 func Whoami(cmd *cobra.Command, client *api.Client) (self api.Whoami, err error) {
 	err = client.Do(cmd.Context(), http.MethodGet, "/v1/operators/self", nil, &self)
 	if err == nil && self.ClusterID == "" {

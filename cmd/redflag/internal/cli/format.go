@@ -11,7 +11,7 @@ import (
 	"redflag/internal/text"
 )
 
-// All listings print values with these functions, and sizes with api.Bytes.
+// All listings format values with the functions in this file, and sizes with api.Bytes.
 
 // Day is 24 hours.
 const Day = 24 * time.Hour
@@ -24,7 +24,7 @@ func Stamp(t time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// FineStamp is stamp with milliseconds, for logs and timelines.
+// FineStamp is Stamp with milliseconds, for logs and timelines.
 func FineStamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
 
 // Ago renders the time since t, such as "5m ago".
@@ -115,7 +115,7 @@ func LabelText(labels map[string]string) string {
 	return strings.Join(out, ",")
 }
 
-// YesOrDash renders a cell that is either true or empty.
+// YesOrDash renders a boolean table cell as "yes" or "-".
 func YesOrDash(v bool) string {
 	if v {
 		return "yes"
@@ -132,7 +132,7 @@ func Plain(v any) string {
 // Clipped truncates a table cell to 60 bytes: a selector can name thousands of agents.
 func Clipped(s string) string { return ClippedTo(60, s) }
 
-// ClippedTo truncates s to most bytes.
+// ClippedTo truncates s to the number of bytes given by most.
 func ClippedTo(most int, s string) string {
 	if len(s) <= most {
 		return s

@@ -14,13 +14,13 @@ import (
 	"redflag/api"
 )
 
-// MaxCompletions bounds what one request lists for a shell or a short ID.
+// MaxCompletions limits how many objects one request lists, for shell completion or to expand a short ID.
 const MaxCompletions = 1000
 
 // object is a kind of object that arguments and flags name by its ID.
 type object struct {
 	plural string
-	// listing is the command that lists the objects, unless that is named like the plural.
+	// listing is the command that lists the objects. It is empty if the command's name equals plural.
 	listing string
 	// list returns the IDs of the objects, or at least of those that begin with typed.
 	list func(cmd *cobra.Command, c *api.Client, typed string) ([]string, error)
@@ -28,7 +28,7 @@ type object struct {
 	// that people choose.
 	prefix string
 	length int
-	// short says that a chosen name can be shortened too, see NamesInFull.
+	// short means that names chosen by people can be shortened too; see NamesInFull.
 	short bool
 }
 
@@ -48,8 +48,8 @@ var (
 	}}
 )
 
-// ArgumentsOf is what the arguments of a command name, by the command's path without
-// "redflag". The shell completes them, and IDs in them can be shortened.
+// ArgumentsOf maps a command's path, without "redflag", to the kinds of object that its arguments
+// name. The shell completes these arguments, and IDs in them can be shortened.
 var ArgumentsOf = map[string][]object{
 	"agents": {agentObject}, "agents show": {agentObject}, "agents label": {agentObject}, "agents move": {agentObject, regionObject}, "agents revoke": {agentObject},
 	"artifacts show": {artifactObject, artifactVersion}, "artifacts torrent": {artifactObject}, "rollout create": {artifactObject},
@@ -66,8 +66,8 @@ var flagObjects = map[string]object{
 	"to": selectorObject, "select": selectorObject, "version": artifactVersion,
 }
 
-// NamesInFull has the commands that change the agent, node or operator that they name. A
-// shorter name could hit another one: kiosk-17 instead of a removed kiosk-1.
+// NamesInFull lists the commands that need a full name, because they change the agent, node or operator. A
+// shortened name could match the wrong object: kiosk-17 instead of a removed kiosk-1.
 var NamesInFull = []string{
 	"agents label", "agents move", "agents revoke", "commands retry", "commands cancel", "nodes remove", "operator revoke", "settings set", "settings unset",
 }
@@ -124,7 +124,7 @@ func (o object) complete(cmd *cobra.Command, typed string) ([]string, cobra.Shel
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, typed) }), cobra.ShellCompDirectiveNoFileComp
 }
 
-// WholeIDs completes the IDs in the arguments and flags of a command.
+// WholeIDs expands the shortened IDs in the arguments and flags of a command.
 func WholeIDs(cmd *cobra.Command, args []string, objects []object) ([]string, error) {
 	args = slices.Clone(args)
 	for i := range min(len(args), len(objects)) {
@@ -144,7 +144,7 @@ func WholeIDs(cmd *cobra.Command, args []string, objects []object) ([]string, er
 			return nil, err
 		}
 		if o, ok := f.Value.(*once); ok {
-			clear(o.values) // the whole ID is no second value
+			clear(o.values) // the expanded ID must not count as a second value
 		}
 		if err := f.Value.Set(whole); err != nil {
 			return nil, err
@@ -267,7 +267,7 @@ func unpaged[T any](path string, name func(T) string) func(*cobra.Command, *api.
 	}
 }
 
-// NamesOf returns the name of each object once, sorted.
+// NamesOf returns the names of the objects, sorted and without duplicates.
 func NamesOf[T any](all []T, name func(T) string) []string {
 	names := make([]string, 0, len(all))
 	for _, o := range all {

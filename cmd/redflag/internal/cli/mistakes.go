@@ -14,13 +14,13 @@ import (
 	"redflag/internal/text"
 )
 
-// WithNextStep makes the error of a mistake say what to do next, unless it does already.
+// WithNextStep adds a next step to a usage, not-found or conflict error that does not have one yet.
 func WithNextStep(cmd *cobra.Command, err error) error {
 	code, next := ExitCode(err), cmd.CommandPath()+" --help"
 	switch objects := ArgumentsOf[PathOf(cmd)]; {
 	case code != ExitUsage && code != ExitNotFound && code != ExitConflict:
 		return err
-	case code != ExitUsage && len(objects) > 0 && cmd.Name() != "create": // whose argument is not the new object
+	case code != ExitUsage && len(objects) > 0 && cmd.Name() != "create": // the argument of create is not the new object
 		next = fmt.Sprintf("list the %s: redflag %s", objects[0].plural, cmp.Or(objects[0].listing, objects[0].plural))
 	}
 	e, ok := errors.AsType[*api.Error](err)
@@ -35,8 +35,8 @@ func WithNextStep(cmd *cobra.Command, err error) error {
 	return e.WithHint("%s", next)
 }
 
-// otherWords has the commands and flags that a word of another tool, or of another command, may
-// stand for.
+// otherWords maps words that other tools or other commands use to the commands and flags that the user
+// may mean.
 var otherWords = map[string][]string{
 	"get": {"show", "explain"}, "describe": {"show"}, "status": {"show"}, "ls": {"list"},
 	"add": {"create"}, "new": {"create"}, "start": {"create"}, "stop": {"abort", "cancel"},
@@ -46,7 +46,7 @@ var otherWords = map[string][]string{
 	"o": {"out", "json"}, "output": {"out", "json"}, "format": {"json"}, "y": {"yes"}, "n": {"limit"},
 }
 
-// DidYouMean returns ": did you mean NAME?" for the known names that typed may stand for, or "".
+// DidYouMean returns ": did you mean NAME?" with the known names that the user may have meant by typed, or "".
 // It puts prefix before each name.
 func DidYouMean(typed, prefix string, known []string) string {
 	bare := strings.NewReplacer("-", "", "_", "", ".", "", " ", "").Replace
@@ -62,7 +62,7 @@ func DidYouMean(typed, prefix string, known []string) string {
 	return ": did you mean " + prefix + names + "?"
 }
 
-// unknownCommand returns the error for a word that is no subcommand of cmd.
+// unknownCommand returns the error for a word that is not a subcommand of cmd.
 func unknownCommand(cmd *cobra.Command, word string) error {
 	var known []string
 	for _, sub := range cmd.Commands() {
@@ -74,7 +74,7 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 	_, group := cmd.Annotations[IsGroup]
 	switch {
 	case cmd.GroupID == "run": // agent and node
-		next += fmt.Sprintf("; redflag %ss is for those of the cluster", cmd.Name())
+		next += fmt.Sprintf("; redflag %ss manages those of the whole cluster", cmd.Name())
 	case !group:
 		next += "; " + cmd.CommandPath() + " also works without a command"
 	}
@@ -105,7 +105,7 @@ func flagNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// PrintWarning says that a value may not mean what its author thinks, unless text is empty.
+// PrintWarning warns that a value may not mean what its author thinks. It prints nothing if text is empty.
 func PrintWarning(cmd *cobra.Command, text string) {
 	if text != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+Plain(text))

@@ -54,7 +54,7 @@ func PrintJSON(w io.Writer, v any) error {
 // PrintJSONLine prints one JSON value on one line.
 func PrintJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
 
-// PrintTable prints aligned columns, or the text empty if there are no rows. It
+// PrintTable prints aligned columns, or the message in empty if there are no rows. It
 // replaces control characters.
 func PrintTable(w io.Writer, empty string, header []string, rows [][]string) error {
 	clean := make([][]string, len(rows))
@@ -93,7 +93,7 @@ func OrDash(s string) string {
 
 // PrintIndented prints indented lines without control characters.
 func PrintIndented(out io.Writer, lines []string) {
-	for _, line := range slices.Compact(lines) { // two architectures have the same line
+	for _, line := range slices.Compact(lines) { // two architectures can produce the same line
 		fmt.Fprintln(out, "  "+Plain(line))
 	}
 }

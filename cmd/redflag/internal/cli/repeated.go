@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// once is a flag with one value, or with one value for each key. A second value replaces the first
-// one, which is rarely meant: it prints a warning. For a key it is an error.
+// once is a flag that takes one value, or one value per key. A second value replaces the first, which is
+// rarely intended, so Set prints a warning. A second value for the same key is an error.
 type once struct {
 	pflag.Value
 	name   string
@@ -41,7 +41,7 @@ func (o *once) Set(text string) error {
 	return o.Value.Set(text)
 }
 
-// NoteRepeated makes the flags of all commands below c notice a second value.
+// NoteRepeated makes the flags of all commands below c detect when they are given a second value.
 func NoteRepeated(c *cobra.Command) {
 	EachFlag(c, func(f *pflag.Flag) {
 		if _, done := f.Value.(*once); !done && (f.Value.Type() == "string" || f.Value.Type() == "stringToString") {

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A label that is given twice would lose one of its values without a word.
+// A label that is given twice would silently lose one of its values.
 func TestFlagsNoticeASecondValue(t *testing.T) {
 	cmd := &cobra.Command{}
 	labels := cmd.Flags().StringToString("label", nil, "")

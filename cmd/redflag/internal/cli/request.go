@@ -53,7 +53,7 @@ func ShowList[T any](cmd *cobra.Command, path string, forPeople func([]T) error)
 	return Print(cmd, FirstOf(cmd, all), forPeople)
 }
 
-// ShowPages is ShowList for a listing in pages.
+// ShowPages is ShowList for a paginated listing.
 func ShowPages[T any](cmd *cobra.Command, path string, query url.Values, forPeople func([]T) error) error {
 	client, err := Connect(cmd)
 	if err != nil {

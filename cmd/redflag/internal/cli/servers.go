@@ -19,16 +19,16 @@ import (
 const (
 	// serversAge is the age at which a list of nodes is refreshed.
 	serversAge = 10 * time.Minute
-	// fewServers is the length below which every command refreshes a list: the cluster may just be
-	// getting the nodes with which it survives the loss of one.
+	// fewServers is the list length below which every command refreshes the list: the cluster may be
+	// about to get the nodes that it needs to survive the loss of a node.
 	fewServers = 3
 	// maxServers bounds the list. A command tries them one after the other.
 	maxServers = 16
 )
 
-// Servers lists the nodes of a cluster whose API a command can use, in a file of the user's
-// cache. So the loss of the node in the credential does not end every command. Only nodes are
-// listed that prove with a certificate of the credential's CA who they are.
+// Servers lists the nodes whose API a command can use. The list is kept in a file in the user's cache, so that
+// commands still work after the loss of the node in the credential. A node is listed only if it
+// proves its identity with a certificate from the credential's CA.
 type Servers struct {
 	// Credential has the servers of the credential. When they change, the list is obsolete.
 	Credential []string `json:"credential"`
@@ -57,8 +57,8 @@ func ServersFor(cred identity.Credential) *Servers {
 	return &s
 }
 
-// refresh asks the server that has answered last for all nodes, if the list is old or short, or its
-// first server has not answered. The command has succeeded already, so errors are ignored.
+// refresh fetches the list of nodes from the server that answered last, if the list is old or short, or its
+// first server did not answer. The command has already succeeded, so errors are ignored.
 func (s *Servers) refresh(ctx context.Context, client *api.Client) {
 	current := s.age < serversAge && client.Server() == s.Known[0]
 	if current && len(s.Known) >= fewServers {

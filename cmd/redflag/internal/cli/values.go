@@ -43,7 +43,7 @@ A value with two readings, such as 8M, is refused, and the error names both.`,
 	}
 }
 
-// typedFlag is a flag that takes the forms which people type. parse converts them to the form
+// typedFlag is a flag that accepts values in the forms that people type. parse converts them to the form
 // that pflag reads.
 type typedFlag[T any] struct {
 	pflag.Value
@@ -62,7 +62,7 @@ func (f typedFlag[T]) Set(text string) error {
 // boolFlag is a typedFlag for which --help shows no default of false, and the shell completes no value.
 type boolFlag struct{ typedFlag[bool] }
 
-// IsBoolFlag is the method by which pflag knows a switch.
+// IsBoolFlag tells pflag that the flag is a switch.
 func (boolFlag) IsBoolFlag() bool { return true }
 
 // EachFlag calls visit for the flags of c and of all commands below it.
@@ -74,7 +74,7 @@ func EachFlag(c *cobra.Command, visit func(*pflag.Flag)) {
 	}
 }
 
-// ReadValues makes all durations, switches and numbers below c a typedFlag.
+// ReadValues wraps every duration, switch and number flag below c in a typedFlag.
 func ReadValues(c *cobra.Command) {
 	EachFlag(c, func(f *pflag.Flag) {
 		switch kind := f.Value.Type(); {
@@ -111,7 +111,7 @@ func parseDays(text string) (int64, error) {
 	return parseNumber(text)
 }
 
-// WindowsFlag reads the values of --window. Each can have several windows, like the setting.
+// WindowsFlag parses the values of --window. Like the setting, each value can contain several windows.
 func WindowsFlag(values []string) (windows []api.Window, err error) {
 	for _, value := range values {
 		for text := range strings.SplitSeq(value, ";") {
@@ -134,7 +134,7 @@ func ParseMoment(s string) (string, error) {
 	return Stamp(at), err
 }
 
-// RateFlag reads the value of the flag with this name as a rate.
+// RateFlag parses the value of the named flag as a rate.
 func RateFlag(name, value string, warn func(string)) (api.Rate, error) {
 	rate, err := api.ParseRate(value)
 	if err != nil {
@@ -148,5 +148,5 @@ func RateFlag(name, value string, warn func(string)) (api.Rate, error) {
 
 // Flags of earlier versions, for scripts. --help does not show them.
 
-// HideFlag hides a flag.
+// HideFlag hides a flag from --help. Flags of earlier versions are hidden, but kept for scripts.
 func HideFlag(f *pflag.FlagSet, name string) { f.Lookup(name).Hidden = true }

@@ -34,7 +34,7 @@ func newAgentEnrol() *cobra.Command {
 
 redflag token create prints this command, ready to paste. It needs root on Linux. It writes
 /etc/redflag/agent.yaml unless that exists, and does not store the token. On a machine that is
-enrolled already it only starts the service.`,
+already enrolled, it only starts the service.`,
 		Example: "  REDFLAG_TOKEN=rf1.… redflag agent enrol --node eu1.example.org:7420 --region eu-west --system",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -50,12 +50,12 @@ enrolled already it only starts the service.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.Token, "token", "", "registration token; other users cannot see it in REDFLAG_TOKEN")
+	f.StringVar(&cfg.Token, "token", "", "registration token; pass it in REDFLAG_TOKEN to hide it from other users")
 	f.StringSliceVar(&cfg.Nodes, "node", nil, "mesh host:port of a node; may be repeated")
 	f.StringVar(&cfg.Region, "region", "", "region of this machine")
 	f.StringVar(&cfg.ID, "id", "", "ID of this agent in the cluster (default: the host name)")
 	f.StringToStringVar(&cfg.Labels, "label", nil, "label to enrol with, KEY=VALUE, if the token allows it; may be repeated")
-	f.BoolVar(&system, "system", false, "allow the agent to change the whole system, as patches, packages and scripts need")
+	f.BoolVar(&system, "system", false, "allow the agent to change the whole system, which patches, packages and scripts require")
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for a node")
 	return cmd
 }
@@ -82,7 +82,7 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 	case fresh:
 		fmt.Fprintf(cmd.OutOrStdout(), "enrolled as %s in region %s\n", id.ID, id.Region)
 	default:
-		fmt.Fprintf(cmd.OutOrStdout(), "enrolled already as %s in region %s; to enrol anew, see: redflag agent reset-identity --help\n", id.ID, id.Region)
+		fmt.Fprintf(cmd.OutOrStdout(), "enrolled already as %s in region %s; to enrol again, see: redflag agent reset-identity --help\n", id.ID, id.Region)
 	}
 	if configured {
 		return nil
@@ -93,8 +93,8 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 	return durable.WriteFile(service.ConfigFile(), []byte(packaging.AgentConfig(id.Region, cfg.Nodes)), 0o644)
 }
 
-// adoptAgentConfig completes cfg from the service's configuration file, and reports whether there
-// is one. It refuses contradictions, with which the service would not start.
+// adoptAgentConfig completes cfg from the service's configuration file, and reports whether the file
+// exists. It refuses values that contradict the file, because the service would not start with them.
 func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 	text, err := os.ReadFile(service.ConfigFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -115,7 +115,7 @@ func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 	return true, nil
 }
 
-// startEnrolled starts the agent's service. The unit of the package stays in force.
+// startEnrolled starts the agent's service. If the package installed a unit, that unit is kept.
 func startEnrolled(cmd *cobra.Command, system bool) error {
 	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent install-service, or in a container: redflag agent --config %s --data-dir %s\n", service.ConfigFile(), service.DefaultDataDir)

@@ -23,8 +23,8 @@ func newAgentImages() *cobra.Command {
 		Long: `Let Docker, Podman and containerd on this machine pull images through the mesh.
 
 The names of images stay as they are. The engines ask the agent of this machine
-first, which gets layers from peers or from a node of the region. What the agent
-cannot provide, the engines pull from the registry, with their own credentials.`,
+first, which gets layers from peers or from a node of the region. If the agent
+cannot provide a layer, the engines pull it from the registry, with their own credentials.`,
 		Example: "  redflag agent images enable --dry-run\n  redflag agent images enable\n  redflag agent images disable",
 	}
 	cmd.AddCommand(newAgentImagesEnable(), newAgentImagesDisable())
@@ -68,13 +68,13 @@ func newAgentImagesEnable() *cobra.Command {
 
 The command adds to the configuration of the engines, and changes nothing that
 somebody else has written. If an engine cannot be configured, the others still are.
-Docker uses the agent for images of Docker Hub, and for other registries if it has the
-image store of containerd. Podman, with Skopeo and Buildah, needs a list of registries:
+Docker uses the agent for images of Docker Hub, and for other registries if it uses the
+containerd image store. Podman, with Skopeo and Buildah, needs a list of registries:
 --registry adds to it. At the end the command asks Docker and Podman whether they have
 the mirror, and sends a request to the agent.
 
 With --credentials, private images come from the mesh too. Nodes get a token that reads one
-repository for some minutes. A registry that issues none needs --share-passwords.`,
+repository for a few minutes. A registry that issues no tokens needs --share-passwords.`,
 		Example: `  redflag agent images enable
   redflag agent images enable --podman --registry registry.example.org:5000
   redflag agent images enable --credentials /etc/redflag/docker/config.json
@@ -103,14 +103,14 @@ repository for some minutes. A registry that issues none needs --share-passwords
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&addr, "listen", images.DefaultAddress, "address of the agent for the engines, on this machine only")
-	cmd.Flags().StringVar(&credentials, "credentials", "", "file of docker login or podman login with which the agent pulls private images, for everybody on this machine")
+	cmd.Flags().StringVar(&addr, "listen", images.DefaultAddress, "address at which engines reach the agent, on this machine only")
+	cmd.Flags().StringVar(&credentials, "credentials", "", "file from docker login or podman login; the agent uses it to pull private images for everybody on this machine")
 	cmd.Flags().BoolVar(&share, "share-passwords", false, "send nodes the password for registries that issue no tokens; use an account that can only read")
-	cmd.Flags().StringSliceVar(&registries, "registry", nil, "further registries, for engines that need a list; may be repeated")
+	cmd.Flags().StringSliceVar(&registries, "registry", nil, "additional registries, for engines that need a list; may be repeated")
 	return cmd
 }
 
-// enable configures each engine by itself, and checks the effect.
+// enable configures each engine independently, and checks that the change took effect.
 func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr string, registries []string) error {
 	if !f.dryRun {
 		if err := loopback.Enable(images.AddressFile(f.dataDir), addr); err != nil {
@@ -132,7 +132,7 @@ func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr s
 		if configured = true; p.Incomplete {
 			fmt.Fprintf(out, "%s is prepared; the notes say what is left to do\n", engine)
 		} else if err = images.Confirm(cmd.Context(), engine, addr); err == nil {
-			fmt.Fprintf(out, "%s pulls images by the agent\n", engine)
+			fmt.Fprintf(out, "%s pulls images through the agent\n", engine)
 		}
 		return err
 	})
@@ -145,7 +145,7 @@ func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr s
 	return err
 }
 
-// eachEngine calls change for all engines, also if it fails for some. It returns the last error,
+// eachEngine calls change for all engines, even if it fails for some. It returns the last error,
 // and prints the others.
 func eachEngine(engines []images.Engine, change func(images.Engine) error) (last error) {
 	for _, engine := range engines {

@@ -21,12 +21,12 @@ func newAgentPackages() *cobra.Command {
 		Short: "Let apt, dnf and zypper on this machine fetch packages through the mesh",
 		Long: `Let apt, dnf and zypper on this machine fetch packages through the mesh.
 
-They keep their sources, and check signatures and hashes as before. They get each
-file from the agent of this machine, which has it from peers or from a node of the
-region. What the agent cannot provide, such as files of hosts that are not in the
-setting mirror.origins, they fetch by themselves.
+The package managers keep their sources, and check signatures and hashes as before.
+They get each file from the agent of this machine, which gets it from peers or from a
+node of the region. They directly fetch any file that the agent cannot provide, such
+as files from hosts that are not in the setting mirror.origins.
 
-Of dnf, version 4 is supported. dnf 5 fetches packages by itself. zypper waits 25 seconds
+dnf 4 is supported; dnf 5 fetches packages directly. zypper waits 25 seconds
 for the agent, and then fetches what is missing.`,
 		Example: "  redflag agent packages enable\n  redflag agent packages disable",
 	}
@@ -38,7 +38,7 @@ func newAgentPackagesEnable() *cobra.Command {
 	var dataDir string
 	cmd := &cobra.Command{
 		Use:     "enable",
-		Short:   "Make package managers fetch packages by the agent",
+		Short:   "Make package managers fetch packages through the agent",
 		Example: "  redflag agent packages enable --data-dir /var/lib/redflag-agent",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,7 +65,7 @@ func newAgentPackagesEnable() *cobra.Command {
 func newAgentPackagesDisable() *cobra.Command {
 	return &cobra.Command{
 		Use:     "disable",
-		Short:   "Make package managers fetch packages by themselves again",
+		Short:   "Make package managers fetch packages directly again",
 		Example: "  redflag agent packages disable",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -47,7 +47,7 @@ its other values. The agent enrols as soon as it reaches the node.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Init, "init", "", "service manager on Linux: systemd, openrc or script (default: that of this machine)")
+	f.StringVar(&o.Init, "init", "", "service manager on Linux: systemd, openrc or script (default: the one this machine uses)")
 	f.StringVar(&unitDir, "unit-dir", "/etc/systemd/system", "directory for the unit, or for the script of --init instead of /etc/init.d")
 	f.StringVar(&o.DataDir, "data-dir", "", "data directory of the agent (default: redflag-agent in /var/lib, on Windows beside agent.yaml)")
 	f.BoolVar(&o.System, "system", false, "allow the agent to change the whole system: packages, scripts, reboots")
@@ -64,7 +64,7 @@ func installService(cmd *cobra.Command, o service.Options) error {
 	if err != nil {
 		return err
 	}
-	// This fails under Windows Installer, which gives its programs no output.
+	// This write fails under Windows Installer, which gives its programs no standard output.
 	fmt.Fprintf(cmd.OutOrStdout(), "%s\n  next: %s\n", result.Done, result.Next)
 	return nil
 }

@@ -118,7 +118,7 @@ func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
 }
 
 func printDemoNext(out io.Writer, m *demo.Mesh) {
-	pages := "this binary has none; make build adds it where Node.js 20 is installed"
+	pages := "not in this binary; make build adds it where Node.js 20 is installed"
 	if dashboard.Built() {
 		pages = fmt.Sprintf("%s (sign in with %s)", m.API(), m.CredentialFile())
 	}

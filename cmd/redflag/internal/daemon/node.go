@@ -79,7 +79,7 @@ func newNodeValidate(cfg *node.Config) *cobra.Command {
 		Long: `Check the configuration of a node without starting it.
 
 This takes the flags of redflag node and changes nothing. It also finds a configuration
-that contradicts the cluster's settings: with that, a node would refuse to vote.`,
+that contradicts the cluster's settings, which would make the node refuse to vote.`,
 		Example: "  redflag node validate --config /etc/redflag/node.yaml",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -70,13 +70,13 @@ func newNotifyCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&to.mail, "mail", nil, "address that gets one mail with the events of each poll; may be repeated")
-	f.StringVar(&to.from, "mail-from", "", "sender of the mails (default: that of the sendmail program)")
+	f.StringVar(&to.from, "mail-from", "", "sender of the mails (default: chosen by the sendmail program)")
 	f.StringVar(&to.sendmail, "sendmail", "/usr/sbin/sendmail", "program that sends the mails, with its options")
 	f.StringSliceVar(&to.alertmanagers, "alertmanager", nil, "URL of an Alertmanager; repeat it for each member of its cluster")
 	f.StringArrayVar(&to.commands, "exec", nil, "shell command to run for each event; may be repeated")
 	fleet.AddSeverityFlag(cmd, &cfg.Severity)
 	f.DurationVar(&cfg.Interval, "interval", 30*time.Second, "time between two polls")
-	f.DurationVar(&cfg.UnreachableAfter, "unreachable-after", 5*time.Minute, "how long polls may fail before that is passed on as a critical event; 0 for never")
+	f.DurationVar(&cfg.UnreachableAfter, "unreachable-after", 5*time.Minute, "how long polls may fail before the failure is passed on as a critical event; 0 for never")
 	f.StringVar(&cfg.Dir, "state-dir", filepath.Join(cli.ConfigDir(), "notify"), "directory that records what has been passed on; one for each cluster")
 	f.BoolVar(&once, "once", false, "poll once and exit, for cron; prints only errors")
 	f.BoolVar(&test, "test", false, "send a test event to each destination and exit")
@@ -122,8 +122,8 @@ func runNotify(cmd *cobra.Command, cfg notify.Config, once bool) error {
 	return errors.Join(err, n.Close())
 }
 
-// reconnect is connect for each poll of a command that keeps running. Other commands learn of
-// further nodes when they end; this does so at once.
+// reconnect is cli.Connect for each poll of a long-running command. It refreshes the list of nodes at once,
+// whereas other commands do so when they end.
 func reconnect(cmd *cobra.Command) (*api.Client, error) {
 	client, err := cli.Connect(cmd)
 	if err == nil && cmd.PostRun != nil {

@@ -1,8 +1,8 @@
 // Package demo runs a whole mesh on one machine, as `redflag demo` shows it:
 // three regions with a node each and twelve agents, every one a process of the
-// binary under demonstration, in one directory. Where it may, it gives them a network
-// as fleets have it: the agents of a region are a site behind a router with NAT, and
-// share its link. Elsewhere all are on loopback.
+// binary under demonstration, in one directory. If it has the privileges, it builds a network
+// like that of a real fleet: the agents of a region are a site behind a router with NAT, and
+// share its link. Otherwise all processes are on loopback.
 //
 // It owns these processes and what it measures of them. It must never take an
 // agent's report for a result: it hashes what is on the agents' disks.

@@ -184,7 +184,7 @@ func readJSON(path string, into any) error {
 }
 
 // waitFor calls done every 100 ms until it reports true, a process has exited or
-// ctx ends. Its error then includes the last one of done.
+// ctx ends. In the last two cases, its error includes the last error that done returned.
 func waitFor(ctx context.Context, what string, done func() (bool, error)) error {
 	for {
 		ok, err := done()

@@ -13,18 +13,18 @@ import (
 	"redflag/internal/netlab"
 )
 
-// network has a site behind a router for each region, and outside of them the nodes. The zero
+// network has one site behind a router for each region. The nodes are outside the sites. The zero
 // value is loopback.
 type network struct {
 	lab      *netlab.Lab
 	internet *netlab.Switch
 	sites    map[string]*netlab.Switch // by region
-	hosts    map[string]*netlab.Host   // by IP address: of the nodes
+	hosts    map[string]*netlab.Host   // the hosts of the nodes, by IP address
 	exposed  *[]net.Listener
 }
 
-// newNetwork makes the network, with a link of the given rate for each site and a quarter of
-// it up. After an error it returns loopback.
+// newNetwork creates the network. Each site's link has the given rate downstream and a quarter of
+// that rate upstream. On error it returns the loopback network.
 func newNetwork(limit string) (network, error) {
 	down, err := api.ParseRate(limit)
 	if err != nil {
@@ -79,7 +79,7 @@ func on(h *netlab.Host) host {
 }
 
 // expose makes the operator API of a node reachable from this machine, and returns its URL. The
-// node has it on its own loopback.
+// node serves the API on its own loopback interface.
 func (n network) expose(node host, url string) (string, error) {
 	if n.lab == nil {
 		return url, nil
@@ -139,5 +139,5 @@ func (n network) close() {
 	for _, ln := range *n.exposed {
 		_ = ln.Close()
 	}
-	_ = n.lab.Close() // what stays are empty namespaces
+	_ = n.lab.Close() // at worst, empty namespaces remain
 }

@@ -18,10 +18,10 @@ type Summary struct {
 	BytesFromPeers int64              `json:"bytes_from_peers"`
 	BytesFromNodes int64              `json:"bytes_from_nodes"`
 	WANCopies      map[string]float64 `json:"wan_copies"` // into each region
-	// SiteCopies is what crossed the link of each region's site, headers and polls included.
-	// Without sites there is none.
+	// SiteCopies is the number of copies that crossed the link of each region's site, headers and polls included.
+	// It is empty if there are no sites.
 	SiteCopies     map[string]float64 `json:"site_copies,omitempty"`
-	Seconds        float64            `json:"seconds"` // of the rollout
+	Seconds        float64            `json:"seconds"` // duration of the rollout
 	PayloadBytes   int64              `json:"payload_bytes"`
 	PayloadSHA256  string             `json:"payload_sha256"`
 	FailedOver     int                `json:"failed_over"` // agents that poll another region's node

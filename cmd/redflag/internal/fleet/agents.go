@@ -65,7 +65,7 @@ func newAgentsCommand() *cobra.Command {
 	}
 	cli.WithLimit(cmd)
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)
-	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this")
+	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this text")
 	cmd.Flags().StringVar(&order, "sort", "", "order: id (the default), region, activity, system or updates; -updates is the reverse order")
 	cmd.Flags().BoolVar(&silent, "silent", false, "only agents that have missed their last polls")
 	cmd.Flags().BoolVar(&differing, "differing", false, "only agents that are online and do not have an assigned version; redflag desired --agent ID says why")
@@ -98,7 +98,7 @@ func agentRow(a api.Agent) []string {
 	return row
 }
 
-// installedText names an installed version. It has no hash if its install has failed, or if files are
+// installedText renders an installed version. A version has no hash if its install failed, or if files are
 // missing.
 func installedText(i api.Installed) string {
 	if i.SHA256 == "" {

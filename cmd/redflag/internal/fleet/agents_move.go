@@ -18,7 +18,7 @@ func newAgentsMove() *cobra.Command {
 		Long: `Move an agent to another region, for example because it enrolled with a mistyped one.
 
 Selectors, settings and assigned versions use the new region at once. With its next polls the
-agent gets a certificate for the region, and then uses the nodes and peers there. Nothing has to be
+agent gets a certificate for the region, and then uses the nodes and peers there. Nothing needs to be
 changed on the machine: the agent ignores --region from then on. An agent of an older version moves
 once it is updated.`,
 		Example: "  redflag agents move kiosk-17 eu-west",

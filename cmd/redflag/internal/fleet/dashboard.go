@@ -33,7 +33,7 @@ The pages come from this binary, so that a stolen node cannot change them. The c
 their requests to a node that responds, and checks its certificate, which browsers do not accept.
 Sign in with your credential file. The command runs until you stop it with Ctrl-C.
 
-The page Patches can approve updates if this machine has the signing keys. This command then
+The Patches page can approve updates if this machine has the signing keys. This command then
 checks and signs the set, as redflag patches approve does. The page asks for the passphrase each
 time. The keys reach neither the browser nor a node.`,
 		Example: "  redflag dashboard\n  redflag dashboard --listen 127.0.0.1:8080",

@@ -14,7 +14,7 @@ import (
 // there, whatever a stolen node sends: only the status, JSON and a few known headers pass.
 type nodeProxy struct{ client *api.Client }
 
-// requestHeaders and answerHeaders are those that pass.
+// requestHeaders and answerHeaders are the headers that the proxy forwards.
 var (
 	requestHeaders = []string{"Accept", "Authorization", "Content-Type", "Idempotency-Key", "If-Match", "Traceparent"}
 	answerHeaders  = []string{"Etag", "Retry-After", "Traceparent", api.HeaderWarning}
@@ -53,7 +53,7 @@ func (p nodeProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(w, resp.Body)
 }
 
-// isFetch reports whether a script of a page sends the request. Browsers say so for each request;
+// isFetch reports whether a page's script sent the request. Browsers indicate this in each request;
 // other programs, and browsers before 2023, do not.
 func isFetch(r *http.Request) bool {
 	dest, site := r.Header.Get("Sec-Fetch-Dest"), r.Header.Get("Sec-Fetch-Site")

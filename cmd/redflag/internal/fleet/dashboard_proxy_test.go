@@ -11,8 +11,8 @@ import (
 	"redflag/api"
 )
 
-// A stolen node answers with pages, scripts and headers of its own. None of them gets effect in the
-// origin in which the operator's key is.
+// A stolen node answers with pages, scripts and headers of its own. None of them takes effect in the
+// origin that holds the operator's key.
 func TestDashboardProxyPassesOnlyData(t *testing.T) {
 	t.Parallel()
 	asked := 0

@@ -16,7 +16,7 @@ import (
 )
 
 const eventsLong = `Show what needs attention: rollouts that have halted or failed, agents that are silent, broken or
-cloned, overdue security updates, lost nodes, and certificates near their end.
+cloned, overdue security updates, lost nodes, and certificates that expire soon.
 
 Without flags this lists the events that are not resolved, the most urgent first. An event is
 resolved automatically when its cause has gone. One event stands for all agents of a region or a
@@ -104,7 +104,7 @@ func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	return nil
 }
 
-// followEvents prints the events of the listing q, and then all new ones in a state. It outlasts
+// followEvents prints the events that match q, and then all new events in the given state. It survives
 // the loss of a node.
 func followEvents(cmd *cobra.Command, client *api.Client, q url.Values, state api.EventState) error {
 	ctx, severity := cmd.Context(), api.Severity(q.Get("severity"))

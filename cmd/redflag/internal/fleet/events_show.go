@@ -59,11 +59,11 @@ func doneBy(at time.Time, by string) string {
 
 func newEventsAck() *cobra.Command {
 	return eventAction("acknowledge", &cobra.Command{
-		Use: "ack ID…", Aliases: []string{"acknowledge"}, Short: "Say that you know of events",
-		Long: `Say that you know of events.
+		Use: "ack ID…", Aliases: []string{"acknowledge"}, Short: "Acknowledge events",
+		Long: `Acknowledge events.
 
 redflag health no longer warns about the agents and the failed rollout of an acknowledged event.
-The event is open again as soon as it affects another agent.`,
+The event reopens as soon as it affects another agent.`,
 		Example: "  redflag events ack 1",
 	})
 }

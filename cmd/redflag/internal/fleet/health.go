@@ -86,7 +86,7 @@ func statusText(s api.Status, colour bool) string {
 	return "\x1b[" + statusColours[s] + "m" + string(s) + "\x1b[0m"
 }
 
-// HealthExit returns the exit code for the worst status as an error, or nil if all is well.
+// HealthExit returns an error that carries the exit code for the worst status, or nil if all is well.
 func HealthExit(nodes []api.Health) error {
 	worst := api.StatusOK
 	for _, h := range nodes {

@@ -184,7 +184,7 @@ func (p *logPrinter) print(l api.LogLine) error {
 func printLine(out io.Writer, l api.LogLine) error {
 	var fields map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(l.Line))
-	decoder.UseNumber() // or a size would read 1.035903e+06
+	decoder.UseNumber() // otherwise a size would be printed as 1.035903e+06
 	if decoder.Decode(&fields) != nil {
 		fields = map[string]any{"@message": string(l.Line)}
 	}

@@ -56,7 +56,7 @@ cluster < region < label < agent, and cluster < region < node.`,
 	return cmd
 }
 
-// warnAboutValues names the stored values that are misleading.
+// warnAboutValues prints a warning for each stored value that is misleading.
 func warnAboutValues(cmd *cobra.Command, values []api.SettingValue) {
 	for _, v := range values {
 		spec, _ := api.Spec(v.Key)

@@ -78,8 +78,8 @@ correlation id.`,
 			return cli.PrintTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
 		},
 	}
-	cmd.Flags().StringVar(&filter.Who, "who", "", "only records of callers whose name contains this")
-	cmd.Flags().StringVar(&filter.Action, "action", "", "only records whose action (see --json) or description contains this")
+	cmd.Flags().StringVar(&filter.Who, "who", "", "only records of callers whose name contains this text")
+	cmd.Flags().StringVar(&filter.Action, "action", "", "only records whose action (see --json) or description contains this text")
 	cmd.Flags().StringVar(&since, "since", "", "only records since this time or for this long, such as 2026-12-01 or 30d")
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV instead of a table")
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of records, the newest; 0 for all")

@@ -20,7 +20,7 @@ func newCACommand() *cobra.Command {
 		Long: `Show and rotate the cluster's certificate authority.
 
 A rotation has stages. Each starts when every node and agent has confirmed the one
-before: "spread" distributes the next authority, "reissue" issues a certificate of it
+before: "spread" distributes the next authority, "reissue" issues a certificate from it
 to every node and agent, and then the old authority is retired. Agents can poll
 throughout. A node or agent that is offline blocks the rotation; redflag ca advance
 --force continues without it, and it then has to enrol again. The command names such

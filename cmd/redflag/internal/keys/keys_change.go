@@ -149,7 +149,7 @@ func newKeysRenew() *cobra.Command {
 }
 
 // changeKeys opens the keys of this machine with the cluster's metadata, changes them, and prints
-// what became of it.
+// the result.
 func changeKeys(cmd *cobra.Command, change func(context.Context, *ceremony.Keys) (ceremony.Result, error)) error {
 	repo, err := signing.Open(Dir(cmd), Options(cmd))
 	if err != nil {

@@ -102,11 +102,11 @@ func newKeysPush() *cobra.Command {
 	return cmd
 }
 
-// printResult says what became of a change of the signed metadata.
+// printResult prints the outcome of a change to the signed metadata.
 func printResult(cmd *cobra.Command, r ceremony.Result) error {
 	out := cmd.OutOrStdout()
 	if r.Sent {
-		_, err := fmt.Fprintln(out, "the cluster has the new metadata; agents use it from their next refresh on\n  next: redflag keys status")
+		_, err := fmt.Fprintln(out, "the cluster has the new metadata; agents use it after their next refresh\n  next: redflag keys status")
 		return err
 	}
 	if err := printStandings(cmd, r.Standings); err != nil {

@@ -15,7 +15,7 @@ import (
 
 // RemoveStolen removes a node and replaces every key that it could decrypt.
 func RemoveStolen(cmd *cobra.Command, client *api.Client, node string, since time.Time) error {
-	var told error // the first error of printing a step
+	var told error // the first error from printing a step
 	s := &ceremony.Stolen{
 		Client: client, Node: node, Since: since,
 		Keys:            ceremony.Keys{Dir: Dir(cmd), New: newKeyOptions(cmd)},

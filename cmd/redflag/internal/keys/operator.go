@@ -141,7 +141,7 @@ func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req 
 	case cli.WantsJSON(cmd):
 		return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; whatever uses it then needs a new one (--ttl changes the time)\n", cli.Stamp(made.ExpiresAt))
+	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; after that, programs that use it need a new one (--ttl changes the lifetime)\n", cli.Stamp(made.ExpiresAt))
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), key.APIToken())
 	return err
 }

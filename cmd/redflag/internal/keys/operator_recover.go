@@ -25,7 +25,7 @@ func newOperatorRecover() *cobra.Command {
 
 This works when the keys of all admins have expired, or when a thief has revoked them. If several root
 keys must sign, the command writes a request: each holder of a root key runs it with
---request, and the last one sends it. Only the file of --out is a secret.
+--request, and the last one sends it. Only the --out file is secret.
 
 The addresses and the CA of the cluster are read from the credential file, even if its key is
 no longer valid. Without such a file, pass --server and --ca.`,
@@ -110,7 +110,7 @@ func lostCredential(cmd *cobra.Command, ca string) (cred identity.Credential, er
 
 func printRecovered(cmd *cobra.Command, op api.Operator, err error) error {
 	if err == nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is an admin until %s\n  next: redflag operator list; revoke whom you do not know\n", op.ID, cli.Stamp(op.ExpiresAt))
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is an admin until %s\n  next: redflag operator list; revoke any operator you do not know\n", op.ID, cli.Stamp(op.ExpiresAt))
 	}
 	return err
 }

@@ -65,7 +65,7 @@ operator's root metadata. With these an agent or node verifies the cluster when 
 enrols.
 
 A machine gets the labels of its token, and cannot choose others, since selectors, settings
-and pools go by them. With --allow-label KEY it can choose the value of KEY itself
+and pools depend on them. With --allow-label KEY it can choose the value of KEY itself
 (redflag agent --label KEY=VALUE). --region and --id-prefix limit where, and under which
 names, machines can enrol.`,
 		Example: `  redflag token create --seats 100 --ttl 3d --label site=berlin
@@ -99,8 +99,8 @@ names, machines can enrol.`,
 	return cmd
 }
 
-// printToken prints a new token. It writes the enrolment lines itself, instead of passing on a
-// node's text to a root shell.
+// printToken prints a new token. It builds the enrolment lines itself, so that no text from a
+// node is pasted into a root shell.
 func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool) error {
 	lines, noLines := enrol.Lines(token, resp.Contact)
 	if cli.WantsJSON(cmd) {
@@ -134,7 +134,7 @@ If it has only curl:
 
   %s
 
-Append --system to allow patches and scripts, or --id NAME for another name than the host's.
+Append --system to allow patches and scripts, or --id NAME for a name other than the host name.
 Seats: %d. Valid until %s.
 `
 

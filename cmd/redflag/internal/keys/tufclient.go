@@ -16,11 +16,11 @@ func newTUFClientCommand() *cobra.Command {
 		Example: "  redflag tuf-client --metadata-dir D init root.json",
 	}
 	f := cmd.PersistentFlags()
-	f.StringVar(&c.MetadataDir, "metadata-dir", "", "folder of the trusted metadata")
+	f.StringVar(&c.MetadataDir, "metadata-dir", "", "directory of the trusted metadata")
 	f.StringVar(&c.MetadataURL, "metadata-url", "", "base URL of the metadata")
 	f.StringArrayVar(&c.TargetNames, "target-name", nil, "path of a target; may be repeated")
 	f.StringVar(&c.TargetBase, "target-base-url", "", "base URL of the targets")
-	f.StringVar(&c.TargetDir, "target-dir", "", "folder for downloaded targets")
+	f.StringVar(&c.TargetDir, "target-dir", "", "directory for downloaded targets")
 	cmd.AddCommand(&cobra.Command{
 		Use: "init ROOT", Short: "Pin a root", Args: cli.ExactArgs("ROOT"), Example: "  redflag tuf-client --metadata-dir D init root.json",
 		RunE: func(_ *cobra.Command, args []string) error { return c.Init(args[0]) },

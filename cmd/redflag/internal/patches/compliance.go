@@ -95,7 +95,7 @@ func complianceRow(name string, g api.ComplianceGroup) []string {
 	}
 }
 
-// trend draws the compliant share of evenly spaced days, up to the last one.
+// trend draws the share of compliant machines on evenly spaced days, ending with the last day.
 func trend(days []api.ComplianceDay) string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	out := make([]rune, min(len(days), trendWidth))

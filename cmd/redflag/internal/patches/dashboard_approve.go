@@ -17,8 +17,8 @@ import (
 // a server, or skips a check.
 var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", "except", "reboot", "check", "allow-remove", "keep-unused", "confirmed-only"}
 
-// pageApprover approves patch sets for the dashboard by the steps of "patches approve", so that
-// both check and say the same.
+// pageApprover approves patch sets for the dashboard with the steps of "patches approve", so that
+// both run the same checks and show the same messages.
 type pageApprover struct {
 	client     *api.Client
 	keys, role string
@@ -74,7 +74,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 	return &approvals.Proposal{Packages: shown.Set.Packages, Pending: shown.Pending, Notes: notes.String(), Sign: sign}, nil
 }
 
-// check finds what would prevent the signature, before machines spend minutes on a rehearsal.
+// check finds problems that would prevent signing, before machines spend minutes on a rehearsal.
 func (p pageApprover) check(version string) error {
 	if err := trust.CheckVersion(version); err != nil {
 		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("name the set by its date, such as 2026-12")

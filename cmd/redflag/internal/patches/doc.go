@@ -1,4 +1,4 @@
-// Package patches has the commands for what machines get from others: patches, packages,
+// Package patches has the commands for third-party software on machines: patches, packages,
 // compliance reports, the mirror and container images.
 package patches
 

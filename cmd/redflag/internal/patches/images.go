@@ -20,8 +20,8 @@ func newImagesCommand() *cobra.Command {
 		Short:   "List the container images of machines, and bring images to them",
 		Long: `List the container images of machines, and bring images to them.
 
-The list comes from the last scan of each machine, and has the images of Docker and
-Podman, where the agent may ask them. With an IMAGE it has every digest under that
+The list comes from the last scan of each machine, and shows the images of Docker and
+Podman, if the agent may query them. With an IMAGE it shows every digest under that
 name, and the machines that have images but not this one.`,
 		Example: `  redflag rollout create --kind scan --to all --watch
   redflag images
@@ -78,7 +78,7 @@ func newImagesPrefetch() *cobra.Command {
 		Short: "Make machines fetch an image, so that a later pull is local",
 		Long: `Make machines fetch an image, so that a later pull is local.
 
-The command creates a rollout. Its agents get the layers for their architecture by
+The command creates a rollout. Its agents get the layers for their architecture through
 the mesh and keep them within agent.mirror_quota. Docker, Podman and containerd find
 them there when they pull the image: see redflag agent images enable. A tag is looked
 up when each machine fetches the image, and again when it is pulled. Private images

@@ -87,10 +87,10 @@ Packages from other hosts still reach the machines, but each machine fetches
 them by itself.
 
 The list is what machines have reported. So --allow-all leaves out IP addresses,
-unless the setting has a network around them already: allow these one by one.
+unless the setting already has a network that contains them: allow these one by one.
 
-A host can be in your own network only if its address or a network around it is
-allowed too, such as 10.20.0.0/16.`,
+A host can be in your own network only if its address, or a network that contains it,
+is allowed too, such as 10.20.0.0/16.`,
 		Example: `  redflag mirror origins
   redflag mirror origins --allow deb.example.org,security.example.org
   redflag mirror origins --allow-all
@@ -145,8 +145,8 @@ allowed too, such as 10.20.0.0/16.`,
 	return cli.WithLimit(cmd)
 }
 
-// allowableHosts returns the hosts that --allow-all adds. Machines name them, and one that is stolen
-// could name an address in the network of the nodes.
+// allowableHosts returns the hosts that --allow-all adds. Machines report these hosts, and a stolen machine
+// could report an address in the nodes' network.
 func allowableHosts(cmd *cobra.Command, client *api.Client, uses []api.OriginUse) (hosts []string, err error) {
 	var view api.SettingsView
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/settings", nil, &view); err != nil {
@@ -259,7 +259,7 @@ func newMirrorVerify() *cobra.Command {
 		Long: `Read all contents of all mirrors, and remove damaged ones.
 
 Machines are safe without this, because every copy is verified when it is used.
-A node fetches a removed content again when a machine needs it. The exit code is
+A node fetches a removed file again when a machine needs it. The exit code is
 1 if there was damage.`,
 		Example: "  redflag mirror verify",
 		Args:    cli.ExactArgs(),

@@ -23,7 +23,7 @@ func newInventoryCommand() *cobra.Command {
 		Short:   "Show which machines have a package, image or payload",
 		Long: `Show which machines have a package, image or payload.
 
-Agents report what is installed within a minute of each change, whoever has made it.
+Agents report what is installed within a minute of each change, no matter who made it.
 Container images are those of the last scan. A machine that is offline keeps its last list.
 
 --version 5.6.1 matches 5.6.1-1 and 1:5.6.1-2, but not 5.6.10. For an image it is the tag
@@ -54,9 +54,9 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it.
 		},
 	})
 	f := cmd.Flags()
-	f.String("name", "", "only packages with such a name, such as xz-utils or 'libssl*'")
-	f.String("source", "", "only packages that are built from such a source package")
-	f.String("version", "", "only versions that begin like this")
+	f.String("name", "", "only packages with a matching name, such as xz-utils or 'libssl*'")
+	f.String("source", "", "only packages that are built from a matching source package")
+	f.String("version", "", "only versions that begin with this text")
 	f.String("below", "", "only versions that are lower than this")
 	f.String("kind", "", fmt.Sprintf("only one of %v", sources.Kinds()))
 	f.StringVar(&by, "by", "package", "list by package or by machine")

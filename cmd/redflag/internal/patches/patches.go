@@ -32,7 +32,7 @@ func newPatchesCommand() *cobra.Command {
 		Short:   "Show which packages of the operating system machines lack",
 		Long: `Show which packages of the operating system machines lack.
 
-The list comes from the last scan of each machine, and a scan knows what is in the
+The list comes from the last scan of each machine, and a scan knows only what is in the
 package lists of its machine. Agents scan once a day (agent.scan_interval) and after each
 patch set. A machine whose last scan failed is "unknown". To scan now:
 
@@ -210,7 +210,7 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	return cli.PrintTable(cmd.OutOrStdout(), "No scanned machine lacks such a package.", header, rows)
 }
 
-// agoOrDash is ago for a time that may be unknown.
+// agoOrDash is cli.Ago for a time that may be unknown.
 func agoOrDash(t time.Time) string {
 	if t.IsZero() {
 		return "-"

@@ -36,7 +36,7 @@ type approval struct {
 
 func newPatchesApprove() *cobra.Command { return new(approval).command() }
 
-// command returns the command whose flags set a.
+// command returns the command, with its flags bound to the fields of a.
 func (a *approval) command() *cobra.Command {
 	a.how.Kind = string(api.InstallPatches)
 	cmd := &cobra.Command{
@@ -45,15 +45,15 @@ func (a *approval) command() *cobra.Command {
 		Long: `Approve updates, so that a rollout can install them.
 
 The nodes fetch the indexes of the machines' package sources as they are now. This command
-reads in them what the machines can get, and selects updates by the flags. Then it rehearses:
-one machine of each kind says what it would do, and changes nothing. What the updates need
-comes along. You see the result, and sign it with your signing keys.
+finds the available updates in them, and selects updates by the flags. Then it rehearses:
+one machine of each kind reports what it would do, and changes nothing. Dependencies of the
+updates are included. You see the result, and sign it with your signing keys.
 
-The nodes of each region then keep the files: every machine gets exactly these versions, also
+The nodes of each region then keep the files: every machine gets exactly these versions, even
 if its package sources have moved on. Machines install nothing else, and remove only what
---allow-remove names, old kernels, and what only the replaced versions needed. What would
-need more is kept back, and the rest is installed. The package manager on the machine still
-checks the signatures of the distribution.
+--allow-remove names, old kernels, and packages that only the replaced versions needed.
+An update that would need more is kept back, and the rest is installed. The package manager on
+the machine still checks the signatures of the distribution.
 
 Updates are known from the last scans. "Older than" counts from the time at which the mesh
 first saw a version. Packages on hold stay as they are.`,
@@ -67,14 +67,14 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringArrayVar(&a.to, "to", []string{"all"}, "machines whose updates you approve: "+strings.TrimPrefix(cli.ToHelp, "agents to include: "))
 	f.BoolVar(&a.rule.Security, "security", false, "only security updates")
 	f.StringVar(&a.olderThan, "older-than", "", "only versions that the mesh has known for this long, such as 3d or 12h")
-	f.StringArrayVar(&a.rule.Only, "only", nil, "only packages with such a name, such as 'libssl*'; may be repeated")
+	f.StringArrayVar(&a.rule.Only, "only", nil, "only packages with a matching name, such as 'libssl*'; may be repeated")
 	f.StringSliceVar(&a.cves, "cve", nil, "only updates that fix this CVE; may be repeated")
-	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with such a name, such as 'linux-image*'; may be repeated")
+	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with a matching name, such as 'linux-image*'; may be repeated")
 	f.StringArrayVar(&a.from, "from", nil, "leave out what these machines still lack, such as label:ring=canary: you approve what they have installed")
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
-	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine returns to the versions before, as far as its sources have them; may be repeated")
+	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine rolls back to the previous versions, as far as its sources have them; may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
-	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update needs that; may be repeated")
+	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be repeated")
 	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
 	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, besides those of this computer; may be repeated")
 	f.BoolVar(&a.confirmedOnly, "confirmed-only", false, "leave out package sources that this computer can neither verify by a key nor reach")

@@ -26,7 +26,7 @@ func fixesCell(f api.Fixes) string {
 	return cli.OrDash(strings.Join(words, " "))
 }
 
-// printFixes explains the question marks, and lists all CVEs if the patches are of one package.
+// printFixes explains the question marks, and lists all CVEs if all patches belong to one package.
 func printFixes(w io.Writer, patches []api.Patch) {
 	const perLine, named = 5, 3
 	one := !slices.ContainsFunc(patches, func(p api.Patch) bool { return p.Package != patches[0].Package })
@@ -63,7 +63,7 @@ func explainCVEs(cmd *cobra.Command, client *api.Client, flags patchesFlags) err
 	w := cmd.ErrOrStderr()
 	switch {
 	case len(list.Items) == 0:
-		fmt.Fprintln(w, "That does not prove the machines safe: they may have the fix, or their distribution has released none.")
+		fmt.Fprintln(w, "This does not prove that the machines are safe: they may have the fix, or their distribution has released none.")
 	case list.Items[0].CVECount == 0:
 		return api.Errorf(api.CodeInvalid, "this node does not know CVEs, and has ignored --cve").WithHint("upgrade the node")
 	default:

@@ -16,7 +16,7 @@ func newPatchesPrefetch() *cobra.Command {
 		Long: `Make machines fetch the packages of a patch set, and install nothing.
 
 The command creates a rollout. Each agent fetches what its own machine lacks, and keeps it
-within agent.mirror_quota. The install needs no network then.`,
+within agent.mirror_quota. The install then needs no network.`,
 		Example: `  redflag patches prefetch 2026-12 --to all --window "mon-fri 20:00-06:00 Europe/Berlin"`,
 		Args:    cli.ExactArgs("VERSION"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -31,7 +31,7 @@ func (p *preview) print(cmd *cobra.Command) error {
 	return nil
 }
 
-// printNotes shows all that an operator has to know besides the packages. The dashboard shows it too.
+// printNotes shows everything that an operator must know besides the packages. The dashboard shows it too.
 func (p *preview) printNotes(cmd *cobra.Command) {
 	p.printSources(cmd)
 	if len(p.Set.Packages) > 0 {
@@ -46,9 +46,9 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	}{
 		{p.Superseded, "newer versions have replaced %s", "to approve the newer ones, scan the machines first: redflag rollout create --kind scan --to all"},
 		{p.Unknown, "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
-		{p.NoFix, "a scan calls it a security update, and no package source of the set does: %s", "to approve it all the same, use --only without --security"},
+		{p.NoFix, "a scan calls it a security update, and no package source of the set does: %s", "to approve it anyway, use --only without --security"},
 		{p.Failed, "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
-		{p.SelfUpgrading, "automatic updates install other versions than the approved ones on %s", "switch them off there; redflag agents show names the program"},
+		{p.SelfUpgrading, "automatic updates install versions other than the approved ones on %s", "switch them off there; redflag agents show names the program"},
 	} {
 		if len(w.names) > 0 {
 			cli.Warn(cmd, fmt.Sprintf(w.text, someOf(w.names)), w.next)
@@ -59,17 +59,17 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	}
 }
 
-// printRemovals shows what the signature allows, also to machines that have not rehearsed.
+// printRemovals shows the removals that the signature allows, even on machines that have not rehearsed.
 func (p *preview) printRemovals(out io.Writer) {
 	if len(p.Set.Removals) > 0 {
-		fmt.Fprintf(out, "machines may remove, if an update needs that: %s\n", strings.Join(p.Set.Removals, ", "))
+		fmt.Fprintf(out, "machines may remove, if an update requires it: %s\n", strings.Join(p.Set.Removals, ", "))
 	}
 	if p.Set.RemoveUnused {
-		fmt.Fprintln(out, "old kernels and what only the replaced versions needed will go; --keep-unused keeps them")
+		fmt.Fprintln(out, "old kernels and packages that only the replaced versions needed will be removed; --keep-unused keeps them")
 	}
 }
 
-// printPackages shows what an approval comes to.
+// printPackages shows the packages that an approval selects.
 func (p *preview) printPackages(out io.Writer) error {
 	var rows [][]string
 	machines, regions := 0, map[string]int64{}
@@ -98,18 +98,18 @@ func (p *preview) printPackages(out io.Writer) error {
 	return nil
 }
 
-// printSources shows who has signed the package sources, and which are left out.
+// printSources shows who has signed the package sources, and which sources are left out.
 func (p *preview) printSources(cmd *cobra.Command) {
 	for _, s := range p.Sources {
 		signed := "signed by " + s.Signer + ", key " + s.Key
 		if s.Key == "" {
-			signed = "not signed: whoever controls it or the way to it decides what it has"
+			signed = "not signed: whoever controls the source or the network path to it decides what it contains"
 		} else if s.Signer == "" {
 			signed = "signed with the key " + s.Key + ", which this computer cannot check"
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("source "+s.URL+" is "+signed))
 		if !s.Confirmed {
-			cli.Warn(cmd, "this computer does not reach that source, so only the node vouches for it", "name its key with --keyring, or leave it out with --confirmed-only")
+			cli.Warn(cmd, "this computer cannot reach that source, so only the node vouches for it", "name its key with --keyring, or leave it out with --confirmed-only")
 		}
 	}
 	for _, s := range p.Set.Skipped {
@@ -120,7 +120,7 @@ func (p *preview) printSources(cmd *cobra.Command) {
 	}
 }
 
-// printRehearsal shows what machines would do, most machines first.
+// printRehearsal shows what machines would do, starting with the largest group of machines.
 func (p *preview) printRehearsal(cmd *cobra.Command) {
 	out, fits, all := cmd.ErrOrStderr(), 0, p.Rehearsal.Unasked
 	for _, a := range p.Rehearsal.Answers {
@@ -131,7 +131,7 @@ func (p *preview) printRehearsal(cmd *cobra.Command) {
 			fits += a.Agents
 		}
 	}
-	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of it, %d would keep something back, %d are not known\n",
+	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of the set, %d would keep something back, %d are not known\n",
 		fits, all, all-fits-p.Rehearsal.Unasked, p.Rehearsal.Unasked)
 	for _, a := range p.Rehearsal.Answers {
 		who := machines(a.Agents) + " (" + someOf(a.Members) + ")"

@@ -64,7 +64,7 @@ func saveReport(path string, body io.Reader) error {
 		return err
 	}
 	partial := path + ".partial"
-	_ = os.Remove(partial) // of a run that was killed
+	_ = os.Remove(partial) // left over from a run that was killed
 	if err := durable.WriteSynced(partial, 0o644, func(w io.Writer) error { _, err := io.Copy(w, body); return err }); err != nil {
 		_ = os.Remove(partial)
 		return fmt.Errorf("write %s: %w", path, err)

@@ -25,8 +25,8 @@ func NewAgentsUpdate() *cobra.Command {
 		Long: `Update the agents themselves.
 
 Publish the binary first: redflag publish ./redflag --name redflag --version 1.5.0 --type self
-An agent starts the new binary beside itself, and switches only after that has
-polled a node. If the new agent does not poll after the switch, the old one returns.
+An agent starts the new binary beside itself, and switches only after the new binary has
+polled a node. If the new agent does not poll after the switch, the old one is restored.
 
 Each architecture needs an artifact of its own: see --artifact, and the label arch, which
 every agent has.`,

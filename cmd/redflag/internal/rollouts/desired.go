@@ -21,7 +21,7 @@ func newDesiredCommand() *cobra.Command {
 
 An install rollout assigns its version to the agents that its selector matches, wave by wave.
 The assignment stays after the rollout: an agent that was off, enrolled later, was wiped, got
-another label or lost the files gets a command for the version by itself. A newer rollout or a
+another label or lost the files gets a command for the version automatically. A newer rollout or a
 rollback replaces the assignment.`,
 		Example: "  redflag desired\n  redflag desired --agent kiosk-17",
 		Args:    cli.ExactArgs(),
@@ -114,7 +114,7 @@ func newDesiredRemove() *cobra.Command {
 		Long: `Remove what a rollout has assigned; agents keep the version that they have.
 
 From then on, agents that enrol later or lose the files do not get the version. If an older
-rollout of the artifact has assigned a version to them, that applies again.`,
+rollout of the artifact has assigned a version to them, that version applies again.`,
 		Example: "  redflag desired remove r-01K9",
 		Args:    cli.ExactArgs("ROLLOUT"),
 		RunE: func(cmd *cobra.Command, args []string) error {

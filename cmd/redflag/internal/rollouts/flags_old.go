@@ -7,14 +7,14 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// addOld adds --dynamic. Agents that match later get an installed version anyway; other kinds of
-// rollout still need the flag for that.
+// addOld adds --dynamic. An install reaches agents that match later even without the flag; other kinds of
+// rollout still need it to reach them.
 func (p *planFlags) addOld(f *pflag.FlagSet) {
-	f.BoolVar(&p.dynamic, "dynamic", false, "let agents join that match later, until the rollout expires")
+	f.BoolVar(&p.dynamic, "dynamic", false, "include agents that match later, until the rollout expires")
 	cli.HideFlag(f, "dynamic")
 }
 
-// refuseOldKind returns what to use instead of a kind of an earlier version, or nil.
+// refuseOldKind returns an error that names the replacement if kind is obsolete, and nil otherwise.
 func refuseOldKind(kind api.Kind) error {
 	if kind != api.KindUpdatePackage {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// Prefetch holds the flags of commands that make machines fetch something ahead.
+// Prefetch holds the flags of commands that make machines fetch content in advance.
 type Prefetch struct {
 	id    string
 	to    []string

@@ -250,7 +250,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	if r.Remaining != nil {
 		fmt.Fprintln(out, remainingText(r))
 	}
-	if r.Waiting != "" && r.State == api.RolloutRunning { // a halted or paused one has its reason above
+	if r.Waiting != "" && r.State == api.RolloutRunning { // the reason for a halt or pause is printed above
 		fmt.Fprintf(out, "waiting for %s\n", cli.Plain(r.Waiting))
 	}
 	if r.State == api.RolloutHalted || r.State == api.RolloutPaused {

@@ -26,14 +26,14 @@ func newRolloutSteer() []*cobra.Command {
 
 	back := api.RollbackRequest{}
 	var plan planFlags
-	rollback := rolloutAction("rollback ID", "Abort a rollout, and return all agents that have its version to the one before",
+	rollback := rolloutAction("rollback ID", "Abort a rollout, and return all agents that have its version to the previous version",
 		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --wave 10% --max-failure-ratio 5", "rollback",
 		func(string) any { return &back })
 	plan.add(rollback)
-	rollback.Long = `Abort a rollout, and return all agents that have its version to the one before.
+	rollback.Long = `Abort a rollout, and return all agents that have its version to the previous version.
 
-That includes agents that got the version later, and those that turn up with it after the rollback,
-for example because they were off. An agent that never had the version before downloads it. Where no
+This includes agents that got the version later, and those that turn up with it after the rollback,
+for example because they were off. An agent that never had the previous version downloads it. Where no
 earlier version is known, agents keep what they have. "redflag rollout show" lists the agents that
 still have the version.`
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)

@@ -29,7 +29,7 @@ func NewRegionScreen(out *os.File) *RegionScreen {
 	return &RegionScreen{out: out, live: cli.IsTerminal(out)}
 }
 
-// Draw shows the present state of a rollout.
+// Draw shows the current state of a rollout.
 func (s *RegionScreen) Draw(r api.Rollout) {
 	if !s.live {
 		if s.forecast != "" && s.forecast != s.said {

@@ -42,8 +42,8 @@ the swarm was too slow. The makespan is the download time of the slowest agent. 
 the shortest makespan that the caps allow; without caps there is none.
 
 A site is a place whose machines share one link, such as a shop: agents with the same label
-site, or that call from the same network. However many machines it has, one copy of a payload
-should cross its link down, and none up. Where more than 1.3 copies came down, a warning says
+site, or that connect from the same network. However many machines it has, one copy of a payload
+should come down its link, and none go up. Where more than 1.3 copies came down, a warning says
 why.
 
 While agents download, the forecast says when the last of them will have the payload, and
@@ -63,8 +63,8 @@ which caps or links determine that. It follows from the rates and caps of the la
 	return cmd
 }
 
-// latestRolloutOf returns the ID of the latest install of an artifact. It returns every other name
-// unchanged, also one that is the ID of a rollout too.
+// latestRolloutOf returns the ID of the latest install rollout of the named artifact. It returns name
+// unchanged if there is no such rollout, or if name is itself the ID of a rollout.
 func latestRolloutOf(cmd *cobra.Command, client *api.Client, name string) string {
 	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/rollouts/"+url.PathEscape(name), nil, nil); api.CodeOf(err) != api.CodeNotFound {
 		return name

@@ -21,7 +21,7 @@ type swarmRow struct {
 	Agents   int          `json:"agents"`
 	Complete int          `json:"complete"` // agents that have the payload
 	Transfer api.Transfer `json:"transfer"`
-	// Download is the rate of all agents together. It and Left are only known while agents
+	// Download is the rate of all agents together. Download and Left are only known while agents
 	// download.
 	Download api.Rate     `json:"download,omitempty"`
 	Left     api.Duration `json:"left,omitempty"`
@@ -34,8 +34,8 @@ func newSwarmListCommand() *cobra.Command {
 		Long: `List the payloads that agents download or have downloaded, newest first.
 
 HAVE IT counts the agents that have the whole payload. RATE is what all agents of the
-rollout receive together, and LEFT the estimated time until the last of those that
-download now is complete.`,
+rollout receive together, and LEFT the estimated time until the last of the agents
+that are downloading now has finished.`,
 		Example: "  redflag swarm\n  redflag swarm list --limit 5 --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -10,11 +10,11 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// maxSites is the number of sites to list; --json has all.
+// maxSites is the maximum number of sites to list; --json lists all.
 const maxSites = 20
 
-// printSites lists the sites with several machines, those first whose links carried most copies
-// of the payload, and the warnings below them. A machine alone cannot share its link.
+// printSites lists the sites with several machines, starting with those whose links carried the most copies
+// of the payload, and then the warnings. A single machine has no neighbour to share its link with.
 func printSites(out io.Writer, all []api.SwarmSite) error {
 	shared := slices.DeleteFunc(slices.Clone(all), func(s api.SwarmSite) bool { return s.Agents < 2 })
 	if len(shared) == 0 {
