@@ -48,10 +48,10 @@ func serveHandlers(t *testing.T) *handlers {
 	for pattern, h := range map[string]web.Handler{
 		"GET /v1/artifacts":  store.List,
 		"GET /v1/rollouts":   ro.List,
-		"POST /v1/rollouts":  ro.Create,
+		"POST /v1/rollouts":  web.WithBody(ro.Create),
 		"GET /v1/pool/tasks": ro.ListPoolTasks,
 		"GET /v1/tokens":     m.ListTokens,
-		"POST /v1/tokens":    m.CreateToken,
+		"POST /v1/tokens":    web.WithBody(m.CreateToken),
 	} {
 		mux.Handle(pattern, srv.Serve(api.MaxBody, gate.AsOperator(h)))
 	}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +29,7 @@ func TestEndedCommandsAreArchived(t *testing.T) {
 	}))
 	var got struct{ Records []commandarchive.Record }
 	require.Eventually(t, func() bool {
-		page, err := r.node.rollouts.MeshArchive(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{"limit":10}`)))
+		page, err := r.node.rollouts.MeshArchive(httptest.NewRequest(http.MethodPost, "/", nil), commandarchive.Query{Limit: 10})
 		require.NoError(t, err)
 		b, err := json.Marshal(page)
 		require.NoError(t, err)

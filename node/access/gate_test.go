@@ -40,9 +40,9 @@ func serve(t *testing.T) *gated {
 	for pattern, h := range map[string]web.Handler{
 		"GET /v1/audit":                   s.audit.List,
 		"GET /v1/operators/self":          gate.Whoami,
-		"POST /v1/operators":              gate.CreateOperator,
+		"POST /v1/operators":              web.WithBody(gate.CreateOperator),
 		"DELETE /v1/operators/{id}":       gate.RevokeOperator,
-		"POST /v1/operators/self/upgrade": gate.UpgradeOperator,
+		"POST /v1/operators/self/upgrade": web.WithBody(gate.UpgradeOperator),
 		"PUT /v1/echo": func(r *http.Request) (any, error) {
 			b, err := io.ReadAll(r.Body)
 			return web.Raw{ContentType: "application/octet-stream", Body: b}, err

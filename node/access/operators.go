@@ -28,11 +28,7 @@ func (g *Gate) Whoami(r *http.Request) (any, error) {
 }
 
 // CreateOperator creates an operator with the public key in the request.
-func (g *Gate) CreateOperator(r *http.Request) (any, error) {
-	var req api.CreateOperatorRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (g *Gate) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (any, error) {
 	key := g.withoutKey(r, &req)
 	if err := req.Validate(); err != nil {
 		return nil, err
@@ -54,11 +50,7 @@ func (g *Gate) CreateOperator(r *http.Request) (any, error) {
 
 // RecoverOperator creates an admin that the offline root keys have signed. The caller needs no
 // credential: this is for a cluster whose operators are all revoked or have expired.
-func (g *Gate) RecoverOperator(r *http.Request) (any, error) {
-	var req api.RecoverOperatorRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (g *Gate) RecoverOperator(r *http.Request, req api.RecoverOperatorRequest) (any, error) {
 	if refused := g.replica.State().CheckRecovery(&req, time.Now()); refused != nil {
 		g.audit.Event(r, Stranger, "denied: "+r.Pattern, r.URL.Path, refused.Message)
 		if limited := g.guesses.Failed(r); limited != nil {
@@ -81,11 +73,7 @@ func (g *Gate) RecoverOperator(r *http.Request) (any, error) {
 
 // UpgradeOperator replaces the caller's API token, which a version without keys has made, by a
 // key.
-func (g *Gate) UpgradeOperator(r *http.Request) (any, error) {
-	var req api.UpgradeOperatorRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (g *Gate) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest) (any, error) {
 	id := OperatorOf(r.Context()).ID
 	if replica.RequestOf(r.Context()) != nil {
 		return nil, api.Errorf(api.CodeConflict, "operator %s has a key already", id)

@@ -8,7 +8,7 @@ import (
 // Routes returns the routes of operators.
 func (g *Gate) Routes() []web.Route {
 	return []web.Route{
-		{Pattern: "POST /v1/operators/recover", Caller: web.Anybody, Handler: g.RecoverOperator, Doc: web.Doc{
+		{Pattern: "POST /v1/operators/recover", Caller: web.Anybody, Handler: web.WithBody(g.RecoverOperator), Doc: web.Doc{
 			ID: "recoverOperator", Summary: "Create an admin that the offline root keys have signed, if no other admin is left",
 			In: api.RecoverOperatorRequest{}, Out: api.Operator{},
 		}},
@@ -20,14 +20,14 @@ func (g *Gate) Routes() []web.Route {
 			ID: "listOperators", Summary: "All operators",
 			Out: []api.Operator{},
 		}},
-		{Pattern: "POST /v1/operators", Caller: web.Operators, Handler: g.CreateOperator, Doc: web.Doc{
+		{Pattern: "POST /v1/operators", Caller: web.Operators, Handler: web.WithBody(g.CreateOperator), Doc: web.Doc{
 			ID: "createOperator", Summary: "Create an operator with the public half of its key",
 			In: api.CreateOperatorRequest{}, Out: api.Operator{},
 		}},
 		{Pattern: "DELETE /v1/operators/{id}", Caller: web.Operators, Handler: g.RevokeOperator, Doc: web.Doc{
 			ID: "revokeOperator", Summary: "Revoke an operator's key or token",
 		}},
-		{Pattern: "POST /v1/operators/self/upgrade", Caller: web.Operators, Handler: g.UpgradeOperator, Doc: web.Doc{
+		{Pattern: "POST /v1/operators/self/upgrade", Caller: web.Operators, Handler: web.WithBody(g.UpgradeOperator), Doc: web.Doc{
 			ID: "upgradeSelf", Summary: "Replace an API token from a version without keys by a key",
 			In: api.UpgradeOperatorRequest{},
 		}},

@@ -12,7 +12,6 @@ import (
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/presence"
-	"redflag/node/web"
 )
 
 // maxExplained is how many of an agent's latest commands are searched for a failure.
@@ -53,11 +52,7 @@ func (ag *Agents) desiredHere(selector api.Selector) DesiredHere {
 }
 
 // MeshDesired returns the result of desiredHere to another node.
-func (ag *Agents) MeshDesired(r *http.Request) (any, error) {
-	var selector api.Selector
-	if err := web.Body(r, &selector); err != nil {
-		return nil, err
-	}
+func (ag *Agents) MeshDesired(_ *http.Request, selector api.Selector) (any, error) {
 	return ag.desiredHere(selector), nil
 }
 

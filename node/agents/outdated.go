@@ -52,11 +52,7 @@ func (ag *Agents) outdatedArtifacts(ctx context.Context, selector api.Selector) 
 }
 
 // MeshOutdated returns the result of outdatedHere to another node.
-func (ag *Agents) MeshOutdated(r *http.Request) (any, error) {
-	var selector api.Selector
-	if err := web.Body(r, &selector); err != nil {
-		return nil, err
-	}
+func (ag *Agents) MeshOutdated(_ *http.Request, selector api.Selector) (any, error) {
 	return ag.outdatedHere(selector), nil
 }
 

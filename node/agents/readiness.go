@@ -42,11 +42,7 @@ func (ag *Agents) SummarizeReadiness(r *http.Request) (any, error) {
 }
 
 // MeshReadiness returns the result of readinessHere to another node.
-func (ag *Agents) MeshReadiness(r *http.Request) (any, error) {
-	var selector api.Selector
-	if err := web.Body(r, &selector); err != nil {
-		return nil, err
-	}
+func (ag *Agents) MeshReadiness(_ *http.Request, selector api.Selector) (any, error) {
 	return ag.readinessHere(selector), nil
 }
 

@@ -8,10 +8,10 @@ import (
 // Routes returns the routes of this package.
 func (ag *Agents) Routes() []web.Route {
 	return []web.Route{
-		web.On("POST /v1/mesh/desired", web.Nodes, ag.MeshDesired),
-		web.On("POST /v1/mesh/readiness", web.Nodes, ag.MeshReadiness),
+		web.On("POST /v1/mesh/desired", web.Nodes, web.WithBody(ag.MeshDesired)),
+		web.On("POST /v1/mesh/readiness", web.Nodes, web.WithBody(ag.MeshReadiness)),
 		web.On("GET /v1/mesh/activities", web.Nodes, ag.MeshActivities),
-		web.On("POST /v1/mesh/outdated", web.Nodes, ag.MeshOutdated),
+		web.On("POST /v1/mesh/outdated", web.Nodes, web.WithBody(ag.MeshOutdated)),
 		{Pattern: "GET /v1/agents", Caller: web.Operators, Handler: ag.ListAgents, Doc: web.Doc{
 			ID: "listAgents", Summary: "A page of agents",
 			Out: web.Page[api.Agent]{}, Query: web.Paged("select", "search", "differing", "silent", "sort", "scan"),

@@ -68,11 +68,7 @@ func mergeLogs(answers []api.LogAnswer, q api.LogQuery) (lines []api.LogLine, mo
 }
 
 // FindHere returns matching lines of this node to another node.
-func (l *Logs) FindHere(r *http.Request) (any, error) {
-	var q api.LogQuery
-	if err := web.Body(r, &q); err != nil {
-		return nil, err
-	}
+func (l *Logs) FindHere(r *http.Request, q api.LogQuery) (any, error) {
 	return l.store.Find(r.Context(), q)
 }
 

@@ -11,7 +11,6 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
-	"redflag/node/web"
 	"redflag/trust/pki"
 )
 
@@ -83,11 +82,7 @@ func (m *Members) RotateCA(r *http.Request) (any, error) {
 }
 
 // AdvanceCA lets an operator continue a rotation without members that are gone.
-func (m *Members) AdvanceCA(r *http.Request) (any, error) {
-	var req api.CAAdvance
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Members) AdvanceCA(r *http.Request, req api.CAAdvance) (any, error) {
 	if err := m.nextCAStage(r.Context(), req.Force); err != nil {
 		return nil, err
 	}

@@ -95,11 +95,7 @@ func (m *Members) spend(source string) error {
 }
 
 // EnrolAgent admits an agent that has a registration token.
-func (m *Members) EnrolAgent(r *http.Request) (any, error) {
-	var req api.EnrolAgentRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Members) EnrolAgent(r *http.Request, req api.EnrolAgentRequest) (any, error) {
 	if err := api.CheckID("agent id", req.AgentID); err != nil {
 		return nil, err
 	}
@@ -157,11 +153,7 @@ func (m *Members) EnrolAgent(r *http.Request) (any, error) {
 }
 
 // EnrolNode admits a node that has a registration token.
-func (m *Members) EnrolNode(r *http.Request) (any, error) {
-	var req api.EnrolNodeRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Members) EnrolNode(r *http.Request, req api.EnrolNodeRequest) (any, error) {
 	if err := api.CheckID("node id", req.NodeID); err != nil {
 		return nil, err
 	}
@@ -280,11 +272,7 @@ func (m *Members) ListTokens(r *http.Request) (any, error) {
 }
 
 // CreateToken creates a registration token and answers its secret, which is shown once.
-func (m *Members) CreateToken(r *http.Request) (any, error) {
-	var req api.CreateTokenRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
-	"redflag/node/web"
 	"redflag/trust/pki"
 )
 
@@ -87,11 +86,7 @@ func (m *Members) SignCommands(resp *api.PollResponse) error {
 // RenewExpired signs a new certificate for an enrolled agent whose old one has expired,
 // because the machine was off. The caller needs no certificate: only the owner of the
 // key can use the new one.
-func (m *Members) RenewExpired(r *http.Request) (any, error) {
-	var req api.RenewRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Members) RenewExpired(r *http.Request, req api.RenewRequest) (any, error) {
 	keyID, err := pki.CSRKeyID(req.CSR)
 	if err != nil {
 		return nil, err

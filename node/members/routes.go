@@ -8,15 +8,15 @@ import (
 // Routes returns the routes of this package.
 func (m *Members) Routes() []web.Route {
 	return []web.Route{
-		web.On("POST /v1/enrol/agent", web.Strangers, m.Recorded(m.EnrolAgent)),
-		web.On("POST /v1/enrol/node", web.Strangers, m.Recorded(m.EnrolNode)),
-		web.On("POST /v1/enrol/renew", web.Strangers, m.Recorded(m.RenewExpired)),
+		web.On("POST /v1/enrol/agent", web.Strangers, m.Recorded(web.WithBody(m.EnrolAgent))),
+		web.On("POST /v1/enrol/node", web.Strangers, m.Recorded(web.WithBody(m.EnrolNode))),
+		web.On("POST /v1/enrol/renew", web.Strangers, m.Recorded(web.WithBody(m.RenewExpired))),
 		web.On("GET /v1/enrol/ca", web.Strangers, m.serveAuthority),
 		web.On("GET /v1/enrol/install.sh", web.Strangers, serveScript),
 		web.On("GET /v1/enrol/binaries/{platform}", web.Strangers, m.withSeat(m.serveBinary)),
 		web.On("GET /v1/enrol/binaries/{platform}/sha256", web.Strangers, m.withSeat(m.serveBinaryHash)),
 		web.On("GET /v1/mesh/sealing-key/{id}", web.Nodes, m.GiveSealingKey),
-		web.On("POST /v1/mesh/sealing-key", web.Nodes, m.TakeSealingKey),
+		web.On("POST /v1/mesh/sealing-key", web.Nodes, web.WithBody(m.TakeSealingKey)),
 		{Pattern: "GET /v1/nodes/{id}/theft", Caller: web.Operators, Handler: m.ShowTheft, Doc: web.Doc{
 			ID: "getTheft", Summary: "What is left to do after a node was stolen, and what the thief may have changed",
 			Out: api.Theft{},
@@ -32,7 +32,7 @@ func (m *Members) Routes() []web.Route {
 			ID: "listTokens", Summary: "A page of registration tokens, without their secrets",
 			Out: web.Page[api.Token]{}, Query: web.Paged(),
 		}},
-		{Pattern: "POST /v1/tokens", Caller: web.Operators, Handler: m.CreateToken, Doc: web.Doc{
+		{Pattern: "POST /v1/tokens", Caller: web.Operators, Handler: web.WithBody(m.CreateToken), Doc: web.Doc{
 			ID: "createToken", Summary: "Create a registration token",
 			In: api.CreateTokenRequest{}, Out: api.CreateTokenResponse{}, Once: true,
 		}},
@@ -47,7 +47,7 @@ func (m *Members) Routes() []web.Route {
 			ID: "rotateCA", Summary: "Start a rotation of the certificate authority",
 			Out: api.CAStatus{},
 		}},
-		{Pattern: "POST /v1/ca/advance", Caller: web.Operators, Handler: m.AdvanceCA, Doc: web.Doc{
+		{Pattern: "POST /v1/ca/advance", Caller: web.Operators, Handler: web.WithBody(m.AdvanceCA), Doc: web.Doc{
 			ID: "advanceCA", Summary: "Start the next stage of the rotation now",
 			In: api.CAAdvance{}, Out: api.CAStatus{},
 		}},

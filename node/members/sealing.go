@@ -12,7 +12,6 @@ import (
 	"redflag/node/identity"
 	"redflag/node/nodes"
 	"redflag/node/replica"
-	"redflag/node/web"
 	"redflag/trust/pki"
 )
 
@@ -108,11 +107,7 @@ func (m *Members) spreadSealingKey(ctx context.Context, id string) error {
 
 // TakeSealingKey gets a sealing key from the other nodes, for one of them that is about to
 // use it.
-func (m *Members) TakeSealingKey(r *http.Request) (any, error) {
-	var req api.TakeSealingKey
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Members) TakeSealingKey(r *http.Request, req api.TakeSealingKey) (any, error) {
 	// Before that, a removed node could get the key here.
 	if err := m.replica.Cluster.WaitApplied(r.Context(), req.Index); err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ func (m *Metadata) Routes() []web.Route {
 			ID: "getTrust", Summary: "The current versions of the signed metadata",
 			Out: api.TrustStatus{},
 		}},
-		{Pattern: "PUT /v1/trust", Caller: web.Operators, Handler: m.Update, Doc: web.Doc{
+		{Pattern: "PUT /v1/trust", Caller: web.Operators, Handler: web.WithBody(m.Update), Doc: web.Doc{
 			ID: "updateTrust", Summary: "Replace signed metadata with newer versions",
 			In: api.TrustUpdate{},
 		}},

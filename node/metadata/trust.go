@@ -62,11 +62,7 @@ func (md *Metadata) NextOnlineKey(r *http.Request) (any, error) {
 // an operator. If the new root names the next online key, the node switches to that key:
 // the same log entry contains the snapshot and timestamp signed with it, so that agents
 // never get a root without matching metadata.
-func (md *Metadata) Update(r *http.Request) (any, error) {
-	var req api.TrustUpdate
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (md *Metadata) Update(r *http.Request, req api.TrustUpdate) (any, error) {
 	entry := state.NewTrust(req)
 	root, _ := md.Current(state.RoleRoot)
 	if len(req.Root) > 0 {

@@ -30,11 +30,7 @@ const (
 
 // Request makes content available to an agent of this region or to another node. It answers
 // when the content is ready, or after requestWait with the progress.
-func (m *Mirror) Request(r *http.Request) (any, error) {
-	var c api.Content
-	if err := web.Body(r, &c); err != nil {
-		return nil, err
-	}
+func (m *Mirror) Request(r *http.Request, c api.Content) (any, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
@@ -115,11 +111,7 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 }
 
 // Report takes the counts of an agent since its last report.
-func (m *Mirror) Report(r *http.Request) (any, error) {
-	var u api.MirrorUsage
-	if err := web.Body(r, &u); err != nil {
-		return nil, err
-	}
+func (m *Mirror) Report(_ *http.Request, u api.MirrorUsage) (any, error) {
 	for _, n := range []int64{u.Contents, u.FromPeers, u.FromNodes, u.Refused} {
 		if n < 0 || n > maxReported {
 			return nil, api.Errorf(api.CodeInvalid, "the count %d is out of range", n)

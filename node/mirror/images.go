@@ -9,16 +9,11 @@ import (
 	"redflag/api"
 	"redflag/internal/registry"
 	"redflag/node/access"
-	"redflag/node/web"
 )
 
 // Image describes an object of a container registry to an agent, if the registry gives it to
 // everybody. A tag is looked up at the registry each time.
-func (m *Mirror) Image(r *http.Request) (any, error) {
-	var o api.ImageObject
-	if err := web.Body(r, &o); err != nil {
-		return nil, err
-	}
+func (m *Mirror) Image(r *http.Request, o api.ImageObject) (any, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}

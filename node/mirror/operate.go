@@ -11,7 +11,6 @@ import (
 	"redflag/api"
 	"redflag/internal/telemetry"
 	"redflag/node/nodes"
-	"redflag/node/web"
 	"redflag/p2p/contentstore"
 	"redflag/regions/gossip"
 )
@@ -73,11 +72,7 @@ const (
 
 // Fetch fetches a URL for a region. It returns the state of that after a short wait: the
 // operator repeats the request until the file is ready.
-func (m *Mirror) Fetch(r *http.Request) (any, error) {
-	var req api.MirrorFetchRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (m *Mirror) Fetch(r *http.Request, req api.MirrorFetchRequest) (any, error) {
 	if u, err := url.Parse(req.URL); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, api.Errorf(api.CodeInvalid, "%.200q is not a URL of a file", req.URL).WithHint("write http://HOST/PATH or https://HOST/PATH")
 	}

@@ -9,13 +9,13 @@ import (
 // Routes returns the routes of this package.
 func (m *Mirror) Routes() []web.Route {
 	return []web.Route{
-		web.On("POST /v1/mirror/usage", web.Agents, m.Report),
-		web.On("POST "+contentstore.PathImages, web.Agents, m.Image),
-		web.On("POST "+contentstore.PathContents, web.Members, m.Request),
+		web.On("POST /v1/mirror/usage", web.Agents, web.WithBody(m.Report)),
+		web.On("POST "+contentstore.PathImages, web.Agents, web.WithBody(m.Image)),
+		web.On("POST "+contentstore.PathContents, web.Members, web.WithBody(m.Request)),
 		web.On("GET "+contentstore.PathContents+"/{sha256}", web.Members, m.Data),
 		web.On("GET /v1/mesh/contents/{sha256}", web.Nodes, m.Has),
 		web.On("GET /v1/mesh/mirror", web.Nodes, m.MeshState),
-		web.On("POST /v1/mesh/mirror/fetch", web.Nodes, m.Fetch),
+		web.On("POST /v1/mesh/mirror/fetch", web.Nodes, web.WithBody(m.Fetch)),
 		web.On("GET /v1/mesh/mirror/check", web.Nodes, m.MeshCheck),
 		web.On("POST /v1/mesh/mirror/check", web.Nodes, m.MeshCheck),
 		{Pattern: "GET /v1/mirror", Caller: web.Operators, Handler: m.Show, Doc: web.Doc{
@@ -30,7 +30,7 @@ func (m *Mirror) Routes() []web.Route {
 			ID: "listImages", Summary: "Container images of the machines, the most used first. With image, also the machines that lack it, without a digest.",
 			Out: []api.ImageUse{}, Query: []string{"image"},
 		}},
-		{Pattern: "POST /v1/mirror/fetch", Caller: web.Operators, Handler: m.Fetch, Doc: web.Doc{
+		{Pattern: "POST /v1/mirror/fetch", Caller: web.Operators, Handler: web.WithBody(m.Fetch), Doc: web.Doc{
 			ID: "fetchFile", Summary: "Fetch a file for a region before machines need it. Repeat the request until the answer is ready.",
 			In: api.MirrorFetchRequest{}, Out: api.MirrorFetch{},
 		}},

@@ -34,17 +34,13 @@ type changes struct {
 // Routes returns the routes of this package.
 func (c *Copier) Routes() []web.Route {
 	return []web.Route{
-		web.On("POST "+pathChanges, web.Nodes, c.listChanges),
-		web.On("POST "+pathRecords, web.Nodes, c.listRecords),
+		web.On("POST "+pathChanges, web.Nodes, web.WithBody(c.listChanges)),
+		web.On("POST "+pathRecords, web.Nodes, web.WithBody(c.listRecords)),
 	}
 }
 
 // listChanges returns the changes after a position. The caller has stored all changes up to that position.
-func (c *Copier) listChanges(r *http.Request) (any, error) {
-	var after position
-	if err := web.Body(r, &after); err != nil {
-		return nil, err
-	}
+func (c *Copier) listChanges(r *http.Request, after position) (any, error) {
 	head, changed := c.store.head()
 	if after.Seq > head { // the position refers to a file that this node has lost
 		after.Seq = 0
@@ -69,11 +65,7 @@ func (c *Copier) listChanges(r *http.Request) (any, error) {
 }
 
 // listRecords returns the records for the first of the requested keys. An expired record is returned empty.
-func (c *Copier) listRecords(r *http.Request) (any, error) {
-	var keys []string
-	if err := web.Body(r, &keys); err != nil {
-		return nil, err
-	}
+func (c *Copier) listRecords(r *http.Request, keys []string) (any, error) {
 	var out []Record
 	for size := 0; len(out) < min(len(keys), pageChanges) && size < pageBytes; {
 		rec, err := c.store.Get(r.Context(), keys[len(out)])

@@ -159,11 +159,7 @@ func (p *Store) List(r *http.Request) (any, error) {
 // Publish makes an uploaded payload an artifact. It verifies the targets metadata that
 // names the payload against the root, signs a new snapshot and timestamp, and
 // replicates all of it in one log entry.
-func (p *Store) Publish(r *http.Request) (any, error) {
-	var req api.PublishRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 	if err := errors.Join(api.CheckID("artifact", req.Name), api.CheckID("version", req.Version)); err != nil {
 		return nil, err
 	}

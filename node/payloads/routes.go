@@ -16,7 +16,7 @@ func (p *Store) Routes() []web.Route {
 			ID: "getTorrent", Summary: "A .torrent file for standard BitTorrent clients",
 			Media: "application/x-bittorrent", Query: []string{"tracker"},
 		}},
-		{Pattern: "POST /v1/artifacts", Caller: web.Operators, Handler: p.Publish, Doc: web.Doc{
+		{Pattern: "POST /v1/artifacts", Caller: web.Operators, Handler: web.WithBody(p.Publish), Doc: web.Doc{
 			ID: "publishArtifact", Summary: "Publish an uploaded payload with its signed metadata",
 			In: api.PublishRequest{}, Out: api.Artifact{},
 		}},

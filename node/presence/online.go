@@ -10,7 +10,6 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/nodes"
-	"redflag/node/web"
 )
 
 // An agent is online if its last poll is at most missedPolls idle intervals and onlineGrace ago.
@@ -87,11 +86,7 @@ func (g *Registry) pollIdle() func(*api.Agent) time.Duration {
 }
 
 // MeshOnline returns the result of CountHere to another node.
-func (g *Registry) MeshOnline(r *http.Request) (any, error) {
-	var selector api.Selector
-	if err := web.Body(r, &selector); err != nil {
-		return nil, err
-	}
+func (g *Registry) MeshOnline(_ *http.Request, selector api.Selector) (any, error) {
 	return g.CountHere(selector), nil
 }
 

@@ -12,7 +12,6 @@ import (
 	"redflag/consensus/state"
 	"redflag/node/nodes"
 	"redflag/node/replica"
-	"redflag/node/web"
 )
 
 // Registry has the last poll of each agent. It is safe for concurrent use.
@@ -72,11 +71,7 @@ func (g *Registry) find(q Query) map[string]*api.Presence {
 }
 
 // MeshFind returns the result of find to another node.
-func (g *Registry) MeshFind(r *http.Request) (any, error) {
-	var q Query
-	if err := web.Body(r, &q); err != nil {
-		return nil, err
-	}
+func (g *Registry) MeshFind(_ *http.Request, q Query) (any, error) {
 	return g.find(q), nil
 }
 
@@ -117,11 +112,7 @@ func (g *Registry) holders(v Version) (state.Holders, error) {
 }
 
 // MeshHolders returns the result of holders to another node.
-func (g *Registry) MeshHolders(r *http.Request) (any, error) {
-	var v Version
-	if err := web.Body(r, &v); err != nil {
-		return nil, err
-	}
+func (g *Registry) MeshHolders(_ *http.Request, v Version) (any, error) {
 	return g.holders(v)
 }
 

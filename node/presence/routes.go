@@ -7,11 +7,11 @@ import (
 // Routes returns the routes of this package.
 func (g *Registry) Routes() []web.Route {
 	return []web.Route{
-		web.On("POST /v1/mesh/presence", web.Nodes, g.MeshFind),
-		web.On("POST "+pathOnlineCounts, web.Nodes, g.MeshOnline),
-		web.On("POST "+pathOnlineCountsOld, web.Nodes, g.MeshOnline),
+		web.On("POST /v1/mesh/presence", web.Nodes, web.WithBody(g.MeshFind)),
+		web.On("POST "+pathOnlineCounts, web.Nodes, web.WithBody(g.MeshOnline)),
+		web.On("POST "+pathOnlineCountsOld, web.Nodes, web.WithBody(g.MeshOnline)),
 		web.On("GET /v1/mesh/online", web.Nodes, g.MeshOnlineSet),
 		web.On("GET /v1/mesh/online-ids", web.Nodes, g.MeshOnlineIDs),
-		web.On("POST /v1/mesh/holders", web.Nodes, g.MeshHolders),
+		web.On("POST /v1/mesh/holders", web.Nodes, web.WithBody(g.MeshHolders)),
 	}
 }

@@ -116,11 +116,7 @@ func (ro *Rollouts) CancelCommand(r *http.Request) (any, error) {
 
 // RetryCommand creates a rollout that repeats a command on the same agent, with the windows, gates
 // and time limits of the original rollout.
-func (ro *Rollouts) RetryCommand(r *http.Request) (any, error) {
-	var req api.RetryRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) RetryCommand(r *http.Request, req api.RetryRequest) (any, error) {
 	c, err := ro.command(r.PathValue("id"))
 	if err != nil {
 		return nil, err
@@ -133,11 +129,7 @@ func (ro *Rollouts) RetryCommand(r *http.Request) (any, error) {
 }
 
 // Retry creates a rollout that repeats a finished one for all agents on which it failed.
-func (ro *Rollouts) Retry(r *http.Request) (any, error) {
-	var req api.RetryRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) Retry(r *http.Request, req api.RetryRequest) (any, error) {
 	of, err := ro.replica.Rollout(r.PathValue("id"))
 	if err != nil {
 		return nil, err

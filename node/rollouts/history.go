@@ -66,11 +66,7 @@ func (ro *Rollouts) archiveHere(ctx context.Context, q commandarchive.Query) (co
 }
 
 // MeshArchive returns a page of this node's archive to another node.
-func (ro *Rollouts) MeshArchive(r *http.Request) (any, error) {
-	var q commandarchive.Query
-	if err := web.Body(r, &q); err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) MeshArchive(r *http.Request, q commandarchive.Query) (any, error) {
 	return ro.archiveHere(r.Context(), q)
 }
 

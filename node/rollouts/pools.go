@@ -168,11 +168,7 @@ func (ro *Rollouts) poolTask(id string) (api.PoolTask, bool) {
 }
 
 // CreatePoolTask creates a task for the agent that the pool's policy chooses.
-func (ro *Rollouts) CreatePoolTask(r *http.Request) (any, error) {
-	var req api.PoolTaskRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) CreatePoolTask(r *http.Request, req api.PoolTaskRequest) (any, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}

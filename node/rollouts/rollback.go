@@ -22,11 +22,7 @@ const maxWarnings = 10
 // RollBack creates a rollout that restores the previous version on all agents that have this rollout's version,
 // whichever command installed it. It first aborts this rollout if it has not finished.
 // An agent that turns up with the version later is rolled back by a follow-up.
-func (ro *Rollouts) RollBack(r *http.Request) (any, error) {
-	var req api.RollbackRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, error) {
 	if err := req.Plan.Validate(); err != nil {
 		return nil, err
 	}

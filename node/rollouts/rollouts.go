@@ -73,11 +73,7 @@ func (ro *Rollouts) List(r *http.Request) (any, error) {
 }
 
 // Create creates a rollout.
-func (ro *Rollouts) Create(r *http.Request) (any, error) {
-	var req api.CreateRolloutRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, error) {
 	once, err := ro.gate.Once(r)
 	if err != nil {
 		return nil, err

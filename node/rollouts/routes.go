@@ -8,7 +8,7 @@ import (
 // Routes returns the routes of this package.
 func (ro *Rollouts) Routes() []web.Route {
 	return []web.Route{
-		web.On("POST /v1/mesh/archive", web.Nodes, ro.MeshArchive),
+		web.On("POST /v1/mesh/archive", web.Nodes, web.WithBody(ro.MeshArchive)),
 		{Pattern: "GET /v1/metrics/updates", Caller: web.Operators, Handler: ro.UpdateMetrics, Doc: web.Doc{
 			ID: "getUpdateMetrics", Summary: "The results of commands over time",
 			Out: api.UpdateMetrics{}, Query: []string{"from", "to", "step", "by"},
@@ -21,7 +21,7 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "listPoolTasks", Summary: "A page of pool tasks, newest first",
 			Out: web.Page[api.PoolTask]{}, Query: web.Paged(),
 		}},
-		{Pattern: "POST /v1/pool/tasks", Caller: web.Operators, Handler: ro.CreatePoolTask, Doc: web.Doc{
+		{Pattern: "POST /v1/pool/tasks", Caller: web.Operators, Handler: web.WithBody(ro.CreatePoolTask), Doc: web.Doc{
 			ID: "createPoolTask", Summary: "Give a task to an agent of the pool. Repeating a request with the same id has no effect.",
 			In: api.PoolTaskRequest{}, Out: api.PoolTask{},
 		}},
@@ -29,7 +29,7 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "listRollouts", Summary: "A page of rollouts, newest first",
 			Out: web.Page[api.Rollout]{}, Query: web.Paged(),
 		}},
-		{Pattern: "POST /v1/rollouts", Caller: web.Operators, Handler: ro.Create, Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts", Caller: web.Operators, Handler: web.WithBody(ro.Create), Doc: web.Doc{
 			ID: "createRollout", Summary: "Create a rollout",
 			In: api.CreateRolloutRequest{}, Out: api.Rollout{}, Once: true,
 		}},
@@ -49,11 +49,11 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "resumeRollout", Summary: "Resume a paused or halted rollout",
 			In: api.ChangeRolloutRequest{}, Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/rollback", Caller: web.Operators, Handler: ro.RollBack, Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/rollback", Caller: web.Operators, Handler: web.WithBody(ro.RollBack), Doc: web.Doc{
 			ID: "rollBackRollout", Summary: "Abort a rollout, and return all agents on which it succeeded to the previous version",
 			In: api.RollbackRequest{}, Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/retry", Caller: web.Operators, Handler: ro.Retry, Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/retry", Caller: web.Operators, Handler: web.WithBody(ro.Retry), Doc: web.Doc{
 			ID: "retryRollout", Summary: "Create a rollout that repeats this one for all agents on which it failed",
 			In: api.RetryRequest{}, Out: api.Rollout{},
 		}},
@@ -69,7 +69,7 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "cancelCommand", Summary: "Cancel a command",
 			Out: api.Command{},
 		}},
-		{Pattern: "POST /v1/commands/{id}/retry", Caller: web.Operators, Handler: ro.RetryCommand, Doc: web.Doc{
+		{Pattern: "POST /v1/commands/{id}/retry", Caller: web.Operators, Handler: web.WithBody(ro.RetryCommand), Doc: web.Doc{
 			ID: "retryCommand", Summary: "Retry a failed command, as a new rollout",
 			In: api.RetryRequest{}, Out: api.Rollout{},
 		}},

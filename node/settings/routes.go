@@ -20,7 +20,7 @@ func (st *Settings) Routes() []web.Route {
 			ID: "listSettingChanges", Summary: "A page of changes of settings, newest first",
 			Out: web.Page[api.SettingsRecord]{}, Query: web.Paged(),
 		}},
-		{Pattern: "PATCH /v1/settings", Caller: web.Operators, Handler: st.Change, Doc: web.Doc{
+		{Pattern: "PATCH /v1/settings", Caller: web.Operators, Handler: web.WithBody(st.Change), Doc: web.Doc{
 			ID: "changeSettings", Summary: "Change settings on one layer",
 			In: api.SettingsChange{}, Out: api.SettingsView{}, ETag: true,
 		}},

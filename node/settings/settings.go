@@ -76,11 +76,7 @@ func (st *Settings) unchanged(c api.SettingsChange) bool {
 }
 
 // Change changes the settings of one layer and returns the new settings.
-func (st *Settings) Change(r *http.Request) (any, error) {
-	var req api.SettingsChange
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func serve(t *testing.T) (*replicatest.Replica, *api.Client) {
 	st := New(r.Replica, hclog.NewNullLogger())
 	return r, replicatest.Serve(t, map[string]web.Handler{
 		"GET /v1/settings":                        st.Show,
-		"PATCH /v1/settings":                      st.Change,
+		"PATCH /v1/settings":                      web.WithBody(st.Change),
 		"GET /v1/settings/explain":                st.Explain,
 		"GET /v1/settings/history":                st.History,
 		"POST /v1/settings/history/{change}/undo": st.Undo,

@@ -227,6 +227,17 @@ func (srv *Server) Public(ctx context.Context, err error) *api.Error {
 		WithHint("redflag logs --correlation %s", api.Correlation(ctx))
 }
 
+// WithBody returns a Handler that decodes the body as Body does, and passes it to h.
+func WithBody[T any](h func(*http.Request, T) (any, error)) Handler {
+	return func(r *http.Request) (any, error) {
+		var body T
+		if err := Body(r, &body); err != nil {
+			return nil, err
+		}
+		return h(r, body)
+	}
+}
+
 // Body decodes a body that must be one JSON value without unknown fields.
 func Body(r *http.Request, into any) error {
 	if err := api.Decode(r.Body, into); err != nil {

@@ -12,7 +12,6 @@ import (
 	"redflag/api"
 	"redflag/node/access"
 	"redflag/node/observed"
-	"redflag/node/web"
 )
 
 const (
@@ -38,11 +37,7 @@ type writer struct {
 }
 
 // Receive handles an agent's package report.
-func (inv *Inventory) Receive(r *http.Request) (any, error) {
-	var report api.PackageReport
-	if err := web.Body(r, &report); err != nil {
-		return nil, err
-	}
+func (inv *Inventory) Receive(r *http.Request, report api.PackageReport) (any, error) {
 	return inv.receive(r.Context(), access.Identity(r.Context()).ID, report)
 }
 

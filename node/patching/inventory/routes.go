@@ -20,7 +20,7 @@ const (
 func (inv *Inventory) Routes() []web.Route {
 	filters := web.Paged("select", "name", "version", "below", "source", "kind")
 	return []web.Route{
-		web.On("POST /v1/inventory", web.Agents, inv.Receive),
+		web.On("POST /v1/inventory", web.Agents, web.WithBody(inv.Receive)),
 		{Pattern: "GET /v1/packages", Caller: web.Operators, Handler: inv.List, Doc: web.Doc{
 			ID: "listPackages", Summary: "A page of the packages, images and payloads that machines have installed. name and source may contain *, and version 5.6.1 matches 1:5.6.1-2.",
 			Out: api.PackageList{}, Query: filters,

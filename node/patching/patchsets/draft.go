@@ -14,7 +14,6 @@ import (
 	"redflag/api"
 	"redflag/internal/sources"
 	"redflag/internal/telemetry"
-	"redflag/node/web"
 )
 
 const (
@@ -35,11 +34,7 @@ type draft struct {
 
 // Draft freezes the package sources of machines. It returns the progress: the operator
 // repeats the request until the draft is ready.
-func (p *PatchSets) Draft(r *http.Request) (any, error) {
-	var req api.PatchDraftRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
+func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, error) {
 	if err := api.CheckID("draft", req.ID); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ func (p *PatchSets) Routes() []web.Route {
 			ID: "listPatchSets", Summary: "The newest approved patch sets, and how far each region has their files",
 			Out: []api.PatchSetStatus{},
 		}},
-		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Handler: p.Draft, Doc: web.Doc{
+		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the package sources of machines, and list the updates that they lack. Repeat the request until the answer is ready.",
 			In: api.PatchDraftRequest{}, Out: api.PatchDraft{},
 		}},
