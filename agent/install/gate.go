@@ -32,25 +32,31 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 	if within == 0 {
 		within = gateWithin
 	}
-	gate, stop := context.WithTimeout(ctx, within)
+	return gate(ctx, within, &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+}
+
+// gate repeats a round of checks until it passes or the time is over. out gets the output of the
+// round that is reported.
+func gate(ctx context.Context, within time.Duration, out *process.Tail, run func(context.Context, io.Writer) error) (err error) {
+	ctx, stop := context.WithTimeout(ctx, within)
 	defer stop()
 	pause := min(gateEvery, within/4)
-	var err error
+	var took time.Duration // by the round that is reported
 	for {
-		began, out := time.Now(), process.Tail{Keep: job.out.Keep}
-		round := checks.Run(gate, wanted, &out)
-		// A round of checks that had barely started when the gate ended is less useful than the previous round.
-		// A round that ran longer is kept, because it names the check that hangs.
-		cutShort := round != nil && gate.Err() != nil && time.Since(began) < pause
+		began, output := time.Now(), process.Tail{Keep: out.Keep}
+		round := run(ctx, &output)
+		// A round that the end of the gate has cut short says less than the previous round. It is only
+		// reported if it ran clearly longer, because it then names a check that hangs.
+		cutShort := round != nil && ctx.Err() != nil && time.Since(began) < took+pause
 		if err == nil || !cutShort {
-			err = round
-			job.out.Reset()
-			_, _ = io.WriteString(&job.out.Tail, out.String()) // keep it out of the report of a successful install
+			err, took = round, time.Since(began)
+			out.Reset()
+			_, _ = io.WriteString(out, output.String())
 		}
 		if err == nil {
 			return nil
 		}
-		if !backoff.Sleep(gate, pause) {
+		if !backoff.Sleep(ctx, pause) {
 			return api.Failf(api.ErrorHealth, "the health checks did not pass within %s: %w", within, err)
 		}
 	}

@@ -1,6 +1,9 @@
 package install
 
 import (
+	"context"
+	"errors"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -13,6 +16,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 func TestDebUpgradesAndGoesBack(t *testing.T) {
@@ -74,6 +78,25 @@ func TestGateReportsTheLastWholeRound(t *testing.T) {
 			require.Regexp(t, `no\slicence`, back.Cause.Message)
 		}
 	})
+}
+
+// The gate ends in the middle of a round. That round counts only if a check hangs in it.
+func TestGateTellsASlowCheckFromOneThatHangs(t *testing.T) {
+	for want, rounds := range map[string][]time.Duration{
+		"no licence":        {3 * time.Second, 3 * time.Second, 3 * time.Second},
+		"deadline exceeded": {time.Second, time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			err := gate(t.Context(), 10*time.Second, &process.Tail{}, func(ctx context.Context, _ io.Writer) error {
+				if !backoff.Sleep(ctx, rounds[0]) {
+					return ctx.Err()
+				}
+				rounds = rounds[1:]
+				return errors.New("no licence")
+			})
+			require.ErrorContains(t, err, want)
+		})
+	}
 }
 
 func TestFileFirstInstallGoesBackToNothing(t *testing.T) {
