@@ -25,7 +25,7 @@ func mount(t *testing.T, dir, size string) (ends func(r *running)) {
 	tier.Root(t)
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
-		t.Skipf("no file system can be mounted here: %v", err)
+		tier.Missing(t, "no file system can be mounted here: "+err.Error())
 	}
 	return func(r *running) {
 		t.Cleanup(func() { // after the node: clean-ups run last in, first out

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -61,7 +62,7 @@ func (r *running) awaitRegion(want api.PatchRegionStatus) {
 	r.t.Helper()
 	require.True(r.t, eventually(func() bool {
 		return slices.ContainsFunc(r.patchSet().Regions, func(got api.PatchRegionStatus) bool {
-			return got.Here == want.Here && (got.Problem != "") == (want.Problem != "")
+			return got.Here == want.Here && (got.Problem != "") == (want.Problem != "") && strings.Contains(got.Problem, want.Problem)
 		})
 	}), "%+v", r.patchSet())
 }
@@ -73,7 +74,7 @@ func TestPatchSetSaysWhyAFileIsMissing(t *testing.T) {
 	r := start(t)
 	r.set(map[api.SettingKey]string{api.SettingMirrorOrigins: source.Listener.Addr().String()})
 	r.approve(source, index)
-	r.awaitRegion(api.PatchRegionStatus{Problem: "not found"})
+	r.awaitRegion(api.PatchRegionStatus{Problem: "404"})
 	t.Run("until the source has it", func(t *testing.T) {
 		tier.Release(t, "waits until the mirror has forgotten a failure")
 		r.t = t

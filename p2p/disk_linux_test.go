@@ -24,7 +24,7 @@ func smallDisk(t *testing.T, options string) string {
 	tier.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
-		t.Skipf("this machine mounts no tmpfs: %v", err)
+		tier.Missing(t, "this machine mounts no tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir

@@ -38,7 +38,7 @@ func built(t *testing.T, format string) string {
 	found, err := filepath.Glob(filepath.Join("..", "dist", "*"+arch+"."+format))
 	require.NoError(t, err)
 	if len(found) == 0 {
-		t.Skip("there is no ." + format + " for this machine; run: make package")
+		tier.Missing(t, "there is no ."+format+" for this machine; run: make package")
 	}
 	path, err := filepath.Abs(found[0])
 	require.NoError(t, err)

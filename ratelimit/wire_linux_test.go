@@ -35,7 +35,7 @@ func newWire(t *testing.T) *wire {
 	tier.Programs(t, "ip", "tc")
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	if tier.Long() {

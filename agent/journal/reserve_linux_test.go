@@ -18,7 +18,7 @@ func TestFullDiskLeavesRoomForTheJournal(t *testing.T) {
 	tier.Root(t)
 	disk := t.TempDir()
 	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=4m"); err != nil {
-		t.Skipf("this machine mounts no tmpfs: %v", err)
+		tier.Missing(t, "this machine mounts no tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 	path := filepath.Join(disk, "journal.db")

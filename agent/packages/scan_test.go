@@ -147,7 +147,7 @@ func TestScanOfThisMachine(t *testing.T) {
 	cache := []string{"-o", "Dir::Cache::pkgcache=" + filepath.Join(t.TempDir(), "pkgcache.bin")}
 	s := Of(&system.System{Apt: cache})
 	if lists, _ := filepath.Glob("/var/lib/apt/lists/*_Packages*"); len(lists) == 0 {
-		t.Skip("apt has no lists on this machine")
+		tier.Missing(t, "apt has no lists on this machine")
 	}
 	inv := s.Scan(t.Context())
 	require.Empty(t, inv.Problem)

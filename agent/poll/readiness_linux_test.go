@@ -17,7 +17,7 @@ func TestSeededPayloadsDoNotDegrade(t *testing.T) {
 	tier.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4m"); err != nil {
-		t.Skipf("this machine mounts no tmpfs: %v", err)
+		tier.Missing(t, "this machine mounts no tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	require.Contains(t, Readiness(t.Context(), dir, 0, packages.Of(&system.System{}), nil).Degraded, "the disk is full")

@@ -35,7 +35,7 @@ func TestSiteBudgetHoldsOnTheWire(t *testing.T) {
 	)
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	wide := netlab.Link{Up: 200_000_000, Down: 200_000_000}

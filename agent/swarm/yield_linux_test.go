@@ -32,7 +32,7 @@ func TestYieldOnTheWire(t *testing.T) {
 	)
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	hub, err := lab.Switch(nil, netlab.Link{})

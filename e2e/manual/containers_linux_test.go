@@ -5,13 +5,15 @@ import (
 	"strings"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // runsContainers pulls images through the mesh, and rolls out the examples with containers.
 func runsContainers(r *reader) {
 	r.needs("docker-registry", "skopeo", "podman", "crun", "busybox", "openssl", "prometheus-alertmanager")
 	if err := exec.CommandContext(r.t.Context(), "docker", "compose", "version").Run(); err != nil {
-		r.t.Skip("docker compose is not on this machine")
+		tier.Missing(r.t, "docker compose is not on this machine")
 	}
 	you, kiosk, registry := r.machine("eu1"), r.machine("kiosk-17"), r.machine("registry")
 	names := []string{"docker.io", "index.docker.io", "registry-1.docker.io", "ghcr.io", "quay.io"}

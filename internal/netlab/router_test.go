@@ -26,7 +26,7 @@ func TestRouterHidesItsMachines(t *testing.T) {
 	tier.Programs(t, "ip", "tc", "nft")
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	internet, err := lab.Switch(nil, netlab.Link{})
@@ -38,7 +38,7 @@ func TestRouterHidesItsMachines(t *testing.T) {
 	for i := range sites {
 		sites[i], err = internet.Router(netlab.Link{Up: 2_000_000, Down: 8_000_000})
 		if errors.Is(err, netlab.ErrUnavailable) {
-			t.Skip(err)
+			tier.Missing(t, err)
 		}
 		require.NoError(t, err)
 		for k := range machines[i] {
@@ -122,7 +122,7 @@ func TestLowerSwitchCountsItsCable(t *testing.T) {
 	tier.Programs(t, "ip", "tc")
 	lab, err := netlab.New()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, err)
 	}
 	t.Cleanup(func() { require.NoError(t, lab.Close()) })
 	hub, err := lab.Switch(nil, netlab.Link{})

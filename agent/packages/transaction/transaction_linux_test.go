@@ -72,7 +72,7 @@ func TestWaitsForTheLock(t *testing.T) {
 func TestEndsTheScriptAndNotThePackageManager(t *testing.T) {
 	work := t.TempDir()
 	manager := filepath.Join(work, "dpkg")
-	require.NoError(t, os.WriteFile(manager, []byte("#!/bin/sh\ntrap '' TERM\n/bin/sh -c 'sleep 1000; sleep 1000'\necho undone after $?\n"), 0o755))
+	require.NoError(t, os.WriteFile(manager, []byte("#!/bin/sh\ntrap '' TERM\n/bin/sh -c 'sleep 1000; sleep 1000' &\ntrap - TERM\nwait $!\necho undone after $?\n"), 0o755))
 	var out process.Tail
 	c := transaction.Command{Argv: []string{manager}, Timeout: 200 * time.Millisecond}
 	require.NoError(t, transaction.Run(t.Context(), filepath.Join(work, "transaction"), c, &out))

@@ -43,7 +43,7 @@ func Start(t *testing.T, registriesConf string) *Engine {
 	}
 	version, err := exec.CommandContext(t.Context(), "docker", "compose", "version").CombinedOutput()
 	if err != nil {
-		t.Skipf("docker compose is not installed: %s", version)
+		tier.Missing(t, "docker compose is not installed: "+string(version))
 	}
 	dir, err := os.MkdirTemp("", "rf-") //nolint:usetesting // podman wants a path of 50 characters at most
 	require.NoError(t, err)
@@ -58,7 +58,7 @@ func Start(t *testing.T, registriesConf string) *Engine {
 	}
 	require.NoError(t, os.WriteFile(e.path("containers.conf"), []byte(conf), 0o600))
 	if out, err := e.command("run", "--rm", "--network", "none", e.Image("probe"), "true").CombinedOutput(); err != nil {
-		t.Skipf("podman runs no containers here: %s", out)
+		tier.Missing(t, "podman runs no containers here: "+string(out))
 	}
 	service := e.command("system", "service", "--time", "0", "unix://"+e.path("socket"))
 	require.NoError(t, service.Start())
