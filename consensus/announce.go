@@ -1,12 +1,14 @@
 package consensus
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 )
 
 // announcePause is the delay between two attempts to announce.
@@ -34,6 +36,9 @@ func (c *Cluster) announce() {
 		case api.CodeOf(result.Err()) == api.CodeConflict:
 			c.fsm.stop(fmt.Errorf("announce version: %w", result.Err()))
 			return
+		case result.Err() != nil:
+			c.cfg.Logger.Error("the cluster has refused the level of this node", "level", c.cfg.Level, telemetry.KeyError, result.Err())
+			return
 		default:
 			return
 		}
@@ -43,9 +48,11 @@ func (c *Cluster) announce() {
 // awaitEnrolment waits until this node's key is in the replicated state, because the key is needed to verify
 // the node's announcement. The first node starts before its key is committed.
 func (c *Cluster) awaitEnrolment() {
+	public, _ := c.cfg.Sign(state.LevelClaim(c.cfg.NodeID, c.cfg.Level))
+	keyID := fmt.Sprintf("%x", sha256.Sum256(public))
 	for c.ctx.Err() == nil {
 		changed := c.Changed()
-		if _, ok := c.State().Node(c.cfg.NodeID); ok {
+		if n, _ := c.State().Node(c.cfg.NodeID); n.KeyID == keyID { // a removed node may have had the same ID
 			return
 		}
 		select {

@@ -47,7 +47,10 @@ func TestTotalsDuringAnUpgrade(t *testing.T) {
 	r.transferred("a1", api.StateSucceeded, api.Transfer{Done: 100, FromFallback: 100})
 	require.Equal(t, api.Transfer{Done: 140}, r.transferred("a4", api.StateRunning, api.Transfer{Done: 40, FromFallback: 40}))
 
+	before, _ := r.Rollout("r1")
 	r.must(announce("n1", Level))
+	after, _ := r.Rollout("r1")
+	require.Equal(t, before.MovedAt, after.MovedAt, "a stalled rollout stays stalled")
 	require.Equal(t, api.Transfer{Done: 200, FromFallback: 200}, r.transferred("a4", api.StateSucceeded, api.Transfer{Done: 100, FromFallback: 100}))
 	r.reopened()
 }

@@ -71,7 +71,13 @@ func (t *tx) migrateTokens() {
 func (t *tx) migrateTotals() {
 	x := t.machine.index
 	for _, a := range x.active {
-		p, prefix := t.progressOf(a.row.ID), executionPrefix(a.row.ID)
+		// progressOf would mark the rollout as having made progress, and hide that it has stalled.
+		key, prefix := idKey(keyProgress, a.row.ID), executionPrefix(a.row.ID)
+		p := t.progress[a.row.ID]
+		if p == nil {
+			p = &progressRow{}
+			t.get(key, p)
+		}
 		if t.err != nil {
 			return
 		}
@@ -83,6 +89,7 @@ func (t *tx) migrateTotals() {
 			}
 			return true, err
 		})
+		t.put(key, p)
 	}
 }
 

@@ -268,6 +268,8 @@ func (i *Identity) CommitBootstrap(ctx context.Context, r *replica.Replica, b *B
 		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
+		case <-time.After(time.Minute):
+			return errors.New("announce the level of the first node: the log accepts no entries; is the disk full?")
 		}
 	}
 	if err := i.writeCredential(Credential{Key: &b.founder}, b.Authorities); err != nil {
