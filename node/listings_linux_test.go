@@ -4,22 +4,23 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/node/nodes"
+	"redflag/regions/gossip"
 )
 
-// slowLink forwards connections to a node, and delays what the node sends.
+// slowLink forwards connections to a node. While it is locked, it holds back what the node sends.
 type slowLink struct {
 	net.Listener
-	to    string
-	delay atomic.Int64
+	to string
+	sync.RWMutex
 }
 
 func (l *slowLink) serve() {
@@ -44,8 +45,10 @@ func (l *slowLink) forward(from net.Conn) {
 	}()
 	for b := make([]byte, 64<<10); ; {
 		n, err := to.Read(b)
-		time.Sleep(time.Duration(l.delay.Load()))
-		if _, failed := from.Write(b[:n]); err != nil || failed != nil {
+		l.RLock()
+		_, failed := from.Write(b[:n])
+		l.RUnlock()
+		if err != nil || failed != nil {
 			return
 		}
 	}
@@ -71,9 +74,12 @@ func TestListingsNameASlowNode(t *testing.T) {
 		require.NoError(t, client.Do(t.Context(), http.MethodGet, path, nil, nil))
 		return all
 	}
-	require.Eventually(t, func() bool { return len(warnings("/v1/desired")) == 0 }, patience, 20*time.Millisecond)
-	link.delay.Store(int64(3 * nodes.CallTimeout))
-	defer link.delay.Store(0)
+	require.Eventually(t, func() bool {
+		measured := slices.ContainsFunc(r.node.nodes.Members(), func(m gossip.Member) bool { return m.ID == "ship" && m.RTT > 0 })
+		return measured && len(warnings("/v1/desired")) == 0
+	}, patience, 20*time.Millisecond)
+	link.Lock()
+	defer link.Unlock()
 	for _, path := range []string{"/v1/desired", "/v1/agent-readiness", "/v1/agent-counts"} {
 		require.Equal(t, []string{"no answer from ship, so agents and figures may be missing: see redflag nodes"}, warnings(path), path)
 	}

@@ -93,7 +93,7 @@ func (m *Members) reseal(c *state.Cluster, key []byte) (state.RotateSealingKey, 
 // only enrolled nodes get it: whoever answers at a node's address does not.
 func (m *Members) spreadSealingKey(ctx context.Context, id string) error {
 	took := nodes.Ask[struct{}](ctx, m.nodes, nodes.Request{
-		Path: pathSealingKey, Body: api.TakeSealingKey{ID: id, Index: m.replica.State().Applied()}, Within: takeWithin,
+		Path: pathSealingKey, Body: api.TakeSealingKey{ID: id, Index: m.replica.State().Applied()}, Within: takeWithin, Quiet: true,
 	})
 	for _, n := range m.nodes.AliveByID() {
 		_, enrolled := m.replica.State().Node(n.ID)
@@ -130,7 +130,7 @@ func (m *Members) ensureSealingKey(ctx context.Context, id string) error {
 	if err == nil {
 		return nil
 	}
-	for _, a := range nodes.Ask[api.SealingKey](ctx, m.nodes, nodes.Request{Path: pathSealingKey + "/" + id}) {
+	for _, a := range nodes.Ask[api.SealingKey](ctx, m.nodes, nodes.Request{Path: pathSealingKey + "/" + id, Quiet: true}) {
 		if identity.SealingKeyID(a.Value.Key) == id {
 			return m.sealing.Add(a.Value.Key)
 		}

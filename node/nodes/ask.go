@@ -38,7 +38,8 @@ type Answer[T any] struct {
 const (
 	// roundTrips is how many round trips a request may need: TCP, TLS, the request, and two for a long answer.
 	roundTrips = 5
-	// maxRTT limits the estimated round-trip time, which is based on claims of other nodes.
+	// maxRTT limits the estimate of a round trip, which rests on claims of other nodes. It also stands in
+	// for a missing estimate: gossip measures no round trip above one second.
 	maxRTT = 2 * time.Second
 )
 
@@ -74,7 +75,7 @@ func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Re
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+roundTrips*min(m.RTT, maxRTT))
+			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+roundTrips*min(cmp.Or(m.RTT, maxRTT), maxRTT))
 			defer cancel()
 			a, began := &answers[i], time.Now()
 			if err := n.Client(m.MeshAddr).Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {

@@ -88,8 +88,11 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err != nil {
 		return nil, err
 	}
-	web.Warn(r.Context(), ro.replica.Unknown(entry.Selector)...)
-	return ro.addRollout(r.Context(), entry)
+	created, err := ro.addRollout(r.Context(), entry)
+	if err == nil {
+		web.Warn(r.Context(), ro.replica.Unknown(entry.Selector)...)
+	}
+	return created, err
 }
 
 // checkRegionOrder refuses a region order that would release all agents of a rollout at once, because

@@ -132,9 +132,7 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 			}
 		}
 		srv.observe(r.Pattern, status, time.Since(start))
-		if err == nil {
-			warned.addTo(w.Header())
-		}
+		warned.addTo(w.Header())
 		if kept, ok := out.(Kept); ok {
 			w.Header().Del("Connection")
 			out = kept.Value

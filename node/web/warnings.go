@@ -17,8 +17,8 @@ type warnings struct {
 	texts []string
 }
 
-// Warn adds warnings to the response for ctx's request. A warning means that the request succeeds, but the answer
-// is incomplete or the caller probably meant something else. Outside a request, Warn does nothing.
+// Warn adds warnings to the response to the request of ctx, also if it ends with an error: its data
+// is incomplete, or the caller probably meant something else. Outside a request it does nothing.
 func Warn(ctx context.Context, texts ...string) {
 	w, ok := ctx.Value(warningsKey{}).(*warnings)
 	if !ok {
