@@ -21,7 +21,7 @@ const (
 	// SmallContent is the size up to which an agent fetches content from its node over
 	// HTTPS, in bytes. Larger content is shared in the swarm.
 	SmallContent = 1 << 20
-	// MaxContentOrigins is the largest number of origins of one content.
+	// MaxContentOrigins is the largest number of origins of one file.
 	MaxContentOrigins = 8
 	maxOriginURL      = 4 << 10
 )
@@ -57,7 +57,7 @@ func (c *Content) Restricted() bool {
 	return slices.ContainsFunc(c.Origins, func(origin string) bool { _, ok := ImageOrigin(origin); return ok })
 }
 
-// ContentState is the answer of a node to an agent that needs a content.
+// ContentState is the answer of a node to an agent that needs a file.
 type ContentState struct {
 	// Ready says that the agent can fetch the content now: in the swarm if InfoHash is
 	// set, or else from the node that answered.

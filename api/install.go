@@ -214,7 +214,7 @@ func (i *Install) validateMetaData() error {
 	}
 	var object map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(i.MetaData), &object); err != nil || object == nil || len(i.MetaData) > maxMetaData {
-		return Errorf(CodeInvalid, "the meta-data is not a JSON object of at most %s", Bytes(maxMetaData)).WithHint(`write such as {"containers": ["web"]}`)
+		return Errorf(CodeInvalid, "the meta-data is not a JSON object of at most %s", Bytes(maxMetaData)).WithHint(`for example: {"containers": ["web"]}`)
 	}
 	return nil
 }

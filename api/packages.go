@@ -13,7 +13,7 @@ const (
 	PackagePayload PackageKind = "payload" // an artifact that a rollout has installed
 )
 
-// PackageKinds lists the kinds of packages.
+// PackageKinds lists the kinds above. A node may know more.
 var PackageKinds = []PackageKind{PackageDeb, PackageRPM, PackageImage, PackagePayload}
 
 // Package is a piece of software that is installed on a machine.

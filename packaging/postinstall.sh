@@ -2,7 +2,7 @@
 # Restarts the agent, which may run, as its new version when the package is upgraded. It
 # does not wait for that: the agent may be what upgrades the package. A node is left
 # alone: nodes are restarted one after the other. REDFLAG_PACKAGES=yes in the environment
-# makes apt and dnf fetch packages by the agent.
+# makes apt and dnf fetch packages through the agent.
 set -e
 if test "$REDFLAG_PACKAGES" = yes && test -z "$DPKG_ROOT"; then
   redflag agent packages enable || true

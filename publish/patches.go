@@ -37,7 +37,7 @@ type PatchRule struct {
 func (r PatchRule) Validate() error {
 	for _, pattern := range slices.Concat(r.Only, r.Except) {
 		if _, err := path.Match(pattern, ""); err != nil {
-			return api.Errorf(api.CodeInvalid, "%.100q is not a pattern of package names", pattern).WithHint("write such as 'linux-image*'")
+			return api.Errorf(api.CodeInvalid, "%.100q is not a pattern of package names", pattern).WithHint("for example: 'linux-image*'")
 		}
 	}
 	return nil

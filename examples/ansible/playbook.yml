@@ -58,7 +58,7 @@
         enabled: true
         state: "{{ 'restarted' if configuration is changed or token is changed else 'started' }}"
 
-    - name: Let the package manager fetch packages by the agent
+    - name: Let the package manager fetch packages through the agent
       ansible.builtin.command:
         cmd: redflag agent packages enable
       changed_when: false # it can be repeated

@@ -116,7 +116,7 @@ func (m *Mirror) reserve(sha256 string, size int64) (release func(), err error) 
 	return release, err
 }
 
-// responsible returns the node of this region that fetches a content for the others.
+// responsible returns the node of this region that fetches a file for the others.
 func (m *Mirror) responsible(sha256 string) gossip.Member {
 	local := slices.DeleteFunc(m.nodes.AliveByID(), func(n gossip.Member) bool { return n.Region != m.replica.Region })
 	ids := []string{m.replica.ID}

@@ -65,8 +65,8 @@ func (m *Mirror) Describe(ctx context.Context, o api.ImageObject) (api.ImageDesc
 }
 
 const (
-	// describeWait is how long an agent waits for a registry's answer. Agents take a node for
-	// silent that needs longer.
+	// describeWait is how long an agent waits for a registry's answer. Agents treat a node
+	// that needs longer as silent.
 	describeWait = 6 * time.Second
 	// publishedWait replaces describeWait when the node can do without the registry's answer.
 	publishedWait = 1500 * time.Millisecond

@@ -41,7 +41,7 @@ func (m *Mirror) withoutLength(from *originReader) (api.Content, error) {
 	return c, err
 }
 
-// Keep returns when all of a content is on this node. It fetches what is missing.
+// Keep returns when all of a file is on this node. It fetches what is missing.
 func (m *Mirror) Keep(ctx context.Context, c api.Content) error {
 	for !m.Complete(c) {
 		if _, err := m.fetches.Obtain(ctx, c, requestWait); err != nil {
@@ -86,13 +86,13 @@ func (m *Mirror) Put(b []byte) (api.Content, error) {
 // CheckURLs returns an error unless nodes may fetch from at least one of the URLs.
 func (m *Mirror) CheckURLs(urls []string) error { return m.checkOrigins(api.Content{Origins: urls}) }
 
-// Complete reports whether all of a content is on this node.
+// Complete reports whether all of a file is on this node.
 func (m *Mirror) Complete(c api.Content) bool { return m.has(c.SHA256) }
 
 // Content opens content that is on this node. The caller closes it.
 func (m *Mirror) Content(c api.Content) (io.ReadCloser, error) { return m.store.Read(c.SHA256) }
 
-// Responsible reports whether this node fetches a content for the others of its region.
+// Responsible reports whether this node fetches a file for the others of its region.
 func (m *Mirror) Responsible(c api.Content) bool {
 	return m.responsible(c.SHA256).ID == m.replica.ID
 }

@@ -137,7 +137,7 @@ func (m *Mirror) warm(ctx context.Context, address string) (any, error) {
 	return w.state, nil
 }
 
-// has reports whether all of a content is here.
+// has reports whether all of a file is here.
 func (m *Mirror) has(sha256 string) bool {
 	item, ok := m.store.Get(sha256)
 	return ok && m.store.Ready(item)

@@ -96,8 +96,8 @@ func (p *pace) usual(agentID string, idle time.Duration) time.Duration {
 	return cmp.Or(p.agents[agentID].base, idle)
 }
 
-// next returns the time until the agent's next poll. sent says that the agent got a command, and
-// waits that a command for it must wait.
+// next returns the time until the agent's next poll. sent is true if the agent got a command, and
+// waits is true if a command for the agent has to wait.
 func (p *pace) next(agentID string, s api.Settings, budget int, activity api.Activity, sent, waits bool, now time.Time) api.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

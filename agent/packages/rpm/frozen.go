@@ -107,7 +107,7 @@ func (f *Frozen) index(ctx context.Context, c api.Content) (*repomd.Index, error
 	return repomd.ParseIndex(b)
 }
 
-// get returns the path of a new file with a content.
+// get returns the path of a new file with this content.
 func (f *Frozen) get(ctx context.Context, c api.Content) (string, error) {
 	file := filepath.Join(f.dir, strconv.FormatInt(f.count.Add(1), 10))
 	if err := f.agent.Get(ctx, c, file, func(int64) {}); err != nil {

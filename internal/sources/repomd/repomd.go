@@ -56,7 +56,7 @@ type File struct {
 // Name returns the file's name without its directory.
 func (f *File) Name() string { return path.Base(f.Path) }
 
-// At returns the file as a content whose origin is a repository. base is its URL, with a
+// At returns the file as content whose origin is a repository. base is its URL, with a
 // slash at the end.
 func (f *File) At(base string) api.Content {
 	return api.Content{SHA256: f.SHA256, Size: f.Size, Origins: []string{base + f.Path}}

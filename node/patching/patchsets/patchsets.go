@@ -77,7 +77,7 @@ func New(cfg Config) *PatchSets {
 	return &PatchSets{Config: cfg, pinned: map[string]bool{}, problems: map[string]string{}, drafts: map[string]*draft{}}
 }
 
-// Pinned reports whether an approved set needs a content.
+// Pinned reports whether an approved set needs a file.
 func (p *PatchSets) Pinned(sha256 string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -146,7 +146,5 @@ func RateFlag(name, value string, warn func(string)) (api.Rate, error) {
 	return rate, nil
 }
 
-// Flags of earlier versions, for scripts. --help does not show them.
-
 // HideFlag hides a flag from --help. Flags of earlier versions are hidden, but kept for scripts.
 func HideFlag(f *pflag.FlagSet, name string) { f.Lookup(name).Hidden = true }
