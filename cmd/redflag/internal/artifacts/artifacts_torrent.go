@@ -69,8 +69,7 @@ publish compressed it. They verify pieces against the file, but no signature.`,
 					InfoHash string `json:"info_hash"`
 				}{out, infoHash})
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s: %s %s, %s, info hash %s\n", out, a.Name, a.Version, api.Bytes(a.Length), infoHash)
-			return err
+			return cli.Printf(cmd, "wrote %s: %s %s, %s, info hash %s\n", out, a.Name, a.Version, api.Bytes(a.Length), infoHash)
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "file to write, - for standard output (default: ARTIFACT-VERSION.torrent)")

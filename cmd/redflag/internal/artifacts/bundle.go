@@ -68,8 +68,7 @@ func newBundleExport() *cobra.Command {
 			for _, t := range carried {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s, %s\n", t.Path, api.Bytes(t.Length))
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s\n  next, in the other cluster: redflag bundle import %s --root %s\n", args[0], args[0], trust.RootHash(repo.First()))
-			return err
+			return cli.Printf(cmd, "wrote %s\n  next, in the other cluster: redflag bundle import %s --root %s\n", args[0], args[0], trust.RootHash(repo.First()))
 		},
 	}
 	cmd.Flags().StringSliceVar(&only, "only", nil, "only this payload, NAME/VERSION; may be repeated (default: all)")

@@ -192,7 +192,6 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 		return cli.PrintJSON(cmd.OutOrStdout(), a)
 	}
 	length, sum := a.Content()
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "published %s %s: %s%s, sha256 %s\n  next: redflag rollout create %s --version %s --to all\n",
+	return cli.Printf(cmd, "published %s %s: %s%s, sha256 %s\n  next: redflag rollout create %s --version %s --to all\n",
 		a.Name, a.Version, api.Bytes(length), downloadSizes(a), sum, a.Name, a.Version)
-	return err
 }

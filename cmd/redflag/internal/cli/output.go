@@ -97,3 +97,9 @@ func PrintIndented(out io.Writer, lines []string) {
 		fmt.Fprintln(out, "  "+Plain(line))
 	}
 }
+
+// Printf prints the result of a command.
+func Printf(cmd *cobra.Command, format string, args ...any) error {
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), format, args...)
+	return err
+}

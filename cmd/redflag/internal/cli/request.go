@@ -65,3 +65,14 @@ func ShowPages[T any](cmd *cobra.Command, path string, query url.Values, forPeop
 	}
 	return Print(cmd, all, forPeople)
 }
+
+// Connected returns the RunE of a command that begins by connecting.
+func Connected(run func(cmd *cobra.Command, client *api.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		client, err := Connect(cmd)
+		if err != nil {
+			return err
+		}
+		return run(cmd, client, args)
+	}
+}

@@ -187,8 +187,7 @@ func newAgentImagesDisable() *cobra.Command {
 					return err
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s pulls images from the registries\n", joined(engines))
-			return err
+			return cli.Printf(cmd, "%s pulls images from the registries\n", joined(engines))
 		},
 	}
 	f.add(cmd)

@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"redflag/agent/identity"
@@ -37,8 +35,7 @@ select by are the cluster's: change them with redflag agents label.`,
 			if cli.WantsJSON(cmd) {
 				return cli.PrintJSON(cmd.OutOrStdout(), labels)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "this machine: %s\n", cli.OrDash(cli.LabelText(labels)))
-			return err
+			return cli.Printf(cmd, "this machine: %s\n", cli.OrDash(cli.LabelText(labels)))
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "redflag-agent", "data directory of the agent")

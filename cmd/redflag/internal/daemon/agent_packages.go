@@ -54,8 +54,7 @@ func newAgentPackagesEnable() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: packages come by the agent\n  next: redflag mirror origins, where an operator allows the hosts\n", strings.Join(managers, ", "))
-			return err
+			return cli.Printf(cmd, "%s: packages come by the agent\n  next: redflag mirror origins, where an operator allows the hosts\n", strings.Join(managers, ", "))
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "/var/lib/redflag-agent", "data directory of the agent")

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -33,8 +32,7 @@ redflag agents revoke ID first.`,
 			if err := agent.ResetIdentity(dataDir); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s has no identity any more\n  next: start the agent with --token; make one with: redflag token create\n", dataDir)
-			return err
+			return cli.Printf(cmd, "%s has no identity any more\n  next: start the agent with --token; make one with: redflag token create\n", dataDir)
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "redflag-agent", "data directory of the agent")

@@ -24,11 +24,7 @@ func newAgentsCommand() *cobra.Command {
   redflag agents --search berlin --sort activity
   redflag agents kiosk-17 --json`,
 		Args: cli.AtMostOneArg,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			if len(args) == 1 {
 				return showAgent(cmd, client, args[0])
 			}
@@ -61,7 +57,7 @@ func newAgentsCommand() *cobra.Command {
 				none = "No agents match."
 			}
 			return cli.PrintTable(cmd.OutOrStdout(), none, agentColumns, rows)
-		},
+		}),
 	}
 	cli.WithLimit(cmd)
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)

@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -34,8 +33,7 @@ redflag agent label. redflag agents show prints both sets if they differ.`,
 			}
 			req := api.LabelRequest{Set: set, Remove: remove}
 			return cli.Send(cmd, http.MethodPatch, "/v1/agents/"+url.PathEscape(args[0])+"/labels", req, func(changed api.Agent) error {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "agent %s: %s\n", changed.ID, cli.OrDash(cli.LabelText(changed.Labels)))
-				return err
+				return cli.Printf(cmd, "agent %s: %s\n", changed.ID, cli.OrDash(cli.LabelText(changed.Labels)))
 			})
 		},
 	}

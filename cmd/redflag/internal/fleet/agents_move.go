@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
 
@@ -26,8 +25,7 @@ once it is updated.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "/v1/agents/" + url.PathEscape(args[0]) + "/region"
 			return cli.Send(cmd, http.MethodPut, path, api.MoveRequest{Region: args[1]}, func(moved api.Agent) error {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "agent %s is in the region %s\n", moved.ID, moved.Region)
-				return err
+				return cli.Printf(cmd, "agent %s is in the region %s\n", moved.ID, moved.Region)
 			})
 		},
 	}

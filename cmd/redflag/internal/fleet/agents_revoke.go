@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
 
@@ -27,8 +26,7 @@ enrol again, with a new key and a new token.`,
 				api.RevokeRequest{Reason: reason}, nil); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "agent %s is revoked\n", args[0])
-			return err
+			return cli.Printf(cmd, "agent %s is revoked\n", args[0])
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason for the audit log")

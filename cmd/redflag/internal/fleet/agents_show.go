@@ -21,13 +21,9 @@ func newAgentsShow() *cobra.Command {
 		Short:   "Show an agent: its readiness, installed versions and the result of its last scan",
 		Example: "  redflag agents show kiosk-17",
 		Args:    cli.ExactArgs("ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			return showAgent(cmd, client, args[0])
-		},
+		}),
 	})
 }
 

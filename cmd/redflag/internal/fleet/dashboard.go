@@ -38,11 +38,7 @@ checks and signs the set, as redflag patches approve does. The page asks for the
 time. The keys reach neither the browser nor a node.`,
 		Example: "  redflag dashboard\n  redflag dashboard --listen 127.0.0.1:8080",
 		Args:    cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			self, err := cli.Whoami(cmd, client)
 			if err != nil {
 				return err
@@ -62,7 +58,7 @@ time. The keys reach neither the browser nor a node.`,
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "open http://%s/ and sign in as %s with %s\n", l.Addr(), self.ID, cmd.Flag("credential").Value)
 			return serveDashboard(cmd.Context(), l, client, patches.Approver(client, keysAt, role, keyrings))
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser")
 	cmd.Flags().StringVar(&keysAt, "keys", keys.DefaultDir(), "directory of the signing keys, for approving patches")

@@ -143,6 +143,5 @@ func printEventLine(cmd *cobra.Command, e *api.FleetEvent) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSONLine(cmd.OutOrStdout(), e)
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %d  %s\n", cli.Stamp(e.ChangedAt), e.ID, cli.Plain(e.Title()))
-	return err
+	return cli.Printf(cmd, "%s  %d  %s\n", cli.Stamp(e.ChangedAt), e.ID, cli.Plain(e.Title()))
 }

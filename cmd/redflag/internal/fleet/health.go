@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"fmt"
 	"net/http"
 	"os"
 
@@ -73,8 +72,7 @@ func ShowHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%d checks on %s pass; --all lists them\n", passed, cli.Counted(len(nodes), "node"))
-	return err
+	return cli.Printf(cmd, "%d checks on %s pass; --all lists them\n", passed, cli.Counted(len(nodes), "node"))
 }
 
 var statusColours = map[api.Status]string{api.StatusOK: "32", api.StatusWarn: "33", api.StatusCritical: "31"}

@@ -101,9 +101,8 @@ func newSettingsUndo() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "/v1/settings/history/" + url.PathEscape(args[0]) + "/undo"
 			return cli.Send(cmd, http.MethodPost, path, nil, func(record api.SettingsRecord) error {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "change %d on %s is undone: change %[4]d restored %[3]s\n",
+				return cli.Printf(cmd, "change %d on %s is undone: change %[4]d restored %[3]s\n",
 					record.Change, record.Layer, record, record.UndoneBy)
-				return err
 			})
 		},
 	}

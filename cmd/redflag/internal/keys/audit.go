@@ -31,12 +31,9 @@ correlation id.`,
   redflag audit --since 30d --csv
   redflag audit --verify`,
 		Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			if since != "" {
+				var err error
 				if filter.Since, err = api.ParseTime(since, time.Now()); err != nil {
 					return cli.WrongUsage(err)
 				}
@@ -50,8 +47,7 @@ correlation id.`,
 					WithHint("compare it with another node's: redflag audit --server URL")
 			}
 			if verify {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the hash chain of %d records is intact\n", len(records))
-				return err
+				return cli.Printf(cmd, "the hash chain of %d records is intact\n", len(records))
 			}
 			if since != "" && len(records) > 0 && records[0].Seq > 1 && records[0].At.After(filter.Since) {
 				cli.Warn(cmd, "the audit log has dropped the records before "+cli.Stamp(records[0].At), "export it regularly with --csv")
@@ -76,7 +72,7 @@ correlation id.`,
 				rows = append(rows, []string{fmt.Sprint(r.Seq), cli.Stamp(r.At), r.Who, cli.ClippedTo(200, r.Words()), cli.OrDash(r.From)})
 			}
 			return cli.PrintTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&filter.Who, "who", "", "only records of callers whose name contains this text")
 	cmd.Flags().StringVar(&filter.Action, "action", "", "only records whose action (see --json) or description contains this text")

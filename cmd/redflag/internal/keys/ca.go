@@ -101,9 +101,8 @@ func caDo(cmd *cobra.Command, method, path string, in any) error {
 	if status.Stage == api.CASteady {
 		return nil
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "\nstage %s since %s, waiting for: %s\n  next: redflag ca status\n",
+	return cli.Printf(cmd, "\nstage %s since %s, waiting for: %s\n  next: redflag ca status\n",
 		status.Stage, cli.Ago(status.Since), cli.OrDash(strings.Join(status.Waiting, " ")))
-	return err
 }
 
 // refreshCredential updates the CA bundle in the credential file. Otherwise the

@@ -69,11 +69,7 @@ fewer keys than the threshold nothing can be published any more.`,
 		Example: `  redflag keys init
   redflag keys init --root-keys 3 --root-threshold 2 --targets-keys 3 --targets-threshold 2`,
 		Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			repo, err := publish.InitTrust(api.WithCorrelation(cmd.Context(), ""), client, Dir(cmd), plan, newKeyOptions(cmd))
 			if err != nil {
 				return err
@@ -91,10 +87,9 @@ fewer keys than the threshold nothing can be published any more.`,
 				keep = "a backup of " + Dir(cmd) + ", and the passphrase: you need both to publish\n" +
 					"  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the signing keys are in %s; the cluster trusts root %s\n  keep: %s\n  next: redflag token create\n",
+			return cli.Printf(cmd, "the signing keys are in %s; the cluster trusts root %s\n  keep: %s\n  next: redflag token create\n",
 				Dir(cmd), trust.RootHash(repo.First()), keep)
-			return err
-		},
+		}),
 	}
 	f := cmd.Flags()
 	f.IntVar(&plan.Root.Keys, "root-keys", recoverable.Keys, "number of root keys to create")

@@ -3,7 +3,6 @@ package keys
 import (
 	"context"
 	"crypto"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -29,9 +28,8 @@ root.json and targets.json: put these into the --keys directory.`,
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "created key %s; its public key is in %s\n  next, on a machine with a root key: redflag keys add targets --public-key %s.pub\n",
+			return cli.Printf(cmd, "created key %s; its public key is in %s\n  next, on a machine with a root key: redflag keys add targets --public-key %s.pub\n",
 				key.ID, signing.PublicKeyPath(Dir(cmd), args[0]), args[0])
-			return err
 		},
 	}
 	addPlainKeysFlag(cmd)

@@ -65,8 +65,7 @@ operator who can make changes has a key, the cluster accepts only signed changes
 			if err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is revoked\n", args[0])
-			return err
+			return cli.Printf(cmd, "%s is revoked\n", args[0])
 		},
 	})
 	return cmd
@@ -136,8 +135,7 @@ func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req 
 		_ = os.Remove(out)
 		return err
 	case out != "":
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, cli.Stamp(made.ExpiresAt))
-		return err
+		return cli.Printf(cmd, "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, cli.Stamp(made.ExpiresAt))
 	case cli.WantsJSON(cmd):
 		return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
 	}

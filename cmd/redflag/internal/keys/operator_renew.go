@@ -29,11 +29,7 @@ ends at the time that an admin chose.`,
   redflag operator renew alice --out alice.json
   redflag operator renew prometheus`,
 		Args: cli.AtMostOneArg,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			self, err := cli.Whoami(cmd, client)
 			if err != nil {
 				return err
@@ -66,9 +62,8 @@ ends at the time that an admin chose.`,
 			if err := os.Rename(path+".new", path); err != nil {
 				return fmt.Errorf("replace credential: %w", err)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "moved it to %s; replace all copies of that file\n", path)
-			return err
-		},
+			return cli.Printf(cmd, "moved it to %s; replace all copies of that file\n", path)
+		}),
 	}
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new key or token (default: that of the old one)")
 	cmd.Flags().StringVar(&out, "out", "", "credential file for the new key")

@@ -29,20 +29,15 @@ func newTokenCommand() *cobra.Command {
 		Short:   "Revoke a token; agents and nodes that enrolled with it stay enrolled",
 		Example: "  redflag token revoke t-9F3K",
 		Args:    cli.ExactArgs("ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			if token, err := pki.ParseRegistrationToken(args[0]); err == nil {
 				args[0] = token.ID // the secret must not get into a URL, which is logged
 			}
 			if err := client.Do(cmd.Context(), http.MethodDelete, "/v1/tokens/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", args[0])
-			return err
-		},
+			return cli.Printf(cmd, "token %s is revoked\n", args[0])
+		}),
 	})
 	return cmd
 }
@@ -72,18 +67,14 @@ names, machines can enrol.`,
   redflag token create --seats 40 --region eu --id-prefix kiosk- --allow-label hardware
   redflag token create --kind node`,
 		Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			req.TTL = api.Duration(ttl)
 			token, resp, err := publish.Token(api.WithCorrelation(cmd.Context(), ""), client, req, keys)
 			if err != nil {
 				return err
 			}
 			return printToken(cmd, token, resp, quiet)
-		},
+		}),
 	}
 	f := cmd.Flags()
 	f.StringVar((*string)(&req.Kind), "kind", string(api.TokenAgent), "kind of member that can enrol: agent or node")

@@ -96,11 +96,7 @@ is allowed too, such as 10.20.0.0/16.`,
   redflag mirror origins --allow-all
   redflag mirror origins --remove deb.example.org --region ap-south`,
 		Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			var uses []api.OriginUse
 			list := func() error { return client.Do(cmd.Context(), http.MethodGet, "/v1/mirror/origins", nil, &uses) }
 			if err := list(); err != nil {
@@ -135,7 +131,7 @@ is allowed too, such as 10.20.0.0/16.`,
 			}
 			return cli.PrintTable(cmd.OutOrStdout(), "No scan has found package sources yet.\n  next: redflag rollout create --kind scan --to all",
 				[]string{"HOST", "ALLOWED", "MACHINES", "REGIONS"}, rows)
-		},
+		}),
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&allow, "allow", nil, "allow these hosts, HOST or HOST:PORT, or private networks")
@@ -229,8 +225,7 @@ setting mirror.origins. Afterwards the machines of the region get it from there.
 					if cli.WantsJSON(cmd) {
 						return cli.PrintJSON(cmd.OutOrStdout(), state)
 					}
-					_, err := fmt.Fprintf(cmd.OutOrStdout(), "node %s has the file: %s, SHA-256 %s\n", state.Node, api.Bytes(state.Size), state.SHA256)
-					return err
+					return cli.Printf(cmd, "node %s has the file: %s, SHA-256 %s\n", state.Node, api.Bytes(state.Size), state.SHA256)
 				}
 				if err := pause(cmd, 300*time.Millisecond); err != nil {
 					return err

@@ -35,11 +35,7 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it.
   redflag packages --kind image --name nginx
   redflag packages --agent kiosk-17`,
 		Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			q := queryOfFlags(cmd, selectors, "name", "version", "below", "source", "kind")
 			if agent != "" {
 				q.Add("select", "agent:"+agent)
@@ -51,7 +47,7 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it.
 				return listPackageAgents(cmd, client, q)
 			}
 			return cli.Usagef("--by %s is not known\n  next: use --by package or --by machine", by)
-		},
+		}),
 	})
 	f := cmd.Flags()
 	f.String("name", "", "only packages with a matching name, such as xz-utils or 'libssl*'")

@@ -48,8 +48,7 @@ machine. Months are in UTC, and the nodes keep 400 days.`,
 			if cli.WantsJSON(cmd) {
 				return cli.PrintJSON(cmd.OutOrStdout(), files)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s and %s\n", files["html"], files["csv"])
-			return err
+			return cli.Printf(cmd, "wrote %s and %s\n", files["html"], files["csv"])
 		},
 	}
 	cmd.Flags().StringVar(&month, "month", "", "month of the report, such as 2026-12 (default: this month so far)")

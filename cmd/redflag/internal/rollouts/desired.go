@@ -25,16 +25,12 @@ another label or lost the files gets a command for the version automatically. A 
 rollback replaces the assignment.`,
 		Example: "  redflag desired\n  redflag desired --agent kiosk-17",
 		Args:    cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			if agent != "" {
 				return printDesiredOf(cmd, client, agent)
 			}
 			return printAssignments(cmd, client)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&agent, "agent", "", "compare one agent with its assigned versions, and say why they differ")
 	cli.WithLimit(cmd)
@@ -121,8 +117,7 @@ rollout of the artifact has assigned a version to them, that version applies aga
 			if err := cli.Do(cmd, http.MethodDelete, "/v1/desired/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "the assignment of %s is removed\n", args[0])
-			return err
+			return cli.Printf(cmd, "the assignment of %s is removed\n", args[0])
 		},
 	}
 }

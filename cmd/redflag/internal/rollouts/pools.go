@@ -1,7 +1,6 @@
 package rollouts
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -81,8 +80,7 @@ func newPoolsRun() *cobra.Command {
 				return err
 			}
 			return cli.Send(cmd, http.MethodPost, "/v1/pool/tasks", req, func(t api.PoolTask) error {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "task %s is assigned to %s\n  next: redflag pools tasks\n", t.ID, t.Agent)
-				return err
+				return cli.Printf(cmd, "task %s is assigned to %s\n  next: redflag pools tasks\n", t.ID, t.Agent)
 			})
 		},
 	}

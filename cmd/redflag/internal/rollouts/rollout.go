@@ -138,11 +138,7 @@ func newRolloutShow() *cobra.Command {
 		Short:   "Show the state and progress of a rollout",
 		Example: "  redflag rollout show r-01K9 --watch",
 		Args:    cli.ExactArgs("ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			if watch {
 				return watchRollout(cmd, client, args[0])
 			}
@@ -151,7 +147,7 @@ func newRolloutShow() *cobra.Command {
 				return err
 			}
 			return printRollout(cmd, r)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, watchHelp)
 	return cmd

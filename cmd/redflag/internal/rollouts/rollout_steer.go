@@ -64,11 +64,7 @@ func rolloutAction(use, short, example, action string, body func(id string) any)
 		Short:   short,
 		Example: example,
 		Args:    cli.ExactArgs("ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			var r api.Rollout
 			path := "/v1/rollouts/" + url.PathEscape(args[0]) + "/" + action
 			if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, path, body(args[0]), &r); err != nil {
@@ -78,6 +74,6 @@ func rolloutAction(use, short, example, action string, body func(id string) any)
 				return watchRollout(cmd, client, r.ID)
 			}
 			return printRollout(cmd, r)
-		},
+		}),
 	}
 }

@@ -50,14 +50,10 @@ While agents download, the forecast says when the last of them will have the pay
 which caps or links determine that. It follows from the rates and caps of the last polls.`,
 		Example: "  redflag swarm show r-01K9\n  redflag swarm show r-01K9 --watch\n  redflag swarm show r-01K9 --json",
 		Args:    cli.ExactArgs("ROLLOUT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			watch, _ := cmd.Flags().GetBool("watch")
 			return showSwarm(cmd, client, latestRolloutOf(cmd, client, args[0]), watch)
-		},
+		}),
 	}
 	cmd.Flags().Bool("watch", false, "refresh until every agent of the rollout has the payload")
 	return cmd

@@ -38,11 +38,7 @@ rollout receive together, and LEFT the estimated time until the last of the agen
 that are downloading now has finished.`,
 		Example: "  redflag swarm\n  redflag swarm list --limit 5 --json",
 		Args:    cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := cli.Connect(cmd)
-			if err != nil {
-				return err
-			}
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			rollouts, err := api.List[api.Rollout](cmd.Context(), client, "/v1/rollouts", nil, 0)
 			if err != nil {
 				return err
@@ -60,7 +56,7 @@ that are downloading now has finished.`,
 				return cli.PrintJSON(cmd.OutOrStdout(), list)
 			}
 			return printSwarms(cmd, list)
-		},
+		}),
 	}
 	return cli.WithLimit(cmd)
 }
@@ -112,6 +108,5 @@ func printSwarms(cmd *cobra.Command, list []swarmRow) error {
 		[]string{"ROLLOUT", "PAYLOAD", "STATE", "PROGRESS", "HAVE IT", "FROM PEERS", "FROM NODES", "RATE", "LEFT"}, rows); err != nil || len(list) == 0 {
 		return err
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "  next: redflag swarm show %s\n", list[0].Rollout)
-	return err
+	return cli.Printf(cmd, "  next: redflag swarm show %s\n", list[0].Rollout)
 }
