@@ -46,11 +46,11 @@ func serveHandlers(t *testing.T) *handlers {
 	m := members.New(members.Config{Replica: r.Replica, Gate: gate, Identity: identity.New(identity.Config{Logger: log}), Logger: log})
 	mux := http.NewServeMux()
 	for pattern, h := range map[string]web.Handler{
-		"GET /v1/artifacts":  store.List,
+		"GET /v1/artifacts":  web.With(web.PageLimit, store.List),
 		"GET /v1/rollouts":   ro.List,
 		"POST /v1/rollouts":  web.WithBody(ro.Create),
-		"GET /v1/pool/tasks": ro.ListPoolTasks,
-		"GET /v1/tokens":     m.ListTokens,
+		"GET /v1/pool/tasks": web.With(web.PageLimit, ro.ListPoolTasks),
+		"GET /v1/tokens":     web.With(web.PageLimit, m.ListTokens),
 		"POST /v1/tokens":    web.WithBody(m.CreateToken),
 	} {
 		mux.Handle(pattern, srv.Serve(api.MaxBody, gate.AsOperator(h)))

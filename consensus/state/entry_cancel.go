@@ -1,8 +1,6 @@
 package state
 
-import (
-	"redflag/api"
-)
+import "redflag/api"
 
 // CancelCommand cancels a command: immediately if it is pending, otherwise by
 // asking its agent.

@@ -1,8 +1,6 @@
 package state
 
-import (
-	"redflag/api"
-)
+import "redflag/api"
 
 // maxReason is the largest length of an operator's reason, in bytes.
 const maxReason = 512

@@ -1,8 +1,6 @@
 package state
 
-import (
-	"redflag/api"
-)
+import "redflag/api"
 
 // ChangeSettings sets keys of the cluster layer, all or none; an empty value
 // removes a key. The version of the settings is the log index of the entry. It is

@@ -2,9 +2,7 @@
 
 package durable
 
-import (
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 // DiskSpace returns the space of dir's file system that is free for unprivileged processes,
 // and the size of the file system, in bytes.

@@ -29,7 +29,7 @@ func serve(t *testing.T) (*replicatest.Replica, *presence.Registry, *api.Client)
 	others := nodes.New(nodes.Config{Replica: r.Replica, Gossip: g, Logger: log})
 	seen := presence.New(r.Replica, others, log)
 	ag := New(Config{Replica: r.Replica, Nodes: others, Presence: seen, Logger: log})
-	return r, seen, replicatest.Serve(t, map[string]web.Handler{"GET /v1/agents": ag.ListAgents, "GET /v1/agents/{id}": ag.ShowAgent})
+	return r, seen, replicatest.Serve(t, map[string]web.Handler{"GET /v1/agents": web.With(web.PageLimit, ag.ListAgents), "GET /v1/agents/{id}": ag.ShowAgent})
 }
 
 // Agents that have missed their last polls can be listed, and are shown as silent.

@@ -10,11 +10,7 @@ import (
 )
 
 // ListAgents returns a page of the agents that match a query, with their last polls.
-func (ag *Agents) ListAgents(r *http.Request) (any, error) {
-	limit, err := web.PageLimit(r)
-	if err != nil {
-		return nil, err
-	}
+func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
 	match, err := ag.filter(r)
 	if err != nil {
 		return nil, err

@@ -10,7 +10,6 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/nodes"
-	"redflag/node/web"
 	"redflag/trust"
 )
 
@@ -19,11 +18,7 @@ const maxOutdated = 1000
 
 // SummarizeUpdates returns the artifacts that are outdated on the machines that match a selector,
 // according to their last polls.
-func (ag *Agents) SummarizeUpdates(r *http.Request) (any, error) {
-	selector, err := web.SelectorOf(r)
-	if err != nil {
-		return nil, err
-	}
+func (ag *Agents) SummarizeUpdates(r *http.Request, selector api.Selector) (any, error) {
 	return ag.outdatedArtifacts(r.Context(), selector), nil
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"redflag/api"
 	"redflag/node/nodes"
-	"redflag/node/web"
 )
 
 // conditions counts machines by region and condition, such as ready.
@@ -21,11 +20,7 @@ func (c conditions) add(region, condition string, n int) {
 }
 
 // SummarizeReadiness counts the machines that match a selector by their readiness.
-func (ag *Agents) SummarizeReadiness(r *http.Request) (any, error) {
-	selector, err := web.SelectorOf(r)
-	if err != nil {
-		return nil, err
-	}
+func (ag *Agents) SummarizeReadiness(r *http.Request, selector api.Selector) (any, error) {
 	all := ag.readinessHere(selector)
 	for _, a := range nodes.Ask[conditions](r.Context(), ag.nodes, nodes.Request{Path: "/v1/mesh/readiness", Body: selector}) {
 		for region, counts := range a.Value {

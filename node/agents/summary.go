@@ -7,15 +7,10 @@ import (
 
 	"redflag/api"
 	"redflag/node/presence"
-	"redflag/node/web"
 )
 
 // SummarizeAgents returns the number of agents that match a selector, by region.
-func (ag *Agents) SummarizeAgents(r *http.Request) (any, error) {
-	selector, err := web.SelectorOf(r)
-	if err != nil {
-		return nil, err
-	}
+func (ag *Agents) SummarizeAgents(r *http.Request, selector api.Selector) (any, error) {
 	return summary(ag.replica.CountAgents(selector), ag.presence.CountEverywhere(r.Context(), selector)), nil
 }
 

@@ -1,8 +1,6 @@
 package leader
 
-import (
-	"redflag/node/web"
-)
+import "redflag/node/web"
 
 // Routes returns the routes of this package.
 func (l *Leader) Routes() []web.Route {

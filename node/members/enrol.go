@@ -263,11 +263,7 @@ func (m *Members) Certify(csr []byte, role pki.Role, id, region string) ([]byte,
 }
 
 // ListTokens answers a page of registration tokens, without their secrets.
-func (m *Members) ListTokens(r *http.Request) (any, error) {
-	limit, err := web.PageLimit(r)
-	if err != nil {
-		return nil, err
-	}
+func (m *Members) ListTokens(r *http.Request, limit int) (any, error) {
 	return web.NewPage(m.replica.State().TokensAfter(r.URL.Query().Get("after"), limit), limit, func(t api.Token) string { return t.ID }), nil
 }
 

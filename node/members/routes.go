@@ -28,7 +28,7 @@ func (m *Members) Routes() []web.Route {
 			ID: "revokeAgent", Summary: "Revoke an agent: nodes and peers refuse its certificate",
 			In: api.RevokeRequest{},
 		}},
-		{Pattern: "GET /v1/tokens", Caller: web.Operators, Handler: m.ListTokens, Doc: web.Doc{
+		{Pattern: "GET /v1/tokens", Caller: web.Operators, Handler: web.With(web.PageLimit, m.ListTokens), Doc: web.Doc{
 			ID: "listTokens", Summary: "A page of registration tokens, without their secrets",
 			Out: web.Page[api.Token]{}, Query: web.Paged(),
 		}},

@@ -1,8 +1,6 @@
 package metrics
 
-import (
-	"redflag/node/web"
-)
+import "redflag/node/web"
 
 // Routes returns the routes of this package.
 func (m *Metrics) Routes() []web.Route {

@@ -143,11 +143,7 @@ func (p *Store) SweepUploads(now time.Time) {
 }
 
 // List returns a page of the published artifacts, sorted by name and version.
-func (p *Store) List(r *http.Request) (any, error) {
-	limit, err := web.PageLimit(r)
-	if err != nil {
-		return nil, err
-	}
+func (p *Store) List(r *http.Request, limit int) (any, error) {
 	after := r.URL.Query().Get("after")
 	name, version, ok := strings.Cut(after, "/")
 	if after != "" && (!ok || !api.ValidID(name) || !api.ValidID(version)) {

@@ -1,8 +1,6 @@
 package polls
 
-import (
-	"redflag/node/web"
-)
+import "redflag/node/web"
 
 // Routes returns the routes of this package.
 func (pl *Polls) Routes() []web.Route {

@@ -1,8 +1,6 @@
 package presence
 
-import (
-	"redflag/node/web"
-)
+import "redflag/node/web"
 
 // Routes returns the routes of this package.
 func (g *Registry) Routes() []web.Route {

@@ -138,11 +138,7 @@ func newerTask(a, b api.PoolTask) int {
 }
 
 // ListPoolTasks returns a page of pool tasks, the newest first.
-func (ro *Rollouts) ListPoolTasks(r *http.Request) (any, error) {
-	limit, err := web.PageLimit(r)
-	if err != nil {
-		return nil, err
-	}
+func (ro *Rollouts) ListPoolTasks(r *http.Request, limit int) (any, error) {
 	tasks := ro.poolTasks()
 	if after := r.URL.Query().Get("after"); after != "" {
 		at, id, _ := strings.Cut(after, "/")

@@ -17,7 +17,7 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "getPool", Summary: "The agents of the pool, in order of preference",
 			Out: api.Pool{}, Query: []string{"region"},
 		}},
-		{Pattern: "GET /v1/pool/tasks", Caller: web.Operators, Handler: ro.ListPoolTasks, Doc: web.Doc{
+		{Pattern: "GET /v1/pool/tasks", Caller: web.Operators, Handler: web.With(web.PageLimit, ro.ListPoolTasks), Doc: web.Doc{
 			ID: "listPoolTasks", Summary: "A page of pool tasks, newest first",
 			Out: web.Page[api.PoolTask]{}, Query: web.Paged(),
 		}},

@@ -1,8 +1,6 @@
 package snapshots
 
-import (
-	"redflag/node/web"
-)
+import "redflag/node/web"
 
 // Routes returns the routes of this package.
 func (sn *Snapshots) Routes() []web.Route {

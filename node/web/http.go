@@ -225,15 +225,23 @@ func (srv *Server) Public(ctx context.Context, err error) *api.Error {
 		WithHint("redflag logs --correlation %s", api.Correlation(ctx))
 }
 
-// WithBody returns a Handler that decodes the body as Body does, and passes it to h.
-func WithBody[T any](h func(*http.Request, T) (any, error)) Handler {
+// With returns a Handler that reads a value from the request, such as PageLimit, and passes it to h.
+func With[T any](read func(*http.Request) (T, error), h func(*http.Request, T) (any, error)) Handler {
 	return func(r *http.Request) (any, error) {
-		var body T
-		if err := Body(r, &body); err != nil {
+		v, err := read(r)
+		if err != nil {
 			return nil, err
 		}
-		return h(r, body)
+		return h(r, v)
 	}
+}
+
+// WithBody is With for the decoded body.
+func WithBody[T any](h func(*http.Request, T) (any, error)) Handler {
+	return With(func(r *http.Request) (body T, err error) {
+		err = Body(r, &body)
+		return body, err
+	}, h)
 }
 
 // Body decodes a body that must be one JSON value without unknown fields.

@@ -12,11 +12,7 @@ import (
 
 // ListAgents returns a page of the selected machines that lack patches or whose last scan
 // failed, sorted by agent.
-func (p *Patches) ListAgents(r *http.Request) (any, error) {
-	selector, err := web.SelectorOf(r)
-	if err != nil {
-		return nil, err
-	}
+func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error) {
 	limit, err := web.PageLimit(r)
 	if err != nil {
 		return nil, err

@@ -39,11 +39,7 @@ type tally struct {
 }
 
 // List returns a page of the patches that the selected machines lack.
-func (p *Patches) List(r *http.Request) (any, error) {
-	selector, err := web.SelectorOf(r)
-	if err != nil {
-		return nil, err
-	}
+func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	limit, err := web.PageLimit(r)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ func serve(tb testing.TB) (*replicatest.Replica, *api.Client) {
 	tb.Helper()
 	r := replicatest.New(tb)
 	p := New(r.Replica, advisories.New(r.Replica, r.Observed()))
-	return r, replicatest.Serve(tb, map[string]web.Handler{"GET /v1/patches": p.List, "GET /v1/patches/agents": p.ListAgents})
+	return r, replicatest.Serve(tb, map[string]web.Handler{"GET /v1/patches": web.With(web.SelectorOf, p.List), "GET /v1/patches/agents": web.With(web.SelectorOf, p.ListAgents)})
 }
 
 // scan enrols an agent, if needed, and stores a scan of its machine.

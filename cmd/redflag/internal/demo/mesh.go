@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -46,7 +45,7 @@ func (m *Mesh) startNodes(ctx context.Context) error {
 		return err
 	}
 	var cred identity.Credential
-	if err := readJSON(filepath.Join(first.dir, "operator.json"), &cred); err != nil {
+	if err := durable.ReadJSON(filepath.Join(first.dir, "operator.json"), api.MaxBody, &cred); err != nil {
 		return err
 	}
 	cred.Servers = []string{first.api}
@@ -107,7 +106,7 @@ func (m *Mesh) startNode(ctx context.Context, region, token string, extra ...str
 		if err := p.exited(); err != nil {
 			return false, err
 		}
-		return readJSON(filepath.Join(p.dir, "runtime.json"), &p.runtime) == nil, nil
+		return durable.ReadJSON(filepath.Join(p.dir, "runtime.json"), api.MaxBody, &p.runtime) == nil, nil
 	})
 	if err != nil {
 		return nil, err
@@ -173,14 +172,6 @@ func (m *Mesh) polling(ctx context.Context) (map[string]api.Agent, error) {
 		}
 	}
 	return seen, err
-}
-
-func readJSON(path string, into any) error {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(b, into)
 }
 
 // waitFor calls done every 100 ms until it reports true, a process has exited or
