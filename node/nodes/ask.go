@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redflag/internal/telemetry"
+	"redflag/node/access"
 	"redflag/node/web"
 	"redflag/regions/gossip"
 )
@@ -20,8 +21,8 @@ type Request struct {
 	Path string
 	// Body is sent as JSON with POST; nil sends GET.
 	Body any
-	// Within is the time in which a node must answer, CallTimeout by default. A distant node also
-	// gets the time that its round trips take.
+	// Within is the time in which a node must answer, CallTimeout by default. For an operator's
+	// request, a distant node also gets the time that its round trips take.
 	Within time.Duration
 	// Quiet leaves out the warning about missing answers, for callers that name these nodes themselves.
 	Quiet bool
@@ -47,7 +48,11 @@ const (
 // If ctx belongs to a request, the response to that request warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
 	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID })
-	answers := askEach[T](ctx, n, others, r)
+	trips := 0 // periodic work must keep its pace, and copes with missing answers
+	if access.OperatorOf(ctx).ID != "" {
+		trips = roundTrips
+	}
+	answers := askEach[T](ctx, n, others, r, trips)
 	if silent := Silent(n, answers); len(silent) > 0 && !r.Quiet {
 		web.Warn(ctx, "no answer from "+strings.Join(silent, ", ")+", so agents and figures may be missing: see redflag nodes")
 	}
@@ -66,7 +71,7 @@ func Silent[T any](n *Nodes, answers []Answer[T]) []string {
 }
 
 // askEach returns the answers that arrive in time, in the order of members.
-func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Request) []Answer[T] {
+func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Request, trips int) []Answer[T] {
 	method := http.MethodGet
 	if r.Body != nil {
 		method = http.MethodPost
@@ -75,7 +80,7 @@ func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Re
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+roundTrips*min(cmp.Or(m.RTT, maxRTT), maxRTT))
+			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+time.Duration(trips)*min(cmp.Or(m.RTT, maxRTT), maxRTT))
 			defer cancel()
 			a, began := &answers[i], time.Now()
 			if err := n.Client(m.MeshAddr).Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {

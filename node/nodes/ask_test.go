@@ -23,7 +23,7 @@ func TestDistantNodeGetsMoreTime(t *testing.T) {
 	addr := server.Listener.Addr().String()
 	members := []gossip.Member{{ID: "near", MeshAddr: addr, RTT: time.Millisecond}, {ID: "ship", MeshAddr: addr, RTT: time.Hour}, {ID: "unmeasured", MeshAddr: addr}}
 
-	answers := askEach[int](t.Context(), &Nodes{http: server.Client(), log: hclog.NewNullLogger()}, members, Request{Path: "/", Within: within})
+	answers := askEach[int](t.Context(), &Nodes{http: server.Client(), log: hclog.NewNullLogger()}, members, Request{Path: "/", Within: within}, roundTrips)
 	require.Len(t, answers, 2)
 	require.Equal(t, []string{"ship", "unmeasured"}, []string{answers[0].ID, answers[1].ID})
 	require.Equal(t, 7, answers[0].Value)
