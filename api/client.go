@@ -44,8 +44,8 @@ type Client struct {
 	// own timeout applies.
 	Timeout time.Duration
 
-	// OnWarning is called with each warning in a response. A warning means that the request was carried
-	// out, but is probably not what the caller meant. OnWarning may be nil.
+	// OnWarning is called with each warning in a response. A warning means that the answer is
+	// incomplete, or that the request is probably not what the caller meant. OnWarning may be nil.
 	OnWarning func(text string)
 
 	// answered is the index in Servers of the one that has answered last.

@@ -51,7 +51,7 @@ func guarded(t *testing.T, r *harness.ImageRegistry) string {
 	return ln.Addr().String()
 }
 
-// TestImagesOfOneMachine pulls public and private images by the agent, moves a tag, requests
+// TestImagesOfOneMachine pulls public and private images through the agent, moves a tag, requests
 // parts of layers, and stops the node and the agent.
 func TestImagesOfOneMachine(t *testing.T) {
 	t.Parallel()

@@ -63,8 +63,8 @@ func newAgentImagesEnable() *cobra.Command {
 	var share bool
 	cmd := &cobra.Command{
 		Use:   "enable",
-		Short: "Make the container engines pull images by the agent",
-		Long: `Make the container engines pull images by the agent.
+		Short: "Make the container engines pull images through the agent",
+		Long: `Make the container engines pull images through the agent.
 
 The command adds to the configuration of the engines, and changes nothing that
 somebody else has written. If an engine cannot be configured, the others still are.

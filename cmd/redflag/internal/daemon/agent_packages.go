@@ -54,7 +54,7 @@ func newAgentPackagesEnable() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "%s: packages come by the agent\n  next: redflag mirror origins, where an operator allows the hosts\n", strings.Join(managers, ", "))
+			return cli.Printf(cmd, "%s: packages come through the agent\n  next: redflag mirror origins, where an operator allows the hosts\n", strings.Join(managers, ", "))
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "/var/lib/redflag-agent", "data directory of the agent")
