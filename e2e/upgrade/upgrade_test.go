@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
+	"redflag/consensus/state"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
@@ -74,7 +76,7 @@ func (r released) rollOutTwice(number int, cli string) {
 }
 
 // checkEqualStates compares the states of all nodes, without the rows that change with each
-// request. Saving a snapshot is itself a request.
+// request. Saving a snapshot is itself a request. All nodes must use this version's level.
 func (r released) checkEqualStates() {
 	r.T.Helper()
 	var different []string
@@ -89,6 +91,13 @@ func (r released) checkEqualStates() {
 			require.NoError(r.T, err)
 			_, rows, err := compat.Rows(b)
 			require.NoError(r.T, err)
+			var levels struct {
+				Cluster int `cbor:"1,keyasint"`
+			}
+			require.NoError(r.T, cbor.Unmarshal([]byte(rows["\x01levels"]), &levels))
+			if levels.Cluster != state.Level {
+				different = append(different, fmt.Sprintf("%s: the cluster is still at level %d", n.id, levels.Cluster))
+			}
 			if first == nil {
 				first = rows
 			}
