@@ -18,6 +18,10 @@ import (
 // takeWithin is the time in which the other nodes must get the next sealing key.
 const takeWithin = 15 * time.Second
 
+// giveWithin is the part of that time in which a node must answer the request for the key. It
+// includes a new connection, on a busy or distant node too.
+const giveWithin = takeWithin / 3
+
 const pathSealingKey = "/v1/mesh/sealing-key"
 
 // RotateSealingKey replaces the key that encrypts the cluster's secrets. First every living
@@ -130,7 +134,7 @@ func (m *Members) ensureSealingKey(ctx context.Context, id string) error {
 	if err == nil {
 		return nil
 	}
-	for _, a := range nodes.Ask[api.SealingKey](ctx, m.nodes, nodes.Request{Path: pathSealingKey + "/" + id, Quiet: true}) {
+	for _, a := range nodes.Ask[api.SealingKey](ctx, m.nodes, nodes.Request{Path: pathSealingKey + "/" + id, Within: giveWithin, Quiet: true}) {
 		if identity.SealingKeyID(a.Value.Key) == id {
 			return m.sealing.Add(a.Value.Key)
 		}
