@@ -52,10 +52,9 @@ demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 # Tests have three tiers: make test, .ci/run and make test-release. See internal/tier.
 #
 # RUN_TESTS takes the flags of go test. The results of each target stay in .bin/results. The linters
-# include all checks of go vet. Compiling and linking the tests is faster with a higher GOGC,
-# which the tests themselves do not inherit.
-RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag GOGC=400 \
-  $(1) $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) -- -vet=off -count=1 -exec 'env -u GOGC' $(2) $(ARGS)
+# include all checks of go vet.
+RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag \
+  $(1) $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) -- -vet=off -count=1 $(2) $(ARGS)
 TESTERS  := build $(GOBIN)/gotestsum
 
 # Most tests wait more than they work, so more packages run at a time than there are cores. go test
