@@ -41,7 +41,7 @@ func gate(ctx context.Context, within time.Duration, out *process.Tail, run func
 	ctx, stop := context.WithTimeout(ctx, within)
 	defer stop()
 	pause := min(gateEvery, within/4)
-	var took time.Duration // by the round that is reported
+	var took time.Duration // how long the reported round ran
 	for {
 		began, output := time.Now(), process.Tail{Keep: out.Keep}
 		round := run(ctx, &output)

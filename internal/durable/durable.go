@@ -1,6 +1,6 @@
 // Package durable writes files that survive a crash at any moment: a file has
 // either its old or its new content, and the new one once the function has
-// returned.
+// returned. It also reads files within a size limit, and measures free disk space.
 //
 // It must never know what the files contain.
 package durable

@@ -24,7 +24,7 @@ type Request struct {
 	// Within is the time in which a node must answer, CallTimeout by default. For an operator's
 	// request, a distant node also gets the time that its round trips take.
 	Within time.Duration
-	// Quiet leaves out the warning about missing answers, for callers that name these nodes themselves.
+	// Quiet leaves out the warning about missing answers, for callers that handle them in their own way.
 	Quiet bool
 }
 
