@@ -149,7 +149,7 @@ func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Conte
 	got, err := m.store.Pull(ctx, contentstore.Source{
 		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience,
 	}, c, p)
-	count.Add(got.FromNodes)
+	count.Add(got.FromNodes + got.FromFallback)
 	return err
 }
 

@@ -259,7 +259,7 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	}
 	switch {
 	case err == nil:
-		log.Info("payload complete", "ms", time.Since(start).Milliseconds(), "from_nodes", transfer.FromNodes)
+		log.Info("payload complete", "ms", time.Since(start).Milliseconds(), "from_nodes", transfer.FromNodes, "from_fallback", transfer.FromFallback)
 	case ctx.Err() != nil:
 	default: // Run tries again
 		log.Warn("payload fetch interrupted", telemetry.KeyError, err, "done", transfer.Done)
