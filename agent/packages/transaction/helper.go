@@ -5,6 +5,7 @@ package transaction
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -68,7 +69,7 @@ func (r *result) run(dir string, c Command) error {
 	return nil
 }
 
-// watch runs a program, and terminates scripts that take too long.
+// watch runs a program, and terminates scripts that hang.
 func (r *result) watch(c Command, argv []string, output *os.File) error {
 	cmd := exec.Command(argv[0], argv[1:]...) //nolint:noctx // the watchdog ends what hangs
 	cmd.Env = process.Env(c.Env...)
@@ -87,8 +88,9 @@ func (r *result) watch(c Command, argv []string, output *os.File) error {
 			r.Ended = append(r.Ended, dog.ended...)
 			return err
 		case <-look.C:
-			dog.look()
-			if info, err := output.Stat(); err == nil && info.Size() > maxOutput {
+			printed, _ := output.Seek(0, io.SeekEnd) // without a size only the processor time counts as progress
+			dog.look(printed)
+			if printed > maxOutput {
 				_ = output.Truncate(0)
 			}
 		}

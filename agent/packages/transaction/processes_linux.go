@@ -1,11 +1,13 @@
 package transaction
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"redflag/internal/durable"
 	"redflag/internal/sources"
@@ -23,22 +25,36 @@ func processes() map[int][]proc {
 	}
 	children := map[int][]proc{}
 	for _, path := range stats {
-		b, err := durable.ReadFile(path, maxFile)
-		if err != nil {
-			continue // it has ended
-		}
-		// PID (NAME) STATE PPID … with the start as field 22; a name may hold anything.
-		text := string(b)
-		fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		if err != nil || len(fields) < 20 || fields[0] == "Z" {
-			continue
-		}
-		if parent, err := strconv.Atoi(fields[1]); err == nil {
-			children[parent] = append(children[parent], proc{pid, fields[19]})
+		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path))) // no process has the id 0
+		if p := describe(pid); p.parent != 0 {
+			children[p.parent] = append(children[p.parent], p)
 		}
 	}
 	return children
+}
+
+// describe reads /proc/PID/stat, which is "PID (NAME) STATE PPID …". Fields 14 to 17 are the processor
+// time, and field 22 is the start. A name may hold anything.
+func describe(pid int) proc {
+	const tick = 10 * time.Millisecond // USER_HZ is 100 on every architecture that Go supports
+	p := proc{procID: procID{pid: pid}}
+	b, _ := durable.ReadFile("/proc/"+strconv.Itoa(pid)+"/stat", maxFile)
+	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
+	if len(fields) < 20 || fields[0] == "Z" {
+		return p
+	}
+	number := func(field int) uint64 { n, _ := strconv.ParseUint(fields[field-3], 10, 63); return n }
+	p.parent, p.start = int(number(4)), number(22)
+	p.cpu = time.Duration(number(14)+number(15)+number(16)+number(17)) * tick
+	return p
+}
+
+// isStatusLogger reports whether a child of dpkg is one of its status loggers, such as needrestart's. A
+// logger runs for as long as dpkg, and reads a pipe from it. Scripts share dpkg's own input.
+func isStatusLogger(pid, parent int) bool {
+	input := func(pid int) string { link, _ := os.Readlink("/proc/" + strconv.Itoa(pid) + "/fd/0"); return link }
+	name, _ := durable.ReadFile("/proc/"+strconv.Itoa(parent)+"/comm", maxFile)
+	return strings.TrimSpace(string(name)) == "dpkg" && strings.HasPrefix(input(pid), "pipe:") && input(pid) != input(parent)
 }
 
 // ofManager reports whether a process is a part of a package manager.

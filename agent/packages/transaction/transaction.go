@@ -37,8 +37,8 @@ type Command struct {
 	// and AwaitLock one whose lock nobody may hold when it starts. Both may be empty.
 	HoldLock  string `json:"hold_lock,omitempty"`
 	AwaitLock string `json:"await_lock,omitempty"`
-	// Timeout is how long one script of a package may run, and how long the package
-	// manager may work between two scripts.
+	// Timeout is how long a script of a package, or the package manager between two scripts, may make
+	// no progress.
 	Timeout time.Duration `json:"timeout"`
 }
 

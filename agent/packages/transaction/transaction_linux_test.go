@@ -2,17 +2,20 @@ package transaction_test
 
 import (
 	"context"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	_ "redflag/agent/install/installtest" // makes this test the helper, too
+	"redflag/agent/install/installtest" // makes this test the helper, too
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
+	"redflag/internal/tier"
 )
 
 func shell(script string) transaction.Command {
@@ -77,4 +80,33 @@ func TestEndsTheScriptAndNotThePackageManager(t *testing.T) {
 	c := transaction.Command{Argv: []string{manager}, Timeout: 200 * time.Millisecond}
 	require.NoError(t, transaction.Run(t.Context(), filepath.Join(work, "transaction"), c, &out))
 	require.Contains(t, out.String(), "undone after 137\n", "a script that ignores the first signal is killed")
+}
+
+// TestWatchdogEndsOnlyWhatHangs runs the real dpkg with a status logger, as needrestart sets one.
+func TestWatchdogEndsOnlyWhatHangs(t *testing.T) {
+	tier.CI(t, "waits for scripts")
+	const limit = 3 * time.Second
+	for name, tc := range map[string]struct{ script, ended string }{
+		"prints":   {script: "for i in 1 2 3 4; do echo compiling $i; sleep 1; done"},
+		"computes": {script: "for i in 1 2 3 4; do timeout 0.3 sh -c 'while :; do :; done'; sleep 0.7; done"},
+		"hangs":    {script: "sleep 1000", ended: "redflag-probe.postinst"},
+		"endless":  {script: "while :; do echo waiting; sleep 0.5; done", ended: "redflag-probe.postinst"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := installtest.Box{Dir: t.TempDir()}
+			b.NeedDpkg(t)
+			deb := installtest.DebNamed(t, "redflag-probe", "1.0", map[string]string{"DEBIAN/postinst": "#!/bin/sh\n" + tc.script + "\n"})
+			require.NoError(t, os.WriteFile(b.Path("probe.deb"), deb, 0o600))
+			argv := slices.Concat([]string{"dpkg", "--status-logger=(cat >/dev/null)"}, b.DpkgArgs(), []string{"--install", b.Path("probe.deb")})
+			err := transaction.Run(t.Context(), b.Path("transaction"), transaction.Command{Argv: argv, Timeout: limit}, io.Discard)
+			if tc.ended == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorContains(t, err, tc.ended)
+			require.ErrorContains(t, err, "exit status 1;", "dpkg has outlived its script")
+			require.NotContains(t, err.Error(), "cat")
+		})
+	}
 }

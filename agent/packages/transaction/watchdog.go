@@ -7,56 +7,85 @@ import (
 	"time"
 )
 
-// killAfter is how long a program may take to exit after it is told to. Tests shorten it.
-var killAfter = 5 * time.Second
+// Tests change these.
+var (
+	// busyShare says how much processor time counts as progress: 1/busyShare of the timeout. A script that
+	// waits in a loop stays below that, and a compiler on a loaded machine is above it.
+	busyShare = 20
+	// longestScript limits a script that keeps making progress, in timeouts: an endless loop looks the same.
+	longestScript = 12
+	// killAfter is how long a program may take to exit after it is told to.
+	killAfter = 5 * time.Second
+)
 
 // watchdog ends programs that hang below a package manager: the script of a package
 // first, so that the package manager can undo or finish its work by itself. The
-// package manager is ended only where it hangs without running any script.
+// package manager is ended only where it hangs without running any script. A program hangs if it
+// neither prints anything nor computes for a whole timeout.
 type watchdog struct {
 	manager int // process id
 	timeout time.Duration
 	ended   []string // command lines
 
-	current proc // the script that runs, or the package manager
-	since   time.Time
-	told    bool // to end
+	current procID // the script that runs, or the package manager
+	began   time.Time
+	told    time.Time // when it was told to end
+
+	// The last progress, and the counters at that time.
+	moved   time.Time
+	cpu     time.Duration
+	printed int64
 }
 
-// look is called every now and then while the package manager runs.
-func (w *watchdog) look() {
-	procs := processes()
+// look is called every now and then while the package manager runs. printed is the size of its output.
+func (w *watchdog) look(printed int64) {
+	now, procs := time.Now(), processes()
 	subject := w.script(procs)
-	if subject != w.current || w.since.IsZero() {
-		w.current, w.since, w.told = subject, time.Now(), false
+	cpu := subject.cpu + cpuBelow(procs, subject.pid)
+	if subject.procID != w.current {
+		w.current, w.began, w.told = subject.procID, now, time.Time{}
+		w.moved, w.cpu, w.printed = now, cpu, printed
 		return
 	}
-	over := time.Since(w.since) - w.timeout
+	if printed != w.printed || cpu-w.cpu > w.timeout/time.Duration(busyShare) {
+		w.moved, w.cpu, w.printed = now, cpu, printed
+	}
+	endless := subject.pid != w.manager && now.Sub(w.began) > time.Duration(longestScript)*w.timeout
 	switch {
-	case over > killAfter:
-		kill(procs, subject.pid, syscall.SIGKILL)
-	case over > 0 && !w.told:
-		w.told = true
+	case !w.told.IsZero():
+		if now.Sub(w.told) > killAfter {
+			kill(procs, subject.pid, syscall.SIGKILL)
+		}
+	case endless || now.Sub(w.moved) > w.timeout:
+		w.told = now
 		w.ended = append(w.ended, commandLine(subject.pid))
 		kill(procs, subject.pid, syscall.SIGTERM)
 	}
 }
 
-// script returns the topmost process below the package manager that is no part of
-// it, or the package manager itself.
+// script returns the youngest process that the package manager has started and that is no part of it,
+// or the package manager itself.
 func (w *watchdog) script(procs map[int][]proc) proc {
-	below := []proc{{pid: w.manager}}
-	for len(below) > 0 {
-		parent := below[0]
-		below = below[1:]
-		for _, child := range procs[parent.pid] {
-			if !ofManager(child.pid) {
-				return child
+	found := describe(w.manager)
+	for below := []int{w.manager}; len(below) > 0; below = below[1:] {
+		for _, child := range procs[below[0]] {
+			switch {
+			case ofManager(child.pid):
+				below = append(below, child.pid)
+			case child.start >= found.start && !isStatusLogger(child.pid, below[0]):
+				found = child
 			}
-			below = append(below, child)
 		}
 	}
-	return proc{pid: w.manager}
+	return found
+}
+
+// cpuBelow returns the processor time of all processes below one.
+func cpuBelow(procs map[int][]proc, pid int) (sum time.Duration) {
+	for _, child := range procs[pid] {
+		sum += child.cpu + cpuBelow(procs, child.pid)
+	}
+	return sum
 }
 
 // kill sends a signal to a process and to all below it.
@@ -67,9 +96,16 @@ func kill(procs map[int][]proc, pid int, signal syscall.Signal) {
 	_ = syscall.Kill(pid, signal)
 }
 
-// proc is a process. Its start, in ticks since the boot, tells it from a later one
+// procID identifies a process. Its start, in ticks since the boot, tells it from a later one
 // with the same id.
-type proc struct {
+type procID struct {
 	pid   int
-	start string
+	start uint64
+}
+
+// proc is a process.
+type proc struct {
+	procID
+	parent int           // 0 if the process has ended
+	cpu    time.Duration // includes the children that have ended
 }
