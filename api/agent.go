@@ -124,6 +124,8 @@ type Progress struct {
 	Transfer  Transfer `json:"transfer"`
 	// Waiting says why the command cannot continue at the moment, such as a full disk.
 	Waiting string `json:"waiting,omitempty"`
+	// Change is an announcement that no node has answered yet; see Command.Announce.
+	Change *Change `json:"change,omitempty"`
 }
 
 // Report is one state change of a command, as its agent reports it. The report
@@ -168,6 +170,8 @@ type PollRequest struct {
 	Incidents       []Incident `json:"incidents,omitempty"`
 	// Swarms reports on the swarms that the agent took part in recently.
 	Swarms []SwarmMember `json:"swarms,omitempty"`
+	// Soaks answers PollResponse.Soak. A command is left out while its result is in doubt.
+	Soaks []SoakReport `json:"soaks,omitempty"`
 }
 
 // RejectedReport names a report that no node will ever accept. The agent drops it.
@@ -183,7 +187,13 @@ type PollResponse struct {
 	Rejected []RejectedReport `json:"rejected,omitempty"`
 	// Cancel lists commands that the agent holds and should cancel. The agent
 	// answers each with a report: cancelled, or the reason why it continues.
-	Cancel   []string `json:"cancel,omitempty"`
+	Cancel []string `json:"cancel,omitempty"`
+	// Proceed and GiveBack answer each Progress.Change. The agent drops the commands in GiveBack
+	// without a report, and keeps their downloads.
+	Proceed  []string `json:"proceed,omitempty"`
+	GiveBack []string `json:"give_back,omitempty"`
+	// Soak lists the succeeded commands whose soak has not ended. The agent keeps checking their results.
+	Soak     []string `json:"soak,omitempty"`
 	NextPoll Duration `json:"next_poll"`
 	// StartSpread is the period over which this node's agents spread their first polls after a
 	// restart, because they may all restart at once. It is 0 in small fleets.

@@ -169,6 +169,7 @@ const (
 	PhaseReverting   Phase = "reverting"
 	PhaseRunning     Phase = "running"   // running a module, or reading from the machine
 	PhaseRebooting   Phase = "rebooting" // the machine restarts
+	PhaseWaiting     Phase = "waiting"   // the restart waits for a maintenance window; only in a Change
 )
 
 // ErrorClass is the cause of a failure, as retry rules distinguish it.
@@ -186,12 +187,13 @@ const (
 	ErrorUnsupported ErrorClass = "unsupported" // the agent does not know the kind
 	ErrorRefused     ErrorClass = "refused"     // the machine's own policy does not allow it now
 	ErrorDeadline    ErrorClass = "deadline"    // the command's deadline passed
+	ErrorBoot        ErrorClass = "boot"        // the machine restarted for a new kernel, and runs the old one
 )
 
 // ErrorClasses lists the known classes.
 var ErrorClasses = []ErrorClass{
 	ErrorNetwork, ErrorVerify, ErrorDowngrade, ErrorInstall, ErrorHealth,
-	ErrorDisk, ErrorNoPrevious, ErrorUnsupported, ErrorRefused, ErrorDeadline,
+	ErrorDisk, ErrorNoPrevious, ErrorUnsupported, ErrorRefused, ErrorDeadline, ErrorBoot,
 }
 
 // Failure says why a command failed.
@@ -284,6 +286,10 @@ type Command struct {
 	// Windows are the rollout's maintenance windows, in the format of ParseWindows. They are sent only
 	// to agents, which delay a restart until a window is open.
 	Windows string `json:"windows,omitempty"`
+	// Announce says what the agent does before it changes the machine, and Soaks that a soak may follow.
+	// They are sent only to agents that poll with QueryAnnounces.
+	Announce AnnounceRule `json:"announce,omitempty"`
+	Soaks    bool         `json:"soaks,omitempty"`
 	// Order is the command as signed by a node. Only agents receive it.
 	Order *SignedCommand `json:"order,omitempty"`
 }

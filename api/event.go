@@ -108,6 +108,7 @@ const (
 	EventRolloutWaiting  EventKind = "rollout_waiting"
 	EventRolloutFailed   EventKind = "rollout_failed"
 	EventRolloutFinished EventKind = "rollout_finished"
+	EventRolloutHarmed   EventKind = "rollout_harmed"
 
 	EventRegionSilent     EventKind = "region_silent"
 	EventAgentsSilent     EventKind = "agents_silent"
@@ -125,7 +126,7 @@ const (
 
 // EventKinds lists the kinds that nodes of this version record.
 var EventKinds = []EventKind{
-	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished,
+	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
 }

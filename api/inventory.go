@@ -92,8 +92,8 @@ func (i *Inventory) Unknown() bool { return i.Problem != "" }
 // SetProblem records why the package manager did not answer. A text too long for Trim is truncated with "…".
 func (i *Inventory) SetProblem(err error) {
 	const mark = "…"
-	if i.Problem = err.Error(); len(i.Problem) > maxInventoryText {
-		i.Problem = strings.ToValidUTF8(i.Problem[:maxInventoryText-len(mark)], "") + mark
+	if i.Problem = err.Error(); len(i.Problem) > maxInventoryReason {
+		i.Problem = strings.ToValidUTF8(i.Problem[:maxInventoryReason-len(mark)], "") + mark
 	}
 }
 
@@ -115,6 +115,8 @@ const (
 	maxServices      = 64
 	maxInventoryText = 128
 	maxFileURL       = 512
+	// maxInventoryReason limits Problem and Reboot, in bytes.
+	maxInventoryReason = 1024
 	// maxUpdatesText is the limit of all texts of Updates together, in bytes. An inventory
 	// has to fit into one log entry.
 	maxUpdatesText = 160 << 10
@@ -126,8 +128,11 @@ func (i *Inventory) Trim() *Inventory {
 		return nil
 	}
 	out := *i
-	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.Manager, &out.Problem, &out.Reboot, &out.SelfUpgrades, &out.Fingerprint} {
+	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.Manager, &out.SelfUpgrades, &out.Fingerprint} {
 		*s = head(*s)
+	}
+	for _, s := range []*string{&out.Problem, &out.Reboot} {
+		*s = strings.ToValidUTF8((*s)[:min(len(*s), maxInventoryReason)], "")
 	}
 	out.Artifacts, out.Updates, out.Indexes = nil, nil, nil
 	out.Sources, out.Services = heads(i.Sources, maxSourceHosts), heads(i.Services, maxServices)

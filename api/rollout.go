@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,6 +59,15 @@ type Rollout struct {
 	// Offline is the number of released agents that have not finished and are offline.
 	// They follow when they are back.
 	Offline int `json:"offline,omitempty"`
+	// Lost is the number of agents that count as failed because they fell silent during their change.
+	// Unwell is the number of those whose command succeeded, and that failed or fell silent in their soak.
+	Lost   int `json:"lost,omitempty"`
+	Unwell int `json:"unwell,omitempty"`
+	// Soaking is the number of agents in their soak, and SoakUntil when the last of these soaks can end.
+	Soaking   int       `json:"soaking,omitempty"`
+	SoakUntil time.Time `json:"soak_until,omitzero"`
+	// Concerns lists the first twenty agents that are or were silent or unwell, the worst first.
+	Concerns []Concern `json:"concerns,omitempty"`
 	// MovedAt is when the rollout last made progress; zero in rollouts of earlier versions.
 	MovedAt time.Time `json:"moved_at,omitzero"`
 	// Waiting says in one line what an unfinished rollout is waiting for.
@@ -74,9 +84,10 @@ type Remaining struct {
 	IDs    []string `json:"ids,omitempty"` // the first hundred agents
 }
 
-// Failures returns the number of agents on which the rollout failed.
+// Failures returns the number of agents on which the rollout failed, including those that are lost or
+// unwell.
 func (r *Rollout) Failures() int {
-	n := 0
+	n := r.Lost + r.Unwell
 	for s, c := range r.Counts {
 		if s.Failed() {
 			n += c
@@ -91,7 +102,7 @@ func (r *Rollout) Outcome() string {
 	switch {
 	case r.State != RolloutDone || r.Failures() == 0:
 		return string(r.State)
-	case r.Counts[StateSucceeded]+r.Counts[StateKeptBack] == 0:
+	case r.Counts[StateSucceeded]+r.Counts[StateKeptBack] == r.Unwell:
 		return "failed"
 	}
 	return "partly failed"
@@ -107,9 +118,10 @@ type RegionCounts struct {
 }
 
 // WaveCounts is the progress of the open wave, as the thresholds of the plan judge
-// it. Agents of earlier waves that finish while this wave is open are included.
+// it. Agents of earlier waves that fail while this wave is open are included.
 type WaveCounts struct {
-	Agents    int `json:"agents"`
+	Agents int `json:"agents"`
+	// An agent in its soak has not succeeded yet. An agent that is lost or unwell has failed.
 	Succeeded int `json:"succeeded"`
 	Failed    int `json:"failed"`
 	// Offline agents are not included in Agents: the wave does not wait for them.
@@ -193,6 +205,9 @@ type Plan struct {
 	// rollout, from its creation.
 	Timeout Duration `json:"timeout,omitempty" cbor:"9,keyasint,omitempty"`
 	Expiry  Duration `json:"expiry,omitempty" cbor:"10,keyasint,omitempty"`
+	// Soak is how long an agent must stay well after its command before it counts as succeeded in its
+	// wave. The last of several waves has no soak, because no wave waits for it.
+	Soak Duration `json:"soak,omitempty" cbor:"11,keyasint,omitempty"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.
@@ -309,6 +324,9 @@ func (p *Plan) validateForm() error {
 	if p.Expiry != 0 && (p.Expiry < leastExpiry || p.Expiry > maxExpiry) {
 		return Errorf(CodeInvalid, "an expiry of %s is out of range", p.Expiry).WithHint("use %s to %s", leastExpiry, maxExpiry)
 	}
+	if err := p.validateSoak(); err != nil {
+		return err
+	}
 	if err := eachWindow(p.Windows, Window.validateForm); err != nil {
 		return err
 	}
@@ -316,6 +334,17 @@ func (p *Plan) validateForm() error {
 		return err
 	}
 	return p.Retries.Validate()
+}
+
+func (p *Plan) validateSoak() error {
+	if p.Soak != 0 && (p.Soak < leastExpiry || p.Soak > maxTimeout) {
+		return Errorf(CodeInvalid, "a soak of %s is out of range", p.Soak).WithHint("use %s to %s", leastExpiry, maxTimeout)
+	}
+	if all := p.Soak * Duration(cmp.Or(len(p.Waves), len(p.RegionOrder), 1)); time.Duration(all) >= p.RolloutExpiry() {
+		return Errorf(CodeInvalid, "the soaks take %s, and the rollout expires after %s", all, Duration(p.RolloutExpiry())).
+			WithHint("use a shorter --soak, or a longer --expires")
+	}
+	return nil
 }
 
 // CreateRolloutRequest creates a rollout. The caller chooses the id, so that the

@@ -6,7 +6,7 @@ import (
 )
 
 // Working returns the number of agents that may have their command, have not finished it, and
-// are online.
+// are neither offline nor lost.
 func (r *Rollout) Working() int {
 	unfinished := 0
 	for s, n := range r.Counts {
@@ -14,13 +14,13 @@ func (r *Rollout) Working() int {
 			unfinished += n
 		}
 	}
-	return max(0, unfinished-(r.Agents-r.Released)-r.Offline)
+	return max(0, unfinished-(r.Agents-r.Released)-r.Offline-r.Lost)
 }
 
 // OnlyOffline reports whether a running rollout has finished on all agents but those that are
-// offline.
+// offline or lost.
 func (r *Rollout) OnlyOffline() bool {
-	return r.State == RolloutRunning && r.Wave == r.Waves && r.Offline > 0 && r.Working() == 0
+	return r.State == RolloutRunning && r.Wave == r.Waves && r.Offline+r.Lost > 0 && r.Working()+r.Soaking == 0
 }
 
 // WaitingFor says in one line what an unfinished rollout is waiting for.
@@ -36,6 +36,10 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return "an operator, who paused it"
 	case r.State == RolloutHalted:
 		return "an operator, because it halted: " + r.Reason
+	case working == 0 && r.Soaking > 0:
+		return fmt.Sprintf("the soak of %s%s: %s", agents(r.Soaking, ""), wave, r.soakLeft(now))
+	case working == 0 && r.Offline == 0 && r.Lost > 0:
+		return agents(r.Lost, "lost ") + " to come back"
 	case working == 0 && r.Wave < r.Waves:
 		return fmt.Sprintf("an agent to come back: all %d%s are offline", r.Offline, wave)
 	case working == 0:
@@ -46,6 +50,13 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return fmt.Sprintf("%s%s; %d offline will follow", agents(working, ""), wave, r.Offline)
 	}
 	return agents(working, "") + wave
+}
+
+func (r *Rollout) soakLeft(now time.Time) string {
+	if !now.Before(r.SoakUntil) {
+		return "it ends with a poll that finds all well"
+	}
+	return roughly(r.SoakUntil.Sub(now)) + " left"
 }
 
 func agents(n int, which string) string {

@@ -71,6 +71,7 @@ const (
 	SettingRemoveDeadAfter SettingKey = "cluster.remove_dead_after"
 	SettingMinVoters       SettingKey = "cluster.min_voters"
 	SettingOfflineAfter    SettingKey = "rollout.offline_after"
+	SettingLostAfter       SettingKey = "rollout.lost_after"
 	SettingCertificateLife SettingKey = "trust.certificate_life"
 	SettingMirrorOrigins   SettingKey = "mirror.origins"
 	SettingMirrorRegions   SettingKey = "mirror.other_regions"
@@ -217,6 +218,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingRemoveDeadAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8760h", Scope: ScopeCluster, Description: "how long a node may be dead before it is removed from the cluster; 0s for never"},
 	{Key: SettingMinVoters, Type: SettingInt, Default: "3", Min: "1", Max: "9", Scope: ScopeCluster, Description: "number of voters that must remain after the removal of a dead node"},
 	{Key: SettingOfflineAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how long after an agent's last poll a rollout stops waiting for it; the agent follows when it is back; 0s for three polls"},
+	{Key: SettingLostAfter, Type: SettingDuration, Default: "30m", Min: "1s", Max: "8784h", Scope: ScopeCluster, Description: "how long an agent may be offline after it began to change, or in its soak, before it counts as failed; allow for the slowest reboot"},
 	{Key: SettingCertificateLife, Type: SettingDuration, Default: "168h", Min: "10s", Max: "8784h", Scope: ScopeCluster, Description: "validity of a node's or an agent's certificate; it is renewed after two thirds of it"},
 	{Key: SettingMirrorOrigins, Type: SettingText, Unit: "hosts, such as deb.example.org, packages.example.org:8080 or 10.20.0.0/16", Check: checkOrigins, Scope: ScopeRegion, Description: "hosts from which nodes fetch packages for their region, and private networks in which these hosts may be; empty for none"},
 	{Key: SettingMirrorRegions, Type: SettingBool, Default: "false", Scope: ScopeRegion, Description: "whether a region's node looks for a package in the other regions before it uses the origin"},

@@ -18,7 +18,9 @@ import (
 var claims = map[EntryType]claim{
 	TypeLease:           {},
 	TypeReports:         {},
-	TypeBatch:           {}, // of these two
+	TypeAnnounceChange:  {},
+	TypeEndSoak:         {},
+	TypeBatch:           {}, // of these four
 	TypeConfirmTrust:    {},
 	TypeFollowUp:        {}, // installs what an operator has assigned
 	TypeRecoverOperator: {}, // proves the root keys
@@ -34,6 +36,7 @@ var claims = map[EntryType]claim{
 	TypeTick:               {leader: true},
 	TypeRecordEvent:        {leader: true},
 	TypeSetOffline:         {leader: true},
+	TypeSetSilent:          {leader: true},
 	TypeAssignCoordinators: {leader: true},
 	TypeRemoveNode: {leader: true, allows: func(t *tx, e body) bool { // a dead one
 		return !e.(RemoveNode).Stolen && t.machine.index.clusterSettings().Duration(api.SettingRemoveDeadAfter) > 0

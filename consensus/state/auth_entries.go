@@ -24,10 +24,11 @@ func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) Create
 }
 
 // NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and
-// time limits of the original, and has no waves.
+// time limits of the original, and has no waves and no soak.
 func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollout {
 	plan := of.Plan
 	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false
+	plan.Soak = 0
 	return CreateRollout{
 		ID: req.ID, Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: of.Selector, RetryOf: of.ID, Members: members, Plan: &plan,
 	}

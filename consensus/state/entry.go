@@ -76,6 +76,9 @@ const (
 	TypeFollowUp         EntryType = 100
 	TypeUnassign         EntryType = 101
 	TypeSetOffline       EntryType = 102
+	TypeAnnounceChange   EntryType = 103
+	TypeEndSoak          EntryType = 104
+	TypeSetSilent        EntryType = 105
 
 	TypeRecordEvent EntryType = 110
 	TypeHandleEvent EntryType = 111
@@ -128,6 +131,9 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeFollowUp:         decodeAs[FollowUp],
 	TypeUnassign:         decodeAs[Unassign],
 	TypeSetOffline:       decodeAs[SetOffline],
+	TypeAnnounceChange:   decodeAs[AnnounceChange],
+	TypeEndSoak:          decodeAs[EndSoak],
+	TypeSetSilent:        decodeAs[SetSilent],
 
 	TypeRecordEvent: decodeAs[RecordEvent],
 	TypeHandleEvent: decodeAs[HandleEvent],

@@ -51,8 +51,8 @@ func (t *tx) resume(a *activeRollout, p *progressRow) {
 	if !halted {
 		return
 	}
-	p.Failed = p.count(api.State.Failed)
-	if p.Wave < len(a.waves) && a.nobodyWorks() {
+	t.forgetFailures(p)
+	if p.Wave < len(a.waves) && a.nobodyWorks() && p.Evidence.Soaking == 0 {
 		t.openNextWave(a, p)
 	}
 }

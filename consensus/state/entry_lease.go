@@ -19,6 +19,9 @@ type Lease struct {
 	CommandIDs []string      `cbor:"2,keyasint"`
 	NodeID     string        `cbor:"3,keyasint"` // the node that answers the agent's poll
 	Duration   time.Duration `cbor:"4,keyasint"` // up to 24 h
+	// Announces means that the agent sends an AnnounceChange before it changes its machine. It needs
+	// LevelEvidence.
+	Announces bool `cbor:"5,keyasint,omitempty"`
 }
 
 func (Lease) entryType() EntryType { return TypeLease }
@@ -51,6 +54,10 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	}
 	row.State = api.StateLeased
 	row.Attempt++
+	if t.uses(LevelEvidence) {
+		row.Evidence.Announces = e.Announces
+	}
+	t.seen(&row)
 	row.LeasedBy, row.LeasedAt, row.LeaseUntil = e.NodeID, t.now, t.now.Add(e.Duration)
 	if row.Deadline.IsZero() {
 		row.Deadline = t.now.Add(c.rollout.Plan.CommandTimeout())
@@ -69,6 +76,8 @@ func (t *tx) leasable(c *command, commandID string) *api.Error {
 		return api.Errorf(api.CodeConflict, "rollout %s is %s", c.rollout.ID, c.active.state)
 	case c.active.waiting.Contains(c.ordinal):
 		return api.Errorf(api.CodeConflict, "command %s is waiting for its wave", commandID)
+	case t.replaced(c):
+		return api.Errorf(api.CodeConflict, "command %s is waiting for the next wave: another agent has its place", commandID)
 	case c.active.cancelRequested(c.ordinal):
 		return api.Errorf(api.CodeConflict, "command %s is to be cancelled", commandID)
 	case c.row != nil && t.now.Before(c.row.NotBefore):

@@ -37,7 +37,12 @@ const (
 	levelCodes        = 9 // the state stores codes instead of sentences for why something halted or timed out
 	levelDerived      = 9 // every field of a change is derived from the operator's request; see requests
 
-	levelTotals = 10 // transfer totals include the bytes received over HTTPS and the bytes saved
+	levelTotals      = 10 // transfer totals include the bytes received over HTTPS and the bytes saved
+	levelLongReasons = 10 // earlier tries and scans keep whole reasons
+
+	// LevelEvidence is the level from which a wave counts only agents that have changed and are still
+	// there; see rollout_evidence.go.
+	LevelEvidence = 10
 
 	// LevelNames is the level from which nodes serve the routes under their current names. Below it,
 	// nodes use the old names in their requests.
@@ -60,6 +65,7 @@ var levels = map[EntryType]int{
 	TypeSigned: levelSigned, TypeUpgradeOperator: levelSigned, TypeRecoverOperator: levelSigned,
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
+	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

@@ -8,7 +8,8 @@ import (
 
 // SetOffline tells a rollout which of its agents are offline. The open wave does not wait for
 // them: others take their place, and they follow when they are back. An agent counts again
-// with its next lease or report.
+// with its next lease or report. From LevelEvidence on, this is only for agents that have not
+// begun to change; SetSilent is for the others.
 type SetOffline struct {
 	Rollout string `cbor:"1,keyasint"`
 	Agents  []byte `cbor:"2,keyasint"` // bitmap; agents that are finished or not part of the rollout are ignored
@@ -31,6 +32,9 @@ func (e SetOffline) set(t *tx) *api.Error {
 	if t.err != nil {
 		return nil //nolint:nilerr // Apply returns it
 	}
+	if t.uses(LevelEvidence) {
+		offline.AndNot(a.begun)
+	}
 	released := a.unfinishedSet()
 	counted := roaring.AndNot(released, a.offline)
 	gone := roaring.And(counted, offline)
@@ -38,6 +42,9 @@ func (e SetOffline) set(t *tx) *api.Error {
 	wave := p.wave()
 	earlier := max(0, int(counted.GetCardinality())-(p.Size-wave.Succeeded-wave.Failed))
 	n := max(0, int(gone.GetCardinality())-earlier)
+	if a.current != nil {
+		n = int(gone.AndCardinality(a.current))
+	}
 	p.Size, p.Offline = p.Size-n, p.Offline+n
 	a.offline = roaring.Or(roaring.And(a.offline, released), roaring.And(offline, roaring.Or(released, a.waiting)))
 	t.offline[a.row.ID] = a
@@ -51,7 +58,7 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	if p.Wave >= len(a.waves) || a.named() {
 		return
 	}
-	next := t.pick(a, roaring.AndNot(a.waiting, a.offline), a.waves[p.Wave-1]-p.Released+a.setAside())
+	next := t.pick(a, roaring.AndNot(a.waiting, a.offline), a.vacancies(p))
 	if next.IsEmpty() {
 		return
 	}
@@ -60,28 +67,102 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	t.release(a, next)
 }
 
-// countAgain makes the open wave count an agent that was offline.
-func (t *tx) countAgain(a *activeRollout, p *progressRow, ordinal uint32) {
-	a.offline = a.offline.Clone()
-	a.offline.Remove(ordinal)
-	if !a.waiting.Contains(ordinal) {
-		p.Offline, p.Size = max(0, p.Offline-1), p.Size+1
+// vacancies returns the number of places in the open wave that offline agents have left, and that no
+// others have taken.
+func (a *activeRollout) vacancies(p *progressRow) int {
+	return a.waves[p.Wave-1] - p.Released + a.setAside() + p.Skipped
+}
+
+// isFull reports whether other agents have taken all places of the open wave's offline agents.
+func (a *activeRollout) isFull(p *progressRow) bool {
+	return p.Wave < len(a.waves) && !a.named() && a.vacancies(p) <= 0
+}
+
+// replaced reports whether an agent must wait for the next wave, because another one took its place
+// while it was offline. Otherwise more machines would try the version than the wave has.
+func (a *activeRollout) replaced(ordinal uint32, p *progressRow) bool {
+	return changesMachine(a.row.Kind) && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
+}
+
+// replaced is activeRollout.replaced for a command. It does not count as progress of the rollout.
+func (t *tx) replaced(c *command) bool {
+	if !t.uses(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
+		return false
 	}
+	p, changed := t.progress[c.rollout.ID]
+	if !changed {
+		p = &progressRow{}
+	}
+	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && c.active.replaced(c.ordinal, p)
+}
+
+// updateOffline decides whether the wave counts an offline agent whose command changes to row.
+func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
+	a := c.active
+	switch {
+	case !t.uses(LevelEvidence) || a.waiting.Contains(c.ordinal):
+		t.countAgain(a, p, c.ordinal)
+	case row.lostLink() && (p.Size > 0 || p.Wave == len(a.waves)): // a wave of nobody else has failed
+		t.skip(a, p, c.ordinal)
+	case row.State.Terminal() || row.Evidence.Began || !a.replaced(c.ordinal, p):
+		t.countAgain(a, p, c.ordinal)
+	}
+}
+
+// lostLink reports whether a command has failed in the way that a machine without a link does.
+func (x *executionRow) lostLink() bool {
+	return x.State.Failed() && x.Failure != nil && (x.Failure.Class == api.ErrorNetwork || x.Failure.Class == api.ErrorDeadline)
+}
+
+// skip keeps the failure of an offline agent out of the open wave: it says nothing about the version.
+func (t *tx) skip(a *activeRollout, p *progressRow, ordinal uint32) {
+	if a.inOpenWave(ordinal) {
+		p.Offline = max(0, p.Offline-1)
+		t.withhold(a, roaring.BitmapOf(ordinal))
+	}
+	p.Skipped++
+	p.Failed++
+	a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(ordinal))
 	t.offline[a.row.ID] = a
 }
 
+// withhold takes back the version that an unproven wave has assigned to agents, so that no follow-up
+// installs it there. The last wave assigns it to them again.
+func (t *tx) withhold(r *activeRollout, agents *roaring.Bitmap) {
+	a := t.machine.index.assignmentOf(&r.row)
+	if a == nil || r.row.FollowUpOf != "" || r.wave >= len(r.waves) {
+		return
+	}
+	if r.current != nil {
+		agents = roaring.And(agents, r.current)
+	}
+	a.reached = roaring.AndNot(a.reached, agents)
+	t.putAssignment(a)
+}
+
+// countAgain makes the open wave count an agent that was offline.
+func (t *tx) countAgain(a *activeRollout, p *progressRow, ordinal uint32) {
+	a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(ordinal))
+	t.offline[a.row.ID] = a
+	if a.waiting.Contains(ordinal) {
+		return
+	}
+	p.Size++
+	if a.inOpenWave(ordinal) {
+		p.Offline = max(0, p.Offline-1)
+	} else {
+		a.current.Add(ordinal)
+	}
+}
+
+// putOffline writes which agents are offline, and which of them have joined the open wave.
 func (t *tx) putOffline(a *activeRollout) {
-	key := idKey(keyOffline, a.row.ID)
-	if a.offline.IsEmpty() {
+	t.putBitmap(idKey(keyWave, a.row.ID), a.current)
+	if key := idKey(keyOffline, a.row.ID); a.offline.IsEmpty() {
 		t.delete(key)
-		return
+	} else {
+		t.putBitmap(key, a.offline)
 	}
-	encoded, err := encodeBitmap(a.offline)
-	if err != nil {
-		t.fail(err)
-		return
-	}
-	t.putBytes(key, encoded)
 }
 
 // AgentSet returns agents as a bitmap for Missing. Unknown IDs are ignored.
@@ -101,13 +182,9 @@ func (m *Machine) AgentSet(ids []string) ([]byte, error) {
 // given bitmaps of all agents that are online. It returns none for a rollout that would not
 // change.
 func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
-	here := roaring.New()
-	for _, b := range online {
-		set, err := decodeBitmap(b)
-		if err != nil {
-			return nil, err
-		}
-		here.Or(set)
+	here, err := union(online)
+	if err != nil {
+		return nil, err
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -118,6 +195,9 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 		}
 		released := a.unfinishedSet()
 		offline := roaring.AndNot(roaring.Or(released, a.waiting), here)
+		if m.Level() >= LevelEvidence {
+			offline.AndNot(a.begun)
+		}
 		left := !roaring.AndNot(roaring.And(released, offline), a.offline).IsEmpty()
 		// A waiting agent that is back can take the place of one that is not.
 		stuck := a.wave < len(a.waves) && !a.named() && roaring.AndNot(released, a.offline).IsEmpty()
@@ -134,6 +214,19 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 	return out, nil
 }
 
+// union decodes bitmaps, and returns the agents that are in any of them.
+func union(encoded [][]byte) (*roaring.Bitmap, error) {
+	all := roaring.New()
+	for _, b := range encoded {
+		set, err := decodeBitmap(b)
+		if err != nil {
+			return nil, err
+		}
+		all.Or(set)
+	}
+	return all, nil
+}
+
 // Working returns up to limit agents that a rollout is waiting for: they may have their
 // command, have not finished it, and are online.
 func (m *Machine) Working(rolloutID string, limit int) []string {
@@ -144,18 +237,18 @@ func (m *Machine) Working(rolloutID string, limit int) []string {
 		return nil
 	}
 	var ids []string
-	for it := roaring.AndNot(a.unfinishedSet(), a.offline).Iterator(); it.HasNext() && len(ids) < limit; {
+	for it := a.working().Iterator(); it.HasNext() && len(ids) < limit; {
 		ids = append(ids, m.index.agents[it.Next()].id)
 	}
 	return ids
 }
 
-// HasRunning reports whether a rollout is running.
+// HasRunning reports whether a rollout is running, or has agents whose silence matters.
 func (m *Machine) HasRunning() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.index.active {
-		if a.state == api.RolloutRunning {
+		if a.state == api.RolloutRunning || !a.mustPoll().IsEmpty() {
 			return true
 		}
 	}

@@ -39,15 +39,12 @@ func TestOfflineAgentsDoNotHoldAWave(t *testing.T) {
 	require.Equal(t, 1, r.looks(6, off))
 	require.Zero(t, r.looks(6, off), "nothing is new")
 	due := r.due(6)
-	require.Len(t, due, 2, "another one is the first")
+	require.Len(t, due, 1)
+	require.NotEqual(t, off, due[0], "another one is the first")
 	got, _ := r.Rollout("r1")
 	require.Equal(t, api.WaveCounts{Agents: 1, Offline: 1}, got.OpenWave)
 	require.Equal(t, 1, got.Offline)
-	for _, i := range due {
-		if i != off {
-			r.finishes("r1", i, api.StateSucceeded, "")
-		}
-	}
+	r.finishes("r1", due[0], api.StateSucceeded, "")
 	got, _ = r.Rollout("r1")
 	require.Equal(t, 2, got.Wave)
 	require.Equal(t, api.WaveCounts{Agents: 2}, got.OpenWave)
@@ -78,7 +75,7 @@ func TestAWaveOfNobodyWaits(t *testing.T) {
 	require.Equal(t, api.WaveCounts{Offline: 1}, got.OpenWave)
 	back := (off + 1) % 4
 	r.looks(4, off, (off+2)%4, (off+3)%4)
-	require.ElementsMatch(t, []int{off, back}, r.due(4))
+	require.Equal(t, []int{back}, r.due(4))
 	r.must(RevokeAgent{ID: agentName(off)}, WithdrawAgent{agentName(off)})
 	got, _ = r.Rollout("r1")
 	require.Equal(t, api.WaveCounts{Agents: 1}, got.OpenWave)

@@ -14,7 +14,7 @@ import (
 const (
 	maxFailureMessage = 4 << 10
 	maxFailureClass   = 64
-	maxEarlierMessage = 256
+	maxEarlierMessage = 256 // below levelLongReasons
 	maxCancelRefused  = 256
 )
 
@@ -111,25 +111,35 @@ func (t *tx) withRetry(c *command, row executionRow, r *api.Report) executionRow
 		return row
 	}
 	rule, ok := c.rollout.Plan.Retries[row.Failure.Class]
-	if !ok || row.try() >= rule.Tries {
+	tries := row.try() - row.givenBack()
+	if !ok || tries >= rule.Tries {
 		return row
 	}
-	wait := backoff(rule, row.try(), r.CommandID, t.index)
+	wait := backoff(rule, tries, r.CommandID, t.index)
 	if !t.now.Add(wait).Before(c.rollout.ExpiresAt) {
 		return row
 	}
-	created := c.rollout.CreatedAt
+	failure := *row.Failure
+	if !t.uses(levelLongReasons) {
+		failure.Message = truncate(failure.Message, maxEarlierMessage)
+	}
+	next := t.nextTry(c, &row, tryRow{Report: r.ID, Failure: &failure})
+	next.NotBefore = t.now.Add(wait)
+	return next
+}
+
+// nextTry returns the row for the try after row. ended says why row has ended.
+func (t *tx) nextTry(c *command, row *executionRow, ended tryRow) executionRow {
+	ended.Created, ended.LeasedAt, ended.StartedAt, ended.EndedAt = c.rollout.CreatedAt, row.LeasedAt, row.StartedAt, t.now
+	ended.Attempt = row.Attempt
 	if n := len(row.Earlier); n > 0 {
-		created = row.Earlier[n-1].EndedAt
+		ended.Created = row.Earlier[n-1].EndedAt
 	}
-	return executionRow{
-		State: api.StatePending, Try: row.try() + 1, NotBefore: t.now.Add(wait), Transfer: row.Transfer,
-		Earlier: append(slices.Clip(row.Earlier), tryRow{
-			Created: created, LeasedAt: row.LeasedAt, StartedAt: row.StartedAt, EndedAt: row.EndedAt,
-			Attempt: row.Attempt, Report: r.ID,
-			Failure: &api.Failure{Class: row.Failure.Class, Message: truncate(row.Failure.Message, maxEarlierMessage)},
-		}),
+	next := executionRow{State: api.StatePending, Try: row.try() + 1, Transfer: row.Transfer, Earlier: append(slices.Clip(row.Earlier), ended)}
+	if t.uses(LevelEvidence) {
+		next.Evidence = row.Evidence.afterFailure(ended.Failure)
 	}
+	return next
 }
 
 // backoff returns the delay before the next try. It varies between commands but is
@@ -172,6 +182,7 @@ func checkTransfer(r *api.Report) *api.Error {
 // withReport returns the row of a command with the report r applied.
 func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	row := *c.row
+	t.seen(&row)
 	if r.CancelRefused != "" {
 		row.CancelRefused = truncate(r.CancelRefused, maxCancelRefused)
 	}

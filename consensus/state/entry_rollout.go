@@ -34,6 +34,9 @@ type CreateRollout struct {
 
 // level implements withLevel.
 func (e CreateRollout) level() int {
+	if e.plan().Soak != 0 {
+		return LevelEvidence
+	}
 	if e.Kind == api.KindRehearsePatches {
 		return levelPatches
 	}
@@ -337,6 +340,7 @@ func (t *tx) closeRollout(a *activeRollout, row rolloutRow) {
 	t.put(idKey(keyRollout, row.ID), row)
 	t.delete(idKey(keyReleased, row.ID))
 	t.delete(idKey(keyOffline, row.ID))
-	a.row, a.offline = row, roaring.New()
+	t.delete(idKey(keyWave, row.ID))
+	a.row, a.offline, a.current = row, roaring.New(), nil
 	a.clearWaiting()
 }

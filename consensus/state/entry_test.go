@@ -100,6 +100,20 @@ func samples() []body {
 	}
 }
 
+// samplesOfLevel10 returns entries for the agents of fleet.
+func samplesOfLevel10() []body {
+	announcing := lease("a2", "r6:a2")
+	announcing.Announces = true
+	return []body{
+		planned(rollout("r6", api.Selector{All: true}), api.Plan{Soak: api.Duration(time.Hour)}),
+		announcing,
+		AnnounceChange{AgentID: "a2", CommandID: "r6:a2", Phase: api.PhaseInstalling, Asks: true},
+		SetSilent{Rollout: "r6", Silent: []uint32{1}, Lost: []uint32{1}, Back: []uint32{1}},
+		report("a2", says("p1", "r6:a2", api.StateSucceeded)),
+		EndSoak{AgentID: "a2", CommandID: "r6:a2", Problem: "web.service has restarted 2 times"},
+	}
+}
+
 // bob is the key of an operator, always the same one.
 var bob, _ = api.TokenKey("c1", "rfo.bob.secret")
 
@@ -142,7 +156,7 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
-	for i, b := range samples() {
+	for i, b := range append(samples(), samplesOfLevel10()...) {
 		entry, err := EncodeEntry(b.entryType(), epoch.Add(time.Duration(i)*time.Second), b)
 		require.NoError(t, err)
 		name := fmt.Sprintf("%02d.hex", b.entryType())
@@ -167,6 +181,12 @@ func TestGoldenEntries(t *testing.T) {
 	sum, err := r.Hash()
 	require.NoError(t, err)
 	golden(t, "state.hex", sum)
+	r = fleet(t)
+	r.must(firstNode, announce("n1", 10))
+	r.must(samplesOfLevel10()...)
+	sum, err = r.Hash()
+	require.NoError(t, err)
+	golden(t, "state-10.hex", sum)
 }
 
 func golden(t *testing.T, name string, got []byte) {

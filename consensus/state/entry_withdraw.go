@@ -28,7 +28,7 @@ func (e WithdrawAgent) withdraw(t *tx) *api.Error {
 	}
 	for _, a := range slices.Clone(t.machine.index.active) {
 		if a.unfinished(agent.Ordinal) {
-			t.withdraw(a, agent.Ordinal, e.AgentID)
+			t.withdraw(a, agent.Ordinal)
 		}
 	}
 	return nil
@@ -40,26 +40,27 @@ func (a *activeRollout) unfinished(ordinal uint32) bool {
 }
 
 // withdraw cancels an agent's unfinished command of a rollout.
-func (t *tx) withdraw(a *activeRollout, ordinal uint32, agentID string) {
-	c := &command{active: a, rollout: a.row, ordinal: ordinal, region: t.machine.index.agents[ordinal].region, agentID: agentID}
-	row := executionRow{}
-	if t.get(executionKey(a.row.ID, ordinal), &row) {
-		before := row
-		c.row = &before
+func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
+	c, row := t.commandAt(a, ordinal), executionRow{}
+	if c.row != nil {
+		row = *c.row
 	}
-	c.try = c.row.try()
 	p := t.progressOf(a.row.ID)
 	if t.err != nil {
 		return
 	}
-	// The agent is in the open wave if all released and unfinished commands are:
-	// nothing says in which wave an agent was released.
-	wave, released := p.wave(), int(a.pending.GetCardinality()+a.retries.GetCardinality()+a.open.GetCardinality())-a.setAside()
+	// Without a.current nothing says in which wave an agent was released. Then the agent is in the open
+	// wave if all released and unfinished commands are.
+	wave, released := p.wave(), int(a.unfinishedSet().GetCardinality())-a.setAside()
 	if a.offline.Contains(ordinal) {
 		t.countAgain(a, p, ordinal)
 		released++
 	}
-	if !a.waiting.Contains(ordinal) && released <= p.Size-wave.Succeeded-wave.Failed {
+	inWave := !a.waiting.Contains(ordinal) && released <= p.Size-wave.Succeeded-wave.Failed
+	if a.current != nil {
+		inWave = a.current.Contains(ordinal)
+	}
+	if _, silent := a.silent[ordinal]; inWave && !silent { // revoking a dead canary does not prove the version
 		p.Size--
 	}
 	row.State, row.EndedAt = api.StateCancelled, t.now

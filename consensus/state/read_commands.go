@@ -136,10 +136,17 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 	switch {
 	case r.state == api.RolloutPaused || r.state == api.RolloutHalted:
 		return c, strings.TrimSuffix(fmt.Sprintf("the rollout is %s: %s", r.state, r.reason), ": "), true
+	case m.replacedLocked(r, ordinal):
+		return c, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave), true
 	case now.Before(c.NotBefore):
 		return c, "it failed and will be retried at " + c.NotBefore.UTC().Format(time.RFC3339), true
 	}
 	return c, "", true
+}
+
+func (m *Machine) replacedLocked(r *activeRollout, ordinal uint32) bool {
+	var p progressRow
+	return r.offline.Contains(ordinal) && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, r.row.ID), &p) && r.replaced(ordinal, &p)
 }
 
 // Cancels returns the commands that the agent should be asked to cancel.

@@ -85,6 +85,13 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 		Plan: row.Plan, RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
 		Agents: row.Agents + p.Joined, Wave: p.Wave, Waves: len(waves(&row)), Released: p.Released, OpenWave: p.wave(),
 		Counts: map[api.State]int{}, MovedAt: p.MovedAt,
+		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell,
+	}
+	if p.Evidence.Soaking > 0 && row.closedAt().IsZero() {
+		out.Soaking, out.SoakUntil = p.Evidence.Soaking, p.SoakUntil
+	}
+	if p.Evidence.Concerns > 0 {
+		out.Concerns = m.concernsLocked(id)
 	}
 	if a := m.index.byID[id]; a != nil {
 		out.Offline = a.setAside()

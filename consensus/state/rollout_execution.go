@@ -96,6 +96,18 @@ func (x *index) command(r pebble.Reader, rolloutID, agentID string, try int) (*c
 	return c, nil
 }
 
+// commandAt loads the latest try of a member's command in an active rollout. Its row is nil before the
+// first lease.
+func (t *tx) commandAt(a *activeRollout, ordinal uint32) *command {
+	agent := t.machine.index.agents[ordinal]
+	c := &command{rollout: a.row, active: a, ordinal: ordinal, region: agent.region, agentID: agent.id}
+	if row := (&executionRow{}); t.get(executionKey(a.row.ID, ordinal), row) {
+		c.row = row
+	}
+	c.try = c.row.try()
+	return c
+}
+
 // isMember reports whether a command exists that has no execution row.
 func (c *command) isMember(r pebble.Reader) (bool, error) {
 	if c.active != nil && (c.active.pending.Contains(c.ordinal) || c.active.waiting.Contains(c.ordinal)) {
@@ -116,8 +128,12 @@ func (t *tx) putExecution(c *command, row executionRow) {
 		return
 	}
 	if c.active.offline.Contains(c.ordinal) {
-		t.countAgain(c.active, p, c.ordinal)
+		t.updateOffline(c, p, &row)
 	}
+	if row.State.Terminal() {
+		t.conclude(c, &row)
+	}
+	t.countEvidence(c, p, &row)
 	p.move(c.region, c.rollout.stateOf(c.row), row.State)
 	p.Regions[c.region].Transfer.Sub(t.counted(c.row))
 	p.Regions[c.region].Transfer.Add(t.counted(&row))

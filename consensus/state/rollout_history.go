@@ -71,7 +71,7 @@ func (t *tx) trimOldest(ordinal uint32) bool {
 	return true
 }
 
-// trimExecution deletes all of a finished command but its state.
+// trimExecution deletes all of a finished command but its state and its evidence.
 func (t *tx) trimExecution(p position, row *executionRow) {
 	t.delete(p.key(keyEnded))
 	t.delete(pastKey(p.ordinal, p.order, p.rollout))
@@ -81,7 +81,7 @@ func (t *tx) trimExecution(p position, row *executionRow) {
 	for try := 1; try <= row.try(); try++ {
 		t.delete(logKey(p.rollout, p.ordinal, try))
 	}
-	t.put(executionKey(p.rollout, p.ordinal), executionRow{State: row.State, Try: row.Try, End: row.End, EndedAt: row.EndedAt, Trimmed: true})
+	t.put(executionKey(p.rollout, p.ordinal), executionRow{State: row.State, Try: row.Try, End: row.End, EndedAt: row.EndedAt, Trimmed: true, Evidence: row.Evidence})
 }
 
 // trim deletes finished commands and rollouts that are older than the settings
@@ -145,7 +145,7 @@ func (t *tx) deleteRollout(p position) {
 	t.delete(idKey(keyProgress, p.rollout))
 	t.delete(idKey(keyReleased, p.rollout))
 	t.delete(orderKey(row.Index))
-	for _, prefix := range [][]byte{executionPrefix(p.rollout), joinedPrefix(p.rollout), logPrefix(p.rollout)} {
+	for _, prefix := range [][]byte{executionPrefix(p.rollout), joinedPrefix(p.rollout), logPrefix(p.rollout), concernPrefix(p.rollout)} {
 		if t.err == nil {
 			t.fail(t.batch.DeleteRange(prefix, prefixEnd(prefix), nil))
 		}
@@ -184,19 +184,16 @@ func (t *tx) expirePosition(p position) {
 		t.expireRollout(a)
 		return
 	}
-	agent := t.machine.index.agents[p.ordinal]
-	c := &command{rollout: a.row, active: a, ordinal: p.ordinal, region: agent.region, agentID: agent.id}
-	var row executionRow
-	if !t.get(executionKey(p.rollout, p.ordinal), &row) || row.State.Terminal() {
+	c := t.commandAt(a, p.ordinal)
+	if c.row == nil || c.row.State.Terminal() {
 		return
 	}
-	c.row, c.try = &row, row.try()
-	ended := row
+	ended := *c.row
 	ended.State, ended.EndedAt = api.StateTimedOut, t.now
 	ended.Failure = &api.Failure{Class: api.ErrorDeadline}
 	if !t.uses(levelCodes) { // earlier versions store exactly this text
 		ended.Failure.Message = "deadline passed: the agent took it and never began"
-		if row.State == api.StateRunning {
+		if c.row.State == api.StateRunning {
 			ended.Failure.Message = "deadline passed: it had not ended"
 		}
 	}
@@ -212,6 +209,9 @@ func (t *tx) expireRollout(a *activeRollout) {
 	row.ExpiredAt = t.now
 	p := t.progressOf(row.ID)
 	p.endPending(api.StateTimedOut)
+	if t.uses(LevelEvidence) && a.isFull(p) {
+		t.withhold(a, a.offline)
+	}
 	if row.PerAgent && row.FollowUpOf == "" {
 		t.leave(&row, roaring.FastOr(a.pending, a.waiting, a.retries)) // a follow-up rolls these agents back once they are online
 	}

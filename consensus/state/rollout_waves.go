@@ -91,7 +91,7 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	if last := p.Wave == len(a.waves); !last {
 		from, n := a.waiting, target-p.Released
 		if !a.named() { // those that are offline come last, because they cannot show whether the version works
-			from, n = roaring.AndNot(a.waiting, a.offline), n+a.setAside()
+			from, n = roaring.AndNot(a.waiting, a.offline), n+a.setAside()+p.Skipped
 		}
 		next = t.pick(a, from, n)
 		if missing := n - int(next.GetCardinality()); missing > 0 {
@@ -101,15 +101,36 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	p.Offline = int(next.AndCardinality(a.offline))
 	p.Size = int(next.GetCardinality()) - p.Offline
 	p.Released += p.Size + p.Offline
-	p.Succeeded, p.Failed = p.count(succeeded), p.count(api.State.Failed)
+	p.Succeeded = p.good()
+	t.forgetFailures(p)
+	if a.current = nil; p.Wave < len(a.waves) && t.uses(LevelEvidence) {
+		a.current = roaring.New()
+	}
 	t.release(a, next)
+}
+
+// forgetFailures restarts the count of the open wave's failures.
+func (t *tx) forgetFailures(p *progressRow) {
+	p.Failed = p.bad()
+	if t.uses(LevelEvidence) {
+		p.FailedAt = t.index
+	}
+}
+
+// inOpenWave reports whether a released member belongs to the open wave.
+func (a *activeRollout) inOpenWave(ordinal uint32) bool {
+	return a.current == nil || a.current.Contains(ordinal)
 }
 
 // release moves waiting agents to the open wave.
 func (t *tx) release(a *activeRollout, next *roaring.Bitmap) {
 	a.pending = roaring.Or(a.pending, next)
 	a.waiting = roaring.AndNot(a.waiting, next)
+	if a.current != nil {
+		a.current.Or(next)
+	}
 	t.putReleased(a)
+	t.putBitmap(idKey(keyWave, a.row.ID), a.current)
 	t.assign(a, next)
 }
 
@@ -126,12 +147,7 @@ func (t *tx) putReleased(a *activeRollout) {
 		return
 	}
 	released.AndNot(a.waiting)
-	encoded, err := encodeBitmap(released)
-	if err != nil {
-		t.fail(err)
-		return
-	}
-	t.putBytes(key, encoded)
+	t.putBitmap(key, released)
 }
 
 // pick returns up to n agents of a set. Agents with the labels of the plan's waves come
@@ -219,6 +235,7 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 		p.Halt = halt
 	}
 	t.delete(idKey(keyOffline, id))
+	t.delete(idKey(keyWave, id))
 	t.delete(a.row.deadline().key(keyDeadline))
 	t.put(position{order: t.index, rollout: id, whole: true}.key(keyEnded), endedRow{At: t.now})
 	t.machine.index.removeRollout(id)
@@ -226,7 +243,7 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 
 // finished reports whether a rollout is finished.
 func finished(row *rolloutRow, p *progressRow) bool {
-	return p.open() == 0 && (!row.Plan.Dynamic || !row.closedAt().IsZero())
+	return p.open() == 0 && (!row.closedAt().IsZero() || (!row.Plan.Dynamic && p.Evidence.Soaking == 0))
 }
 
 // evaluateWave evaluates the open wave and reports whether it opened another one.
@@ -236,9 +253,10 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	good, bad := wave.Succeeded, wave.Failed
 	if limit := plan.MaxFailurePercent; limit > 0 {
 		certain := bad*100 > limit*p.Size
-		likely := good+bad >= min(minSample, p.Size) && bad*100 > limit*(good+bad)
+		tried := good + bad + p.Evidence.Soaking
+		likely := tried >= min(minSample, p.Size) && bad*100 > limit*tried
 		if p.Size > 0 && (certain || likely) {
-			t.halt(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: good + bad, Percent: limit})
+			t.halt(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
 			return false
 		}
 	}
@@ -252,7 +270,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		t.openNextWave(a, p)
 		return true
 	}
-	if a.nobodyWorks() {
+	if a.nobodyWorks() && p.Evidence.Soaking == 0 {
 		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
 	}
 	return false

@@ -6,6 +6,9 @@ import (
 	"redflag/api"
 )
 
+// maxOldScanReason limits the reasons in a scan below levelLongReasons, in bytes.
+const maxOldScanReason = 128
+
 // scheduledScan applies the report of a scan that no command has requested.
 func (t *tx) scheduledScan(agentID string, r *api.Report, known *KnownParts) *api.Error {
 	var row agentRow
@@ -27,6 +30,9 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	}
 	inv := *r.Inventory
 	inv.Failed = time.Time{}
+	if !t.uses(levelLongReasons) {
+		inv.Problem, inv.Reboot = truncate(inv.Problem, maxOldScanReason), truncate(inv.Reboot, maxOldScanReason)
+	}
 	switch {
 	case !t.uses(levelScans):
 		if inv.SelfUpgrades, inv.Fingerprint = "", ""; r.State == api.StateSucceeded {

@@ -58,12 +58,17 @@ type activeRollout struct {
 	cancels *roaring.Bitmap // open, and an operator wants to cancel them
 	refused *roaring.Bitmap // open, and the agent has refused to cancel them
 	offline *roaring.Bitmap // unfinished, and the agent was offline when the leader last looked
+	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and in a
+	// wave that opened below LevelEvidence.
+	current *roaring.Bitmap
+	watched
 }
 
 func newActive(row *rolloutRow) *activeRollout {
 	return &activeRollout{
 		row: *row, pending: roaring.New(), waiting: roaring.New(), retries: roaring.New(),
 		open: roaring.New(), cancels: roaring.New(), refused: roaring.New(), offline: roaring.New(),
+		watched: newWatched(),
 	}
 }
 
@@ -73,12 +78,17 @@ func (a *activeRollout) unfinishedSet() *roaring.Bitmap {
 }
 
 // nobodyWorks reports whether all released members have finished, except for those that are
-// offline. It is called for every report.
+// offline or lost. It is called for every report.
 func (a *activeRollout) nobodyWorks() bool {
-	if a.offline.IsEmpty() {
+	if a.offline.IsEmpty() && a.lost.IsEmpty() {
 		return a.pending.IsEmpty() && a.open.IsEmpty() && a.retries.IsEmpty()
 	}
-	return roaring.AndNot(a.unfinishedSet(), a.offline).IsEmpty()
+	return a.working().IsEmpty()
+}
+
+// working returns the released members that have not finished, and are neither offline nor lost.
+func (a *activeRollout) working() *roaring.Bitmap {
+	return roaring.AndNot(a.unfinishedSet(), roaring.Or(a.offline, a.lost))
 }
 
 // setAside returns the number of released members that are offline.
@@ -105,6 +115,7 @@ func (a *activeRollout) update(ordinal uint32, x *executionRow) {
 	for _, set := range []*roaring.Bitmap{a.pending, a.waiting, a.retries, a.open, a.cancels, a.refused} {
 		set.Remove(ordinal)
 	}
+	a.watch(ordinal, x)
 	switch {
 	case x.State == api.StatePending:
 		if a.row.closedAt().IsZero() {
@@ -328,6 +339,12 @@ func (x *index) loadRollout(r pebble.Reader, id string) error {
 	err := a.loadMembers(r)
 	if err == nil {
 		a.offline, err = getBitmap(r, idKey(keyOffline, id))
+	}
+	if err == nil {
+		err = viewRow(r, idKey(keyWave, id), func(b []byte) (err error) {
+			a.current, err = decodeBitmap(b)
+			return err
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("load rollout %s: %w", id, err)

@@ -32,6 +32,8 @@ const (
 	keyUpdates         = 0x64 // number of the step, Unix seconds: counts of finished commands
 	keyAssignment      = 0x65 // artifact, log index of the rollout
 	keyOffline         = 0x66 // rollout id: bitmap of the members that are offline
+	keyWave            = 0x67 // rollout id: bitmap of the members of the open wave
+	keyConcern         = 0x68 // rollout id, rank of the concern, agent ordinal
 	keyEvent           = 0x6E // position in the feed
 	keyUnresolved      = 0x6F // event id: its position
 	keyLastEvent       = 0x70 // kind, subject: the position of its newest event
@@ -97,6 +99,8 @@ func joinedPrefix(rolloutID string) []byte { return append(idKey(keyJoined, roll
 func joinedKey(rolloutID string, ordinal uint32) []byte {
 	return binary.BigEndian.AppendUint32(joinedPrefix(rolloutID), ordinal)
 }
+
+func concernPrefix(rolloutID string) []byte { return append(idKey(keyConcern, rolloutID), 0) }
 
 func logPrefix(rolloutID string) []byte { return append(idKey(keyLog, rolloutID), 0) }
 

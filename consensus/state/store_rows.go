@@ -129,11 +129,27 @@ type progressRow struct {
 	Offline int       `cbor:"10,keyasint,omitempty"`
 	MovedAt time.Time `cbor:"11,keyasint,omitzero"`  // when anything last changed
 	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why the rollout halted
+	// Skipped is the number of released agents whose commands failed while they were offline, and that
+	// no wave counts.
+	Skipped int `cbor:"13,keyasint,omitempty"`
+	// Evidence counts the agents that a wave does not judge by the state of their command.
+	Evidence  tally     `cbor:"14,keyasint,omitzero"`
+	SoakUntil time.Time `cbor:"15,keyasint,omitzero"` // the latest end of a soak
+	// FailedAt is the log index at which Failed was set.
+	FailedAt uint64 `cbor:"16,keyasint,omitempty"`
 }
 
 // wave returns the progress of the open wave.
 func (p *progressRow) wave() api.WaveCounts {
-	return api.WaveCounts{Agents: p.Size, Offline: p.Offline, Succeeded: p.count(succeeded) - p.Succeeded, Failed: p.count(api.State.Failed) - p.Failed}
+	return api.WaveCounts{Agents: p.Size, Offline: p.Offline, Succeeded: p.good() - p.Succeeded, Failed: p.bad() - p.Failed}
+}
+
+// good returns the number of agents in all waves that count as succeeded.
+func (p *progressRow) good() int { return p.count(succeeded) - p.Evidence.Soaking - p.Evidence.Unwell }
+
+// bad returns the number of agents in all waves that count as failed.
+func (p *progressRow) bad() int {
+	return p.count(api.State.Failed) + p.Evidence.Lost + p.Evidence.Unwell
 }
 
 // count returns the number of agents in the states for which want returns true.
@@ -201,8 +217,9 @@ type executionRow struct {
 	CancelRefused string    `cbor:"15,keyasint,omitempty"`
 	Earlier       []tryRow  `cbor:"16,keyasint,omitempty"`
 	End           uint64    `cbor:"17,keyasint,omitempty"` // log index at which the command finished
-	// Trimmed means that the row only contains the state.
-	Trimmed bool `cbor:"18,keyasint,omitempty"`
+	// Trimmed means that the row only contains the state and the evidence.
+	Trimmed  bool     `cbor:"18,keyasint,omitempty"`
+	Evidence evidence `cbor:"19,keyasint,omitzero"`
 }
 
 // tryRow is a try that failed and was retried.
@@ -214,6 +231,8 @@ type tryRow struct {
 	Report    string       `cbor:"5,keyasint"` // id of the report that finished it
 	Created   time.Time    `cbor:"6,keyasint"`
 	Attempt   int          `cbor:"7,keyasint"`
+	// GivenBack means that the agent gave the command back before it changed anything; see AnnounceChange.
+	GivenBack bool `cbor:"8,keyasint,omitempty"`
 }
 
 func (x *executionRow) try() int {
@@ -273,6 +292,12 @@ func (r *rolloutRow) earlier(agentID, region string, x *executionRow, n int) api
 	c := r.newCommand(agentID, region, n+1)
 	c.State, c.Failure, c.Attempt, c.Repeated = api.StateFailed, e.Failure, e.Attempt, true
 	c.CreatedAt, c.LeasedAt, c.StartedAt, c.EndedAt = e.Created, e.LeasedAt, e.StartedAt, e.EndedAt
+	if e.GivenBack {
+		c.Failure = &api.Failure{
+			Class:   api.ErrorRefused,
+			Message: "nothing was changed: the rollout had halted, or another agent had taken this one's place in the wave",
+		}
+	}
 	return c
 }
 

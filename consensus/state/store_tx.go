@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/cockroachdb/pebble/v2"
 )
 
@@ -65,6 +66,17 @@ func (t *tx) putBytes(key, value []byte) {
 	if t.err == nil {
 		t.err = t.batch.Set(key, value, nil)
 	}
+}
+
+// putBitmap writes a set, or deletes its row if the set is nil.
+func (t *tx) putBitmap(key []byte, set *roaring.Bitmap) {
+	if set == nil {
+		t.delete(key)
+		return
+	}
+	encoded, err := encodeBitmap(set)
+	t.fail(err)
+	t.putBytes(key, encoded)
 }
 
 func (t *tx) delete(key []byte) {

@@ -150,7 +150,7 @@ func TestFlappingAgentStaysOneEvent(t *testing.T) {
 func TestBrokenAgents(t *testing.T) {
 	f := newFleet(t, 4)
 	f.polls["a0"].Readiness = &api.Readiness{Degraded: "disk full"}
-	f.polls["a1"].Process.Restarts = loopRestarts
+	f.polls["a1"].Process.Restarts = 4
 	f.polls["a2"].Copies = []string{"192.0.2.1", "192.0.2.2"}
 	f.polls["a3"].Process.Restarts = 1
 	f.tells(0, "warning: 1 agent in eu is degraded and cannot install anything: a0",

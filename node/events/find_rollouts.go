@@ -9,7 +9,9 @@ import (
 	"redflag/consensus/state"
 )
 
-var rolloutKinds = []api.EventKind{api.EventRolloutHalted, api.EventRolloutFailing, api.EventRolloutWaiting, api.EventRolloutFailed}
+var rolloutKinds = []api.EventKind{
+	api.EventRolloutHalted, api.EventRolloutFailing, api.EventRolloutWaiting, api.EventRolloutFailed, api.EventRolloutHarmed,
+}
 
 const (
 	// recent is how long after finishing a rollout can still cause an event. It keeps the history of a
@@ -69,6 +71,9 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 	out, err := w.results.findFailed(st, all, now)
 	for i := range all {
 		r := &all[i]
+		if f, ok := findHarm(st, r, now); ok {
+			out = append(out, f)
+		}
 		switch {
 		case r.State == api.RolloutHalted:
 			out = append(out, ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, r.Failures(), Finished(r)))
@@ -83,6 +88,28 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 		}
 	}
 	return out, err
+}
+
+// findHarm returns the finding about agents that a rollout has lost, or that have failed their soak. The
+// finding lasts until the agents are back or the rollout is aborted. For a finished rollout it lasts
+// until an operator resolves it.
+func findHarm(st *state.Machine, r *api.Rollout, now time.Time) (state.Finding, bool) {
+	if r.Lost+r.Unwell == 0 || r.State == api.RolloutCancelled {
+		return state.Finding{}, false
+	}
+	last, _ := st.LastEvent(state.EventKey{Kind: api.EventRolloutHarmed, Subject: r.ID})
+	if r.State.Ended() && !IsUnresolved(st, api.EventRolloutHarmed, r.ID) && (last.ResolvedBy != "" || now.Sub(r.MovedAt) > recent) {
+		return state.Finding{}, false
+	}
+	var ids []string
+	for _, c := range r.Concerns {
+		if c.Kind == api.ConcernLost || c.Kind == api.ConcernUnwell {
+			ids = append(ids, c.AgentID)
+		}
+	}
+	f := ofRollout(api.EventRolloutHarmed, api.SeverityCritical, r, r.Lost+r.Unwell, r.Released)
+	f.Agents, _ = st.AgentSet(ids) // the count is right without the names
+	return f, true
 }
 
 // allRollouts returns the rollouts, newest first. Log entries can be applied between pages.
@@ -111,7 +138,9 @@ func underway(r *api.Rollout) bool {
 	return r.State == api.RolloutRunning && !settled(r) && r.Kind != api.KindRehearsePatches
 }
 
-func succeeded(r *api.Rollout) int { return r.Counts[api.StateSucceeded] + r.Counts[api.StateKeptBack] }
+func succeeded(r *api.Rollout) int {
+	return r.Counts[api.StateSucceeded] + r.Counts[api.StateKeptBack] - r.Unwell
+}
 
 // Finished returns the number of agents on which a rollout has succeeded or failed.
 func Finished(r *api.Rollout) int { return succeeded(r) + r.Failures() }
@@ -135,7 +164,7 @@ func Failing(st *state.Machine, r *api.Rollout) bool {
 // Stalled reports whether no command of a rollout has started or finished for too long, although
 // its maintenance window is open. Its agents may still be active, see activity.
 func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
-	return underway(r) && now.Sub(latest(r.CreatedAt, r.MovedAt)) > patience(st) &&
+	return underway(r) && now.Sub(latest(r.CreatedAt, r.MovedAt, r.SoakUntil)) > patience(st) &&
 		api.WindowsOpen(r.Plan.Windows, now) && api.WindowsOpen(r.Plan.Windows, now.Add(-windowGrace))
 }
 

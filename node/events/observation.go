@@ -20,8 +20,6 @@ const (
 	pollGrace = 5 * time.Second
 	// rebootGrace is how long a machine may take for a reboot that a command has asked for.
 	rebootGrace = 15 * time.Minute
-	// loopRestarts is the number of restarts in quick succession that count as a loop.
-	loopRestarts = 4
 	// maxCompared limits the agents whose polls at different nodes are compared in one round.
 	maxCompared = 500
 )
@@ -120,7 +118,7 @@ func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, retu
 	}
 	if len(p.Copies) > 0 {
 		kinds = append(kinds, api.EventAgentsCloned)
-	} else if p.Process.Restarts >= loopRestarts {
+	} else if presence.RestartsInALoop(p) {
 		kinds = append(kinds, api.EventAgentsRestarting)
 	}
 	for _, installed := range p.Installed {

@@ -19,10 +19,11 @@ type wording struct{ summary, advice string }
 const whyFailed = "see why: redflag commands --failed --rollout {part}"
 
 var rolloutWords = map[api.EventKind]wording{
-	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}: it failed on {share}", whyFailed + "; then resume, abort or roll back the rollout"},
+	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}: it failed on {share}", "see why: redflag rollout show {subject}; then resume, abort or roll back the rollout"},
 	api.EventRolloutFailing:  {"{rollout} has failed on {share} so far, and continues", whyFailed + "; to stop it: redflag rollout pause {subject}"},
 	api.EventRolloutWaiting:  {"{rollout} has been waiting in wave {wave} since {time}", "see what it is waiting for: redflag rollout show {subject}"},
 	api.EventRolloutFailed:   {"{rollout} failed on {share}{names}", whyFailed + "; then: redflag rollout retry {part}"},
+	api.EventRolloutHarmed:   {"{rollout} has left {share} silent or unwell{names}", "see since when, and why: redflag rollout show {subject}"},
 	api.EventRolloutFinished: {"{rollout} has finished on {share}", ""},
 }
 

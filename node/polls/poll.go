@@ -128,12 +128,20 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err := pl.takeReports(ctx, id.ID, req.Reports, &resp); err != nil {
 		return nil, err
 	}
+	if err := pl.takeChanges(ctx, id.ID, req.Progress, &resp); err != nil {
+		return nil, err
+	}
+	announces := r.URL.Query().Has(api.QueryAnnounces) && pl.replica.State().Level() >= state.LevelEvidence
+	soakEnds, err := pl.takeSoaks(ctx, seen, req.Soaks, announces, &resp)
+	if err != nil {
+		return nil, err
+	}
 	pl.converge(ctx, seen)
 	settings := pl.replica.State().SettingsFor(self.Target())
 	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, pl.gate(&req, settings, seen.LastPoll), maxCommands)
 	due, heldBack := pl.holdBack(due, seen.LastPoll)
 	seen.Waiting = slices.Concat(waiting, heldBack)
-	if err := pl.lease(ctx, id.ID, due, &resp); err != nil {
+	if err := pl.lease(ctx, id.ID, due, announces, &resp); err != nil {
 		return nil, err
 	}
 	resp.Cancel = pl.replica.State().Cancels(id.ID, maxCancels)
@@ -145,6 +153,9 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 		resp.Settings = &mine
 	}
 	pl.schedule(seen, settings, len(heldBack), &resp)
+	if !soakEnds.IsZero() { // only a poll can end the soak
+		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
+	}
 	resp.Index = pl.replica.State().Applied()
 	if working := len(resp.Commands) > 0 || len(req.Held) > 0; working && pl.spare() {
 		return web.Kept{Value: resp}, nil
@@ -165,6 +176,7 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 		{"installed artifacts", len(req.Installed), maxListed},
 		{"incidents", len(req.Incidents), api.MaxIncidents},
 		{"swarms", len(req.Swarms), api.MaxSwarms},
+		{"soaks", len(req.Soaks), maxListed},
 	} {
 		if list.have > list.most {
 			return api.Errorf(api.CodeInvalid, "the poll has %d %s, which are too many", list.have, list.name).WithHint("send %d at most", list.most)
@@ -303,11 +315,11 @@ func (pl *Polls) gate(req *api.PollRequest, settings api.Settings, now time.Time
 
 // lease leases commands to the agent and adds them to the response. It omits a command if its
 // lease was not committed.
-func (pl *Polls) lease(ctx context.Context, agentID string, pending []api.Command, resp *api.PollResponse) error {
+func (pl *Polls) lease(ctx context.Context, agentID string, pending []api.Command, announces bool, resp *api.PollResponse) error {
 	if len(pending) == 0 {
 		return nil
 	}
-	lease := state.Lease{AgentID: agentID, NodeID: pl.replica.ID, Duration: leaseTime}
+	lease := state.Lease{AgentID: agentID, NodeID: pl.replica.ID, Duration: leaseTime, Announces: announces}
 	for _, c := range pending {
 		lease.CommandIDs = append(lease.CommandIDs, c.ID)
 	}
@@ -321,6 +333,9 @@ func (pl *Polls) lease(ctx context.Context, agentID string, pending []api.Comman
 		}
 		if c, ok := pl.replica.State().Command(id); ok {
 			c.Windows = pending[i].Windows // from the gate
+			if announces {
+				pl.replica.State().Instruct(&c)
+			}
 			resp.Commands = append(resp.Commands, c)
 			if pl.log.IsDebug() {
 				telemetry.For(api.WithCorrelation(ctx, c.CorrelationID), pl.log).Debug("command leased",

@@ -48,6 +48,12 @@ func (g *Registry) NoteProcess(r *http.Request, p *api.Presence) {
 	p.Process, p.Copies = g.copies.note(p.AgentID, callerOf(r), p.LastPoll)
 }
 
+// loopRestarts is the number of restarts in quick succession that count as a loop.
+const loopRestarts = 4
+
+// RestartsInALoop reports whether the processes of an agent end again and again soon after their start.
+func RestartsInALoop(p *api.Presence) bool { return p.Process.Restarts >= loopRestarts }
+
 // callerOf returns the process that sent a request.
 func callerOf(r *http.Request) caller {
 	instance := r.Header.Get(api.HeaderInstance)

@@ -55,8 +55,8 @@ func offlineAfter(setting, next time.Duration) time.Duration {
 // MeshOnlineSet returns the result of onlineSet to another node.
 func (g *Registry) MeshOnlineSet(*http.Request) (any, error) { return g.onlineSet() }
 
-// TellOffline tells rollouts which of their agents are offline, so that they do not wait for
-// them, until ctx ends. Only the leader may run it.
+// TellOffline tells rollouts which of their agents are offline, until ctx ends. They do not
+// wait for those that have not begun to change, and hold the places of the others. Only the leader may run it.
 func (g *Registry) TellOffline(ctx context.Context) {
 	steady := steadyNodes{since: time.Now()}
 	for range backoff.Every(ctx, offlineRound) {
@@ -98,6 +98,9 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes) error {
 	if steady.note(answered, time.Now()) < after {
 		return nil
 	}
+	if err := g.tellSilent(ctx, sets); err != nil {
+		return err
+	}
 	missing, err := g.replica.State().Missing(sets...)
 	if err != nil {
 		return err
@@ -109,6 +112,21 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes) error {
 		if r, ok := g.replica.State().Rollout(entry.Rollout); ok {
 			g.log.Info("rollout does not wait for offline agents", "rollout", r.ID, "offline", r.Offline, "wave", r.Wave)
 		}
+	}
+	return nil
+}
+
+// tellSilent tells rollouts which agents have fallen silent after they began to change, or are back.
+func (g *Registry) tellSilent(ctx context.Context, online [][]byte) error {
+	entries, err := g.replica.State().Silences(time.Now(), online...)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if _, err := g.replica.Propose(ctx, state.TypeSetSilent, e); err != nil {
+			return err
+		}
+		g.log.Info("silence of changed agents recorded", "rollout", e.Rollout, "silent", len(e.Silent), "lost", len(e.Lost), "back", len(e.Back))
 	}
 	return nil
 }

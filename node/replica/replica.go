@@ -175,7 +175,7 @@ func (rp *Replica) Rollout(id string) (api.Rollout, error) {
 	if !ok {
 		return rollout, api.Errorf(api.CodeNotFound, "there is no rollout %q", id).WithHint("list the rollouts: redflag rollout list")
 	}
-	rollout.Waiting = rollout.WaitingFor(time.Now())
+	rollout.Describe(time.Now())
 	return rollout, nil
 }
 

@@ -64,7 +64,7 @@ func (ro *Rollouts) List(r *http.Request) (any, error) {
 	items, next := ro.replica.State().RolloutsBefore(before, limit)
 	p := web.Page[api.Rollout]{Items: append([]api.Rollout{}, items...)}
 	for i := range p.Items {
-		p.Items[i].Waiting = p.Items[i].WaitingFor(time.Now())
+		p.Items[i].Describe(time.Now())
 	}
 	if next > 0 {
 		p.Next = strconv.FormatUint(next, 10)

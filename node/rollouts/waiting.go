@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"redflag/api"
 	"redflag/node/presence"
@@ -19,6 +20,11 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 		return
 	}
 	ids := ro.replica.State().Working(r.ID, waitingSample)
+	silent := slices.IndexFunc(r.Concerns, func(c api.Concern) bool { return c.Kind == api.ConcernSilent && !c.State.Terminal() })
+	if silent >= 0 { // this matters most, and the agent's last poll says nothing about it
+		r.Waiting += fmt.Sprintf(" (%s is silent)", r.Concerns[silent].AgentID)
+		return
+	}
 	reasons, most := map[string]int{}, ""
 	for _, p := range ro.presence.Everywhere(ctx, presence.Query{Agents: ids}) {
 		reason := ""

@@ -1,0 +1,68 @@
+package state
+
+import (
+	"time"
+
+	"redflag/api"
+)
+
+// maxConcerns is the number of concerns that a rollout lists.
+const maxConcerns = 20
+
+// concernsLocked returns the first concerns of a rollout, the worst first.
+func (m *Machine) concernsLocked(rolloutID string) (out []api.Concern) {
+	prefix := concernPrefix(rolloutID)
+	m.fail(scanRows(m.db, prefix, prefixEnd(prefix), func(key, _ []byte) (bool, error) {
+		var row executionRow
+		ordinal := ordinalOf(key)
+		_, err := getRow(m.db, executionKey(rolloutID, ordinal), &row)
+		e := row.Evidence
+		out = append(out, api.Concern{
+			AgentID: m.index.agents[ordinal].id, Kind: e.Concern, Since: e.Since, State: row.State, Phase: e.Phase, Problem: e.Problem,
+		})
+		return len(out) < maxConcerns, err
+	}))
+	return out
+}
+
+// Instruct tells an agent that announces its changes what the rollout of a command needs from it.
+func (m *Machine) Instruct(c *api.Command) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	a := m.index.byID[c.RolloutID]
+	if a == nil {
+		return
+	}
+	c.Announce, c.Soaks = api.AnnounceTell, a.hasSoak()
+	if a.wave < len(a.waves) {
+		c.Announce = api.AnnounceAsk
+	}
+}
+
+// Soak is a succeeded command whose soak has not ended.
+type Soak struct {
+	Command api.Command
+	Until   time.Time
+	// Checked means that the agent has promised to check its machine. Agents of earlier versions only poll.
+	Checked bool
+}
+
+// Soaks returns the soaks of an agent. For an agent without any it does not access the store.
+func (m *Machine) Soaks(agentID string) (soaks []Soak) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok := m.index.ordinals[agentID]
+	if !ok {
+		return nil
+	}
+	for _, a := range m.index.active {
+		if !a.soaking.Contains(ordinal) || !a.row.closedAt().IsZero() {
+			continue
+		}
+		var row executionRow
+		if m.readLocked(executionKey(a.row.ID, ordinal), &row) {
+			soaks = append(soaks, Soak{a.row.command(agentID, m.index.agents[ordinal].region, &row), row.Evidence.SoakUntil, row.Evidence.Announces})
+		}
+	}
+	return soaks
+}

@@ -1,0 +1,199 @@
+package state
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+)
+
+// A wave proves a version only through machines that have changed and are still there. An agent that
+// may have begun to change keeps its place when it falls silent, and counts as failed if it stays
+// silent. An agent whose command has succeeded counts as succeeded after its soak. None of this changes
+// the state of a command. docs/operations/rollouts.md has the table of all cases.
+
+// evidence is what a rollout knows about an agent beyond the state of its command.
+type evidence struct {
+	// Announces means that the agent announces its changes. Any other agent may begin as soon as it has
+	// the command.
+	Announces bool `cbor:"1,keyasint,omitempty"`
+	// Began means that this try or an earlier one may have changed the machine. Phase is the last step that
+	// the agent has announced.
+	Began bool      `cbor:"2,keyasint,omitempty"`
+	Phase api.Phase `cbor:"3,keyasint,omitempty"`
+	// SoakUntil is when the soak can end. It is zero once the agent has passed.
+	SoakUntil time.Time       `cbor:"4,keyasint,omitzero"`
+	Concern   api.ConcernKind `cbor:"5,keyasint,omitempty"`
+	Since     time.Time       `cbor:"6,keyasint,omitzero"`
+	Problem   string          `cbor:"7,keyasint,omitempty"` // why the agent is unwell
+	LostAt    uint64          `cbor:"8,keyasint,omitempty"` // log index at which the agent was last lost
+}
+
+func (e *evidence) silent() bool {
+	return e.Concern == api.ConcernSilent || e.Concern == api.ConcernLost
+}
+
+func (e *evidence) soaks() bool { return !e.SoakUntil.IsZero() && e.Concern != api.ConcernUnwell }
+
+// afterFailure returns the evidence for the next try. failure is nil if the agent gave the command back.
+func (e evidence) afterFailure(failure *api.Failure) evidence {
+	unchanged := failure == nil || failure.Class == api.ErrorNetwork || failure.Class == api.ErrorRefused
+	return evidence{Began: e.Began || (!e.Announces && !unchanged)}
+}
+
+// changesMachine reports whether a kind of command can harm a machine.
+func changesMachine(k api.Kind) bool {
+	return !k.OnlyReads() && k != api.KindPrefetchImage && k != api.KindPrefetchPatches
+}
+
+// tally counts the agents that a wave does not judge by the state of their command.
+type tally struct {
+	Lost     int `cbor:"1,keyasint,omitempty"` // unfinished, and counted as failed
+	Unwell   int `cbor:"2,keyasint,omitempty"` // succeeded, and counted as failed
+	Soaking  int `cbor:"3,keyasint,omitempty"` // succeeded, and not counted yet
+	Concerns int `cbor:"4,keyasint,omitempty"` // rows of keyConcern
+}
+
+// add adds n times what a command contributes.
+func (c *tally) add(e *evidence, n int) {
+	switch soak := !e.SoakUntil.IsZero(); {
+	case soak && (e.Concern == api.ConcernLost || e.Concern == api.ConcernUnwell):
+		c.Unwell += n
+	case soak:
+		c.Soaking += n
+	case e.Concern == api.ConcernLost:
+		c.Lost += n
+	}
+	if e.Concern != "" {
+		c.Concerns += n
+	}
+}
+
+// good reports whether a wave counts the command as succeeded.
+func (x *executionRow) good() bool { return succeeded(x.State) && x.Evidence.SoakUntil.IsZero() }
+
+// bad reports whether a wave counts the command as failed.
+func (x *executionRow) bad() bool {
+	return x.State.Failed() || x.Evidence.Concern == api.ConcernLost || x.Evidence.Concern == api.ConcernUnwell
+}
+
+// watched is the part of a rollout's index that is derived from the evidence.
+type watched struct {
+	begun   *roaring.Bitmap      // unfinished, and the machine may have begun to change
+	paused  *roaring.Bitmap      // begun, and the restart waits for a window
+	soaking *roaring.Bitmap      // succeeded, and the soak has not ended
+	lost    *roaring.Bitmap      // silent for too long
+	silent  map[uint32]time.Time // since when; includes the lost
+}
+
+func newWatched() watched {
+	return watched{begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), silent: map[uint32]time.Time{}}
+}
+
+// watch updates the sets of watched for a member.
+func (a *activeRollout) watch(ordinal uint32, x *executionRow) {
+	e := &x.Evidence
+	unannounced := !e.Announces && x.State != api.StatePending
+	begun := changesMachine(a.row.Kind) && !x.State.Terminal() && (e.Began || unannounced)
+	include(a.begun, ordinal, begun)
+	include(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
+	include(a.soaking, ordinal, e.soaks())
+	include(a.lost, ordinal, e.Concern == api.ConcernLost)
+	if e.silent() {
+		a.silent[ordinal] = e.Since
+	} else {
+		delete(a.silent, ordinal)
+	}
+}
+
+func include(set *roaring.Bitmap, ordinal uint32, member bool) {
+	if member {
+		set.Add(ordinal)
+	} else {
+		set.Remove(ordinal)
+	}
+}
+
+// mustPoll returns the members whose silence is evidence.
+func (a *activeRollout) mustPoll() *roaring.Bitmap {
+	if !a.row.closedAt().IsZero() {
+		return roaring.New()
+	}
+	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking) // some were set aside below LevelEvidence
+}
+
+// hasSoak reports whether an agent that succeeds now must soak.
+func (a *activeRollout) hasSoak() bool {
+	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && (a.wave < len(a.waves) || len(a.waves) == 1)
+}
+
+// seen records that an agent polls again. The time of its silence does not count towards its soak.
+func (t *tx) seen(row *executionRow) {
+	e := &row.Evidence
+	if !e.silent() {
+		return
+	}
+	if e.soaks() {
+		e.SoakUntil = e.SoakUntil.Add(t.now.Sub(e.Since))
+	}
+	if e.Concern == api.ConcernLost {
+		e.Concern, e.Since = api.ConcernReturned, t.now
+	} else {
+		e.Concern, e.Since = "", time.Time{}
+	}
+}
+
+// conclude completes the evidence of a command that finishes.
+func (t *tx) conclude(c *command, row *executionRow) {
+	switch {
+	case !succeeded(row.State): // the state says all that there is to know
+		row.Evidence = evidence{}
+	case c.active.hasSoak():
+		row.Evidence.SoakUntil = t.now.Add(time.Duration(c.rollout.Plan.Soak))
+	}
+}
+
+// countEvidence updates the counts of a rollout for a command that changes to row.
+func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
+	before := c.row
+	if before == nil {
+		before = &executionRow{}
+	}
+	p.Evidence.add(&before.Evidence, -1)
+	p.Evidence.add(&row.Evidence, 1)
+	if row.Evidence.soaks() && row.Evidence.SoakUntil.After(p.SoakUntil) {
+		p.SoakUntil = row.Evidence.SoakUntil
+	}
+	if before.bad() && !row.bad() && before.Evidence.LostAt <= p.FailedAt {
+		p.Failed-- // the open wave has not counted this failure, so it must not count its end
+	}
+	if row.good() && !before.good() && !c.active.inOpenWave(c.ordinal) {
+		p.Succeeded++ // an agent of an earlier wave proves nothing for this one
+	}
+	if was, is := before.Evidence.Concern, row.Evidence.Concern; was != is {
+		if was != "" {
+			t.delete(concernKey(c, was))
+		}
+		if is != "" {
+			t.putBytes(concernKey(c, is), nil)
+		}
+	}
+}
+
+// putEvidence writes the row of a command of which only the evidence has changed.
+func (t *tx) putEvidence(c *command, row executionRow) {
+	t.countEvidence(c, t.progressOf(c.rollout.ID), &row)
+	t.put(executionKey(c.rollout.ID, c.ordinal), row)
+	c.active.watch(c.ordinal, &row)
+}
+
+// concernOrder sorts the concerns of a rollout, the worst first. Keys contain the positions, so
+// they never change.
+var concernOrder = []api.ConcernKind{api.ConcernUnwell, api.ConcernLost, api.ConcernSilent, api.ConcernReturned}
+
+func concernKey(c *command, kind api.ConcernKind) []byte {
+	return binary.BigEndian.AppendUint32(append(concernPrefix(c.rollout.ID), byte(slices.Index(concernOrder, kind))), c.ordinal)
+}

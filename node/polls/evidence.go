@@ -1,0 +1,88 @@
+package polls
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/telemetry"
+	"redflag/internal/text"
+	"redflag/node/presence"
+)
+
+// maxProblem is the maximum length of the reason for a failed soak, in bytes.
+const maxProblem = 1024
+
+// takeChanges replicates the announcement of a change, and answers whether the agent may proceed. An
+// agent makes one change at a time, so only the first announcement of a poll is answered.
+func (pl *Polls) takeChanges(ctx context.Context, agentID string, progress []api.Progress, resp *api.PollResponse) error {
+	i := slices.IndexFunc(progress, func(p api.Progress) bool { return p.Change != nil })
+	if i < 0 || pl.replica.State().Level() < state.LevelEvidence {
+		return nil
+	}
+	id, change := progress[i].CommandID, progress[i].Change
+	entry := state.AnnounceChange{AgentID: agentID, CommandID: id, Phase: change.Phase, Asks: change.Asks}
+	res, err := pl.replica.Cluster.Propose(ctx, state.TypeAnnounceChange, entry)
+	if err != nil {
+		return err
+	}
+	switch c, ok := pl.replica.State().Command(id); {
+	case !change.Asks:
+		resp.Proceed = append(resp.Proceed, id)
+	case !ok || c.State.Terminal():
+		resp.GiveBack = append(resp.GiveBack, id)
+	case res.Err() == nil:
+		resp.Proceed = append(resp.Proceed, id)
+	default: // the same response cancels the command, or leases it again after a restore of the cluster
+	}
+	return nil
+}
+
+// takeSoaks ends the soaks of an agent that it has passed or failed, and lists the others in resp. It
+// returns when the first of those can end, or zero. checks is true if the agent can check its machine.
+func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []api.SoakReport, checks bool, resp *api.PollResponse) (next time.Time, err error) {
+	for _, soak := range pl.replica.State().Soaks(seen.AgentID) {
+		soak.Checked = soak.Checked && checks
+		problem, known := judge(&soak, seen, reports)
+		if problem == "" && (!known || seen.LastPoll.Before(soak.Until)) {
+			if soak.Checked {
+				resp.Soak = append(resp.Soak, soak.Command.ID)
+			}
+			if next.IsZero() || soak.Until.Before(next) {
+				next = soak.Until
+			}
+			continue
+		}
+		entry := state.EndSoak{AgentID: seen.AgentID, CommandID: soak.Command.ID, Problem: text.Head(text.OneLine(problem), maxProblem)}
+		if _, err := pl.replica.Cluster.Propose(ctx, state.TypeEndSoak, entry); err != nil {
+			return next, err
+		}
+		if problem != "" {
+			pl.log.Warn("agent failed its soak", telemetry.KeyAgent, seen.AgentID, telemetry.KeyCommand, entry.CommandID, "problem", entry.Problem)
+		}
+	}
+	return next, nil
+}
+
+// judge returns what is wrong with a machine in its soak, or "". known is false if the poll does not
+// say whether the machine is well.
+func judge(soak *state.Soak, seen *api.Presence, reports []api.SoakReport) (problem string, known bool) {
+	c := &soak.Command
+	has := func(in api.Installed) bool { return in.Name == c.Artifact && in.Version == c.Version }
+	installs := (c.Kind == api.KindInstall || c.Kind == api.KindUpdateAgent) && c.Artifact != api.PatchesArtifact // patch sets add up
+	switch {
+	case presence.RestartsInALoop(seen) && seen.Process.Since.After(c.EndedAt):
+		return "the agent restarts in a loop", true
+	case installs && !slices.ContainsFunc(seen.Installed, has):
+		return "the machine no longer has " + c.Artifact + " " + c.Version, true
+	case !soak.Checked:
+		return "", true
+	}
+	i := slices.IndexFunc(reports, func(r api.SoakReport) bool { return r.CommandID == c.ID })
+	if i < 0 {
+		return "", false
+	}
+	return reports[i].Problem, true
+}
