@@ -66,7 +66,7 @@ func (a *Agent) prove(ctx context.Context, path string, p *poll.Poller) error {
 	if err != nil {
 		return err
 	}
-	req.Reports = nil // this process sends them
+	req.Reports, req.Soaks = nil, nil // this process sends them
 	if err := durable.WriteJSON(filepath.Join(a.cfg.DataDir, fileProve), req); err != nil {
 		return err
 	}

@@ -155,12 +155,13 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Targets: targets,
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
-		Settings: limits.Settings, OnFinish: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
+		Settings: limits.Settings, OnFinish: poller.RequestPoll, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
 	})
 
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}
 	p.loops = append(p.loops,
-		poller.Run, poller.Executor.Run, client.Probe, client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,
+		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks,
+		client.Probe, client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
 		func(ctx context.Context) error { return limits.RunYield(ctx, client.RoundTrip) },
 	)

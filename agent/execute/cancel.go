@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"redflag/agent/journal"
+	"redflag/agent/soak"
 	"redflag/api"
 )
 
@@ -17,9 +19,16 @@ var (
 	errDeadline = api.Failf(api.ErrorDeadline, "the deadline of the command has passed")
 )
 
-// pointOfNoReturn is called right before the first step that cannot be undone. It fails
-// if the command has been stopped. From then on the command can no longer be cancelled.
-func (e *Executor) pointOfNoReturn(ctx context.Context) error {
+// pointOfNoReturn is called right before the first step that cannot be undone, and announces that step. It
+// fails if the command has been stopped. From then on the command can no longer be cancelled.
+func (e *Executor) pointOfNoReturn(ctx context.Context, en *journal.Entry, step api.Phase) error {
+	if !en.Irreversible() {
+		if en.Command.Soaks {
+			en.Soak = soak.Before(ctx, e.system) // the step journals it
+		}
+		e.announce(ctx, en, api.Change{Phase: step, Asks: true})
+	}
+	defer e.soaks.awaitLook()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if ctx.Err() != nil {

@@ -61,20 +61,22 @@ type Payloads interface {
 
 // Executor carries out the commands in the journal, one at a time and in order.
 type Executor struct {
-	journal    *journal.Journal
-	versions   *versions.Store
-	engine     *install.Engine
-	targets    Targets
-	payloads   Payloads
-	contents   *contentStore
-	images     Images
-	log        hclog.Logger
-	wake       chan struct{} // signalled when there may be a new command
-	onFinish   func()        // called when a command has finished
-	onIncident func(api.Incident)
-	onScan     func(context.Context, *api.Inventory)
-	machine    func() (api.Machine, error)
-	system     *packages.Machine
+	journal     *journal.Journal
+	versions    *versions.Store
+	engine      *install.Engine
+	targets     Targets
+	payloads    Payloads
+	contents    *contentStore
+	images      Images
+	log         hclog.Logger
+	wake        chan struct{} // signalled when there may be a new command
+	onFinish    func()        // called when a command has finished
+	requestPoll func()
+	soaks       soaks
+	onIncident  func(api.Incident)
+	onScan      func(context.Context, *api.Inventory)
+	machine     func() (api.Machine, error)
+	system      *packages.Machine
 	// allowReboot allows commands to restart the machine.
 	allowReboot bool
 	windows     []api.Window
@@ -93,6 +95,10 @@ type Executor struct {
 	irreversible bool      // the running command is past the point of no return
 	failedAt     time.Time // when the last command failed; zero if it did not
 	cancel       context.CancelCauseFunc
+	artifact     string        // of the running command
+	answered     chan struct{} // ends the wait for the answer to progress.Change
+	insists      bool          // that wait lasts until a node answers
+	unreachable  bool          // the last poll has failed
 }
 
 // Config holds what an executor needs. Only Host and Settings are optional.
@@ -124,6 +130,8 @@ type Config struct {
 	// the audit log.
 	OnFinish   func()
 	OnIncident func(api.Incident)
+	// RequestPoll requests a poll at once. Commands that announce their changes and soaks need it.
+	RequestPoll func()
 	// OnScan is called with each scan before it is reported. It may be nil.
 	OnScan func(context.Context, *api.Inventory)
 }
@@ -135,6 +143,7 @@ func New(cfg Config) *Executor {
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan,
 		log: cfg.Logger, wake: make(chan struct{}, 1), onFinish: cfg.OnFinish, onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
+		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]api.SoakReport{}},
 		allowReboot: cfg.AllowReboot, windows: cfg.Windows,
 		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase,
 	}
@@ -229,7 +238,7 @@ func (e *Executor) finish(log hclog.Logger, en *journal.Entry, err error) error 
 	e.mu.Unlock()
 	switch {
 	case err == nil:
-		log.Info("command succeeded", "from_peers", en.Transfer.FromPeers, "from_nodes", en.Transfer.FromNodes)
+		log.Info("command succeeded", "from_peers", en.Transfer.FromPeers, "from_nodes", en.Transfer.FromNodes, "from_fallback", en.Transfer.FromFallback)
 		return e.journal.Finish(en, api.StateSucceeded, nil)
 	case cancelled:
 		log.Info("command cancelled")
@@ -260,9 +269,10 @@ func (e *Executor) begin(ctx context.Context, en *journal.Entry) (work context.C
 	if !en.Deadline.IsZero() {
 		work, stop = context.WithDeadlineCause(work, en.Deadline, errDeadline)
 	}
+	defer e.soaks.awaitLook()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.cancel, e.irreversible = cancel, en.Irreversible()
+	e.cancel, e.irreversible, e.artifact = cancel, en.Irreversible(), en.Command.Artifact
 	e.steps = stopwatch{}
 	e.progress = &api.Progress{CommandID: en.Command.ID, Phase: api.PhaseVerifying, Transfer: en.Transfer}
 	return work, func() {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -108,7 +109,7 @@ func (s *shelf) Remove(infoHash string) error {
 
 func (s *shelf) Retain(keep []string) error {
 	for hash := range s.have {
-		if len(keep) != 1 || keep[0] != hash {
+		if !slices.Contains(keep, hash) {
 			delete(s.have, hash)
 		}
 	}

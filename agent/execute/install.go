@@ -271,8 +271,9 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 			log.Debug("install stage", "stage", string(s))
 			e.setPhase(phaseOf(s))
 		},
-		Begin:       func() error { return e.pointOfNoReturn(ctx) },
-		AwaitWindow: func(ctx context.Context) error { return e.awaitWindow(ctx, log, en.Command) },
+		Begin:        func() error { return e.pointOfNoReturn(ctx, en, api.PhaseInstalling) },
+		BeforeReboot: func(ctx context.Context) { e.announce(ctx, en, api.Change{Phase: api.PhaseRebooting}) },
+		AwaitWindow:  func(ctx context.Context) error { return e.awaitWindow(ctx, log, en) },
 	}
 	err := e.engine.Run(ctx, job)
 	if out := job.Output(); out != "" {
@@ -309,7 +310,7 @@ func (e *Executor) continueInstall(ctx context.Context, log hclog.Logger, en *jo
 			log.Warn("removing the payload failed", telemetry.KeyError, err)
 		}
 	}
-	if err != nil && install.ClassOf(err) == api.ErrorDisk {
+	if err != nil && (install.ClassOf(err) == api.ErrorDisk || errors.Is(err, errAbandoned)) {
 		e.prune(log, r.Name, r.InfoHash) // the next attempt can use the download
 	} else {
 		e.prune(log, r.Name)

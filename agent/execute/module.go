@@ -50,7 +50,7 @@ func (e *Executor) runModule(ctx context.Context, log hclog.Logger, en *journal.
 	if err := e.download(ctx, log, en, target); err != nil {
 		return err
 	}
-	if err := e.pointOfNoReturn(ctx); err != nil {
+	if err := e.pointOfNoReturn(ctx, en, api.PhaseRunning); err != nil {
 		return err
 	}
 	return e.runOnce(ctx, log, en, target)

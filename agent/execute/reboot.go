@@ -30,7 +30,7 @@ func (e *Executor) reboot(ctx context.Context, log hclog.Logger, en *journal.Ent
 	if why := e.rebootBlocker(); why != "" {
 		return api.Failf(api.ErrorRefused, "the machine is not restarted now: %s", why)
 	}
-	if err := e.pointOfNoReturn(ctx); err != nil {
+	if err := e.pointOfNoReturn(ctx, en, api.PhaseRebooting); err != nil {
 		return err
 	}
 	e.setPhase(api.PhaseRebooting)

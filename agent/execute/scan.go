@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,6 +41,9 @@ func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Invento
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)
 	}
 	inv.Artifacts = installed
+	if why := e.engine.RefusedReboot(); why != "" {
+		inv.Reboot = cmp.Or(inv.Reboot, "a patch set needs it") + "; the machine has refused to restart: " + why
+	}
 	if e.onScan != nil {
 		e.onScan(ctx, inv)
 	}

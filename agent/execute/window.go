@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/backoff"
 )
@@ -14,11 +15,13 @@ import (
 const waitsForWindow = "the update is written; the machine restarts when its maintenance window opens"
 
 // awaitWindow returns nil once a command may restart the machine.
-func (e *Executor) awaitWindow(ctx context.Context, log hclog.Logger, cmd api.Command) error {
+func (e *Executor) awaitWindow(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
+	cmd := en.Command
 	if e.mayRestart(cmd, time.Now()) {
 		return nil
 	}
 	log.Info("restart waits for the maintenance window")
+	e.announce(ctx, en, api.Change{Phase: api.PhaseWaiting})
 	e.setWaiting(waitsForWindow)
 	defer e.setWaiting("")
 	for !e.mayRestart(cmd, time.Now()) { // both the settings and the clock can change

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/journal"
 	"redflag/api"
 )
 
@@ -31,8 +32,8 @@ func TestRestartWaitsForTheWindow(t *testing.T) {
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.ErrorIs(t, m.awaitWindow(ctx, m.log, api.Command{}), context.DeadlineExceeded)
-		require.NoError(t, m.awaitWindow(t.Context(), m.log, api.Command{}))
+		require.ErrorIs(t, m.awaitWindow(ctx, m.log, &journal.Entry{}), context.DeadlineExceeded)
+		require.NoError(t, m.awaitWindow(t.Context(), m.log, &journal.Entry{}))
 		require.WithinRange(t, time.Now(), midnight.Add(10*time.Minute), midnight.Add(10*time.Minute+time.Second))
 	})
 }

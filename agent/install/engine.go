@@ -21,6 +21,9 @@ const (
 	maxTries = 3
 	// rebootWait is how long a machine may take to go down.
 	rebootWait = 10 * time.Minute
+	// refusalWait is how long the agent waits after a reboot command has failed. The command can fail
+	// because the shutdown has begun.
+	refusalWait = 10 * time.Second
 	// revertTries is how often a rollback is tried before it is reported as failed.
 	revertTries = 3
 	revertPause = 2 * time.Second

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -74,13 +73,19 @@ func readBootID(path string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// Reboot starts a reboot of the machine, and does not wait for it.
+// Reboot starts a reboot of the machine, and does not wait for it. The error has the command's
+// output, which names an inhibitor.
 func (h *Host) Reboot(ctx context.Context) error {
 	argv := h.RebootCommand
 	if len(argv) == 0 {
 		argv = systemReboot()
 	}
-	return process.Run(ctx, process.Command{Argv: argv, Timeout: time.Minute, Out: io.Discard})
+	out := &process.Tail{}
+	err := process.Run(ctx, process.Command{Argv: argv, Timeout: time.Minute, Out: out})
+	if why := strings.Join(strings.Fields(out.String()), " "); err != nil && why != "" {
+		return fmt.Errorf("%s (%w)", why, err)
+	}
+	return err
 }
 
 // GoesDownWithin is how long a machine may take to stop after Reboot.

@@ -55,6 +55,10 @@ type Progress struct {
 	Stuck string       `json:"stuck,omitempty"`
 	// Patches is what a patch set has changed, observed afterwards.
 	Patches *api.PatchResult `json:"patches,omitempty"`
+	// Broken lists the packages of a patch set that could not be configured, and are undone.
+	Broken []api.PackageChange `json:"broken,omitempty"`
+	// ForKernel says that a patch set restarts the machine for a newer kernel.
+	ForKernel bool `json:"for_kernel,omitempty"`
 	// Origin is the device's boot state before a system image was written.
 	Origin *slots.Origin `json:"origin,omitempty"`
 	// Found is the state of a Windows installer's product before the install.
@@ -92,6 +96,8 @@ type Job struct {
 	// Stop is closed when the agent stops, which holds the job also where the
 	// context of Run has ended for another reason; it may be nil.
 	Stop <-chan struct{}
+	// BeforeReboot is called right before the machine restarts; it may be nil.
+	BeforeReboot func(context.Context)
 	// AwaitWindow returns nil once the maintenance windows allow a restart; it may be nil.
 	AwaitWindow func(context.Context) error
 	// Watch is called with each stage; it may be nil.
@@ -180,6 +186,12 @@ type installer interface {
 type rebooter interface {
 	reboot(ctx context.Context, job *Job) error
 	revertReboot(ctx context.Context, job *Job) error
+}
+
+// postponer is an installer whose result is usable if the machine refuses to restart.
+type postponer interface {
+	// postpone records that the restart is pending, and why.
+	postpone(job *Job, why error)
 }
 
 // revertVerifier is an installer that checks the machine after the restart of a rollback.

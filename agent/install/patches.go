@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,6 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 )
 
@@ -24,9 +24,6 @@ const (
 	dirPatches = "packages"
 	// fileHistory lists the versions of packages that patch sets have installed.
 	fileHistory = "history.json"
-	// fileFailed in a version's directory lists the services that had failed before its install.
-	fileFailed = ".failed-services"
-	maxFailed  = 1 << 20
 )
 
 // patchInstaller installs a patch set. Packages that were replaced without a problem stay,
@@ -55,7 +52,7 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 	}
 	return &patchset.Job{
 		Set: set, File: file, Back: back, Dir: p.store.Path(job.New.Name, dirPatches), Binary: p.host.Executable, Socket: p.host.Contents,
-		Ahead: job.ahead, History: p.store.Path(job.New.Name, fileHistory),
+		Ahead: job.ahead, ScriptTime: job.timeout(), History: p.store.Path(job.New.Name, fileHistory),
 	}, nil
 }
 
@@ -100,7 +97,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	job.out.Reset()
 	changes := plan.Changes
 	job.Log.Info("patch set prepared", "packages", len(changes), "kept_back", len(plan.Result.Kept))
-	if err := p.recordFailed(ctx, job); err != nil {
+	if err := p.recordServices(ctx, job); err != nil {
 		return err
 	}
 	if !job.Kept {
@@ -134,21 +131,6 @@ func prepare(ctx context.Context, manager packages.Manager, work *patchset.Job, 
 	return nil, api.Failf(api.ErrorRefused, "another program keeps changing the packages of the machine")
 }
 
-// recordFailed records which services have failed already. If the last install has failed too,
-// its record counts: it may be that install which broke them.
-func (p *patchInstaller) recordFailed(ctx context.Context, job *Job) error {
-	failed := []byte(strings.Join(p.host.Machine.FailedServices(ctx), "\n"))
-	if !job.Kept && job.Old != nil && job.Old.Unproven {
-		before, err := durable.ReadFile(p.store.Files(job.Old, fileFailed), maxFailed)
-		if err == nil {
-			failed = before
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return durable.WriteFile(p.store.Files(&job.New, fileFailed), failed, 0o600)
-}
-
 func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := p.replan(ctx, job); err != nil {
 		return RestartNone, err
@@ -162,17 +144,7 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if _, err := p.fileInstaller.apply(ctx, job); err != nil {
 		return RestartNone, err
 	}
-	policy := job.how().Reboot
-	if policy == api.RebootIfNeeded {
-		due := p.host.Machine.RebootPending(ctx)
-		if due != nil && *due {
-			return RestartSystem, nil
-		}
-	}
-	if policy == api.RebootAlways {
-		return RestartSystem, nil
-	}
-	return RestartNone, nil
+	return p.restart(ctx, job)
 }
 
 // replan plans the rest of an install that an earlier version of the agent began without a plan: a
@@ -253,8 +225,8 @@ func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.
 	return err
 }
 
-// verify compares the versions, and returns an error if a service has failed since the
-// install: canaries would otherwise pass on a set that breaks it.
+// verify compares the versions, the kernel and the services with what the set should have left:
+// canaries would otherwise pass on a set that breaks them.
 func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.replan(ctx, job); err != nil {
 		return err
@@ -262,17 +234,10 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.observe(ctx, job); err != nil {
 		return err
 	}
-	before, err := durable.ReadFile(p.store.Files(&job.New, fileFailed), maxFailed)
-	if err != nil {
+	if err := p.verifyKernel(ctx, job); err != nil {
 		return err
 	}
-	failed := slices.DeleteFunc(p.host.Machine.FailedServices(ctx), func(name string) bool {
-		return slices.Contains(strings.Split(string(before), "\n"), name)
-	})
-	if len(failed) > 0 {
-		return fmt.Errorf("services have failed since the install: %s", strings.Join(failed, ", "))
-	}
-	return nil
+	return p.verifyServices(ctx, job)
 }
 
 // commit removes the packages that only the replaced versions needed. They are kept until now because a
@@ -302,6 +267,11 @@ func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
 	}
 	if job.Patches, err = manager.Observe(ctx, work); err != nil {
 		return err
+	}
+	for i, k := range job.Patches.Failed {
+		if slices.ContainsFunc(job.Broken, func(c api.PackageChange) bool { return c.Name == k.Name && c.Installed == k.Installed }) {
+			job.Patches.Failed[i].Reason = "its install failed, and the machine has " + cmp.Or(k.Installed, "no working version")
+		}
 	}
 	if failed := job.Patches.Failed; len(failed) > 0 {
 		return fmt.Errorf("%d packages are not installed as approved: %s (%s: %s)", len(failed), names(failed), failed[0].Name, failed[0].Reason)

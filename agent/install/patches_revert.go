@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
@@ -95,30 +97,92 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	left, err := unfinished(ctx, manager, work)
-	if err != nil {
+	if err := p.findBroken(ctx, job, manager, work); err != nil {
 		return err
 	}
 	whole := job.Cause != nil && job.Cause.Class == api.ErrorHealth
-	if job.Old == nil || (len(left) == 0 && !whole) {
+	if job.Old == nil || (len(job.Broken) == 0 && !whole) {
 		return partialError("the packages that were upgraded stay")
 	}
-	err = p.back(ctx, job, manager, left, whole)
+	err = p.back(ctx, job, manager, job.Broken, whole)
 	if err == nil && whole && !job.Kept {
 		err = p.restored(ctx, job, manager)
 	}
-	if err != nil && !whole && !errors.Is(err, transaction.ErrDetached) {
+	if !whole && !errors.Is(err, transaction.ErrDetached) {
 		err = p.drop(ctx, job, manager, work, err)
 	}
 	switch {
 	case errors.Is(err, transaction.ErrDetached):
 		return err
-	case err != nil:
-		return partialError("the versions before could not be restored: " + errors.Join(err, p.run(ctx, job, manager.Finish(job.timeout()))).Error())
 	case !whole:
-		return partialError("undone: " + patchset.Names(left) + "; the other packages stay upgraded")
+		return p.undone(ctx, job, manager, err)
+	case err != nil:
+		return partialError("the versions before could not be restored: " + errors.Join(err, p.finish(ctx, job, manager)).Error())
 	}
 	return p.fileInstaller.revert(ctx, job)
+}
+
+// findBroken journals the packages that are still half-installed after the package manager has had the
+// chance to finish them. An interrupted dpkg leaves many healthy packages that only wait for their turn.
+func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+	if len(job.Broken) > 0 || transaction.Pending(p.transactionDir(job)) { // an earlier run of the agent is undoing them
+		return nil
+	}
+	err := p.finish(ctx, job, manager)
+	if errors.Is(err, transaction.ErrDetached) {
+		return err
+	}
+	if job.Broken, err = unfinished(ctx, manager, work); err != nil {
+		return err
+	}
+	return job.Save(&job.Progress)
+}
+
+// finish lets the package manager finish the half-installed packages, if there are any.
+func (p *patchInstaller) finish(ctx context.Context, job *Job, manager packages.Manager) error {
+	left, err := manager.Unfinished(ctx)
+	command := manager.Finish(job.timeout())
+	if err != nil || len(left) == 0 || len(command.Argv) == 0 {
+		return err
+	}
+	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
+	defer cancel()
+	return transaction.Run(ctx, p.store.Path(job.New.Name, dirPatches, "finish"), command, io.Discard)
+}
+
+// undone looks at the broken packages, and returns a partialError that says what has become of each. cause is
+// why some could not be undone, or nil.
+func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
+	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
+		return err
+	}
+	left, err := manager.Unfinished(ctx)
+	if err != nil {
+		return err
+	}
+	installed, err := manager.Packages(ctx)
+	if err != nil {
+		return err
+	}
+	var back, half, notes []string
+	for _, c := range job.Broken {
+		switch name := strings.TrimSpace(c.Name + " " + c.Version); {
+		case patchset.Has(left, c):
+			half = append(half, name)
+		case !slices.ContainsFunc(installed, func(have api.Package) bool { return have.Name == c.Name && have.Version == c.Version }):
+			back = append(back, name)
+		}
+	}
+	if len(back) > 0 {
+		notes = append(notes, "undone: "+strings.Join(back, ", "))
+	}
+	if len(half) > 0 {
+		notes = append(notes, "still installed half-way: "+strings.Join(half, ", "))
+	}
+	if len(half) > 0 && cause != nil {
+		notes = append(notes, "the versions before could not be restored: "+cause.Error())
+	}
+	return partialError(strings.Join(append(notes, "the other packages stay upgraded"), "; "))
 }
 
 // restored returns an error unless the machine has all versions from before the install.
@@ -158,7 +222,7 @@ func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Jo
 }
 
 // drop removes new packages that are still half-installed, such as a kernel: they have no previous
-// version. cause is why the packages could not be rolled back.
+// version. cause is why the packages could not be rolled back, or nil.
 func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
 	left, err := unfinished(ctx, manager, work)
 	if err != nil || len(left) == 0 {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"time"
 
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 )
 
@@ -102,6 +104,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 			return e.rebooted(job, next)
 		}
 		r := how.(rebooter) //nolint:forcetypeassert // only a rebooter asks for this
+		job.beforeReboot(ctx)
 		call := r.reboot
 		if returning {
 			call = r.revertReboot
@@ -129,25 +132,43 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.rebooted(job, next)
 	}
 	if job.Tries >= maxTries {
-		return e.stayedUp(job, next)
+		return e.stayedUp(how, job, next, fmt.Errorf("the machine did not reboot in %d tries", job.Tries))
 	}
 	if err := e.awaitWindow(ctx, job, boot); err != nil {
 		return err
+	}
+	if job.beforeReboot(ctx); ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	job.BootID, job.Tries = boot, job.Tries+1
 	if err := e.save(job); err != nil {
 		return err
 	}
 	job.Log.Info("machine reboots for the install", "try", job.Tries)
-	if err := e.Host.Reboot(context.WithoutCancel(ctx)); err != nil {
+	err = e.Host.Reboot(context.WithoutCancel(ctx))
+	if err != nil {
 		job.Log.Warn("reboot failed", telemetry.KeyError, err)
 	}
 	job.resumed = true
-	select {
-	case <-ctx.Done():
+	wait := e.Host.GoesDownWithin()
+	_, usable := how.(postponer)
+	exit, ended := errors.AsType[*exec.ExitError](err)
+	refused := usable && err != nil && (!ended || exit.Exited()) // a signal is the shutdown at work
+	if refused {
+		wait = min(wait, refusalWait)
+	}
+	if !backoff.Sleep(ctx, wait) {
 		return context.Cause(ctx)
-	case <-time.After(e.Host.GoesDownWithin()):
-		return nil // tried again, or given up
+	}
+	if refused {
+		return e.stayedUp(how, job, next, err)
+	}
+	return nil // tried again, or given up
+}
+
+func (j *Job) beforeReboot(ctx context.Context) {
+	if j.BeforeReboot != nil {
+		j.BeforeReboot(ctx)
 	}
 }
 
@@ -176,8 +197,13 @@ func (e *Engine) rebooted(job *Job, next Stage) error {
 	return e.save(job)
 }
 
-func (e *Engine) stayedUp(job *Job, next Stage) error {
-	err := fmt.Errorf("the machine did not reboot in %d tries", job.Tries)
+// stayedUp continues after the machine has not restarted. err says why.
+func (e *Engine) stayedUp(how installer, job *Job, next Stage, err error) error {
+	if p, ok := how.(postponer); ok {
+		p.postpone(job, err)
+		job.Restart, job.BootID = RestartNone, ""
+		return e.to(job, next)
+	}
 	if next == StageVerifying {
 		return e.back(job, err)
 	}

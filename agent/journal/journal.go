@@ -14,6 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"redflag/agent/install"
+	"redflag/agent/soak"
 	"redflag/api"
 )
 
@@ -44,6 +45,8 @@ type Entry struct {
 	// is done twice.
 	Reboot *Reboot `json:"reboot,omitempty"`
 	Ran    bool    `json:"ran,omitempty"`
+	// Soak is set before a change that may be followed by a soak.
+	Soak *soak.Record `json:"soak,omitempty"`
 	// Final is the report of the terminal state.
 	Final *api.Report `json:"final,omitempty"`
 	// Refused is the report that the command continues although an operator cancelled it.
@@ -135,6 +138,15 @@ func (j *Journal) Next() (e *Entry, err error) {
 			return nil
 		}
 		e, err = getEntry(tx, string(id))
+		return err
+	})
+	return e, err
+}
+
+// Get returns the entry of a command, or nil.
+func (j *Journal) Get(commandID string) (e *Entry, err error) {
+	err = j.db.View(func(tx *bolt.Tx) error {
+		e, err = getEntry(tx, commandID)
 		return err
 	})
 	return e, err

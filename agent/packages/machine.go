@@ -16,6 +16,7 @@ type Machine struct {
 
 	managers []Manager
 	restart  system.Cached[string] // why replaced packages need a reboot
+	kernel   system.Cached[string] // how the package of the running kernel has changed
 }
 
 // Of returns the machine with its package managers.

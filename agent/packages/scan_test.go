@@ -50,7 +50,7 @@ func TestRebootPending(t *testing.T) {
 		"debian, no":     {map[string]string{"usr/bin/apt-get": "", "var/lib/dpkg/status": ""}, new("")},
 		"ubuntu, yes":    {map[string]string{"var/lib/dpkg/status": "", "run/reboot-required": "*** System restart required ***", "run/reboot-required.pkgs": "libc6\nlinux-base\n"}, new("upgraded packages need it: libc6 linux-base")},
 		"newest kernel":  {kernels(nil), new("")},
-		"newer kernel":   {kernels(map[string]string{"boot/vmlinuz-6.1.0-10-amd64": ""}), new("kernel 6.1.0-10-amd64 is installed and not running")},
+		"newer kernel":   {kernels(map[string]string{"boot/vmlinuz-6.1.0-10-amd64": ""}), new("kernel 6.1.0-10-amd64 is installed, and 6.1.0-9-amd64 is running")},
 		"same name":      {kernels(map[string]string{"var/lib/dpkg/status": upgraded}), new("version 6.1.38-1 of the kernel is installed, and 6.1.27-1 is running")},
 		"fedora, no":     {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\ntest \"$1\" = --reboothint\n"}, new("")},
 		"fedora, yes":    {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\nexit 1\n"}, new("needs-restarting lists upgraded packages that need it")},

@@ -141,6 +141,7 @@ func (p *Poller) Run(ctx context.Context) error {
 		p.doubt(ctx, err == nil)
 		early := p.pollNow
 		if err != nil {
+			p.Executor.Unanswered()
 			wait = max(retry.Next(), nodes.RetryAfter(err))
 			early = nil // new reports do not shorten the wait after an error
 			if ctx.Err() == nil {
@@ -264,7 +265,7 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 		p.from = n
 		request := func(ctx context.Context) error {
 			*resp = api.PollResponse{}
-			if err := c.Do(ctx, http.MethodPost, "/v1/agents/"+p.cfg.ID+"/poll", req, resp); err != nil {
+			if err := c.Do(ctx, http.MethodPost, "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
 				return err
 			}
 			err := p.membership.CheckTime(resp.Commands)
@@ -328,7 +329,7 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 		AgentVersion: p.cfg.Version, Activity: activity, Installed: installed, Readiness: readiness, Machine: here,
 		Held: held, Reports: reports, Progress: progress,
 		LastIndex: p.lastIndex, SettingsVersion: p.settings.Version,
-		Trust: seen, Incidents: p.membership.Incidents(), Swarms: p.cfg.Swarms(),
+		Trust: seen, Incidents: p.membership.Incidents(), Swarms: p.cfg.Swarms(), Soaks: p.Executor.Soaks(),
 	}, waiting == api.MaxReports || len(reports) < waiting, nil
 }
 
@@ -364,6 +365,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 		}
 		p.RequestPoll()
 	}
+	p.Executor.Answered(req, resp)
 	if accepted.New > 0 {
 		p.Executor.Wake()
 	}

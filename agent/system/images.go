@@ -12,25 +12,30 @@ import (
 	"redflag/api"
 )
 
-// engineTime is how long a container engine may take to list its images.
+// engineTime is how long a container engine may take to answer.
 const engineTime = 20 * time.Second
 
-// engines are the commands that list images: name, tab, digest. Docker and Podman have the same
-// options.
-var engines = []string{"docker", "podman"}
+// engines returns the paths of the engines that can be asked. A Docker that is switched off is left out:
+// its socket would start it, and it would then rewrite the firewall.
+func (s *System) engines(ctx context.Context) (programs []string) {
+	for _, engine := range []string{"docker", "podman"} { // they have the same options
+		if program := s.Program(engine); program != "" && (engine != "docker" || !s.startsOnUse(ctx, engine)) {
+			programs = append(programs, program)
+		}
+	}
+	return programs
+}
+
+func askEngine(ctx context.Context, argv ...string) (string, error) {
+	return process.Ask(ctx, process.Question{Argv: argv, Timeout: engineTime})
+}
 
 // Images lists the container images of the machine. An engine that does not answer is skipped: it
 // may be stopped, or not allowed for the agent.
 func (s *System) Images(ctx context.Context) []api.MachineImage {
 	var found []api.MachineImage
-	for _, engine := range engines {
-		program := s.Program(engine)
-		if program == "" {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(ctx, engineTime)
-		out, err := process.Ask(ctx, process.Question{Argv: []string{program, "images", "--digests", "--format", "{{.Repository}}:{{.Tag}}\t{{.Digest}}"}})
-		cancel()
+	for _, program := range s.engines(ctx) {
+		out, err := askEngine(ctx, program, "images", "--digests", "--format", "{{.Repository}}:{{.Tag}}\t{{.Digest}}")
 		if err == nil {
 			found = append(found, parseImages(out)...)
 		}

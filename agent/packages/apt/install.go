@@ -43,7 +43,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		return nil, err
 	}
 	if !of.Rehearsal && !of.Ahead && (!of.Back || m.database().Interrupted()) {
-		if err := m.repair(ctx); err != nil {
+		if err := m.repair(ctx, of); err != nil {
 			return nil, err
 		}
 	}
@@ -79,16 +79,17 @@ func (j *job) download(ctx context.Context, out io.Writer) error {
 
 // repair finishes the work of an interrupted dpkg: apt installs nothing until then. A package that
 // cannot be finished is not an error, because its next version may fix it.
-func (m *Manager) repair(ctx context.Context) error {
+func (m *Manager) repair(ctx context.Context, of *patchset.Job) error {
 	db := m.database()
 	if db.Problem(ctx) == "" {
 		return nil
 	}
-	finish := m.Finish(patchset.LockTime)
 	if err := errors.Join(transaction.AwaitLock(ctx, db.FrontendLock()), transaction.AwaitLock(ctx, db.Lock())); err != nil {
 		return err
 	}
-	_ = process.Run(ctx, process.Command{Argv: finish.Argv, Env: env, Timeout: finish.Timeout, Out: io.Discard})
+	if err := transaction.Run(ctx, filepath.Join(of.Dir, "repair"), m.Finish(of.ScriptTime), io.Discard); errors.Is(err, transaction.ErrDetached) {
+		return err
+	}
 	return nil
 }
 

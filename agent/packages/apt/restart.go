@@ -5,19 +5,23 @@ import (
 	"strings"
 )
 
-// RebootReason implements packages.Scanner. The Debian package of the running kernel may have been
-// upgraded since boot, without any change to the kernel's name.
-func (m *Manager) RebootReason(ctx context.Context) *string {
+// RebootReason implements packages.Scanner. apt itself records nothing: packages create the file
+// reboot-required.
+func (m *Manager) RebootReason(context.Context) *string { return new("") }
+
+// ReplacedKernel says how the package of the running kernel has changed since boot, or "". Debian
+// can upgrade it without any change to the kernel's name.
+func (m *Manager) ReplacedKernel(ctx context.Context) string {
 	release, _ := m.Fact("proc/sys/kernel/osrelease")
 	build, _ := m.Fact("proc/version") // ends with: Debian 6.1.153-1 (2025-09-20)
-	_, build, ok := strings.Cut(build, " Debian ")
-	running, _, _ := strings.Cut(build, " ")
-	if !ok {
-		return new("")
+	i := strings.LastIndex(build, " Debian ")
+	if i < 0 {
+		return ""
 	}
+	running, _, _ := strings.Cut(build[i+len(" Debian "):], " ")
 	p, err := m.database().Package(ctx, "linux-image-"+release, "")
 	if err != nil || !p.Status.Complete() || p.Version == running {
-		return new("")
+		return ""
 	}
-	return new("version " + p.Version + " of the kernel is installed, and " + running + " is running")
+	return "version " + p.Version + " of the kernel is installed, and " + running + " is running"
 }

@@ -31,6 +31,8 @@ type Job struct {
 	Rehearsal bool
 	// Ahead says that the job fetches packages for a later job, and changes nothing.
 	Ahead bool
+	// ScriptTime is the timeout of a package's script while Prepare finishes half-installed packages.
+	ScriptTime time.Duration
 	// Begun are the changes of an interrupted plan that the job continues.
 	Begun []api.PackageChange
 	// History is the file with the versions that patch sets have installed on this machine.

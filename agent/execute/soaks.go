@@ -1,0 +1,171 @@
+package execute
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"redflag/agent/install"
+	"redflag/agent/journal"
+	"redflag/agent/soak"
+	"redflag/api"
+	"redflag/internal/telemetry"
+)
+
+const (
+	// The pause between two looks is a tenth of the soak so far, within these limits. It is the shortest one
+	// while the result is in doubt.
+	shortestLookPause = 2 * time.Second
+	longestLookPause  = time.Minute
+	// bootTime is how long services may take to start after the agent has, unless the payload allows more.
+	bootTime = 5 * time.Minute
+	// maxSoaks limits the soaks that a node can request at a time.
+	maxSoaks = 16
+)
+
+// soaks holds the soaks that the nodes have requested, and their results.
+type soaks struct {
+	wake    chan struct{}
+	looking sync.Mutex // held during a look at the machine
+
+	mu      sync.Mutex
+	wanted  []string
+	results map[string]api.SoakReport // by command; missing while the result is in doubt
+}
+
+// follow sets the commands whose soak has not ended.
+func (s *soaks) follow(ids []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ids = ids[:min(len(ids), maxSoaks)]; slices.Equal(ids, s.wanted) {
+		return
+	}
+	s.wanted = ids
+	maps.DeleteFunc(s.results, func(id string, _ api.SoakReport) bool { return !slices.Contains(ids, id) })
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (s *soaks) current() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.wanted
+}
+
+// set records the result of a look, and reports whether it is news.
+func (s *soaks) set(r api.SoakReport, known bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.results[r.CommandID]
+	if !known {
+		delete(s.results, r.CommandID)
+		return false
+	}
+	s.results[r.CommandID] = r
+	return r != before
+}
+
+// awaitLook returns when no look is in progress.
+func (s *soaks) awaitLook() {
+	s.looking.Lock()
+	defer s.looking.Unlock()
+}
+
+// Soaks returns what the next poll reports about soaks.
+func (e *Executor) Soaks() []api.SoakReport {
+	e.soaks.mu.Lock()
+	defer e.soaks.mu.Unlock()
+	return slices.Collect(maps.Values(e.soaks.results))
+}
+
+// activeSoak is a soak with the journal entry of its command.
+type activeSoak struct {
+	soak.Soak
+	entry *journal.Entry
+	began time.Time
+}
+
+// RunSoaks checks the machine for as long as the nodes list soaks, until ctx ends. Without any it does nothing.
+func (e *Executor) RunSoaks(ctx context.Context) error {
+	active, started := map[string]*activeSoak{}, time.Now()
+	for {
+		wanted, pause := e.soaks.current(), longestLookPause
+		maps.DeleteFunc(active, func(id string, _ *activeSoak) bool { return !slices.Contains(wanted, id) })
+		for _, id := range wanted {
+			if active[id] == nil {
+				active[id] = e.openSoak(id, started)
+			}
+			if s := active[id]; e.look(ctx, s) {
+				pause = min(pause, max(time.Since(s.began)/10, shortestLookPause))
+			} else {
+				pause = shortestLookPause
+			}
+		}
+		var next <-chan time.Time
+		if len(wanted) > 0 {
+			next = time.After(pause)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-e.soaks.wake:
+		case <-next:
+		}
+	}
+}
+
+// openSoak begins or continues the soak of a command. started is when the agent started.
+func (e *Executor) openSoak(id string, started time.Time) *activeSoak {
+	s := &activeSoak{began: time.Now(), entry: &journal.Entry{Command: api.Command{ID: id}}}
+	s.Machine, s.Check = e.system, func(context.Context) error { return nil }
+	en, err := e.journal.Get(id)
+	if err != nil || en == nil || en.Final == nil {
+		s.Problem = "the agent has no record of the command, so it cannot check the result"
+		return s
+	}
+	s.entry = en
+	if en.Soak != nil {
+		s.Record = *en.Soak
+	}
+	within := bootTime
+	if r, _ := e.versions.Current(en.Command.Artifact); r != nil && en.Command.Kind != api.KindRunModule { // a reboot has no artifact
+		s.Check = e.engine.Checker(*r, e.log)
+		if r.Install != nil {
+			within = max(within, time.Duration(r.Install.CheckWithin))
+		}
+	}
+	if en.Final.At.Before(started) {
+		s.Starting = started.Add(within)
+	}
+	return s
+}
+
+// look looks at the machine for a soak, and reports whether the result is known. It is not while another
+// command changes the machine, or prepares another version of the same artifact.
+func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
+	e.soaks.looking.Lock()
+	defer e.soaks.looking.Unlock()
+	e.mu.Lock()
+	busy := e.progress != nil && (e.irreversible || (e.artifact != "" && e.artifact == s.entry.Command.Artifact))
+	e.mu.Unlock()
+	id, first, had := s.entry.Command.ID, s.Daemons == nil, s.Problem
+	well := !busy && s.Look(ctx)
+	if s.Problem != had {
+		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
+	}
+	if s.entry.Final != nil && (s.Problem != had || first != (s.Daemons == nil)) {
+		s.entry.Soak = &s.Record
+		if err := e.journal.Save(s.entry); err != nil {
+			e.log.Warn("soak not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)
+		}
+	}
+	known := well || s.Problem != ""
+	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(s.Problem, maxMessage)}, known) && s.Problem != "" {
+		e.requestPoll()
+	}
+	return known
+}

@@ -1,0 +1,93 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
+)
+
+const (
+	// fileRestarts records the restarts of patch sets that did not happen, or did not help.
+	fileRestarts = "restarts.json"
+	maxRestarts  = 64 << 10 // bytes
+)
+
+// restarts is the content of fileRestarts.
+type restarts struct {
+	// Unbooted is the pending kernel that the machine did not start when it restarted for the patch set Set.
+	Unbooted string `json:"unbooted,omitempty"`
+	Set      string `json:"set,omitempty"`
+	// Refused says why the machine did not restart in the boot BootID.
+	Refused string `json:"refused,omitempty"`
+	BootID  string `json:"boot_id,omitempty"`
+}
+
+// restarts reads fileRestarts. A refusal of an earlier boot is left out.
+func (p *patchInstaller) restarts(artifact string) (r restarts, err error) {
+	if err = durable.ReadJSON(p.store.Path(artifact, fileRestarts), maxRestarts, &r); errors.Is(err, fs.ErrNotExist) {
+		return r, nil
+	}
+	if boot, _ := p.host.BootID(); boot != r.BootID {
+		r.Refused = ""
+	}
+	return r, err
+}
+
+// restart decides whether the machine restarts after the install. A kernel that an earlier set could not
+// boot is no reason. The same set tries again, because an operator has asked for that.
+func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error) {
+	policy := job.how().Reboot
+	if policy != api.RebootIfNeeded && policy != api.RebootAlways {
+		return RestartNone, nil
+	}
+	last, err := p.restarts(job.New.Name)
+	if err != nil {
+		return RestartNone, err
+	}
+	kernel := p.host.Machine.PendingKernel(ctx)
+	job.ForKernel = kernel != "" && (kernel != last.Unbooted || job.New.Version == last.Set)
+	why := p.host.Machine.PackagesNeedReboot(ctx)
+	if policy == api.RebootAlways || job.ForKernel || last.Refused != "" || (why != nil && *why != "") {
+		return RestartSystem, nil
+	}
+	return RestartNone, nil
+}
+
+// verifyKernel returns an error if the machine has restarted for a kernel, and runs an older one.
+func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
+	if !job.ForKernel || job.Restart != RestartSystem {
+		return nil
+	}
+	kernel := p.host.Machine.PendingKernel(ctx)
+	if kernel == "" {
+		return nil
+	}
+	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), restarts{Unbooted: kernel, Set: job.New.Version}); err != nil {
+		return err
+	}
+	return api.Failf(api.ErrorBoot, "the machine has restarted, and did not boot the new kernel: %s; check the default of its boot loader, then retry", kernel)
+}
+
+// postpone implements postponer. The packages work without the restart, so the set stays.
+func (p *patchInstaller) postpone(job *Job, why error) {
+	fmt.Fprintf(&job.out.all, "the machine should restart, and has refused: %v\n", why)
+	r, err := p.restarts(job.New.Name)
+	if err == nil {
+		r.Refused, r.BootID = clip(why.Error()), job.BootID
+		err = durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
+	}
+	if err != nil {
+		job.Log.Warn("refused reboot not recorded", telemetry.KeyError, err)
+	}
+}
+
+// RefusedReboot says why the machine has not restarted for a patch set since it booted, or "".
+func (e *Engine) RefusedReboot() string {
+	r, _ := (&patchInstaller{fileInstaller{e.Store}, &e.Host}).restarts(api.PatchesArtifact) // without the file none is known
+	return r.Refused
+}

@@ -1,0 +1,31 @@
+package install
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/agent/install/checks"
+	"redflag/agent/versions"
+)
+
+// verifyTime limits the verify step of a bundle during a soak.
+const verifyTime = time.Minute
+
+// Checker returns a function that runs the health checks of an installed version, and the verify step of
+// a bundle. Unlike Holds it reads the version's files only once, so it can be called often.
+func (e *Engine) Checker(r versions.Record, log hclog.Logger) func(context.Context) error {
+	job := &Job{Progress: Progress{New: r}, Log: log}
+	how, _ := e.installer(job) // a type that is not known has only its checks
+	return func(ctx context.Context) error {
+		job.out.Reset()
+		err := checks.Run(ctx, job.how().Checks, &job.out)
+		if bundle, ok := how.(*execInstaller); ok && err == nil {
+			ctx, cancel := context.WithTimeout(ctx, verifyTime)
+			defer cancel()
+			err = bundle.run(ctx, job, "verify")
+		}
+		return e.explain(job, err)
+	}
+}

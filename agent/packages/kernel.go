@@ -1,0 +1,87 @@
+package packages
+
+import (
+	"context"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"redflag/internal/sources/pkgversion"
+)
+
+// kernelReplacer is a package manager that can upgrade a kernel without changing the kernel's name.
+type kernelReplacer interface {
+	// ReplacedKernel says how the package of the running kernel has changed since boot, or "".
+	ReplacedKernel(ctx context.Context) string
+}
+
+// PendingKernel says which kernel is installed and newer than the running one, or "". A reboot ends
+// this only if the boot loader starts that kernel.
+func (m *Machine) PendingKernel(ctx context.Context) string {
+	running, _ := m.Fact("proc/sys/kernel/osrelease")
+	if newer := newestKernel(running, m.kernels()); newer != running {
+		return "kernel " + newer + " is installed, and " + running + " is running"
+	}
+	manager, ok := m.Manager().(kernelReplacer)
+	if !ok {
+		return ""
+	}
+	return *m.kernel.GetFor(m.PackagesChanged(), restartLife, func() *string { return new(manager.ReplacedKernel(ctx)) })
+}
+
+// kernels returns the releases of the kernels in /boot.
+func (m *Machine) kernels() (releases []string) {
+	for _, prefix := range []string{"vmlinuz-", "vmlinux-", "Image-"} {
+		images, _ := filepath.Glob(m.Path("boot", prefix+"*")) // the pattern is valid
+		for _, image := range images {
+			releases = append(releases, strings.TrimPrefix(filepath.Base(image), prefix))
+		}
+	}
+	return releases
+}
+
+// newestKernel returns the newest installed kernel of the running one's flavour. If the running one is
+// not installed, as in a container, it returns that one.
+func newestKernel(running string, installed []string) string {
+	newest, own := running, false
+	for _, release := range installed {
+		own = own || release == running
+		if best, other := parseKernel(newest), parseKernel(release); best.flavour == other.flavour && best.older(best.version, other.version) {
+			newest = release
+		}
+	}
+	if !own {
+		return running
+	}
+	return newest
+}
+
+// kernel is the release of a kernel, as uname -r prints it.
+type kernel struct {
+	version string // as its package has it
+	flavour string // a kernel replaces only those of the same flavour
+	older   pkgversion.Order
+}
+
+var (
+	// rpmKernel matches 5.14.0-503.14.1.el9_5.x86_64, and the same with a variant such as +debug.
+	rpmKernel = regexp.MustCompile(`^(.+)\.((?:x86_64(?:_v\d)?|aarch64|ppc64le|s390x|i686|armv7hl|riscv64)(?:\+[\w-]+)?)$`)
+	// rpmFamily matches the kernels that are installed beside the distribution's own, without a variant.
+	rpmFamily = regexp.MustCompile(`uek|elrepo|\.rt`)
+	// buildPart matches the parts between the upstream version and the flavour: 40 in 6.1.0-40-amd64,
+	// rpi7 in 6.1.0-rpi7-rpi-v8, 2 and bpo12 in 6.14.8-2-bpo12-pve, 150600.23.25 in 6.4.0-150600.23.25-default.
+	buildPart = regexp.MustCompile(`^(\d+([.+~].*)?|(rc|rpi|bpo)\d+|trunk)$`)
+	// before marks what the version of the package has after a tilde: it sorts before the same version without.
+	before = strings.NewReplacer("-rc", "~rc", "-bpo", "~bpo", "+bpo", "~bpo")
+)
+
+func parseKernel(release string) kernel {
+	if m := rpmKernel.FindStringSubmatch(release); m != nil {
+		return kernel{m[1], rpmFamily.FindString(m[1]) + m[2], pkgversion.RPM}
+	}
+	parts, n := strings.Split(release, "-"), 1
+	for n < len(parts) && buildPart.MatchString(parts[n]) && parts[n] != "686" { // 686 and 686-pae are flavours
+		n++
+	}
+	return kernel{before.Replace(strings.Join(parts[:n], "-")), strings.Join(parts[n:], "-"), pkgversion.Debian}
+}

@@ -1,0 +1,89 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/system"
+)
+
+// machine has one service and one container. The tests in e2e have the real systemd and a real engine.
+type machine struct {
+	services   map[string]system.Service
+	containers map[string]system.Container
+	check      error
+}
+
+func (m *machine) Services(context.Context, ...string) (map[string]system.Service, error) {
+	return maps.Clone(m.services), nil
+}
+
+func (m *machine) Containers(context.Context) (map[string]system.Container, error) {
+	return maps.Clone(m.containers), nil
+}
+
+func (m *machine) service(s system.Service) {
+	s.Name, s.Enabled = "web.service", true
+	m.services[s.Name] = s
+}
+
+func (m *machine) container(restarts int) {
+	m.containers["c1"] = system.Container{Name: "db", Restarts: restarts}
+}
+
+func TestLook(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before  func(*machine)
+		at      func(m *machine, second int) // before each look
+		booted  bool
+		problem string
+	}{
+		"well":                  {at: func(*machine, int) {}},
+		"one restart":           {at: func(m *machine, second int) { m.container(min(second, 1)) }},
+		"crashes every 20 s":    {at: func(m *machine, second int) { m.container(second / 20) }, problem: "container db has restarted 2 times"},
+		"has always crashed":    {before: func(m *machine) { m.container(50) }, at: func(m *machine, second int) { m.container(50 + second/20) }},
+		"service in a loop":     {at: func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times"},
+		"service stops":         {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30}) }, problem: "services have stopped: web.service"},
+		"service is idle":       {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30, OnDemand: true}) }},
+		"check fails once":      {at: failsIn(30, 35)},
+		"check fails":           {at: failsIn(30, 60), problem: "connection refused"},
+		"check fails at a boot": {at: failsIn(0, 50), booted: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := &machine{services: map[string]system.Service{}, containers: map[string]system.Container{}}
+				m.service(system.Service{Running: true})
+				if tc.before != nil {
+					tc.before(m)
+				}
+				s := &Soak{Record: *Before(t.Context(), m), Machine: m, Check: func(context.Context) error { return m.check }}
+				if tc.booted {
+					s.Starting = time.Now().Add(time.Minute)
+				}
+				well := false
+				for second := 0; second <= 120; second += 5 {
+					tc.at(m, second)
+					well = s.Look(t.Context())
+					require.False(t, well && (m.check != nil || (name == "one restart" && second > 0 && second < 60)), "in doubt after %d s", second)
+					time.Sleep(5 * time.Second)
+				}
+				require.Equal(t, tc.problem, s.Problem)
+				require.Equal(t, tc.problem == "", well)
+			})
+		})
+	}
+}
+
+func failsIn(from, to int) func(*machine, int) {
+	return func(m *machine, second int) {
+		if m.check = nil; second >= from && second < to {
+			m.check = errors.New("connection refused")
+		}
+	}
+}

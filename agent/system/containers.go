@@ -1,0 +1,39 @@
+package system
+
+import (
+	"context"
+	"strconv"
+	"strings"
+)
+
+// Container is a container of Docker or Podman.
+type Container struct {
+	Name string
+	// Restarts counts how often the engine has restarted the container after it ended.
+	Restarts int
+}
+
+// Containers returns the containers of the machine, by ID. An engine that lists none is skipped, as in
+// Images. The error says that an engine has stopped answering half-way, for example because a container
+// was removed meanwhile.
+func (s *System) Containers(ctx context.Context) (map[string]Container, error) {
+	all := map[string]Container{}
+	for _, program := range s.engines(ctx) {
+		ids, _ := askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
+		if strings.TrimSpace(ids) == "" {
+			continue
+		}
+		inspect := []string{program, "inspect", "--type", "container", "--format", "{{.Id}} {{.RestartCount}} {{.Name}}"}
+		out, err := askEngine(ctx, append(inspect, strings.Fields(ids)...)...)
+		if err != nil {
+			return nil, err
+		}
+		for line := range strings.Lines(out) {
+			if f := strings.Fields(line); len(f) == 3 {
+				restarts, _ := strconv.Atoi(f[1]) // a count that is missing is 0
+				all[f[0]] = Container{Name: clip(strings.TrimPrefix(f[2], "/")), Restarts: restarts}
+			}
+		}
+	}
+	return all, nil
+}

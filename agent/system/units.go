@@ -1,0 +1,115 @@
+package system
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"redflag/agent/process"
+)
+
+// systemctlTime is how long systemd may take to answer.
+const systemctlTime = time.Minute
+
+// Service is a service as systemd describes it.
+type Service struct {
+	Name string `json:"name"`
+	// Running means that a process of the service runs, Failed that systemd has given the service up, and
+	// Starting that systemd is starting or stopping it, or is about to.
+	Running  bool `json:"running,omitempty"`
+	Failed   bool `json:"failed,omitempty"`
+	Starting bool `json:"starting,omitempty"`
+	// Restarts counts the automatic restarts since somebody last started the service.
+	Restarts int `json:"restarts,omitempty"`
+	// Enabled means that the service starts with the machine.
+	Enabled bool `json:"enabled,omitempty"`
+	// OnDemand means that a socket, a timer or a client starts the service when it is needed.
+	OnDemand bool `json:"on_demand,omitempty"`
+	// Task means that the service is expected to end: it runs once, or belongs to a login.
+	Task bool `json:"task,omitempty"`
+	// Removed means that the machine no longer has the unit.
+	Removed bool `json:"removed,omitempty"`
+}
+
+// Daemon reports whether the service is meant to keep running.
+func (s Service) Daemon() bool { return !s.Task && (s.Enabled || !s.OnDemand) }
+
+// Down reports whether a daemon that was running has stopped for a reason other than being idle or removed.
+func (s Service) Down() bool { return !s.Running && !s.Removed && (s.Failed || !s.OnDemand) }
+
+func (s *System) hasSystemd() bool { return s.Exists("run/systemd/system") }
+
+func systemctl(ctx context.Context, args ...string) (string, error) {
+	return process.Ask(ctx, process.Question{Argv: append([]string{"systemctl", "--no-pager"}, args...), Timeout: systemctlTime})
+}
+
+// FailedServices returns the services that systemd has given up, nothing on a machine
+// without systemd.
+func (s *System) FailedServices(ctx context.Context) (names []string, err error) {
+	if !s.hasSystemd() {
+		return nil, nil
+	}
+	list, err := systemctl(ctx, "list-units", "--type=service", "--state=failed", "--plain", "--no-legend")
+	for line := range strings.Lines(list) {
+		if f := strings.Fields(line); len(f) > 0 {
+			names = append(names, f[0])
+		}
+	}
+	return names, err
+}
+
+// Services returns the services that systemd has loaded, and those that are named, by each of their
+// names. It returns none on a machine without systemd.
+func (s *System) Services(ctx context.Context, named ...string) (map[string]Service, error) {
+	if !s.hasSystemd() {
+		return map[string]Service{}, nil
+	}
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded"
+	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
+	return parseServices(out), err
+}
+
+// parseServices reads the output of systemctl show: lines of KEY=VALUE, and an empty line after each unit.
+func parseServices(out string) map[string]Service {
+	all := map[string]Service{}
+	for unit := range strings.SplitSeq(out, "\n\n") {
+		is := map[string]string{}
+		for line := range strings.Lines(unit) {
+			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+			is[key] = value
+		}
+		name := is["Id"]
+		if !strings.HasSuffix(name, ".service") {
+			continue
+		}
+		restarts, _ := strconv.Atoi(is["NRestarts"]) // systemd before 235 does not count
+		crashed := strings.HasPrefix(is["SubState"], "auto-restart")
+		s := Service{
+			Name: name, Restarts: restarts, Removed: is["LoadState"] == "not-found",
+			Running:  is["ActiveState"] == "reloading" || (is["ActiveState"] == "active" && is["SubState"] != "exited"),
+			Failed:   is["ActiveState"] == "failed" || crashed,
+			Starting: !crashed && (is["ActiveState"] == "activating" || is["ActiveState"] == "deactivating" || strings.Trim(is["Job"], "0") != ""),
+			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
+			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || strings.HasSuffix(name, "-wait-online.service") || strings.HasPrefix(name, "user@"),
+		}
+		s.OnDemand = is["TriggeredBy"] != "" || is["StopWhenUnneeded"] == "yes" || (is["Type"] == "dbus" && !s.Enabled)
+		all[name] = s
+		for alias := range strings.FieldsSeq(is["Names"]) {
+			all[alias] = s
+		}
+	}
+	return all
+}
+
+// startsOnUse reports whether systemd listens for a daemon that is not running, so that a request would
+// start it.
+func (s *System) startsOnUse(ctx context.Context, daemon string) bool {
+	if !s.hasSystemd() {
+		return false
+	}
+	out, err := systemctl(ctx, "show", "--property=ActiveState", "--value", daemon+".socket", daemon+".service")
+	states := strings.Fields(out)
+	return err != nil || (len(states) == 2 && states[0] == "active" && states[1] != "active")
+}
