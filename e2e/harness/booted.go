@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,8 +52,8 @@ func AgentPackage(t *testing.T, bin, version string) string {
 }
 
 // BootPrivateRoot starts a private root whose first process is the real systemd, which runs the
-// agent from a package. It skips the test on a machine that does not support this.
-func BootPrivateRoot(t *testing.T, debPath string) *PrivateRoot {
+// agent from a package. settings are further lines of agent.yaml. It skips the test on a machine that does not support this.
+func BootPrivateRoot(t *testing.T, debPath string, settings ...string) *PrivateRoot {
 	t.Helper()
 	NeedPrivateRoots(t)
 	name := "booted" + strconv.Itoa(int(rootsMade.Add(1)))
@@ -60,7 +61,7 @@ func BootPrivateRoot(t *testing.T, debPath string) *PrivateRoot {
 	r := &PrivateRoot{Mesh: SharedNode(t), Agent: name, holder: machine.Holder, root: machine.Root}
 	r.InstallByHand(debPath)
 	config := fmt.Sprintf("id: %s\nregion: eu\nnode: [%s]\ntoken: %s\nswarm-listen: 127.0.0.1:0\n", r.Agent, r.First.Runtime.Mesh, r.Run("token", "create"))
-	r.Write("/etc/redflag/agent.yaml", config, 0o600)
+	r.Write("/etc/redflag/agent.yaml", config+strings.Join(settings, "\n"), 0o600)
 	r.Must(`install -D -m 644 /usr/share/doc/redflag/redflag-agent-system.conf /etc/systemd/system/redflag-agent.service.d/system.conf &&
 systemctl daemon-reload && systemctl start redflag-agent`)
 	r.Retry(r.Agent+" is enrolled", "agents", "show", r.Agent)

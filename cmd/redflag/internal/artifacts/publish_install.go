@@ -25,7 +25,7 @@ type InstallFlags struct {
 	metaData            string // path of a file
 	params              map[string]string
 	Checks              []string
-	Within, stepTimeout time.Duration
+	Within, StepTimeout time.Duration
 	unpack, preserve    bool
 	noRollback          bool
 	composed            string // directory of the bundle, for a Compose project
@@ -41,7 +41,7 @@ func (i *InstallFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
 	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT or unit:NAME; may be repeated")
 	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m)")
-	f.DurationVar(&i.stepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager (default 10m; 1h for --type compose)")
+	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
 	i.platform.add(f)
 }
@@ -76,7 +76,7 @@ func (i *InstallFlags) bundle(ctx context.Context, artifact, source string) (dir
 func (i *InstallFlags) Install() (*api.Install, error) {
 	how := &api.Install{
 		Type: api.InstallType(i.Kind), Module: i.module, Params: i.params,
-		CheckWithin: api.Duration(i.Within), StepTimeout: api.Duration(i.stepTimeout), Preserve: i.preserve, NoRollback: i.noRollback,
+		CheckWithin: api.Duration(i.Within), StepTimeout: api.Duration(i.StepTimeout), Preserve: i.preserve, NoRollback: i.noRollback,
 	}
 	i.platform.addTo(how)
 	if i.metaData != "" {

@@ -74,6 +74,7 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
 	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine rolls back to the previous versions, as far as its sources have them; may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
+	f.DurationVar(&a.how.StepTimeout, "step-timeout", 0, "time after which a package's script is ended if it makes no progress; one that does may take twelve times as long (default 10m)")
 	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be repeated")
 	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
 	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, besides those of this computer; may be repeated")

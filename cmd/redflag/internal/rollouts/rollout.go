@@ -53,7 +53,7 @@ func newRolloutCreate() *cobra.Command {
   redflag rollout create app@1.4.0 --to region:eu-west --to label:role=kiosk
   redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 --max-failure-ratio 5 \
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
-  redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --window "sat 02:00-05:00 Europe/Berlin"
+  redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --soak 24h --window "sat 02:00-05:00 Europe/Berlin"
   redflag rollout create app --rollback --to agent:kiosk-17
   redflag rollout create --kind scan --to label:role=kiosk`,
 		Args: cli.AtMostOneArg,
@@ -191,8 +191,8 @@ func getForecast(ctx context.Context, client *api.Client, id string) string {
 	return s.Forecast.Summary
 }
 
-// watchRollout shows progress until the rollout has finished or halted, or only offline
-// agents are left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
+// watchRollout shows progress until the rollout has finished or halted, or only offline or
+// lost agents are left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
 func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 	screen := NewRegionScreen(os.Stderr)
 	answered := true
@@ -240,6 +240,9 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
 	fmt.Fprintf(out, "%s  %s  to %s\n%s: %s\n", r.ID, what, r.Selector, r.Outcome(), countText(r))
 	printReasons(cmd, r)
+	for _, c := range r.Concerns {
+		fmt.Fprintf(out, "  %s\n", cli.Plain(c.Summary))
+	}
 	fmt.Fprintf(out, "correlation %s\n", r.CorrelationID)
 	fmt.Fprintf(out, "from peers %s, from nodes %s\n", api.Bytes(r.Transfer.FromPeers), cli.FromNodes(r.Transfer))
 	printPlan(cmd, r)
@@ -251,6 +254,8 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	}
 	if r.State == api.RolloutHalted || r.State == api.RolloutPaused {
 		fmt.Fprintf(out, "  next: redflag rollout resume %s, or abort or rollback instead of resume\n", r.ID)
+	} else if r.Lost+r.Unwell > 0 && len(r.Concerns) > 0 {
+		fmt.Fprintf(out, "  next: redflag agents show %s; to undo the change: redflag rollout rollback %s\n", r.Concerns[0].AgentID, r.ID)
 	} else if r.Failures() > 0 {
 		fmt.Fprintf(out, "  next: redflag commands --failed --rollout %s, then redflag rollout retry %s\n", r.ID, r.ID)
 	} else if r.State == api.RolloutRunning {
@@ -320,6 +325,9 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 	if r.Waves > 1 {
 		fmt.Fprintf(out, "wave %d of %d, %d of %d agents released\n", r.Wave, r.Waves, r.Released, r.Agents)
 	}
+	if r.Plan.Soak > 0 {
+		fmt.Fprintf(out, "soak: %s%s\n", r.Plan.Soak, soakText(r))
+	}
 	for _, w := range r.Plan.Windows {
 		fmt.Fprintf(out, "window: %s\n", w)
 	}
@@ -339,6 +347,14 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 	if !r.State.Ended() {
 		fmt.Fprintf(out, "expires %s\n", cli.Stamp(r.ExpiresAt))
 	}
+}
+
+// soakText says how many agents are in their soak, and for how long.
+func soakText(r api.Rollout) string {
+	if r.Soaking == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", %s in it, %s left", cli.Counted(r.Soaking, "agent"), api.Duration(max(0, time.Until(r.SoakUntil)).Round(time.Second)))
 }
 
 // countText renders "3 succeeded, 1 running of 4".

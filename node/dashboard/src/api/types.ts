@@ -83,9 +83,10 @@ export interface Rollout {
   created_by?: string; created_at: string; state: string; agents: number; counts: Counts;
   regions?: RegionCounts[]; transfer: Transfer;
   plan: Plan; expires_at?: string; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
-  offline?: number; waiting?: string;
+  offline?: number; waiting?: string; lost?: number; unwell?: number; soaking?: number; soak_until?: string; concerns?: Concern[];
   wave: number; waves: number; released: number; open_wave: WaveCounts;
 }
+export interface Concern { agent_id: string; kind: string; since: string; summary: string }
 export interface WaveCounts { agents: number; succeeded: number; failed: number; offline?: number }
 export interface Wave { agents?: number; percent?: number; labels?: Record<string, string> }
 export interface Window { days: number[]; from: number; to: number; zone: string }
@@ -93,7 +94,7 @@ export interface Gates { disk_free?: number; load_percent?: number; power?: bool
 export interface RetryRule { tries: number }
 export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
-  windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string;
+  windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;

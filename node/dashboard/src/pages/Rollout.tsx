@@ -19,12 +19,13 @@ import { bytes, count, fromNodes, isTime, percent, plural, sentence, words } fro
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, thresholds, WaveTable } from '../ui/Plan';
-import { changed, failures, finished, goesOn, outcome, rolloutName } from '../ui/RolloutTable';
+import { changed, failedCommands, failures, finished, goesOn, outcome, rolloutName } from '../ui/RolloutTable';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { windowText } from '../ui/window';
+import { Concerns } from './rollout/Concerns';
 
 const states = ['pending', 'leased', 'running', 'succeeded', 'failed', 'timed_out', 'cancelled', 'rolled_back', 'kept_back'];
 
@@ -70,15 +71,17 @@ export function RolloutPage() {
 
 function Progress({ rollout: r }: { rollout: Rollout }) {
   const t = r.transfer;
+  const well = Math.max(0, (r.counts.succeeded ?? 0) - (r.unwell ?? 0));
   const got = t.from_peers + fromNodes(t);
   return (
     <Stack gap="md">
       {(r.state === 'paused' || r.state === 'halted') && (
         <Alert color={r.state === 'halted' ? 'red' : 'yellow'} variant="outline" icon={<IconAlertTriangle size={18} />} title={r.state === 'halted' ? 'The rollout has halted' : 'The rollout is paused'} role="alert">
-          <Text size="sm">{r.reason !== undefined && `${sentence(r.reason)} `}{r.state === 'halted' ? 'Find out why commands failed, then resume or abort it.' : 'No agent receives a new command until you resume it.'}</Text>
+          <Text size="sm">{r.reason !== undefined && `${sentence(r.reason)} `}{r.state === 'halted' ? 'Find out why agents failed, then resume or abort it.' : 'No agent receives a new command until you resume it.'}</Text>
         </Alert>
       )}
-      {failures(r) > 0 && <Failures id={r.id} />}
+      {r.concerns && <Concerns concerns={r.concerns} />}
+      {failedCommands(r) > 0 && <Failures id={r.id} />}
       <Card label="Progress">
         <Group justify="space-between" mb={6} gap="xs">
           <Text size="sm" fw={600}>{count(finished(r))} of {plural(r.agents, 'agent')} finished</Text>
@@ -88,7 +91,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
         {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for {r.waiting}</Text>}
       </Card>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
-        <Stat label="Succeeded" value={count(r.counts.succeeded ?? 0)} note={percent(r.counts.succeeded ?? 0, r.agents)} />
+        <Stat label="Succeeded" value={count(well)} note={percent(well, r.agents)} />
         <Stat label="Failed" value={<span className={failures(r) > 0 ? 'rf-bad' : undefined}>{count(failures(r))}</span>} note={percent(failures(r), r.agents)} />
         <Stat label="Downloaded" value={bytes(got)} note={`${percent(t.from_peers, got)} from peers`} />
         <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />
@@ -116,6 +119,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ...(r.retry_of ? [['Retry of', <Link key="y" to={r.retry_of.includes(':') ? '/commands/$id' : '/rollouts/$id'} params={{ id: r.retry_of }} className="rf-link rf-mono">{r.retry_of}</Link>] as [string, ReactNode]] : []),
             ...(r.follow_up_of && !r.retry_of ? [['Follows up on', <Link key="f" to="/rollouts/$id" params={{ id: r.follow_up_of }} className="rf-link rf-mono">{r.follow_up_of}</Link>] as [string, ReactNode]] : []),
             ['Plan', thresholds(r.plan)],
+            ...(r.soaking && r.soak_until ? [['Soak ends', <span key="s"><Ago at={r.soak_until} />, for {plural(r.soaking, 'agent')}</span>] as [string, ReactNode]] : []),
             ...(r.plan.region_order?.length ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
             ...(r.plan.windows?.length ? [['Windows', r.plan.windows.map(windowText).join('; ')] as [string, ReactNode]] : []),
             ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
@@ -197,7 +201,7 @@ function Actions({ rollout: r }: { rollout: Rollout }) {
           Abort…
         </ConfirmButton>
       )}
-      {failures(r) > 0 && !goesOn(r) && <RetryFailed rollout={r} />}
+      {failedCommands(r) > 0 && !goesOn(r) && <RetryFailed rollout={r} />}
       {r.kind === 'install' && changed(r) > 0 && (
         <ConfirmButton
           title={`Roll ${rolloutName(r)} back?`} action={`Roll back ${plural(changed(r), 'agent')}`} danger
@@ -229,9 +233,9 @@ function RetryFailed({ rollout: r }: { rollout: Rollout }) {
   };
   return (
     <ConfirmButton
-      title="Retry the agents that failed?" action={`Retry ${plural(failures(r), 'agent')}`} onConfirm={retry}
+      title="Retry the agents that failed?" action={`Retry ${plural(failedCommands(r), 'agent')}`} onConfirm={retry}
       cli={`redflag rollout retry ${r.id}`}
-      body={<Fates fates={[[failures(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]} />}
+      body={<Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]} />}
     >
       Retry failed…
     </ConfirmButton>

@@ -51,8 +51,9 @@ export function waveRows(plan: Plan, total: number, inRegion: (region: string) =
 /** thresholds describes when the next wave opens and when the rollout halts. */
 export function thresholds(p: Plan): string {
   const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
-  if ((p.waves ?? p.region_order ?? []).length === 0) return failed ? `all agents at once, halts when ${failed}` : 'all agents at once';
-  return `the next wave opens when ${p.success_percent || 100} % have succeeded; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;
+  const soak = p.soak ? ` and stayed well for ${p.soak}` : '';
+  if ((p.waves ?? p.region_order ?? []).length === 0) return ['all agents at once', p.soak && `with a soak of ${p.soak}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
+  return `the next wave opens when ${p.success_percent || 100} % have succeeded${soak}; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;
 }
 
 export const GiB = 2 ** 30;
@@ -67,7 +68,7 @@ export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates =
 function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
   if (wave === r.wave && r.state === 'done' && r.open_wave.failed > 0) return <Status state="warn" label={`finished, ${count(r.open_wave.failed)} failed`} />;
   if (wave < r.wave || r.state === 'done') return <Status state="done" label="finished" />;
-  if (wave === r.wave) return <Status state={r.state} label={r.state === 'running' ? 'open' : undefined} />;
+  if (wave === r.wave) return <Status state={r.state} label={r.state === 'running' ? (r.soaking ? 'soaking' : 'open') : undefined} />;
   return <Status state="pending" label={goesOn(r) ? 'waiting' : 'not opened'} />;
 }
 

@@ -19,15 +19,19 @@ export const finished = (r: Rollout) =>
 /** goesOn reports whether a rollout has not finished. */
 export const goesOn = (r: Pick<Rollout, 'state'>) => ['running', 'paused', 'halted'].includes(r.state);
 
-export const failures = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?? 0) + (r.counts.timed_out ?? 0) + (r.counts.rolled_back ?? 0);
+/** failedCommands counts the agents that a retry would be for. */
+export const failedCommands = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?? 0) + (r.counts.timed_out ?? 0) + (r.counts.rolled_back ?? 0);
+
+/** failures also counts the agents that are lost, or have failed their soak. */
+export const failures = (r: Pick<Rollout, 'counts' | 'lost' | 'unwell'>) => failedCommands(r) + (r.lost ?? 0) + (r.unwell ?? 0);
 
 /** changed counts the agents that have installed all or a part. */
 export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0);
 
 /** outcome is the state of a rollout, or how it failed if it is done. */
-export function outcome(r: Pick<Rollout, 'state' | 'counts'>): string {
+export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell'>): string {
   if (r.state !== 'done' || failures(r) === 0) return r.state;
-  return changed(r) === 0 ? 'failed' : 'partly_failed';
+  return changed(r) === (r.unwell ?? 0) ? 'failed' : 'partly_failed';
 }
 
 export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rollout[] }) {

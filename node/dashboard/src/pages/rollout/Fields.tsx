@@ -1,7 +1,7 @@
 import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
 import { Card } from '../../ui/Card';
 import { parseWaves } from '../../ui/Plan';
-import { badWindows, inWaves, planOf, type Fields } from './draft';
+import { badSoak, badWindows, inWaves, planOf, type Fields } from './draft';
 
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC';
 
@@ -64,6 +64,12 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
             <NumberInput label="Open the next wave at" suffix=" %" min={1} max={100} value={draft.success} onChange={(v) => set({ success: Number(v) || 100 })} hideControls />
             <NumberInput label="Halt if more fail than" description="0: no limit" suffix=" %" min={0} max={100} value={draft.halt} onChange={(v) => set({ halt: v === '' ? '' : Number(v) })} error={draft.halt === '' && 'Enter a number'} hideControls />
           </Group>
+        )}
+        {inWaves(planOf(draft)) && (
+          <TextInput
+            label="Soak" description="How long the agents of a wave must stay well before the next wave opens. Empty: no wait." placeholder="30m"
+            value={draft.soak} onChange={(e) => set({ soak: e.currentTarget.value.trim() })} error={badSoak(draft.soak)}
+          />
         )}
       </Stack>
     </Card>

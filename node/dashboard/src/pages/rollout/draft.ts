@@ -7,7 +7,7 @@ import { maxWindows, parseWindow, windowText } from '../../ui/window';
 /** Draft is the content of the form of a new rollout. */
 export interface Draft {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
-  waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; gates: Gates; retry: boolean;
+  waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; soak: string; gates: Gates; retry: boolean;
 }
 
 /** Fields are the properties of a part of the form. */
@@ -23,7 +23,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
   return {
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
-    waves: '', order: [], windows: [], success: 100, halt: 10, gates: {}, retry: true,
+    waves: '', order: [], windows: [], success: 100, halt: 10, soak: '', gates: {}, retry: true,
   };
 }
 
@@ -42,7 +42,7 @@ export function planOf(d: Draft): Plan {
   return {
     ...(waves.length > 0 && { waves }),
     ...(d.order.length > 0 && { region_order: d.order }),
-    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt) }),
+    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt), soak: d.soak || undefined }),
     ...(windows.length > 0 && { windows }),
     ...(!d.retry && { retries: { none: { tries: 1 } } }), // an empty policy would mean the defaults
     gates: { ...d.gates, battery: d.gates.power ? d.gates.battery : undefined },
@@ -56,11 +56,15 @@ function planFlags(p: Plan): string {
     flags('wave', (p.waves ?? []).map(waveText)),
     flags('region-order', p.region_order ? [p.region_order.join(',')] : []),
     inWaves(p) ? ` --success-threshold ${p.success_percent} --max-failure-ratio ${p.max_failure_percent}` : '',
+    flags('soak', [p.soak]),
     flags('window', (p.windows ?? []).map(windowText)),
     flags('gate', gateTerms(p.gates)),
     p.retries ? ' --no-retry' : '',
   ].join('');
 }
+
+/** badSoak returns an error message for a soak that is no duration. */
+export const badSoak = (soak: string) => (/^(\d+[dhms])*$/.test(soak) ? undefined : 'Use a duration such as 30m, 12h or 2d');
 
 /** badWindows returns an error message for invalid windows. */
 export function badWindows(windows: string[]): string | undefined {
@@ -85,4 +89,4 @@ export function commandOf(r: CreateRollout & { plan: Plan }): string {
 
 /** isComplete reports whether all fields of a draft are filled in and valid. */
 export const isComplete = (d: Draft) => (d.artifact !== null || !needsArtifact(d))
-  && parseWaves(d.waves) !== undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && d.halt === '');
+  && parseWaves(d.waves) !== undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && (d.halt === '' || badSoak(d.soak) !== undefined));

@@ -1,0 +1,74 @@
+//go:build linux
+
+package patching
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/harness"
+	"redflag/internal/tier"
+)
+
+// units are the services of the booted machine.
+var units = map[string]string{
+	"web.service":                 "[Service]\nExecStart=/bin/sleep 1d\n[Install]\nWantedBy=test.target",
+	"crashing.service":            "[Service]\nExecStart=/bin/sh -c 'while test ! -e /run/crash; do sleep 0.2; done; sleep 1; exit 1'\nRestart=always\n[Unit]\nStartLimitIntervalSec=0",
+	"idle.socket":                 "[Socket]\nListenStream=/run/idle.sock",
+	"idle.service":                "[Service]\nExecStart=/bin/sleep 1d",
+	"once.service":                "[Service]\nType=oneshot\nExecStart=/bin/false",
+	"network-wait-online.service": "[Service]\nExecStart=/bin/false",
+	"at-every-boot.service":       "[Service]\nExecStart=/bin/false\n[Install]\nWantedBy=test.target",
+	"docker.socket":               "[Socket]\nListenStream=/run/docker.sock",
+	"docker.service":              "[Service]\nExecStartPre=/bin/touch /run/docker-started\nExecStart=/bin/false",
+}
+
+// TestPatchDayOnABootedMachine has the real systemd, logind, dpkg and docker command.
+func TestPatchDayOnABootedMachine(t *testing.T) {
+	t.Parallel()
+	tier.Programs(t, "systemctl", "systemd-inhibit", "dbus-daemon", "docker")
+	// Before version 257, systemd applies inhibitors to root only if asked to.
+	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"), "reboot-command: systemctl reboot --check-inhibitors=yes")
+	for name, content := range units {
+		r.Write("/etc/systemd/system/"+name, content+"\n", 0o644)
+	}
+	r.Must(`systemctl enable web at-every-boot && systemctl start web crashing idle.socket idle docker.socket dbus.socket systemd-logind &&
+systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "web"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install web")
+	approve := func(version, postinst string, flags ...string) {
+		t.Helper()
+		s.Release(version, harness.Deb{Name: "web", Postinst: postinst})
+		r.Must("apt-get -q update")
+		r.Scan()
+		s.Approve(version, append(flags, "--to", "agent:"+r.Agent, "--rehearse-within", "0s")...)
+	}
+
+	t.Log("what says nothing about the set fails nothing, and an inhibitor leaves the reboot pending")
+	approve("2027.1", "systemctl stop idle; systemctl start once network-wait-online at-every-boot; touch /run/reboot-required", "--step-timeout", "1h")
+	r.Eventually("the inhibitor holds", func() bool { return strings.Contains(r.Must("systemd-inhibit --list"), "backup") })
+	r.WantState("succeeded", r.RollOut("patches", "2027.1"))
+	require.Equal(t, "2027.1 install ok installed", r.Dpkg("web"))
+	var agent api.Agent
+	r.RunJSON(&agent, "agents", "show", r.Agent)
+	require.Contains(t, agent.Inventory.Reboot, `the machine has refused to restart: Operation inhibited by "backup"`)
+
+	t.Log("no scan has started Docker, and its own command does")
+	require.NoFileExists(t, r.Path("/run/docker-started"))
+	r.Must("(timeout 20 docker images >/dev/null 2>&1 &); until test -e /run/docker-started; do sleep 0.1; done; systemctl stop docker.socket docker")
+
+	t.Log("a service that is inactive afterwards fails the set, and so does one that keeps crashing")
+	approve("2027.2", "systemctl stop web; touch /run/crash; sleep 2", "--reboot", "never")
+	got := r.RollOut("patches", "2027.2")
+	r.WantState("failed", got)
+	require.Regexp(t, `services have failed since the install: (crashing.service, )?web.service;`, got.Failure.Message)
+	r.Must("systemctl start web")
+	got = r.RollOut("patches", "2027.2")
+	r.WantState("failed", got)
+	require.Contains(t, got.Failure.Message, "services have failed since the install: crashing.service;")
+}
