@@ -135,7 +135,7 @@ func TestScanParsesAptAndDnf(t *testing.T) {
 
 	broken := root(t, map[string]string{"usr/bin/dnf": "#!/bin/sh\necho no cache >&2\nexit 1\n"}).Scan(t.Context())
 	require.Contains(t, broken.Problem, "no cache")
-	wordy := root(t, map[string]string{"usr/bin/dnf": "#!/bin/sh\nseq -s ' ' 100 >&2\nexit 1\n"}).Scan(t.Context())
+	wordy := root(t, map[string]string{"usr/bin/dnf": "#!/bin/sh\nseq -s ' ' 400 >&2\nexit 1\n"}).Scan(t.Context())
 	require.Regexp(t, ` 20 21 .*…$`, wordy.Problem, "a text that is cut says so")
 }
 

@@ -57,6 +57,9 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	var agent api.Agent
 	r.RunJSON(&agent, "agents", "show", r.Agent)
 	require.Contains(t, agent.Inventory.Reboot, `the machine has refused to restart: Operation inhibited by "backup"`)
+	dir := t.TempDir()
+	r.Run("report", "--dir", dir, "--select", "agent:"+r.Agent)
+	require.Contains(t, r.Mesh.Sh("cat "+dir+"/*.csv"), "\nrestart,"+r.Agent+",eu,")
 
 	t.Log("no scan has started Docker, and its own command does")
 	require.NoFileExists(t, r.Path("/run/docker-started"))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/web"
 )
 
@@ -21,6 +22,7 @@ type report struct {
 	fixes     map[fix]api.Fixes
 	approvals []approval
 	failures  []failure
+	restarts  []restart
 }
 
 // failure is an install of a patch set that has failed on a machine.
@@ -28,6 +30,12 @@ type failure struct {
 	Agent, Region, Set, Command, Reason string
 	State                               api.State
 	At                                  int64
+}
+
+// restart is a machine that has installed updates which take effect only after a restart, such as a kernel.
+type restart struct {
+	Agent, Region, Reason string
+	At                    int64 // of the scan
 }
 
 // finding is an update that a machine installed during the period, or still lacks at the end of the period.
@@ -91,8 +99,27 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	if rep.approvals, err = c.approvals(ctx, q.period); err != nil {
 		return nil, err
 	}
+	rep.restarts = c.restarts(rep)
 	rep.failures, err = c.failures(ctx, q)
 	return rep, err
+}
+
+// restarts returns the machines that should restart. Only their last scans say so, so a machine that was
+// scanned after the period is left out.
+func (c *Compliance) restarts(rep *report) (all []restart) {
+	last := map[string]restart{}
+	c.Replica.State().EachScan(func(agentID string, inv *api.Inventory, _ []*state.Patch) {
+		if inv.Reboot != "" && inv.At.Unix() <= rep.to {
+			last[agentID] = restart{Agent: agentID, Reason: inv.Reboot, At: inv.At.Unix()}
+		}
+	})
+	for _, m := range rep.machines {
+		if r, ok := last[m.ID]; ok && m.RevokedAt.IsZero() {
+			r.Region = m.Region
+			all = append(all, r)
+		}
+	}
+	return all
 }
 
 // findings yields the findings by machine.
@@ -132,9 +159,9 @@ func (c *Compliance) failures(ctx context.Context, q query) (all []failure, err 
 		}
 		all = append(all, f)
 	}
-	for _, state := range api.States {
-		if state.Failed() && err == nil {
-			err = c.Commands(ctx, api.CommandList{Artifact: api.PatchesArtifact, State: state}, add)
+	for _, s := range api.States {
+		if s.Failed() && err == nil {
+			err = c.Commands(ctx, api.CommandList{Artifact: api.PatchesArtifact, State: s}, add)
 		}
 	}
 	slices.SortFunc(all, func(a, b failure) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Command, b.Command)) })

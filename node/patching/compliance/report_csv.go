@@ -22,7 +22,7 @@ type row struct {
 	since, at, days, patchSet, operator, command, note string
 }
 
-// writeCSV writes a row for each machine, finding, approval and failure.
+// writeCSV writes a row for each machine, finding, pending restart, approval and failure.
 func (rep *report) writeCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	write := func(r row) { // out.Error reports a failure
@@ -40,6 +40,9 @@ func (rep *report) writeCSV(w io.Writer) error {
 	}
 	for f := range rep.findings() {
 		write(rep.rowOf(f))
+	}
+	for _, r := range rep.restarts {
+		write(row{record: "restart", agent: r.Agent, region: r.Region, at: stamp(r.At), note: r.Reason})
 	}
 	for _, a := range rep.approvals {
 		write(row{record: "approved", patchSet: a.Set, operator: a.Who, at: stamp(a.At)})

@@ -42,7 +42,7 @@ func (rep *report) writeHTML(w io.Writer) error {
 		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
 		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
 		"Missing": rep.updateRows(false), "Patched": rep.updateRows(true), "Machines": rep.machineRows(),
-		"Approvals": rep.approvals, "Failures": rep.failures,
+		"Approvals": rep.approvals, "Failures": rep.failures, "Restarts": rep.restarts,
 	})
 }
 
