@@ -66,13 +66,17 @@ type Concern struct {
 // Describe sets the texts of r that depend on the time: Waiting, and the summaries of Concerns.
 func (r *Rollout) Describe(now time.Time) {
 	for i := range r.Concerns {
-		r.Concerns[i].Summary = r.Concerns[i].summary(now)
+		r.Concerns[i].Summary = r.Concerns[i].summary(now, r.State.Ended())
 	}
 	r.Waiting = r.WaitingFor(now)
 }
 
-func (c *Concern) summary(now time.Time) string {
+// summary describes c. A rollout that has ended no longer follows its agents.
+func (c *Concern) summary(now time.Time, ended bool) string {
 	silent := fmt.Sprintf("%s has been silent for %s %s", c.AgentID, roughly(now.Sub(c.Since)), c.lastStep())
+	if ended {
+		silent = fmt.Sprintf("%s had been silent %s when the rollout ended", c.AgentID, c.lastStep())
+	}
 	switch c.Kind {
 	case ConcernUnwell:
 		return c.AgentID + " failed its soak: " + c.Problem
@@ -81,17 +85,24 @@ func (c *Concern) summary(now time.Time) string {
 	case ConcernSilent:
 		return silent
 	case ConcernReturned:
-		if c.State.Terminal() {
-			return c.AgentID + " is back, and its command has succeeded"
-		}
-		return c.AgentID + " is back, and has not finished its command yet"
+		return c.AgentID + " is back, and " + c.result()
 	}
 	return c.AgentID + " is " + string(c.Kind)
 }
 
+func (c *Concern) result() string {
+	switch {
+	case c.State == StateTimedOut:
+		return "its command had timed out"
+	case c.State.Terminal():
+		return "its command has succeeded"
+	}
+	return "has not finished its command yet"
+}
+
 func (c *Concern) lastStep() string {
 	switch {
-	case c.State.Terminal():
+	case c.State == StateSucceeded || c.State == StateKeptBack:
 		return "in its soak"
 	case c.State == StatePending:
 		return "since its first try failed"

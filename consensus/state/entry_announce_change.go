@@ -42,7 +42,7 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	switch {
 	case !e.Asks || !a.row.closedAt().IsZero() || (a.state != api.RolloutHalted && !t.replaced(c)):
 		row.Evidence.Began, row.Evidence.Phase = true, api.Phase(truncate(string(e.Phase), maxPhase))
-	case row.givenBack() < maxGivenBack:
+	case row.mayGiveBack():
 		row = t.nextTry(c, &row, tryRow{GivenBack: true})
 	default:
 		row.State, row.EndedAt, row.Failure = api.StateTimedOut, t.now, &api.Failure{Class: api.ErrorDeadline}
@@ -51,7 +51,9 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	return nil
 }
 
-// givenBack returns the number of tries that the agent gave back. They do not use up retries.
+func (x *executionRow) mayGiveBack() bool { return x.givenBack() < maxGivenBack }
+
+// givenBack returns the number of tries that the agent gave back.
 func (x *executionRow) givenBack() (n int) {
 	for _, try := range x.Earlier {
 		if try.GivenBack {

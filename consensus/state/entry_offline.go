@@ -36,7 +36,7 @@ func (e SetOffline) set(t *tx) *api.Error {
 		offline.AndNot(a.begun)
 	}
 	released := a.unfinishedSet()
-	counted := roaring.AndNot(released, a.offline)
+	counted := a.working()
 	gone := roaring.And(counted, offline)
 	// Agents of earlier waves may be unfinished as well, and the wave does not count them.
 	wave := p.wave()
@@ -67,15 +67,15 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	t.release(a, next)
 }
 
-// vacancies returns the number of places in the open wave that offline agents have left, and that no
+// vacancies returns the number of places in the open wave that offline or revoked agents have left, and that no
 // others have taken.
 func (a *activeRollout) vacancies(p *progressRow) int {
-	return a.waves[p.Wave-1] - p.Released + a.setAside() + p.Skipped
+	return a.waves[p.Wave-1] - p.Released + a.setAside() + p.Revoked
 }
 
 // isFull reports whether other agents have taken all places of the open wave's offline agents.
 func (a *activeRollout) isFull(p *progressRow) bool {
-	return p.Wave < len(a.waves) && !a.named() && a.vacancies(p) <= 0
+	return p.Wave < len(a.waves) && !a.named() && p.Size > 0 && a.vacancies(p) <= 0
 }
 
 // replaced reports whether an agent must wait for the next wave, because another one took its place
@@ -96,14 +96,20 @@ func (t *tx) replaced(c *command) bool {
 	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && c.active.replaced(c.ordinal, p)
 }
 
-// updateOffline decides whether the wave counts an offline agent whose command changes to row.
+// updateOffline decides whether the wave counts an offline agent whose command changes to row. A lost
+// link says nothing about the version. Before the last wave, the agent gets another try for it: the
+// wave may have nobody else.
 func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 	a := c.active
 	switch {
 	case !t.uses(LevelEvidence) || a.waiting.Contains(c.ordinal):
 		t.countAgain(a, p, c.ordinal)
-	case row.lostLink() && (p.Size > 0 || p.Wave == len(a.waves)): // a wave of nobody else has failed
-		t.skip(a, p, c.ordinal)
+	case row.lostLink() && p.Wave == len(a.waves):
+		a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(c.ordinal))
+		t.offline[a.row.ID] = a
+		p.Offline, p.Failed = max(0, p.Offline-1), p.Failed+1
+	case row.lostLink() && changesMachine(a.row.Kind) && row.mayGiveBack():
+		*row = t.nextTry(c, row, tryRow{GivenBack: true})
 	case row.State.Terminal() || row.Evidence.Began || !a.replaced(c.ordinal, p):
 		t.countAgain(a, p, c.ordinal)
 	}
@@ -114,30 +120,22 @@ func (x *executionRow) lostLink() bool {
 	return x.State.Failed() && x.Failure != nil && (x.Failure.Class == api.ErrorNetwork || x.Failure.Class == api.ErrorDeadline)
 }
 
-// skip keeps the failure of an offline agent out of the open wave: it says nothing about the version.
-func (t *tx) skip(a *activeRollout, p *progressRow, ordinal uint32) {
-	if a.inOpenWave(ordinal) {
-		p.Offline = max(0, p.Offline-1)
-		t.withhold(a, roaring.BitmapOf(ordinal))
-	}
-	p.Skipped++
-	p.Failed++
-	a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(ordinal))
-	t.offline[a.row.ID] = a
-}
-
-// withhold takes back the version that an unproven wave has assigned to agents, so that no follow-up
-// installs it there. The last wave assigns it to them again.
-func (t *tx) withhold(r *activeRollout, agents *roaring.Bitmap) {
-	a := t.machine.index.assignmentOf(&r.row)
-	if a == nil || r.row.FollowUpOf != "" || r.wave >= len(r.waves) {
-		return
-	}
+// endReplaced ends the commands of replaced agents when their rollout expires, and takes back the
+// version that their wave has assigned to them. Otherwise they, or a follow-up, would install a version
+// that no wave has proven.
+func (t *tx) endReplaced(r *activeRollout) {
+	replaced := roaring.And(r.offline, r.unfinishedSet())
 	if r.current != nil {
-		agents = roaring.And(agents, r.current)
+		replaced.And(r.current)
 	}
-	a.reached = roaring.AndNot(a.reached, agents)
-	t.putAssignment(a)
+	r.offline = roaring.AndNot(r.offline, replaced)
+	for _, ordinal := range roaring.And(replaced, r.open).ToArray() {
+		t.expirePosition(position{rollout: r.row.ID, ordinal: ordinal})
+	}
+	if a := t.machine.index.assignmentOf(&r.row); a != nil && r.row.FollowUpOf == "" {
+		a.reached = roaring.AndNot(a.reached, replaced)
+		t.putAssignment(a)
+	}
 }
 
 // countAgain makes the open wave count an agent that was offline.
@@ -248,7 +246,7 @@ func (m *Machine) HasRunning() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.index.active {
-		if a.state == api.RolloutRunning || !a.mustPoll().IsEmpty() {
+		if a.state == api.RolloutRunning || len(a.silent) > 0 || !a.mustPoll().IsEmpty() {
 			return true
 		}
 	}

@@ -32,7 +32,7 @@ func (e SetSilent) set(t *tx) *api.Error {
 	watched := a.mustPoll()
 	change := func(ordinals []uint32, f func(*executionRow)) {
 		for _, ordinal := range ordinals {
-			if !watched.Contains(ordinal) {
+			if _, silent := a.silent[ordinal]; !silent && !watched.Contains(ordinal) {
 				continue
 			}
 			if c := t.commandAt(a, ordinal); c.row != nil {
@@ -79,7 +79,7 @@ func (m *Machine) Silences(now time.Time, online ...[]byte) ([]SetSilent, error)
 			Rollout: a.row.ID,
 			Silent:  capped(roaring.AndNot(gone, silent)),
 			Lost:    capped(roaring.AndNot(roaring.And(gone, lost), roaring.Or(a.lost, a.paused))),
-			Back:    capped(roaring.FastAnd(watched, silent, here)),
+			Back:    capped(roaring.And(silent, here)),
 		}
 		if len(e.Silent)+len(e.Lost)+len(e.Back) > 0 {
 			out = append(out, e)

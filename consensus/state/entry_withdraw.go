@@ -60,9 +60,17 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 	if a.current != nil {
 		inWave = a.current.Contains(ordinal)
 	}
-	if _, silent := a.silent[ordinal]; inWave && !silent { // revoking a dead canary does not prove the version
+	// Revoking a machine does not prove the version: one that has begun keeps its place, and the place of
+	// any other goes to the next agent.
+	begun := t.uses(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
+	vacant := t.uses(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
+	if inWave && !begun && !a.lost.Contains(ordinal) {
 		p.Size--
 	}
 	row.State, row.EndedAt = api.StateCancelled, t.now
 	t.putExecution(c, row)
+	if vacant {
+		p.Revoked++
+		t.replaceOffline(a, p)
+	}
 }

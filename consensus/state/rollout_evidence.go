@@ -58,13 +58,14 @@ type tally struct {
 }
 
 // add adds n times what a command contributes.
-func (c *tally) add(e *evidence, n int) {
+func (c *tally) add(x *executionRow, n int) {
+	e := &x.Evidence
 	switch soak := !e.SoakUntil.IsZero(); {
 	case soak && (e.Concern == api.ConcernLost || e.Concern == api.ConcernUnwell):
 		c.Unwell += n
 	case soak:
 		c.Soaking += n
-	case e.Concern == api.ConcernLost:
+	case e.Concern == api.ConcernLost && !x.State.Terminal():
 		c.Lost += n
 	}
 	if e.Concern != "" {
@@ -119,8 +120,11 @@ func include(set *roaring.Bitmap, ordinal uint32, member bool) {
 
 // mustPoll returns the members whose silence is evidence.
 func (a *activeRollout) mustPoll() *roaring.Bitmap {
-	if !a.row.closedAt().IsZero() {
+	switch {
+	case !a.row.CancelledAt.IsZero():
 		return roaring.New()
+	case !a.row.ExpiredAt.IsZero():
+		return roaring.And(a.begun, a.open)
 	}
 	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking) // some were set aside below LevelEvidence
 }
@@ -149,6 +153,8 @@ func (t *tx) seen(row *executionRow) {
 // conclude completes the evidence of a command that finishes.
 func (t *tx) conclude(c *command, row *executionRow) {
 	switch {
+	case row.State == api.StateTimedOut && row.Evidence.silent():
+		row.Evidence.Concern = api.ConcernLost
 	case !succeeded(row.State): // the state says all that there is to know
 		row.Evidence = evidence{}
 	case c.active.hasSoak():
@@ -162,8 +168,8 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	if before == nil {
 		before = &executionRow{}
 	}
-	p.Evidence.add(&before.Evidence, -1)
-	p.Evidence.add(&row.Evidence, 1)
+	p.Evidence.add(before, -1)
+	p.Evidence.add(row, 1)
 	if row.Evidence.soaks() && row.Evidence.SoakUntil.After(p.SoakUntil) {
 		p.SoakUntil = row.Evidence.SoakUntil
 	}

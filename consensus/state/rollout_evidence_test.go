@@ -143,14 +143,52 @@ func TestReplacedAgentFollowsWithTheNextWave(t *testing.T) {
 }
 
 func TestDownloadThatTimesOutOfflineHaltsNothing(t *testing.T) {
+	for name, plan := range map[string]api.Plan{
+		"replaced":  {Waves: []api.Wave{{Agents: 1}}},
+		"by label":  {Waves: []api.Wave{{Labels: simCanary}}},
+		"last wave": {},
+	} {
+		r := held(t, 4)
+		plan.MaxFailurePercent = 5
+		r.must(LabelAgent{AgentID: agentName(2), Set: simCanary}, planned(version("r1", "1.0.0"), plan))
+		off := r.due(4)[0]
+		r.downloads(off)
+		r.after(0, 4, off)
+		got := r.after(time.Duration(api.DefaultTimeout), 4, off)
+		require.Equal(t, []any{api.RolloutRunning, 1, 0}, []any{got.State, got.Wave, got.OpenWave.Failed}, name)
+	}
+}
+
+func TestExpiryReleasesNoReplacedAgent(t *testing.T) {
+	r := held(t, 4)
+	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}, Expiry: api.Duration(2 * time.Hour)}))
+	off := r.due(4)[0]
+	id := r.downloads(off)
+	r.after(0, 4, off)
+	canary := r.due(4)[0]
+	r.asks(canary, r.downloads(canary))
+	r.after(2*time.Hour, 4, off)
+	require.False(t, r.asks(off, id))
+	require.Equal(t, "nothing", r.desired(off, ""), "no follow-up passes the canary")
+	r.after(0, 4, canary)
+	require.Equal(t, 1, r.after(lostAfter, 4, canary).Lost)
+}
+
+func TestLostAgentStaysNamedAfterItsTimeout(t *testing.T) {
 	r, wave := canaries(t, 4, 1, 0)
-	r.downloads(wave[0])
+	r.asks(wave[0], r.downloads(wave[0]))
 	r.after(0, 4, wave...)
 	got := r.after(time.Duration(api.DefaultTimeout), 4, wave...)
-	require.Equal(t, []any{api.RolloutRunning, 1, api.WaveCounts{Agents: 1}}, []any{got.State, got.Counts[api.StateTimedOut], got.OpenWave})
-	require.Equal(t, "nothing", r.desired(wave[0], ""), "no follow-up passes the canary")
-	r.finishes("r1", r.due(4)[0], api.StateSucceeded, "")
-	require.Equal(t, "1.0.0 by r1", r.desired(wave[0], ""))
+	require.Equal(t, []any{1, 1}, []any{got.Counts[api.StateTimedOut], got.Failures()})
+	require.Contains(t, got.Concerns[0].Summary, "silent for 24 h 0 min since it began to install, and counts as failed")
+	require.Contains(t, r.after(0, 4).Concerns[0].Summary, "is back, and its command had timed out")
+}
+
+func TestRevokedAgentLeavesItsPlaceToAnother(t *testing.T) {
+	r, wave := canaries(t, 4, 1, 0)
+	r.must(RevokeAgent{ID: agentName(wave[0])}, WithdrawAgent{agentName(wave[0])})
+	require.Len(t, r.due(4), 1)
+	require.Equal(t, 1, r.after(0, 4).Wave)
 }
 
 func TestHaltStopsAgentsThatHaveNotBegun(t *testing.T) {
@@ -172,10 +210,9 @@ func TestAgentWhoseFirstTryFailedIsNotReplaced(t *testing.T) {
 	}
 }
 
-func TestRevokingASilentCanaryOpensNoWave(t *testing.T) {
+func TestRevokingADeadCanaryOpensNoWave(t *testing.T) {
 	r, wave := canaries(t, 4, 1, 0)
 	r.asks(wave[0], r.downloads(wave[0]))
-	r.after(0, 4, wave...)
 	r.must(RevokeAgent{ID: agentName(wave[0])}, WithdrawAgent{agentName(wave[0])})
 	require.Equal(t, api.RolloutHalted, r.rolloutState("r1"))
 }

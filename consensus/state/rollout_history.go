@@ -208,10 +208,13 @@ func (t *tx) expireRollout(a *activeRollout) {
 	row := a.row
 	row.ExpiredAt = t.now
 	p := t.progressOf(row.ID)
-	p.endPending(api.StateTimedOut)
-	if t.uses(LevelEvidence) && a.isFull(p) {
-		t.withhold(a, a.offline)
+	if t.uses(LevelEvidence) && changesMachine(row.Kind) && a.isFull(p) {
+		t.endReplaced(a)
 	}
+	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice
+		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
+	}
+	p.endPending(api.StateTimedOut)
 	if row.PerAgent && row.FollowUpOf == "" {
 		t.leave(&row, roaring.FastOr(a.pending, a.waiting, a.retries)) // a follow-up rolls these agents back once they are online
 	}

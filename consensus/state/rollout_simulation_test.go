@@ -103,6 +103,9 @@ func newSimulation(r *rig, seed uint64) *simulation {
 			s.plan.Soak += api.Duration(simStep) // without a soak nobody can know
 		}
 	}
+	if s.fatalIn != simIdle && rnd.IntN(3) == 0 {
+		s.plan.Expiry = api.Duration(time.Duration(8+rnd.IntN(8)) * simStep)
+	}
 	for i := range simMachines {
 		m := &simMachine{id: agentName(i), old: rnd.IntN(4) == 0, slow: rnd.IntN(4) / 2, outageIn: simPhase(rnd.IntN(5))}
 		m.outage = []int{0, 0, 2, 4, 10, 20, forEver}[rnd.IntN(7)]
@@ -133,8 +136,10 @@ func (s *simulation) runFatal() {
 	}
 	r := s.rollout()
 	require.LessOrEqual(s, begun, first, s.id)
-	require.Equal(s, []int{1, 0}, []int{r.Wave, r.OpenWave.Succeeded}, s.id)
-	require.GreaterOrEqual(s, r.Failures(), min(begun, 1), "%s: a dead machine counts as failed", s.id)
+	require.Equal(s, 1, r.Wave, s.id)
+	if s.plan.Expiry == 0 || s.fatalIn != simSoaking { // the expiry ends all soaks
+		require.GreaterOrEqual(s, r.Failures(), min(begun, 1), "%s: a dead machine counts as failed", s.id)
+	}
 }
 
 // runGood requires that the update reaches every machine that is online. An operator resumes a halted
@@ -203,6 +208,9 @@ func (s *simulation) advance() {
 		s.must(e)
 	}
 	require.NoError(s, cmp.Or(errSet, errSilences, errMissing))
+	if s.step == 7 {
+		s.reopened()
+	}
 	if s.step%4 == 0 {
 		s.must(Tick{})
 	}
@@ -271,7 +279,10 @@ func (s *simulation) lease(m *simMachine) {
 	for _, c := range s.Pending(m.id, nil, 1) {
 		l := lease(m.id, c.ID)
 		l.Announces = !m.old
-		s.must(l)
+		if err := s.apply(l).Err(); err != nil {
+			require.ErrorContains(s, err, "has expired", s.id) // and no Tick has noticed yet
+			return
+		}
 		if m.command = c; !m.old {
 			s.Instruct(&m.command)
 		}

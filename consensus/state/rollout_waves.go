@@ -91,7 +91,7 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	if last := p.Wave == len(a.waves); !last {
 		from, n := a.waiting, target-p.Released
 		if !a.named() { // those that are offline come last, because they cannot show whether the version works
-			from, n = roaring.AndNot(a.waiting, a.offline), n+a.setAside()+p.Skipped
+			from, n = roaring.AndNot(a.waiting, a.offline), n+a.setAside()+p.Revoked
 		}
 		next = t.pick(a, from, n)
 		if missing := n - int(next.GetCardinality()); missing > 0 {

@@ -129,9 +129,9 @@ type progressRow struct {
 	Offline int       `cbor:"10,keyasint,omitempty"`
 	MovedAt time.Time `cbor:"11,keyasint,omitzero"`  // when anything last changed
 	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why the rollout halted
-	// Skipped is the number of released agents whose commands failed while they were offline, and that
-	// no wave counts.
-	Skipped int `cbor:"13,keyasint,omitempty"`
+	// Revoked is the number of released agents that were revoked before they began, and whose places
+	// others can take.
+	Revoked int `cbor:"13,keyasint,omitempty"`
 	// Evidence counts the agents that a wave does not judge by the state of their command.
 	Evidence  tally     `cbor:"14,keyasint,omitzero"`
 	SoakUntil time.Time `cbor:"15,keyasint,omitzero"` // the latest end of a soak
@@ -231,7 +231,8 @@ type tryRow struct {
 	Report    string       `cbor:"5,keyasint"` // id of the report that finished it
 	Created   time.Time    `cbor:"6,keyasint"`
 	Attempt   int          `cbor:"7,keyasint"`
-	// GivenBack means that the agent gave the command back before it changed anything; see AnnounceChange.
+	// GivenBack means that the agent gave the command back before it changed anything, or was offline
+	// until the deadline. Such a try uses up no retry.
 	GivenBack bool `cbor:"8,keyasint,omitempty"`
 }
 
@@ -295,7 +296,7 @@ func (r *rolloutRow) earlier(agentID, region string, x *executionRow, n int) api
 	if e.GivenBack {
 		c.Failure = &api.Failure{
 			Class:   api.ErrorRefused,
-			Message: "nothing was changed: the rollout had halted, or another agent had taken this one's place in the wave",
+			Message: "nothing was changed: the agent was offline, another agent had its place in the wave, or the rollout had halted",
 		}
 	}
 	return c

@@ -47,11 +47,12 @@ func TestDeadCanaryStopsTheRollout(t *testing.T) {
 	m.Run("rollout", "create", "app@1", "--to", "all", "--wave", "1", "--rollout-id", "r1")
 
 	r := awaitRollout(m, "the rollout halts", halted)
-	require.Equal(t, []int{1, 1}, []int{r.Released, r.Lost})
+	require.Equal(t, 1, r.Lost)
+	require.Len(t, strings.Fields(m.Sh("cat "+m.Path("frozen"))), 1, "one machine has got the update")
 	canary := r.Concerns[0].AgentID
 	require.Regexp(t, canary+` has been silent for \d+ s since it began to install, and counts as failed`, m.Run("rollout", "show", "r1"))
 	m.Eventually("an event names the canary", func() bool {
-		return strings.Contains(m.Run("events"), "has left 1 of 1 agent silent or unwell: "+canary)
+		return strings.Contains(m.Run("events"), " silent or unwell: "+canary)
 	})
 
 	m.Sh("touch " + m.Path("harmless") + "; kill -CONT $(cat " + m.Path("frozen") + ")")

@@ -94,20 +94,20 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 // finding lasts until the agents are back or the rollout is aborted. For a finished rollout it lasts
 // until an operator resolves it.
 func findHarm(st *state.Machine, r *api.Rollout, now time.Time) (state.Finding, bool) {
-	if r.Lost+r.Unwell == 0 || r.State == api.RolloutCancelled {
-		return state.Finding{}, false
-	}
-	last, _ := st.LastEvent(state.EventKey{Kind: api.EventRolloutHarmed, Subject: r.ID})
-	if r.State.Ended() && !IsUnresolved(st, api.EventRolloutHarmed, r.ID) && (last.ResolvedBy != "" || now.Sub(r.MovedAt) > recent) {
-		return state.Finding{}, false
-	}
 	var ids []string
 	for _, c := range r.Concerns {
 		if c.Kind == api.ConcernLost || c.Kind == api.ConcernUnwell {
 			ids = append(ids, c.AgentID)
 		}
 	}
-	f := ofRollout(api.EventRolloutHarmed, api.SeverityCritical, r, r.Lost+r.Unwell, r.Released)
+	if len(ids) == 0 || r.State == api.RolloutCancelled {
+		return state.Finding{}, false
+	}
+	last, _ := st.LastEvent(state.EventKey{Kind: api.EventRolloutHarmed, Subject: r.ID})
+	if r.State.Ended() && !IsUnresolved(st, api.EventRolloutHarmed, r.ID) && (last.ResolvedBy != "" || now.Sub(r.MovedAt) > recent) {
+		return state.Finding{}, false
+	}
+	f := ofRollout(api.EventRolloutHarmed, api.SeverityCritical, r, max(len(ids), r.Lost+r.Unwell), r.Released)
 	f.Agents, _ = st.AgentSet(ids) // the count is right without the names
 	return f, true
 }

@@ -43,16 +43,14 @@ func (pl *Polls) takeChanges(ctx context.Context, agentID string, progress []api
 // takeSoaks ends the soaks of an agent that it has passed or failed, and lists the others in resp. It
 // returns when the first of those can end, or zero. checks is true if the agent can check its machine.
 func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []api.SoakReport, checks bool, resp *api.PollResponse) (next time.Time, err error) {
-	for _, soak := range pl.replica.State().Soaks(seen.AgentID) {
+	soaks := pl.replica.State().Soaks(seen.AgentID)
+	if len(soaks) == 0 {
+		return next, nil
+	}
+	for _, soak := range soaks {
 		soak.Checked = soak.Checked && checks
 		problem, known := judge(&soak, seen, reports)
 		if problem == "" && (!known || seen.LastPoll.Before(soak.Until)) {
-			if soak.Checked {
-				resp.Soak = append(resp.Soak, soak.Command.ID)
-			}
-			if next.IsZero() || soak.Until.Before(next) {
-				next = soak.Until
-			}
 			continue
 		}
 		entry := state.EndSoak{AgentID: seen.AgentID, CommandID: soak.Command.ID, Problem: text.Head(text.OneLine(problem), maxProblem)}
@@ -61,6 +59,14 @@ func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []ap
 		}
 		if problem != "" {
 			pl.log.Warn("agent failed its soak", telemetry.KeyAgent, seen.AgentID, telemetry.KeyCommand, entry.CommandID, "problem", entry.Problem)
+		}
+	}
+	for _, soak := range pl.replica.State().Soaks(seen.AgentID) { // an EndSoak extends the soak of an agent that was silent
+		if soak.Checked && checks {
+			resp.Soak = append(resp.Soak, soak.Command.ID)
+		}
+		if next.IsZero() || soak.Until.Before(next) {
+			next = soak.Until
 		}
 	}
 	return next, nil

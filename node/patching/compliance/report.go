@@ -104,12 +104,12 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	return rep, err
 }
 
-// restarts returns the machines that should restart. Only their last scans say so, so a machine that was
-// scanned after the period is left out.
+// restarts returns the machines that should restart. Only their last scans say so, which may be later
+// than the period.
 func (c *Compliance) restarts(rep *report) (all []restart) {
 	last := map[string]restart{}
 	c.Replica.State().EachScan(func(agentID string, inv *api.Inventory, _ []*state.Patch) {
-		if inv.Reboot != "" && inv.At.Unix() <= rep.to {
+		if inv.Reboot != "" {
 			last[agentID] = restart{Agent: agentID, Reason: inv.Reboot, At: inv.At.Unix()}
 		}
 	})

@@ -64,7 +64,7 @@ function planFlags(p: Plan): string {
 }
 
 /** badSoak returns an error message for a soak that is no duration. */
-export const badSoak = (soak: string) => (/^(\d+[dhms])*$/.test(soak) ? undefined : 'Use a duration such as 30m, 12h or 2d');
+export const badSoak = (soak: string) => (/^(\d+[hms])*$/.test(soak) ? undefined : 'Use a duration such as 30m or 48h');
 
 /** badWindows returns an error message for invalid windows. */
 export function badWindows(windows: string[]): string | undefined {
