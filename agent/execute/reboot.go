@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -32,6 +33,9 @@ func (e *Executor) reboot(ctx context.Context, log hclog.Logger, en *journal.Ent
 	}
 	if err := e.pointOfNoReturn(ctx, en, api.PhaseRebooting); err != nil {
 		return err
+	}
+	if en.Command.Announce == api.AnnounceAsk && (e.rebootBlocker() != "" || !e.mayRestart(en.Command, time.Now())) { // the answer can take hours
+		return api.Failf(api.ErrorRefused, "the machine is not restarted now: %s", cmp.Or(e.rebootBlocker(), "its maintenance window has closed"))
 	}
 	e.setPhase(api.PhaseRebooting)
 	en.Reboot = &journal.Reboot{BootID: boot, At: time.Now().UTC()}

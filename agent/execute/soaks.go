@@ -61,7 +61,7 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.results[r.CommandID]
-	if !known {
+	if !known || !slices.Contains(s.wanted, r.CommandID) {
 		delete(s.results, r.CommandID)
 		return false
 	}
@@ -97,7 +97,7 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 		maps.DeleteFunc(active, func(id string, _ *activeSoak) bool { return !slices.Contains(wanted, id) })
 		for _, id := range wanted {
 			if active[id] == nil {
-				active[id] = e.openSoak(id, started)
+				active[id] = e.openSoak(ctx, id, started)
 			}
 			if s := active[id]; e.look(ctx, s) {
 				pause = min(pause, max(time.Since(s.began)/10, shortestLookPause))
@@ -119,7 +119,7 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 }
 
 // openSoak begins or continues the soak of a command. started is when the agent started.
-func (e *Executor) openSoak(id string, started time.Time) *activeSoak {
+func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *activeSoak {
 	s := &activeSoak{began: time.Now(), entry: &journal.Entry{Command: api.Command{ID: id}}}
 	s.Machine, s.Check = e.system, func(context.Context) error { return nil }
 	en, err := e.journal.Get(id)
@@ -128,9 +128,10 @@ func (e *Executor) openSoak(id string, started time.Time) *activeSoak {
 		return s
 	}
 	s.entry = en
-	if en.Soak != nil {
-		s.Record = *en.Soak
+	if en.Soak == nil { // the machine had the version already
+		en.Soak = soak.Before(ctx, e.system)
 	}
+	s.Record = *en.Soak
 	within := bootTime
 	if r, _ := e.versions.Current(en.Command.Artifact); r != nil && en.Command.Kind != api.KindRunModule { // a reboot has no artifact
 		s.Check = e.engine.Checker(*r, e.log)
@@ -138,7 +139,7 @@ func (e *Executor) openSoak(id string, started time.Time) *activeSoak {
 			within = max(within, time.Duration(r.Install.CheckWithin))
 		}
 	}
-	if en.Final.At.Before(started) {
+	if s.At.Before(started) {
 		s.Starting = started.Add(within)
 	}
 	return s
@@ -152,12 +153,12 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	e.mu.Lock()
 	busy := e.progress != nil && (e.irreversible || (e.artifact != "" && e.artifact == s.entry.Command.Artifact))
 	e.mu.Unlock()
-	id, first, had := s.entry.Command.ID, s.Daemons == nil, s.Problem
+	id, looked, had := s.entry.Command.ID, s.Looked, s.Problem
 	well := !busy && s.Look(ctx)
 	if s.Problem != had {
 		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
 	}
-	if s.entry.Final != nil && (s.Problem != had || first != (s.Daemons == nil)) {
+	if s.entry.Final != nil && (s.Problem != had || s.Looked != looked) {
 		s.entry.Soak = &s.Record
 		if err := e.journal.Save(s.entry); err != nil {
 			e.log.Warn("soak not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)

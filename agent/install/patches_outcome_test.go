@@ -8,7 +8,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -113,11 +115,55 @@ func TestRefusedRebootIsPending(t *testing.T) {
 	require.Empty(t, e.RefusedReboot())
 }
 
-// The machine has rebooted since the services were recorded.
+// TestServicesAfterAReboot follows one enabled service through the seconds after a boot. Beside it, a
+// service that was started by hand is gone, and another one fails as at every boot.
 func TestServicesAfterAReboot(t *testing.T) {
-	before := running{BootID: "1", Daemons: map[string]system.Service{"web": {Enabled: true}, "by-hand": {}}}
-	for want, web := range map[string]system.Service{"[] false": {Running: true}, "[web] true": {Starting: true}, "[web] false": {}} {
-		now := map[string]system.Service{"web": web, "by-hand": {}, "at-every-boot": {Failed: true, Enabled: true}}
-		require.Equal(t, want, fmt.Sprint(before.down(now, nil, []string{"at-every-boot"}, "2")))
+	until := func(second int, first, then system.Service) func(int) system.Service {
+		return func(now int) system.Service {
+			if now < second {
+				return first
+			}
+			return then
+		}
+	}
+	runs, retries := system.Service{Running: true}, system.Service{Failed: true, Retrying: true}
+	for name, tc := range map[string]struct {
+		web   func(second int) system.Service
+		fails bool
+	}{
+		"runs":                     {web: until(0, runs, runs)},
+		"waits for the network":    {web: until(200, system.Service{Starting: true}, runs)},
+		"is started by another":    {web: until(30, system.Service{}, runs)},
+		"fails without a database": {web: until(10, retries, system.Service{Running: true, Restarts: 1})},
+		"does not start":           {web: until(0, runs, system.Service{}), fails: true},
+		"crashes every second":     {web: func(second int) system.Service { return system.Service{Running: true, Restarts: second} }, fails: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := serviceWait{before: map[string]system.Service{"web": {Enabled: true}, "by-hand": {}}, rebooted: true, within: time.Minute, since: time.Now()}
+			var err error
+			for second, final := 0, false; !final; second += 2 {
+				now := map[string]system.Service{"web": tc.web(second), "by-hand": {}, "at-every-boot": {Failed: true, Enabled: true}}
+				final, err = w.look(now, []string{"at-every-boot"})
+				time.Sleep(servicesPause)
+			}
+			if tc.fails {
+				require.EqualError(t, err, "services have failed since the install: web", name)
+			} else {
+				require.NoError(t, err, name)
+			}
+		})
+	}
+}
+
+// solid only waits for fragile to be configured. It is undone only if it needs fragile's new version.
+func TestDependentPackageStaysUpgraded(t *testing.T) {
+	for needs, version := range map[string]string{"fragile": "2.0", "fragile (= 2.0)": "1.0"} {
+		b := patchBox(t)
+		b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "exit 1"))
+		b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", needs))
+		r, set := patchSet(t)
+		err := b.install(t, r, set)
+		require.Equal(t, "fragile 1.0 installed\nsolid "+version+" installed", b.packages(t), err)
+		require.Equal(t, version == "1.0", strings.Contains(err.Error(), "undone: fragile 2.0, solid 2.0"), err)
 	}
 }

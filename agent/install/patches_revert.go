@@ -109,6 +109,9 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 		err = p.restored(ctx, job, manager)
 	}
 	if !whole && !errors.Is(err, transaction.ErrDetached) {
+		err = p.backWaiting(ctx, job, manager, work, err)
+	}
+	if !whole && !errors.Is(err, transaction.ErrDetached) {
 		err = p.drop(ctx, job, manager, work, err)
 	}
 	switch {
@@ -122,27 +125,51 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	return p.fileInstaller.revert(ctx, job)
 }
 
-// findBroken journals the packages that are still half-installed after the package manager has had the
-// chance to finish them. An interrupted dpkg leaves many healthy packages that only wait for their turn.
+// findBroken journals the packages that are still broken after the package manager has had the chance to
+// finish them. An interrupted dpkg leaves many healthy packages that only wait for their turn, or for a
+// broken one.
 func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
-	if len(job.Broken) > 0 || transaction.Pending(p.transactionDir(job)) { // an earlier run of the agent is undoing them
+	if len(job.Broken) > 0 { // an earlier run of the agent is undoing them
 		return nil
 	}
-	err := p.finish(ctx, job, manager)
-	if errors.Is(err, transaction.ErrDetached) {
+	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
+	defer cancel()
+	if err := transaction.Wait(stopped, p.transactionDir(job)); err != nil {
 		return err
 	}
-	if job.Broken, err = unfinished(ctx, manager, work); err != nil {
+	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
 		return err
+	}
+	broken, waiting, err := unfinished(ctx, manager, work)
+	if err != nil {
+		return err
+	}
+	if job.Broken = broken; len(broken) == 0 {
+		job.Broken = waiting
 	}
 	return job.Save(&job.Progress)
 }
 
+// backWaiting also undoes the packages that cannot be finished without the new versions of the broken ones.
+// cause is why the broken ones could not be undone alone, or nil.
+func (p *patchInstaller) backWaiting(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
+	_, waiting, err := unfinished(ctx, manager, work)
+	all := patchset.Merge(job.Broken, waiting)
+	if err != nil || len(all) == len(job.Broken) {
+		return errors.Join(cause, err)
+	}
+	job.Broken = all
+	if err := job.Save(&job.Progress); err != nil {
+		return err
+	}
+	return p.back(ctx, job, manager, job.Broken, false)
+}
+
 // finish lets the package manager finish the half-installed packages, if there are any.
 func (p *patchInstaller) finish(ctx context.Context, job *Job, manager packages.Manager) error {
-	left, err := manager.Unfinished(ctx)
+	broken, waiting, err := manager.Unfinished(ctx)
 	command := manager.Finish(job.timeout())
-	if err != nil || len(left) == 0 || len(command.Argv) == 0 {
+	if err != nil || len(broken)+len(waiting) == 0 || len(command.Argv) == 0 {
 		return err
 	}
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
@@ -156,7 +183,7 @@ func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.
 	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	left, err := manager.Unfinished(ctx)
+	broken, waiting, err := manager.Unfinished(ctx)
 	if err != nil {
 		return err
 	}
@@ -167,7 +194,7 @@ func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.
 	var back, half, notes []string
 	for _, c := range job.Broken {
 		switch name := strings.TrimSpace(c.Name + " " + c.Version); {
-		case patchset.Has(left, c):
+		case patchset.Has(broken, c) || patchset.Has(waiting, c):
 			half = append(half, name)
 		case !slices.ContainsFunc(installed, func(have api.Package) bool { return have.Name == c.Name && have.Version == c.Version }):
 			back = append(back, name)
@@ -209,22 +236,25 @@ func (p *patchInstaller) restored(ctx context.Context, job *Job, manager package
 
 // unfinished returns the plan's changes that stopped half-way. The patch set must not remove
 // other broken packages.
-func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) ([]api.PackageChange, error) {
-	left, err := manager.Unfinished(ctx)
-	if err != nil || len(left) == 0 {
-		return nil, err
+func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) (broken, waiting []api.PackageChange, err error) {
+	if broken, waiting, err = manager.Unfinished(ctx); err != nil || len(broken)+len(waiting) == 0 {
+		return nil, nil, err
 	}
 	plan, err := work.Plan()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool { return !patchset.Has(left, c) }), nil
+	planned := func(left []api.PackageChange) []api.PackageChange {
+		return slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool { return !patchset.Has(left, c) })
+	}
+	return planned(broken), planned(waiting), nil
 }
 
 // drop removes new packages that are still half-installed, such as a kernel: they have no previous
 // version. cause is why the packages could not be rolled back, or nil.
 func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
-	left, err := unfinished(ctx, manager, work)
+	broken, waiting, err := unfinished(ctx, manager, work)
+	left := slices.Concat(broken, waiting)
 	if err != nil || len(left) == 0 {
 		return err
 	}

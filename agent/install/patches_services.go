@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,8 +30,8 @@ const (
 	// servicesPause is the time between two looks at the services. One that crashes soon after each start
 	// does not pass two looks.
 	servicesPause = 2 * time.Second
-	// servicesLooks is how many looks in a row must find a service down while systemd does nothing about it.
-	servicesLooks = 3
+	// stoppedWait is how long a service may be stopped while nothing suggests that it starts again.
+	stoppedWait = 2 * servicesPause
 )
 
 // running is the content of fileRunning.
@@ -64,7 +65,10 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 			stopped = slices.DeleteFunc(stopped, func(name string) bool { return !slices.Contains(wasStopped, name) })
 		}
 		for name, s := range before.Daemons {
-			if disabled := s.Enabled && !services[name].Enabled; job.Old.Version == job.New.Version && !disabled {
+			switch {
+			case s.Enabled && !services[name].Enabled: // an administrator has given it up
+				stopped = append(stopped, name)
+			case job.Old.Version == job.New.Version && (s.Enabled || before.BootID == now.BootID):
 				now.Daemons[name] = s
 			}
 		}
@@ -108,47 +112,66 @@ func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
 	boot, _ := p.host.BootID()
-	deadline, last := time.Now().Add(job.timeout()), map[string]system.Service(nil)
-	for bad := 0; ; {
+	w := serviceWait{
+		before: before.Daemons, stopped: stopped, rebooted: before.BootID != "" && boot != before.BootID,
+		within: cmp.Or(time.Duration(job.how().CheckWithin), gateWithin), since: time.Now(),
+	}
+	for deadline := time.Now().Add(job.timeout()); ; backoff.Sleep(ctx, servicesPause) {
 		now, failed, err := p.services(ctx, slices.Collect(maps.Keys(before.Daemons))...)
-		down, starting := before.down(now, last, slices.DeleteFunc(failed, func(name string) bool { return slices.Contains(stopped, name) }), boot)
-		if err == nil && len(down) > 0 {
-			err = fmt.Errorf("services have failed since the install: %s", strings.Join(down, ", "))
-		}
-		if err != nil && !starting {
-			bad++
+		final := false
+		if err == nil {
+			final, err = w.look(now, failed)
 		}
 		switch {
 		case ctx.Err() != nil:
 			return transaction.ErrDetached // the agent's next start looks again
-		case err == nil && (last != nil || len(before.Daemons) == 0):
-			return nil
-		case err != nil && (bad >= servicesLooks || time.Now().After(deadline)):
+		case final || (err != nil && time.Now().After(deadline)):
 			return err
 		}
-		if last = nil; err == nil {
-			last = now
-		}
-		backoff.Sleep(ctx, servicesPause)
 	}
 }
 
-// down returns the services that the install may have stopped, and whether all of them are still
-// starting. last is the previous look or nil, and failed has the services that have failed since the install.
-func (r *running) down(now, last map[string]system.Service, failed []string, boot string) (names []string, starting bool) {
-	rebooted := r.BootID != "" && boot != r.BootID
-	starting = true
-	for name, was := range r.Daemons {
-		s, known := now[name]
-		if known && (s.Down() || (last != nil && s.Restarts > last[name].Restarts)) && (was.Enabled || !rebooted) {
-			names, starting = append(names, name), starting && s.Starting
+// serviceWait judges the services after an install, look by look.
+type serviceWait struct {
+	before   map[string]system.Service // the daemons that ran
+	stopped  []string                  // the services that did not
+	rebooted bool
+	within   time.Duration // how long a service may take to recover
+
+	since time.Time                 // the first look, or the last one at which systemd was starting services
+	last  map[string]system.Service // the previous look
+	fine  bool                      // it has found nothing
+}
+
+// look returns an error that names the services which the install may have stopped. final is true if
+// another look is not needed.
+func (w *serviceWait) look(now map[string]system.Service, failed []string) (final bool, err error) {
+	var down []string
+	patience := stoppedWait
+	for name, s := range now {
+		was, ran := w.before[name]
+		restarted := w.last != nil && s.Restarts > w.last[name].Restarts
+		unstable := was.Restarts >= system.HabitualRestarts && (s.Retrying || restarted)
+		isDown := ran && (s.Down() || restarted) && !unstable && (was.Enabled || !w.rebooted)
+		if isDown {
+			down = append(down, name)
+		}
+		if isDown && (w.rebooted || s.Retrying || s.Restarts > 0) {
+			patience = w.within
+		}
+		if s.Starting && (isDown || w.rebooted) && s.Restarts == 0 {
+			w.since = time.Now()
 		}
 	}
 	for _, name := range failed { // after a reboot, these may be units that fail at every boot
-		if _, ran := r.Daemons[name]; !ran && !rebooted && now[name].Daemon() {
-			names, starting = append(names, name), false
+		if _, ran := w.before[name]; !ran && !w.rebooted && !slices.Contains(w.stopped, name) && now[name].Daemon() {
+			down = append(down, name)
 		}
 	}
-	slices.Sort(names)
-	return names, starting && len(names) > 0
+	final, w.fine, w.last = w.fine || len(w.before) == 0, len(down) == 0, now
+	if len(down) == 0 {
+		return final, nil
+	}
+	slices.Sort(down)
+	return time.Since(w.since) >= patience, fmt.Errorf("services have failed since the install: %s", strings.Join(down, ", "))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os/exec"
 	"time"
 
@@ -153,7 +154,10 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	wait := e.Host.GoesDownWithin()
 	_, usable := how.(postponer)
 	exit, ended := errors.AsType[*exec.ExitError](err)
-	refused := usable && err != nil && (!ended || exit.Exited()) // a signal is the shutdown at work
+	if usable && !returning && (errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)) {
+		return e.back(job, fmt.Errorf("the reboot command cannot be run: %w", err))
+	}
+	refused := usable && ended && exit.Exited() // a signal is the shutdown at work
 	if refused {
 		wait = min(wait, refusalWait)
 	}

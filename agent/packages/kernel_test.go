@@ -9,8 +9,10 @@ import (
 
 // Each line has the kernels of one flavour, the oldest first. No two lines have the same flavour.
 var realKernels = [][]string{
-	{"5.10.0-0.deb10.30-amd64", "5.10.0-9-amd64", "6.1.0-0.deb11.21-amd64", "6.1.0-9-amd64", "6.1.0-40-amd64", "6.10.11-amd64",
-		"6.12.12+bpo-amd64", "6.12.12-amd64", "6.12.43+deb12-amd64", "6.12.43+deb13-amd64", "6.12.43+deb13+1-amd64", "6.13-rc7-amd64", "6.13-amd64"},
+	{
+		"5.10.0-0.deb10.30-amd64", "5.10.0-9-amd64", "6.1.0-0.deb11.21-amd64", "6.1.0-9-amd64", "6.1.0-40-amd64", "6.10.11-amd64",
+		"6.12.12+bpo-amd64", "6.12.12-amd64", "6.12.43+deb12-amd64", "6.12.43+deb13-amd64", "6.12.43+deb13+1-amd64", "6.13-rc7-amd64", "6.13-amd64",
+	},
 	{"6.1.0-40-cloud-amd64", "6.12.48+deb13-cloud-amd64"},
 	{"6.1.0-9-686", "6.1.0-40-686", "6.10.11-686"},
 	{"6.1.0-9-686-pae", "6.1.0-40-686-pae"},

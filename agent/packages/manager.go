@@ -102,8 +102,9 @@ type Patcher interface {
 	Command(job *patchset.Job, scriptTime time.Duration) (transaction.Command, error)
 	// Observe compares the machine with what Prepare has planned.
 	Observe(ctx context.Context, job *patchset.Job) (*api.PatchResult, error)
-	// Unfinished returns the half-installed packages.
-	Unfinished(ctx context.Context) ([]api.PackageChange, error)
+	// Unfinished returns the half-installed packages: those whose install has failed or was cut short, and
+	// those that only wait to be configured.
+	Unfinished(ctx context.Context) (broken, waiting []api.PackageChange, err error)
 	// Finish returns the manager's command that finishes half-installed packages. The command is
 	// empty for a manager that never leaves packages half-installed.
 	Finish(scriptTime time.Duration) transaction.Command

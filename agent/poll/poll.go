@@ -275,7 +275,7 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 			}
 			return err
 		}
-		if len(req.Reports) > 0 {
+		if len(req.Reports) > 0 || slices.ContainsFunc(req.Progress, func(p api.Progress) bool { return p.Change != nil }) {
 			return request(ctx) // the time would include a commit of the cluster
 		}
 		return p.client.Measure(ctx, n, request)

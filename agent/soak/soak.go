@@ -23,8 +23,6 @@ const (
 	loopRestarts = 2
 	// restartDoubt is how long after a restart the machine does not count as well: a second one may follow.
 	restartDoubt = time.Minute
-	// habitRestarts is the number of restarts before a change from which further ones say nothing about it.
-	habitRestarts = 3
 )
 
 // Machine is what a soak looks at.
@@ -35,25 +33,44 @@ type Machine interface {
 
 // Record is what must survive a restart of the agent or the machine.
 type Record struct {
-	// Unstable has the services and the IDs of the containers that kept restarting before the change.
-	Unstable []string `json:"unstable,omitempty"`
-	// Daemons has the services that ran when the soak began. It is nil before the first look.
-	Daemons map[string]system.Service `json:"daemons"`
+	// At is when the change began.
+	At time.Time `json:"at"`
+	// Failed has the services that had failed before the change. Unstable has the restarts of the services
+	// and containers that kept restarting before it.
+	Failed   []string       `json:"failed,omitempty"`
+	Unstable map[string]int `json:"unstable,omitempty"`
+	// Daemons has the services that ran before the change or at the first look, which sets Looked.
+	Daemons []string `json:"daemons,omitempty"`
+	Looked  bool     `json:"looked,omitempty"`
 	// Problem says why the machine has failed the soak. It is final.
 	Problem string `json:"problem,omitempty"`
 }
 
 // Before looks at a machine that is about to change. What cannot be seen is not excused.
 func Before(ctx context.Context, m Machine) *Record {
-	r := &Record{}
+	r := &Record{At: time.Now(), Unstable: map[string]int{}}
 	services, _ := m.Services(ctx)
 	containers, _ := m.Containers(ctx)
+	r.addDaemons(services)
+	for _, s := range services {
+		if s.Failed {
+			r.Failed = append(r.Failed, s.Name)
+		}
+	}
 	for id, w := range workloads(services, containers) {
-		if w.restarts >= habitRestarts {
-			r.Unstable = append(r.Unstable, id)
+		if w.restarts >= system.HabitualRestarts {
+			r.Unstable[id] = w.restarts
 		}
 	}
 	return r
+}
+
+func (r *Record) addDaemons(services map[string]system.Service) {
+	for _, s := range services {
+		if s.Running && s.Daemon() && !slices.Contains(r.Daemons, s.Name) {
+			r.Daemons = append(r.Daemons, s.Name)
+		}
+	}
 }
 
 // Soak is the soak of one change. It is not safe for concurrent use.
@@ -65,6 +82,7 @@ type Soak struct {
 	// Starting is the time until which problems do not count, because the machine may have just booted.
 	Starting time.Time
 
+	wasWell   bool                // since this process began to look
 	last      map[string]workload // at the previous look
 	restarts  map[string]int      // since the first look
 	restarted time.Time
@@ -82,8 +100,8 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	case ctx.Err() != nil:
 		return false
 	case err == nil:
-		s.failed, s.Starting = 0, time.Time{}
-	case time.Now().After(s.Starting):
+		s.failed, s.wasWell = 0, true
+	case s.wasWell || time.Now().After(s.Starting):
 		s.failed++
 	}
 	if s.failed >= failedLooks && s.Problem == "" {
@@ -93,7 +111,7 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 }
 
 func (s *Soak) lookAtWorkloads(ctx context.Context) error {
-	services, err := s.Machine.Services(ctx, slices.Collect(maps.Keys(s.Daemons))...)
+	services, err := s.Machine.Services(ctx, s.Daemons...)
 	if err != nil {
 		return fmt.Errorf("systemd does not answer: %w", err)
 	}
@@ -101,19 +119,18 @@ func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the container engine does not answer: %w", err)
 	}
-	if s.Daemons == nil {
-		s.Daemons = map[string]system.Service{}
-		for _, service := range services {
-			if service.Running && service.Daemon() && !slices.Contains(s.Unstable, service.Name) {
-				s.Daemons[service.Name] = service
-			}
+	now := workloads(services, containers)
+	if !s.Looked {
+		s.Looked = true
+		s.addDaemons(services)
+		if s.Starting.IsZero() { // without a reboot, a lower count means that the change has restarted it
+			maps.DeleteFunc(s.Unstable, func(id string, before int) bool { return now[id].restarts < before })
 		}
 	}
-	s.countRestarts(workloads(services, containers))
+	s.countRestarts(now)
 	var down []string
-	for name, was := range s.Daemons {
-		// A service that is not enabled may have been stopped by a reboot, or may have done its work.
-		if now := services[name]; now.Down() && (was.Enabled || now.Failed) {
+	for name, service := range services {
+		if name == service.Name && s.stopped(service) {
 			down = append(down, name)
 		}
 	}
@@ -123,6 +140,15 @@ func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 	return nil
 }
 
+// stopped reports whether a service has failed since the change, or has stopped although it is enabled. One
+// that is not enabled may have been stopped by a reboot, or may have done its work.
+func (s *Soak) stopped(service system.Service) bool {
+	if service.Failed {
+		return service.Daemon() && !slices.Contains(s.Failed, service.Name) && s.Unstable[service.Name] == 0
+	}
+	return service.Enabled && service.Down() && slices.Contains(s.Daemons, service.Name)
+}
+
 // countRestarts adds the restarts since the previous look, and sets Problem if they are a loop.
 func (s *Soak) countRestarts(now map[string]workload) {
 	if s.restarts == nil {
@@ -130,9 +156,10 @@ func (s *Soak) countRestarts(now map[string]workload) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		w := now[id]
-		if more := w.restarts - s.last[id].restarts; more > 0 && !slices.Contains(s.Unstable, id) {
-			s.restarts[id] += more
-			s.restarted = time.Now()
+		if more := w.restarts - s.last[id].restarts; more > 0 && s.Unstable[id] == 0 {
+			if s.restarted = time.Now(); s.restarted.After(s.Starting) { // at boot, it may only lack its database
+				s.restarts[id] += more
+			}
 		}
 		if n := s.restarts[id]; n >= loopRestarts {
 			s.Problem = fmt.Sprintf("%s has restarted %d times", w.name, n)

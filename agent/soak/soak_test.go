@@ -44,12 +44,19 @@ func TestLook(t *testing.T) {
 		booted  bool
 		problem string
 	}{
-		"well":                  {at: func(*machine, int) {}},
-		"one restart":           {at: func(m *machine, second int) { m.container(min(second, 1)) }},
-		"crashes every 20 s":    {at: func(m *machine, second int) { m.container(second / 20) }, problem: "container db has restarted 2 times"},
-		"has always crashed":    {before: func(m *machine) { m.container(50) }, at: func(m *machine, second int) { m.container(50 + second/20) }},
-		"service in a loop":     {at: func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times"},
-		"service stops":         {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30}) }, problem: "services have stopped: web.service"},
+		"well":                        {at: func(*machine, int) {}},
+		"one restart":                 {at: func(m *machine, second int) { m.container(min(second, 1)) }},
+		"crashes every 20 s":          {at: func(m *machine, second int) { m.container(second / 20) }, problem: "container db has restarted 2 times"},
+		"has always crashed":          {before: func(m *machine) { m.container(50) }, at: func(m *machine, second int) { m.container(50 + second/20) }},
+		"service in a loop":           {at: func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times"},
+		"service stops":               {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30}) }, problem: "services have stopped: web.service"},
+		"stops before the first look": {at: func(m *machine, _ int) { m.service(system.Service{}) }, problem: "services have stopped: web.service"},
+		"had failed before":           {before: func(m *machine) { m.service(system.Service{Failed: true}) }, at: func(*machine, int) {}},
+		"loops after its update": {
+			before: func(m *machine) { m.service(system.Service{Running: true, Restarts: 9}) },
+			at:     func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times",
+		},
+		"restarts at a boot":    {at: func(m *machine, second int) { m.container(min(second/5, 3)) }, booted: true},
 		"service is idle":       {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30, OnDemand: true}) }},
 		"check fails once":      {at: failsIn(30, 35)},
 		"check fails":           {at: failsIn(30, 60), problem: "connection refused"},

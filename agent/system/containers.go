@@ -2,6 +2,8 @@ package system
 
 import (
 	"context"
+	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -19,6 +21,9 @@ type Container struct {
 func (s *System) Containers(ctx context.Context) (map[string]Container, error) {
 	all := map[string]Container{}
 	for _, program := range s.engines(ctx) {
+		if used, err := exec.LookPath(filepath.Base(program)); err == nil { // the one that bundles run
+			program = used
+		}
 		ids, _ := askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
 		if strings.TrimSpace(ids) == "" {
 			continue

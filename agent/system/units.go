@@ -13,6 +13,9 @@ import (
 // systemctlTime is how long systemd may take to answer.
 const systemctlTime = time.Minute
 
+// HabitualRestarts is the number of restarts before a change from which further ones say nothing about it.
+const HabitualRestarts = 3
+
 // Service is a service as systemd describes it.
 type Service struct {
 	Name string `json:"name"`
@@ -21,6 +24,8 @@ type Service struct {
 	Running  bool `json:"running,omitempty"`
 	Failed   bool `json:"failed,omitempty"`
 	Starting bool `json:"starting,omitempty"`
+	// Retrying means that the service has Failed, and that systemd starts it again after a pause.
+	Retrying bool `json:"retrying,omitempty"`
 	// Restarts counts the automatic restarts since somebody last started the service.
 	Restarts int `json:"restarts,omitempty"`
 	// Enabled means that the service starts with the machine.
@@ -66,7 +71,7 @@ func (s *System) Services(ctx context.Context, named ...string) (map[string]Serv
 	if !s.hasSystemd() {
 		return map[string]Service{}, nil
 	}
-	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded"
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart"
 	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
 	return parseServices(out), err
 }
@@ -87,14 +92,15 @@ func parseServices(out string) map[string]Service {
 		restarts, _ := strconv.Atoi(is["NRestarts"]) // systemd before 235 does not count
 		crashed := strings.HasPrefix(is["SubState"], "auto-restart")
 		s := Service{
-			Name: name, Restarts: restarts, Removed: is["LoadState"] == "not-found",
+			Name: name, Restarts: restarts, Retrying: crashed, Removed: is["LoadState"] == "not-found",
 			Running:  is["ActiveState"] == "reloading" || (is["ActiveState"] == "active" && is["SubState"] != "exited"),
 			Failed:   is["ActiveState"] == "failed" || crashed,
 			Starting: !crashed && (is["ActiveState"] == "activating" || is["ActiveState"] == "deactivating" || strings.Trim(is["Job"], "0") != ""),
 			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
 			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || strings.HasSuffix(name, "-wait-online.service") || strings.HasPrefix(name, "user@"),
 		}
-		s.OnDemand = is["TriggeredBy"] != "" || is["StopWhenUnneeded"] == "yes" || (is["Type"] == "dbus" && !s.Enabled)
+		permanent := s.Enabled && is["Restart"] == "always" // such as Docker, although it has a socket
+		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
 		all[name] = s
 		for alias := range strings.FieldsSeq(is["Names"]) {
 			all[alias] = s

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strings"
 	"testing"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -89,4 +90,31 @@ func TestComposeReturnsToThePreviousImages(t *testing.T) {
 	pushServer(r, "web:latest", busybox, addr, "three")
 	require.Equal(t, "succeeded", rollOut("3"))
 	require.Equal(t, "three", served())
+}
+
+// TestContainerThatKeepsCrashingFailsTheSoak installs a service that is well during its install, and then
+// crashes every three seconds.
+func TestContainerThatKeepsCrashingFailsTheSoak(t *testing.T) {
+	tier.Programs(t, "busybox")
+	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	m := harness.NewMesh(t)
+	pushServer(r, "web:latest", harness.Must(exec.LookPath("busybox")), "", "")
+	composetest.Start(t, harness.PlainHTTP(t, r.Host))
+	m.Agent("a1", "eu", m.Found())
+	require.NoError(t, os.Mkdir(m.Path("data"), 0o700))
+	require.NoError(t, os.WriteFile(m.Path("compose.yaml"), []byte(`services:
+  web:
+    image: `+r.Host+`/web
+    network_mode: none
+    restart: always
+    stop_signal: SIGKILL
+    volumes: ["`+m.Path("data")+`:/data"]
+    entrypoint: [/busybox, sh, -c, "until test -e /data/crash; do /busybox sleep 1; done; /busybox sleep 3; exit 1"]
+`), 0o600))
+	m.Run("publish", m.Path("compose.yaml"), "--name", "shop", "--version", "1", "--type", "compose")
+	m.Run("rollout", "create", "shop@1", "--to", "all", "--soak", "1h", "--rollout-id", "r1")
+	m.Eventually("the soak begins", func() bool { return strings.Contains(m.Run("rollout", "show", "r1"), "1 agent in it, 59m") })
+	require.NoError(t, os.WriteFile(m.Path("data", "crash"), nil, 0o600))
+	require.Equal(t, 1, m.AwaitRollout("r1").Counts["succeeded"])
+	require.Regexp(t, `failed: .*\n  a1 failed its soak: container \S*web\S* has restarted \d times`, m.Run("rollout", "show", "r1"))
 }

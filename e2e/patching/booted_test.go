@@ -3,6 +3,7 @@
 package patching
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ import (
 // units are the services of the booted machine.
 var units = map[string]string{
 	"web.service":                 "[Service]\nExecStart=/bin/sleep 1d\n[Install]\nWantedBy=test.target",
-	"crashing.service":            "[Service]\nExecStart=/bin/sh -c 'while test ! -e /run/crash; do sleep 0.2; done; sleep 1; exit 1'\nRestart=always\n[Unit]\nStartLimitIntervalSec=0",
+	"crashing.service":            "[Service]\nExecStart=/bin/sh -c 'while test ! -e /run/crash; do sleep 0.2; done; sleep 0.3; exit 1'\nRestart=always\n[Unit]\nStartLimitIntervalSec=0",
 	"idle.socket":                 "[Socket]\nListenStream=/run/idle.sock",
 	"idle.service":                "[Service]\nExecStart=/bin/sleep 1d",
 	"once.service":                "[Service]\nType=oneshot\nExecStart=/bin/false",
@@ -63,10 +64,12 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 
 	t.Log("no scan has started Docker, and its own command does")
 	require.NoFileExists(t, r.Path("/run/docker-started"))
-	r.Must("(timeout 20 docker images >/dev/null 2>&1 &); until test -e /run/docker-started; do sleep 0.1; done; systemctl stop docker.socket docker")
+	r.Must("(timeout 20 docker images >/dev/null 2>&1 &)")
+	r.Eventually("Docker starts", func() bool { _, err := os.Stat(r.Path("/run/docker-started")); return err == nil })
+	r.Must("systemctl stop docker.socket docker")
 
 	t.Log("a service that is inactive afterwards fails the set, and so does one that keeps crashing")
-	approve("2027.2", "systemctl stop web; touch /run/crash; sleep 2", "--reboot", "never")
+	approve("2027.2", "systemctl stop web; touch /run/crash; sleep 2", "--reboot", "never", "--check-within", "3s")
 	got := r.RollOut("patches", "2027.2")
 	r.WantState("failed", got)
 	require.Regexp(t, `services have failed since the install: (crashing.service, )?web.service;`, got.Failure.Message)

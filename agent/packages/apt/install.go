@@ -133,12 +133,16 @@ func (m *Manager) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResu
 }
 
 // Unfinished implements packages.Patcher.
-func (m *Manager) Unfinished(ctx context.Context) (all []api.PackageChange, err error) {
+func (m *Manager) Unfinished(ctx context.Context) (broken, waiting []api.PackageChange, err error) {
 	left, err := m.database().Unfinished(ctx)
 	for _, x := range left {
-		all = append(all, api.PackageChange{Name: x.Name, Arch: x.Arch, Installed: x.Version})
+		if c := (api.PackageChange{Name: x.Name, Arch: x.Arch, Installed: x.Version}); x.Status == dpkg.HalfInstalled || x.Status == dpkg.HalfConfigured {
+			broken = append(broken, c)
+		} else {
+			waiting = append(waiting, c)
+		}
 	}
-	return all, err
+	return broken, waiting, err
 }
 
 // Finish implements packages.Patcher.

@@ -35,7 +35,9 @@ func (Patcher) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResult,
 }
 
 // Unfinished implements packages.Patcher: rpm has no half-installed state.
-func (Patcher) Unfinished(context.Context) ([]api.PackageChange, error) { return nil, nil }
+func (Patcher) Unfinished(context.Context) (broken, waiting []api.PackageChange, err error) {
+	return nil, nil, nil
+}
 
 // Finish implements packages.Patcher.
 func (Patcher) Finish(time.Duration) transaction.Command { return transaction.Command{} }

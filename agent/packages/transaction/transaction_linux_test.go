@@ -110,3 +110,16 @@ func TestWatchdogEndsOnlyWhatHangs(t *testing.T) {
 		})
 	}
 }
+
+// dpkg hangs without a script: its input is a pipe that nobody writes to.
+func TestWatchdogDoesNotTakeTheLoggerForAScript(t *testing.T) {
+	b := installtest.Box{Dir: t.TempDir()}
+	b.NeedDpkg(t)
+	require.NoError(t, os.WriteFile(b.Path("probe.deb"), installtest.Deb(t, "1.0"), 0o600))
+	b.Dpkg(t, "--install", b.Path("probe.deb"))
+	require.NoError(t, unix.Mkfifo(b.Path("selections"), 0o600))
+	script := `exec dpkg "$@" --set-selections <>` + b.Path("selections")
+	argv := append([]string{"sh", "-c", script, "sh", "--status-logger=cat >/dev/null"}, b.DpkgArgs()...)
+	err := transaction.Run(t.Context(), b.Path("transaction"), transaction.Command{Argv: argv, Timeout: time.Second}, io.Discard)
+	require.ErrorContains(t, err, "took too long: dpkg --status-logger")
+}

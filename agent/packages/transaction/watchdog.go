@@ -12,7 +12,7 @@ var (
 	// busyShare says how much processor time counts as progress: 1/busyShare of the timeout. A script that
 	// waits in a loop stays below that, and a compiler on a loaded machine is above it.
 	busyShare = 20
-	// longestScript limits a script that keeps making progress, in timeouts: an endless loop looks the same.
+	// longestScript limits a program that keeps making progress, in timeouts: an endless loop looks the same.
 	longestScript = 12
 	// killAfter is how long a program may take to exit after it is told to.
 	killAfter = 5 * time.Second
@@ -50,7 +50,7 @@ func (w *watchdog) look(printed int64) {
 	if printed != w.printed || cpu-w.cpu > w.timeout/time.Duration(busyShare) {
 		w.moved, w.cpu, w.printed = now, cpu, printed
 	}
-	endless := subject.pid != w.manager && now.Sub(w.began) > time.Duration(longestScript)*w.timeout
+	endless := now.Sub(w.began) > time.Duration(longestScript)*w.timeout
 	switch {
 	case !w.told.IsZero():
 		if now.Sub(w.told) > killAfter {
