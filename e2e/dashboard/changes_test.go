@@ -35,6 +35,7 @@ func TestDashboardChanges(t *testing.T) {
 	b.createsOperator(m)
 	b.revokesToken(m)
 	b.undoesSetting(m)
+	b.soaks(m)
 	agent.Kill()
 	b.aborts(m)
 	gone.Kill()
@@ -121,6 +122,23 @@ func (b *browser) undoesSetting(m *harness.Mesh) {
 	b.see("17s → 2s")
 	b.confirm("Restore 1 setting")
 	m.Eventually("the former value is back", func() bool { return !strings.Contains(m.Run("settings"), "17s") })
+}
+
+// soaks creates a rollout with a soak, in which the application then breaks.
+func (b *browser) soaks(m *harness.Mesh) {
+	m.Run("publish", m.Path("app.bin"), "--name", "till", "--version", "1.0.0", "--check", "command:test ! -e "+m.Path("broken"))
+	b.open("/rollouts/new?artifact=till&version=1.0.0&select=all")
+	b.fill("Waves", "1")
+	b.fill("Soak", "2h")
+	b.see("--soak 2h")
+	b.shoot("new-rollout-soak")
+	b.click("Create…")
+	b.confirm("Start on 1 agent")
+	b.see("Waiting for the soak of 1 agent: 1 h 59 min left")
+	b.shoot("rollout-soaking")
+	require.NoError(b.t, os.WriteFile(m.Path("broken"), nil, 0o600))
+	b.see("a1 failed its soak")
+	b.shoot("rollout-unwell")
 }
 
 // aborts cancels a command and a rollout whose machine is off.
