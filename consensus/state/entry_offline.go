@@ -108,7 +108,7 @@ func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 		a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(c.ordinal))
 		t.offline[a.row.ID] = a
 		p.Offline, p.Failed = max(0, p.Offline-1), p.Failed+1
-	case row.lostLink() && changesMachine(a.row.Kind) && row.mayGiveBack():
+	case row.lostLink() && row.CancelAt.IsZero() && row.mayGiveBack():
 		*row = t.nextTry(c, row, tryRow{GivenBack: true})
 	case row.State.Terminal() || row.Evidence.Began || !a.replaced(c.ordinal, p):
 		t.countAgain(a, p, c.ordinal)

@@ -7,8 +7,8 @@ import (
 )
 
 // WithdrawAgent ends the unfinished commands of a revoked agent: nobody will carry
-// them out. In the open wave of a rollout the agent counts no longer, so that the
-// wave neither waits for it nor fails because of it. An agent that enrols again under
+// them out. Unless the agent has begun to change, the open wave of a rollout no longer
+// counts it, and so neither waits for it nor fails because of it. An agent that enrols again under
 // the same name does not get these commands.
 type WithdrawAgent struct {
 	AgentID string `cbor:"1,keyasint"`
@@ -72,5 +72,8 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 	if vacant {
 		p.Revoked++
 		t.replaceOffline(a, p)
+	}
+	if vacant && p.Size+p.Offline == 0 && a.wave < len(a.waves) && a.state == api.RolloutRunning { // nobody is left to try the version
+		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
 	}
 }

@@ -191,6 +191,25 @@ func TestRevokedAgentLeavesItsPlaceToAnother(t *testing.T) {
 	require.Equal(t, 1, r.after(0, 4).Wave)
 }
 
+func TestRevokingTheOnlyCanaryOfALabelHalts(t *testing.T) {
+	r := held(t, 4)
+	r.must(LabelAgent{AgentID: agentName(2), Set: simCanary}, planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Labels: simCanary}}}))
+	r.must(RevokeAgent{ID: agentName(2)}, WithdrawAgent{agentName(2)})
+	require.Equal(t, api.RolloutHalted, r.rolloutState("r1"))
+	r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
+	require.Len(t, r.due(4), 3)
+}
+
+func TestCancelledCommandOfAnOfflineAgentGetsNoOtherTry(t *testing.T) {
+	r, wave := canaries(t, 4, 1, 0)
+	id := r.downloads(wave[0])
+	r.must(CancelCommand{id})
+	r.after(0, 4, wave...)
+	r.after(time.Duration(api.DefaultTimeout), 4, wave...)
+	c, _ := r.Command(id)
+	require.Equal(t, api.StateTimedOut, c.State)
+}
+
 func TestHaltStopsAgentsThatHaveNotBegun(t *testing.T) {
 	r, wave := canaries(t, 4, 2, 0)
 	id := r.downloads(wave[0])
