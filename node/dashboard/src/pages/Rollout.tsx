@@ -19,7 +19,7 @@ import { bytes, count, fromNodes, isTime, percent, plural, sentence, words } fro
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, thresholds, WaveTable } from '../ui/Plan';
-import { changed, failedCommands, failures, finished, goesOn, outcome, rolloutName } from '../ui/RolloutTable';
+import { changed, failedCommands, failures, finished, goesOn, judged, outcome, rolloutName } from '../ui/RolloutTable';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
@@ -71,7 +71,7 @@ export function RolloutPage() {
 
 function Progress({ rollout: r }: { rollout: Rollout }) {
   const t = r.transfer;
-  const well = Math.max(0, (r.counts.succeeded ?? 0) - (r.unwell ?? 0));
+  const counts = judged(r);
   const got = t.from_peers + fromNodes(t);
   return (
     <Stack gap="md">
@@ -85,13 +85,13 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
       <Card label="Progress">
         <Group justify="space-between" mb={6} gap="xs">
           <Text size="sm" fw={600}>{count(finished(r))} of {plural(r.agents, 'agent')} finished</Text>
-          <Text size="sm" c="dimmed">{countText(r.counts)}</Text>
+          <Text size="sm" c="dimmed">{countText(counts)}</Text>
         </Group>
-        <CountsBar counts={r.counts} total={r.agents} />
+        <CountsBar counts={counts} total={r.agents} />
         {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for {r.waiting}</Text>}
       </Card>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
-        <Stat label="Succeeded" value={count(well)} note={percent(well, r.agents)} />
+        <Stat label="Succeeded" value={count(counts.succeeded ?? 0)} note={percent(counts.succeeded ?? 0, r.agents)} />
         <Stat label="Failed" value={<span className={failures(r) > 0 ? 'rf-bad' : undefined}>{count(failures(r))}</span>} note={percent(failures(r), r.agents)} />
         <Stat label="Downloaded" value={bytes(got)} note={`${percent(t.from_peers, got)} from peers`} />
         <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />

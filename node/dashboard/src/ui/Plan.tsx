@@ -51,8 +51,9 @@ export function waveRows(plan: Plan, total: number, inRegion: (region: string) =
 /** thresholds describes when the next wave opens and when the rollout halts. */
 export function thresholds(p: Plan): string {
   const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
-  const soak = p.soak ? ` and stayed well for ${p.soak}` : '';
-  if ((p.waves ?? p.region_order ?? []).length === 0) return ['all agents at once', p.soak && `with a soak of ${p.soak}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
+  const time = p.soak?.replace(/(?<=\D)0[ms]/g, ''); // 2h0m0s
+  const soak = time ? ` and stayed well for ${time}` : '';
+  if ((p.waves ?? p.region_order ?? []).length === 0) return ['all agents at once', time && `with a soak of ${time}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
   return `the next wave opens when ${p.success_percent || 100} % have succeeded${soak}; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;
 }
 

@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router';
-import type { Rollout } from '../api/types';
+import type { Counts, Rollout } from '../api/types';
 import { Ago } from './Ago';
 import { CountsBar } from './Bar';
 import { count, shortID, words } from './format';
@@ -25,6 +25,12 @@ export const failedCommands = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?
 /** failures also counts the agents that are lost, or have failed their soak. */
 export const failures = (r: Pick<Rollout, 'counts' | 'lost' | 'unwell'>) => failedCommands(r) + (r.lost ?? 0) + (r.unwell ?? 0);
 
+/** judged returns the counts of a rollout with its unwell agents as failed, although their commands have succeeded. */
+export function judged({ counts, unwell = 0 }: Pick<Rollout, 'counts' | 'unwell'>): Counts {
+  const moved = Math.min(unwell, counts.succeeded ?? 0);
+  return moved === 0 ? counts : { ...counts, succeeded: (counts.succeeded ?? 0) - moved, failed: (counts.failed ?? 0) + moved };
+}
+
 /** changed counts the agents that have installed all or a part. */
 export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0);
 
@@ -41,7 +47,7 @@ export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rol
       columns={[
         { name: 'Rollout', cell: (r) => <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link rf-nowrap" title={r.id}><b>{rolloutName(r)}</b></Link> },
         { name: 'State', cell: (r) => <span title={r.waiting && `waiting for ${r.waiting}`}><Status state={outcome(r)} /></span> },
-        { name: 'Progress', width: '26%', cell: (r) => <CountsBar counts={r.counts} total={r.agents} /> },
+        { name: 'Progress', width: '26%', cell: (r) => <CountsBar counts={judged(r)} total={r.agents} /> },
         { name: 'Finished', right: true, cell: (r) => <span className="rf-nowrap">{count(finished(r))} of {count(r.agents)}</span> },
         { name: 'Failed', right: true, cell: (r) => (failures(r) > 0 ? <span className="rf-bad">{count(failures(r))}</span> : <span className="rf-calm">0</span>) },
         { name: 'To', wide: true, cell: (r) => <Target selector={r.selector} /> },
