@@ -42,7 +42,7 @@ var rooms = map[string][][]string{
 		{"local"},
 		{"loopback", "nodes", "packages/patchset", "process", "service", "yield"},
 		{"identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
-		{"packages/rpm"},
+		{"packages/rpm", "soak"},
 		{"packages/apt", "packages/dnf", "packages/zypper"},
 		{"packages"},
 		{"install", "inventory", "mirror"},

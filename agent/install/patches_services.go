@@ -151,7 +151,7 @@ func (w *serviceWait) look(now map[string]system.Service, failed []string) (fina
 	for name, s := range now {
 		was, ran := w.before[name]
 		restarted := w.last != nil && s.Restarts > w.last[name].Restarts
-		unstable := was.Restarts >= system.HabitualRestarts && (s.Retrying || restarted)
+		unstable := was.Restarts >= system.HabitualRestarts && (s.Retrying || restarted) && (w.rebooted || s.Restarts >= was.Restarts)
 		isDown := ran && (s.Down() || restarted) && !unstable && (was.Enabled || !w.rebooted)
 		if isDown {
 			down = append(down, name)

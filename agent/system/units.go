@@ -19,7 +19,7 @@ const HabitualRestarts = 3
 // Service is a service as systemd describes it.
 type Service struct {
 	Name string `json:"name"`
-	// Running means that a process of the service runs, Failed that systemd has given the service up, and
+	// Running means that a process of the service runs, Failed that it has crashed or could not start, and
 	// Starting that systemd is starting or stopping it, or is about to.
 	Running  bool `json:"running,omitempty"`
 	Failed   bool `json:"failed,omitempty"`
@@ -71,7 +71,7 @@ func (s *System) Services(ctx context.Context, named ...string) (map[string]Serv
 	if !s.hasSystemd() {
 		return map[string]Service{}, nil
 	}
-	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart"
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus"
 	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
 	return parseServices(out), err
 }
@@ -99,7 +99,7 @@ func parseServices(out string) map[string]Service {
 			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
 			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || strings.HasSuffix(name, "-wait-online.service") || strings.HasPrefix(name, "user@"),
 		}
-		permanent := s.Enabled && is["Restart"] == "always" // such as Docker, although it has a socket
+		permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
 		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
 		all[name] = s
 		for alias := range strings.FieldsSeq(is["Names"]) {

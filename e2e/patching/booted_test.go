@@ -18,6 +18,8 @@ import (
 var units = map[string]string{
 	"web.service":                 "[Service]\nExecStart=/bin/sleep 1d\n[Install]\nWantedBy=test.target",
 	"crashing.service":            "[Service]\nExecStart=/bin/sh -c 'while test ! -e /run/crash; do sleep 0.2; done; sleep 0.3; exit 1'\nRestart=always\n[Unit]\nStartLimitIntervalSec=0",
+	"engine.socket":               "[Socket]\nListenStream=/run/engine.sock",
+	"engine.service":              "[Service]\nExecStart=/bin/sleep 1d\nRestart=always\n[Install]\nWantedBy=test.target",
 	"idle.socket":                 "[Socket]\nListenStream=/run/idle.sock",
 	"idle.service":                "[Service]\nExecStart=/bin/sleep 1d",
 	"once.service":                "[Service]\nType=oneshot\nExecStart=/bin/false",
@@ -36,7 +38,7 @@ func TestPatchDayOnABootedMachine(t *testing.T) {
 	for name, content := range units {
 		r.Write("/etc/systemd/system/"+name, content+"\n", 0o644)
 	}
-	r.Must(`systemctl enable web at-every-boot && systemctl start web crashing idle.socket idle docker.socket dbus.socket systemd-logind &&
+	r.Must(`systemctl enable web engine at-every-boot && systemctl start web engine.socket engine crashing idle.socket idle docker.socket dbus.socket systemd-logind &&
 systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`)
 	s := harness.NewPatchSource(t, r)
 	s.Release("1.0", harness.Deb{Name: "web"})
@@ -69,11 +71,11 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	r.Must("systemctl stop docker.socket docker")
 
 	t.Log("a service that is inactive afterwards fails the set, and so does one that keeps crashing")
-	approve("2027.2", "systemctl stop web; touch /run/crash; sleep 2", "--reboot", "never", "--check-within", "3s")
+	approve("2027.2", "systemctl stop web engine; touch /run/crash; sleep 2", "--reboot", "never", "--check-within", "3s")
 	got := r.RollOut("patches", "2027.2")
 	r.WantState("failed", got)
-	require.Regexp(t, `services have failed since the install: (crashing.service, )?web.service;`, got.Failure.Message)
-	r.Must("systemctl start web")
+	require.Regexp(t, `services have failed since the install: (crashing.service, )?engine.service, web.service;`, got.Failure.Message)
+	r.Must("systemctl start web engine")
 	got = r.RollOut("patches", "2027.2")
 	r.WantState("failed", got)
 	require.Contains(t, got.Failure.Message, "services have failed since the install: crashing.service;")
