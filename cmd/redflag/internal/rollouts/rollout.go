@@ -255,7 +255,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	if r.State == api.RolloutHalted || r.State == api.RolloutPaused {
 		fmt.Fprintf(out, "  next: redflag rollout resume %s, or abort or rollback instead of resume\n", r.ID)
 	} else if r.Lost+r.Unwell > 0 && len(r.Concerns) > 0 {
-		fmt.Fprintf(out, "  next: redflag agents show %s; to undo the change: redflag rollout rollback %s\n", r.Concerns[0].AgentID, r.ID)
+		fmt.Fprintf(out, "  next: redflag agents show %s\n", r.Concerns[0].AgentID)
 	} else if r.Failures() > 0 {
 		fmt.Fprintf(out, "  next: redflag commands --failed --rollout %s, then redflag rollout retry %s\n", r.ID, r.ID)
 	} else if r.State == api.RolloutRunning {
