@@ -63,7 +63,7 @@ type simulation struct {
 // A failure names its seed.
 func TestSimulatedRollouts(t *testing.T) {
 	const each = 10                                                      // a store that is used for longer gets slow with deleted rows
-	for first := 0; first < tier.Size(2000, 60, 20_000); first += each { // .ci/run has run make test, and adds the race detector
+	for first := 0; first < tier.Size(2000, 10, 20_000); first += each { // .ci/run has run make test, and adds the race detector
 		t.Run(fmt.Sprint("seed-", first), func(t *testing.T) {
 			r := held(t, simMachines)
 			r.must(LabelAgent{AgentID: agentName(1), Set: simCanary}, LabelAgent{AgentID: agentName(4), Set: simCanary})

@@ -53,10 +53,10 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	}
 
 	t.Log("what says nothing about the set fails nothing, and an inhibitor leaves the reboot pending")
-	approve("2027.1", "systemctl stop idle; systemctl start once network-wait-online at-every-boot; touch /run/reboot-required", "--step-timeout", "1h")
+	approve("2031.1", "systemctl stop idle; systemctl start once network-wait-online at-every-boot; touch /run/reboot-required", "--step-timeout", "1h")
 	r.Eventually("the inhibitor holds", func() bool { return strings.Contains(r.Must("systemd-inhibit --list"), "backup") })
-	r.WantState("succeeded", r.RollOut("patches", "2027.1"))
-	require.Equal(t, "2027.1 install ok installed", r.Dpkg("web"))
+	r.WantState("succeeded", r.RollOut("patches", "2031.1"))
+	require.Equal(t, "2031.1 install ok installed", r.Dpkg("web"))
 	var agent api.Agent
 	r.RunJSON(&agent, "agents", "show", r.Agent)
 	require.Contains(t, agent.Inventory.Reboot, `the machine has refused to restart: Operation inhibited by "backup"`)
@@ -71,12 +71,12 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	r.Must("systemctl stop docker.socket docker")
 
 	t.Log("a service that is inactive afterwards fails the set, and so does one that keeps crashing")
-	approve("2027.2", "systemctl stop web engine; touch /run/crash; sleep 2", "--reboot", "never", "--check-within", "3s")
-	got := r.RollOut("patches", "2027.2")
+	approve("2031.2", "systemctl stop web engine; touch /run/crash; sleep 2", "--reboot", "never", "--check-within", "3s")
+	got := r.RollOut("patches", "2031.2")
 	r.WantState("failed", got)
 	require.Regexp(t, `services have failed since the install: (crashing.service, )?engine.service, web.service;`, got.Failure.Message)
 	r.Must("systemctl start web engine")
-	got = r.RollOut("patches", "2027.2")
+	got = r.RollOut("patches", "2031.2")
 	r.WantState("failed", got)
 	require.Contains(t, got.Failure.Message, "services have failed since the install: crashing.service;")
 }
