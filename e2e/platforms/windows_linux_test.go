@@ -103,8 +103,11 @@ func TestPlatformWindows(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(w.wine("uninstaller", "--list"), "RedFlag"))
 	t.Log("MSI upgraded, identity kept")
 
+	// Wine does not wait for the service to stop, and keeps redflag.exe if that still runs.
+	notices := w.file(driveC + "Program Files/RedFlag/THIRD_PARTY_NOTICES.txt")
+	require.FileExists(t, notices)
 	w.wine("msiexec", "/x", "2.0.0.msi", "/qn")
-	require.NoFileExists(t, w.file(driveC+"Program Files/RedFlag/redflag.exe"))
+	require.NoFileExists(t, notices)
 	w.Eventually("service and agent are gone", func() bool {
 		_, err := w.attempt("wine64", "sc", "query", "redflag-agent")
 		return err != nil && !strings.Contains(w.wine("tasklist"), "redflag")
