@@ -143,7 +143,7 @@ func New(cfg Config) *Executor {
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan,
 		log: cfg.Logger, wake: make(chan struct{}, 1), onFinish: cfg.OnFinish, onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
-		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]api.SoakReport{}},
+		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},
 		allowReboot: cfg.AllowReboot, windows: cfg.Windows,
 		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase,
 	}

@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -19,6 +20,8 @@ const (
 	// while the result is in doubt.
 	shortestLookPause = 2 * time.Second
 	longestLookPause  = time.Minute
+	// lookLasts is how long a look shows that the machine is well. It matters only if the next look hangs.
+	lookLasts = 2 * longestLookPause
 	// bootTime is how long services may take to start after the agent has, unless the payload allows more.
 	bootTime = 5 * time.Minute
 	// maxSoaks limits the soaks that a node can request at a time.
@@ -32,7 +35,12 @@ type soaks struct {
 
 	mu      sync.Mutex
 	wanted  []string
-	results map[string]api.SoakReport // by command; missing while the result is in doubt
+	results map[string]soakResult // by command; missing while the result is in doubt
+}
+
+type soakResult struct {
+	api.SoakReport
+	at time.Time
 }
 
 // follow sets the commands whose soak has not ended.
@@ -43,7 +51,7 @@ func (s *soaks) follow(ids []string) {
 		return
 	}
 	s.wanted = ids
-	maps.DeleteFunc(s.results, func(id string, _ api.SoakReport) bool { return !slices.Contains(ids, id) })
+	maps.DeleteFunc(s.results, func(id string, _ soakResult) bool { return !slices.Contains(ids, id) })
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -65,8 +73,8 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 		delete(s.results, r.CommandID)
 		return false
 	}
-	s.results[r.CommandID] = r
-	return r != before
+	s.results[r.CommandID] = soakResult{r, time.Now()}
+	return r != before.SoakReport
 }
 
 // awaitLook returns when no look is in progress.
@@ -76,10 +84,15 @@ func (s *soaks) awaitLook() {
 }
 
 // Soaks returns what the next poll reports about soaks.
-func (e *Executor) Soaks() []api.SoakReport {
+func (e *Executor) Soaks() (reports []api.SoakReport) {
 	e.soaks.mu.Lock()
 	defer e.soaks.mu.Unlock()
-	return slices.Collect(maps.Values(e.soaks.results))
+	for _, r := range e.soaks.results {
+		if r.Problem != "" || time.Since(r.at) < lookLasts {
+			reports = append(reports, r.SoakReport)
+		}
+	}
+	return reports
 }
 
 // activeSoak is a soak with the journal entry of its command.
@@ -133,10 +146,15 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 	}
 	s.Record = *en.Soak
 	within := bootTime
-	if r, _ := e.versions.Current(en.Command.Artifact); r != nil && en.Command.Kind != api.KindRunModule { // a reboot has no artifact
-		s.Check = e.engine.Checker(*r, e.log)
-		if r.Install != nil {
-			within = max(within, time.Duration(r.Install.CheckWithin))
+	if cmd := en.Command; cmd.Artifact != "" && cmd.Kind != api.KindRunModule {
+		switch r, err := e.versions.Current(cmd.Artifact); {
+		case err != nil:
+			s.Problem = cmp.Or(s.Problem, "the agent cannot read which health checks to run: "+err.Error())
+		case r != nil:
+			s.Check = e.engine.Checker(*r, e.log)
+			if r.Install != nil {
+				within = max(within, time.Duration(r.Install.CheckWithin))
+			}
 		}
 	}
 	if s.At.Before(started) {
@@ -153,12 +171,12 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	e.mu.Lock()
 	busy := e.progress != nil && (e.irreversible || (e.artifact != "" && e.artifact == s.entry.Command.Artifact))
 	e.mu.Unlock()
-	id, looked, had := s.entry.Command.ID, s.Looked, s.Problem
+	id, looked, restarted, had := s.entry.Command.ID, s.Looked, s.Restarted, s.Problem
 	well := !busy && s.Look(ctx)
 	if s.Problem != had {
 		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
 	}
-	if s.entry.Final != nil && (s.Problem != had || s.Looked != looked) {
+	if s.entry.Final != nil && (s.Problem != had || s.Looked != looked || !s.Restarted.Equal(restarted)) {
 		s.entry.Soak = &s.Record
 		if err := e.journal.Save(s.entry); err != nil {
 			e.log.Warn("soak not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)

@@ -28,7 +28,7 @@ const (
 // Machine is what a soak looks at.
 type Machine interface {
 	Services(ctx context.Context, named ...string) (map[string]system.Service, error)
-	Containers(ctx context.Context) (map[string]system.Container, error)
+	Containers(ctx context.Context, expected ...string) (map[string]system.Container, error)
 }
 
 // Record is what must survive a restart of the agent or the machine.
@@ -39,9 +39,14 @@ type Record struct {
 	// and containers that kept restarting before it.
 	Failed   []string       `json:"failed,omitempty"`
 	Unstable map[string]int `json:"unstable,omitempty"`
-	// Daemons has the services that ran before the change or at the first look, which sets Looked.
+	// Daemons has the services that ran before the change or at the first look, which sets Looked. Engines has
+	// the container engines that had containers then.
 	Daemons []string `json:"daemons,omitempty"`
+	Engines []string `json:"engines,omitempty"`
 	Looked  bool     `json:"looked,omitempty"`
+	// Restarts counts the restarts of services and containers since the first look. Restarted is the time of the last.
+	Restarts  map[string]int `json:"restarts,omitempty"`
+	Restarted time.Time      `json:"restarted,omitzero"`
 	// Problem says why the machine has failed the soak. It is final.
 	Problem string `json:"problem,omitempty"`
 }
@@ -51,7 +56,7 @@ func Before(ctx context.Context, m Machine) *Record {
 	r := &Record{At: time.Now(), Unstable: map[string]int{}}
 	services, _ := m.Services(ctx)
 	containers, _ := m.Containers(ctx)
-	r.addDaemons(services)
+	r.expect(services, containers)
 	for _, s := range services {
 		if s.Failed {
 			r.Failed = append(r.Failed, s.Name)
@@ -65,7 +70,13 @@ func Before(ctx context.Context, m Machine) *Record {
 	return r
 }
 
-func (r *Record) addDaemons(services map[string]system.Service) {
+// expect notes the daemons and engines that have to be there from now on.
+func (r *Record) expect(services map[string]system.Service, containers map[string]system.Container) {
+	for _, c := range containers {
+		if !slices.Contains(r.Engines, c.Engine) {
+			r.Engines = append(r.Engines, c.Engine)
+		}
+	}
 	for _, s := range services {
 		if s.Running && s.Daemon() && !slices.Contains(r.Daemons, s.Name) {
 			r.Daemons = append(r.Daemons, s.Name)
@@ -82,11 +93,9 @@ type Soak struct {
 	// Starting is the time until which problems do not count, because the machine may have just booted.
 	Starting time.Time
 
-	wasWell   bool                // since this process began to look
-	last      map[string]workload // at the previous look
-	restarts  map[string]int      // since the first look
-	restarted time.Time
-	failed    int // looks in a row
+	wasWell bool                // since this process began to look
+	last    map[string]workload // at the previous look
+	failed  int                 // looks in a row
 }
 
 // Look looks at the machine once, and reports whether it is well. If it is not, Problem is set or the
@@ -107,7 +116,7 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	if s.failed >= failedLooks && s.Problem == "" {
 		s.Problem = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	return err == nil && s.Problem == "" && time.Since(s.restarted) >= restartDoubt
+	return err == nil && s.Problem == "" && time.Since(s.Restarted) >= restartDoubt
 }
 
 func (s *Soak) lookAtWorkloads(ctx context.Context) error {
@@ -115,14 +124,14 @@ func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("systemd does not answer: %w", err)
 	}
-	containers, err := s.Machine.Containers(ctx)
+	containers, err := s.Machine.Containers(ctx, s.Engines...)
 	if err != nil {
 		return fmt.Errorf("the container engine does not answer: %w", err)
 	}
 	now := workloads(services, containers)
 	if !s.Looked {
 		s.Looked = true
-		s.addDaemons(services)
+		s.expect(services, containers)
 		if s.Starting.IsZero() { // without a reboot, a lower count means that the change has restarted it
 			maps.DeleteFunc(s.Unstable, func(id string, before int) bool { return now[id].restarts < before })
 		}
@@ -151,17 +160,20 @@ func (s *Soak) stopped(service system.Service) bool {
 
 // countRestarts adds the restarts since the previous look, and sets Problem if they are a loop.
 func (s *Soak) countRestarts(now map[string]workload) {
-	if s.restarts == nil {
-		s.last, s.restarts = now, map[string]int{}
+	if s.last == nil {
+		s.last = now
+	}
+	if s.Restarts == nil {
+		s.Restarts = map[string]int{}
 	}
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		w := now[id]
 		if more := w.restarts - s.last[id].restarts; more > 0 && s.Unstable[id] == 0 {
-			if s.restarted = time.Now(); s.restarted.After(s.Starting) { // at boot, it may only lack its database
-				s.restarts[id] += more
+			if s.Restarted = time.Now(); s.Restarted.After(s.Starting) { // at boot, it may only lack its database
+				s.Restarts[id] += more
 			}
 		}
-		if n := s.restarts[id]; n >= loopRestarts {
+		if n := s.Restarts[id]; n >= loopRestarts {
 			s.Problem = fmt.Sprintf("%s has restarted %d times", w.name, n)
 		}
 	}

@@ -2,8 +2,10 @@ package soak
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +19,7 @@ import (
 type machine struct {
 	services   map[string]system.Service
 	containers map[string]system.Container
+	engine     error
 	check      error
 }
 
@@ -24,7 +27,12 @@ func (m *machine) Services(context.Context, ...string) (map[string]system.Servic
 	return maps.Clone(m.services), nil
 }
 
-func (m *machine) Containers(context.Context) (map[string]system.Container, error) {
+func (m *machine) Containers(_ context.Context, expected ...string) (map[string]system.Container, error) {
+	if m.engine != nil && slices.Contains(expected, "podman") {
+		return nil, m.engine
+	} else if m.engine != nil {
+		return map[string]system.Container{}, nil
+	}
 	return maps.Clone(m.containers), nil
 }
 
@@ -34,7 +42,7 @@ func (m *machine) service(s system.Service) {
 }
 
 func (m *machine) container(restarts int) {
-	m.containers["c1"] = system.Container{Name: "db", Restarts: restarts}
+	m.containers["c1"] = system.Container{Name: "db", Engine: "podman", Restarts: restarts}
 }
 
 func TestLook(t *testing.T) {
@@ -56,11 +64,16 @@ func TestLook(t *testing.T) {
 			before: func(m *machine) { m.service(system.Service{Running: true, Restarts: 9}) },
 			at:     func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times",
 		},
-		"restarts at a boot":    {at: func(m *machine, second int) { m.container(min(second/5, 3)) }, booted: true},
-		"service is idle":       {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30, OnDemand: true}) }},
-		"check fails once":      {at: failsIn(30, 35)},
-		"check fails":           {at: failsIn(30, 60), problem: "connection refused"},
-		"check fails at a boot": {at: failsIn(0, 50), booted: true},
+		"engine breaks": {
+			before: func(m *machine) { m.container(0) },
+			at:     func(m *machine, _ int) { m.engine = errors.New("no storage") }, problem: "the container engine does not answer: no storage",
+		},
+		"engine was never allowed": {before: func(m *machine) { m.engine = errors.New("permission denied") }, at: func(*machine, int) {}},
+		"restarts at a boot":       {at: func(m *machine, second int) { m.container(min(second/5, 3)) }, booted: true},
+		"service is idle":          {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30, OnDemand: true}) }},
+		"check fails once":         {at: failsIn(30, 35)},
+		"check fails":              {at: failsIn(30, 60), problem: "connection refused"},
+		"check fails at a boot":    {at: failsIn(0, 50), booted: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -85,6 +98,23 @@ func TestLook(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRestartsAddUpOverARestartOfTheAgent(t *testing.T) {
+	m := &machine{containers: map[string]system.Container{}}
+	m.container(0)
+	stored, err := json.Marshal(Before(t.Context(), m))
+	require.NoError(t, err)
+	for restarts := 1; restarts <= loopRestarts; restarts++ {
+		s := &Soak{Machine: m, Check: func(context.Context) error { return nil }}
+		require.NoError(t, json.Unmarshal(stored, &s.Record))
+		require.Equal(t, restarts == 1, s.Look(t.Context()), "a recent restart leaves a doubt")
+		m.container(restarts)
+		require.False(t, s.Look(t.Context()))
+		stored, err = json.Marshal(s.Record)
+		require.NoError(t, err)
+	}
+	require.Contains(t, string(stored), "container db has restarted 2 times")
 }
 
 func failsIn(from, to int) func(*machine, int) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -11,21 +12,27 @@ import (
 // Container is a container of Docker or Podman.
 type Container struct {
 	Name string
+	// Engine is "docker" or "podman".
+	Engine string
 	// Restarts counts how often the engine has restarted the container after it ended.
 	Restarts int
 }
 
-// Containers returns the containers of the machine, by ID. An engine that lists none is skipped, as in
-// Images. The error says that an engine has stopped answering half-way, for example because a container
-// was removed meanwhile.
-func (s *System) Containers(ctx context.Context) (map[string]Container, error) {
+// Containers returns the containers of the machine, by ID. An engine that does not answer is skipped as in
+// Images, unless it is one of the expected ones. It is also an error if an engine stops answering half-way,
+// for example because a container was removed meanwhile.
+func (s *System) Containers(ctx context.Context, expected ...string) (map[string]Container, error) {
 	all := map[string]Container{}
 	for _, program := range s.engines(ctx) {
-		if used, err := exec.LookPath(filepath.Base(program)); err == nil { // the one that bundles run
+		engine := filepath.Base(program)
+		if used, err := exec.LookPath(engine); err == nil { // the one that bundles run
 			program = used
 		}
-		ids, _ := askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
-		if strings.TrimSpace(ids) == "" {
+		ids, err := askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
+		if err != nil && slices.Contains(expected, engine) {
+			return nil, err
+		}
+		if err != nil || strings.TrimSpace(ids) == "" {
 			continue
 		}
 		inspect := []string{program, "inspect", "--type", "container", "--format", "{{.Id}} {{.RestartCount}} {{.Name}}"}
@@ -36,7 +43,7 @@ func (s *System) Containers(ctx context.Context) (map[string]Container, error) {
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); len(f) == 3 {
 				restarts, _ := strconv.Atoi(f[1]) // a count that is missing is 0
-				all[f[0]] = Container{Name: clip(strings.TrimPrefix(f[2], "/")), Restarts: restarts}
+				all[f[0]] = Container{Name: clip(strings.TrimPrefix(f[2], "/")), Engine: engine, Restarts: restarts}
 			}
 		}
 	}

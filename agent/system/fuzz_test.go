@@ -16,3 +16,13 @@ func FuzzParseRelease(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseServices(f *testing.F) {
+	f.Add("Id=ssh.service\nNames=ssh.service sshd.service\nActiveState=active\nSubState=running\nNRestarts=2\n\nId=cron.service\nActiveState=failed\n")
+	f.Fuzz(func(t *testing.T, out string) {
+		for _, s := range parseServices(out) {
+			require.Contains(t, out, s.Name)
+			require.True(t, s.Failed || !s.Retrying)
+		}
+	})
+}

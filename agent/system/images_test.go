@@ -26,6 +26,24 @@ func TestImagesOfTheEngines(t *testing.T) {
 	require.Equal(t, []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: digest}}, parseImages("debian:12\t"+digest+"\n"), "as Docker prints it")
 }
 
+func TestAnEngineThatIsExpectedMustAnswer(t *testing.T) {
+	root := t.TempDir()
+	t.Setenv("PATH", "")
+	require.NoError(t, os.MkdirAll(filepath.Join(root, "usr/bin"), 0o755))
+	for engine, script := range map[string]string{
+		"docker": "echo cannot connect >&2; exit 1",
+		"podman": `case $1 in ps) echo c1;; inspect) echo c1 3 db;; esac`,
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(root, "usr/bin", engine), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
+	}
+	s := &System{Root: root}
+	found, err := s.Containers(t.Context(), "podman")
+	require.NoError(t, err)
+	require.Equal(t, map[string]Container{"c1": {Name: "db", Engine: "podman", Restarts: 3}}, found)
+	_, err = s.Containers(t.Context(), "docker")
+	require.ErrorContains(t, err, "cannot connect")
+}
+
 func FuzzParseImages(f *testing.F) {
 	f.Add("debian:12\tsha256:00\n<none>:<none>\t<none>\n")
 	f.Fuzz(func(t *testing.T, out string) {
