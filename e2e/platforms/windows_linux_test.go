@@ -98,12 +98,15 @@ func TestPlatformWindows(t *testing.T) {
 	w.endsAs(api.StateSucceeded, w.shipToAgent(w.binary("1.1.0"), "redflag", "1.1.0", "--type", "self"))
 	w.AwaitAgent("1.1.0-platforms")
 
+	// Unlike Windows, Wine does not wait for a service that an MSI stops, and keeps redflag.exe if that still runs.
+	w.wine("sc", "stop", "redflag-agent")
+	w.Eventually("the agent has stopped", func() bool { return !strings.Contains(w.wine("tasklist"), "redflag") })
 	w.wine("msiexec", "/i", w.msi("2.0.0"), "/qn")
 	w.AwaitAgent("2.0.0-platforms")
 	assert.Equal(t, 1, strings.Count(w.wine("uninstaller", "--list"), "RedFlag"))
 	t.Log("MSI upgraded, identity kept")
 
-	// Wine does not wait for the service to stop, and keeps redflag.exe if that still runs.
+	// Here the MSI stops the service itself, so the other file of the component shows the removal.
 	notices := w.file(driveC + "Program Files/RedFlag/THIRD_PARTY_NOTICES.txt")
 	require.FileExists(t, notices)
 	w.wine("msiexec", "/x", "2.0.0.msi", "/qn")
