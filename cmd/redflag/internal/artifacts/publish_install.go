@@ -41,7 +41,7 @@ func (i *InstallFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
 	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT or unit:NAME; may be repeated")
 	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m)")
-	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager (default 10m; 1h for --type compose)")
+	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager; dpkg may take twelve times as long while it makes progress (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
 	i.platform.add(f)
 }
