@@ -19,7 +19,7 @@ import (
 type machine struct {
 	services   map[string]system.Service
 	containers map[string]system.Container
-	engine     error
+	engineDown bool
 	check      error
 }
 
@@ -28,9 +28,9 @@ func (m *machine) Services(context.Context, ...string) (map[string]system.Servic
 }
 
 func (m *machine) Containers(_ context.Context, expected ...string) (map[string]system.Container, error) {
-	if m.engine != nil && slices.Contains(expected, "podman") {
-		return nil, m.engine
-	} else if m.engine != nil {
+	if m.engineDown && slices.Contains(expected, "podman") {
+		return nil, errors.New("no storage")
+	} else if m.engineDown {
 		return map[string]system.Container{}, nil
 	}
 	return maps.Clone(m.containers), nil
@@ -66,9 +66,9 @@ func TestLook(t *testing.T) {
 		},
 		"engine breaks": {
 			before: func(m *machine) { m.container(0) },
-			at:     func(m *machine, _ int) { m.engine = errors.New("no storage") }, problem: "the container engine does not answer: no storage",
+			at:     func(m *machine, _ int) { m.engineDown = true }, problem: "the container engine does not answer: no storage",
 		},
-		"engine was never allowed": {before: func(m *machine) { m.engine = errors.New("permission denied") }, at: func(*machine, int) {}},
+		"engine was never allowed": {before: func(m *machine) { m.engineDown = true }, at: func(*machine, int) {}},
 		"restarts at a boot":       {at: func(m *machine, second int) { m.container(min(second/5, 3)) }, booted: true},
 		"service is idle":          {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30, OnDemand: true}) }},
 		"check fails once":         {at: failsIn(30, 35)},
