@@ -156,7 +156,7 @@ storm: build ## Test that no log line is lost: 200 agents, 200,000 lines, a kill
 	REDFLAG_TESTS=release REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -count=1 -v -timeout 5m ./e2e/monitoring -run '^TestLogStorm$$'
 
 soak: build ## Test a cluster under load and faults (root; DURATION=10m SEED=7)
-	REDFLAG_SOAK=$(or $(DURATION),10m) REDFLAG_SOAK_SEED=$(SEED) REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 0 ./e2e/soak
+	REDFLAG_TEST_SOAK=$(or $(DURATION),10m) REDFLAG_TEST_SOAK_SEED=$(SEED) REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 0 ./e2e/soak
 
 bench-consensus: ## Compare the queue with plain Raft, and measure a rollout to 100,000 agents
 	go test -run '^$$' -bench '^BenchmarkConsensus$$' -benchtime 1x -timeout 20m ./consensus

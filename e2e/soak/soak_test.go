@@ -29,8 +29,8 @@ import (
 
 // The soak's environment: how long it takes, and what its random choices follow.
 const (
-	soakFor  = "REDFLAG_SOAK"
-	soakSeed = "REDFLAG_SOAK_SEED"
+	soakFor  = "REDFLAG_TEST_SOAK"
+	soakSeed = "REDFLAG_TEST_SOAK_SEED"
 )
 
 const (
@@ -71,7 +71,7 @@ type soak struct {
 	last     []string // what a failed run prints after all else
 }
 
-// TestSoak runs a mesh under load and faults for as long as REDFLAG_SOAK says,
+// TestSoak runs a mesh under load and faults for as long as REDFLAG_TEST_SOAK says,
 // and checks at the end that nothing was lost, done twice or leaked.
 func TestSoak(t *testing.T) {
 	lasts, seed := soakSize(t)
