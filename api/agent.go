@@ -88,7 +88,7 @@ func (m *Machine) Validate() error {
 	return CheckLabels(m.Labels)
 }
 
-// Waiting says why a pending command has not been leased to its agent yet.
+// Waiting says why a node keeps a command from its agent, or from beginning its change.
 type Waiting struct {
 	CommandID string `json:"command_id"`
 	Reason    string `json:"reason"`
@@ -192,6 +192,8 @@ type PollResponse struct {
 	// without a report, and keeps their downloads.
 	Proceed  []string `json:"proceed,omitempty"`
 	GiveBack []string `json:"give_back,omitempty"`
+	// Waiting lists the commands in Progress that must not begin their change without another answer.
+	Waiting []Waiting `json:"waiting,omitempty"`
 	// Soak lists the succeeded commands whose soak has not ended. The agent keeps checking their results.
 	Soak     []string `json:"soak,omitempty"`
 	NextPoll Duration `json:"next_poll"`

@@ -55,6 +55,11 @@ func (k Kind) OnlyReads() bool {
 	return k == KindScan || k == KindCollectLogs || k == KindCollectSpecs || k == KindRehearsePatches
 }
 
+// ChangesMachine reports whether the kind does more than read from a machine or download to it.
+func (k Kind) ChangesMachine() bool {
+	return !k.OnlyReads() && k != KindPrefetchImage && k != KindPrefetchPatches
+}
+
 // NeedsArtifact reports whether a command of this kind must name an artifact.
 func (k Kind) NeedsArtifact() bool {
 	return k == KindRollback || !k.NeedsPublished() || k.NeedsVersion()
@@ -169,7 +174,9 @@ const (
 	PhaseReverting   Phase = "reverting"
 	PhaseRunning     Phase = "running"   // running a module, or reading from the machine
 	PhaseRebooting   Phase = "rebooting" // the machine restarts
-	PhaseWaiting     Phase = "waiting"   // the restart waits for a maintenance window; only in a Change
+	PhaseQueued      Phase = "queued"    // the command waits, and may still have to download
+	PhaseWaiting     Phase = "waiting"   // the command has all that it needs, and its change or restart waits
+	PhaseHeld        Phase = "held"      // like PhaseWaiting, because of the machine's application or owner
 )
 
 // ErrorClass is the cause of a failure, as retry rules distinguish it.
@@ -265,17 +272,20 @@ type Command struct {
 	LeaseUntil time.Time `json:"lease_until,omitzero"`
 	StartedAt  time.Time `json:"started_at,omitzero"`
 	// Deadline is when an unfinished command becomes timed_out: when its rollout
-	// expires or, after the first lease, when its own timeout ends.
+	// expires or, after the first lease, when its own timeout ends. Once it has had
+	// to wait, its agent counts the timeout, and the deadline is Terms.End.
 	Deadline time.Time `json:"deadline,omitzero"`
 	EndedAt  time.Time `json:"ended_at,omitzero"`
 	// CancelAt is when an operator asked to cancel a command that the agent already
 	// held.
 	CancelAt time.Time `json:"cancel_at,omitzero"`
 	// CancelRefused says why the agent continued nevertheless.
-	CancelRefused string        `json:"cancel_refused,omitempty"`
-	Failure       *Failure      `json:"failure,omitempty"`
-	Transfer      *Transfer     `json:"transfer,omitempty"`
-	Log           *ExecutionLog `json:"log,omitempty"`
+	CancelRefused string `json:"cancel_refused,omitempty"`
+	// ReplacedBy is the newer version for which the command is cancelled.
+	ReplacedBy string        `json:"replaced_by,omitempty"`
+	Failure    *Failure      `json:"failure,omitempty"`
+	Transfer   *Transfer     `json:"transfer,omitempty"`
+	Log        *ExecutionLog `json:"log,omitempty"`
 	// Phase and Waiting come from the last poll and are not replicated.
 	Phase   Phase  `json:"phase,omitempty"`
 	Waiting string `json:"waiting,omitempty"` // why the command is not leased yet, or cannot continue
@@ -284,14 +294,21 @@ type Command struct {
 	// Archived reports whether the command was read from a node's archive.
 	Archived bool `json:"archived,omitempty"`
 	// Windows are the rollout's maintenance windows, in the format of ParseWindows. They are sent only
-	// to agents, which delay a restart until a window is open.
+	// to agents, which delay a change until a window is open.
 	Windows string `json:"windows,omitempty"`
 	// Announce says what the agent does before it changes the machine, and Soaks that a soak may follow.
 	// They are sent only to agents that poll with QueryAnnounces.
 	Announce AnnounceRule `json:"announce,omitempty"`
 	Soaks    bool         `json:"soaks,omitempty"`
+	// Terms are sent to the same agents.
+	Terms *Terms `json:"terms,omitempty"`
 	// Order is the command as signed by a node. Only agents receive it.
 	Order *SignedCommand `json:"order,omitempty"`
+}
+
+// What names the work of a command, such as "install app 1.4".
+func (c *Command) What() string {
+	return strings.TrimSpace(string(c.Kind) + " " + c.Artifact + " " + c.Version)
 }
 
 // Event is one step in the life of a command.

@@ -116,6 +116,7 @@ const (
 	EventAgentsRestarting EventKind = "agents_restarting"
 	EventAgentsCloned     EventKind = "agents_cloned"
 	EventAgentsWithdrawn  EventKind = "agents_withdrawn"
+	EventAgentsHeld       EventKind = "agents_held"
 	EventSecurityOverdue  EventKind = "security_overdue"
 
 	EventNodeLost      EventKind = "node_lost"
@@ -128,7 +129,7 @@ const (
 var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
-	EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
+	EventAgentsHeld, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
 }
 
 // The settings for events.

@@ -8,8 +8,8 @@ import (
 // A wave proves a version only through machines that have changed and are still there. The types of
 // this file tell a rollout when a machine begins to change, and how the machine is afterwards.
 
-// QueryAnnounces is the query parameter of a poll with which an agent promises to follow Command.Announce
-// and PollResponse.Soak. It is not a field of PollRequest, because earlier nodes refuse unknown fields.
+// QueryAnnounces is the query parameter of a poll with which an agent promises to follow Command.Announce,
+// Command.Terms and PollResponse.Soak. It is not a field of PollRequest, because earlier nodes refuse unknown fields.
 const QueryAnnounces = "announces"
 
 // AnnounceRule says what an agent does before a command changes its machine.
@@ -23,8 +23,8 @@ const (
 	AnnounceAsk AnnounceRule = "ask"
 )
 
-// Change is the announcement of a step that changes a machine. An agent repeats it in Progress until a
-// response has its command in Proceed or GiveBack.
+// Change is the announcement of a step that changes a machine or, with PhaseQueued and PhaseWaiting, that
+// a command has to wait. An agent repeats it in Progress until a response has its command in Proceed or GiveBack.
 type Change struct {
 	Phase Phase `json:"phase"`
 	// Asks reports that the command has changed nothing yet, so that the agent can still give it back.
@@ -109,7 +109,7 @@ func (c *Concern) lastStep() string {
 	case c.Phase == PhaseRebooting:
 		return "since it began to restart"
 	case c.Phase == PhaseWaiting:
-		return "while its restart waits for a maintenance window"
+		return "while it waits for a maintenance window"
 	case c.Phase == PhaseRunning:
 		return "since it began to run the module"
 	case c.Phase == "":

@@ -104,6 +104,7 @@ func TestTrimLog(t *testing.T) {
 func FuzzParseWindow(f *testing.F) {
 	f.Add("mon-fri 22:00-04:00 Europe/Berlin")
 	f.Add("daily 00:00-24:00")
+	f.Add("second tuesday 02:00-05:00")
 	f.Fuzz(func(t *testing.T, s string) {
 		w, err := ParseWindow(s)
 		if err != nil {

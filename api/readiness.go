@@ -30,11 +30,15 @@ const MaxBlocked = 16
 
 // Blocked is a reason of the machine's own policy to refuse changes.
 type Blocked struct {
-	Gate   string `json:"gate"` // such as "window"
+	Gate   string `json:"gate"` // "window" or GateHold
 	Reason string `json:"reason"`
 }
 
-// Gates are conditions that a machine must meet before a command is leased to it.
+// GateHold is the Blocked.Gate of an application or an administrator that holds the machine.
+const GateHold = "hold"
+
+// Gates are conditions that a machine must meet before a command is leased to it, and again just before
+// the command changes it. Unmetered is for the whole download instead.
 type Gates struct {
 	// DiskFree is the free disk space required beyond twice the payload, in bytes.
 	DiskFree int64 `json:"disk_free,omitempty" cbor:"1,keyasint,omitempty"`

@@ -66,6 +66,8 @@ type Rollout struct {
 	// Soaking is the number of agents in their soak, and SoakUntil when the last of these soaks can end.
 	Soaking   int       `json:"soaking,omitempty"`
 	SoakUntil time.Time `json:"soak_until,omitzero"`
+	// Ready is the number of agents that have all that they need, and wait until they may change.
+	Ready int `json:"ready,omitempty"`
 	// Concerns lists the first twenty agents that are or were silent or unwell, the worst first.
 	Concerns []Concern `json:"concerns,omitempty"`
 	// MovedAt is when the rollout last made progress; zero in rollouts of earlier versions.
@@ -201,13 +203,27 @@ type Plan struct {
 	// Retries says which failures are retried. If it is empty, every failure is
 	// final.
 	Retries RetryPolicy `json:"retries,omitempty" cbor:"8,keyasint,omitempty"`
-	// Timeout limits a command, from its first lease. Expiry limits the whole
-	// rollout, from its creation.
+	// Timeout limits a command, from its first lease and without the time that it waits.
+	// Expiry limits the whole rollout, from its creation.
 	Timeout Duration `json:"timeout,omitempty" cbor:"9,keyasint,omitempty"`
 	Expiry  Duration `json:"expiry,omitempty" cbor:"10,keyasint,omitempty"`
 	// Soak is how long an agent must stay well after its command before it counts as succeeded in its
 	// wave. The last of several waves has no soak, because no wave waits for it.
 	Soak Duration `json:"soak,omitempty" cbor:"11,keyasint,omitempty"`
+	// FetchAhead lets machines download outside of the maintenance windows, within FetchWindows if there are
+	// any, and change in their window even if they reach no node then.
+	FetchAhead   bool     `json:"fetch_ahead,omitempty" cbor:"12,keyasint,omitempty"`
+	FetchWindows []Window `json:"fetch_windows,omitempty" cbor:"13,keyasint,omitempty"`
+	// KeepEarlier keeps the commands for earlier versions, which this rollout would replace otherwise.
+	KeepEarlier bool `json:"keep_earlier,omitempty" cbor:"14,keyasint,omitempty"`
+	// Urgent pauses other downloads of a machine, and passes SettingFreeze.
+	Urgent bool `json:"urgent,omitempty" cbor:"15,keyasint,omitempty"`
+	// PerSite is how many machines of a site change at a time; 0 means all. PerLabel is the same for the
+	// machines that have one value of a label, by the label's key.
+	PerSite  int            `json:"per_site,omitempty" cbor:"16,keyasint,omitempty"`
+	PerLabel map[string]int `json:"per_label,omitempty" cbor:"17,keyasint,omitempty"`
+	// OverrideHoldsAfter is the age of the rollout from which machines change although they are held; 0 means never.
+	OverrideHoldsAfter Duration `json:"override_holds_after,omitempty" cbor:"18,keyasint,omitempty"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.
@@ -286,7 +302,7 @@ func (p *Plan) Validate() error {
 	if err := p.validateForm(); err != nil {
 		return err
 	}
-	return CheckWindows(p.Windows)
+	return cmp.Or(CheckWindows(p.Windows), CheckWindows(p.FetchWindows))
 }
 
 func (p *Plan) validateForm() error {
@@ -324,7 +340,7 @@ func (p *Plan) validateForm() error {
 	if p.Expiry != 0 && (p.Expiry < leastExpiry || p.Expiry > maxExpiry) {
 		return Errorf(CodeInvalid, "an expiry of %s is out of range", p.Expiry).WithHint("use %s to %s", leastExpiry, maxExpiry)
 	}
-	if err := p.validateSoak(); err != nil {
+	if err := cmp.Or(p.validateSoak(), p.validateTerms()); err != nil {
 		return err
 	}
 	if err := eachWindow(p.Windows, Window.validateForm); err != nil {

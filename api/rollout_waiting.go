@@ -44,7 +44,7 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return fmt.Sprintf("an agent to come back: all %d%s are offline", r.Offline, wave)
 	case working == 0:
 		return fmt.Sprintf("%s, which will follow with the next poll", agents(r.Offline, "offline "))
-	case !WindowsOpen(r.Plan.Windows, now):
+	case !WindowsOpen(r.Plan.Windows, now) && (!r.Plan.FetchAhead || r.Ready >= working):
 		return "its maintenance window"
 	case r.Offline > 0:
 		return fmt.Sprintf("%s%s; %d offline will follow", agents(working, ""), wave, r.Offline)

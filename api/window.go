@@ -11,7 +11,7 @@ import (
 	_ "time/tzdata" // machines without a time zone database must agree on windows
 )
 
-// Window is a weekly period in which machines may be changed. If To is not after
+// Window is a weekly or monthly period in which machines may be changed. If To is not after
 // From, the window runs past midnight and belongs to the day on which it starts.
 // Times are wall-clock times of Zone, so that a window is an hour shorter or longer
 // on the night of a clock change.
@@ -20,7 +20,12 @@ type Window struct {
 	From int    `json:"from" cbor:"2,keyasint"` // minutes since midnight
 	To   int    `json:"to" cbor:"3,keyasint"`   // minutes since midnight, up to 24:00
 	Zone string `json:"zone" cbor:"4,keyasint"` // such as Europe/Berlin
+	// Week limits the window to the first to fourth of each of its days in a month, or with -1 to the last.
+	// 0 means every week.
+	Week int `json:"week,omitempty" cbor:"5,keyasint,omitempty"`
 }
+
+var weekNames = map[int]string{1: "first", 2: "second", 3: "third", 4: "fourth", -1: "last"}
 
 var dayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
@@ -34,8 +39,8 @@ var (
 	listMark = regexp.MustCompile(`\s*,\s*|\s+`)
 )
 
-// ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin", "saturday 02:00-05:00" or
-// "22:00-06:00". The default is every day, in UTC.
+// ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin", "saturday 02:00-05:00",
+// "second tuesday 02:00-05:00" or "22:00-06:00". The default is every day, in UTC.
 func ParseWindow(s string) (Window, error) {
 	m := windowForm.FindStringSubmatch(rangeMark.ReplaceAllString(s, "-"))
 	if m == nil {
@@ -43,7 +48,9 @@ func ParseWindow(s string) (Window, error) {
 	}
 	w, from, to := Window{Zone: cmp.Or(m[4], "UTC")}, m[2], m[3]
 	var err error
-	if w.Days, err = parseDays(m[1]); err != nil {
+	week, days := cutWeek(m[1])
+	w.Week = week
+	if w.Days, err = parseDays(days); err != nil {
 		return Window{}, badWindow(s)
 	}
 	if w.From, err = parseClock(from); err != nil {
@@ -75,7 +82,19 @@ func ParseWindows(s string) ([]Window, error) {
 
 func badWindow(s string) error {
 	return Errorf(CodeInvalid, "window %.100q is not understood", s).
-		WithHint(`write times, with days and a zone if needed: 22:00-06:00, or "mon-fri 22:00-04:00 Europe/Berlin"; a semicolon separates windows`)
+		WithHint(`write times, with days and a zone if needed: 22:00-06:00, "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00"; a semicolon separates windows`)
+}
+
+// cutWeek splits "second tuesday" into 2 and "tuesday". Without a week it returns 0 and s.
+func cutWeek(s string) (week int, days string) {
+	if words := strings.Fields(s); len(words) > 1 {
+		for week, name := range weekNames {
+			if strings.EqualFold(words[0], name) {
+				return week, strings.Join(words[1:], " ")
+			}
+		}
+	}
+	return 0, s
 }
 
 // dayGroups maps names such as "weekend" to ranges of days.
@@ -146,7 +165,7 @@ func (w Window) validateForm() error {
 			return badWindow(w.String())
 		}
 	}
-	if len(w.Zone) > 64 || w.Zone == "Local" {
+	if len(w.Zone) > 64 || w.Zone == "Local" || (w.Week != 0 && weekNames[w.Week] == "") {
 		return badWindow(w.String())
 	}
 	return nil
@@ -159,12 +178,17 @@ func (w Window) Open(t time.Time) bool {
 		return false
 	}
 	t = t.In(zone)
-	minute, day := t.Hour()*60+t.Minute(), int(t.Weekday())
+	minute := t.Hour()*60 + t.Minute()
+	today := time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC) // so that every day has 24 hours
 	if w.From < w.To {
-		return minute >= w.From && minute < w.To && slices.Contains(w.Days, day)
+		return minute >= w.From && minute < w.To && w.startsOn(today)
 	}
-	return (minute >= w.From && slices.Contains(w.Days, day)) ||
-		(minute < w.To && slices.Contains(w.Days, (day+6)%7))
+	return (minute >= w.From && w.startsOn(today)) || (minute < w.To && w.startsOn(today.AddDate(0, 0, -1)))
+}
+
+func (w Window) startsOn(day time.Time) bool {
+	last := day.AddDate(0, 0, 7).Month() != day.Month()
+	return slices.Contains(w.Days, int(day.Weekday())) && (w.Week == 0 || w.Week == (day.Day()+6)/7 || (w.Week == -1 && last))
 }
 
 // String returns the window in the form that ParseWindow reads.
@@ -175,7 +199,11 @@ func (w Window) String() string {
 			days = append(days, dayNames[d])
 		}
 	}
-	return fmt.Sprintf("%s %02d:%02d-%02d:%02d %s", strings.Join(days, ","), w.From/60, w.From%60, w.To/60, w.To%60, w.Zone)
+	text := fmt.Sprintf("%s %02d:%02d-%02d:%02d %s", strings.Join(days, ","), w.From/60, w.From%60, w.To/60, w.To%60, w.Zone)
+	if w.Week != 0 {
+		return weekNames[w.Week] + " " + text
+	}
+	return text
 }
 
 // MaxWindows is the largest number of windows in a list.

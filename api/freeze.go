@@ -1,0 +1,66 @@
+package api
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+	"time"
+)
+
+const unitOfFreeze = "ranges of days, such as 2026-12-15..2027-01-06 Europe/Berlin; 2027-03-31"
+
+// freezeForm captures the first day, the last day and the zone of a freeze.
+var freezeForm = regexp.MustCompile(`^\s*(\d{4}-\d\d-\d\d)(?:\s*\.\.\s*(\d{4}-\d\d-\d\d))?(?:\s+([A-Za-z]\S*))?\s*$`)
+
+// freeze is a range of whole days.
+type freeze struct{ from, until time.Time }
+
+// parseFreezes parses the value of SettingFreeze.
+func parseFreezes(value string) (all []freeze, err error) {
+	for part := range strings.SplitSeq(value, ";") {
+		if strings.TrimSpace(part) == "" {
+			continue
+		}
+		f, ok := parseFreeze(part)
+		if !ok {
+			return nil, Errorf(CodeInvalid, "freeze %.100q is not understood", part).
+				WithHint("write the first and the last day, and a zone unless it is UTC: 2026-12-15..2027-01-06 Europe/Berlin; a semicolon separates freezes")
+		}
+		all = append(all, f)
+	}
+	return all, nil
+}
+
+func parseFreeze(s string) (f freeze, ok bool) {
+	m := freezeForm.FindStringSubmatch(s)
+	if m == nil || m[3] == "Local" {
+		return f, false
+	}
+	zone, err := time.LoadLocation(m[3])
+	if err != nil {
+		return f, false
+	}
+	first, errFirst := time.ParseInLocation(time.DateOnly, m[1], zone)
+	last, errLast := time.ParseInLocation(time.DateOnly, cmp.Or(m[2], m[1]), zone)
+	return freeze{first, last.AddDate(0, 0, 1)}, errFirst == nil && errLast == nil && !last.Before(first)
+}
+
+func checkFreezes(value string) error {
+	_, err := parseFreezes(value)
+	return err
+}
+
+// Frozen returns why SettingFreeze keeps a command from changing its machine now, or "". Rollbacks and
+// urgent commands pass a freeze.
+func (s Settings) Frozen(kind Kind, urgent bool, now time.Time) string {
+	if urgent || kind == KindRollback || !kind.ChangesMachine() {
+		return ""
+	}
+	all, _ := parseFreezes(s.Get(SettingFreeze)) // the form of a newer version would block the machine for ever
+	for _, f := range all {
+		if !now.Before(f.from) && now.Before(f.until) {
+			return "changes are frozen through " + f.until.AddDate(0, 0, -1).Format(time.DateOnly)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,52 @@
+package api
+
+import "time"
+
+// Terms are the conditions of a rollout that an agent checks itself, when they matter: those of the
+// download while it runs, and those of a change just before it. Times refer to PollResponse.Now.
+type Terms struct {
+	Gates Gates `json:"gates,omitzero"`
+	// FetchAhead, FetchWindows and Urgent are those of the Plan. The windows have the format of ParseWindows.
+	FetchAhead   bool   `json:"fetch_ahead,omitempty"`
+	FetchWindows string `json:"fetch_windows,omitempty"`
+	Urgent       bool   `json:"urgent,omitempty"`
+	// Turn means that the change needs the turn of the machine's site, which only a node can give.
+	Turn bool `json:"turn,omitempty"`
+	// Timeout limits the time that the command works. Waiting does not count.
+	Timeout Duration `json:"timeout"`
+	// AloneUntil is the time until which the agent may begin the change without a node's answer.
+	AloneUntil time.Time `json:"alone_until"`
+	// HoldsEnd is the time from which the change ignores the machine's holds; zero for never.
+	HoldsEnd time.Time `json:"holds_end,omitzero"`
+	// End is when the command times out, however long it has waited.
+	End time.Time `json:"end"`
+}
+
+// TakesTurns reports whether the plan limits how many machines of a site or a label change at a time.
+func (p *Plan) TakesTurns() bool { return p.PerSite > 0 || len(p.PerLabel) > 0 }
+
+const (
+	maxPerLabel = 8
+	maxPerSite  = 1_000_000
+)
+
+func (p *Plan) validateTerms() error {
+	if len(p.FetchWindows) > 0 && !p.FetchAhead {
+		return Errorf(CodeInvalid, "a window for fetching needs a rollout that fetches ahead").WithHint("add --fetch-ahead")
+	}
+	if p.OverrideHoldsAfter < 0 || time.Duration(p.OverrideHoldsAfter) >= p.RolloutExpiry() {
+		return Errorf(CodeInvalid, "holds would be overridden after %s, and the rollout expires after %s", p.OverrideHoldsAfter, Duration(p.RolloutExpiry())).
+			WithHint("use a shorter --override-holds-after, or a longer --expires")
+	}
+	if p.PerSite < 0 || p.PerSite > maxPerSite {
+		return Errorf(CodeInvalid, "%d machines per site is out of range", p.PerSite).WithHint("use a number such as 1, or 0 for no limit")
+	}
+	valid := len(p.PerLabel) <= maxPerLabel
+	for key, n := range p.PerLabel { // one error for all, because the order of a map differs between nodes
+		valid = valid && n >= 1 && n <= maxPerSite && CheckLabels(map[string]string{key: "x"}) == nil
+	}
+	if !valid {
+		return Errorf(CodeInvalid, "the limits per label are not valid").WithHint("give up to %d keys of labels, each with a number of machines: pair=1", maxPerLabel)
+	}
+	return eachWindow(p.FetchWindows, Window.validateForm)
+}
