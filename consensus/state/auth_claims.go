@@ -20,7 +20,8 @@ var claims = map[EntryType]claim{
 	TypeReports:         {},
 	TypeAnnounceChange:  {},
 	TypeEndSoak:         {},
-	TypeBatch:           {}, // of these four
+	TypeReplaceCommand:  {}, // by a rollout of an operator
+	TypeBatch:           {}, // of these five
 	TypeConfirmTrust:    {},
 	TypeFollowUp:        {}, // installs what an operator has assigned
 	TypeRecoverOperator: {}, // proves the root keys

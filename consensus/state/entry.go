@@ -79,6 +79,7 @@ const (
 	TypeAnnounceChange   EntryType = 103
 	TypeEndSoak          EntryType = 104
 	TypeSetSilent        EntryType = 105
+	TypeReplaceCommand   EntryType = 106
 
 	TypeRecordEvent EntryType = 110
 	TypeHandleEvent EntryType = 111
@@ -132,6 +133,7 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeUnassign:         decodeAs[Unassign],
 	TypeSetOffline:       decodeAs[SetOffline],
 	TypeAnnounceChange:   decodeAs[AnnounceChange],
+	TypeReplaceCommand:   decodeAs[ReplaceCommand],
 	TypeEndSoak:          decodeAs[EndSoak],
 	TypeSetSilent:        decodeAs[SetSilent],
 

@@ -31,7 +31,7 @@ type Record struct {
 // Batchable reports whether a type can be part of a Batch. These are the types that
 // every agent causes and whose results do not depend on the log index.
 func Batchable(typ EntryType) bool {
-	return typ == TypeLease || typ == TypeReports || typ == TypeAnnounceChange || typ == TypeEndSoak
+	return typ == TypeLease || typ == TypeReports || typ == TypeAnnounceChange || typ == TypeEndSoak || typ == TypeReplaceCommand
 }
 
 // EncodeRecord encodes value as a record. It returns a CodeTooLarge error if value

@@ -5,8 +5,8 @@ import "redflag/api"
 // maxReason is the largest length of an operator's reason, in bytes.
 const maxReason = 512
 
-// ChangeRollout pauses or resumes a rollout. If it is in that state already,
-// nothing changes.
+// ChangeRollout pauses or resumes a rollout. Resuming one that is running lets the sites go on
+// that a failed or silent machine has stopped.
 type ChangeRollout struct {
 	ID     string            `cbor:"1,keyasint"`
 	Action api.RolloutAction `cbor:"2,keyasint"`
@@ -38,6 +38,8 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 		return api.Errorf(api.CodeConflict, "rollout %s has already halted automatically", e.ID)
 	case e.Action == api.RolloutResume && a.state != api.RolloutRunning:
 		t.resume(a, t.progressOf(e.ID))
+	case e.Action == api.RolloutResume:
+		t.forgiveTurns(a)
 	}
 	return nil
 }

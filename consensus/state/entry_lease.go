@@ -22,6 +22,9 @@ type Lease struct {
 	// Announces means that the agent sends an AnnounceChange before it changes its machine. It needs
 	// LevelEvidence.
 	Announces bool `cbor:"5,keyasint,omitempty"`
+	// Site is the agent's site, for rollouts that take turns. An agent that does not announce takes its turn
+	// with the lease.
+	Site string `cbor:"6,keyasint,omitempty"`
 }
 
 func (Lease) entryType() EntryType { return TypeLease }
@@ -52,6 +55,9 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	if c.row != nil {
 		row = *c.row
 	}
+	if !e.Announces && !t.takeTurn(c, &row, e.Site) {
+		return noTurn(commandID)
+	}
 	row.State = api.StateLeased
 	row.Attempt++
 	if t.uses(LevelEvidence) {
@@ -61,6 +67,9 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	row.LeasedBy, row.LeasedAt, row.LeaseUntil = e.NodeID, t.now, t.now.Add(e.Duration)
 	if row.Deadline.IsZero() {
 		row.Deadline = t.now.Add(c.rollout.Plan.CommandTimeout())
+	}
+	if e.Announces && c.rollout.Plan.FetchAhead {
+		row.stopClock(&c.rollout)
 	}
 	t.putExecution(c, row)
 	return nil

@@ -41,7 +41,7 @@ const (
 	levelLongReasons = 10 // earlier tries and scans keep whole reasons
 
 	// LevelEvidence is the level from which a wave counts only agents that have changed and are still
-	// there; see rollout_evidence.go.
+	// there, and agents check the terms of their commands; see rollout_evidence.go and rollout_turns.go.
 	LevelEvidence = 10
 
 	// LevelNames is the level from which nodes serve the routes under their current names. Below it,
@@ -65,7 +65,7 @@ var levels = map[EntryType]int{
 	TypeSigned: levelSigned, TypeUpgradeOperator: levelSigned, TypeRecoverOperator: levelSigned,
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
-	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence,
+	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

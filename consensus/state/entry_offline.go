@@ -81,7 +81,7 @@ func (a *activeRollout) isFull(p *progressRow) bool {
 // replaced reports whether an agent must wait for the next wave, because another one took its place
 // while it was offline. Otherwise more machines would try the version than the wave has.
 func (a *activeRollout) replaced(ordinal uint32, p *progressRow) bool {
-	return changesMachine(a.row.Kind) && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
+	return a.row.Kind.ChangesMachine() && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
 }
 
 // replaced is activeRollout.replaced for a command. It does not count as progress of the rollout.

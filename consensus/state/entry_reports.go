@@ -88,7 +88,14 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 	row := t.withReport(c, r)
 	t.putLog(c, r)
 	t.putScan(agentID, r, known)
+	if row.State == api.StateCancelled && row.ReplacedBy != "" {
+		t.endForNewer(c, row)
+		return nil
+	}
 	t.putExecution(c, t.withRetry(c, row, r))
+	if succeeded(row.State) {
+		t.freeTurns(c)
+	}
 	return nil
 }
 
@@ -138,6 +145,9 @@ func (t *tx) nextTry(c *command, row *executionRow, ended tryRow) executionRow {
 	next := executionRow{State: api.StatePending, Try: row.try() + 1, Transfer: row.Transfer, Earlier: append(slices.Clip(row.Earlier), ended)}
 	if t.uses(LevelEvidence) {
 		next.Evidence = row.Evidence.afterFailure(ended.Failure)
+	}
+	if next.triedBefore() {
+		next.Groups = row.Groups
 	}
 	return next
 }
@@ -189,6 +199,9 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	row.State = r.State
 	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches && t.uses(levelPatches) {
 		row.State = api.StateKeptBack
+	}
+	if row.Waited && r.State == api.StateFailed && r.Failure != nil && r.Failure.Class == api.ErrorDeadline {
+		row.State = api.StateTimedOut
 	}
 	row.Reports = append(slices.Clip(row.Reports), r.ID)
 	if r.State == api.StateRunning && row.StartedAt.IsZero() {

@@ -34,7 +34,7 @@ type CreateRollout struct {
 
 // level implements withLevel.
 func (e CreateRollout) level() int {
-	if e.plan().Soak != 0 {
+	if needsEvidence(e.plan()) {
 		return LevelEvidence
 	}
 	if e.Kind == api.KindRehearsePatches {
@@ -50,6 +50,12 @@ func (e CreateRollout) level() int {
 		return levelAssignments
 	}
 	return 1
+}
+
+// needsEvidence reports whether a plan has a part that nodes below LevelEvidence would ignore.
+func needsEvidence(p api.Plan) bool {
+	monthly := slices.ContainsFunc(p.Windows, func(w api.Window) bool { return w.Week != 0 })
+	return monthly || p.Soak != 0 || p.FetchAhead || p.KeepEarlier || p.Urgent || p.TakesTurns() || p.OverrideHoldsAfter != 0
 }
 
 func (e CreateRollout) retriesRollout() bool { return isRollout(e.RetryOf) }

@@ -58,7 +58,7 @@ func (e SetSilent) set(t *tx) *api.Error {
 
 // Silences returns the entries that tell rollouts which of their changing or soaking agents are silent,
 // lost or back, given bitmaps of all agents that are online. It returns none for a rollout that would
-// not change. An agent whose restart waits for a window is never lost: it is known to be waiting.
+// not change. An agent that waits for a window is never lost: it is known to be waiting.
 func (m *Machine) Silences(now time.Time, online ...[]byte) ([]SetSilent, error) {
 	here, err := union(online)
 	if err != nil || m.Level() < LevelEvidence {

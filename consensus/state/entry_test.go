@@ -111,6 +111,14 @@ func samplesOfLevel10() []body {
 		SetSilent{Rollout: "r6", Silent: []uint32{1}, Lost: []uint32{1}, Back: []uint32{1}},
 		report("a2", says("p1", "r6:a2", api.StateSucceeded)),
 		EndSoak{AgentID: "a2", CommandID: "r6:a2", Problem: "web.service has restarted 2 times"},
+		planned(rollout("r7", api.Selector{All: true}), api.Plan{
+			FetchAhead: true, FetchWindows: []api.Window{{Days: []int{2}, From: 60, To: 120, Zone: "UTC", Week: 2}}, KeepEarlier: true, Urgent: true,
+			PerSite: 1, PerLabel: map[string]int{"role": 2}, OverrideHoldsAfter: api.Duration(time.Hour),
+		}),
+		Lease{AgentID: "a2", CommandIDs: []string{"r7:a2"}, NodeID: "n1", Duration: time.Minute, Site: "berlin"},
+		AnnounceChange{AgentID: "a2", CommandID: "r7:a2", Phase: api.PhaseWaiting, Asks: true, Site: "berlin"},
+		rollout("r8", api.Selector{All: true}),
+		ReplaceCommand{AgentID: "a2", CommandID: "r7:a2", By: "r8"},
 	}
 }
 

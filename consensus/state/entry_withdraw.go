@@ -45,9 +45,21 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 	if c.row != nil {
 		row = *c.row
 	}
+	// Revoking a machine does not prove the version: one that has begun keeps its place.
+	begun := t.uses(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
+	if t.leaveWave(c, row, begun) {
+		p := t.progressOf(a.row.ID)
+		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
+	}
+}
+
+// leaveWave cancels a command without counting it against its wave. Unless the agent has begun, its place
+// goes to the next agent. It reports whether that leaves a running rollout with nobody to try the version.
+func (t *tx) leaveWave(c *command, row executionRow, begun bool) (empty bool) {
+	a, ordinal := c.active, c.ordinal
 	p := t.progressOf(a.row.ID)
 	if t.err != nil {
-		return
+		return false
 	}
 	// Without a.current nothing says in which wave an agent was released. Then the agent is in the open
 	// wave if all released and unfinished commands are.
@@ -60,9 +72,6 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 	if a.current != nil {
 		inWave = a.current.Contains(ordinal)
 	}
-	// Revoking a machine does not prove the version: one that has begun keeps its place, and the place of
-	// any other goes to the next agent.
-	begun := t.uses(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
 	vacant := t.uses(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
 	if inWave && !begun && !a.lost.Contains(ordinal) {
 		p.Size--
@@ -73,7 +82,5 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 		p.Revoked++
 		t.replaceOffline(a, p)
 	}
-	if vacant && p.Size+p.Offline == 0 && a.wave < len(a.waves) && a.state == api.RolloutRunning { // nobody is left to try the version
-		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
-	}
+	return vacant && p.Size+p.Offline == 0 && a.wave < len(a.waves) && a.state == api.RolloutRunning
 }

@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -134,8 +133,8 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 		return c, "", false
 	}
 	switch {
-	case r.state == api.RolloutPaused || r.state == api.RolloutHalted:
-		return c, strings.TrimSuffix(fmt.Sprintf("the rollout is %s: %s", r.state, r.reason), ": "), true
+	case r.stopped() != "":
+		return c, r.stopped(), true
 	case m.replacedLocked(r, ordinal):
 		return c, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave), true
 	case now.Before(c.NotBefore):

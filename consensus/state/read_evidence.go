@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -34,8 +35,17 @@ func (m *Machine) Instruct(c *api.Command) {
 		return
 	}
 	c.Announce, c.Soaks = api.AnnounceTell, a.hasSoak()
-	if a.wave < len(a.waves) {
+	plan := &a.row.Plan
+	if a.wave < len(a.waves) || plan.TakesTurns() {
 		c.Announce = api.AnnounceAsk
+	}
+	c.Terms = &api.Terms{
+		Gates: plan.Gates, FetchAhead: plan.FetchAhead, FetchWindows: api.FormatWindows(plan.FetchWindows), Urgent: plan.Urgent,
+		Turn: plan.TakesTurns(), Timeout: api.Duration(plan.CommandTimeout()), End: a.row.end(),
+		AloneUntil: slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
+	}
+	if plan.OverrideHoldsAfter > 0 {
+		c.Terms.HoldsEnd = a.row.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))
 	}
 }
 

@@ -25,7 +25,7 @@ type assignmentRow struct {
 	Version       string       `cbor:"4,keyasint"`
 	Selector      api.Selector `cbor:"5,keyasint"`
 	Since         time.Time    `cbor:"6,keyasint"`
-	Plan          api.Plan     `cbor:"7,keyasint"` // for follow-ups: windows, gates, retries and timeout
+	Plan          api.Plan     `cbor:"7,keyasint"` // the part that follow-ups keep
 	CorrelationID string       `cbor:"8,keyasint,omitempty"`
 	CreatedBy     string       `cbor:"9,keyasint,omitempty"`
 	// Open means that all waves have opened. From then on the assignment is for every
@@ -197,7 +197,11 @@ func newAssignment(r *rolloutRow) *assignment {
 	a.row = assignmentRow{
 		Artifact: r.Artifact, Version: r.Version, Rollout: r.ID, Index: r.Index, Selector: r.Selector,
 		CorrelationID: r.CorrelationID, CreatedBy: r.CreatedBy,
-		Plan: api.Plan{Windows: r.Plan.Windows, Gates: r.Plan.Gates, Retries: r.Plan.Retries, Timeout: r.Plan.Timeout},
+		Plan: api.Plan{
+			Windows: r.Plan.Windows, Gates: r.Plan.Gates, Retries: r.Plan.Retries, Timeout: r.Plan.Timeout,
+			FetchAhead: r.Plan.FetchAhead, FetchWindows: r.Plan.FetchWindows, PerSite: r.Plan.PerSite, PerLabel: r.Plan.PerLabel,
+			OverrideHoldsAfter: r.Plan.OverrideHoldsAfter,
+		},
 	}
 	return a
 }
@@ -294,6 +298,7 @@ func (t *tx) settle(c *command, row *executionRow) {
 		if !a.row.Open { // the rollout may have been aborted in the meantime
 			changed = a.reached.CheckedAdd(c.ordinal) || changed
 		}
+	case row.State == api.StateCancelled && row.ReplacedBy != "": // the version applies again if the newer one is aborted
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
 	case row.final():

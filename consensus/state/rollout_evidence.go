@@ -30,6 +30,10 @@ type evidence struct {
 	Since     time.Time       `cbor:"6,keyasint,omitzero"`
 	Problem   string          `cbor:"7,keyasint,omitempty"` // why the agent is unwell
 	LostAt    uint64          `cbor:"8,keyasint,omitempty"` // log index at which the agent was last lost
+	// Ready means that the agent has all that it needs, and waits until it may begin. Alone means that it
+	// may then begin without a node, so that it counts as having begun.
+	Ready bool `cbor:"9,keyasint,omitempty"`
+	Alone bool `cbor:"10,keyasint,omitempty"`
 }
 
 func (e *evidence) silent() bool {
@@ -40,13 +44,12 @@ func (e *evidence) soaks() bool { return !e.SoakUntil.IsZero() && e.Concern != a
 
 // afterFailure returns the evidence for the next try. failure is nil if the agent gave the command back.
 func (e evidence) afterFailure(failure *api.Failure) evidence {
-	unchanged := failure == nil || failure.Class == api.ErrorNetwork || failure.Class == api.ErrorRefused
-	return evidence{Began: e.Began || (!e.Announces && !unchanged)}
+	return evidence{Began: e.Began || (!e.Announces && !leavesUnchanged(failure))}
 }
 
-// changesMachine reports whether a kind of command can harm a machine.
-func changesMachine(k api.Kind) bool {
-	return !k.OnlyReads() && k != api.KindPrefetchImage && k != api.KindPrefetchPatches
+// leavesUnchanged reports whether a try that ends with this failure, or is given back, has not touched the machine.
+func leavesUnchanged(failure *api.Failure) bool {
+	return failure == nil || failure.Class == api.ErrorNetwork || failure.Class == api.ErrorRefused
 }
 
 // tally counts the agents that a wave does not judge by the state of their command.
@@ -55,6 +58,7 @@ type tally struct {
 	Unwell   int `cbor:"2,keyasint,omitempty"` // succeeded, and counted as failed
 	Soaking  int `cbor:"3,keyasint,omitempty"` // succeeded, and not counted yet
 	Concerns int `cbor:"4,keyasint,omitempty"` // rows of keyConcern
+	Ready    int `cbor:"5,keyasint,omitempty"` // unfinished, and waiting to begin
 }
 
 // add adds n times what a command contributes.
@@ -71,6 +75,9 @@ func (c *tally) add(x *executionRow, n int) {
 	if e.Concern != "" {
 		c.Concerns += n
 	}
+	if e.Ready && !x.State.Terminal() {
+		c.Ready += n
+	}
 }
 
 // good reports whether a wave counts the command as succeeded.
@@ -84,25 +91,27 @@ func (x *executionRow) bad() bool {
 // watched is the part of a rollout's index that is derived from the evidence.
 type watched struct {
 	begun   *roaring.Bitmap      // unfinished, and the machine may have begun to change
-	paused  *roaring.Bitmap      // begun, and the restart waits for a window
+	paused  *roaring.Bitmap      // begun, and the next step waits for a window
 	soaking *roaring.Bitmap      // succeeded, and the soak has not ended
 	lost    *roaring.Bitmap      // silent for too long
 	silent  map[uint32]time.Time // since when; includes the lost
+	turns   map[uint32]turn      // see rollout_turns.go
 }
 
 func newWatched() watched {
-	return watched{begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), silent: map[uint32]time.Time{}}
+	return watched{begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), silent: map[uint32]time.Time{}, turns: map[uint32]turn{}}
 }
 
 // watch updates the sets of watched for a member.
 func (a *activeRollout) watch(ordinal uint32, x *executionRow) {
 	e := &x.Evidence
 	unannounced := !e.Announces && x.State != api.StatePending
-	begun := changesMachine(a.row.Kind) && !x.State.Terminal() && (e.Began || unannounced)
+	begun := a.row.Kind.ChangesMachine() && !x.State.Terminal() && (e.Began || e.Alone || unannounced)
 	include(a.begun, ordinal, begun)
 	include(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
 	include(a.soaking, ordinal, e.soaks())
 	include(a.lost, ordinal, e.Concern == api.ConcernLost)
+	a.watchTurn(ordinal, x)
 	if e.silent() {
 		a.silent[ordinal] = e.Since
 	} else {

@@ -81,7 +81,7 @@ func (t *tx) trimExecution(p position, row *executionRow) {
 	for try := 1; try <= row.try(); try++ {
 		t.delete(logKey(p.rollout, p.ordinal, try))
 	}
-	t.put(executionKey(p.rollout, p.ordinal), executionRow{State: row.State, Try: row.Try, End: row.End, EndedAt: row.EndedAt, Trimmed: true, Evidence: row.Evidence})
+	t.put(executionKey(p.rollout, p.ordinal), executionRow{State: row.State, Try: row.Try, End: row.End, EndedAt: row.EndedAt, Trimmed: true, Evidence: row.Evidence, Groups: row.Groups, ReplacedBy: row.ReplacedBy})
 }
 
 // trim deletes finished commands and rollouts that are older than the settings
@@ -208,7 +208,7 @@ func (t *tx) expireRollout(a *activeRollout) {
 	row := a.row
 	row.ExpiredAt = t.now
 	p := t.progressOf(row.ID)
-	if t.uses(LevelEvidence) && changesMachine(row.Kind) && a.isFull(p) {
+	if t.uses(LevelEvidence) && row.Kind.ChangesMachine() && a.isFull(p) {
 		t.endReplaced(a)
 	}
 	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice

@@ -109,6 +109,10 @@ func (r *rolloutRow) closedAt() time.Time {
 	return r.ExpiredAt
 }
 
+// end returns the deadline of commands that have had to wait. One that begins at the rollout's end still
+// has its timeout.
+func (r *rolloutRow) end() time.Time { return r.ExpiresAt.Add(r.Plan.CommandTimeout()) }
+
 // progressRow holds the counts of a rollout, which change with every lease and
 // report.
 type progressRow struct {
@@ -129,8 +133,8 @@ type progressRow struct {
 	Offline int       `cbor:"10,keyasint,omitempty"`
 	MovedAt time.Time `cbor:"11,keyasint,omitzero"`  // when anything last changed
 	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why the rollout halted
-	// Revoked is the number of released agents that were revoked before they began, and whose places
-	// others can take.
+	// Revoked is the number of released agents that were revoked, or got a newer version, before they began.
+	// Others can take their places.
 	Revoked int `cbor:"13,keyasint,omitempty"`
 	// Evidence counts the agents that a wave does not judge by the state of their command.
 	Evidence  tally     `cbor:"14,keyasint,omitzero"`
@@ -220,6 +224,12 @@ type executionRow struct {
 	// Trimmed means that the row only contains the state and the evidence.
 	Trimmed  bool     `cbor:"18,keyasint,omitempty"`
 	Evidence evidence `cbor:"19,keyasint,omitzero"`
+	// Waited means that the command has had to wait, so that its agent counts the timeout.
+	Waited bool `cbor:"20,keyasint,omitempty"`
+	// Groups are the site and the labels whose turn the agent has taken; see rollout_turns.go.
+	Groups []string `cbor:"21,keyasint,omitempty"`
+	// ReplacedBy is the newer version for which the command is cancelled, or is to be.
+	ReplacedBy string `cbor:"22,keyasint,omitempty"`
 }
 
 // tryRow is a try that failed and was retried.
@@ -260,6 +270,9 @@ func (r *rolloutRow) command(agentID, region string, x *executionRow) api.Comman
 	c.StartedAt = x.StartedAt
 	c.CancelAt, c.CancelRefused = x.CancelAt, x.CancelRefused
 	c.Failure, c.Transfer = x.failure(), x.Transfer
+	if c.State == api.StateCancelled {
+		c.ReplacedBy = x.ReplacedBy
+	}
 	if !x.Deadline.IsZero() {
 		c.Deadline = x.Deadline
 	}

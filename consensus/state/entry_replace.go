@@ -1,0 +1,121 @@
+package state
+
+import (
+	"slices"
+
+	"redflag/api"
+)
+
+// ReplaceCommand cancels a command because a later rollout of its artifact has reached the agent: at once
+// if the command is pending, otherwise by asking the agent. The node has compared the versions and their
+// signed constraints.
+type ReplaceCommand struct {
+	AgentID   string `cbor:"1,keyasint"`
+	CommandID string `cbor:"2,keyasint"`
+	By        string `cbor:"3,keyasint"` // the later rollout
+}
+
+func (ReplaceCommand) entryType() EntryType { return TypeReplaceCommand }
+
+func (e ReplaceCommand) apply(t *tx) []*api.Error { return single(e.replace(t)) }
+
+func (e ReplaceCommand) replace(t *tx) *api.Error {
+	c, err := t.command(e.AgentID, e.CommandID)
+	if err != nil {
+		return err
+	}
+	by := t.machine.index.byID[e.By]
+	if !t.uses(LevelEvidence) || c.state().Terminal() || !replaceable(c.row) || by == nil || !by.replaces(&c.rollout, c.ordinal) {
+		return api.Errorf(api.CodeConflict, "rollout %.128q does not replace command %s", e.By, e.CommandID)
+	}
+	row := executionRow{}
+	if c.row != nil {
+		row = *c.row
+	}
+	row.ReplacedBy = by.row.Version
+	if c.state() == api.StatePending {
+		t.endForNewer(c, row)
+		return nil
+	}
+	row.CancelAt = t.now
+	t.putExecution(c, row)
+	return nil
+}
+
+// endForNewer ends a command that a newer version has replaced. That is no failure, but neither does it
+// prove the version: a rollout that has no other agent for its wave pauses.
+func (t *tx) endForNewer(c *command, row executionRow) {
+	row.Groups = nil
+	if !c.rollout.closedAt().IsZero() {
+		row.State, row.EndedAt = api.StateCancelled, t.now
+		t.putExecution(c, row)
+	} else if t.leaveWave(c, row, false) {
+		t.setState(c.active, t.progressOf(c.rollout.ID), api.RolloutPaused, "replaced by "+row.ReplacedBy+" on the agents of its wave")
+	}
+}
+
+// replaceable reports whether an unfinished command can still be replaced. x is nil before the first lease.
+func replaceable(x *executionRow) bool {
+	return x == nil || x.State == api.StatePending || (x.CancelAt.IsZero() && (!x.Evidence.Began || x.Evidence.Ready))
+}
+
+// hasVersions reports whether a rollout installs an artifact whose versions replace each other. Patch sets add up.
+func (r *rolloutRow) hasVersions() bool {
+	return (r.Kind == api.KindInstall || r.Kind == api.KindUpdateAgent) && r.Artifact != api.PatchesArtifact
+}
+
+// reaches reports whether an agent has its command of a rollout, or may get it.
+func (a *activeRollout) reaches(ordinal uint32) bool {
+	return a.state == api.RolloutRunning && a.unfinished(ordinal) && !a.waiting.Contains(ordinal) && !a.cancelRequested(ordinal)
+}
+
+// replaces reports whether a rollout may replace an agent's command of an earlier one.
+func (a *activeRollout) replaces(earlier *rolloutRow, ordinal uint32) bool {
+	r := &a.row
+	return r.hasVersions() && earlier.hasVersions() && r.Artifact == earlier.Artifact && r.Index > earlier.Index &&
+		!r.Plan.KeepEarlier && a.reaches(ordinal)
+}
+
+// Rival is an agent's unfinished command to install a version.
+type Rival struct {
+	Command api.Command
+	// Reaches means that the agent has the command or may get it, and Replaceable that the command has not
+	// begun its change.
+	Reaches, Replaceable bool
+	KeepEarlier          bool
+}
+
+// Rivals returns an agent's unfinished commands for each artifact that has several, the latest rollout first.
+// For any other agent it only reads memory.
+func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok := m.index.ordinals[agentID]
+	if !ok || len(m.index.active) < 2 || m.Level() < LevelEvidence {
+		return nil
+	}
+	rollouts := map[string][]*activeRollout{}
+	for _, a := range slices.Backward(m.index.active) {
+		if a.row.hasVersions() && a.unfinished(ordinal) {
+			rollouts[a.row.Artifact] = append(rollouts[a.row.Artifact], a)
+		}
+	}
+	for _, all := range rollouts {
+		if len(all) < 2 {
+			continue
+		}
+		var rivals []Rival
+		for _, a := range all {
+			row := &executionRow{}
+			if !m.readLocked(executionKey(a.row.ID, ordinal), row) {
+				row = nil
+			}
+			rivals = append(rivals, Rival{
+				Command: a.row.command(agentID, m.index.agents[ordinal].region, row),
+				Reaches: a.reaches(ordinal) && !m.replacedLocked(a, ordinal), Replaceable: replaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
+			})
+		}
+		byArtifact = append(byArtifact, rivals)
+	}
+	return byArtifact
+}

@@ -1,0 +1,71 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func replaces(i int) ReplaceCommand {
+	return ReplaceCommand{AgentID: agentName(i), CommandID: "r1:" + agentName(i), By: "r2"}
+}
+
+func TestNewerVersionReplacesCommands(t *testing.T) {
+	r := held(t, 3)
+	r.must(version("r1", "1.0.0"))
+	downloading, installing := r.downloads(1), r.downloads(2)
+	r.must(begins(installing))
+	require.Empty(t, r.Rivals(agentName(0)))
+	r.must(version("r2", "2.0.0"))
+	require.Equal(t, "2.0.0", r.Rivals(agentName(0))[0][0].Command.Version)
+
+	r.must(replaces(0), replaces(1))
+	r.refuses(api.CodeConflict, replaces(2))
+	r.refuses(api.CodeConflict, ReplaceCommand{AgentID: agentName(2), CommandID: "r2:" + agentName(2), By: "r1"})
+	require.Equal(t, []string{downloading}, r.Cancels(agentName(1), 0))
+	r.reports(downloading, api.StateCancelled, "")
+	r.reports(installing, api.StateSucceeded, "")
+	got, _ := r.Rollout("r1")
+	require.Equal(t, "done", got.Outcome())
+	c, _ := r.Command(downloading)
+	require.Equal(t, []any{api.StateCancelled, "2.0.0"}, []any{c.State, c.ReplacedBy})
+
+	r.must(CancelRollout{ID: "r2"})
+	require.Equal(t, "1.0.0 by r1", r.desired(0, ""), "without the newer version it is wanted again")
+	r.reopened()
+}
+
+func TestRolloutsThatReplaceNothing(t *testing.T) {
+	for name, newer := range map[string][]body{
+		"keeps earlier versions": {planned(version("r2", "2.0.0"), api.Plan{KeepEarlier: true})},
+		"is paused":              {version("r2", "2.0.0"), ChangeRollout{ID: "r2", Action: api.RolloutPause}},
+		"has not reached it":     {planned(version("r2", "2.0.0"), api.Plan{RegionOrder: []string{"us"}})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := held(t, 2)
+			r.must(version("r1", "1.0.0"))
+			r.must(newer...)
+			r.refuses(api.CodeConflict, replaces(0))
+		})
+	}
+}
+
+// A canary that has got a newer version instead neither fails its wave nor proves it.
+func TestReplacedCanary(t *testing.T) {
+	for want, plan := range map[api.RolloutState]api.Plan{
+		api.RolloutRunning: {Waves: []api.Wave{{Agents: 1}}, MaxFailurePercent: 5},
+		api.RolloutPaused:  {RegionOrder: []string{"us"}, MaxFailurePercent: 5},
+	} {
+		r := held(t, 2)
+		r.must(planned(version("r1", "1.0.0"), plan))
+		canary := r.due(2)[0]
+		r.must(version("r2", "2.0.0"), replaces(canary))
+		got, _ := r.Rollout("r1")
+		require.Equal(t, []any{want, 1, 0}, []any{got.State, got.Wave, got.Failures()})
+		r.must(replaces(1 - canary))
+		got, _ = r.Rollout("r1")
+		require.Equal(t, "done", got.Outcome())
+	}
+}

@@ -1,0 +1,77 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"redflag/api"
+)
+
+// Standing says whether a command may begin its change.
+type Standing struct {
+	// Over means that the command has finished, or is not known.
+	Over bool
+	// Stopped is set if the rollout is paused or halted, and says so.
+	Stopped string
+	Halted  bool
+	// NoTurn is set if the agent cannot take its turn, and says why. Soon means that it only waits for
+	// machines that are changing.
+	NoTurn string
+	Soon   bool
+	// Waited and Ready are what the agent has announced so far.
+	Waited, Ready bool
+}
+
+// Answer returns the announcement to replicate, if any, for a command that waits or has announced change. It
+// also returns why the command must not begin. A command that asks in vain is recorded as ready, once.
+func (s Standing) Answer(change *api.Change) (replicate *api.Change, reason string) {
+	if change != nil && !change.Asks {
+		return change, ""
+	}
+	if s.Over {
+		return nil, ""
+	}
+	if s.Waited { // a pause lets only those commands continue that have been working all the time
+		reason = s.Stopped
+	}
+	if change == nil || change.Phase == api.PhaseQueued || change.Phase == api.PhaseWaiting || s.Halted {
+		return change, reason
+	}
+	switch reason = cmp.Or(reason, s.NoTurn); {
+	case reason == "":
+		return change, ""
+	case s.Ready:
+		return nil, reason
+	}
+	return &api.Change{Phase: api.PhaseWaiting, Asks: true}, reason
+}
+
+// StandingOf returns the standing of a command of an agent in a site.
+func (m *Machine) StandingOf(commandID, site string) Standing {
+	rolloutID, agentID, try, _ := api.SplitTryID(commandID)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.closed {
+		return Standing{}
+	}
+	c, err := m.index.command(m.db, rolloutID, agentID, try)
+	m.fail(err)
+	if c == nil || c.active == nil || c.state().Terminal() {
+		return Standing{Over: err == nil}
+	}
+	s := Standing{Stopped: c.active.stopped(), Halted: c.active.state == api.RolloutHalted}
+	s.NoTurn, s.Soon = m.index.turnWait(c.active, c.ordinal, site)
+	if c.row != nil {
+		s.Waited, s.Ready = c.row.Waited, c.row.Evidence.Ready
+	}
+	return s
+}
+
+// stopped says that a rollout is paused or halted, and why. It is empty for any other.
+func (a *activeRollout) stopped() string {
+	if a.state != api.RolloutPaused && a.state != api.RolloutHalted {
+		return ""
+	}
+	return strings.TrimSuffix(fmt.Sprintf("the rollout is %s: %s", a.state, a.reason), ": ")
+}

@@ -1,0 +1,139 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// shop returns n agents that have their commands of a rollout with one turn for each site.
+func shop(t *testing.T, n int, plan api.Plan) (r *rig, ids []string) {
+	t.Helper()
+	r, plan.PerSite = held(t, n), 1
+	r.must(planned(version("r1", "1.0.0"), plan))
+	for i := range n {
+		ids = append(ids, r.downloads(i))
+	}
+	return r, ids
+}
+
+// noTurn returns why a command cannot take the turn of the site berlin.
+func (r *rig) noTurn(commandID string) string {
+	r.reopened()
+	return r.StandingOf(commandID, "berlin").NoTurn
+}
+
+func begins(commandID string) AnnounceChange {
+	_, agent, _ := api.SplitCommandID(commandID)
+	return AnnounceChange{AgentID: agent, CommandID: commandID, Phase: api.PhaseInstalling, Asks: true, Site: "berlin"}
+}
+
+func waits(commandID string) AnnounceChange {
+	e := begins(commandID)
+	e.Phase = api.PhaseWaiting
+	return e
+}
+
+func (r *rig) reports(commandID string, s api.State, class api.ErrorClass) {
+	r.Helper()
+	_, agent, _ := api.SplitCommandID(commandID)
+	said := says("end", commandID, s)
+	if class != "" {
+		said.Failure = &api.Failure{Class: class}
+	}
+	r.must(report(agent, said))
+}
+
+func TestOneMachineOfASiteAtATime(t *testing.T) {
+	r, ids := shop(t, 4, api.Plan{})
+	r.must(begins(ids[0]), begins(ids[0]))
+	require.Equal(t, agentName(0)+" of site berlin has the turn", r.noTurn(ids[1]))
+	r.refuses(api.CodeConflict, begins(ids[1]))
+	elsewhere := begins(ids[3])
+	elsewhere.Site = "paris"
+	r.must(elsewhere)
+
+	r.must(waits(ids[0]), begins(ids[1])) // its window has closed before it began
+	r.must(AnnounceChange{AgentID: agentName(1), CommandID: ids[1], Phase: api.PhaseWaiting})
+	r.refuses(api.CodeConflict, begins(ids[0])) // the restart is still to come
+
+	r.must(planned(version("r2", "2.0.0"), api.Plan{PerSite: 1}))
+	old := lease(agentName(2), "r2:"+agentName(2)) // of an agent that does not announce, in another rollout
+	old.Site = "berlin"
+	r.refuses(api.CodeConflict, old)
+	r.reports(ids[1], api.StateSucceeded, "")
+	r.must(old)
+	r.refuses(api.CodeConflict, begins(ids[0]))
+}
+
+func TestTurnsByLabel(t *testing.T) {
+	r := held(t, 3)
+	pair := map[string]string{"pair": "db"}
+	r.must(LabelAgent{AgentID: agentName(0), Set: pair}, LabelAgent{AgentID: agentName(1), Set: pair})
+	r.must(planned(version("r1", "1.0.0"), api.Plan{PerLabel: map[string]int{"pair": 1}}))
+	r.must(begins(r.downloads(0)), begins(r.downloads(2)))
+	require.Equal(t, agentName(0)+" of pair db has the turn", r.noTurn(r.downloads(1)))
+}
+
+func TestTroubleStopsTheSite(t *testing.T) {
+	for trouble, cause := range map[string]func(*rig, string){
+		"has failed":  func(r *rig, id string) { r.reports(id, api.StateRolledBack, api.ErrorHealth) },
+		"has failed;": func(r *rig, id string) { r.reports(id, api.StateFailed, api.ErrorInstall) }, // and is retried
+		"is silent":   func(r *rig, _ string) { r.after(0, 3, 0) },
+	} {
+		r, ids := shop(t, 3, api.Plan{Retries: api.DefaultRetries()})
+		r.must(begins(ids[0]))
+		cause(r, ids[0])
+		require.Contains(t, r.noTurn(ids[1]), agentName(0)+" of site berlin "+trouble)
+		require.False(t, r.StandingOf(ids[1], "berlin").Soon)
+		r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
+		require.Empty(t, r.noTurn(ids[1]), "the operator goes on without it")
+	}
+}
+
+func TestRepairedMachineFreesItsSite(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{})
+	r.must(begins(ids[0]))
+	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
+	of, _ := r.Rollout("r1")
+	r.must(NewCommandRetry(api.RetryRequest{ID: "again"}, of, ids[0]))
+	retry := r.downloads(0)
+	r.must(begins(retry))
+	require.NotEmpty(t, r.noTurn(ids[1]))
+	r.reports(retry, api.StateSucceeded, "")
+	require.Empty(t, r.noTurn(ids[1]))
+}
+
+func TestWaitingStopsTheTimeout(t *testing.T) {
+	r, ids := shop(t, 3, api.Plan{})
+	r.must(waits(ids[0]), waits(ids[1]))
+	got := r.after(3*24*time.Hour, 3)
+	require.Equal(t, []int{2, 2, 1}, []int{got.Ready, got.Counts[api.StateRunning], got.Counts[api.StateTimedOut]})
+	r.reports(ids[0], api.StateFailed, api.ErrorDeadline) // its agent has counted the time of its work
+	got = r.after(time.Duration(api.DefaultExpiry), 3)
+	require.Equal(t, []any{api.RolloutDone, 0, 3}, []any{got.State, got.Ready, got.Counts[api.StateTimedOut]})
+}
+
+func TestPauseStopsCommandsThatHaveWaited(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{})
+	r.must(waits(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
+	asks := &api.Change{Phase: api.PhaseInstalling, Asks: true}
+	replicate, reason := r.StandingOf(ids[0], "").Answer(asks)
+	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason})
+	replicate, reason = r.StandingOf(ids[1], "").Answer(asks)
+	require.Equal(t, []any{asks, ""}, []any{replicate, reason})
+}
+
+// A canary that may install without a node must keep its place while it is at sea.
+func TestReadyCanaryKeepsItsPlace(t *testing.T) {
+	r := held(t, 4)
+	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}, FetchAhead: true}))
+	canary := r.due(4)[0]
+	r.must(waits(r.downloads(canary)))
+	r.after(0, 4, canary)
+	got := r.after(5*24*time.Hour, 4, canary)
+	require.Equal(t, []any{api.RolloutRunning, 1, 1, 0}, []any{got.State, got.Released, got.Ready, got.Failures()})
+}
