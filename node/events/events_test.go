@@ -159,6 +159,14 @@ func TestBrokenAgents(t *testing.T) {
 	f.tells(time.Minute)
 }
 
+func TestOnlyALongHoldIsAnEvent(t *testing.T) {
+	f := newFleet(t, 2)
+	f.polls["a0"].Progress = []api.Progress{{CommandID: "r1:a0", Phase: api.PhaseHeld, Waiting: "held by till.lock"}}
+	f.polls["a1"].Readiness = &api.Readiness{Blocked: []api.Blocked{{Gate: api.GateHold}}} // no change waits
+	f.tells(30 * time.Minute)
+	f.tells(31*time.Minute, "warning: 1 agent in eu is held, so that a change cannot begin: a0")
+}
+
 func TestNodeSpeaksOnlyOfItself(t *testing.T) {
 	f := newFleet(t, 1)
 	own := append(Expiry(ExpiringMetadata, "root", f.now, true), Unhealthy(f.ID, "disk"))

@@ -14,13 +14,14 @@ import (
 // AgentKinds lists the kinds of events that are derived from the polls of agents.
 var AgentKinds = []api.EventKind{
 	api.EventRegionSilent, api.EventAgentsSilent, api.EventAgentsDegraded, api.EventAgentsRestarting, api.EventAgentsCloned, api.EventAgentsWithdrawn,
+	api.EventAgentsHeld,
 }
 
 // minOutage is the minimum number of silent agents for a mostly silent region to count as an outage.
 const minOutage = 5
 
 // agentWatch finds the agents that have a problem.
-type agentWatch struct{ overdue, withdrawn stopwatch }
+type agentWatch struct{ overdue, withdrawn, held stopwatch }
 
 // find returns one finding for each region and problem. cloned holds the clones that no single node
 // can notice.
@@ -39,6 +40,8 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 		w.overdue.keep(recorded[api.EventAgentsSilent], time.Time{})
 	}
 	silent := w.overdue.exceeded(st, absent, now, silentAfter)
+	held := roaring.AndNot(with(api.EventAgentsHeld), silent)
+	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
 
 	regions := st.EnrolledByRegion()
 	return slices.Concat(
@@ -48,6 +51,7 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 		byRegion(regions, api.EventAgentsRestarting, roaring.AndNot(with(api.EventAgentsRestarting), silent)),
 		byRegion(regions, api.EventAgentsCloned, roaring.AndNot(roaring.Or(with(api.EventAgentsCloned), cloned), silent)),
 		byRegion(regions, api.EventAgentsWithdrawn, withdrawn),
+		byRegion(regions, api.EventAgentsHeld, held),
 	)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -81,6 +82,9 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, now time.
 	for _, progress := range p.Progress {
 		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can claim any command ID
 			o.Downloaded[rollout] += progress.Transfer.Done
+			if progress.Phase == api.PhaseHeld || (progress.Waiting != "" && windowClosed(st, p, now)) { // a hold has its own event
+				o.Scheduled[rollout] = true
+			}
 		}
 	}
 	for _, w := range p.Waiting {
@@ -90,15 +94,16 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, now time.
 	}
 }
 
-// windowClosed reports whether an agent is outside its maintenance windows: either the windows in its
-// settings, or the machine's own windows.
+// windowClosed reports whether an agent is outside its maintenance windows: the windows in its
+// settings, the machine's own windows, or a freeze.
 func windowClosed(st *state.Machine, p *api.Presence, now time.Time) bool {
 	if r := p.Readiness; r != nil && r.WindowOpen != nil && !*r.WindowOpen {
 		return true
 	}
 	agent, _ := st.Agent(p.AgentID)
-	windows, _ := st.SettingsFor(agent.Target()).Windows(api.SettingWindows)
-	return !api.WindowsOpen(windows, now)
+	settings := st.SettingsFor(agent.Target())
+	windows, _ := settings.Windows(api.SettingWindows)
+	return !api.WindowsOpen(windows, now) || settings.Frozen(api.KindInstall, false, now) != ""
 }
 
 // dueWithin returns how soon after a poll the next poll must arrive.
@@ -115,6 +120,9 @@ func dueWithin(p *api.Presence, idle time.Duration) time.Duration {
 func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, returning bool) {
 	if p.Readiness != nil && p.Readiness.Degraded != "" {
 		kinds = append(kinds, api.EventAgentsDegraded)
+	}
+	if slices.ContainsFunc(p.Progress, func(x api.Progress) bool { return x.Phase == api.PhaseHeld }) {
+		kinds = append(kinds, api.EventAgentsHeld)
 	}
 	if len(p.Copies) > 0 {
 		kinds = append(kinds, api.EventAgentsCloned)

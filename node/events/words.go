@@ -34,6 +34,7 @@ var regionWords = map[api.EventKind]wording{
 	api.EventAgentsRestarting: {"{agents} {is} restarting in a loop{names}", "see why: redflag logs --agent {first}"},
 	api.EventAgentsCloned:     {"{agents} {has} been cloned{names}", "on the copy: stop the agent, run redflag agent reset-identity, and enrol it with another ID"},
 	api.EventAgentsWithdrawn:  {"{agents} still {has} a version that was withdrawn by a rollback{names}", "see why: redflag commands --agent {first}"},
+	api.EventAgentsHeld:       {"{agents} {is} held, so that a change cannot begin{names}", "see who holds it: redflag agents show {first}"},
 	api.EventSecurityOverdue:  {"{agents} {has} overdue security updates, the oldest missing since {day}{names}", "redflag patches --security --select region:{subject}"},
 }
 

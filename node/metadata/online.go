@@ -26,6 +26,8 @@ const signTries = 5
 // Metadata maintains the cluster's TUF metadata in the replicated state. It is safe for
 // concurrent use.
 type Metadata struct {
+	constraints constraints
+
 	replica *replica.Replica
 	sealer  func(keyID string) (*pki.Sealer, error) // encrypts the online key
 	log     hclog.Logger

@@ -15,31 +15,6 @@ import (
 // maxProblem is the maximum length of the reason for a failed soak, in bytes.
 const maxProblem = 1024
 
-// takeChanges replicates the announcement of a change, and answers whether the agent may proceed. An
-// agent makes one change at a time, so only the first announcement of a poll is answered.
-func (pl *Polls) takeChanges(ctx context.Context, agentID string, progress []api.Progress, resp *api.PollResponse) error {
-	i := slices.IndexFunc(progress, func(p api.Progress) bool { return p.Change != nil })
-	if i < 0 || pl.replica.State().Level() < state.LevelEvidence {
-		return nil
-	}
-	id, change := progress[i].CommandID, progress[i].Change
-	entry := state.AnnounceChange{AgentID: agentID, CommandID: id, Phase: change.Phase, Asks: change.Asks}
-	res, err := pl.replica.Cluster.Propose(ctx, state.TypeAnnounceChange, entry)
-	if err != nil {
-		return err
-	}
-	switch c, ok := pl.replica.State().Command(id); {
-	case !change.Asks:
-		resp.Proceed = append(resp.Proceed, id)
-	case !ok || c.State.Terminal():
-		resp.GiveBack = append(resp.GiveBack, id)
-	case res.Err() == nil:
-		resp.Proceed = append(resp.Proceed, id)
-	default: // the same response cancels the command, or leases it again after a restore of the cluster
-	}
-	return nil
-}
-
 // takeSoaks ends the soaks of an agent that it has passed or failed, and lists the others in resp. It
 // returns when the first of those can end, or zero. checks is true if the agent can check its machine.
 func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []api.SoakReport, checks bool, resp *api.PollResponse) (next time.Time, err error) {

@@ -128,20 +128,32 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err := pl.takeReports(ctx, id.ID, req.Reports, &resp); err != nil {
 		return nil, err
 	}
-	if err := pl.takeChanges(ctx, id.ID, req.Progress, &resp); err != nil {
+	if err := pl.replaceEarlier(ctx, seen); err != nil {
 		return nil, err
 	}
 	announces := r.URL.Query().Has(api.QueryAnnounces) && pl.replica.State().Level() >= state.LevelEvidence
+	site, turnSoon := siteOf(&self, r.RemoteAddr), false
+	if announces {
+		var err error
+		if turnSoon, err = pl.takeChanges(ctx, id.ID, site, req.Progress, &resp); err != nil {
+			return nil, err
+		}
+	}
 	soakEnds, err := pl.takeSoaks(ctx, seen, req.Soaks, announces, &resp)
 	if err != nil {
 		return nil, err
 	}
 	pl.converge(ctx, seen)
 	settings := pl.replica.State().SettingsFor(self.Target())
-	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, pl.gate(&req, settings, seen.LastPoll), maxCommands)
+	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll), maxCommands)
+	if !announces {
+		var noTurn []api.Waiting
+		due, noTurn = pl.holdForTurns(due, site)
+		waiting = append(waiting, noTurn...)
+	}
 	due, heldBack := pl.holdBack(due, seen.LastPoll)
 	seen.Waiting = slices.Concat(waiting, heldBack)
-	if err := pl.lease(ctx, id.ID, due, announces, &resp); err != nil {
+	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site}, due, &resp); err != nil {
 		return nil, err
 	}
 	resp.Cancel = pl.replica.State().Cancels(id.ID, maxCancels)
@@ -152,7 +164,7 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 		mine := api.NewAgentSettings(settings)
 		resp.Settings = &mine
 	}
-	pl.schedule(seen, settings, len(heldBack), &resp)
+	pl.schedule(seen, settings, len(heldBack), turnSoon, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
 	}
@@ -295,31 +307,16 @@ func (pl *Polls) logReport(ctx context.Context, agentID string, rep *api.Report,
 	}
 }
 
-// gate returns a function that tells why a command must wait, or returns an empty string. A
-// command waits until the machine is ready and a maintenance window is open. If the rollout and
-// the agent's settings both have windows, both must be open.
-func (pl *Polls) gate(req *api.PollRequest, settings api.Settings, now time.Time) state.Gate {
-	own, ok := settings.Windows(api.SettingWindows)
-	open := ok && api.WindowsOpen(own, now)
-	return func(c *api.Command, plan *api.Plan, payload int64) string {
-		if !api.WindowsOpen(plan.Windows, now) {
-			return "the maintenance window of the rollout is closed"
-		}
-		if !open && !c.Kind.OnlyReads() {
-			return "the maintenance window of the agent is closed"
-		}
-		c.Windows = api.FormatWindows(plan.Windows)
-		return plan.Gates.Closed(req.Readiness, payload)
-	}
-}
-
 // lease leases commands to the agent and adds them to the response. It omits a command if its
 // lease was not committed.
-func (pl *Polls) lease(ctx context.Context, agentID string, pending []api.Command, announces bool, resp *api.PollResponse) error {
+func (pl *Polls) lease(ctx context.Context, lease state.Lease, pending []api.Command, resp *api.PollResponse) error {
 	if len(pending) == 0 {
 		return nil
 	}
-	lease := state.Lease{AgentID: agentID, NodeID: pl.replica.ID, Duration: leaseTime, Announces: announces}
+	lease.NodeID, lease.Duration = pl.replica.ID, leaseTime
+	if lease.Announces || pl.replica.State().Level() < state.LevelEvidence {
+		lease.Site = "" // the lease takes no turn
+	}
 	for _, c := range pending {
 		lease.CommandIDs = append(lease.CommandIDs, c.ID)
 	}
@@ -333,13 +330,13 @@ func (pl *Polls) lease(ctx context.Context, agentID string, pending []api.Comman
 		}
 		if c, ok := pl.replica.State().Command(id); ok {
 			c.Windows = pending[i].Windows // from the gate
-			if announces {
+			if lease.Announces {
 				pl.replica.State().Instruct(&c)
 			}
 			resp.Commands = append(resp.Commands, c)
 			if pl.log.IsDebug() {
 				telemetry.For(api.WithCorrelation(ctx, c.CorrelationID), pl.log).Debug("command leased",
-					telemetry.KeyAgent, agentID, telemetry.KeyCommand, id, "kind", string(c.Kind), "attempt", c.Attempt, "index", res.Index)
+					telemetry.KeyAgent, lease.AgentID, telemetry.KeyCommand, id, "kind", string(c.Kind), "attempt", c.Attempt, "index", res.Index)
 			}
 		}
 	}

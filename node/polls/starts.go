@@ -56,11 +56,11 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 }
 
 // schedule tells the agent when to poll next. heldBack is the number of its commands that wait only
-// because the node is busy.
-func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack int, resp *api.PollResponse) {
+// because the node is busy, and turnSoon says that one waits for a machine of its site to finish.
+func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack int, turnSoon bool, resp *api.PollResponse) {
 	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
 	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
-	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, len(seen.Waiting) > heldBack, seen.LastPoll)
+	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, turnSoon || len(seen.Waiting) > heldBack, seen.LastPoll)
 	switch {
 	case sent:
 	case heldBack > 0:

@@ -168,6 +168,7 @@ func (ro *Rollouts) addProgress(r *http.Request, commands []api.Command) {
 			c.Waiting = "the agent has not polled since its node started"
 			continue
 		}
+		c.Waiting = ro.ahead(p, c)
 		for _, w := range p.Waiting {
 			if w.CommandID == c.ID && c.State == api.StatePending {
 				c.Waiting = w.Reason

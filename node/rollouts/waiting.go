@@ -27,17 +27,7 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 	}
 	reasons, most := map[string]int{}, ""
 	for _, p := range ro.presence.Everywhere(ctx, presence.Query{Agents: ids}) {
-		reason := ""
-		for _, w := range p.Waiting {
-			if of, _, _ := api.SplitCommandID(w.CommandID); of == r.ID {
-				reason = w.Reason
-			}
-		}
-		for _, progress := range p.Progress {
-			if of, _, _ := api.SplitCommandID(progress.CommandID); of == r.ID {
-				reason = cmp.Or(progress.Waiting, string(progress.Phase))
-			}
-		}
+		reason := ro.reasonOf(p, r.ID)
 		if reason == "" {
 			continue
 		}
@@ -47,4 +37,35 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 		}
 	}
 	r.Waiting += fmt.Sprintf(" (%s)", cmp.Or(most, "until the next poll"))
+}
+
+// reasonOf says what an agent does for a rollout according to its last poll, or returns "".
+func (ro *Rollouts) reasonOf(p *api.Presence, rolloutID string) string {
+	ours := func(commandID string) bool {
+		of, _, _ := api.SplitCommandID(commandID)
+		return of == rolloutID
+	}
+	if i := slices.IndexFunc(p.Progress, func(x api.Progress) bool { return ours(x.CommandID) }); i >= 0 {
+		return cmp.Or(p.Progress[i].Waiting, string(p.Progress[i].Phase))
+	}
+	if i := slices.IndexFunc(p.Waiting, func(w api.Waiting) bool { return ours(w.CommandID) }); i >= 0 {
+		return p.Waiting[i].Reason
+	}
+	if c, ok := ro.replica.State().Command(api.CommandID(rolloutID, p.AgentID)); ok {
+		return ro.ahead(p, &c)
+	}
+	return ""
+}
+
+// ahead names the command behind which c waits on its agent, or returns "". Agents of earlier versions
+// carry out one command at a time.
+func (ro *Rollouts) ahead(p *api.Presence, c *api.Command) string {
+	if c.State != api.StateLeased || len(p.Progress) != 1 || !c.LeasedAt.Before(p.LastPoll) {
+		return ""
+	}
+	other, ok := ro.replica.State().Command(p.Progress[0].CommandID)
+	if !ok || other.ID == c.ID {
+		return ""
+	}
+	return "behind " + other.What()
 }

@@ -1,0 +1,67 @@
+package polls
+
+import (
+	"cmp"
+	"context"
+	"net"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/p2p/peers"
+)
+
+// maxChanges is the number of announcements that one poll can replicate. The others follow with the next.
+const maxChanges = 8
+
+// siteOf returns the site in which an agent takes turns: its label, or else the network that it polls from.
+func siteOf(agent *api.Agent, addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return cmp.Or(agent.Labels["site"], peers.SiteOf(addr), host)
+}
+
+// takeChanges replicates the announcements of an agent, and tells it which commands may proceed, must
+// wait or are over. soon is true if a command waits for a turn that will be free soon.
+func (pl *Polls) takeChanges(ctx context.Context, agentID, site string, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
+	budget := maxChanges
+	for _, p := range progress {
+		if p.Change == nil && p.Waiting == "" {
+			continue
+		}
+		s := pl.replica.State().StandingOf(p.CommandID, site)
+		change, reason := s.Answer(p.Change)
+		soon = soon || (s.Soon && reason == s.NoTurn)
+		if change != nil && budget > 0 {
+			budget--
+			entry := state.AnnounceChange{AgentID: agentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site}
+			res, err := pl.replica.Cluster.Propose(ctx, state.TypeAnnounceChange, entry)
+			if err != nil {
+				return false, err
+			}
+			// After a refusal the same response cancels the command, or leases it again after a restore of the
+			// cluster. If another agent was quicker to take the turn, this one hears that below.
+			if s = pl.replica.State().StandingOf(p.CommandID, site); !change.Asks || (res.Err() == nil && change == p.Change && !s.Over) {
+				resp.Proceed = append(resp.Proceed, p.CommandID)
+			} else if reason == "" {
+				reason, soon = s.NoTurn, soon || s.Soon
+			}
+		}
+		if s.Over {
+			resp.GiveBack = append(resp.GiveBack, p.CommandID)
+		} else if reason != "" {
+			resp.Waiting = append(resp.Waiting, api.Waiting{CommandID: p.CommandID, Reason: reason})
+		}
+	}
+	return soon, nil
+}
+
+// holdForTurns removes the commands whose turn has not come, for an agent that does not ask before it changes.
+func (pl *Polls) holdForTurns(due []api.Command, site string) (sent []api.Command, waiting []api.Waiting) {
+	for _, c := range due {
+		if reason := pl.replica.State().StandingOf(c.ID, site).NoTurn; reason != "" {
+			waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reason})
+		} else {
+			sent = append(sent, c)
+		}
+	}
+	return sent, waiting
+}
