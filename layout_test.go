@@ -41,7 +41,7 @@ var rooms = map[string][][]string{
 	"agent": {
 		{"local"},
 		{"loopback", "nodes", "packages/patchset", "process", "service", "yield"},
-		{"identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
+		{"holds", "identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
 		{"packages/rpm", "soak"},
 		{"packages/apt", "packages/dnf", "packages/zypper"},
 		{"packages"},

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/agent/execute"
+	"redflag/agent/holds"
 	"redflag/agent/identity"
 	"redflag/agent/images"
 	"redflag/agent/inventory"
@@ -91,13 +93,18 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	peers := swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
-		DiskFree:  func() (int64, bool) { free, _, err := durable.DiskSpace(a.cfg.DataDir); return free, err == nil },
-		Installed: store.Payloads, Metadata: targets.Stored,
-		Metered: func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
+		DiskFree: func() (int64, bool) { free, _, err := durable.DiskSpace(a.cfg.DataDir); return free, err == nil },
+		Installed: func() ([]string, error) {
+			_, spare, err := commands.Downloads()
+			installed, errInstalled := store.Payloads()
+			return append(installed, spare...), errors.Join(err, errInstalled)
+		},
+		Metadata: targets.Stored,
+		Metered:  func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
 	})
 	p.onClose(func() { _ = peers.Close() })
 	targets.Neighbours = peers.MetadataSources
-	if err := a.resumeSwarm(ctx, peers, store); err != nil {
+	if err := resumeSwarm(ctx, peers, store, commands); err != nil {
 		return err
 	}
 
@@ -122,6 +129,10 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	p.onClose(logs.Close)
 	logs.Apply(last.Settings.Settings())
+	held := &holds.Watch{Machine: holds.Of(a.cfg.DataDir)}
+	if err := held.MakeFolders(); err != nil { // the agent must start on a full disk too
+		a.log.Warn("folders for holds and hooks not created", telemetry.KeyError, err)
+	}
 	pollCfg := poll.Config{
 		Membership: member, Clock: clk, Credentials: creds,
 		ID: id.ID, Version: a.cfg.Version, Client: client, Journal: commands, Versions: store,
@@ -130,7 +141,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Swarms:  swarm.NewReporter(peers).Report,
 		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },
 		Readiness: func() *api.Readiness {
-			return poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows)
+			return poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
 		},
 		OnFirstPoll: func() {
 			if err := resetStarts(a.cfg.DataDir); err != nil {
@@ -155,7 +166,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Targets: targets,
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
-		Settings: limits.Settings, OnFinish: poller.RequestPoll, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
+		Settings: limits.Settings, Holds: held, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
 	})
 
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}
@@ -178,12 +189,13 @@ const minFreeForPackages = 256 << 20
 // freeShare caps the space that the mirror leaves free on a small disk, at 1/freeShare of the disk.
 const freeShare = 10
 
-func (a *Agent) resumeSwarm(ctx context.Context, s *swarm.Swarm, store *versions.Store) error {
-	installed, err := store.Payloads()
-	if err != nil {
+func resumeSwarm(ctx context.Context, s *swarm.Swarm, store *versions.Store, commands *journal.Journal) error {
+	needed, spare, err := commands.Downloads()
+	installed, errInstalled := store.Payloads()
+	if err := errors.Join(err, errInstalled); err != nil {
 		return err
 	}
-	if err := s.Resume(ctx, installed); err != nil {
+	if err := s.Resume(ctx, slices.Concat(installed, needed, spare)); err != nil {
 		return fmt.Errorf("seed installed payloads: %w", err)
 	}
 	return nil

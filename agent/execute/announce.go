@@ -1,84 +1,162 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/api"
 )
 
-// announceWait is how long a change waits for a poll that it does not depend on.
-const announceWait = 15 * time.Second
+const (
+	// announceWait is how long a change waits for a poll that it does not depend on, and askWait for one that it does.
+	announceWait = 15 * time.Second
+	askWait      = 2 * time.Minute
+	// grantLasts is how long a node's answer lets a command begin.
+	grantLasts = time.Minute
+)
+
+// announcement is what a task and the nodes have told each other.
+type announcement struct {
+	told     api.Phase     // the last wait that was announced; empty after the announcement of a step
+	answered chan struct{} // ends the wait for the answer to progress.Change
+	granted  time.Time     // when a node let the change begin
+	leave    journal.Leave
+}
 
 // announce tells the nodes that a step is about to change the machine, so that they know what its silence
-// means if it never returns. It waits for their answer, but only briefly unless the command needs their
-// permission. If they take the command back, ctx ends.
-func (e *Executor) announce(ctx context.Context, en *journal.Entry, change api.Change) {
-	if en.Command.Announce == "" {
-		return
-	}
-	answered := make(chan struct{})
-	e.mu.Lock()
-	e.progress.Change, e.answered = &change, answered
-	e.insists = change.Asks && en.Command.Announce == api.AnnounceAsk
-	insists, unreachable := e.insists, e.unreachable
-	e.mu.Unlock()
-	e.requestPoll()
-	var limit <-chan time.Time
-	if !insists {
-		limit = time.After(announceWait)
-	}
-	if insists || !unreachable {
-		select {
-		case <-answered:
-		case <-limit:
-		case <-ctx.Done():
-		}
-	}
+// means if it never returns. It waits briefly for their answer, and reports whether the step may follow.
+// If they take the command back, ctx ends.
+func (e *Executor) announce(ctx context.Context, t *task, change api.Change) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.answered = nil
-	if e.progress.Change != nil && ctx.Err() == nil { // later polls still tell, and no longer ask
-		e.progress.Change = &api.Change{Phase: change.Phase}
+	if t.cmd.Announce == "" || (change.Asks && time.Since(t.granted) < grantLasts) {
+		return true
+	}
+	answered, limit := make(chan struct{}), announceWait
+	if change.Asks && t.needsLeave() {
+		limit = askWait
+	}
+	t.progress.Change, t.told, t.answered = &change, "", answered
+	e.requestPoll()
+	if !e.unreachable {
+		e.mu.Unlock()
+		sleep(ctx, answered, time.Now().Add(limit))
+		e.mu.Lock()
+	}
+	t.answered = nil
+	if t.progress.Change == nil || ctx.Err() != nil {
+		return true
+	}
+	if change.Asks && t.needsLeave() {
+		return false
+	}
+	t.progress.Change = &api.Change{Phase: change.Phase} // later polls still tell, and no longer ask
+	return true
+}
+
+// needsLeave reports whether a task must not begin its change without a node's answer. A new agent and a new
+// system image only count as working once they have reached a node. The caller holds e.mu.
+func (t *task) needsLeave() bool {
+	expired := t.cmd.Terms != nil && time.Now().After(t.terms.AloneUntil)
+	provesByPoll := t.terms.FetchAhead && (t.payload == api.InstallSelf || t.payload.UsesSlots())
+	asks := t.cmd.Announce == api.AnnounceAsk && !t.leave.Alone
+	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll)
+}
+
+// askForLeave makes the polls ask whether a task that waits may begin. It returns nil once the task may.
+// The caller holds e.mu.
+func (e *Executor) askForLeave(t *task) *wait {
+	if t.irreversible || !t.needsLeave() || time.Since(t.granted) < grantLasts {
+		return nil
+	}
+	if t.progress.Change == nil || t.told != "" {
+		t.progress.Change, t.told = &api.Change{Phase: firstStep(t.cmd.Kind), Asks: true}, ""
+		e.requestPoll()
+	}
+	return &wait{reason: cmp.Or(t.leave.Refusal, "it needs the answer of a node before it begins"), until: nextMinute(time.Now()), asks: true}
+}
+
+func firstStep(kind api.Kind) api.Phase {
+	switch kind {
+	case api.KindReboot:
+		return api.PhaseRebooting
+	case api.KindRunModule:
+		return api.PhaseRunning
+	default:
+		return api.PhaseInstalling
 	}
 }
 
-// Answered takes what a node has answered about the changes and soaks in a poll.
+// announceWait makes the next poll say that a task waits, so that the nodes stop its timeout and take back its
+// turn. The caller holds e.mu.
+func (t *task) announceWait(phase api.Phase) {
+	if t.cmd.Terms != nil && t.told != phase {
+		t.progress.Change, t.told, t.granted = &api.Change{Phase: phase, Asks: !t.irreversible}, phase, time.Time{}
+	}
+}
+
+// Answered takes what a node has answered about the changes, waits and soaks in a poll.
 func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	e.soaks.follow(resp.Soak)
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	news := e.unreachable
 	e.unreachable = false
-	if e.progress == nil || e.progress.Change == nil {
-		return
+	for _, p := range req.Progress {
+		if t := e.taskOf(p.CommandID); t != nil && (p.Change != nil || p.Waiting != "") {
+			news = t.takeAnswer(p.Change, resp) || news
+		}
 	}
-	id := e.progress.CommandID
-	asked := func(p api.Progress) bool { return p.CommandID == id && p.Change == e.progress.Change }
-	switch {
-	case !slices.ContainsFunc(req.Progress, asked): // the poll is older than the announcement
-	case slices.Contains(resp.GiveBack, id) && e.progress.Change.Asks:
-		e.cancel(errAbandoned)
-	case slices.Contains(resp.Proceed, id):
-		e.progress.Change = nil
-		e.endWait()
+	if news {
+		e.tellTasks()
 	}
 }
 
-// Unanswered says that a poll has reached no node. A change that needs no permission then goes ahead.
+// takeAnswer takes the answer to a poll that had the announcement sent, and reports whether it is news. The
+// caller holds e.mu.
+func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
+	id, before := t.cmd.ID, t.leave
+	if slices.Contains(resp.GiveBack, id) && !t.irreversible {
+		t.cancel(errAbandoned)
+		return false
+	}
+	t.leave.Refusal = ""
+	if i := slices.IndexFunc(resp.Waiting, func(w api.Waiting) bool { return w.CommandID == id }); i >= 0 {
+		t.leave.Refusal = cmp.Or(install.Clip(resp.Waiting[i].Reason, maxWaiting), "a node has refused")
+	}
+	proceeds := slices.Contains(resp.Proceed, id)
+	if sent == nil || sent != t.progress.Change || (!proceeds && t.leave.Refusal == "") { // no answer to the latest announcement
+		return t.leave != before
+	}
+	t.endWait()
+	if proceeds {
+		t.progress.Change = nil
+		t.leave.Alone = t.leave.Alone || (t.told == api.PhaseWaiting && t.terms.FetchAhead)
+		if t.told == "" {
+			t.granted = time.Now()
+		}
+	}
+	return proceeds || t.leave != before
+}
+
+// Unanswered says that a poll has reached no node. A change that needs no answer then goes ahead.
 func (e *Executor) Unanswered() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.unreachable = true; !e.insists {
-		e.endWait()
+	e.unreachable = true
+	for _, t := range e.tasks {
+		t.endWait()
 	}
 }
 
 // endWait lets announce return. The caller holds e.mu.
-func (e *Executor) endWait() {
-	if e.answered != nil {
-		close(e.answered)
-		e.answered = nil
+func (t *task) endWait() {
+	if t.answered != nil {
+		close(t.answered)
+		t.answered = nil
 	}
 }

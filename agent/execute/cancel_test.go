@@ -35,7 +35,7 @@ func TestCancelBeforeItRuns(t *testing.T) {
 	held := next(t, m.journal)
 	require.NoError(t, m.Cancel(held.Command.ID))
 	require.Nil(t, next(t, m.journal))
-	require.NoError(t, m.execute(t.Context(), held), "it was read before it was cancelled")
+	require.NoError(t, m.carryOut(t.Context(), held), "it was read before it was cancelled")
 	require.Zero(t, m.shelf.fetches)
 	reports := outbox(t, m.journal)
 	require.Len(t, reports, 1)
@@ -68,7 +68,7 @@ func TestCancelOfAHeldCommand(t *testing.T) {
 	m.boot()
 	held := next(t, m.journal)
 	require.NoError(t, m.Cancel(held.Command.ID))
-	require.NoError(t, m.execute(t.Context(), held))
+	require.NoError(t, m.carryOut(t.Context(), held))
 	require.Zero(t, m.shelf.fetches)
 	require.Len(t, outbox(t, m.journal), 2, "running, cancelled")
 }

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
-	"redflag/agent/journal"
 	"redflag/agent/process"
 	"redflag/api"
 )
@@ -31,8 +28,8 @@ const (
 // collectLogs writes diagnostics about this agent into its log. The nodes store them
 // under the command's correlation ID. They are about the agent alone: the logs of other
 // programs may contain secrets.
-func (e *Executor) collectLogs(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
-	e.setPhase(api.PhaseRunning)
+func (e *Executor) collectLogs(ctx context.Context, t *task) error {
+	e.setPhase(t, api.PhaseRunning)
 	var names []string
 	total := 0
 	for _, part := range []struct {
@@ -50,14 +47,14 @@ func (e *Executor) collectLogs(ctx context.Context, log hclog.Logger, en *journa
 		total += len(text)
 		names = append(names, part.name)
 		for i, piece := range splitText(text, collectLine) {
-			log.Info("diagnostics", "part", part.name, "piece", i+1, "text", piece)
+			t.log.Info("diagnostics", "part", part.name, "piece", i+1, "text", piece)
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
-	en.Log = &api.ExecutionLog{Stdout: fmt.Sprintf("%s of %s; read them with: redflag logs --correlation %s",
-		api.Bytes(total), strings.Join(names, ", "), en.Command.CorrelationID)}
+	t.Log = &api.ExecutionLog{Stdout: fmt.Sprintf("%s of %s; read them with: redflag logs --correlation %s",
+		api.Bytes(total), strings.Join(names, ", "), t.cmd.CorrelationID)}
 	return nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"redflag/agent/versions"
 	"redflag/api"
@@ -49,6 +51,12 @@ func (c *contentStore) open(r *versions.Record) (io.ReadCloser, error) {
 		return nil, errors.Join(err, src.Close())
 	}
 	return &unpackedReader{z, src}, nil
+}
+
+// has reports whether a downloaded payload is still there.
+func (c *contentStore) has(r *versions.Record) bool {
+	f, err := c.open(r)
+	return err == nil && f.Close() == nil
 }
 
 // unpackedReader decompresses a payload, and closes both readers.
@@ -129,8 +137,8 @@ func (c *contentStore) remove(r *versions.Record) error {
 }
 
 // retain removes partial files, payloads of versions that are no longer installed, and
-// payloads that the version store also has as a file.
-func (c *contentStore) retain() error {
+// payloads that the version store also has as a file. It leaves all files with the hashes in inUse.
+func (c *contentStore) retain(inUse []string) error {
 	entries, err := os.ReadDir(c.path(""))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -144,7 +152,7 @@ func (c *contentStore) retain() error {
 	}
 	var errs []error
 	for _, e := range entries {
-		if !needed[e.Name()] {
+		if hash, _, _ := strings.Cut(e.Name(), "."); !needed[e.Name()] && !slices.Contains(inUse, hash) {
 			errs = append(errs, os.Remove(c.path(e.Name())))
 		}
 	}

@@ -254,7 +254,7 @@ func (s subject) start(t *testing.T, b installtest.Box, shelf *shelf, step func(
 	e.system = packages.With(&system.System{Root: b.Dir}) // a scan of the real machine takes seconds
 	e.engine.OnStep(step)
 	for en := next(t, j); en != nil; en = next(t, j) {
-		if err := e.execute(t.Context(), en); err != nil {
+		if err := e.carryOut(t.Context(), en); err != nil {
 			return api.Report{}, err
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/journal"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -39,17 +38,20 @@ func (e *Executor) findDelta(ctx context.Context, log hclog.Logger, target trust
 
 // downloadDelta downloads a delta and applies it to the installed version. After any
 // error the whole payload can still be downloaded.
-func (e *Executor) downloadDelta(ctx context.Context, log hclog.Logger, en *journal.Entry, d trust.Target, cur *versions.Record) error {
+func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, cur *versions.Record) error {
+	if err := e.keep(t, cur.SHA256, d.Custom.Coding.SHA256); err != nil {
+		return err
+	}
 	// Verify the installed payload before downloading anything: it may have been changed.
 	base, done, err := e.contents.openBase(cur)
 	if err != nil {
 		return fmt.Errorf("read version %s: %w", cur.Version, err)
 	}
 	defer done()
-	if err := e.download(ctx, log, en, d); err != nil {
+	if err := e.download(ctx, t, d); err != nil {
 		return err
 	}
-	e.setPhase(api.PhaseVerifying)
+	e.setPhase(t, api.PhaseVerifying)
 	patch, err := e.payloads.Open(d.Custom.InfoHash)
 	if err != nil {
 		return err
@@ -58,7 +60,7 @@ func (e *Executor) downloadDelta(ctx context.Context, log hclog.Logger, en *jour
 	if err := e.contents.applyDelta(base, &ctxReader{ctx, patch}, d.Custom.Coding); err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}
-	log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", d.Custom.Coding.Length)
+	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", d.Custom.Coding.Length)
 	return nil
 }
 

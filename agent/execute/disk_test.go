@@ -1,10 +1,10 @@
 package execute
 
 import (
-	"context"
 	"fmt"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,17 +13,15 @@ import (
 )
 
 func TestCommandWaitsForRoom(t *testing.T) {
-	m := newMachine(t, "1.0")
-	tries := 0
-	m.shelf.onFetch = func(context.Context, func(api.Transfer)) error {
-		if tries++; tries == 3 { // somebody has made room
-			activity, progress := m.Activity()
-			require.Equal(t, api.ActivityDegraded, activity)
-			require.Equal(t, waitsForRoom, progress[0].Waiting)
-			return nil
-		}
-		return fmt.Errorf("%w: %w", p2p.ErrDisk, syscall.ENOSPC)
-	}
-	require.Equal(t, api.StateSucceeded, m.install("1.0").State)
-	require.Equal(t, 3, tries)
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, "1.0")
+		m.shelf.onFetch = failing(fmt.Errorf("%w: %w", p2p.ErrDisk, syscall.ENOSPC))
+		m.send(command(1))
+		m.runs()
+		activity, _ := m.Activity()
+		require.Equal(t, api.ActivityDegraded, activity)
+		require.Equal(t, "queued: "+waitsForRoom, m.status(1))
+		m.shelf.set(func() { m.shelf.onFetch = nil }) // somebody has made room
+		require.Equal(t, "succeeded", m.after(longestFullPause, 1))
+	})
 }

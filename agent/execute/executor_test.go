@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/holds"
 	"redflag/agent/identity"
 	"redflag/agent/install"
 	"redflag/agent/journal"
@@ -25,6 +26,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/p2p"
 	"redflag/trust"
 	"redflag/trust/trusttest"
@@ -40,10 +42,19 @@ type shelf struct {
 	onTarget  func() error
 	onFetch   func(ctx context.Context, progress func(api.Transfer)) error
 	readError error
+	// takes is how long the download of a payload takes, by info hash. It shrinks as the download goes on.
+	takes map[string]time.Duration
+}
+
+// set calls f with the shelf locked.
+func (s *shelf) set(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
 }
 
 func newShelf() *shelf {
-	return &shelf{signed: map[string]trust.Target{}, content: map[string][]byte{}, have: map[string]bool{}}
+	return &shelf{signed: map[string]trust.Target{}, content: map[string][]byte{}, have: map[string]bool{}, takes: map[string]time.Duration{}}
 }
 
 func (s *shelf) add(version string) {
@@ -86,11 +97,19 @@ func (s *shelf) Fetch(ctx context.Context, t trust.Target, progress func(api.Tra
 			return api.Transfer{FromPeers: 1}, err
 		}
 	}
+	for hash := t.Custom.InfoHash; s.takes[hash] > 0; s.takes[hash] -= time.Second {
+		s.mu.Unlock()
+		progress(api.Transfer{Done: time.Now().Unix()})
+		slept := backoff.Sleep(ctx, time.Second)
+		if s.mu.Lock(); !slept {
+			return api.Transfer{}, ctx.Err()
+		}
+	}
 	s.have[t.Custom.InfoHash] = true
 	return api.Transfer{FromPeers: t.Length, Total: t.Length, Done: t.Length}, nil
 }
 
-func (s *shelf) MakeRoom(int64, string) error { return nil }
+func (s *shelf) MakeRoom(int64, ...string) error { return nil }
 
 func (s *shelf) Open(infoHash string) (io.ReadSeekCloser, error) {
 	if s.readError != nil {
@@ -103,11 +122,15 @@ func (s *shelf) Open(infoHash string) (io.ReadSeekCloser, error) {
 }
 
 func (s *shelf) Remove(infoHash string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	delete(s.have, infoHash)
 	return nil
 }
 
 func (s *shelf) Retain(keep []string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for hash := range s.have {
 		if !slices.Contains(keep, hash) {
 			delete(s.have, hash)
@@ -121,8 +144,16 @@ func testExecutor(j *journal.Journal, store *versions.Store, s *shelf, host inst
 	return New(Config{
 		Journal: j, Versions: store, Targets: s, Payloads: s, Host: host, Logger: hclog.NewNullLogger(), System: packages.Of(&system.System{}),
 		Machine: func() (api.Machine, error) { return identity.Machine(filepath.Dir(store.Dir)) }, Readiness: func() *api.Readiness { return nil },
-		NetworkTimeout: time.Minute, OnFinish: func() {}, OnIncident: func(api.Incident) {},
+		NetworkTimeout: time.Minute, RequestPoll: func() {}, Holds: &holds.Watch{Machine: holds.Of(filepath.Dir(store.Dir))}, OnIncident: func(api.Incident) {},
 	})
+}
+
+// carryOut runs one command, without the others in the journal.
+func (e *Executor) carryOut(ctx context.Context, en *journal.Entry) error {
+	e.mu.Lock()
+	t := e.addTask(ctx, en)
+	e.mu.Unlock()
+	return e.execute(t)
 }
 
 // machine is a data directory with an executor.
@@ -191,7 +222,7 @@ func (m *machine) order(kind api.Kind, version string) {
 func (m *machine) work() api.Report {
 	m.t.Helper()
 	for e := next(m.t, m.journal); e != nil; e = next(m.t, m.journal) {
-		require.NoError(m.t, m.execute(m.t.Context(), e))
+		require.NoError(m.t, m.carryOut(m.t.Context(), e))
 	}
 	reports := outbox(m.t, m.journal)
 	return reports[len(reports)-1]

@@ -3,7 +3,6 @@ package execute
 import (
 	"context"
 
-	"redflag/agent/journal"
 	"redflag/api"
 )
 
@@ -15,14 +14,16 @@ type Images interface {
 }
 
 // prefetchImage gets an image, so that the engine's pull is local later.
-func (e *Executor) prefetchImage(ctx context.Context, en *journal.Entry) error {
-	manifest, err := api.ImageManifest(en.Command.Artifact, en.Command.Version)
+func (e *Executor) prefetchImage(ctx context.Context, t *task) error {
+	manifest, err := api.ImageManifest(t.cmd.Artifact, t.cmd.Version)
 	if err != nil {
 		return err
 	}
-	e.setPhase(api.PhaseDownloading)
-	return e.images.Prefetch(ctx, manifest, func(t api.Transfer) {
-		en.Transfer = t
-		e.setTransfer(t)
+	e.setPhase(t, api.PhaseDownloading)
+	return e.withLink(ctx, t, func() error {
+		return e.images.Prefetch(ctx, manifest, func(x api.Transfer) {
+			t.Transfer = x
+			e.setTransfer(t, x)
+		})
 	})
 }

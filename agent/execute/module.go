@@ -6,10 +6,8 @@ import (
 	"io"
 	"os/exec"
 
-	"github.com/hashicorp/go-hclog"
-
-	"redflag/agent/journal"
 	"redflag/agent/process"
+	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
 	"redflag/trust"
@@ -19,12 +17,12 @@ import (
 // bundle again and unpacks it into a new private directory, so that changes on the disk have
 // no effect. As with installs, older versions are refused. A run that was interrupted is
 // not repeated.
-func (e *Executor) runModule(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
-	cmd := en.Command
+func (e *Executor) runModule(ctx context.Context, t *task) error {
+	cmd := t.cmd
 	if err := cmd.Kind.CheckSubject(cmd.Artifact, cmd.Version); err != nil {
 		return err
 	}
-	if en.Ran {
+	if t.Ran {
 		return api.Failf(api.ErrorInstall, "the agent stopped while %s %s was running; it is not run again", cmd.Artifact, cmd.Version)
 	}
 	newest, err := e.newestSeen(cmd.Artifact)
@@ -40,20 +38,21 @@ func (e *Executor) runModule(ctx context.Context, log hclog.Logger, en *journal.
 			return api.Failf(api.ErrorDowngrade, "%s %s is older than %s, which this machine has had", cmd.Artifact, cmd.Version, newest)
 		}
 	}
-	target, err := e.verify(ctx, log, cmd)
+	target, err := e.verify(ctx, t, cmd.Version)
 	if err != nil {
 		return err
 	}
 	if target.Custom.Install.Kind() != api.InstallExec {
 		return api.Failf(api.ErrorVerify, "%s %s was not signed as a bundle of scripts; publish it with --type exec", cmd.Artifact, cmd.Version)
 	}
-	if err := e.download(ctx, log, en, target); err != nil {
+	record, err := e.obtain(ctx, t, target, nil)
+	if err != nil {
 		return err
 	}
-	if err := e.pointOfNoReturn(ctx, en, api.PhaseRunning); err != nil {
+	if err := e.takeMachine(t); err != nil {
 		return err
 	}
-	return e.runOnce(ctx, log, en, target)
+	return e.runOnce(ctx, t, record)
 }
 
 // newestSeen returns the newest version of an artifact that was installed or run here.
@@ -76,32 +75,26 @@ func (e *Executor) newestSeen(name string) (string, error) {
 	return cur.Version, err
 }
 
-func (e *Executor) runOnce(ctx context.Context, log hclog.Logger, en *journal.Entry, target trust.Target) error {
-	e.setPhase(api.PhaseRunning)
-	record := recordOf(target)
+func (e *Executor) runOnce(ctx context.Context, t *task, record versions.Record) error {
+	e.setPhase(t, api.PhaseRunning)
 	output := &process.Tail{}
 	err := e.engine.RunScripts(ctx, record,
-		func(w io.Writer) error {
-			src, err := e.contents.open(&record)
-			if err != nil {
+		func(w io.Writer) error { return e.copyPayload(w, &record) },
+		func() error {
+			if err := e.beforeChange(ctx, t, api.PhaseRunning); err != nil {
 				return err
 			}
-			defer src.Close()
-			return trust.CopyVerified(w, src, record.Length, record.SHA256)
-		},
-		func() error {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			en.Ran = true
-			if err := e.journal.Save(en); err != nil {
+			t.Ran = true
+			if err := e.journal.Save(t.Entry); err != nil {
 				return err
 			}
 			return e.versions.SetRan(record.Name, record.Version)
 		}, output)
-	en.Log = &api.ExecutionLog{Stdout: output.String(), ExitCode: exitCode(err)}
-	log.Info("module ran", "output", output.String(), telemetry.KeyError, err)
-	e.prune(log, record.Name)
+	if !t.Ran {
+		return err
+	}
+	t.Log = &api.ExecutionLog{Stdout: output.String(), ExitCode: exitCode(err)}
+	t.log.Info("module ran", "output", output.String(), telemetry.KeyError, err)
 	return err
 }
 

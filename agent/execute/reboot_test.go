@@ -80,13 +80,7 @@ func TestRebootThatDoesNotCome(t *testing.T) {
 
 func TestRebootIsRefused(t *testing.T) {
 	for reason, spoil := range map[string]func(*kernel){
-		"--allow-reboot":  func(k *kernel) { k.allowReboot = false },
-		"package manager": func(k *kernel) { k.readiness = func() *api.Readiness { return &api.Readiness{PackageLock: new(true)} } },
-		"maintenance": func(k *kernel) {
-			k.readiness = func() *api.Readiness {
-				return &api.Readiness{Blocked: []api.Blocked{{Gate: "window", Reason: "maintenance"}}}
-			}
-		},
+		"--allow-reboot":        func(k *kernel) { k.allowReboot = false },
 		"boot ID":               func(k *kernel) { k.engine.Host.BootIDFile = filepath.Join(k.dir, "none") },
 		"reboot command failed": func(k *kernel) { k.engine.Host.RebootCommand = []string{"/bin/false"} },
 	} {

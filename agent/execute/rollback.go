@@ -5,10 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/hashicorp/go-hclog"
-
 	"redflag/agent/install"
-	"redflag/agent/journal"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -22,11 +19,8 @@ const maxReturn = 5
 
 // rollback returns to the version before the current one, by the current version's
 // installer and with its health checks.
-func (e *Executor) rollback(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
-	if en.Install != nil {
-		return e.continueInstall(ctx, log, en)
-	}
-	name := en.Command.Artifact
+func (e *Executor) rollback(ctx context.Context, t *task) error {
+	name := t.cmd.Artifact
 	if err := api.CheckID("artifact", name); err != nil {
 		return err
 	}
@@ -34,62 +28,59 @@ func (e *Executor) rollback(ctx context.Context, log hclog.Logger, en *journal.E
 	if err != nil {
 		return err
 	}
-	if undoes := en.Command.Undoes; undoes != "" && (cur == nil || cur.Version != undoes) {
-		log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
+	if undoes := t.cmd.Undoes; undoes != "" && (cur == nil || cur.Version != undoes) {
+		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
 		return nil
 	}
 	prev, err := e.versions.Previous(name)
 	if err != nil {
 		return err
 	}
-	if prev == nil && cur != nil && en.Command.ReturnTo != "" {
-		return e.returnTo(ctx, log, en, cur)
+	if prev == nil && cur != nil && t.cmd.ReturnTo != "" {
+		return e.returnTo(ctx, t, cur)
 	}
 	if prev == nil {
 		return api.Failf(api.ErrorNoPrevious, "there is no version of %s before the current one", name)
 	}
-	if v := en.Command.Version; v != "" && v != prev.Version {
+	if v := t.cmd.Version; v != "" && v != prev.Version {
 		return api.Failf(api.ErrorNoPrevious, "version %s of %s is not kept; a rollback goes to %s", v, name, prev.Version)
 	}
 	if err := e.versions.Intact(prev); err != nil {
-		log.Warn("kept version differs from the signed one, downloading it again", telemetry.KeyError, err)
-		if err := e.fetchAgain(ctx, log, en, prev); err != nil {
-			e.prune(log, name)
+		t.log.Warn("kept version differs from the signed one, downloading it again", telemetry.KeyError, err)
+		if err := e.fetchAgain(ctx, t, prev); err != nil {
 			return fmt.Errorf("version %s has been changed on this machine's disk, and downloading it again failed: %w", prev.Version, err)
 		}
 	}
 	prev.Newest = newestOf(cur)
-	en.Install = &install.Progress{New: *prev, Old: cur, Kept: true}
-	return e.continueInstall(ctx, log, en)
+	t.Install = &install.Progress{New: *prev, Old: cur, Kept: true}
+	return e.continueInstall(ctx, t)
 }
 
 // returnTo installs the previous version on a machine that has not kept that version, or never
 // had it.
-func (e *Executor) returnTo(ctx context.Context, log hclog.Logger, en *journal.Entry, cur *versions.Record) error {
-	cmd := en.Command
-	cmd.Version = cmd.ReturnTo
-	if err := api.CheckID("version", cmd.Version); err != nil {
+func (e *Executor) returnTo(ctx context.Context, t *task, cur *versions.Record) error {
+	version := t.cmd.ReturnTo
+	if err := api.CheckID("version", version); err != nil {
 		return err
 	}
-	target, err := e.verify(ctx, log, cmd)
+	target, err := e.verify(ctx, t, version)
 	if err != nil {
 		return err
 	}
 	if err := e.checkReturn(ctx, target, cur); err != nil {
 		return err
 	}
-	log.Info("the version before is not on this machine, downloading it", "version", cmd.Version)
-	if err := e.download(ctx, log, en, target); err != nil {
-		e.prune(log, cur.Name, target.Custom.InfoHash)
+	t.log.Info("the version before is not on this machine, downloading it", "version", version)
+	record, err := e.obtain(ctx, t, target, nil)
+	if err != nil {
 		return err
 	}
-	record := recordOf(target)
 	record.Newest = newestOf(cur)
-	en.Install = &install.Progress{New: record, Old: cur, Earlier: true}
+	t.Install = &install.Progress{New: record, Old: cur, Earlier: true}
 	if cur.SHA256 == "" {
-		en.Install.Old = nil // its files have been deleted
+		t.Install.Old = nil // its files have been deleted
 	}
-	return e.continueInstall(ctx, log, en)
+	return e.continueInstall(ctx, t)
 }
 
 // checkReturn returns an error unless target is a signed version that is older than the current one
@@ -130,10 +121,8 @@ func newestOf(cur *versions.Record) string {
 
 // fetchAgain downloads the payload of a kept version, so that the engine can restore its
 // files.
-func (e *Executor) fetchAgain(ctx context.Context, log hclog.Logger, en *journal.Entry, r *versions.Record) error {
-	cmd := en.Command
-	cmd.Version = r.Version
-	target, err := e.verify(ctx, log, cmd)
+func (e *Executor) fetchAgain(ctx context.Context, t *task, r *versions.Record) error {
+	target, err := e.verify(ctx, t, r.Version)
 	if err != nil {
 		return err
 	}
@@ -141,5 +130,5 @@ func (e *Executor) fetchAgain(ctx context.Context, log hclog.Logger, en *journal
 		return api.Failf(api.ErrorVerify, "%s %s has since been signed with other content", r.Name, r.Version)
 	}
 	r.InfoHash, r.Coding = target.Custom.InfoHash, target.Custom.Coding
-	return e.download(ctx, log, en, target)
+	return e.download(ctx, t, target)
 }

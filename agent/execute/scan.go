@@ -6,21 +6,20 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
 
 // scan collects the inventory of the machine, which is sent with the final report.
-func (e *Executor) scan(ctx context.Context, log hclog.Logger, en *journal.Entry) error {
-	e.setPhase(api.PhaseChecking)
-	inv := e.inventory(ctx, log)
+func (e *Executor) scan(ctx context.Context, t *task) error {
+	e.setPhase(t, api.PhaseChecking)
+	inv := e.inventory(ctx, t.log)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	en.Inventory = inv
-	logScan(log, inv)
-	if inv.Unknown() && en.Command.Kind == api.KindScan { // a machine can report its specs without a package manager
+	t.Inventory = inv
+	logScan(t.log, inv)
+	if inv.Unknown() && t.cmd.Kind == api.KindScan { // a machine can report its specs without a package manager
 		return api.Failf(api.ErrorInstall, "the package manager could not list the updates that the machine lacks: %s", inv.Problem)
 	}
 	return nil

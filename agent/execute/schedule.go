@@ -16,6 +16,8 @@ const (
 	// scanRetry is the time after which a scheduled scan that got no result is repeated. The agent
 	// also reads the clock this often, because timers stop while a machine sleeps.
 	scanRetry = time.Hour
+	// prunePause is the time between two removals of expired downloads.
+	prunePause = 24 * time.Hour
 )
 
 // schedule decides when the agent scans without a command.
@@ -35,30 +37,27 @@ func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duratio
 	return max(wait, last.Add(interval).Sub(now))
 }
 
-// idle scans the machine if a scan is due. Otherwise it waits until there may be something to do.
-func (e *Executor) idle(ctx context.Context) {
-	wait := scanRetry
-	if interval := e.scanInterval(); interval > 0 {
-		last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
-		wait = min(wait, e.scans.wait(time.Now(), last, max(interval, time.Second)))
+// runRoutine does the work without a command until ctx ends: scheduled scans, and the removal of
+// downloads whose retry has not come.
+func (e *Executor) runRoutine(ctx context.Context) {
+	for pruned := time.Now(); ctx.Err() == nil; {
+		news, wait := e.nextNews(), scanRetry
+		if interval := e.settings().Duration(api.SettingAgentScan); interval > 0 {
+			last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
+			wait = min(wait, e.scans.wait(time.Now(), last, max(interval, time.Second)))
+		}
+		if time.Since(pruned) >= prunePause {
+			pruned = time.Now()
+			e.prunePayloads()
+		}
+		if wait > 0 {
+			sleep(ctx, news, time.Now().Add(wait))
+		} else if e.whileStill(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
+			e.scans = schedule{time.Now(), scanRetry}
+		} else {
+			sleep(ctx, news, time.Time{})
+		}
 	}
-	if wait <= 0 {
-		e.scheduledScan(ctx)
-		e.scans = schedule{time.Now(), scanRetry}
-		return
-	}
-	select {
-	case <-ctx.Done():
-	case <-e.wake:
-	case <-time.After(wait):
-	}
-}
-
-func (e *Executor) scanInterval() time.Duration {
-	if e.settings == nil {
-		return 0
-	}
-	return e.settings().Duration(api.SettingAgentScan)
 }
 
 // scheduledScan scans the machine and reports the result.
@@ -75,5 +74,5 @@ func (e *Executor) scheduledScan(ctx context.Context) {
 		e.log.Warn("scan not reported", telemetry.KeyError, err)
 		return
 	}
-	e.onFinish()
+	e.requestPoll()
 }

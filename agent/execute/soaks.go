@@ -169,7 +169,9 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	e.soaks.looking.Lock()
 	defer e.soaks.looking.Unlock()
 	e.mu.Lock()
-	busy := e.progress != nil && (e.irreversible || (e.artifact != "" && e.artifact == s.entry.Command.Artifact))
+	busy := e.changer(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
+		return (t.running || t.irreversible) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
+	})
 	e.mu.Unlock()
 	id, looked, restarted, had := s.entry.Command.ID, s.Looked, s.Restarted, s.Problem
 	well := !busy && s.Look(ctx)

@@ -31,7 +31,7 @@ const (
 	maxCause = 1024
 )
 
-// Engine runs jobs, one at a time.
+// Engine runs jobs. Only one job for an artifact may run at a time.
 type Engine struct {
 	Store *versions.Store
 	Host  Host
@@ -54,9 +54,6 @@ func (e *Engine) Run(ctx context.Context, job *Job) error {
 		return err
 	}
 	job.resumed = job.Stage != StageNew
-	if job.Begun() {
-		_ = job.begin() // it can no longer be cancelled, only rolled back
-	}
 	for {
 		if job.Watch != nil {
 			job.Watch(job.Stage)
@@ -202,7 +199,7 @@ func (e *Engine) apply(ctx context.Context, how installer, job *Job) error {
 	if err != nil {
 		return e.back(job, err)
 	}
-	job.Restart = restart
+	job.Restart, job.Awaits = restart, restart == RestartModule
 	job.Log.Info("version switched", "to", job.New.Version, "restart", string(restart))
 	switch restart {
 	case RestartAgent:

@@ -50,6 +50,8 @@ type Progress struct {
 	Restart Restart `json:"restart,omitempty"`
 	BootID  string  `json:"boot_id,omitempty"` // of the boot that a reboot should end
 	Tries   int     `json:"tries,omitempty"`   // reboots or starts requested in this stage
+	// Awaits says that the module has not been called for its restart yet.
+	Awaits bool `json:"awaits,omitempty"`
 	// Cause is why the install is rolled back, and Stuck why that failed.
 	Cause *api.Failure `json:"cause,omitempty"`
 	Stuck string       `json:"stuck,omitempty"`
@@ -90,16 +92,15 @@ type Job struct {
 	Fill func(w io.Writer) error
 	// Save makes Progress durable.
 	Save func(*Progress) error
-	// Begin is called before the new version takes over, and again after a
-	// restart. An error stops an install that has changed nothing yet; it may be nil.
+	// Begin is called before the new version takes over. An error stops the install; it may be nil.
 	Begin func() error
 	// Stop is closed when the agent stops, which holds the job also where the
 	// context of Run has ended for another reason; it may be nil.
 	Stop <-chan struct{}
-	// BeforeReboot is called right before the machine restarts; it may be nil.
-	BeforeReboot func(context.Context)
-	// AwaitWindow returns nil once the maintenance windows allow a restart; it may be nil.
-	AwaitWindow func(context.Context) error
+	// BeforeRestart is called right before the machine, or what a module owns, restarts; it may be nil. undo is
+	// true in a rollback, which ignores the result. Otherwise ErrStayUp skips the restart, and any other error ends Run:
+	// the next Run continues here.
+	BeforeRestart func(ctx context.Context, undo bool) error
 	// Watch is called with each stage; it may be nil.
 	Watch func(Stage)
 	Log   hclog.Logger
@@ -148,6 +149,9 @@ func (j *Job) how() *api.Install {
 // ErrRestart says that the agent must restart as the binary that is now current. The
 // job continues afterwards.
 var ErrRestart = errors.New("the agent restarts as its new version")
+
+// ErrStayUp says that the machine's owner has not allowed restarts.
+var ErrStayUp = errors.New("its agent runs without --allow-reboot")
 
 // RolledBackError says that the install failed and that the version before is restored.
 type RolledBackError struct{ Cause *api.Failure }

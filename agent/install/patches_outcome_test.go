@@ -77,8 +77,8 @@ func (b bootBox) patchDay(t *testing.T, version string) (e *Engine, reboots int,
 	announced := false
 	err = e.Run(t.Context(), &Job{
 		Progress: Progress{New: r, Old: old}, Save: b.save, Log: hclog.NewNullLogger(),
-		Fill:         func(w io.Writer) error { _, err := w.Write(set); return err },
-		BeforeReboot: func(context.Context) { announced = true },
+		Fill:          func(w io.Writer) error { _, err := w.Write(set); return err },
+		BeforeRestart: func(context.Context, bool) error { announced = true; return nil },
 	})
 	count, readErr := os.ReadFile(b.Path("reboots"))
 	require.NoError(t, readErr)

@@ -101,11 +101,19 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		next = StageRevertVerifying
 	}
 	if job.Restart == RestartModule {
-		if job.resumed {
+		if job.resumed && (returning || !job.Awaits) {
 			return e.rebooted(job, next)
 		}
 		r := how.(rebooter) //nolint:forcetypeassert // only a rebooter asks for this
-		job.beforeReboot(ctx)
+		if err := job.beforeRestart(ctx); err != nil {
+			return err
+		}
+		if job.Awaits {
+			job.Awaits = false
+			if err := e.save(job); err != nil {
+				return err
+			}
+		}
 		call := r.reboot
 		if returning {
 			call = r.revertReboot
@@ -135,11 +143,16 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if job.Tries >= maxTries {
 		return e.stayedUp(how, job, next, fmt.Errorf("the machine did not reboot in %d tries", job.Tries))
 	}
-	if err := e.awaitWindow(ctx, job, boot); err != nil {
-		return err
+	if job.BootID != boot && !returning { // so that a restart by somebody else counts, if this one has to wait
+		job.BootID = boot
+		if err := e.save(job); err != nil {
+			return err
+		}
 	}
-	if job.beforeReboot(ctx); ctx.Err() != nil {
-		return context.Cause(ctx)
+	if err := job.beforeRestart(ctx); errors.Is(err, ErrStayUp) {
+		return e.stayedUp(how, job, next, err)
+	} else if err != nil {
+		return err
 	}
 	job.BootID, job.Tries = boot, job.Tries+1
 	if err := e.save(job); err != nil {
@@ -170,25 +183,14 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	return nil // tried again, or given up
 }
 
-func (j *Job) beforeReboot(ctx context.Context) {
-	if j.BeforeReboot != nil {
-		j.BeforeReboot(ctx)
+func (j *Job) beforeRestart(ctx context.Context) error {
+	if j.BeforeRestart != nil {
+		undo := j.Stage == StageRevertRebooting
+		if err := j.BeforeRestart(ctx, undo); err != nil && !undo {
+			return err
+		}
 	}
-}
-
-// awaitWindow delays the restart for a system image or a Windows installer: its download may have
-// outlasted the window. A rollback does not wait. The boot ID is journalled first, so that a restart
-// by somebody else also counts as this restart.
-func (e *Engine) awaitWindow(ctx context.Context, job *Job, boot string) error {
-	kind := job.how().Kind()
-	if job.AwaitWindow == nil || job.Stage != StageRebooting || (!kind.UsesSlots() && !kind.IsSetup()) {
-		return nil
-	}
-	job.BootID = boot
-	if err := e.save(job); err != nil {
-		return err
-	}
-	return job.AwaitWindow(ctx)
+	return context.Cause(ctx)
 }
 
 // rebooted enters the next stage after a restart. The count of tries stays, to end loops.

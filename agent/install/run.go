@@ -58,7 +58,7 @@ func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, progr
 	if err != nil {
 		return err
 	}
-	name, c := filepath.Base(program), stepCommand(program)
+	name, c := filepath.Base(program), process.Script(program)
 	step, _, _ := strings.Cut(name, ".")
 	c.Env, c.Timeout, c.Out = job.env(step, state, labels), job.timeout(), out
 	switch err := process.Run(ctx, c); {

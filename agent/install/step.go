@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"redflag/agent/process"
 	"redflag/api"
 )
 
@@ -25,16 +24,4 @@ func findStep(dir, step string) string {
 		}
 	}
 	return ""
-}
-
-// stepCommand returns the command that runs a program from findStep in the program's directory.
-func stepCommand(program string) process.Command {
-	c := process.Command{Argv: []string{program}, Dir: filepath.Dir(program)}
-	switch filepath.Ext(program) {
-	case ".cmd", ".bat": // use a relative path, which has no characters that cmd.exe interprets
-		c.Argv = []string{"cmd.exe", "/d", "/c", `.\` + filepath.Base(program)}
-	case ".ps1":
-		c.Argv = []string{"powershell.exe", "-NoProfile", "-NonInteractive", "-ExecutionPolicy", "Bypass", "-File", program}
-	}
-	return c
 }

@@ -15,7 +15,9 @@ import (
 
 	"redflag/agent/install"
 	"redflag/agent/soak"
+	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/trust"
 )
 
 // maxFinished is how many finished commands are remembered, so that a repeated command is
@@ -45,6 +47,15 @@ type Entry struct {
 	// is done twice.
 	Reboot *Reboot `json:"reboot,omitempty"`
 	Ran    bool    `json:"ran,omitempty"`
+	// Fetched is set once the payload is verified and on disk. Ready is set once all else is there too, and
+	// the change has had to wait.
+	Fetched *Fetched `json:"fetched,omitempty"`
+	Ready   bool     `json:"ready,omitempty"`
+	// Worked is how much of its timeout the command had used up when it last began to wait.
+	Worked time.Duration `json:"worked,omitempty"`
+	Leave  Leave         `json:"leave,omitzero"`
+	// Hooked says that the hooks have been called before the change, and not yet after it.
+	Hooked bool `json:"hooked,omitempty"`
 	// Soak is set before a change that may be followed by a soak.
 	Soak *soak.Record `json:"soak,omitempty"`
 	// Final is the report of the terminal state.
@@ -57,6 +68,19 @@ type Entry struct {
 
 	// Inventory is sent with the final report, which also stores it.
 	Inventory *api.Inventory `json:"-"`
+}
+
+// Fetched is a downloaded payload, with the signed target that it belongs to.
+type Fetched struct {
+	Target trust.Target    `json:"target"`
+	Record versions.Record `json:"record"`
+}
+
+// Leave is what the nodes have said about a command that waits.
+type Leave struct {
+	// Alone allows the change without another answer, unless Refusal says why it must not begin.
+	Alone   bool   `json:"alone,omitempty"`
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // Reboot records that a command restarts the machine. It is written before the reboot
@@ -129,19 +153,6 @@ func add(tx *bolt.Tx, cmd api.Command) error {
 // Irreversible reports whether the command may have changed the machine, so that it can
 // no longer be cancelled.
 func (e *Entry) Irreversible() bool { return e.Install.Begun() || e.Ran || e.Reboot != nil }
-
-// Next returns the oldest unfinished command, or nil.
-func (j *Journal) Next() (e *Entry, err error) {
-	err = j.db.View(func(tx *bolt.Tx) error {
-		_, id := tx.Bucket(bucketHeld).Cursor().First()
-		if id == nil {
-			return nil
-		}
-		e, err = getEntry(tx, string(id))
-		return err
-	})
-	return e, err
-}
 
 // Get returns the entry of a command, or nil.
 func (j *Journal) Get(commandID string) (e *Entry, err error) {

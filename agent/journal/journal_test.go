@@ -38,7 +38,12 @@ func accept(t *testing.T, j *Journal, cmds ...api.Command) (fresh, repeats int) 
 
 func next(t *testing.T, j *Journal) *Entry {
 	t.Helper()
-	e, err := j.Next()
+	held, err := j.Held()
+	require.NoError(t, err)
+	if len(held) == 0 {
+		return nil
+	}
+	e, err := j.Get(held[0])
 	require.NoError(t, err)
 	return e
 }

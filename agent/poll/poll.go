@@ -424,8 +424,14 @@ func toLocalClock(cmds []api.Command, theirs, mine time.Time) []api.Command {
 		return cmds
 	}
 	for i := range cmds {
-		if d := cmds[i].Deadline; !d.IsZero() {
-			cmds[i].Deadline = mine.Add(d.Sub(theirs))
+		times := []*time.Time{&cmds[i].Deadline}
+		if t := cmds[i].Terms; t != nil {
+			times = append(times, &t.AloneUntil, &t.HoldsEnd, &t.End)
+		}
+		for _, at := range times {
+			if !at.IsZero() {
+				*at = mine.Add(at.Sub(theirs))
+			}
 		}
 	}
 	return cmds

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"redflag/agent/holds"
 	"redflag/agent/packages"
 	"redflag/api"
 	"redflag/internal/durable"
@@ -15,7 +16,7 @@ const minFree = 16 << 20
 // Readiness reports on the machine and on the disk with the data directory. Fields stay
 // nil where the system gives no answer. The free disk space includes seeded bytes of
 // payloads, which an update can remove.
-func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machine, windows []api.Window) *api.Readiness {
+func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machine, windows []api.Window, held []holds.Hold) *api.Readiness {
 	r := &api.Readiness{
 		LoadPercent: loadPercent(), PackageLock: m.PackageLocked(), RebootPending: m.RebootPending(ctx), Metered: m.LinkMetered(ctx),
 	}
@@ -25,6 +26,9 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 		if !*r.WindowOpen {
 			r.Blocked = append(r.Blocked, api.Blocked{Gate: "window", Reason: "the machine's own maintenance window is closed"})
 		}
+	}
+	for _, h := range held[:min(len(held), api.MaxBlocked-len(r.Blocked))] {
+		r.Blocked = append(r.Blocked, api.Blocked{Gate: api.GateHold, Reason: h.String()})
 	}
 	if free, total, err := durable.DiskSpace(dir); err == nil {
 		free += seeded

@@ -20,6 +20,6 @@ func TestSeededPayloadsDoNotDegrade(t *testing.T) {
 		tier.Missing(t, "this machine mounts no tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	require.Contains(t, Readiness(t.Context(), dir, 0, packages.Of(&system.System{}), nil).Degraded, "the disk is full")
-	require.Empty(t, api.Gates{}.Closed(Readiness(t.Context(), dir, 2<<30, packages.Of(&system.System{}), nil), 0))
+	require.Contains(t, Readiness(t.Context(), dir, 0, packages.Of(&system.System{}), nil, nil).Degraded, "the disk is full")
+	require.Empty(t, api.Gates{}.Closed(Readiness(t.Context(), dir, 2<<30, packages.Of(&system.System{}), nil, nil), 0))
 }

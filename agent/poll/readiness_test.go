@@ -12,7 +12,7 @@ import (
 )
 
 func TestReadinessOfThisMachine(t *testing.T) {
-	r := Readiness(t.Context(), t.TempDir(), 0, packages.Of(&system.System{}), nil)
+	r := Readiness(t.Context(), t.TempDir(), 0, packages.Of(&system.System{}), nil, nil)
 	require.Positive(t, *r.DiskFree)
 	require.GreaterOrEqual(t, *r.DiskTotal, *r.DiskFree)
 	require.Empty(t, r.Degraded)
@@ -21,7 +21,7 @@ func TestReadinessOfThisMachine(t *testing.T) {
 func TestOwnWindowBlocks(t *testing.T) {
 	now := time.Now().UTC()
 	shut := api.Window{Days: []int{(int(now.Weekday()) + 3) % 7}, From: 0, To: 60, Zone: "UTC"}
-	r := Readiness(t.Context(), t.TempDir(), 0, packages.Of(&system.System{Root: t.TempDir()}), []api.Window{shut})
+	r := Readiness(t.Context(), t.TempDir(), 0, packages.Of(&system.System{Root: t.TempDir()}), []api.Window{shut}, nil)
 	require.False(t, *r.WindowOpen)
 	require.Equal(t, "window", r.Blocked[0].Gate)
 	require.Contains(t, r.Conditions(), "window_shut")

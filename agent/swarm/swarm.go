@@ -41,7 +41,8 @@ type Config struct {
 	// DiskFree returns the free bytes of the disk with DataDir, and false if the system does
 	// not say.
 	DiskFree func() (int64, bool)
-	// Installed returns the info hashes of the payloads of installed versions.
+	// Installed returns the info hashes of the payloads that the quota is for: those of installed versions,
+	// and those that are kept for a retry.
 	Installed func() ([]string, error)
 	// Metadata returns a file of signed metadata for a neighbour.
 	Metadata func(name string) ([]byte, error)
@@ -332,12 +333,12 @@ const roomMargin = 32 << 20
 // MakeRoom removes payloads other than keep until the disk has this many bytes free, the rests of
 // earlier downloads first: they and copies for peers must not keep this machine from its own
 // update.
-func (s *Swarm) MakeRoom(free int64, keep string) error {
+func (s *Swarm) MakeRoom(free int64, keep ...string) error {
 	sw, err := s.join(context.Background())
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(append(sw.Unfinished(time.Now()), sw.Complete()...), func(hash string) bool { return hash == keep })
+	others := slices.DeleteFunc(append(sw.Unfinished(time.Now()), sw.Complete()...), func(hash string) bool { return slices.Contains(keep, hash) })
 	s.evict(sw, others, "an update needs its disk space", func() bool { return !s.diskHas(free + roomMargin) })
 	return nil
 }

@@ -85,7 +85,7 @@ func (r *Record) otherFolder() string {
 // Store keeps the installed versions of artifacts on disk. The link "current" of an artifact
 // points to the installed version, and is changed by one rename: after a crash at any time it
 // names the old version or the new one. The next install removes what a crash has left. Only one
-// goroutine may change the store; any may read it.
+// goroutine may change an artifact; any may read it.
 type Store struct {
 	Dir string
 	// Keep is how many previous versions are kept, and Budget limits their size in bytes;

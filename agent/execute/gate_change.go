@@ -1,0 +1,126 @@
+package execute
+
+import (
+	"context"
+	"time"
+
+	"redflag/agent/install"
+	"redflag/agent/soak"
+	"redflag/api"
+)
+
+// beforeChange is the one way to a step that changes the machine: an install, a module's run or a restart. It
+// returns nil if the step may follow at once, and the command can then no longer be cancelled. It returns errLater
+// if the command has to wait. Undoing a failed install does not come here.
+func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) error {
+	first := !t.Irreversible()
+	if step == api.PhaseRebooting && !e.allowReboot && (first || t.Install.New.Install.Kind() == api.InstallPatches) {
+		return install.ErrStayUp
+	}
+	if err := e.takeMachine(t); err != nil {
+		return err
+	}
+	if !e.announce(ctx, t, api.Change{Phase: step, Asks: first}) {
+		return e.changeLater(t)
+	}
+	if first && t.cmd.Soaks {
+		t.Soak = soak.Before(ctx, e.system) // the step journals it
+	}
+	if err := e.beforeHooks(ctx, t); err != nil {
+		return err
+	}
+	e.awaitStill()
+	if err := e.takeMachine(t); err != nil { // the answer, the hooks and a scan have taken time
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	t.irreversible = true
+	return nil
+}
+
+// takeMachine gives a task the machine if the gate is open and no other task has it. Otherwise it returns errLater.
+func (e *Executor) takeMachine(t *task) error {
+	open := e.changeGate(t) == nil
+	e.update(func() {
+		open = open && (t.changing || e.changer(t) == nil)
+		t.changing = t.changing || open
+	})
+	if !open {
+		return e.changeLater(t)
+	}
+	return nil
+}
+
+func (e *Executor) changeLater(t *task) error {
+	t.Ready = true
+	return e.later(t, needsChange)
+}
+
+// changeGate returns why a task must not change the machine now, or nil.
+func (e *Executor) changeGate(t *task) *wait {
+	now := time.Now()
+	if why := e.closedByCalendar(t, now); why != "" {
+		return &wait{reason: why, until: nextMinute(now)}
+	}
+	if why := e.closedByReadiness(t); why != "" {
+		return &wait{reason: why, until: now.Add(lookPause)}
+	}
+	if all := e.holds.Current(); len(all) > 0 && !t.overridesHolds() {
+		return &wait{reason: "held by " + all[0].String(), until: now.Add(lookPause), held: true}
+	}
+	return nil
+}
+
+func (t *task) overridesHolds() bool {
+	return !t.terms.HoldsEnd.IsZero() && !time.Now().Before(t.terms.HoldsEnd)
+}
+
+// closedByCalendar checks the windows of the rollout, of the settings and of the machine, and the freezes. Windows
+// that this version cannot parse are ignored: they would block the agent for ever.
+func (e *Executor) closedByCalendar(t *task, now time.Time) string {
+	settings := e.settings()
+	ofRollout, _ := api.ParseWindows(t.cmd.Windows)
+	ofSettings, _ := settings.Windows(api.SettingWindows)
+	switch {
+	case !api.WindowsOpen(ofRollout, now):
+		return "the maintenance window of the rollout is closed"
+	case !api.WindowsOpen(ofSettings, now):
+		return "the maintenance window of the agent is closed"
+	case !api.WindowsOpen(e.windows, now):
+		return "the machine's own maintenance window is closed"
+	}
+	return settings.Frozen(t.cmd.Kind, t.terms.Urgent, now)
+}
+
+// closedByReadiness checks the gates of the rollout, and the package manager's lock for a change that needs it
+// or would interrupt its holder. The load and the disk space that the command itself causes do not count.
+func (e *Executor) closedByReadiness(t *task) string {
+	e.mu.Lock()
+	payload, working := t.payload, t.changing
+	e.mu.Unlock()
+	r, gates := e.measured(), t.terms.Gates
+	gates.Unmetered = false
+	if working {
+		gates.LoadPercent = 0
+	}
+	if working || t.Irreversible() {
+		gates.DiskFree = 0
+	}
+	needsLock := payload == api.InstallDeb || payload == api.InstallPatches || t.cmd.Kind == api.KindReboot || t.Irreversible()
+	gates.PackageLock = gates.PackageLock || (needsLock && r.PackageLock != nil)
+	return gates.Closed(r, 0)
+}
+
+// measured returns the machine's readiness without what has a check of its own: windows, holds and a full disk.
+func (e *Executor) measured() *api.Readiness {
+	var r api.Readiness
+	if got := e.readiness(); got != nil {
+		r = *got
+	}
+	r.Blocked, r.Degraded = nil, ""
+	return &r
+}

@@ -1,0 +1,80 @@
+package execute
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"redflag/api"
+)
+
+// maxDownloads is the number of commands that download at a time, not counting those that hurry.
+const maxDownloads = 8
+
+// fetchGate returns why a task must not use the link now, or nil.
+func (e *Executor) fetchGate(t *task) *wait {
+	windows, _ := api.ParseWindows(t.terms.FetchWindows) // the form of a newer version would block the command for ever
+	if now := time.Now(); !api.WindowsOpen(windows, now) {
+		return &wait{reason: "the fetch window of the rollout is closed", until: nextMinute(now)}
+	}
+	if t.terms.Gates.Unmetered {
+		if why := (api.Gates{Unmetered: true}).Closed(e.measured(), 0); why != "" {
+			return &wait{reason: why, until: time.Now().Add(lookPause)}
+		}
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	downloads := 0
+	for _, o := range e.tasks {
+		urgent := o.terms.Urgent && o.running && !o.changing && !o.cmd.Kind.OnlyReads() && !t.hurries()
+		if urgent || (o.behind == t && o.hurries() && sameFiles(o, t) && !mustPrecede(t, o)) {
+			return behind(o)
+		}
+		if o.fetching {
+			downloads++
+		}
+	}
+	if downloads >= maxDownloads && !t.fetching && !t.hurries() {
+		return &wait{reason: fmt.Sprintf("behind %d other downloads", downloads)}
+	}
+	return nil
+}
+
+// useLink lets a task download until it calls done, which it may do more than once. If the gate is closed, or
+// closes meanwhile, the attempt ends with errLater.
+func (e *Executor) useLink(ctx context.Context, t *task) (done func(), err error) {
+	if e.fetchGate(t) != nil {
+		return nil, e.later(t, needsLink)
+	}
+	e.update(func() { t.fetching = true })
+	ctx, stop := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer e.update(func() { t.fetching = false })
+		for ctx.Err() == nil {
+			news, until := e.nextNews(), time.Time{}
+			if e.fetchGate(t) != nil {
+				_ = e.later(t, needsLink)
+			}
+			if t.terms.Gates.Unmetered || t.terms.FetchWindows != "" {
+				until = time.Now().Add(lookPause)
+			}
+			sleep(ctx, news, until)
+		}
+	}()
+	return func() { stop(); <-ended }, nil
+}
+
+// withLink runs f within useLink.
+func (e *Executor) withLink(ctx context.Context, t *task, f func() error) error {
+	done, err := e.useLink(ctx, t)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return f()
+}
+
+// nextMinute returns the next time at which a window or a freeze can begin or end.
+func nextMinute(now time.Time) time.Time { return now.Truncate(time.Minute).Add(time.Minute) }

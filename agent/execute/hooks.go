@@ -1,0 +1,68 @@
+package execute
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"redflag/agent/holds"
+	"redflag/api"
+	"redflag/internal/telemetry"
+)
+
+// longestHookPause is the longest time between two calls of hooks that put a change off.
+const longestHookPause = 5 * time.Minute
+
+// beforeHooks calls the owner's hooks before a change. An install and a restart that follows at once are one change.
+// A hook that fails stops a command that has changed nothing, and makes the restart of any other wait.
+func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
+	hooks, err := e.holds.Hooks()
+	if t.prepared || ctx.Err() != nil || (len(hooks) == 0 && err == nil) {
+		return context.Cause(ctx)
+	}
+	var hold *holds.Hold
+	if err == nil {
+		t.Hooked = true
+		if err := e.journal.Save(t.Entry); err != nil {
+			return err
+		}
+		hold, err = holds.Before(ctx, hooks, &t.cmd, t.overridesHolds())
+	}
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil && !t.Irreversible():
+		return api.Failf(api.ErrorRefused, "%w", err)
+	case err != nil:
+		hold = &holds.Hold{By: "its hooks", Reason: err.Error()}
+	case hold == nil:
+		t.prepared = true
+		return nil
+	}
+	t.rest = &wait{reason: "held by " + hold.String(), until: time.Now().Add(t.hookPause.Next()), held: true}
+	return e.changeLater(t)
+}
+
+// afterChange calls the hooks after a change that has ended with err, or was put off. It returns the
+// command's result: a machine that a hook could not put back into service has not succeeded.
+func (e *Executor) afterChange(t *task, err error) error {
+	if !t.Hooked {
+		return err
+	}
+	result := string(cmp.Or(stateOf(t, err), api.StateCancelled))
+	if errors.Is(err, errLater) {
+		result = "later"
+	}
+	hooks, failed := e.holds.Hooks()
+	failed = errors.Join(failed, holds.After(t.agent, hooks, &t.cmd, result))
+	if t.agent.Err() != nil { // they are called again at the next start
+		return context.Cause(t.agent)
+	}
+	t.Hooked, t.prepared = false, false
+	if failed == nil {
+		return err
+	}
+	t.log.Warn("hook failed", telemetry.KeyError, failed)
+	return cmp.Or[error](err, api.Failf(api.ErrorHealth, "%w", failed))
+}

@@ -1,0 +1,96 @@
+package execute
+
+import (
+	"slices"
+
+	"redflag/api"
+)
+
+// ahead returns the task that has to go first, or nil. Commands pass each other, except that only one
+// changes the machine at a time, and that the commands for one artifact share its files. The caller
+// holds e.mu.
+func (e *Executor) ahead(t *task) *task {
+	if t.irreversible || t.needs == needsChange || t.needs == needsStill {
+		if o := e.changer(t); o != nil {
+			return o
+		}
+	}
+	if t.irreversible {
+		return nil
+	}
+	position := slices.Index(e.tasks, t)
+	for i, o := range e.tasks {
+		earlier, waits := i < position, o.progress.Waiting != "" && o.behind == nil
+		switch {
+		case o == t:
+		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // it is likely meant for that change
+			return o
+		case !sameFiles(o, t):
+		case o.running || o.irreversible:
+			return o
+		case earlier && (mustPrecede(o, t) || (!waits && !t.hurries())):
+			return o
+		}
+	}
+	return nil
+}
+
+// changer returns another task that has the machine, or nil. That includes a change that a restart of the agent
+// has interrupted, and a system image that waits for its restart: changes to the old system would be lost. The
+// caller holds e.mu.
+func (e *Executor) changer(t *task) *task {
+	for _, o := range e.tasks {
+		unfinished := o.irreversible && o.needs == needsNothing && o.cmd.Kind.ChangesMachine()
+		image := o.irreversible && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
+		if o != t && (o.changing || ((unfinished || image) && (t == nil || !t.irreversible))) {
+			return o
+		}
+	}
+	return nil
+}
+
+// sameFiles reports whether two tasks use the files of one artifact.
+func sameFiles(a, b *task) bool {
+	return a.usesFiles() && b.usesFiles() && a.cmd.Artifact == b.cmd.Artifact
+}
+
+func (t *task) usesFiles() bool {
+	k := t.cmd.Kind
+	return k.NeedsArtifact() && k.NeedsPublished() && api.CheckID("artifact", t.cmd.Artifact) == nil
+}
+
+// mustPrecede reports whether a task must finish before a later one for the same artifact, however long it
+// waits. Versions are installed in turn, unless a node cancels the earlier one. Patch sets have no order.
+func mustPrecede(earlier, later *task) bool {
+	if earlier.cmd.Kind == api.KindRollback {
+		return true
+	}
+	return later.cmd.Kind != api.KindRollback && later.cmd.Artifact != api.PatchesArtifact && later.cmd.Version != earlier.cmd.Version
+}
+
+// hurries reports whether a task may interrupt the download of another.
+func (t *task) hurries() bool { return t.terms.Urgent || t.cmd.Kind == api.KindRollback }
+
+// whileStill runs f, which reads the machine's packages, while no command changes them. t is nil for a
+// scheduled scan. The error is errLater if the machine is changing.
+func (e *Executor) whileStill(t *task, f func() error) error {
+	e.scanning.Lock()
+	defer e.scanning.Unlock()
+	e.mu.Lock()
+	changing := e.changer(t) != nil
+	e.mu.Unlock()
+	switch {
+	case !changing:
+		return f()
+	case t == nil:
+		return errLater
+	}
+	return e.later(t, needsStill)
+}
+
+// awaitStill returns when no scan and no look of a soak is in progress.
+func (e *Executor) awaitStill() {
+	e.scanning.Lock()
+	defer e.scanning.Unlock()
+	e.soaks.awaitLook()
+}

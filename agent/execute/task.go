@@ -1,0 +1,297 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/agent/install"
+	"redflag/agent/journal"
+	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
+)
+
+// task is an unfinished command, with a goroutine of its own. It works in attempts. An attempt that meets a
+// closed gate ends with errLater and keeps only its downloads. The next one starts from the beginning, as
+// after a restart of the agent, so nothing that was decided before the wait is taken for granted.
+type task struct {
+	cmd   api.Command
+	terms api.Terms // empty if the node is of an earlier version
+	log   hclog.Logger
+	// agent ends when the agent stops. ctx also ends by cancel, and at the command's deadline.
+	agent, ctx context.Context //nolint:containedctx // a task is one call of run
+	cancel     context.CancelCauseFunc
+
+	// Only the task's goroutine uses these.
+	*journal.Entry
+	rest      *wait           // a wait that only time ends
+	prepared  bool            // the hooks have agreed to the change
+	hookPause backoff.Backoff // between two calls of hooks that put the change off
+	fullPause backoff.Backoff // between two attempts on a full disk
+	fullSince time.Time
+
+	// Executor.mu guards these.
+	progress     api.Progress
+	steps        stopwatch
+	needs        need                    // what the last attempt has lacked
+	pause        context.CancelCauseFunc // ends the running attempt
+	payload      api.InstallType         // empty until the command has one
+	running      bool                    // an attempt is running, and owns the files of the artifact
+	fetching     bool                    // the attempt uses the link
+	changing     bool                    // the attempt has the machine to itself
+	irreversible bool                    // the command is past the point of no return
+	behind       *task                   // the only thing that the task waits for
+	announcement
+}
+
+// addTask creates the task of an entry. The caller holds e.mu.
+func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
+	ctx = api.WithCorrelation(ctx, en.Command.CorrelationID)
+	t := &task{
+		cmd: en.Command, Entry: en, agent: ctx, irreversible: en.Irreversible(), announcement: announcement{leave: en.Leave},
+		progress:  api.Progress{CommandID: en.Command.ID, Phase: api.PhaseVerifying, Transfer: en.Transfer},
+		hookPause: backoff.Backoff{Base: 15 * e.retryBase, Limit: longestHookPause},
+		fullPause: backoff.Backoff{Base: e.retryBase, Limit: longestFullPause},
+	}
+	t.log = telemetry.For(ctx, e.log).With(telemetry.KeyCommand, t.cmd.ID, "kind", t.cmd.Kind, "artifact", t.cmd.Artifact, "version", t.cmd.Version)
+	if en.Install != nil {
+		t.payload = en.Install.New.Install.Kind()
+	}
+	deadline := en.Deadline
+	if t.cmd.Terms != nil {
+		t.terms, deadline = *t.cmd.Terms, t.cmd.Terms.End
+	}
+	t.ctx, t.cancel = context.WithCancelCause(ctx)
+	if !deadline.IsZero() {
+		limited, stop := context.WithDeadlineCause(t.ctx, deadline, errDeadline)
+		context.AfterFunc(t.ctx, stop)
+		t.ctx = limited
+	}
+	e.tasks = append(e.tasks, t)
+	return t
+}
+
+// run carries out a task until it finishes or the agent stops. While the journal's disk is full, the command
+// resumes again and again, as it would after a restart.
+func (e *Executor) run(t *task) error {
+	for {
+		err := e.execute(t)
+		if !install.IsDiskFull(err) || errors.Is(err, install.ErrRestart) {
+			return err
+		}
+		t.log.Warn("the journal cannot be written: the disk is full", telemetry.KeyError, err)
+		if !backoff.Sleep(t.agent, longestFullPause) {
+			return nil
+		}
+		if t.Entry, err = e.journal.Get(t.cmd.ID); err != nil || t.Entry == nil {
+			return fmt.Errorf("read command %s again: %w", t.cmd.ID, errors.Join(err, errNotJournalled))
+		}
+		e.update(func() { t.irreversible, t.running, t.changing = t.Irreversible(), false, false })
+	}
+}
+
+// execute runs a command until it finishes. Otherwise the command stays in the journal, and its task keeps
+// the machine from other commands until the agent has stopped.
+func (e *Executor) execute(t *task) error {
+	resumed := t.State == api.StateRunning
+	if err := e.journal.Start(t.Entry); errors.Is(err, journal.ErrFinished) { // it was cancelled before it started
+		e.removeTask(t)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	t.log.Info("command started", "resumed", resumed)
+	err := e.work(t)
+	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) {
+		return err
+	}
+	if t.agent.Err() == nil {
+		err = e.afterChange(t, err)
+	}
+	if (err != nil || t.Hooked) && t.agent.Err() != nil {
+		t.log.Info("command continues at the next start", telemetry.KeyError, err)
+		return nil
+	}
+	if err := e.finish(t, err); err != nil {
+		return err
+	}
+	e.removeTask(t)
+	debug.FreeOSMemory() // a download leaves buffers that an idle agent does not need
+	e.requestPoll()
+	return nil
+}
+
+func (e *Executor) removeTask(t *task) {
+	e.update(func() {
+		e.release(t)
+		e.tasks = slices.DeleteFunc(e.tasks, func(o *task) bool { return o == t })
+	})
+	t.cancel(nil)
+	e.Wake()
+}
+
+// release gives up what an attempt has had to itself. The caller holds e.mu.
+func (e *Executor) release(t *task) {
+	if t.changing && t.irreversible {
+		e.changes++
+	}
+	t.running, t.changing = false, false
+}
+
+// work makes attempts until one has a result.
+func (e *Executor) work(t *task) error {
+	for {
+		if err := e.await(t); err != nil {
+			return err
+		}
+		if err := e.attempt(t); !e.goesOnLater(t, err) {
+			return err
+		}
+		if err := e.afterChange(t, errLater); !errors.Is(err, errLater) {
+			return err
+		}
+		if t.Install != nil && !t.Install.Begun() {
+			t.Install = nil
+			e.pruneVersions(t)
+		}
+		e.save(t)
+		e.update(func() {
+			t.irreversible = t.Irreversible()
+			e.release(t)
+		})
+	}
+}
+
+// save journals what a task knows about its waits. Without it, the task only repeats work after a restart.
+func (e *Executor) save(t *task) {
+	if err := e.journal.Save(t.Entry); err != nil {
+		t.log.Warn("wait not journalled", telemetry.KeyError, err)
+	}
+}
+
+// attempt performs a command once, within what is left of its timeout.
+func (e *Executor) attempt(t *task) error {
+	ctx, pause := context.WithCancelCause(t.ctx)
+	defer pause(nil)
+	if timeout := time.Duration(t.terms.Timeout); timeout > 0 && !t.Irreversible() {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeoutCause(ctx, timeout-t.Worked, errDeadline)
+		defer stop()
+	}
+	e.update(func() { t.pause = pause })
+	e.soaks.awaitLook()
+	if !t.Install.Begun() {
+		t.Install = nil // what was staged before a restart is staged again
+	}
+	began := time.Now()
+	err := e.perform(ctx, t)
+	t.Worked += time.Since(began)
+	if cause := context.Cause(ctx); err != nil && cause != nil && !t.Install.Begun() {
+		return cause // the reason for stopping explains more than the error that stopping caused
+	}
+	return err
+}
+
+func (e *Executor) perform(ctx context.Context, t *task) error {
+	if t.Install != nil {
+		return e.continueInstall(ctx, t)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	switch t.cmd.Kind {
+	case api.KindInstall, api.KindUpdateAgent:
+		return e.install(ctx, t)
+	case api.KindRollback:
+		return e.rollback(ctx, t)
+	case api.KindScan, api.KindCollectSpecs:
+		return e.whileStill(t, func() error { return e.scan(ctx, t) })
+	case api.KindRehearsePatches:
+		return e.whileStill(t, func() error { return e.rehearsePatches(ctx, t) })
+	case api.KindPrefetchPatches:
+		return e.prefetchPatches(ctx, t)
+	case api.KindPrefetchImage:
+		return e.prefetchImage(ctx, t)
+	case api.KindCollectLogs:
+		return e.collectLogs(ctx, t)
+	case api.KindReboot:
+		return e.reboot(ctx, t)
+	case api.KindRunModule:
+		return e.runModule(ctx, t)
+	default:
+		return api.Failf(api.ErrorUnsupported, "this agent does not know the command %q; update the agent first", t.cmd.Kind)
+	}
+}
+
+// finish writes the result of the command to the journal.
+func (e *Executor) finish(t *task, err error) error {
+	state := stateOf(t, err)
+	if t.Log == nil {
+		t.Log = &api.ExecutionLog{}
+	}
+	e.update(func() {
+		t.irreversible = true // it is too late to cancel
+		t.Log.Steps, e.failedAt = t.steps.stop(), time.Time{}
+		if state.Failed() {
+			e.failedAt = time.Now()
+		}
+	})
+	e.cleanUp(t, state)
+	t.Fetched = nil
+	switch state {
+	case api.StateSucceeded:
+		t.log.Info("command succeeded", "from_peers", t.Transfer.FromPeers, "from_nodes", t.Transfer.FromNodes, "from_fallback", t.Transfer.FromFallback)
+		return e.journal.Finish(t.Entry, state, nil)
+	case api.StateCancelled:
+		t.log.Info("command cancelled")
+		return e.journal.Finish(t.Entry, state, nil)
+	case "":
+		t.log.Info("command abandoned", telemetry.KeyError, err)
+		return e.journal.Drop(t.Entry)
+	default:
+	}
+	failure := failureOf(t.cmd.ID, err)
+	if failure.Class == api.ErrorVerify || failure.Class == api.ErrorDowngrade {
+		e.onIncident(api.Incident{Class: string(failure.Class), Detail: failure.Message, Command: t.cmd.ID})
+	}
+	if failure.Class == api.ErrorNetwork { // a node or peer may withhold data on purpose
+		e.onIncident(api.Incident{Class: "withheld", Detail: failure.Message, Command: t.cmd.ID})
+	}
+	t.log.Error("command failed", "state", string(state), "class", failure.Class, telemetry.KeyError, err)
+	return e.journal.Finish(t.Entry, state, failure)
+}
+
+// stateOf returns the state in which a command ends with err, or "" if it is dropped without a report.
+func stateOf(t *task, err error) api.State {
+	switch _, back := errors.AsType[*install.RolledBackError](err); {
+	case err == nil:
+		return api.StateSucceeded
+	case errors.Is(err, errCancelled):
+		return api.StateCancelled
+	case errors.Is(err, errAbandoned) && !t.Irreversible():
+		return ""
+	case back:
+		return api.StateRolledBack
+	}
+	return api.StateFailed
+}
+
+// setPhase sets the phase that Activity reports.
+func (e *Executor) setPhase(t *task, p api.Phase) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t.progress.Phase = p
+	t.steps.next(string(p))
+}
+
+func (e *Executor) setTransfer(t *task, x api.Transfer) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t.progress.Transfer = x
+}

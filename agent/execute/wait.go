@@ -1,0 +1,190 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"redflag/agent/install"
+	"redflag/api"
+	"redflag/internal/telemetry"
+)
+
+const (
+	// lookPause is the time between two looks at what sends no news: gates, locks and holds.
+	lookPause = 2 * time.Second
+	// longestFullPause is the longest time between two attempts while the disk is full.
+	longestFullPause = 10 * time.Second
+
+	// waitsForRoom is the status that operators see while the disk is full. It starts with the error class.
+	waitsForRoom = "disk: no space left on the machine; the command continues when there is room"
+	waitsForNode = "no node can be reached"
+)
+
+// errLater ends an attempt that has met a closed gate.
+var errLater = errors.New("the command has to wait")
+
+// need is what the last attempt of a task has lacked.
+type need int
+
+const (
+	needsNothing need = iota
+	needsLink         // fetchGate is closed
+	needsChange       // changeGate is closed, another command has the machine, or no node has agreed
+	needsStill        // the machine is changing, so a scan would be wrong
+	needsNode         // the attempt has failed while no node could be reached
+)
+
+// wait is why a task cannot go on.
+type wait struct {
+	reason string
+	until  time.Time // when to look again at the latest; zero if only news can end the wait
+	held   bool      // by the machine's application or owner
+	asks   bool      // the task waits for the answer to its announcement
+}
+
+// later ends the running attempt of a task, which the next one follows once it has what it needs.
+func (e *Executor) later(t *task, needs need) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t.needs = needs
+	t.pause(errLater)
+	return errLater
+}
+
+// goesOnLater reports whether an attempt that has ended with err is followed by another.
+func (e *Executor) goesOnLater(t *task, err error) bool {
+	switch {
+	case errors.Is(err, errLater):
+		return true
+	case err == nil || t.Irreversible() || t.ctx.Err() != nil || errors.Is(err, errDeadline) || errors.Is(err, errNotJournalled):
+		return false
+	case install.IsDiskFull(err): // somebody may free space, and the download is kept
+		if t.fullSince.IsZero() {
+			t.log.Warn("command waits: the disk is full", telemetry.KeyError, err)
+			t.fullSince = time.Now()
+		}
+		t.rest = &wait{reason: waitsForRoom, until: time.Now().Add(t.fullPause.Next())}
+		return time.Since(t.fullSince) <= e.networkTimeout
+	case t.terms.FetchAhead && e.offline():
+		t.log.Info("command waits for a node", telemetry.KeyError, err)
+		t.Worked = max(0, t.Worked-2*e.networkTimeout) // noticing the loss of the link was no work
+		_ = e.later(t, needsNode)
+		return true
+	}
+	return false
+}
+
+func (e *Executor) offline() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.unreachable
+}
+
+// await returns nil once a task may make its next attempt, and has claimed what it needs for that. Only the
+// agent's end stops the wait of a command that has begun to change the machine.
+func (e *Executor) await(t *task) error {
+	ctx := t.ctx
+	if t.Irreversible() {
+		ctx = t.agent
+	}
+	for ctx.Err() == nil {
+		news := e.nextNews()
+		w := e.obstacle(t)
+		if w == nil {
+			return nil
+		}
+		e.setWait(t, w)
+		sleep(ctx, news, w.until)
+	}
+	return context.Cause(ctx)
+}
+
+// sleep returns when ctx ends, at the news, or at a time unless that is zero.
+func sleep(ctx context.Context, news <-chan struct{}, until time.Time) {
+	var timer <-chan time.Time
+	if !until.IsZero() {
+		timer = time.After(time.Until(until))
+	}
+	select {
+	case <-ctx.Done():
+	case <-news:
+	case <-timer:
+	}
+}
+
+// obstacle returns what keeps a task from its next attempt. If nothing does, the attempt has begun.
+func (e *Executor) obstacle(t *task) (w *wait) {
+	e.mu.Lock()
+	needs := t.needs
+	e.mu.Unlock()
+	switch {
+	case t.rest != nil && time.Now().Before(t.rest.until):
+		w = t.rest
+	case needs == needsLink:
+		w = e.fetchGate(t)
+	case needs == needsChange:
+		w = e.changeGate(t)
+	case needs == needsNode && e.offline():
+		w = &wait{reason: waitsForNode}
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	var ahead *task
+	if w == nil {
+		ahead = e.ahead(t)
+	}
+	if ahead != t.behind {
+		t.behind = ahead
+		e.tellTasks() // a download may have to make way
+	}
+	if ahead != nil {
+		return behind(ahead)
+	}
+	if w == nil && needs == needsChange {
+		w = e.askForLeave(t)
+	}
+	if w != nil {
+		return w
+	}
+	t.running, t.changing = true, needs == needsChange || t.irreversible
+	t.needs, t.progress.Waiting = needsNothing, ""
+	return nil
+}
+
+// setWait shows why a task waits, and tells the nodes that it does.
+func (e *Executor) setWait(t *task, w *wait) {
+	phase := api.PhaseQueued
+	if t.Ready || t.Irreversible() {
+		phase = api.PhaseWaiting
+	}
+	e.mu.Lock()
+	first := t.progress.Waiting == ""
+	if !w.asks && (t.needs != needsNothing || !t.irreversible) {
+		t.announceWait(phase)
+	}
+	if t.progress.Phase = phase; w.held {
+		t.progress.Phase = api.PhaseHeld
+	}
+	t.progress.Waiting = install.Clip(w.reason, maxWaiting)
+	t.steps.next(string(api.PhaseWaiting))
+	leave := t.leave
+	if first {
+		e.tellTasks() // others need not wait for a task that waits
+	}
+	e.mu.Unlock()
+	if first && w.reason != waitsForRoom {
+		t.log.Info("command waits", "reason", w.reason)
+	}
+	if leave != t.Leave {
+		t.Leave = leave
+		e.save(t)
+	}
+}
+
+// maxWaiting is the length of a reason that nodes accept, in bytes.
+const maxWaiting = 512
+
+func behind(other *task) *wait {
+	return &wait{reason: "behind " + other.cmd.What()}
+}
