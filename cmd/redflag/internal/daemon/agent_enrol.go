@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"time"
 
@@ -34,7 +35,8 @@ func newAgentEnrol() *cobra.Command {
 
 redflag token create prints this command, ready to paste. It needs root on Linux. It writes
 /etc/redflag/agent.yaml unless that exists, and does not store the token. On a machine that is
-already enrolled, it only starts the service.`,
+already enrolled, it only starts the service, and gives the permissions of --system and
+--allow-reboot.`,
 		Example: "  REDFLAG_TOKEN=rf1.… redflag agent enrol --node eu1.example.org:7420 --region eu-west --system",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +48,7 @@ already enrolled, it only starts the service.`,
 			if err := enrolMachine(cmd, cfg, timeout); err != nil {
 				return err
 			}
-			return startEnrolled(cmd, system)
+			return startEnrolled(cmd, system || cfg.AllowReboot)
 		},
 	}
 	f := cmd.Flags()
@@ -56,6 +58,7 @@ already enrolled, it only starts the service.`,
 	f.StringVar(&cfg.ID, "id", "", "ID of this agent in the cluster (default: the host name)")
 	f.StringToStringVar(&cfg.Labels, "label", nil, "label to enrol with, KEY=VALUE, if the token allows it; may be repeated")
 	f.BoolVar(&system, "system", false, "allow the agent to change the whole system, which patches, packages and scripts require")
+	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow commands and patch sets to restart this machine; implies --system")
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for a node")
 	return cmd
 }
@@ -84,13 +87,45 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 	default:
 		fmt.Fprintf(cmd.OutOrStdout(), "enrolled already as %s in region %s; to enrol again, see: redflag agent reset-identity --help\n", id.ID, id.Region)
 	}
-	if configured {
-		return nil
+	if !configured {
+		if err := writeAgentConfig(id.Region, cfg.Nodes); err != nil {
+			return err
+		}
 	}
+	if cfg.AllowReboot {
+		return allowReboot(service.ConfigFile())
+	}
+	return nil
+}
+
+func writeAgentConfig(region string, nodes []string) error {
 	if err := os.MkdirAll(filepath.Dir(service.ConfigFile()), 0o755); err != nil {
 		return err
 	}
-	return durable.WriteFile(service.ConfigFile(), []byte(packaging.AgentConfig(id.Region, cfg.Nodes)), 0o644)
+	return durable.WriteFile(service.ConfigFile(), []byte(packaging.AgentConfig(region, nodes)), 0o644)
+}
+
+// rebootLine matches the line of a configuration file that sets allow-reboot, or shows how to.
+var rebootLine = regexp.MustCompile(`(?m)^#?allow-reboot:.*\n?`)
+
+// allowReboot sets allow-reboot in a configuration file, and keeps the rest with its comments.
+func allowReboot(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	const line = "allow-reboot: true\n"
+	before, after := string(text), ""
+	if at := rebootLine.FindStringIndex(before); at != nil {
+		before, after = before[:at[0]], rebootLine.ReplaceAllString(before[at[1]:], "")
+	} else {
+		before += "\n"
+	}
+	return durable.WriteFile(path, []byte(before+line+after), info.Mode().Perm())
 }
 
 // adoptAgentConfig completes cfg from the service's configuration file, and reports whether the file

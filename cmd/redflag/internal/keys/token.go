@@ -44,7 +44,7 @@ func newTokenCommand() *cobra.Command {
 
 func newTokenCreate() *cobra.Command {
 	var keys string
-	var quiet bool
+	var quiet, allowReboot bool
 	var ttl time.Duration
 	var req api.CreateTokenRequest
 	cmd := &cobra.Command{
@@ -68,12 +68,15 @@ names, machines can enrol.`,
   redflag token create --kind node`,
 		Args: cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
+			if allowReboot && req.Kind != api.TokenAgent {
+				return cli.Usagef("--allow-reboot is for the tokens of agents")
+			}
 			req.TTL = api.Duration(ttl)
 			token, resp, err := publish.Token(api.WithCorrelation(cmd.Context(), ""), client, req, keys)
 			if err != nil {
 				return err
 			}
-			return printToken(cmd, token, resp, quiet)
+			return printToken(cmd, token, resp, quiet, allowReboot)
 		}),
 	}
 	f := cmd.Flags()
@@ -85,6 +88,7 @@ names, machines can enrol.`,
 	f.StringVar(&req.Region, "region", "", "the only region in which members can enrol (default any)")
 	f.StringVar(&req.IDPrefix, "id-prefix", "", "text with which their ids must start (default any)")
 	f.StringVar(&keys, "keys", DefaultDir(), "directory of the signing keys whose root the agents will trust")
+	f.BoolVar(&allowReboot, "allow-reboot", false, "print lines that let RedFlag change the whole system and restart it, as patch sets with a kernel need")
 	f.BoolVar(&quiet, "quiet", false, "print only the token, without the lines that contain it: for scripts whose errors are logged")
 	cli.AddJSONFlag(cmd)
 	return cmd
@@ -92,8 +96,13 @@ names, machines can enrol.`,
 
 // printToken prints a new token. It builds the enrolment lines itself, so that no text from a
 // node is pasted into a root shell.
-func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool) error {
+func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet, allowReboot bool) error {
 	lines, noLines := enrol.Lines(token, resp.Contact)
+	more := "--system to allow patches and scripts, --allow-reboot to allow restarts too,\nor "
+	if allowReboot {
+		const flags = " --system --allow-reboot"
+		lines.Package, lines.Curl, more = lines.Package+flags, lines.Curl+flags, ""
+	}
 	if cli.WantsJSON(cmd) {
 		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
 		if noLines == nil {
@@ -107,7 +116,7 @@ func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, 
 	case noLines != nil:
 		fmt.Fprintln(out, "warning: there is no enrolment line:", cli.Plain(noLines.Error()))
 	default:
-		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Package, lines.Curl, resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Package, lines.Curl, more, resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
 		if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
 			fmt.Fprintf(out, "Other machines cannot reach %s: for them, start the node with --mesh-listen.\n", addr)
 		}
@@ -125,7 +134,7 @@ If it has only curl:
 
   %s
 
-Append --system to allow patches and scripts, or --id NAME for a name other than the host name.
+Append %s--id NAME for a name other than the host name.
 Seats: %d. Valid until %s.
 `
 

@@ -199,6 +199,7 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 	}
 	fmt.Fprintf(out, "%s  %s %s %s\n", c.ID, c.Kind, c.Artifact, c.Version)
 	line("state", string(c.State))
+	line("replaced by", c.ReplacedBy)
 	line("phase", string(c.Phase))
 	line("waiting", c.Waiting)
 	line("agent", c.AgentID+" in "+c.Region)
@@ -254,6 +255,9 @@ func commandRow(c api.Command) []string {
 	}
 	if c.Log.KeptBack() {
 		reason = keptReason(c.Log.Patches)
+	}
+	if c.ReplacedBy != "" {
+		reason = "replaced by " + c.ReplacedBy
 	}
 	if c.Failure != nil {
 		reason = c.Failure.String()

@@ -21,7 +21,7 @@ func (p *Prefetch) Add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringArrayVar(&p.to, "to", nil, cli.ToHelp)
 	f.BoolVar(&p.watch, "watch", false, watchHelp)
-	p.plan.add(cmd)
+	p.plan.addCommon(cmd)
 	f.StringVar(&p.id, "rollout-id", "", rolloutIDHelp)
 }
 

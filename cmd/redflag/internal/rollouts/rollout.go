@@ -54,6 +54,7 @@ func newRolloutCreate() *cobra.Command {
   redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 --max-failure-ratio 5 \
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
   redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --soak 24h --window "sat 02:00-05:00 Europe/Berlin"
+  redflag rollout create app@1.4.0 --to label:role=till --fetch-ahead --window "sun 02:00-05:00" --per-site 1
   redflag rollout create app --rollback --to agent:kiosk-17
   redflag rollout create --kind scan --to label:role=kiosk`,
 		Args: cli.AtMostOneArg,
@@ -331,6 +332,7 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 	for _, w := range r.Plan.Windows {
 		fmt.Fprintf(out, "window: %s\n", w)
 	}
+	printTerms(out, &r)
 	if r.RollbackOf != "" {
 		fmt.Fprintf(out, "rolls back %s\n", r.RollbackOf)
 	}

@@ -26,9 +26,17 @@ type planFlags struct {
 	success, failures              int
 	noRetry, dynamic               bool
 	timeout, expiry, soak          time.Duration
+	terms                          termFlags
 }
 
+// add adds all flags of a plan.
 func (p *planFlags) add(cmd *cobra.Command) {
+	p.addCommon(cmd)
+	p.terms.add(cmd)
+}
+
+// addCommon adds the flags that also matter for commands that change nothing.
+func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f := cmd.Flags()
 	p.cmd = cmd
 	f.StringSliceVar(&p.waves, "wave", nil, "total number or share of agents released once this wave is open, such as 10 or 25%, or a label whose agents come first, such as label:ring=canary; may be repeated; the last wave has the rest")
@@ -36,11 +44,11 @@ func (p *planFlags) add(cmd *cobra.Command) {
 	f.IntVar(&p.success, "success-threshold", 100, "percentage of a wave that must succeed before the next wave opens")
 	f.IntVar(&p.failures, "max-failure-ratio", 0, fmt.Sprintf("halt the rollout if more than this percentage of a wave fails; 0 disables this; with --wave or --region-order the default is %d, or more if --success-threshold allows more", stagedFailures))
 	f.DurationVar(&p.soak, "soak", 0, "time for which the agents of a wave must stay well before the next wave opens, such as 30m: they poll, their health checks pass, their services keep running, and nothing restarts in a loop")
-	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin"; may be repeated`)
-	f.StringSliceVar(&p.gates, "gate", nil, "condition that a machine must meet: disk=2GiB (free in addition to the payload), load=150 (at most, in percent per CPU), power, battery=50, lock (package manager not locked), unmetered")
+	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00"; may be repeated`)
+	f.StringSliceVar(&p.gates, "gate", nil, "condition that a machine must meet: disk=2GiB (free in addition to the payload), load=150 (at most, in percent per CPU), power, battery=50, lock (package manager not locked), unmetered (for as long as it downloads)")
 	f.StringSliceVar(&p.retries, "retry", nil, "retry rule for an error class: network=4 for four tries, or network=4:1m:30m with the shortest and longest wait between them")
 	f.BoolVar(&p.noRetry, "no-retry", false, "disable automatic retries")
-	f.DurationVar(&p.timeout, "timeout", time.Duration(api.DefaultTimeout), "time that an agent has from receiving the command to finishing it")
+	f.DurationVar(&p.timeout, "timeout", time.Duration(api.DefaultTimeout), "time that an agent has from receiving the command to finishing it, without the time that the command waits")
 	p.addOld(f)
 	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "time after which commands that no agent has received time out")
 }
@@ -75,7 +83,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 			return plan, err
 		}
 	}
-	if err := p.addRetries(&plan); err != nil {
+	if err := cmp.Or(p.addRetries(&plan), p.terms.fill(&plan)); err != nil {
 		return plan, err
 	}
 	return plan, plan.Validate()

@@ -1,0 +1,67 @@
+package rollouts
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// termFlags are the flags that say when machines fetch, and when they may change.
+type termFlags struct {
+	fetchAhead, keepEarlier, urgent bool
+	fetchWindows                    []string
+	perSite                         int
+	perLabel                        map[string]int
+	overrideHolds                   time.Duration
+}
+
+func (t *termFlags) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&t.fetchAhead, "fetch-ahead", false, "download now, and change in the maintenance window, even if the machine is offline then")
+	f.StringArrayVar(&t.fetchWindows, "fetch-window", nil, `when to download ahead, such as "daily 00:00-06:00 Europe/Berlin"; implies --fetch-ahead; may be repeated`)
+	f.BoolVar(&t.keepEarlier, "keep-earlier", false, "let machines install the earlier versions that they still wait for, instead of replacing those commands")
+	f.BoolVar(&t.urgent, "urgent", false, "pause the other downloads of each machine, and pass maintenance.freeze; windows and holds still apply")
+	f.IntVar(&t.perSite, "per-site", 0, "machines of a site that change at a time; one that fails or falls silent stops its site (default: no limit)")
+	f.StringToIntVar(&t.perLabel, "per-label", nil, "like --per-site, for the machines with the same value of a label: KEY=N, such as pair=1; may be repeated")
+	f.DurationVar(&t.overrideHolds, "override-holds-after", 0, "age of the rollout from which machines change although an application or administrator holds them, such as 3d (default: never)")
+}
+
+func (t *termFlags) fill(plan *api.Plan) (err error) {
+	plan.FetchAhead, plan.KeepEarlier, plan.Urgent = t.fetchAhead || len(t.fetchWindows) > 0, t.keepEarlier, t.urgent
+	plan.PerSite, plan.PerLabel, plan.OverrideHoldsAfter = t.perSite, t.perLabel, api.Duration(t.overrideHolds)
+	plan.FetchWindows, err = cli.WindowsFlag(t.fetchWindows)
+	return err
+}
+
+// printTerms prints the terms of a rollout that differ from the defaults, and how many agents are ready.
+func printTerms(out io.Writer, r *api.Rollout) {
+	plan := &r.Plan
+	for _, w := range plan.FetchWindows {
+		fmt.Fprintf(out, "fetch window: %s\n", w)
+	}
+	if r.Ready > 0 || (plan.FetchAhead && !r.State.Ended()) {
+		fmt.Fprintf(out, "ready to change: %d of %s\n", r.Ready, cli.Counted(r.Agents, "agent"))
+	}
+	if plan.PerSite > 0 {
+		fmt.Fprintf(out, "at a time: %d per site\n", plan.PerSite)
+	}
+	for _, key := range slices.Sorted(maps.Keys(plan.PerLabel)) {
+		fmt.Fprintf(out, "at a time: %d per value of the label %s\n", plan.PerLabel[key], cli.Plain(key))
+	}
+	if plan.Urgent {
+		fmt.Fprintln(out, "urgent")
+	}
+	if plan.KeepEarlier {
+		fmt.Fprintln(out, "keeps earlier versions")
+	}
+	if plan.OverrideHoldsAfter > 0 {
+		fmt.Fprintf(out, "overrides holds from %s\n", cli.Stamp(r.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))))
+	}
+}
