@@ -83,18 +83,20 @@ export interface Rollout {
   created_by?: string; created_at: string; state: string; agents: number; counts: Counts;
   regions?: RegionCounts[]; transfer: Transfer;
   plan: Plan; expires_at?: string; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
-  offline?: number; waiting?: string; lost?: number; unwell?: number; soaking?: number; soak_until?: string; concerns?: Concern[];
+  offline?: number; waiting?: string; lost?: number; unwell?: number; soaking?: number; soak_until?: string; ready?: number; concerns?: Concern[];
   wave: number; waves: number; released: number; open_wave: WaveCounts;
 }
 export interface Concern { agent_id: string; kind: string; since: string; summary: string }
 export interface WaveCounts { agents: number; succeeded: number; failed: number; offline?: number }
 export interface Wave { agents?: number; percent?: number; labels?: Record<string, string> }
-export interface Window { days: number[]; from: number; to: number; zone: string }
+export interface Window { days: number[]; from: number; to: number; zone: string; week?: number }
 export interface Gates { disk_free?: number; load_percent?: number; power?: boolean; battery?: number; package_lock?: boolean; unmetered?: boolean }
 export interface RetryRule { tries: number }
 export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
   windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
+  fetch_ahead?: boolean; fetch_windows?: Window[]; keep_earlier?: boolean; urgent?: boolean;
+  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
@@ -109,7 +111,7 @@ export interface Command {
   id: string; rollout_id: string; agent_id: string; region?: string; kind: string; artifact?: string; version?: string;
   correlation_id: string; state: CommandState; attempt?: number; created_at: string; leased_at?: string;
   lease_until?: string; started_at?: string; ended_at?: string; failure?: Failure; transfer?: Transfer; phase?: string;
-  retry_of?: string; not_before?: string; deadline?: string; cancel_at?: string; cancel_refused?: string;
+  retry_of?: string; not_before?: string; deadline?: string; cancel_at?: string; cancel_refused?: string; replaced_by?: string;
   log?: ExecutionLog; waiting?: string; repeated?: boolean; archived?: boolean; timeline?: { at: string; what: string }[];
 }
 export interface ExecutionLog {

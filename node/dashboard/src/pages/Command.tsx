@@ -57,6 +57,7 @@ function Detail({ command: c }: { command: Command }) {
             ['Rollout', <Link key="r" to="/rollouts/$id" params={{ id: c.rollout_id }} className="rf-link rf-mono">{c.rollout_id}</Link>],
             ['Kind', words(c.kind)],
             ['Artifact', c.artifact === undefined ? 'none' : `${c.artifact} ${c.version ?? ''}`],
+            ...(c.replaced_by ? [['Replaced by', c.replaced_by] as [string, ReactNode]] : []),
             ['Leased', plural(c.attempt ?? 0, 'time')],
             ['Duration', took(c) || 'not finished'],
             ...(c.retry_of ? [['Retry of', <Link key="y" to="/commands/$id" params={{ id: c.retry_of }} className="rf-link rf-mono">{c.retry_of}</Link>] as [string, ReactNode]] : []),

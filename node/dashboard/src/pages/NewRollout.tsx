@@ -14,15 +14,16 @@ import { Denied } from '../ui/Denied';
 import { plural, sentence } from '../ui/format';
 import { newRolloutID } from '../ui/ids';
 import { Page } from '../ui/Page';
-import { thresholds, waveRows } from '../ui/Plan';
+import { termTexts, thresholds, waveRows } from '../ui/Plan';
 import { parseTerms, terms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { windowText } from '../ui/window';
 import { Affected, inRegion } from './rollout/Affected';
-import { commandOf, isComplete, kinds, requestOf, start, type Draft } from './rollout/draft';
+import { changesMachines, commandOf, isComplete, kinds, requestOf, start, type Draft } from './rollout/draft';
 import { AgentFields, PlanFields } from './rollout/Fields';
 import { GateFields } from './rollout/Gates';
 import { Operation } from './rollout/Operation';
+import { TimingFields } from './rollout/Timing';
 
 export function NewRollout() {
   const given = newRolloutRoute.useSearch();
@@ -60,6 +61,7 @@ export function NewRollout() {
           <Operation draft={draft} set={set} />
           <AgentFields draft={draft} set={set} regions={everywhere.data?.regions.map((r) => r.region) ?? draft.regions} />
           <PlanFields draft={draft} set={set} regions={(settledHit ?? everywhere.data)?.regions.map((r) => r.region) ?? draft.order} />
+          {changesMachines(draft) && <TimingFields draft={draft} set={set} />}
           <GateFields draft={draft} set={set} />
         </Stack>
         <Card title="Affected agents">
@@ -80,6 +82,7 @@ export function NewRollout() {
                     This affects <b>{plural(settledHit?.agents ?? 0, 'agent')}</b> in <b>{plural(settledHit?.regions.length ?? 0, 'region')}</b>
                     {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
                     {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
+                    {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}
                   </Text>
                 )}
               >

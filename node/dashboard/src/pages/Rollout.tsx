@@ -18,7 +18,7 @@ import { Empty } from '../ui/Empty';
 import { bytes, count, fromNodes, isTime, percent, plural, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
-import { gateTerms, thresholds, WaveTable } from '../ui/Plan';
+import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
 import { changed, failedCommands, failures, finished, goesOn, judged, outcome, rolloutName } from '../ui/RolloutTable';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
@@ -122,6 +122,8 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ...(r.soaking && r.soak_until ? [['Soak ends', <span key="s"><Ago at={r.soak_until} />, for {plural(r.soaking, 'agent')}</span>] as [string, ReactNode]] : []),
             ...(r.plan.region_order?.length ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
             ...(r.plan.windows?.length ? [['Windows', r.plan.windows.map(windowText).join('; ')] as [string, ReactNode]] : []),
+            ...(termTexts(r.plan).length > 0 ? [['Timing', termTexts(r.plan).join('; ')] as [string, ReactNode]] : []),
+            ...(r.ready ? [['Ready to change', `${count(r.ready)} of ${plural(r.agents, 'agent')}`] as [string, ReactNode]] : []),
             ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
             ...(isTime(r.expires_at) && goesOn(r) ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
             ['Correlation', <Correlation short key="o" id={r.correlation_id} />],

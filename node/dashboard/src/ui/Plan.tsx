@@ -4,6 +4,7 @@ import { bytes, count } from './format';
 import { goesOn } from './RolloutTable';
 import { Status } from './Status';
 import { Table } from './Table';
+import { windowText } from './window';
 
 export const waveText = (w: Wave) => (w.labels ? Object.entries(w.labels).map(([k, v]) => `label:${k}=${v}`).join(' ') : w.percent ? `${w.percent}%` : String(w.agents ?? 0));
 
@@ -48,10 +49,25 @@ export function waveRows(plan: Plan, total: number, inRegion: (region: string) =
   return rows;
 }
 
+/** short renders a duration such as 2h0m0s as 2h. */
+const short = (duration: string) => duration.replace(/(?<=\D)0[ms]/g, '');
+
+/** termTexts describes when the machines of a plan fetch and change, where that differs from the default. */
+export function termTexts(p: Plan): string[] {
+  return [
+    p.urgent && 'urgent',
+    p.fetch_ahead && (p.fetch_windows ? `fetches ahead within ${p.fetch_windows.map(windowText).join(' or ')}` : 'fetches ahead'),
+    p.per_site && `${p.per_site} per site at a time`,
+    ...Object.entries(p.per_label ?? {}).map(([key, n]) => `${n} per ${key} at a time`),
+    p.keep_earlier && 'keeps earlier versions',
+    p.override_holds_after && `overrides holds after ${short(p.override_holds_after)}`,
+  ].filter((t) => typeof t === 'string');
+}
+
 /** thresholds describes when the next wave opens and when the rollout halts. */
 export function thresholds(p: Plan): string {
   const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
-  const time = p.soak?.replace(/(?<=\D)0[ms]/g, ''); // 2h0m0s
+  const time = p.soak && short(p.soak);
   const soak = time ? ` and stayed well for ${time}` : '';
   if ((p.waves ?? p.region_order ?? []).length === 0) return ['all agents at once', time && `with a soak of ${time}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
   return `the next wave opens when ${p.success_percent || 100} % have succeeded${soak}; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;

@@ -28,6 +28,7 @@ const looks: Record<string, [Tone, Icon]> = {
   rolled_back: ['warn', IconArrowBackUp],
   kept_back: ['warn', IconAlertTriangle],
   paused: ['warn', IconPlayerPause],
+  held: ['warn', IconPlayerPause],
   halted: ['bad', IconAlertTriangle],
   idle: ['ok', IconCircleCheck],
   downloading: ['busy', IconDownload],

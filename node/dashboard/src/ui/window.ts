@@ -13,6 +13,8 @@ const longNames = ['sundays', 'mondays', 'tuesdays', 'wednesdays', 'thursdays', 
 const groups = new Map([['daily', 'sun-sat'], ['weekdays', 'mon-fri'], ['weekend', 'sat-sun'], ['weekends', 'sat-sun']]);
 const dayOf = (text: string) => longNames.findIndex((long) => text.length >= 3 && long.startsWith(text));
 
+const weeks = new Map([['first', 1], ['second', 2], ['third', 3], ['fourth', 4], ['last', -1]]);
+
 /** daysOf parses days of the week, such as mon-fri,sun. 0 is Sunday. */
 export function daysOf(text: string): number[] | undefined {
   const days = new Set<number>();
@@ -54,9 +56,11 @@ function clockOf(zone: string): Intl.DateTimeFormat | null {
 /** parseWindow parses days, times and a time zone, as api.ParseWindow does. The default is every day, in UTC. */
 export function parseWindow(text: string): Window | undefined {
   const [, days = '', from = '', to = '', zone = 'UTC'] = /^(\D*)(\d+:\d+)\s*[-–]\s*(\d+:\d+)(?:\s+(\S+))?\s*$/.exec(text) ?? [];
-  const w = { days: daysOf(days), from: minutesOf(from), to: minutesOf(to), zone };
+  const [, ordinal = '', rest = ''] = /^\s*(\S+)\s+(\S.*)$/.exec(days) ?? [];
+  const week = weeks.get(ordinal.toLowerCase());
+  const w = { days: daysOf(week ? rest : days), from: minutesOf(from), to: minutesOf(to), zone };
   if (w.days === undefined || w.from === undefined || w.from >= 1440 || w.to === undefined || clockOf(zone) === null) return undefined;
-  return { days: w.days, from: w.from, to: w.to, zone };
+  return { days: w.days, from: w.from, to: w.to, zone, ...(week && { week }) };
 }
 
 const clock = (m: number) => `${String(Math.floor(m / 60)).padStart(2, '0')}:${String(m % 60).padStart(2, '0')}`;
@@ -72,7 +76,8 @@ export function windowText(w: Window): string {
     else runs.push([d]);
   }
   const days = w.days.length === 7 ? 'daily' : runs.map((r) => (r.length > 2 ? `${name(r[0])}-${name(r.at(-1))}` : r.map(name).join(','))).join(',');
-  return `${days} ${clock(w.from)}-${clock(w.to)} ${w.zone}`;
+  const week = [...weeks].find(([, n]) => n === w.week)?.[0];
+  return `${week ? `${week} ` : ''}${days} ${clock(w.from)}-${clock(w.to)} ${w.zone}`;
 }
 
 /** wall returns the wall-clock time of a zone at t, as if it were UTC. */
@@ -88,6 +93,13 @@ function instant(shown: number, in_: Intl.DateTimeFormat): number {
   return t;
 }
 
+/** startsOn reports whether a window starts on a day, which is given as its midnight in UTC. */
+function startsOn(w: Window, at: number): boolean {
+  const date = new Date(at);
+  const last = new Date(at + 7 * day).getUTCMonth() !== date.getUTCMonth();
+  return w.days.includes(date.getUTCDay()) && (!w.week || w.week === Math.ceil(date.getUTCDate() / 7) || (w.week === -1 && last));
+}
+
 /** opens returns when the next window opens: now if one is open, undefined if there are no windows. */
 export function opens(windows: Window[], now: number): number | undefined {
   let first: number | undefined;
@@ -95,8 +107,8 @@ export function opens(windows: Window[], now: number): number | undefined {
     const clockThere = clockOf(w.zone);
     if (clockThere === null) continue;
     const today = Math.floor(wall(now, clockThere) / day) * day;
-    for (let at = today - day; at <= today + 8 * day; at += day) {
-      if (!w.days.includes(new Date(at).getUTCDay())) continue;
+    for (let at = today - day; at <= today + 36 * day; at += day) {
+      if (!startsOn(w, at)) continue;
       const end = instant(at + (w.to > w.from ? w.to : w.to + 1440) * minute, clockThere);
       if (end <= now) continue;
       const start = Math.max(now, instant(at + w.from * minute, clockThere));

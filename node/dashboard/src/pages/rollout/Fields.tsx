@@ -1,7 +1,7 @@
 import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
 import { Card } from '../../ui/Card';
 import { parseWaves } from '../../ui/Plan';
-import { badSoak, badWindows, inWaves, planOf, type Fields } from './draft';
+import { badDuration, badWindows, inWaves, planOf, type Fields } from './draft';
 
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC';
 
@@ -55,7 +55,7 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
         />
         <TagsInput
           label="Maintenance windows" description="Empty: at any time. If an agent has windows of its own, both must be open." placeholder={draft.windows.length > 0 ? '' : `mon-fri 22:00-04:00 ${zone}`}
-          data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`]} value={draft.windows} error={badWindows(draft.windows)}
+          data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`, `second tue 02:00-05:00 ${zone}`]} value={draft.windows} error={badWindows(draft.windows)}
           onChange={(windows) => set({ windows })} splitChars={[';']} clearable clearButtonProps={{ 'aria-label': 'Clear windows' }} comboboxProps={{ keepMounted: false }}
         />
         <Checkbox label="Retry failures automatically" checked={draft.retry} onChange={() => set({ retry: !draft.retry })} />
@@ -68,7 +68,7 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
         {inWaves(planOf(draft)) && (
           <TextInput
             label="Soak" description="How long the agents of a wave must stay well before the next wave opens. Empty: no wait." placeholder="30m"
-            value={draft.soak} onChange={(e) => set({ soak: e.currentTarget.value.trim() })} error={badSoak(draft.soak)}
+            value={draft.soak} onChange={(e) => set({ soak: e.currentTarget.value.trim() })} error={badDuration(draft.soak)}
           />
         )}
       </Stack>

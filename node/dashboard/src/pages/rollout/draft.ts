@@ -8,6 +8,7 @@ import { maxWindows, parseWindow, windowText } from '../../ui/window';
 export interface Draft {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
   waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; soak: string; gates: Gates; retry: boolean;
+  fetchAhead: boolean; fetchWindows: string[]; urgent: boolean; keepEarlier: boolean; perSite: number; perLabel: string[]; overrideHolds: string;
 }
 
 /** Fields are the properties of a part of the form. */
@@ -24,6 +25,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
     waves: '', order: [], windows: [], success: 100, halt: 10, soak: '', gates: {}, retry: true,
+    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '',
   };
 }
 
@@ -35,6 +37,26 @@ function selectorOf(d: Draft, scope: Selector | undefined): Selector {
   return chosen.length === 0 ? {} : withinScope(parseSelector(chosen), scope);
 }
 
+export const changesMachines = (d: Draft) => d.kind !== 'scan';
+
+const perLabelForm = /^([^=\s]+)=([1-9]\d*)$/;
+
+/** termsOf returns the part of a plan that says when machines fetch and change. */
+function termsOf(d: Draft): Plan {
+  const ahead = d.fetchAhead && needsArtifact(d);
+  const fetchWindows = d.fetchWindows.map(parseWindow).filter((w) => w !== undefined);
+  const perLabel = d.perLabel.map((text) => perLabelForm.exec(text)).filter((m) => m !== null);
+  return {
+    ...(ahead && { fetch_ahead: true }),
+    ...(ahead && fetchWindows.length > 0 && { fetch_windows: fetchWindows }),
+    ...(d.urgent && { urgent: true }),
+    ...(d.keepEarlier && d.kind === 'install' && { keep_earlier: true }),
+    ...(d.perSite > 0 && { per_site: d.perSite }),
+    ...(perLabel.length > 0 && { per_label: Object.fromEntries(perLabel.map(([, key = '', n]) => [key, Number(n)])) }),
+    ...(d.overrideHolds !== '' && { override_holds_after: d.overrideHolds }),
+  };
+}
+
 /** planOf returns the plan of a draft. */
 export function planOf(d: Draft): Plan {
   const waves = parseWaves(d.waves) ?? [];
@@ -44,6 +66,7 @@ export function planOf(d: Draft): Plan {
     ...(d.order.length > 0 && { region_order: d.order }),
     ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt), soak: d.soak || undefined }),
     ...(windows.length > 0 && { windows }),
+    ...(changesMachines(d) && termsOf(d)),
     ...(!d.retry && { retries: { none: { tries: 1 } } }), // an empty policy would mean the defaults
     gates: { ...d.gates, battery: d.gates.power ? d.gates.battery : undefined },
   };
@@ -58,13 +81,23 @@ function planFlags(p: Plan): string {
     inWaves(p) ? ` --success-threshold ${p.success_percent} --max-failure-ratio ${p.max_failure_percent}` : '',
     flags('soak', [p.soak]),
     flags('window', (p.windows ?? []).map(windowText)),
+    p.fetch_ahead ? ' --fetch-ahead' : '',
+    flags('fetch-window', (p.fetch_windows ?? []).map(windowText)),
+    p.urgent ? ' --urgent' : '',
+    p.keep_earlier ? ' --keep-earlier' : '',
+    flags('per-site', [p.per_site?.toString()]),
+    flags('per-label', Object.entries(p.per_label ?? {}).map(([key, n]) => `${key}=${n}`)),
+    flags('override-holds-after', [p.override_holds_after]),
     flags('gate', gateTerms(p.gates)),
     p.retries ? ' --no-retry' : '',
   ].join('');
 }
 
-/** badSoak returns an error message for a soak that is no duration. */
-export const badSoak = (soak: string) => (/^(\d+[hms])*$/.test(soak) ? undefined : 'Use a duration such as 30m or 48h');
+/** badDuration returns an error message for a text that is neither empty nor a duration. */
+export const badDuration = (text: string) => (/^(\d+[hms])*$/.test(text) ? undefined : 'Use a duration such as 30m or 48h');
+
+/** badPerLabel returns an error message for limits that are not KEY=N. */
+export const badPerLabel = (limits: string[]) => (limits.every((text) => perLabelForm.test(text)) ? undefined : 'Use the key of a label and a number, such as pair=1');
 
 /** badWindows returns an error message for invalid windows. */
 export function badWindows(windows: string[]): string | undefined {
@@ -89,4 +122,5 @@ export function commandOf(r: CreateRollout & { plan: Plan }): string {
 
 /** isComplete reports whether all fields of a draft are filled in and valid. */
 export const isComplete = (d: Draft) => (d.artifact !== null || !needsArtifact(d))
-  && parseWaves(d.waves) !== undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && (d.halt === '' || badSoak(d.soak) !== undefined));
+  && parseWaves(d.waves) !== undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && (d.halt === '' || badDuration(d.soak) !== undefined))
+  && (!changesMachines(d) || (badPerLabel(d.perLabel) ?? badDuration(d.overrideHolds) ?? badWindows(d.fetchAhead && needsArtifact(d) ? d.fetchWindows : [])) === undefined);
