@@ -36,6 +36,7 @@ func TestDashboardChanges(t *testing.T) {
 	b.revokesToken(m)
 	b.undoesSetting(m)
 	b.soaks(m)
+	b.fetchesAhead(m)
 	agent.Kill()
 	b.aborts(m)
 	gone.Kill()
@@ -139,6 +140,23 @@ func (b *browser) soaks(m *harness.Mesh) {
 	require.NoError(b.t, os.WriteFile(m.Path("broken"), nil, 0o600))
 	b.see("a1 failed its soak")
 	b.shoot("rollout-unwell")
+}
+
+// fetchesAhead creates a rollout whose machine downloads, and then waits for its application.
+func (b *browser) fetchesAhead(m *harness.Mesh) {
+	m.Run("publish", m.Path("app.bin"), "--name", "menu", "--version", "1.0.0")
+	m.Run("agent", "hold", "--data-dir", m.Path("a1"), "--for", "1h", "--reason", "stocktaking")
+	b.open("/rollouts/new?artifact=menu&version=1.0.0&select=all")
+	b.run("fetch ahead", chromedp.Click(`//label[normalize-space(.)="Fetch ahead"]`, chromedp.NodeVisible))
+	b.fill("Machines per site", "1")
+	b.fill("Override holds after", "72h")
+	b.see("--fetch-ahead --per-site 1 --override-holds-after 72h")
+	b.shoot("new-rollout-timing")
+	b.click("Create…")
+	b.confirm("Start on 1 agent")
+	b.see("stocktaking")
+	b.see("1 of 1 agent")
+	b.shoot("rollout-held")
 }
 
 // aborts cancels a command and a rollout whose machine is off.

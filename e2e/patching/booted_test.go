@@ -34,7 +34,7 @@ func TestPatchDayOnABootedMachine(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "systemctl", "systemd-inhibit", "dbus-daemon", "docker")
 	// Before version 257, systemd applies inhibitors to root only if asked to.
-	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"), "reboot-command: systemctl reboot --check-inhibitors=yes")
+	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"), "allow-reboot: true", "reboot-command: systemctl reboot --check-inhibitors=yes")
 	for name, content := range units {
 		r.Write("/etc/systemd/system/"+name, content+"\n", 0o644)
 	}
