@@ -68,6 +68,9 @@ func (e AnnounceChange) wait(a *activeRollout, row *executionRow) {
 	row.stopClock(&a.row)
 	v, plan := &row.Evidence, &a.row.Plan
 	v.Phase = e.Phase
+	if plan.TakesTurns() {
+		row.Site = truncate(e.Site, maxSite)
+	}
 	if !e.Asks {
 		v.Began = true
 		return

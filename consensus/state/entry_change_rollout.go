@@ -6,7 +6,7 @@ import "redflag/api"
 const maxReason = 512
 
 // ChangeRollout pauses or resumes a rollout. Resuming one that is running lets the sites go on
-// that a failed or silent machine has stopped.
+// that a failed or lost machine has stopped.
 type ChangeRollout struct {
 	ID     string            `cbor:"1,keyasint"`
 	Action api.RolloutAction `cbor:"2,keyasint"`

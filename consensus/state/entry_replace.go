@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"redflag/api"
@@ -25,7 +26,7 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 		return err
 	}
 	by := t.machine.index.byID[e.By]
-	if !t.uses(LevelEvidence) || c.state().Terminal() || !replaceable(c.row) || by == nil || !by.replaces(&c.rollout, c.ordinal) {
+	if !t.uses(LevelEvidence) || c.state().Terminal() || !replaceable(c.row) || by == nil || !t.machine.index.replaces(by, &c.rollout, c.ordinal) {
 		return api.Errorf(api.CodeConflict, "rollout %.128q does not replace command %s", e.By, e.CommandID)
 	}
 	row := executionRow{}
@@ -43,14 +44,23 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 }
 
 // endForNewer ends a command that a newer version has replaced. That is no failure, but neither does it
-// prove the version: a rollout that has no other agent for its wave pauses.
+// prove the version, or undo an earlier try that has failed. A rollout that has no other agent for its wave pauses.
 func (t *tx) endForNewer(c *command, row executionRow) {
-	row.Groups = nil
+	a, tried := c.active, row.triedBefore()
+	if !tried {
+		row.Groups = nil
+	}
 	if !c.rollout.closedAt().IsZero() {
 		row.State, row.EndedAt = api.StateCancelled, t.now
 		t.putExecution(c, row)
-	} else if t.leaveWave(c, row, false) {
-		t.setState(c.active, t.progressOf(c.rollout.ID), api.RolloutPaused, "replaced by "+row.ReplacedBy+" on the agents of its wave")
+		return
+	}
+	// Drawing other agents is costly, and a newer version often replaces a whole wave.
+	if !t.leaveWave(c, row, tried) || !a.nobodyWorks() {
+		return
+	}
+	if p := t.progressOf(a.row.ID); t.refill(a, p) && a.state != api.RolloutHalted {
+		t.setState(a, p, api.RolloutPaused, "replaced by "+row.ReplacedBy+" on all agents of its wave; to resume would skip that wave")
 	}
 }
 
@@ -70,10 +80,19 @@ func (a *activeRollout) reaches(ordinal uint32) bool {
 }
 
 // replaces reports whether a rollout may replace an agent's command of an earlier one.
-func (a *activeRollout) replaces(earlier *rolloutRow, ordinal uint32) bool {
+func (x *index) replaces(a *activeRollout, earlier *rolloutRow, ordinal uint32) bool {
 	r := &a.row
-	return r.hasVersions() && earlier.hasVersions() && r.Artifact == earlier.Artifact && r.Index > earlier.Index &&
+	return r.hasVersions() && earlier.hasVersions() && r.Artifact == earlier.Artifact && x.decidedAt(r) > x.decidedAt(earlier) &&
 		!r.Plan.KeepEarlier && a.reaches(ordinal)
+}
+
+// decidedAt returns the log index at which an operator chose the version of a rollout. For follow-ups and
+// retries that is earlier than their creation.
+func (x *index) decidedAt(r *rolloutRow) uint64 {
+	if a := x.assignmentOf(r); a != nil {
+		return a.row.Index
+	}
+	return r.Index
 }
 
 // Rival is an agent's unfinished command to install a version.
@@ -104,6 +123,9 @@ func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
 		if len(all) < 2 {
 			continue
 		}
+		slices.SortStableFunc(all, func(a, b *activeRollout) int {
+			return cmp.Compare(m.index.decidedAt(&b.row), m.index.decidedAt(&a.row))
+		})
 		var rivals []Rival
 		for _, a := range all {
 			row := &executionRow{}

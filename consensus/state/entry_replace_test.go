@@ -69,3 +69,20 @@ func TestReplacedCanary(t *testing.T) {
 		require.Equal(t, "done", got.Outcome())
 	}
 }
+
+func TestAbortedVersionDoesNotReturnToReplacedAgents(t *testing.T) {
+	r := held(t, 2)
+	r.must(version("r1", "1.0.0"), version("r2", "2.0.0"), replaces(0), CancelRollout{ID: "r1"}, CancelRollout{ID: "r2"})
+	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(0), Artifact: "app"})
+}
+
+func TestFollowUpIsReplacedByARolloutThatWasCreatedBeforeIt(t *testing.T) {
+	r := held(t, 2)
+	r.must(version("r1", "1.0.0"))
+	r.finishes("r1", 0, api.StateSucceeded, "")
+	r.finishes("r1", 1, api.StateSucceeded, "")
+	r.must(planned(version("r2", "2.0.0"), api.Plan{RegionOrder: []string{"us"}}), FollowUp{AgentID: agentName(0), Artifact: "app"})
+	r.finishes("r2", 1, api.StateSucceeded, "")
+	require.Equal(t, "r2", r.Rivals(agentName(0))[0][0].Command.RolloutID)
+	r.must(ReplaceCommand{AgentID: agentName(0), CommandID: "r1.1:" + agentName(0), By: "r2"})
+}

@@ -47,15 +47,17 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 	}
 	// Revoking a machine does not prove the version: one that has begun keeps its place.
 	begun := t.uses(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
-	if t.leaveWave(c, row, begun) {
-		p := t.progressOf(a.row.ID)
+	if !t.leaveWave(c, row, begun) {
+		return
+	}
+	if p := t.progressOf(a.row.ID); t.refill(a, p) && a.state == api.RolloutRunning {
 		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
 	}
 }
 
-// leaveWave cancels a command without counting it against its wave. Unless the agent has begun, its place
-// goes to the next agent. It reports whether that leaves a running rollout with nobody to try the version.
-func (t *tx) leaveWave(c *command, row executionRow, begun bool) (empty bool) {
+// leaveWave cancels a command without counting it against its wave. It reports whether that leaves a place
+// for another agent, which it does not if this one has begun.
+func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	a, ordinal := c.active, c.ordinal
 	p := t.progressOf(a.row.ID)
 	if t.err != nil {
@@ -72,7 +74,7 @@ func (t *tx) leaveWave(c *command, row executionRow, begun bool) (empty bool) {
 	if a.current != nil {
 		inWave = a.current.Contains(ordinal)
 	}
-	vacant := t.uses(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
+	vacant = t.uses(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
 	if inWave && !begun && !a.lost.Contains(ordinal) {
 		p.Size--
 	}
@@ -80,7 +82,13 @@ func (t *tx) leaveWave(c *command, row executionRow, begun bool) (empty bool) {
 	t.putExecution(c, row)
 	if vacant {
 		p.Revoked++
-		t.replaceOffline(a, p)
 	}
-	return vacant && p.Size+p.Offline == 0 && a.wave < len(a.waves) && a.state == api.RolloutRunning
+	return vacant
+}
+
+// refill gives the vacant places of the open wave to other agents. It reports whether the wave still has nobody
+// to try the version.
+func (t *tx) refill(a *activeRollout, p *progressRow) (empty bool) {
+	t.replaceOffline(a, p)
+	return p.Size+p.Offline == 0 && a.wave < len(a.waves)
 }

@@ -61,7 +61,8 @@ func (m *Machine) StandingOf(commandID, site string) Standing {
 		return Standing{Over: err == nil}
 	}
 	s := Standing{Stopped: c.active.stopped(), Halted: c.active.state == api.RolloutHalted}
-	s.NoTurn, s.Soon = m.index.turnWait(c.active, c.ordinal, site)
+	reason, stuck := m.index.turnWait(c.active, c.ordinal, site)
+	s.NoTurn, s.Soon = reason, reason != "" && !stuck
 	if c.row != nil {
 		s.Waited, s.Ready = c.row.Waited, c.row.Evidence.Ready
 	}

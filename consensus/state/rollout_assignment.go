@@ -276,7 +276,7 @@ func (t *tx) stopAssigning(r *activeRollout) {
 		}
 		a.row.Open, a.reached = false, members
 	}
-	a.reached = roaring.AndNot(a.reached, roaring.FastOr(r.pending, r.waiting, r.retries, r.open))
+	a.reached = roaring.AndNot(a.reached, roaring.FastOr(r.pending, r.waiting, r.retries, r.open, r.outdated))
 	t.putAssignment(a)
 }
 
@@ -299,9 +299,10 @@ func (t *tx) settle(c *command, row *executionRow) {
 			changed = a.reached.CheckedAdd(c.ordinal) || changed
 		}
 	case row.State == api.StateCancelled && row.ReplacedBy != "": // the version applies again if the newer one is aborted
+		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal) // unless it is still unproven
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
-	case row.final():
+	case row.final(), t.leftStopped(c, row):
 		changed = a.failed.CheckedAdd(c.ordinal)
 	}
 	if changed {

@@ -90,16 +90,21 @@ func (x *executionRow) bad() bool {
 
 // watched is the part of a rollout's index that is derived from the evidence.
 type watched struct {
-	begun   *roaring.Bitmap      // unfinished, and the machine may have begun to change
-	paused  *roaring.Bitmap      // begun, and the next step waits for a window
-	soaking *roaring.Bitmap      // succeeded, and the soak has not ended
-	lost    *roaring.Bitmap      // silent for too long
-	silent  map[uint32]time.Time // since when; includes the lost
-	turns   map[uint32]turn      // see rollout_turns.go
+	begun    *roaring.Bitmap      // unfinished, and the machine may have begun to change
+	paused   *roaring.Bitmap      // begun, and the next step waits for a window
+	soaking  *roaring.Bitmap      // succeeded, and the soak has not ended
+	lost     *roaring.Bitmap      // silent for too long
+	silent   map[uint32]time.Time // since when; includes the lost
+	turns    map[uint32]turn      // see rollout_turns.go
+	holders  map[string][]uint32  // the members that have a turn, by group
+	outdated *roaring.Bitmap      // cancelled for a newer version
 }
 
 func newWatched() watched {
-	return watched{begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), silent: map[uint32]time.Time{}, turns: map[uint32]turn{}}
+	return watched{
+		begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), outdated: roaring.New(),
+		silent: map[uint32]time.Time{}, turns: map[uint32]turn{}, holders: map[string][]uint32{},
+	}
 }
 
 // watch updates the sets of watched for a member.
@@ -111,6 +116,7 @@ func (a *activeRollout) watch(ordinal uint32, x *executionRow) {
 	include(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
 	include(a.soaking, ordinal, e.soaks())
 	include(a.lost, ordinal, e.Concern == api.ConcernLost)
+	include(a.outdated, ordinal, x.State == api.StateCancelled && x.ReplacedBy != "")
 	a.watchTurn(ordinal, x)
 	if e.silent() {
 		a.silent[ordinal] = e.Since

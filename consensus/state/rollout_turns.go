@@ -20,24 +20,34 @@ const maxSite = 128
 // turn is what an agent has of the groups of its execution row.
 type turn struct {
 	groups []string
-	// trouble says why the agent stops its groups. It is empty while the agent changes as it should.
-	trouble  string
-	finished bool
+	// changing means that the agent has its command, and silent that it does not poll meanwhile.
+	changing, silent bool
+	// stuck says why the agent stops its groups until somebody acts. It is empty while the agent may still succeed.
+	stuck string
 }
 
 // watchTurn updates the turn of a member.
 func (a *activeRollout) watchTurn(ordinal uint32, x *executionRow) {
-	held := turn{groups: x.Groups, finished: x.State.Terminal()}
-	switch {
-	case x.State.Failed() || x.State == api.StatePending || x.Evidence.Concern == api.ConcernUnwell:
-		held.trouble = "has failed"
-	case x.Evidence.silent():
-		held.trouble = "is silent"
+	for _, group := range a.turns[ordinal].groups {
+		if a.holders[group] = slices.DeleteFunc(a.holders[group], func(o uint32) bool { return o == ordinal }); len(a.holders[group]) == 0 {
+			delete(a.holders, group)
+		}
 	}
-	if len(x.Groups) == 0 || (held.finished && held.trouble == "") {
-		delete(a.turns, ordinal)
-	} else {
-		a.turns[ordinal] = held
+	delete(a.turns, ordinal)
+	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.silent()}
+	replaced := x.State == api.StateCancelled && x.ReplacedBy != "" // it has kept its groups only after a failed try
+	switch {
+	case x.State.Failed() || x.State == api.StatePending || replaced || x.Evidence.Concern == api.ConcernUnwell:
+		held.stuck = "has failed"
+	case x.Evidence.Concern == api.ConcernLost:
+		held.stuck = "is lost"
+	}
+	if len(x.Groups) == 0 || (!held.changing && !held.silent && held.stuck == "") {
+		return
+	}
+	a.turns[ordinal] = held
+	for _, group := range held.groups {
+		a.holders[group] = append(a.holders[group], ordinal)
 	}
 }
 
@@ -55,40 +65,50 @@ func (x *index) limitsOf(plan *api.Plan, ordinal uint32, site string) map[string
 	return limits
 }
 
-// turnWait returns why an agent cannot take its turn now, or "". soon is true if it only waits for machines
-// that are changing. Those count in all rollouts; a failure stops the rollouts of its own version.
-func (x *index) turnWait(a *activeRollout, ordinal uint32, site string) (reason string, soon bool) {
+// turnWait returns why an agent cannot take its turn now, or "". stuck is true if that needs an operator.
+// Machines that are changing count in all rollouts; a failure stops the rollouts of its own version.
+func (x *index) turnWait(a *activeRollout, ordinal uint32, site string) (reason string, stuck bool) {
 	if _, has := a.turns[ordinal]; has || !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
 		return "", false
 	}
-	limits := x.limitsOf(&a.row.Plan, ordinal, site)
+	limits, repairs := x.limitsOf(&a.row.Plan, ordinal, site), x.hasFailed(a, ordinal)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
-		var changing, troubled []string
+		var changing, silent, failed []string
 		for _, r := range x.active {
-			for other, held := range r.turns {
-				switch id := x.agents[other].id; {
-				case other == ordinal || !slices.Contains(held.groups, group) || (held.finished && !r.row.sameWork(&a.row)):
-				case held.trouble != "":
-					troubled = append(troubled, fmt.Sprintf("%s of %s %s; to go on without it: redflag rollout resume %s", id, group, held.trouble, r.row.ID))
-				case !slices.Contains(changing, id):
+			for _, other := range r.holders[group] {
+				switch held, id := r.turns[other], x.agents[other].id; {
+				case other == ordinal || !r.affects(held, a):
+				case held.stuck != "" && !repairs:
+					failed = append(failed, fmt.Sprintf("%s of %s %s", id, group, held.stuck))
+				case held.silent:
+					silent = append(silent, id)
+				case held.changing:
 					changing = append(changing, id)
 				}
 			}
 		}
-		if len(troubled) > 0 && !x.hasFailed(a, ordinal) {
-			return slices.Min(troubled), false
-		}
-		if len(changing) >= limits[group] {
-			reason = cmp.Or(reason, fmt.Sprintf("%s of %s has the turn", slices.Min(changing), group))
+		slices.Sort(changing)
+		switch changing = slices.Compact(changing); {
+		case len(failed) > 0:
+			return slices.Min(failed) + "; to go on without it: redflag rollout resume " + a.row.ID, true
+		case len(silent) > 0:
+			reason = fmt.Sprintf("%s of %s has the turn, and is silent", slices.Min(silent), group)
+		case len(changing) >= limits[group]:
+			reason = cmp.Or(reason, fmt.Sprintf("%s of %s has the turn", changing[0], group))
 		}
 	}
-	return reason, reason != ""
+	return reason, false
+}
+
+// affects reports whether a turn that is held in rollout a counts for another rollout, or for a itself.
+func (a *activeRollout) affects(held turn, other *activeRollout) bool {
+	return held.changing || a.row.sameWork(&other.row)
 }
 
 // hasFailed reports whether an agent keeps a turn from a failure at the same work. It may try again although
 // others of its group have failed too.
 func (x *index) hasFailed(a *activeRollout, ordinal uint32) bool {
-	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.turns[ordinal].finished && r.row.sameWork(&a.row) })
+	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.turns[ordinal].stuck != "" && r.row.sameWork(&a.row) })
 }
 
 func (r *rolloutRow) sameWork(o *rolloutRow) bool {
@@ -115,19 +135,34 @@ func noTurn(commandID string) *api.Error {
 // rollout has succeeded on it.
 func (t *tx) freeTurns(c *command) {
 	for _, a := range t.machine.index.active {
-		if a.turns[c.ordinal].finished && a.row.sameWork(&c.rollout) && a != c.active {
+		if held := a.turns[c.ordinal]; held.stuck != "" && !held.changing && a.row.sameWork(&c.rollout) && a != c.active {
 			t.freeTurn(a, c.ordinal)
 		}
 	}
 }
 
-// forgiveTurns frees the turns of the agents that have failed or are silent.
-func (t *tx) forgiveTurns(a *activeRollout) {
-	for _, ordinal := range slices.Sorted(maps.Keys(a.turns)) {
-		if a.turns[ordinal].trouble != "" {
-			t.freeTurn(a, ordinal)
+// forgiveTurns frees the turns of the failed and lost agents that can stop a rollout.
+func (t *tx) forgiveTurns(stopped *activeRollout) {
+	if !stopped.row.Plan.TakesTurns() {
+		return
+	}
+	for _, a := range t.machine.index.active {
+		for _, ordinal := range slices.Sorted(maps.Keys(a.turns)) {
+			if held := a.turns[ordinal]; held.stuck != "" && a.affects(held, stopped) {
+				t.freeTurn(a, ordinal)
+			}
 		}
 	}
+}
+
+// leftStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
+// then give the agent the version: only an operator decides that.
+func (t *tx) leftStopped(c *command, row *executionRow) bool {
+	if row.State != api.StateTimedOut || !row.Waited {
+		return false
+	}
+	_, stuck := t.machine.index.turnWait(c.active, c.ordinal, row.Site)
+	return stuck
 }
 
 func (t *tx) freeTurn(a *activeRollout, ordinal uint32) {

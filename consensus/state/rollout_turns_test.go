@@ -82,7 +82,7 @@ func TestTroubleStopsTheSite(t *testing.T) {
 	for trouble, cause := range map[string]func(*rig, string){
 		"has failed":  func(r *rig, id string) { r.reports(id, api.StateRolledBack, api.ErrorHealth) },
 		"has failed;": func(r *rig, id string) { r.reports(id, api.StateFailed, api.ErrorInstall) }, // and is retried
-		"is silent":   func(r *rig, _ string) { r.after(0, 3, 0) },
+		"is lost":     func(r *rig, _ string) { r.after(0, 3, 0); r.after(lostAfter, 3, 0) },
 	} {
 		r, ids := shop(t, 3, api.Plan{Retries: api.DefaultRetries()})
 		r.must(begins(ids[0]))
@@ -92,6 +92,32 @@ func TestTroubleStopsTheSite(t *testing.T) {
 		r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
 		require.Empty(t, r.noTurn(ids[1]), "the operator goes on without it")
 	}
+}
+
+func TestResumeLeavesTheTurnOfAMachineThatReboots(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{})
+	r.must(begins(ids[0]))
+	r.after(0, 2, 0)
+	r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
+	require.Equal(t, agentName(0)+" of site berlin has the turn, and is silent", r.noTurn(ids[1]))
+}
+
+func TestFailureDoesNotStopTheCorrection(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{Retries: api.DefaultRetries()})
+	r.must(begins(ids[0]))
+	r.reports(ids[0], api.StateFailed, api.ErrorInstall)
+	r.must(planned(version("r2", "2.0.0"), api.Plan{PerSite: 1}))
+	require.Empty(t, r.noTurn("r2:"+agentName(1)))
+	r.must(ReplaceCommand{AgentID: agentName(0), CommandID: api.TryID("r1", agentName(0), 2), By: "r2"})
+	require.Contains(t, r.noTurn(ids[1]), "has failed", "the replacement does not undo the failure")
+}
+
+func TestNoFollowUpInAStoppedSite(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{})
+	r.must(begins(ids[0]), waits(ids[1]))
+	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
+	require.Equal(t, api.RolloutDone, r.after(time.Duration(api.DefaultExpiry+api.DefaultTimeout), 2).State)
+	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(1), Artifact: "app"})
 }
 
 func TestRepairedMachineFreesItsSite(t *testing.T) {

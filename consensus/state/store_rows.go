@@ -228,6 +228,8 @@ type executionRow struct {
 	Waited bool `cbor:"20,keyasint,omitempty"`
 	// Groups are the site and the labels whose turn the agent has taken; see rollout_turns.go.
 	Groups []string `cbor:"21,keyasint,omitempty"`
+	// Site is the site of an agent that has waited, in a rollout that takes turns.
+	Site string `cbor:"23,keyasint,omitempty"`
 	// ReplacedBy is the newer version for which the command is cancelled, or is to be.
 	ReplacedBy string `cbor:"22,keyasint,omitempty"`
 }

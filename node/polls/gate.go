@@ -15,7 +15,9 @@ func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, no
 	own, ok := settings.Windows(api.SettingWindows)
 	open := ok && api.WindowsOpen(own, now)
 	return func(c *api.Command, plan *api.Plan, payload int64) string {
-		c.Windows = api.FormatWindows(plan.Windows)
+		if c.Windows = api.FormatWindows(plan.Windows); !followsTerms {
+			c.Windows = forEarlierAgent(plan.Windows, own)
+		}
 		if plan.FetchAhead && followsTerms && c.Kind.ChangesMachine() {
 			return api.Gates{DiskFree: plan.Gates.DiskFree}.Closed(unblocked(readiness, func(api.Blocked) bool { return true }), payload)
 		}
@@ -28,7 +30,8 @@ func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, no
 		if why := settings.Frozen(c.Kind, plan.Urgent, now); why != "" {
 			return why
 		}
-		return plan.Gates.Closed(unblocked(readiness, func(b api.Blocked) bool { return b.Gate == api.GateHold }), payload)
+		enforced := func(b api.Blocked) bool { return b.Gate == api.GateHold && (followsTerms || !c.Kind.ChangesMachine()) }
+		return plan.Gates.Closed(unblocked(readiness, enforced), payload)
 	}
 }
 
@@ -40,4 +43,17 @@ func unblocked(r *api.Readiness, enforced func(api.Blocked) bool) *api.Readiness
 	rest := *r
 	rest.Blocked = slices.DeleteFunc(slices.Clone(r.Blocked), enforced)
 	return &rest
+}
+
+// forEarlierAgent returns the windows in which an agent of an earlier version may restart. It ignores a list that
+// has a monthly window, so it gets such a window as a weekly one.
+func forEarlierAgent(ofRollout, ofSettings []api.Window) string {
+	windows := slices.Clone(ofRollout)
+	if len(windows) == 0 && slices.ContainsFunc(ofSettings, func(w api.Window) bool { return w.Week != 0 }) {
+		windows = slices.Clone(ofSettings)
+	}
+	for i := range windows {
+		windows[i].Week = 0
+	}
+	return api.FormatWindows(windows)
 }

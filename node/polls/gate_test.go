@@ -33,3 +33,10 @@ func TestWhatAnAgentChecksItselfDoesNotKeepItsCommand(t *testing.T) {
 	require.Contains(t, gate(nil, frozen, false, now)(install, ahead, 0), "frozen", "an earlier agent would install at once")
 	require.Contains(t, gate(nil, frozen, true, now)(install, &api.Plan{}, 0), "frozen")
 }
+
+func TestEarlierAgentsGetWindowsThatTheyCanRead(t *testing.T) {
+	monthly := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "second tuesday 02:00-05:00"}}
+	c := &api.Command{Kind: api.KindInstall}
+	require.Empty(t, gate(nil, monthly, false, time.Date(2027, time.January, 12, 2, 0, 0, 0, time.UTC))(c, &api.Plan{}, 0))
+	require.Equal(t, "tue 02:00-05:00 UTC", c.Windows)
+}
