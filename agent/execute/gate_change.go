@@ -2,6 +2,7 @@ package execute
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"redflag/agent/install"
@@ -14,8 +15,10 @@ import (
 // if the command has to wait. Undoing a failed install does not come here.
 func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) error {
 	first := !t.Irreversible()
-	if step == api.PhaseRebooting && !e.allowReboot && (first || t.Install.New.Install.Kind() == api.InstallPatches) {
-		return install.ErrStayUp
+	if step == api.PhaseRebooting {
+		if err := e.stayUp(t); err != nil {
+			return err
+		}
 	}
 	if err := e.takeMachine(t); err != nil {
 		return err
@@ -26,11 +29,11 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if first && t.cmd.Soaks {
 		t.Soak = soak.Before(ctx, e.system) // the step journals it
 	}
+	e.awaitStill()
 	if err := e.beforeHooks(ctx, t); err != nil {
 		return err
 	}
-	e.awaitStill()
-	if err := e.takeMachine(t); err != nil { // the answer, the hooks and a scan have taken time
+	if err := e.takeMachine(t); err != nil { // the answer, a scan and the hooks have taken time
 		return err
 	}
 	e.mu.Lock()
@@ -39,6 +42,25 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 		return context.Cause(ctx)
 	}
 	t.irreversible = true
+	return nil
+}
+
+const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")
+
+// stayUp returns why a task leaves its restart out, or nil. Only reboot commands and patch sets need the owner's
+// permission. A patch set works without its restart, so it also gives that up to let a rollback or an urgent set pass.
+func (e *Executor) stayUp(t *task) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	patches := t.payload == api.InstallPatches && t.irreversible
+	switch {
+	case !e.allowReboot && (patches || t.cmd.Kind == api.KindReboot):
+		return errNoReboot
+	case patches && slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.hurries() && sameFiles(o, t) }) && t.ready:
+		return install.StayUpError("a rollback or an urgent patch set came while the restart was waiting")
+	case patches && t.cmd.Terms != nil && !t.terms.End.IsZero() && time.Now().After(t.terms.End):
+		return install.StayUpError("the rollout ended while the restart was waiting")
+	}
 	return nil
 }
 
@@ -56,7 +78,7 @@ func (e *Executor) takeMachine(t *task) error {
 }
 
 func (e *Executor) changeLater(t *task) error {
-	t.Ready = true
+	t.ready = !t.lacksParts
 	return e.later(t, needsChange)
 }
 
@@ -100,17 +122,17 @@ func (e *Executor) closedByCalendar(t *task, now time.Time) string {
 // or would interrupt its holder. The load and the disk space that the command itself causes do not count.
 func (e *Executor) closedByReadiness(t *task) string {
 	e.mu.Lock()
-	payload, working := t.payload, t.changing
+	payload, working, begun := t.payload, t.changing, t.irreversible
 	e.mu.Unlock()
 	r, gates := e.measured(), t.terms.Gates
 	gates.Unmetered = false
 	if working {
 		gates.LoadPercent = 0
 	}
-	if working || t.Irreversible() {
+	if working || begun {
 		gates.DiskFree = 0
 	}
-	needsLock := payload == api.InstallDeb || payload == api.InstallPatches || t.cmd.Kind == api.KindReboot || t.Irreversible()
+	needsLock := payload == api.InstallDeb || payload == api.InstallPatches || t.cmd.Kind == api.KindReboot || begun
 	gates.PackageLock = gates.PackageLock || (needsLock && r.PackageLock != nil)
 	return gates.Closed(r, 0)
 }

@@ -27,7 +27,8 @@ func (e *Executor) fetchGate(t *task) *wait {
 	downloads := 0
 	for _, o := range e.tasks {
 		urgent := o.terms.Urgent && o.running && !o.changing && !o.cmd.Kind.OnlyReads() && !t.hurries()
-		if urgent || (o.behind == t && o.hurries() && sameFiles(o, t) && !mustPrecede(t, o)) {
+		passes := o.cmd.Kind == api.KindRollback || (o.terms.Urgent && !t.hurries())
+		if urgent || (passes && o.behind == t && sameFiles(o, t) && !mustPrecede(t, o)) {
 			return behind(o)
 		}
 		if o.fetching {
@@ -46,7 +47,7 @@ func (e *Executor) useLink(ctx context.Context, t *task) (done func(), err error
 	if e.fetchGate(t) != nil {
 		return nil, e.later(t, needsLink)
 	}
-	e.update(func() { t.fetching = true })
+	e.update(func() { t.fetching, t.changing = true, false }) // a download needs no machine
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {

@@ -4,6 +4,7 @@ package execute
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,7 +86,7 @@ func (m *till) state() string {
 func (m *till) send(cmd api.Command) {
 	m.t.Helper()
 	j := testJournal(m.t, m.Path("journal.db"))
-	cmd.ID = "r:a"
+	cmd.ID = cmp.Or(cmd.ID, "r:a")
 	accept(m.t, j, cmd)
 	require.NoError(m.t, j.Close())
 }
@@ -145,7 +146,7 @@ func TestGateChild(t *testing.T) {
 		en, err := j.Get("r:a")
 		require.NoError(t, err)
 		switch _, progress := e.Activity(); {
-		case len(progress) > 0 && progress[0].Waiting != "":
+		case len(progress) > 0 && progress[0].Waiting != "" && m.read("await-end") == "":
 			fmt.Println(progress[0].Waiting)
 		case en.Final != nil:
 			fmt.Println("ended:", en.State)
@@ -249,6 +250,16 @@ func TestNoChangeWhileTheGateIsClosed(t *testing.T) {
 		m.send(update)
 		require.Equal(t, []string{closedByWindow, "2.0"}, []string{m.agent(), m.DpkgVersion(t)})
 		m.requireWaits()
+	})
+	run("rollback of a patch set that waits for its restart", api.InstallPatches, func(t *testing.T, m *till) {
+		m.Offer(t, "redflag-probe", "2.0", installtest.DebWith(t, "2.0", map[string]string{"DEBIAN/postinst": "#!/bin/sh\n" + closes(m) + "\n"}))
+		m.write("reboot-policy", "always")
+		m.send(update)
+		require.Equal(t, closedByWindow, m.agent())
+		m.send(api.Command{ID: "back:a", Kind: api.KindRollback, Artifact: "app"})
+		m.write("await-end", "yes")
+		require.Equal(t, "ended: succeeded", m.agent())
+		require.Empty(t, m.read("did"), "the set has given its restart up")
 	})
 	run("patch set without the permission to reboot", api.InstallPatches, func(t *testing.T, m *till) {
 		m.write("reboot-policy", "always")

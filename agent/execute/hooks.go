@@ -55,10 +55,7 @@ func (e *Executor) afterChange(t *task, err error) error {
 		result = "later"
 	}
 	hooks, failed := e.holds.Hooks()
-	failed = errors.Join(failed, holds.After(t.agent, hooks, &t.cmd, result))
-	if t.agent.Err() != nil { // they are called again at the next start
-		return context.Cause(t.agent)
-	}
+	failed = errors.Join(failed, holds.After(context.WithoutCancel(t.agent), hooks, &t.cmd, result))
 	t.Hooked, t.prepared = false, false
 	if failed == nil {
 		return err

@@ -172,14 +172,17 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 	if job.Begun() {
 		return e.engine.Run(ctx, job)
 	}
-	if downloads := !t.Ready && how != nil && (how.Kind() == api.InstallPatches || len(how.Images) > 0); downloads {
-		if !t.terms.Turn && e.changeGate(t) == nil {
-			return e.stageAndRun(ctx, t, job)
-		}
-		// The staging for the change reports any other error: it can repair the package manager first.
-		if err := e.stageAhead(ctx, t, job.Progress); ctx.Err() != nil || install.ClassOf(err) == api.ErrorNetwork || install.IsDiskFailure(err) {
+	t.lacksParts = !t.Prefetched && how != nil && (how.Kind() == api.InstallPatches || len(how.Images) > 0)
+	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
+		// The staging for the change reports other errors, because it can repair the package manager first.
+		err := e.stageAhead(ctx, t, job.Progress)
+		if ctx.Err() != nil || install.ClassOf(err) == api.ErrorNetwork || install.IsDiskFailure(err) {
 			return cmp.Or(context.Cause(ctx), err)
 		}
+		t.Prefetched, t.lacksParts = err == nil, err != nil
+	}
+	if t.lacksParts && e.changeGate(t) == nil {
+		return e.stageAndRun(ctx, t, job)
 	}
 	if err := e.takeMachine(t); err != nil {
 		return err
@@ -210,6 +213,9 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 	defer done()
 	job.Begin = func() error {
 		done()
+		if job.Stage == install.StageStaged {
+			t.Prefetched, t.lacksParts = true, false
+		}
 		if err := e.takeMachine(t); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package execute
 
 import (
 	"slices"
+	"time"
 
 	"redflag/api"
 )
@@ -20,7 +21,7 @@ func (e *Executor) ahead(t *task) *task {
 	}
 	position := slices.Index(e.tasks, t)
 	for i, o := range e.tasks {
-		earlier, waits := i < position, o.progress.Waiting != "" && o.behind == nil
+		earlier, waits := i < position, e.waits(o)
 		switch {
 		case o == t:
 		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // it is likely meant for that change
@@ -35,6 +36,33 @@ func (e *Executor) ahead(t *task) *task {
 	return nil
 }
 
+// waits reports whether a task waits for more than the work of other tasks. The caller holds e.mu.
+func (e *Executor) waits(t *task) bool {
+	for range e.tasks { // two tasks can be behind each other for a moment
+		if t.behind != nil {
+			t = t.behind
+		}
+	}
+	return t.behind == nil && t.progress.Waiting != ""
+}
+
+// behindChanges makes a reboot wait for the earlier commands whose gate has opened together with its own.
+func (e *Executor) behindChanges(reboot *task) *wait {
+	e.mu.Lock()
+	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
+		return o.needs != needsChange || o.leave.Refusal != ""
+	})
+	e.mu.Unlock()
+	for _, o := range earlier {
+		if e.changeGate(o) == nil {
+			w := behind(o)
+			w.until = time.Now().Add(lookPause)
+			return w
+		}
+	}
+	return nil
+}
+
 // changer returns another task that has the machine, or nil. That includes a change that a restart of the agent
 // has interrupted, and a system image that waits for its restart: changes to the old system would be lost. The
 // caller holds e.mu.
@@ -42,7 +70,8 @@ func (e *Executor) changer(t *task) *task {
 	for _, o := range e.tasks {
 		unfinished := o.irreversible && o.needs == needsNothing && o.cmd.Kind.ChangesMachine()
 		image := o.irreversible && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
-		if o != t && (o.changing || ((unfinished || image) && (t == nil || !t.irreversible))) {
+		first := t == nil || !t.irreversible || (t.restarts && !o.restarts)
+		if o != t && (o.changing || (unfinished && first) || (image && !t.irreversible)) {
 			return o
 		}
 	}

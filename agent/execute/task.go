@@ -30,11 +30,13 @@ type task struct {
 
 	// Only the task's goroutine uses these.
 	*journal.Entry
-	rest      *wait           // a wait that only time ends
-	prepared  bool            // the hooks have agreed to the change
-	hookPause backoff.Backoff // between two calls of hooks that put the change off
-	fullPause backoff.Backoff // between two attempts on a full disk
-	fullSince time.Time
+	rest       *wait           // a wait that only time ends
+	ready      bool            // the task has all that it needs, and its change has had to wait
+	lacksParts bool            // packages or images are still to be fetched
+	prepared   bool            // the hooks have agreed to the change
+	hookPause  backoff.Backoff // between two calls of hooks that put the change off
+	fullPause  backoff.Backoff // between two attempts on a full disk
+	fullSince  time.Time
 
 	// Executor.mu guards these.
 	progress     api.Progress
@@ -46,6 +48,7 @@ type task struct {
 	fetching     bool                    // the attempt uses the link
 	changing     bool                    // the attempt has the machine to itself
 	irreversible bool                    // the command is past the point of no return
+	restarts     bool                    // the agent has started while the command was at its restart
 	behind       *task                   // the only thing that the task waits for
 	announcement
 }
@@ -61,7 +64,7 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	}
 	t.log = telemetry.For(ctx, e.log).With(telemetry.KeyCommand, t.cmd.ID, "kind", t.cmd.Kind, "artifact", t.cmd.Artifact, "version", t.cmd.Version)
 	if en.Install != nil {
-		t.payload = en.Install.New.Install.Kind()
+		t.payload, t.restarts = en.Install.New.Install.Kind(), en.Install.Stage == install.StageRebooting
 	}
 	deadline := en.Deadline
 	if t.cmd.Terms != nil {
@@ -111,14 +114,11 @@ func (e *Executor) execute(t *task) error {
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) {
 		return err
 	}
-	if t.agent.Err() == nil {
-		err = e.afterChange(t, err)
-	}
-	if (err != nil || t.Hooked) && t.agent.Err() != nil {
+	if err != nil && t.agent.Err() != nil {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
 		return nil
 	}
-	if err := e.finish(t, err); err != nil {
+	if err := e.finish(t, e.afterChange(t, err)); err != nil {
 		return err
 	}
 	e.removeTask(t)
@@ -153,9 +153,7 @@ func (e *Executor) work(t *task) error {
 		if err := e.attempt(t); !e.goesOnLater(t, err) {
 			return err
 		}
-		if err := e.afterChange(t, errLater); !errors.Is(err, errLater) {
-			return err
-		}
+		_ = e.afterChange(t, errLater)
 		if t.Install != nil && !t.Install.Begun() {
 			t.Install = nil
 			e.pruneVersions(t)
@@ -189,9 +187,11 @@ func (e *Executor) attempt(t *task) error {
 	if !t.Install.Begun() {
 		t.Install = nil // what was staged before a restart is staged again
 	}
-	began := time.Now()
+	began, again := time.Now(), t.ready
 	err := e.perform(ctx, t)
-	t.Worked += time.Since(began)
+	if !again { // to try the change in vain is a part of waiting
+		t.Worked += time.Since(began)
+	}
 	if cause := context.Cause(ctx); err != nil && cause != nil && !t.Install.Begun() {
 		return cause // the reason for stopping explains more than the error that stopping caused
 	}

@@ -57,7 +57,7 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 	switch {
 	case errors.Is(err, errLater):
 		return true
-	case err == nil || t.Irreversible() || t.ctx.Err() != nil || errors.Is(err, errDeadline) || errors.Is(err, errNotJournalled):
+	case err == nil || t.Irreversible() || t.ctx.Err() != nil || errors.Is(err, errNotJournalled):
 		return false
 	case install.IsDiskFull(err): // somebody may free space, and the download is kept
 		if t.fullSince.IsZero() {
@@ -119,12 +119,15 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	needs := t.needs
 	e.mu.Unlock()
 	switch {
+	case t.Irreversible() && e.stayUp(t) != nil: // it goes on without its restart
 	case t.rest != nil && time.Now().Before(t.rest.until):
 		w = t.rest
 	case needs == needsLink:
 		w = e.fetchGate(t)
 	case needs == needsChange:
-		w = e.changeGate(t)
+		if w = e.changeGate(t); w == nil && t.cmd.Kind == api.KindReboot {
+			w = e.behindChanges(t)
+		}
 	case needs == needsNode && e.offline():
 		w = &wait{reason: waitsForNode}
 	}
@@ -155,7 +158,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 // setWait shows why a task waits, and tells the nodes that it does.
 func (e *Executor) setWait(t *task, w *wait) {
 	phase := api.PhaseQueued
-	if t.Ready || t.Irreversible() {
+	if t.ready || t.Irreversible() {
 		phase = api.PhaseWaiting
 	}
 	e.mu.Lock()

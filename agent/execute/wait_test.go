@@ -220,6 +220,28 @@ func TestSmallAndUrgentCommandsPass(t *testing.T) {
 	})
 }
 
+func TestUrgentCommandsDoNotInterruptEachOther(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		m.runs()
+		m.send(m.offer(1, "app", "1", time.Minute, api.Terms{Urgent: true}))
+		m.send(m.offer(2, "app", "1", time.Minute, api.Terms{Urgent: true}))
+		require.Equal(t, []any{"succeeded", "succeeded", 1}, []any{m.after(time.Minute, 1), m.status(2), m.shelf.fetches})
+	})
+}
+
+func TestRebootFollowsTheInstallThatWaitedWithIt(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		m.allowReboot, m.engine.Host.BootIDFile, m.engine.Host.RebootCommand = true, filepath.Join(m.dir, "journal.db"), []string{"false"}
+		install := inWindow(m.offer(1, "app", "1", 0, api.Terms{}), "02:00-03:00")
+		install.Announce = api.AnnounceAsk
+		m.send(install, inWindow(api.Command{ID: command(2).ID, Kind: api.KindReboot}, "02:00-03:00"))
+		m.runs()
+		require.Equal(t, "waiting: behind install app 1", m.after(150*time.Minute, 2))
+		m.answers(api.PollResponse{Proceed: []string{install.ID}})
+		require.Equal(t, []string{"succeeded", "failed"}, []string{m.status(1), m.status(2)})
+	})
+}
+
 func TestPayloadStaysForARetry(t *testing.T) {
 	onMachine(t, func(t *testing.T, m *machine) {
 		m.shelf.readError = os.ErrInvalid

@@ -92,13 +92,14 @@ type Job struct {
 	Fill func(w io.Writer) error
 	// Save makes Progress durable.
 	Save func(*Progress) error
-	// Begin is called before the new version takes over. An error stops the install; it may be nil.
+	// Begin is called before the new version takes over, and before a repair of the package manager. An
+	// error stops the install; it may be nil.
 	Begin func() error
 	// Stop is closed when the agent stops, which holds the job also where the
 	// context of Run has ended for another reason; it may be nil.
 	Stop <-chan struct{}
 	// BeforeRestart is called right before the machine, or what a module owns, restarts; it may be nil. undo is
-	// true in a rollback, which ignores the result. Otherwise ErrStayUp skips the restart, and any other error ends Run:
+	// true in a rollback, which ignores the result. Otherwise a StayUpError skips the restart, and any other error ends Run:
 	// the next Run continues here.
 	BeforeRestart func(ctx context.Context, undo bool) error
 	// Watch is called with each stage; it may be nil.
@@ -150,8 +151,11 @@ func (j *Job) how() *api.Install {
 // job continues afterwards.
 var ErrRestart = errors.New("the agent restarts as its new version")
 
-// ErrStayUp says that the machine's owner has not allowed restarts.
-var ErrStayUp = errors.New("its agent runs without --allow-reboot")
+// StayUpError says why a restart is left out.
+type StayUpError string
+
+// Error implements error.
+func (e StayUpError) Error() string { return string(e) }
 
 // RolledBackError says that the install failed and that the version before is restored.
 type RolledBackError struct{ Cause *api.Failure }

@@ -87,6 +87,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
+	work.BeforeRepair = job.Begin
 	plan, err := prepare(ctx, manager, work, &job.out)
 	if err != nil && api.ClassOf(err) != "" {
 		job.out.Reset() // the error already has all the details

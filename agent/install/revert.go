@@ -149,9 +149,10 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 			return err
 		}
 	}
-	if err := job.beforeRestart(ctx); errors.Is(err, ErrStayUp) {
-		return e.stayedUp(how, job, next, err)
-	} else if err != nil {
+	if err := job.beforeRestart(ctx); err != nil {
+		if why, ok := errors.AsType[StayUpError](err); ok {
+			return e.stayedUp(how, job, next, why)
+		}
 		return err
 	}
 	job.BootID, job.Tries = boot, job.Tries+1

@@ -47,10 +47,9 @@ type Entry struct {
 	// is done twice.
 	Reboot *Reboot `json:"reboot,omitempty"`
 	Ran    bool    `json:"ran,omitempty"`
-	// Fetched is set once the payload is verified and on disk. Ready is set once all else is there too, and
-	// the change has had to wait.
-	Fetched *Fetched `json:"fetched,omitempty"`
-	Ready   bool     `json:"ready,omitempty"`
+	// Fetched is set once the payload is verified and on disk, and Prefetched once its packages or images are too.
+	Fetched    *Fetched `json:"fetched,omitempty"`
+	Prefetched bool     `json:"prefetched,omitempty"`
 	// Worked is how much of its timeout the command had used up when it last began to wait.
 	Worked time.Duration `json:"worked,omitempty"`
 	Leave  Leave         `json:"leave,omitzero"`

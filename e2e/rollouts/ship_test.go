@@ -145,14 +145,15 @@ func (s *ship) look() {
 // The rollout has the default timeout of one day, and no retries.
 func TestShip(t *testing.T) {
 	t.Parallel()
+	cluster := harness.Must(state.OpenFS(vfs.NewMem(), "state")) // its timers would tick ten times a simulated second
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(48 * time.Hour) // from Saturday to Monday
 		dir := t.TempDir()
 		s := &ship{
-			t: t, cluster: harness.Must(state.OpenFS(vfs.NewMem(), "state")), journal: harness.Must(journal.Open(filepath.Join(dir, "journal.db"))),
+			t: t, cluster: cluster, journal: harness.Must(journal.Open(filepath.Join(dir, "journal.db"))),
 			target: trusttest.Target("app", "1", "app.bin", []byte(shipPayload), "charts", 1<<18),
 		}
-		defer s.cluster.Close()
+		defer cluster.Close()
 		defer s.journal.Close()
 		s.executor = execute.New(execute.Config{
 			Journal: s.journal, Versions: harness.Must(versions.Open(filepath.Join(dir, "artifacts"))), Targets: s, Payloads: s, Holds: &holds.Watch{Machine: holds.Of(dir)},

@@ -84,6 +84,11 @@ func (m *Manager) repair(ctx context.Context, of *patchset.Job) error {
 	if db.Problem(ctx) == "" {
 		return nil
 	}
+	if of.BeforeRepair != nil {
+		if err := of.BeforeRepair(); err != nil {
+			return err
+		}
+	}
 	if err := errors.Join(transaction.AwaitLock(ctx, db.FrontendLock()), transaction.AwaitLock(ctx, db.Lock())); err != nil {
 		return err
 	}

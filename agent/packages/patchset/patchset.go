@@ -31,6 +31,9 @@ type Job struct {
 	Rehearsal bool
 	// Ahead says that the job fetches packages for a later job, and changes nothing.
 	Ahead bool
+	// BeforeRepair is called before Prepare finishes the work of an interrupted package manager, which changes
+	// the machine. An error stops Prepare. It may be nil.
+	BeforeRepair func() error
 	// ScriptTime is the timeout of a package's script while Prepare finishes half-installed packages.
 	ScriptTime time.Duration
 	// Begun are the changes of an interrupted plan that the job continues.
