@@ -56,10 +56,11 @@ func (t *tx) endForNewer(c *command, row executionRow) {
 		return
 	}
 	// Drawing other agents is costly, and a newer version often replaces a whole wave.
-	if !t.leaveWave(c, row, tried) || !a.nobodyWorks() {
+	p := t.progressOf(a.row.ID)
+	if !t.leaveWave(c, row, tried) || (p.Size > 0 && !a.nobodyWorks()) {
 		return
 	}
-	if p := t.progressOf(a.row.ID); t.refill(a, p) && a.state != api.RolloutHalted {
+	if t.refill(a, p) && a.state != api.RolloutHalted {
 		t.setState(a, p, api.RolloutPaused, "replaced by "+row.ReplacedBy+" on all agents of its wave; to resume would skip that wave")
 	}
 }

@@ -86,3 +86,13 @@ func TestFollowUpIsReplacedByARolloutThatWasCreatedBeforeIt(t *testing.T) {
 	require.Equal(t, "r2", r.Rivals(agentName(0))[0][0].Command.RolloutID)
 	r.must(ReplaceCommand{AgentID: agentName(0), CommandID: "r1.1:" + agentName(0), By: "r2"})
 }
+
+func TestWaveIsNotJudgedByWhatReplacementLeavesOfIt(t *testing.T) {
+	r := held(t, 4)
+	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 2}}}))
+	wave := r.due(4)
+	r.must(version("r2", "2.0.0"), replaces(wave[0]))
+	r.finishes("r1", wave[1], api.StateSucceeded, "")
+	got, _ := r.Rollout("r1")
+	require.Equal(t, []any{1, api.WaveCounts{Agents: 2, Succeeded: 1}}, []any{got.Wave, got.OpenWave})
+}

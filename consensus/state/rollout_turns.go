@@ -165,6 +165,22 @@ func (t *tx) leftStopped(c *command, row *executionRow) bool {
 	return stuck
 }
 
+// leaveStopped does the same for the agents that never got their command, when their rollout expires. Only
+// their labels say where they are.
+func (t *tx) leaveStopped(a *activeRollout) {
+	x := t.machine.index
+	assigned := x.assignmentOf(&a.row)
+	if assigned == nil || !a.row.Plan.TakesTurns() {
+		return
+	}
+	for _, ordinal := range a.pending.ToArray() {
+		if _, stuck := x.turnWait(a, ordinal, x.rows[ordinal].Agent.Labels["site"]); stuck {
+			assigned.failed.Add(ordinal)
+			t.putAssignment(assigned)
+		}
+	}
+}
+
 func (t *tx) freeTurn(a *activeRollout, ordinal uint32) {
 	if c := t.commandAt(a, ordinal); c.row != nil {
 		row := *c.row

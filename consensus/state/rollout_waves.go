@@ -246,7 +246,7 @@ func finished(row *rolloutRow, p *progressRow) bool {
 	return p.open() == 0 && (!row.closedAt().IsZero() || (!row.Plan.Dynamic && p.Evidence.Soaking == 0))
 }
 
-// evaluateWave evaluates the open wave and reports whether it opened another one.
+// evaluateWave evaluates the open wave and reports whether it released more agents.
 func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	plan := &a.row.Plan
 	wave := p.wave()
@@ -267,7 +267,13 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		return false // nobody has tried the version yet
 	}
 	if p.Size == 0 || (good > 0 && good*100 >= plan.SuccessNeeded()*p.Size) {
-		t.openNextWave(a, p)
+		size := p.Size
+		if !a.outdated.IsEmpty() { // their places are only refilled when that matters
+			t.replaceOffline(a, p)
+		}
+		if p.Size == size {
+			t.openNextWave(a, p)
+		}
 		return true
 	}
 	if a.nobodyWorks() && p.Evidence.Soaking == 0 {
