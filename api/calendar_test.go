@@ -27,7 +27,7 @@ func TestMonthlyWindows(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, w, again)
 	}
-	for _, bad := range []string{"fifth monday 02:00-05:00", "second 02:00-05:00", "second second tue 02:00-05:00"} {
+	for _, bad := range []string{"fifth monday 02:00-05:00", "second 02:00-05:00", "first second tue 02:00-05:00"} {
 		_, err := ParseWindow(bad)
 		require.Error(t, err, bad)
 	}

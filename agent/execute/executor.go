@@ -74,6 +74,7 @@ type Executor struct {
 	holds       *holds.Watch
 	log         hclog.Logger
 	requestPoll func()
+	stopFetches func()
 	soaks       soaks
 	onIncident  func(api.Incident)
 	onScan      func(context.Context, *api.Inventory)
@@ -131,6 +132,8 @@ type Config struct {
 	OnIncident func(api.Incident)
 	// RequestPoll requests a poll at once, for a report or an announcement.
 	RequestPoll func()
+	// StopFetches ends the downloads of packages and images that no program waits for. It may be nil.
+	StopFetches func()
 	// OnScan is called with each scan before it is reported. It may be nil.
 	OnScan func(context.Context, *api.Inventory)
 }
@@ -148,7 +151,7 @@ func New(cfg Config) *Executor {
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},
-		allowReboot: cfg.AllowReboot, windows: cfg.Windows, holds: cfg.Holds,
+		allowReboot: cfg.AllowReboot, windows: cfg.Windows, holds: cfg.Holds, stopFetches: cfg.StopFetches,
 		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase,
 	}
 }
@@ -175,7 +178,7 @@ func (e *Executor) Run(parent context.Context) error {
 				return fmt.Errorf("read journal: %w", err)
 			}
 			for _, t := range added {
-				start(func() error { return e.run(t) })
+				start(func() error { return e.run(t) }) //nolint:contextcheck // the task has its context, so that a poll can cancel it
 			}
 			if first { // a change that was interrupted comes before any scan
 				start(func() error { e.runRoutine(ctx); return nil })

@@ -153,7 +153,7 @@ func (e *Executor) carryOut(ctx context.Context, en *journal.Entry) error {
 	e.mu.Lock()
 	t := e.addTask(ctx, en)
 	e.mu.Unlock()
-	return e.execute(t)
+	return e.execute(t) //nolint:contextcheck // the task has it
 }
 
 // machine is a data directory with an executor.

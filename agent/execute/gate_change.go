@@ -56,9 +56,10 @@ func (e *Executor) stayUp(t *task) error {
 	switch {
 	case !e.allowReboot && (patches || t.cmd.Kind == api.KindReboot):
 		return errNoReboot
-	case patches && slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.hurries() && sameFiles(o, t) }) && t.ready:
+	case !patches || !t.restartWaits:
+	case slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.hurries() && sameFiles(o, t) }):
 		return install.StayUpError("a rollback or an urgent patch set came while the restart was waiting")
-	case patches && t.cmd.Terms != nil && !t.terms.End.IsZero() && time.Now().After(t.terms.End):
+	case !t.terms.End.IsZero() && time.Now().After(t.terms.End):
 		return install.StayUpError("the rollout ended while the restart was waiting")
 	}
 	return nil
@@ -78,7 +79,7 @@ func (e *Executor) takeMachine(t *task) error {
 }
 
 func (e *Executor) changeLater(t *task) error {
-	t.ready = !t.lacksParts
+	t.ready, t.restartWaits = !t.lacksParts, t.Irreversible()
 	return e.later(t, needsChange)
 }
 

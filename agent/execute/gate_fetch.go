@@ -8,8 +8,12 @@ import (
 	"redflag/api"
 )
 
-// maxDownloads is the number of commands that download at a time, not counting those that hurry.
-const maxDownloads = 8
+const (
+	// maxDownloads is the number of commands that download at a time, not counting those that hurry.
+	maxDownloads = 8
+	// hangUpTime is how long the mirror may take to notice that a program has gone.
+	hangUpTime = 2 * time.Second
+)
 
 // fetchGate returns why a task must not use the link now, or nil.
 func (e *Executor) fetchGate(t *task) *wait {
@@ -43,12 +47,12 @@ func (e *Executor) fetchGate(t *task) *wait {
 
 // useLink lets a task download until it calls done, which it may do more than once. If the gate is closed, or
 // closes meanwhile, the attempt ends with errLater.
-func (e *Executor) useLink(ctx context.Context, t *task) (done func(), err error) {
+func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err error) {
 	if e.fetchGate(t) != nil {
 		return nil, e.later(t, needsLink)
 	}
 	e.update(func() { t.fetching, t.changing = true, false }) // a download needs no machine
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := context.WithCancel(attempt)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -64,7 +68,13 @@ func (e *Executor) useLink(ctx context.Context, t *task) (done func(), err error
 			sleep(ctx, news, until)
 		}
 	}()
-	return func() { stop(); <-ended }, nil
+	return func() {
+		if attempt.Err() != nil && e.stopFetches != nil { // the mirror would finish what apt or an engine has asked for
+			time.AfterFunc(hangUpTime, e.stopFetches)
+		}
+		stop()
+		<-ended
+	}, nil
 }
 
 // withLink runs f within useLink.

@@ -188,14 +188,14 @@ func (m *till) requireWaits() {
 func TestNoChangeWhileTheGateIsClosed(t *testing.T) {
 	t.Parallel()
 	update := api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0"}
-	run := func(name string, kind api.InstallType, f func(t *testing.T, m *till)) {
+	run := func(name string, kind api.InstallType, f func(m *till)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f(t, newTill(t, kind))
+			f(newTill(t, kind))
 		})
 	}
 	for _, kind := range api.InstallTypes {
-		run("install "+string(kind), kind, func(_ *testing.T, m *till) {
+		run("install "+string(kind), kind, func(m *till) {
 			m.send(update)
 			m.requireWaits()
 		})
@@ -204,14 +204,14 @@ func TestNoChangeWhileTheGateIsClosed(t *testing.T) {
 		switch cmd := (api.Command{Kind: kind}); {
 		case kind == api.KindInstall:
 		case kind == api.KindUpdateAgent:
-			run(string(kind), api.InstallSelf, func(_ *testing.T, m *till) {
+			run(string(kind), api.InstallSelf, func(m *till) {
 				m.send(api.Command{Kind: kind, Artifact: "app", Version: "2.0"})
 				m.requireWaits()
 			})
 		case kind.ChangesMachine(): // a new kind fails here until it has what it needs to change something
-			run(string(kind), api.InstallFile, func(t *testing.T, m *till) {
-				m.order(t, m.Box, "2.0")
-				m.work(t, m.Box, true, nil)
+			run(string(kind), api.InstallFile, func(m *till) {
+				m.order(m.t, m.Box, "2.0")
+				m.work(m.t, m.Box, true, nil)
 				m.write("run", "#!/bin/sh\necho ' ran' >>"+m.Path("did"))
 				if cmd.Artifact = "app"; kind == api.KindRunModule {
 					cmd.Artifact, cmd.Version = "tool", "1"
@@ -220,13 +220,13 @@ func TestNoChangeWhileTheGateIsClosed(t *testing.T) {
 				m.requireWaits()
 			})
 		default:
-			run(string(kind), api.InstallFile, func(t *testing.T, m *till) {
+			run(string(kind), api.InstallFile, func(m *till) {
 				before := m.state()
 				m.write("closed", closedWindow())
 				defer m.hold()()
 				m.send(cmd)
-				require.Regexp(t, "^ended: ", m.agent(), "it changes nothing, so it need not wait")
-				require.Equal(t, before, m.state())
+				require.Regexp(m.t, "^ended: ", m.agent(), "it changes nothing, so it need not wait")
+				require.Equal(m.t, before, m.state())
 			})
 		}
 	}
@@ -238,50 +238,50 @@ func TestNoChangeWhileTheGateIsClosed(t *testing.T) {
 		m.send(update)
 	}
 	for _, restart := range []string{"Yes", "Automatic"} {
-		run("restart of a module: "+restart, api.InstallModule, func(t *testing.T, m *till) {
+		run("restart of a module: "+restart, api.InstallModule, func(m *till) {
 			module(m, "NeedsArtifactReboot) "+closes(m)+"; echo "+restart+";; ArtifactReboot) echo ' restarted' >>"+m.Path("did")+";;")
-			require.Equal(t, closedByWindow, m.agent())
+			require.Equal(m.t, closedByWindow, m.agent())
 			m.requireWaits()
 		})
 	}
-	run("restart of a patch set", api.InstallPatches, func(t *testing.T, m *till) {
-		m.Offer(t, "redflag-probe", "2.0", installtest.DebWith(t, "2.0", map[string]string{"DEBIAN/postinst": "#!/bin/sh\n" + closes(m) + "\n"}))
+	run("restart of a patch set", api.InstallPatches, func(m *till) {
+		m.Offer(m.t, "redflag-probe", "2.0", installtest.DebWith(m.t, "2.0", map[string]string{"DEBIAN/postinst": "#!/bin/sh\n" + closes(m) + "\n"}))
 		m.write("reboot-policy", "always")
 		m.send(update)
-		require.Equal(t, []string{closedByWindow, "2.0"}, []string{m.agent(), m.DpkgVersion(t)})
+		require.Equal(m.t, []string{closedByWindow, "2.0"}, []string{m.agent(), m.DpkgVersion(m.t)})
 		m.requireWaits()
 	})
-	run("rollback of a patch set that waits for its restart", api.InstallPatches, func(t *testing.T, m *till) {
-		m.Offer(t, "redflag-probe", "2.0", installtest.DebWith(t, "2.0", map[string]string{"DEBIAN/postinst": "#!/bin/sh\n" + closes(m) + "\n"}))
+	run("rollback of a patch set that waits for its restart", api.InstallPatches, func(m *till) {
+		m.Offer(m.t, "redflag-probe", "2.0", installtest.DebWith(m.t, "2.0", map[string]string{"DEBIAN/postinst": "#!/bin/sh\n" + closes(m) + "\n"}))
 		m.write("reboot-policy", "always")
 		m.send(update)
-		require.Equal(t, closedByWindow, m.agent())
+		require.Equal(m.t, closedByWindow, m.agent())
 		m.send(api.Command{ID: "back:a", Kind: api.KindRollback, Artifact: "app"})
 		m.write("await-end", "yes")
-		require.Equal(t, "ended: succeeded", m.agent())
-		require.Empty(t, m.read("did"), "the set has given its restart up")
+		require.Equal(m.t, "ended: succeeded", m.agent())
+		require.Empty(m.t, m.read("did"), "the set has given its restart up")
 	})
-	run("patch set without the permission to reboot", api.InstallPatches, func(t *testing.T, m *till) {
+	run("patch set without the permission to reboot", api.InstallPatches, func(m *till) {
 		m.write("reboot-policy", "always")
 		m.write("no-reboot", "yes")
 		m.send(update)
-		require.Equal(t, []string{"ended: succeeded", "2.0", ""}, []string{m.agent(), m.DpkgVersion(t), m.read("did")})
+		require.Equal(m.t, []string{"ended: succeeded", "2.0", ""}, []string{m.agent(), m.DpkgVersion(m.t), m.read("did")})
 	})
 
-	run("exception: undoing a failed install", api.InstallModule, func(t *testing.T, m *till) {
+	run("exception: undoing a failed install", api.InstallModule, func(m *till) {
 		before := m.state()
 		module(m, "ArtifactCommit) "+closes(m)+"; exit 1;;")
-		require.Equal(t, []string{"ended: rolled_back", before}, []string{m.agent(), m.state()})
+		require.Equal(m.t, []string{"ended: rolled_back", before}, []string{m.agent(), m.state()})
 	})
-	run("exception: a hold past the rollout's deadline", api.InstallFile, func(t *testing.T, m *till) {
+	run("exception: a hold past the rollout's deadline", api.InstallFile, func(m *till) {
 		defer m.hold()()
 		late := update
 		late.Terms = &api.Terms{HoldsEnd: time.Now()}
 		m.send(late)
 		m.write("closed", closedWindow())
-		require.Equal(t, closedByWindow, m.agent(), "the deadline is not for windows")
+		require.Equal(m.t, closedByWindow, m.agent(), "the deadline is not for windows")
 		m.write("closed", "")
-		require.Equal(t, "ended: succeeded", m.agent())
+		require.Equal(m.t, "ended: succeeded", m.agent())
 	})
 }
 

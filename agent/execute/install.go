@@ -1,7 +1,6 @@
 package execute
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/install"
+	"redflag/agent/packages/patchset"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -168,16 +168,24 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error {
 	how := job.New.Install
 	e.update(func() { t.payload = how.Kind() })
-	job.Begin = func() error { return e.beforeChange(ctx, t, api.PhaseInstalling) }
+	job.Begin = func() error {
+		if t.Prefetched && job.Skipped > t.Skipped {
+			return api.Failf(api.ErrorNetwork, "a package source does not answer that did when the packages were fetched")
+		}
+		err := e.beforeChange(ctx, t, api.PhaseInstalling)
+		if job.Stage != install.StageStaged { // for a repair, after which the command can still be stopped
+			e.update(func() { t.irreversible = false })
+		}
+		return err
+	}
 	if job.Begun() {
 		return e.engine.Run(ctx, job)
 	}
 	t.lacksParts = !t.Prefetched && how != nil && (how.Kind() == api.InstallPatches || len(how.Images) > 0)
 	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
-		// The staging for the change reports other errors, because it can repair the package manager first.
 		err := e.stageAhead(ctx, t, job.Progress)
-		if ctx.Err() != nil || install.ClassOf(err) == api.ErrorNetwork || install.IsDiskFailure(err) {
-			return cmp.Or(context.Cause(ctx), err)
+		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // else the change repairs, and fetches then
+			return err
 		}
 		t.Prefetched, t.lacksParts = err == nil, err != nil
 	}
@@ -194,7 +202,10 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 func (e *Executor) stageAhead(ctx context.Context, t *task, p install.Progress) error {
 	e.setPhase(t, api.PhaseDownloading)
 	return e.withLink(ctx, t, func() error {
-		return e.engine.Prefetch(ctx, &install.Job{Progress: p, Log: t.log, Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }})
+		job := &install.Job{Progress: p, Log: t.log, Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }}
+		err := e.engine.Prefetch(ctx, job)
+		t.Skipped = job.Skipped
+		return err
 	})
 }
 
@@ -212,9 +223,9 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 	}
 	defer done()
 	job.Begin = func() error {
-		done()
 		if job.Stage == install.StageStaged {
-			t.Prefetched, t.lacksParts = true, false
+			done()
+			t.Prefetched, t.lacksParts, t.Skipped = true, false, job.Skipped
 		}
 		if err := e.takeMachine(t); err != nil {
 			return err

@@ -50,7 +50,7 @@ func (e *Executor) waits(t *task) bool {
 func (e *Executor) behindChanges(reboot *task) *wait {
 	e.mu.Lock()
 	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
-		return o.needs != needsChange || o.leave.Refusal != ""
+		return o.needs != needsChange || o.leave.Refusal != "" || (o.behind != nil && e.waits(o))
 	})
 	e.mu.Unlock()
 	for _, o := range earlier {

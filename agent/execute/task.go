@@ -25,18 +25,19 @@ type task struct {
 	terms api.Terms // empty if the node is of an earlier version
 	log   hclog.Logger
 	// agent ends when the agent stops. ctx also ends by cancel, and at the command's deadline.
-	agent, ctx context.Context //nolint:containedctx // a task is one call of run
+	agent, ctx context.Context
 	cancel     context.CancelCauseFunc
 
 	// Only the task's goroutine uses these.
 	*journal.Entry
-	rest       *wait           // a wait that only time ends
-	ready      bool            // the task has all that it needs, and its change has had to wait
-	lacksParts bool            // packages or images are still to be fetched
-	prepared   bool            // the hooks have agreed to the change
-	hookPause  backoff.Backoff // between two calls of hooks that put the change off
-	fullPause  backoff.Backoff // between two attempts on a full disk
-	fullSince  time.Time
+	rest         *wait           // a wait that only time ends
+	ready        bool            // the task has all that it needs, and its change has had to wait
+	restartWaits bool            // the install is done, and the restart has had to wait
+	lacksParts   bool            // packages or images are still to be fetched
+	prepared     bool            // the hooks have agreed to the change
+	hookPause    backoff.Backoff // between two calls of hooks that put the change off
+	fullPause    backoff.Backoff // between two attempts on a full disk
+	fullSince    time.Time
 
 	// Executor.mu guards these.
 	progress     api.Progress
@@ -70,10 +71,11 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	if t.cmd.Terms != nil {
 		t.terms, deadline = *t.cmd.Terms, t.cmd.Terms.End
 	}
-	t.ctx, t.cancel = context.WithCancelCause(ctx)
+	work, cancel := context.WithCancelCause(ctx)
+	t.ctx, t.cancel = work, cancel
 	if !deadline.IsZero() {
-		limited, stop := context.WithDeadlineCause(t.ctx, deadline, errDeadline)
-		context.AfterFunc(t.ctx, stop)
+		limited, stop := context.WithDeadlineCause(work, deadline, errDeadline)
+		context.AfterFunc(work, stop)
 		t.ctx = limited
 	}
 	e.tasks = append(e.tasks, t)
@@ -116,7 +118,7 @@ func (e *Executor) execute(t *task) error {
 	}
 	if err != nil && t.agent.Err() != nil {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
-		return nil
+		return nil //nolint:nilerr // the end was asked for; the journal has the command
 	}
 	if err := e.finish(t, e.afterChange(t, err)); err != nil {
 		return err

@@ -69,6 +69,7 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 	case t.terms.FetchAhead && e.offline():
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
 		t.Worked = max(0, t.Worked-2*e.networkTimeout) // noticing the loss of the link was no work
+		t.Prefetched, t.ready = false, false           // the mirror may have lost them
 		_ = e.later(t, needsNode)
 		return true
 	}

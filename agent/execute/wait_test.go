@@ -93,7 +93,7 @@ func inWindow(cmd api.Command, window string) api.Command {
 	return cmd
 }
 
-// answers answers a poll.
+// answers gives the executor a node's response, and returns what the poll has announced.
 func (m *machine) answers(resp api.PollResponse) (announced *api.Change) {
 	_, progress := m.Activity()
 	m.Answered(&api.PollRequest{Progress: progress}, &resp)
@@ -103,13 +103,9 @@ func (m *machine) answers(resp api.PollResponse) (announced *api.Change) {
 
 const windowClosed = "waiting: the maintenance window of the rollout is closed"
 
-func onMachine(t *testing.T, f func(t *testing.T, m *machine)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(t, newMachine(t)) })
-}
-
 func TestWaitingUsesNoTimeoutAndKeepsTheDownload(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.send(inWindow(m.offer(1, "app", "1", 11*time.Minute, api.Terms{Timeout: api.Duration(12 * time.Minute)}), "00:00-00:10"))
 		stop := m.runs()
 		require.Equal(t, windowClosed, m.after(time.Hour, 1))
@@ -129,7 +125,8 @@ func TestWaitingUsesNoTimeoutAndKeepsTheDownload(t *testing.T) {
 }
 
 func TestWorkAddsUpToTheTimeout(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.send(m.offer(1, "app", "1", time.Hour, api.Terms{Timeout: api.Duration(15 * time.Minute), FetchAhead: true, FetchWindows: "00:00-00:10"}))
 		m.runs()
 		require.Equal(t, "queued: the fetch window of the rollout is closed", m.after(12*time.Hour, 1))
@@ -139,7 +136,8 @@ func TestWorkAddsUpToTheTimeout(t *testing.T) {
 }
 
 func TestSignaturesAreCheckedAgainAfterAWait(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.send(inWindow(m.offer(1, "app", "1", 0, api.Terms{}), "02:00-03:00"))
 		m.runs()
 		m.shelf.set(func() { m.shelf.onTarget = func() error { return trust.ErrSignature } })
@@ -148,7 +146,8 @@ func TestSignaturesAreCheckedAgainAfterAWait(t *testing.T) {
 }
 
 func TestEveryCalendarMustBeOpen(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		var err error
 		m.windows, err = api.ParseWindows("03:00-09:00")
 		require.NoError(t, err)
@@ -167,7 +166,8 @@ func TestEveryCalendarMustBeOpen(t *testing.T) {
 }
 
 func TestGatesCountWhenTheyMatter(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		var metered, battery atomic.Bool
 		m.readiness = func() *api.Readiness {
 			return &api.Readiness{Metered: new(metered.Load()), OnBattery: new(battery.Load())}
@@ -188,7 +188,8 @@ func TestGatesCountWhenTheyMatter(t *testing.T) {
 }
 
 func TestRebootWaitsForThePackageManager(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.allowReboot, m.engine.Host.BootIDFile = true, filepath.Join(m.dir, "journal.db")
 		m.readiness = func() *api.Readiness { return &api.Readiness{PackageLock: new(true)} }
 		m.send(m.offer(1, "app", "1", time.Minute, api.Terms{}), api.Command{ID: command(2).ID, Kind: api.KindReboot})
@@ -200,7 +201,8 @@ func TestRebootWaitsForThePackageManager(t *testing.T) {
 }
 
 func TestSmallAndUrgentCommandsPass(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.runs()
 		m.send(m.offer(1, "video", "1", 0, api.Terms{}))
 		m.send(m.offer(2, "video", "2", 0, api.Terms{}))
@@ -221,7 +223,8 @@ func TestSmallAndUrgentCommandsPass(t *testing.T) {
 }
 
 func TestUrgentCommandsDoNotInterruptEachOther(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.runs()
 		m.send(m.offer(1, "app", "1", time.Minute, api.Terms{Urgent: true}))
 		m.send(m.offer(2, "app", "1", time.Minute, api.Terms{Urgent: true}))
@@ -230,7 +233,8 @@ func TestUrgentCommandsDoNotInterruptEachOther(t *testing.T) {
 }
 
 func TestRebootFollowsTheInstallThatWaitedWithIt(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.allowReboot, m.engine.Host.BootIDFile, m.engine.Host.RebootCommand = true, filepath.Join(m.dir, "journal.db"), []string{"false"}
 		install := inWindow(m.offer(1, "app", "1", 0, api.Terms{}), "02:00-03:00")
 		install.Announce = api.AnnounceAsk
@@ -243,7 +247,8 @@ func TestRebootFollowsTheInstallThatWaitedWithIt(t *testing.T) {
 }
 
 func TestPayloadStaysForARetry(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		m.shelf.readError = os.ErrInvalid
 		m.send(m.offer(1, "app", "1", 0, api.Terms{}), m.offer(2, "other", "1", 0, api.Terms{}))
 		m.runs()
@@ -257,7 +262,8 @@ func TestPayloadStaysForARetry(t *testing.T) {
 }
 
 func TestAdministratorHoldsTheMachine(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		machine := holds.Of(m.dir)
 		require.NoError(t, machine.MakeFolders())
 		require.NoError(t, machine.Hold(2*time.Hour, "stocktaking"))
@@ -288,7 +294,8 @@ func TestLeave(t *testing.T) {
 		"has heard of the end":   {terms: api.Terms{FetchAhead: true}, answer: api.PollResponse{GiveBack: id}, want: "dropped"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onMachine(t, func(t *testing.T, m *machine) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMachine(t)
 				cmd := inWindow(m.offer(1, "app", "1", 0, tc.terms), "02:00-03:00")
 				if cmd.Announce = api.AnnounceAsk; tc.late {
 					cmd.Terms.AloneUntil = time.Now().Add(time.Hour)
@@ -313,7 +320,8 @@ func TestLeave(t *testing.T) {
 
 // A machine whose window closes while it waits for its turn must not use that turn, and gives it back.
 func TestTurnThatComesTooLate(t *testing.T) {
-	onMachine(t, func(t *testing.T, m *machine) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
 		cmd := inWindow(m.offer(1, "app", "1", 0, api.Terms{Turn: true}), "00:00-00:01")
 		cmd.Announce = api.AnnounceAsk
 		m.send(cmd)

@@ -52,6 +52,8 @@ type Progress struct {
 	Tries   int     `json:"tries,omitempty"`   // reboots or starts requested in this stage
 	// Awaits says that the module has not been called for its restart yet.
 	Awaits bool `json:"awaits,omitempty"`
+	// Late says that a restart was given up after a wait, so that the machine must not change any more.
+	Late bool `json:"late,omitempty"`
 	// Cause is why the install is rolled back, and Stuck why that failed.
 	Cause *api.Failure `json:"cause,omitempty"`
 	Stuck string       `json:"stuck,omitempty"`
@@ -105,6 +107,8 @@ type Job struct {
 	// Watch is called with each stage; it may be nil.
 	Watch func(Stage)
 	Log   hclog.Logger
+	// Skipped is set by the staging of a patch set: the number of package sources that it has left out.
+	Skipped int
 
 	resumed bool   // the stage was entered by an earlier run of this process
 	ahead   bool   // the job only fetches

@@ -97,6 +97,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	}
 	job.out.Reset()
 	changes := plan.Changes
+	job.Skipped = len(plan.Result.Sources)
 	job.Log.Info("patch set prepared", "packages", len(changes), "kept_back", len(plan.Result.Kept))
 	if err := p.recordServices(ctx, job); err != nil {
 		return err
@@ -249,7 +250,7 @@ func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 		return err
 	}
 	plan, err := work.Plan()
-	if err != nil || len(plan.Unneeded) == 0 {
+	if err != nil || len(plan.Unneeded) == 0 || job.Late {
 		return nil //nolint:nilerr // without a plan there is nothing to remove
 	}
 	if err := p.run(ctx, job, manager.Remove(plan.Unneeded, job.timeout())); errors.Is(err, transaction.ErrDetached) {

@@ -151,6 +151,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	}
 	if err := job.beforeRestart(ctx); err != nil {
 		if why, ok := errors.AsType[StayUpError](err); ok {
+			job.Late = job.resumed
 			return e.stayedUp(how, job, next, why)
 		}
 		return err

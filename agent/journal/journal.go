@@ -50,6 +50,8 @@ type Entry struct {
 	// Fetched is set once the payload is verified and on disk, and Prefetched once its packages or images are too.
 	Fetched    *Fetched `json:"fetched,omitempty"`
 	Prefetched bool     `json:"prefetched,omitempty"`
+	// Skipped is install.Job.Skipped of that fetch.
+	Skipped int `json:"skipped,omitempty"`
 	// Worked is how much of its timeout the command had used up when it last began to wait.
 	Worked time.Duration `json:"worked,omitempty"`
 	Leave  Leave         `json:"leave,omitzero"`

@@ -233,3 +233,6 @@ func (s shared) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api
 
 // Open implements contentstore.Swarm.
 func (s shared) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }
+
+// StopUnwanted ends the fetches that nobody waits for.
+func (m *Mirror) StopUnwanted() { m.fetches.StopUnwanted() }

@@ -3,7 +3,9 @@
 package patching
 
 import (
+	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -130,6 +132,36 @@ func TestPatchSetRollback(t *testing.T) {
 	require.Equal(t, "2.0 install ok installed", r.Dpkg("tool"))
 	rollBackPatches(r)
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("tool"))
+}
+
+// TestPatchSetInstallsWithoutANode fetches ahead while an application holds the machine. When it lets go, the
+// agent has restarted, and neither the node nor the package is to be had.
+func TestPatchSetInstallsWithoutANode(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	node := m.Found()
+	r := harness.NewPrivateRootOf(m)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "charts"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install charts")
+	s.Release("2.0", harness.Deb{Name: "charts"})
+	r.Must("apt-get -q update")
+	r.Scan()
+	s.Approve("2026.9", "--to", "agent:"+r.Agent, "--rehearse-within", "0s")
+	r.Must("redflag agent hold --for 1h")
+	m.Run("rollout", "create", "2026.9", "--to", "all", "--fetch-ahead", "--rollout-id", "r1")
+	m.Eventually("the machine is ready", func() bool { return strings.Contains(m.Run("rollout", "show", "r1"), "ready to change: 1 of 1") })
+	require.Equal(t, "1.0 install ok installed", r.Dpkg("charts"))
+
+	node.Kill()
+	require.NoError(t, os.Remove(s.Pool("charts", "2.0")))
+	r.Must("kill -9 $(cat /run/agent.pid); redflag agent hold --release")
+	m.Eventually("the package is upgraded", func() bool { return r.Dpkg("charts") == "2.0 install ok installed" })
+	node.Start()
+	m.Retry("the node is back", "rollout", "show", "r1")
+	require.Equal(t, 1, m.AwaitRollout("r1").Counts["succeeded"])
 }
 
 // rollBackPatches returns the machine to the versions before its patch set.

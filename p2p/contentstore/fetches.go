@@ -65,6 +65,9 @@ type Progress struct {
 	once  sync.Once
 	done  atomic.Int64 // bytes of this content
 	err   error        // valid once ready is closed; nil if the content can be used
+
+	cancel  context.CancelFunc
+	callers atomic.Int32 // that wait for it now
 }
 
 // Add records that work was done: n bytes have arrived, for example.
@@ -112,6 +115,8 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 	if err != nil {
 		return api.ContentState{}, err
 	}
+	p.callers.Add(1)
+	defer p.callers.Add(-1)
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
@@ -131,6 +136,17 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 	}
 }
 
+// StopUnwanted ends the fetches that no caller waits for. The next fetch continues with their partial files.
+func (f *Fetches) StopUnwanted() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.running {
+		if p.callers.Load() == 0 {
+			p.cancel()
+		}
+	}
+}
+
 // start returns the running fetch of content, or starts one.
 func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 	f.mu.Lock()
@@ -141,10 +157,10 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 	if len(f.running) >= maxFetches || f.ctx.Err() != nil {
 		return nil, api.Errorf(api.CodeRateLimited, "too many contents are being fetched")
 	}
-	p := &Progress{all: f, ready: make(chan struct{})}
-	f.running[c.SHA256] = p
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it keeps the correlation ID
 	stop := context.AfterFunc(f.ctx, cancel)                       //nolint:contextcheck // the work outlives the request, not the mirror
+	p := &Progress{all: f, ready: make(chan struct{}), cancel: cancel}
+	f.running[c.SHA256] = p
 	f.work.Go(func() {
 		defer cancel()
 		defer stop()

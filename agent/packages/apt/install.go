@@ -50,7 +50,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	j := &job{Manager: m, Job: of, plan: &patchset.Plan{}}
 	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused} {
 		if err := step(ctx); err != nil {
-			return nil, err
+			return nil, j.unrepaired(ctx, err)
 		}
 	}
 	if len(j.plan.Changes) == 0 && !of.Rehearsal { // with changes, apt either finishes the unfinished packages or fails
@@ -60,10 +60,18 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	}
 	if len(j.plan.Changes) > 0 && !of.Rehearsal {
 		if err := j.download(ctx, out); err != nil {
-			return nil, err
+			return nil, j.unrepaired(ctx, err)
 		}
 	}
 	return j.plan, of.Keep(j.plan)
+}
+
+// unrepaired adds patchset.ErrUnfinished to the error of a job that has had to leave a repair out.
+func (j *job) unrepaired(ctx context.Context, err error) error {
+	if j.Ahead && j.database().Problem(ctx) != "" {
+		return fmt.Errorf("%w; %w", err, patchset.ErrUnfinished)
+	}
+	return err
 }
 
 // download fetches the packages of the plan.

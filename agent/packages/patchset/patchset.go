@@ -7,6 +7,7 @@ package patchset
 
 import (
 	"cmp"
+	"errors"
 	"os"
 	"time"
 
@@ -53,3 +54,6 @@ func (j *Job) Clear() error { return os.RemoveAll(j.Dir) }
 func Missing(what string, err error) error {
 	return api.Failf(cmp.Or(api.ClassOf(err), api.ErrorNetwork), "%s was not fetched: %w", what, err)
 }
+
+// ErrUnfinished is part of the error of a job with Ahead that may only have failed because it must not repair.
+var ErrUnfinished = errors.New("the package manager has unfinished work")

@@ -1,0 +1,35 @@
+package contentstore
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func TestOnlyUnwantedFetchesStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := NewFetches(FetchesConfig{
+			Store: open(t, t.TempDir(), 1<<20, func(string) bool { return false }), Logger: hclog.NewNullLogger(),
+			Fetch: func(ctx context.Context, _ api.Content, _ *Progress) (string, error) {
+				<-ctx.Done()
+				return "", ctx.Err()
+			},
+		})
+		defer f.Close()
+		wanted, left := api.Content{SHA256: strings.Repeat("a", 64), Size: 1}, api.Content{SHA256: strings.Repeat("b", 64), Size: 1}
+		go func() { _, _ = f.Obtain(t.Context(), wanted, time.Hour) }()
+		_, err := f.Obtain(t.Context(), left, time.Second)
+		require.NoError(t, err)
+		require.True(t, f.Runs(left.SHA256), "a fetch outlives its caller")
+		f.StopUnwanted()
+		synctest.Wait()
+		require.Equal(t, []bool{true, false}, []bool{f.Runs(wanted.SHA256), f.Runs(left.SHA256)})
+	})
+}
