@@ -41,7 +41,6 @@ redflag rollout create feature --rollback --to all --watch`)
 	d.with("--version 8", "--version 9").rest(you) // a fleet has one or the other
 	p.rest(you)
 	device.await("cat /data/redflag/artifacts/app/current/app.bin", "1.4.0")
-	you.run(`redflag settings set --label role=till "maintenance.windows=mon-fri 22:00-04:00 Europe/Berlin; sat,sun 00:00-24:00"`)
 
 	servesOtherPrograms(you)
 }
@@ -52,6 +51,14 @@ for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --watc
 redflag artifacts show app 1.4.0`)
 	p := you.open("rollouts.md")
 	tonight := rolloutIn(p.with("mon-fri", closedDay()).through("--window", you))
+	p.with("2026-12-15..2027-01-06", "2020-12-15..2021-01-06").through("maintenance.freeze", you)
+	you.run("redflag publish app.bin --name charts --version 7")
+	charts := rolloutIn(p.with("role=ship", "role=kiosk").with("sun 02", closedDay()+" 02").through("--fetch-ahead", you))
+	you.await("redflag rollout show "+charts, "ready to change: 1 of 1")
+	kiosk.run(`sudo redflag agent hold --for 2h --reason "stocktaking"`)
+	you.await("redflag agents show kiosk-17", "stocktaking")
+	kiosk.run("sudo redflag agent hold --release")
+	require.Contains(you.t, you.run("redflag token create --allow-reboot"), " --system --allow-reboot\n")
 	now := rolloutIn(you.run("redflag rollout create app --version 1.4.0 --to all --watch"))
 	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "redflag rollout abort "+tonight)
 	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"
