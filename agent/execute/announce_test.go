@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,14 +44,14 @@ func TestAnnounce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMachine(t, "1.0", "2.0")
 				m.install("1.0")
-				polls := 0
-				m.requestPoll = func() { polls++ }
+				var polls atomic.Int32
+				m.requestPoll = func() { polls.Add(1) }
 				cmd := command(1)
 				cmd.Kind, cmd.Version, cmd.Announce = api.KindInstall, "2.0", tc.rule
 				accept(t, m.journal, cmd)
 				go m.work()
 				synctest.Wait()
-				require.Equal(t, []any{1, "payload 1.0"}, []any{polls, running(t, m.versions.Dir)})
+				require.Equal(t, []any{1, "payload 1.0"}, []any{int(polls.Load()), running(t, m.versions.Dir)})
 				tc.node(m)
 				synctest.Wait()
 				require.Equal(t, "payload "+tc.version, running(t, m.versions.Dir))

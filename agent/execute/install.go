@@ -169,7 +169,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 	how := job.New.Install
 	e.update(func() { t.payload = how.Kind() })
 	job.Begin = func() error {
-		if t.Prefetched && job.Skipped > t.Skipped {
+		if t.terms.FetchAhead && t.Prefetched && job.Skipped > t.Skipped {
 			return api.Failf(api.ErrorNetwork, "a package source does not answer that did when the packages were fetched")
 		}
 		err := e.beforeChange(ctx, t, api.PhaseInstalling)

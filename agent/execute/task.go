@@ -66,6 +66,7 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	t.log = telemetry.For(ctx, e.log).With(telemetry.KeyCommand, t.cmd.ID, "kind", t.cmd.Kind, "artifact", t.cmd.Artifact, "version", t.cmd.Version)
 	if en.Install != nil {
 		t.payload, t.restarts = en.Install.New.Install.Kind(), en.Install.Stage == install.StageRebooting
+		t.restartWaits = t.restarts && en.Install.Tries == 0
 	}
 	deadline := en.Deadline
 	if t.cmd.Terms != nil {

@@ -240,7 +240,7 @@ func TestRebootFollowsTheInstallThatWaitedWithIt(t *testing.T) {
 		install.Announce = api.AnnounceAsk
 		m.send(install, inWindow(api.Command{ID: command(2).ID, Kind: api.KindReboot}, "02:00-03:00"))
 		m.runs()
-		require.Equal(t, "waiting: behind install app 1", m.after(150*time.Minute, 2))
+		require.Equal(t, "waiting: behind install app 1", m.after(121*time.Minute, 2))
 		m.answers(api.PollResponse{Proceed: []string{install.ID}})
 		require.Equal(t, []string{"succeeded", "failed"}, []string{m.status(1), m.status(2)})
 	})

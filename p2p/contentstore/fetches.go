@@ -2,6 +2,7 @@ package contentstore
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -121,6 +122,9 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 	defer timer.Stop()
 	select {
 	case <-p.ready:
+		if errors.Is(p.err, context.Canceled) && f.ctx.Err() == nil { // by StopUnwanted; the next call starts it again
+			return api.ContentState{Progress: f.moved.Load()}, nil
+		}
 		if p.err != nil {
 			return api.ContentState{}, p.err
 		}

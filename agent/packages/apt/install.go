@@ -100,6 +100,8 @@ func (m *Manager) repair(ctx context.Context, of *patchset.Job) error {
 	if err := errors.Join(transaction.AwaitLock(ctx, db.FrontendLock()), transaction.AwaitLock(ctx, db.Lock())); err != nil {
 		return err
 	}
+	ctx, cancel := transaction.UntilStop(ctx, of.Stop)
+	defer cancel()
 	if err := transaction.Run(ctx, filepath.Join(of.Dir, "repair"), m.Finish(of.ScriptTime), io.Discard); errors.Is(err, transaction.ErrDetached) {
 		return err
 	}

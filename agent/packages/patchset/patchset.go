@@ -35,6 +35,8 @@ type Job struct {
 	// BeforeRepair is called before Prepare finishes the work of an interrupted package manager, which changes
 	// the machine. An error stops Prepare. It may be nil.
 	BeforeRepair func() error
+	// Stop is closed when the agent stops. Nothing else interrupts a repair.
+	Stop <-chan struct{}
 	// ScriptTime is the timeout of a package's script while Prepare finishes half-installed packages.
 	ScriptTime time.Duration
 	// Begun are the changes of an interrupted plan that the job continues.
