@@ -126,6 +126,8 @@ func newSoak(t *testing.T) *soak {
 			t.Log(line)
 		}
 	})
+	// As in the unit of the agent. With huge pages the kernel adds up to 8 MB to a process that has not grown.
+	t.Setenv("GODEBUG", "disablethp=1")
 	m := harness.NewWideMesh(t, soakAgents, map[string]int{"n3": smallNodeDisk, soakSmallAgent: smallAgentDisk})
 	s.WideMesh = m
 	var credential identity.Credential
