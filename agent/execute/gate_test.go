@@ -305,4 +305,16 @@ func TestHooks(t *testing.T) {
 	require.NoError(t, os.Rename(m.Path("backup-before"), m.Path("drain-after")))
 	require.Equal(t, "ended: failed", m.agent(), "the machine is not back in service")
 	require.Equal(t, "drain before 2.0  1.0; backup before 2.0  1.0; backup after 2.0 succeeded 2.0; drain after 2.0 succeeded 2.0; ", calls())
+
+	retry := func() string {
+		require.NoError(t, os.Remove(m.Path("journal.db"))) // a retry has an ID of its own
+		m.send(api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0"})
+		return m.agent()
+	}
+	require.Equal(t, "ended: failed", retry(), "it has the version, but is still not in service")
+	require.NoError(t, os.Remove(m.Path("drain-after")))
+	require.Equal(t, "ended: succeeded", retry())
+	require.Equal(t, 2, strings.Count(calls(), "drain after"))
+	require.Equal(t, "ended: succeeded", retry())
+	require.Empty(t, calls(), "there is nothing to change or to make up for")
 }

@@ -44,6 +44,15 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 	return e.changeLater(t)
 }
 
+// withoutChange ends a command that finds nothing to change. If the hooks have failed after the last change, the
+// machine may still be out of service, so they run again, and their result is the command's.
+func (e *Executor) withoutChange(ctx context.Context, t *task) error {
+	if hooks, err := e.holds.Hooks(); (len(hooks) == 0 && err == nil) || !e.holds.AfterFailed() {
+		return nil
+	}
+	return e.beforeChange(ctx, t, api.PhaseInstalling)
+}
+
 // afterChange calls the hooks after a change that has ended with err, or was put off. It returns the
 // command's result: a machine that a hook could not put back into service has not succeeded.
 func (e *Executor) afterChange(t *task, err error) error {
@@ -54,8 +63,7 @@ func (e *Executor) afterChange(t *task, err error) error {
 	if errors.Is(err, errLater) {
 		result = "later"
 	}
-	hooks, failed := e.holds.Hooks()
-	failed = errors.Join(failed, holds.After(context.WithoutCancel(t.agent), hooks, &t.cmd, result))
+	failed := e.holds.After(context.WithoutCancel(t.agent), &t.cmd, result)
 	t.Hooked, t.prepared = false, false
 	if failed == nil {
 		return err

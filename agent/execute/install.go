@@ -46,8 +46,11 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 		return err
 	}
 	if order == 0 {
-		if ok, err := e.present(ctx, t.log, target, cur); ok || err != nil {
+		switch ok, err := e.present(ctx, t.log, target, cur); {
+		case err != nil:
 			return err
+		case ok:
+			return e.withoutChange(ctx, t)
 		}
 	}
 	record, err := e.obtain(ctx, t, target, cur)

@@ -30,7 +30,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	}
 	if undoes := t.cmd.Undoes; undoes != "" && (cur == nil || cur.Version != undoes) {
 		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
-		return nil
+		return e.withoutChange(ctx, t)
 	}
 	prev, err := e.versions.Previous(name)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/internal/text"
 )
 
@@ -23,6 +24,8 @@ const (
 	exitLater = 75
 	// hookTime limits one run of a hook, which may make a backup.
 	hookTime = time.Hour
+	// fileAfterFailed exists in the data directory while the last run of the hooks after a change has failed.
+	fileAfterFailed = "hooks-failed"
 )
 
 // Hooks returns the programs in the folder of hooks, sorted by name. It leaves out what editors and package
@@ -62,14 +65,28 @@ func Before(ctx context.Context, hooks []string, cmd *api.Command, insist bool) 
 }
 
 // After runs all hooks with the argument "after", the last one first. result says how the change has ended.
-func After(ctx context.Context, hooks []string, cmd *api.Command, result string) error {
-	var errs []error
+func (m Machine) After(ctx context.Context, cmd *api.Command, result string) error {
+	hooks, err := m.Hooks()
+	errs := []error{err}
 	for _, hook := range slices.Backward(hooks) {
 		if output, err := run(ctx, hook, "after", append(env(cmd), "REDFLAG_RESULT="+result)); err != nil {
 			errs = append(errs, failed("after", output, err))
 		}
 	}
-	return errors.Join(errs...)
+	mark := filepath.Join(m.dataDir, fileAfterFailed)
+	if err := errors.Join(errs...); err != nil {
+		return errors.Join(err, durable.WriteFile(mark, nil, 0o644))
+	}
+	if err := os.Remove(mark); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// AfterFailed reports whether a hook has failed in the last call of After.
+func (m Machine) AfterFailed() bool {
+	_, err := os.Stat(filepath.Join(m.dataDir, fileAfterFailed))
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 func env(cmd *api.Command) []string {
