@@ -34,7 +34,10 @@ func (p *Plan) validateTerms() error {
 	if len(p.FetchWindows) > 0 && !p.FetchAhead {
 		return Errorf(CodeInvalid, "a window for fetching needs a rollout that fetches ahead").WithHint("add --fetch-ahead")
 	}
-	if p.OverrideHoldsAfter < 0 || time.Duration(p.OverrideHoldsAfter) >= p.RolloutExpiry() {
+	if p.OverrideHoldsAfter < 0 {
+		return Errorf(CodeInvalid, "the time after which holds are overridden is negative").WithHint("use a time such as 3d")
+	}
+	if time.Duration(p.OverrideHoldsAfter) >= p.RolloutExpiry() {
 		return Errorf(CodeInvalid, "holds would be overridden after %s, and the rollout expires after %s", p.OverrideHoldsAfter, Duration(p.RolloutExpiry())).
 			WithHint("use a shorter --override-holds-after, or a longer --expires")
 	}

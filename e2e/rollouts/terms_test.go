@@ -38,6 +38,7 @@ func TestFetchAheadHoldAndReplace(t *testing.T) {
 	m.Run("rollout", "create", "app@2", "--to", "all", "--urgent", "--per-label", "role=1", "--override-holds-after", "3d", "--rollout-id", "r2")
 	awaitRollout(m, "the earlier rollout ends well", func(r *api.Rollout) bool { return r.Outcome() == "done" })
 	shows("replaced by 2", "commands", "--rollout", "r1")
+	shows("replaced by 2", "rollout", "show", "r1")
 	shows("(held by an administrator since ", "rollout", "show", "r2")
 	shows("stocktaking", "agents", "show", "a1")
 	require.NoDirExists(t, m.Path("a1", "artifacts", "app", "current"))

@@ -36,6 +36,9 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 			most = reason
 		}
 	}
+	if len(reasons) > 1 {
+		most += "; not the same for all"
+	}
 	r.Waiting += fmt.Sprintf(" (%s)", cmp.Or(most, "until the next poll"))
 }
 

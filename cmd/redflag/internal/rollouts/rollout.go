@@ -241,6 +241,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
 	fmt.Fprintf(out, "%s  %s  to %s\n%s: %s\n", r.ID, what, r.Selector, r.Outcome(), countText(r))
 	printReasons(cmd, r)
+	printReplaced(cmd, r)
 	for _, c := range r.Concerns {
 		fmt.Fprintf(out, "  %s\n", cli.Plain(c.Summary))
 	}
@@ -285,6 +286,27 @@ func remainingText(r api.Rollout) string {
 
 // artifactText renders "app 1.4.0", "app" or nothing.
 func artifactText(name, version string) string { return strings.TrimSpace(name + " " + version) }
+
+// printReplaced names the newer versions for which commands were cancelled.
+func printReplaced(cmd *cobra.Command, r api.Rollout) {
+	if r.Counts[api.StateCancelled] == 0 {
+		return
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return
+	}
+	cancelled, _ := api.List[api.Command](cmd.Context(), client, "/v1/commands", url.Values{"rollout": {r.ID}, "state": {string(api.StateCancelled)}}, cli.MaxCompletions)
+	var versions []string
+	for _, c := range cancelled {
+		if c.ReplacedBy != "" && !slices.Contains(versions, c.ReplacedBy) {
+			versions = append(versions, c.ReplacedBy)
+		}
+	}
+	if len(versions) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "  replaced by %s\n", cli.Plain(strings.Join(versions, ", ")))
+	}
+}
 
 // maxReasons is the number of different reasons to print for a failed rollout.
 const maxReasons = 5
