@@ -107,8 +107,11 @@ func firstOpening(windows []api.Window, now time.Time) time.Time {
 		zone, _ := time.LoadLocation(w.Zone)
 		year, month, today := now.In(zone).Date()
 		for day := range days {
-			if t := time.Date(year, month, today+day, 0, w.From, 0, 0, zone); t.After(now) && t.Before(first) && w.Open(t) {
-				first = t
+			start := time.Date(year, month, today+day, 0, w.From, 0, 0, zone)
+			for _, t := range []time.Time{start, start.Add(time.Hour)} { // the clocks may skip the start
+				if t.After(now) && t.Before(first) && w.Open(t) {
+					first = t
+				}
 			}
 		}
 	}
