@@ -312,9 +312,35 @@ func TestHooks(t *testing.T) {
 		return m.agent()
 	}
 	require.Equal(t, "ended: failed", retry(), "it has the version, but is still not in service")
-	require.NoError(t, os.Remove(m.Path("drain-after")))
-	require.Equal(t, "ended: succeeded", retry())
-	require.Equal(t, 2, strings.Count(calls(), "drain after"))
+	require.NoError(t, os.Rename(m.Path("drain-after"), m.Path("backup-before")))
+	require.Equal(t, "held by the hook 20-backup: the disk is busy", retry())
+	require.NoError(t, os.Remove(m.Path("backup-before")))
+	require.Equal(t, "ended: succeeded", m.agent())
+	require.Equal(t, 2, strings.Count(calls(), "drain after 2.0 succeeded"))
 	require.Equal(t, "ended: succeeded", retry())
 	require.Empty(t, calls(), "there is nothing to change or to make up for")
+
+	m.write("drain-after", "1")
+	require.NoError(t, os.Remove(m.Path("journal.db")))
+	m.send(api.Command{Kind: api.KindRollback, Artifact: "app", Undoes: "2.0"})
+	require.Equal(t, "ended: failed", m.agent())
+	require.Contains(t, calls(), "drain after  succeeded 1.0")
+	en, err := testJournal(t, m.Path("journal.db")).Get("r:a")
+	require.NoError(t, err)
+	require.Equal(t, api.ErrorRefused, en.Final.Failure.Class, "so that nodes do not install 2.0 again")
+}
+
+func TestHookFailsAfterARollbackThatCannotBeRepeated(t *testing.T) {
+	t.Parallel()
+	m := newTill(t, api.InstallFile)
+	m.send(api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0"})
+	require.Equal(t, "ended: succeeded", m.agent())
+	require.NoError(t, os.Remove(m.Path("journal.db")))
+
+	m.write("hooks/drain", "#!/bin/sh\ntest $1 = before || { echo no pool; exit 1; }\n")
+	m.send(api.Command{Kind: api.KindRollback, Artifact: "app"})
+	require.Equal(t, "ended: succeeded", m.agent())
+	en, err := testJournal(t, m.Path("journal.db")).Get("r:a")
+	require.NoError(t, err)
+	require.Contains(t, en.Final.Log.Stderr, "no pool")
 }

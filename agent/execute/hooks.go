@@ -69,5 +69,16 @@ func (e *Executor) afterChange(t *task, err error) error {
 		return err
 	}
 	t.log.Warn("hook failed", telemetry.KeyError, failed)
-	return cmp.Or[error](err, api.Failf(api.ErrorHealth, "%w", failed))
+	switch {
+	case err != nil:
+		return err
+	case t.cmd.Kind != api.KindRollback:
+		return api.Failf(api.ErrorHealth, "%w", failed)
+	case t.cmd.Undoes != "": // after a failure of health, nodes would install the undone version again
+		return api.Failf(api.ErrorRefused, "%w", failed)
+	}
+	// A retry of this rollback would go back one more version.
+	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
+	t.Log.Stderr += failed.Error() + "\n"
+	return nil
 }

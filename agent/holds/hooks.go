@@ -24,7 +24,7 @@ const (
 	exitLater = 75
 	// hookTime limits one run of a hook, which may make a backup.
 	hookTime = time.Hour
-	// fileAfterFailed exists in the data directory while the last run of the hooks after a change has failed.
+	// fileAfterFailed marks in the data directory that AfterFailed is true.
 	fileAfterFailed = "hooks-failed"
 )
 
@@ -77,13 +77,16 @@ func (m Machine) After(ctx context.Context, cmd *api.Command, result string) err
 	if err := errors.Join(errs...); err != nil {
 		return errors.Join(err, durable.WriteFile(mark, nil, 0o644))
 	}
+	if result != string(api.StateSucceeded) { // a hook may skip its failing step for other results
+		return nil
+	}
 	if err := os.Remove(mark); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// AfterFailed reports whether a hook has failed in the last call of After.
+// AfterFailed reports whether a hook has failed in After, and no change has succeeded since.
 func (m Machine) AfterFailed() bool {
 	_, err := os.Stat(filepath.Join(m.dataDir, fileAfterFailed))
 	return !errors.Is(err, fs.ErrNotExist)
