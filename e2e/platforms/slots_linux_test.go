@@ -141,7 +141,7 @@ func TestPlatformRestart(t *testing.T) {
 		return err == nil
 	})
 	d.shell("rm /run/written")
-	d.Eventually("the restart waits", func() bool { return strings.Contains(d.Run("commands", id), "when its maintenance window opens") })
+	d.Eventually("the restart waits", func() bool { return strings.Contains(d.Run("commands", id), "window of the agent is closed") })
 	require.NoFileExists(t, d.file("/run/reboot"))
 	d.Run("settings", "set", "maintenance.windows=daily 00:00-24:00")
 	d.endsAs(api.StateSucceeded, d.reboots(id))
