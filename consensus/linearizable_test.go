@@ -205,7 +205,8 @@ func (h *history) do(ctx context.Context, p *consensustest.Processes, client, no
 	case opRead: // readAll does
 	}
 	call := time.Since(h.began)
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	// The last calls run to their end. Otherwise they could commit during readAll, whose reads are local.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	resp, err := p.Call(ctx, node, req)
 	out := opOutput{}
