@@ -195,12 +195,13 @@ const (
 	ErrorRefused     ErrorClass = "refused"     // the machine's own policy does not allow it now
 	ErrorDeadline    ErrorClass = "deadline"    // the command's deadline passed
 	ErrorBoot        ErrorClass = "boot"        // the machine restarted for a new kernel, and runs the old one
+	ErrorHook        ErrorClass = "hook"        // the machine has changed, and a hook failed afterwards
 )
 
 // ErrorClasses lists the known classes.
 var ErrorClasses = []ErrorClass{
 	ErrorNetwork, ErrorVerify, ErrorDowngrade, ErrorInstall, ErrorHealth,
-	ErrorDisk, ErrorNoPrevious, ErrorUnsupported, ErrorRefused, ErrorDeadline, ErrorBoot,
+	ErrorDisk, ErrorNoPrevious, ErrorUnsupported, ErrorRefused, ErrorDeadline, ErrorBoot, ErrorHook,
 }
 
 // Failure says why a command failed.

@@ -141,8 +141,9 @@ func TestGateChild(t *testing.T) {
 	e.settings = func() api.Settings {
 		return api.Settings{Values: map[api.SettingKey]string{api.SettingAgentScan: "0s", api.SettingWindows: m.read("closed")}}
 	}
+	rebooted := strings.Count(m.read("did"), "reboot")
 	go func() { fmt.Println("ended:", e.Run(t.Context())) }()
-	for rebooted := strings.Count(m.read("did"), "reboot"); ; time.Sleep(5 * time.Millisecond) {
+	for ; ; time.Sleep(5 * time.Millisecond) {
 		en, err := j.Get("r:a")
 		require.NoError(t, err)
 		switch _, progress := e.Activity(); {
@@ -327,7 +328,7 @@ func TestHooks(t *testing.T) {
 	require.Contains(t, calls(), "drain after  succeeded 1.0")
 	en, err := testJournal(t, m.Path("journal.db")).Get("r:a")
 	require.NoError(t, err)
-	require.Equal(t, api.ErrorRefused, en.Final.Failure.Class, "so that nodes do not install 2.0 again")
+	require.Equal(t, api.ErrorHook, en.Final.Failure.Class, "so that nodes do not install 2.0 again")
 }
 
 func TestHookFailsAfterARollbackThatCannotBeRepeated(t *testing.T) {

@@ -72,10 +72,8 @@ func (e *Executor) afterChange(t *task, err error) error {
 	switch {
 	case err != nil:
 		return err
-	case t.cmd.Kind != api.KindRollback:
-		return api.Failf(api.ErrorHealth, "%w", failed)
-	case t.cmd.Undoes != "": // after a failure of health, nodes would install the undone version again
-		return api.Failf(api.ErrorRefused, "%w", failed)
+	case t.cmd.Kind != api.KindRollback || t.cmd.Undoes != "":
+		return api.Failf(api.ErrorHook, "%w", failed)
 	}
 	// A retry of this rollback would go back one more version.
 	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})

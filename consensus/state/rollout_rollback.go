@@ -182,7 +182,8 @@ func (m *Machine) UndoneWith(id string) string {
 // settleRollback updates the assignments of an agent whose rollback has finished.
 func (t *tx) settleRollback(c *command, row *executionRow) {
 	r, agent := &c.rollout, roaring.BitmapOf(c.ordinal)
-	stays := row.State == api.StateCancelled || row.final()
+	wentBack := t.uses(LevelEvidence) && row.Failure != nil && row.Failure.Class == api.ErrorHook
+	stays := row.State == api.StateCancelled || (row.final() && !wentBack)
 	switch {
 	case !r.PerAgent: // the assignments changed when the rollout was created
 	case r.FollowUpOf != "" && stays:

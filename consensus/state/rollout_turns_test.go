@@ -166,3 +166,21 @@ func TestReadyCanaryKeepsItsPlace(t *testing.T) {
 	got := r.after(5*24*time.Hour, 4, canary)
 	require.Equal(t, []any{api.RolloutRunning, 1, 1, 0}, []any{got.State, got.Released, got.Ready, got.Failures()})
 }
+
+// The machine has gone back, but may be out of service.
+func TestHookThatFailsAfterARollbackStopsTheSite(t *testing.T) {
+	r := versions(t, 2)
+	members, err := r.AgentSet([]string{agentName(0), agentName(1)})
+	require.NoError(t, err)
+	r.must(CreateRollout{
+		ID: "b1", Kind: api.KindRollback, Artifact: "app", Selector: everybody, RollbackOf: "r2", Members: members,
+		Plan: &api.Plan{PerSite: 1, Retries: api.DefaultRetries()},
+	})
+	first, second := r.downloads(0), r.downloads(1)
+	r.must(begins(first))
+	r.reports(first, api.StateFailed, api.ErrorHook)
+	require.Contains(t, r.noTurn(second), agentName(0)+" of site berlin has failed")
+
+	r.must(CancelRollout{"b1"})
+	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"), "the bad version does not come back")
+}
