@@ -66,6 +66,7 @@ func TestTermsOfAPlan(t *testing.T) {
 		"fetches ahead":             {FetchWindows: []Window{{Days: []int{1}, Zone: "UTC"}}},
 		"is not understood":         {FetchAhead: true, FetchWindows: []Window{{Days: []int{1}, Zone: "UTC", Week: 5}}},
 		"the rollout expires after": {OverrideHoldsAfter: DefaultExpiry},
+		"is negative":               {OverrideHoldsAfter: -1},
 		"per site is out of range":  {PerSite: -1},
 		"per label are not valid":   {PerLabel: map[string]int{"pair": 0}},
 	} {

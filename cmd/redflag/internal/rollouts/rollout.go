@@ -287,18 +287,27 @@ func remainingText(r api.Rollout) string {
 // artifactText renders "app 1.4.0", "app" or nothing.
 func artifactText(name, version string) string { return strings.TrimSpace(name + " " + version) }
 
+// someCommands returns the first commands of a rollout that a filter of /v1/commands selects. They
+// only add detail to a state that is known, so an error is a warning.
+func someCommands(cmd *cobra.Command, rolloutID, filter, value string) []api.Command {
+	var commands []api.Command
+	client, err := cli.Connect(cmd)
+	if err == nil {
+		commands, err = api.List[api.Command](cmd.Context(), client, "/v1/commands", url.Values{"rollout": {rolloutID}, filter: {value}}, cli.MaxCompletions)
+	}
+	if err != nil {
+		cli.PrintWarning(cmd, fmt.Sprintf("the reasons why commands ended are not shown: %v", err))
+	}
+	return commands
+}
+
 // printReplaced names the newer versions for which commands were cancelled.
 func printReplaced(cmd *cobra.Command, r api.Rollout) {
 	if r.Counts[api.StateCancelled] == 0 {
 		return
 	}
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return
-	}
-	cancelled, _ := api.List[api.Command](cmd.Context(), client, "/v1/commands", url.Values{"rollout": {r.ID}, "state": {string(api.StateCancelled)}}, cli.MaxCompletions)
 	var versions []string
-	for _, c := range cancelled {
+	for _, c := range someCommands(cmd, r.ID, "state", string(api.StateCancelled)) {
 		if c.ReplacedBy != "" && !slices.Contains(versions, c.ReplacedBy) {
 			versions = append(versions, c.ReplacedBy)
 		}
@@ -316,16 +325,8 @@ func printReasons(cmd *cobra.Command, r api.Rollout) {
 	if r.Failures() == 0 {
 		return
 	}
-	client, err := cli.Connect(cmd)
-	if err != nil {
-		return
-	}
-	failed, err := api.List[api.Command](cmd.Context(), client, "/v1/commands", url.Values{"rollout": {r.ID}, "failed": {"true"}}, cli.MaxCompletions)
-	if err != nil {
-		return // the state of the rollout is known, and the next line says how to list the reasons
-	}
 	byClass := map[api.ErrorClass][]api.Command{}
-	for _, c := range failed {
+	for _, c := range someCommands(cmd, r.ID, "failed", "true") {
 		if c.Failure != nil {
 			byClass[c.Failure.Class] = append(byClass[c.Failure.Class], c)
 		}

@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // A rollout with waves halts by default when a version fails, also in its last wave, and never
@@ -69,4 +71,17 @@ func TestWindowThatOpensAfterTheRolloutsEnd(t *testing.T) {
 			require.Equal(t, want == "", warnings.Len() == 0, window)
 		}
 	})
+}
+
+// On 28 March 2027 the clocks of Berlin go from 02:00 to 03:00.
+func TestFirstOpeningWhenTheClocksSkipAnHour(t *testing.T) {
+	saturday := time.Date(2027, time.March, 27, 12, 0, 0, 0, time.UTC)
+	for window, want := range map[string]string{
+		"sun 02:00-05:00 Europe/Berlin": "2027-03-28 03:00 CEST",
+		"sun 02:00-03:00 Europe/Berlin": "2027-04-04 02:00 CEST",
+	} {
+		windows, err := cli.WindowsFlag([]string{window})
+		require.NoError(t, err)
+		require.Equal(t, want, firstOpening(windows, saturday).Format("2006-01-02 15:04 MST"), window)
+	}
 }
