@@ -205,8 +205,7 @@ func (h *history) do(ctx context.Context, p *consensustest.Processes, client, no
 	case opRead: // readAll does
 	}
 	call := time.Since(h.began)
-	// The last calls run to their end. Otherwise they could commit during readAll, whose reads are local.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second) // the last calls get their answers too
 	defer cancel()
 	resp, err := p.Call(ctx, node, req)
 	out := opOutput{}
@@ -244,11 +243,13 @@ func (h *history) add(client int, in opInput, out opOutput, call time.Duration) 
 func (h *history) readAll(t *testing.T, p *consensustest.Processes) {
 	t.Helper()
 	p.WaitConverged()
+	// The reads are local, and a call without an answer can still commit between two of them. So they
+	// count as concurrent with each other, and as later than every answer.
+	call := time.Since(h.began)
 	const chunk = 500
 	for node := range linNodes {
 		for at := 0; at < len(h.commands); at += chunk {
 			ids := h.commands[at:min(at+chunk, len(h.commands))]
-			call := time.Since(h.began)
 			resp, err := p.Call(t.Context(), node, consensustest.Request{Commands: ids})
 			require.NoError(t, err)
 			for i, c := range resp.Commands {
