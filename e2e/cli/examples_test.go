@@ -37,7 +37,7 @@ func TestExamplesRunAsTheyStand(t *testing.T) {
 		out := m.Run("agents")
 		return strings.Contains(out, "role=kiosk") && strings.Contains(out, "link=metered") && strings.Count(out, " idle ") == 2
 	})
-	require.Contains(t, m.Log("van"), `"download_limit":"2mbit"`)
+	m.AwaitLog("van", `"download_limit":"2mbit"`)
 	m.Run("settings", "set", "agent.download_limit=1mbit", "agent.upload_limit=1mbit", "poll.idle=1s")
 	van.Kill()
 	van.Start() // its first poll brings the settings

@@ -19,14 +19,8 @@ func TestLeaderComesBackElsewhere(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	procs := m.Cluster()
-	var leader, other *harness.Proc
-	for _, n := range m.Nodes(procs["n1"]) {
-		if n.Leader {
-			leader = procs[n.ID]
-		} else {
-			other = procs[n.ID]
-		}
-	}
+	id, others := m.Leader(procs["n1"])
+	leader, other := procs[id], procs[others[0]]
 	old := leader.Runtime.Mesh
 	leader.Kill()
 	m.Retry("the others take a write", "settings", "set", "poll.idle=7s", "--server", other.Runtime.API)

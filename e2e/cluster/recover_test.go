@@ -68,7 +68,7 @@ func TestReadReplicaServesAgents(t *testing.T) {
 	m.Publish("1.0.0", harness.Random(1, 1<<20))
 	r := m.RollOut("--version", "1.0.0", "--to", "all")
 	require.Equal(t, "succeeded", m.CommandOf(r, "a1").State)
-	require.Contains(t, m.Log("far"), "report committed")
+	m.AwaitLog("far", "report committed")
 	require.NotContains(t, m.Log("n1"), "report committed")
 	require.Contains(t, m.Run("rollout", "show", r.ID, "--server", far.Runtime.API), "done", "it knows what came of it")
 	require.Equal(t, 1, m.Voters(m.First))

@@ -84,6 +84,15 @@ func checkOf(m *harness.Mesh, name string) api.Check {
 	return api.Check{}
 }
 
+// awaitGone waits until the first node answers with a check that does not name a problem.
+func awaitGone(m *harness.Mesh, name, problem string) {
+	m.T.Helper()
+	m.Eventually("the check "+name+" no longer says "+problem, func() bool {
+		c := checkOf(m, name)
+		return c.Name != "" && !strings.Contains(c.Detail, problem)
+	})
+}
+
 // expiredKeys starts a cluster whose root and targets expired a month ago.
 func expiredKeys(t *testing.T, m *harness.Mesh) {
 	t.Helper()
@@ -98,7 +107,7 @@ func expiredKeys(t *testing.T, m *harness.Mesh) {
 	require.NoError(t, client.Do(t.Context(), http.MethodPut, "/v1/trust", api.TrustUpdate{Root: repo.Root()}, nil))
 
 	m.Run(advice(m, "certificates")...)
-	require.NotContains(t, checkOf(m, "certificates").Detail, "metadata expired")
+	awaitGone(m, "certificates", "metadata expired")
 	m.Publish("1.0.0", harness.Random(1, 1<<10))
 }
 
@@ -144,7 +153,7 @@ func lostNodes(t *testing.T, m *harness.Mesh) {
 	_, _, err := m.Try("nodes", "remove", "n3", "--stolen", "--keys", m.Path("nowhere"))
 	require.NoError(t, err)
 	m.Run(advice(m, "certificates")...)
-	require.NotContains(t, checkOf(m, "certificates").Detail, "stolen")
+	awaitGone(m, "certificates", "stolen")
 
 	m.Eventually("two nodes vote", func() bool { return m.Voters(m.First) == 2 })
 	procs["n2"].Kill()

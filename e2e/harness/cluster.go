@@ -34,6 +34,23 @@ func (m *Mesh) Nodes(via *Proc) []NodeView {
 	return nodes
 }
 
+// Leader waits until one node knows a leader, and returns the leader's ID and those of the other nodes.
+func (m *Mesh) Leader(via *Proc) (leader string, others []string) {
+	m.T.Helper()
+	m.Eventually("there is a leader", func() bool {
+		others = nil
+		for _, n := range m.Nodes(via) {
+			if n.Leader {
+				leader = n.ID
+			} else {
+				others = append(others, n.ID)
+			}
+		}
+		return leader != ""
+	})
+	return leader, others
+}
+
 // Voters counts the live voters that one node sees.
 func (m *Mesh) Voters(via *Proc) int {
 	return len(slices.DeleteFunc(m.Nodes(via), func(n NodeView) bool { return !n.Voter || !n.Alive }))

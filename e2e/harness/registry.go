@@ -120,6 +120,7 @@ func (r *ImageRegistry) Write(ref string, img v1.Image) {
 }
 
 // Pulls returns how many times a blob or manifest was sent to other programs, and how many times to RedFlag.
+// The first 4 KiB, with which an agent keeps an engine waiting while the mesh is slow, do not count.
 func (r *ImageRegistry) Pulls(digest string) (others, nodes int) {
 	r.T.Helper()
 	b, err := os.ReadFile(r.log)
@@ -128,10 +129,11 @@ func (r *ImageRegistry) Pulls(digest string) (others, nodes int) {
 		if !bytes.Contains(line, []byte("GET")) || !bytes.Contains(line, []byte(digest)) || !bytes.Contains(line, []byte("response completed")) {
 			continue
 		}
-		if bytes.Contains(line, []byte("go-containerregistry")) {
-			nodes++
-		} else {
+		switch {
+		case !bytes.Contains(line, []byte("go-containerregistry")):
 			others++
+		case !bytes.Contains(line, []byte("http.response.written=4096\n")):
+			nodes++
 		}
 	}
 	return others, nodes

@@ -1,6 +1,9 @@
 package harness
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Patience bounds every wait for something that must happen.
 const Patience = 120 * time.Second
@@ -25,4 +28,10 @@ func (m *Mesh) Within(limit time.Duration, what string, ok func() bool) {
 		}
 		time.Sleep(pause)
 	}
+}
+
+// AwaitLog waits until a process has logged a text. A process logs an event after others can see its effect.
+func (m *Mesh) AwaitLog(id, text string) {
+	m.T.Helper()
+	m.Eventually(id+" logs "+text, func() bool { return strings.Contains(m.Log(id), text) })
 }

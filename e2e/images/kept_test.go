@@ -74,7 +74,7 @@ func TestPublishedImagesOutliveTheirRegistry(t *testing.T) {
 	for _, layer := range others {
 		m.Run("mirror", "fetch", "http://"+r.Host+"/v2/other/blobs/"+layer)
 	}
-	require.Contains(t, m.Log("n1"), "content evicted")
+	m.AwaitLog("n1", "content evicted")
 	_, fetched := r.Pulls(foreignLayers[0])
 	require.Zero(t, fetched, "no machine of the region has that architecture")
 

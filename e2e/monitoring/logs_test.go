@@ -44,14 +44,7 @@ func TestOneCorrelationID(t *testing.T) {
 	m := harness.NewMesh(t)
 	m.Env = []string{"REDFLAG_DEBUG=true"} // otherwise nodes log only finished commands
 	procs := m.Cluster()
-	leader, others := "", []string{}
-	for _, n := range m.Nodes(procs["n1"]) {
-		if n.Leader {
-			leader = n.ID
-		} else {
-			others = append(others, n.ID)
-		}
-	}
+	leader, others := m.Leader(procs["n1"])
 	handler, bystander := others[0], others[1]
 	region := map[string]string{"n1": "eu", "n2": "us", "n3": "ap"}[handler]
 	m.Agent("a1", region, procs[handler])
@@ -113,10 +106,8 @@ func TestDebugForOneAgent(t *testing.T) {
 	m.Agent("a2", "eu", n1)
 	m.AwaitIdle(2)
 	m.Run("settings", "set", "debug=true", "--agent", "a1", "--for", "1h")
-	m.Eventually("a1 writes debug lines", func() bool { return strings.Contains(m.Log("a1"), `"debug":true`) })
-	m.Eventually("a2 has heard of the change as well", func() bool {
-		return strings.Count(m.Log("a2"), "settings applied") >= 2
-	})
+	m.AwaitLog("a1", `"debug":true`)
+	m.AwaitLog("a2", `"settings_version":2`)
 	require.NotContains(t, m.Log("a2"), `"debug":true`)
 	require.Contains(t, m.Run("settings", "explain", "debug", "--agent", "a1"), "agent:a1")
 	m.Run("settings", "undo", "2")
@@ -136,8 +127,8 @@ func TestDebugFromTheEnvironment(t *testing.T) {
 	m.Env = []string{"REDFLAG_DEBUG=true"}
 	m.Agent("a2", "eu", n1)
 	m.Env = nil
-	m.Eventually("a2 writes debug lines", func() bool { return strings.Contains(m.Log("a2"), `"debug":true`) })
-	m.Eventually("a1 has started", func() bool { return strings.Contains(m.Log("a1"), `"debug":false`) })
+	m.AwaitLog("a2", `"debug":true`)
+	m.AwaitLog("a1", `"debug":false`)
 	for _, quiet := range []string{"a1", "n1"} {
 		require.NotContains(t, m.Log(quiet), `"@level":"debug"`)
 		require.NotContains(t, m.Log(quiet), `"debug":true`)
@@ -152,9 +143,9 @@ func TestFollowTheLogs(t *testing.T) {
 	follow := m.Start("follow", "logs", "--follow", "--json", "--grep", "agent started",
 		"--server", n1.Runtime.API, "--credential", m.Path("n1", "operator.json"))
 	m.Agent("a1", "eu", n1)
-	m.Eventually("the line of the new agent", func() bool { return strings.Contains(m.Log("follow"), `"source":"a1"`) })
+	m.AwaitLog("follow", `"source":"a1"`)
 	m.Agent("a2", "eu", n1)
-	m.Eventually("and that of the next one", func() bool { return strings.Contains(m.Log("follow"), `"source":"a2"`) })
+	m.AwaitLog("follow", `"source":"a2"`)
 	require.Zero(t, follow.Stop())
 	require.Equal(t, 2, strings.Count(m.Log("follow"), "agent started"))
 }

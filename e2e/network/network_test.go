@@ -160,7 +160,7 @@ func TestTunnelThatLosesLargePackets(t *testing.T) {
 	m.Publish("1.0", make([]byte, 1<<20))
 	m.Retry("the agent is enrolled", "agents", "show", "a1")
 	m.RollOut("--version", "1.0", "--to", "all")
-	require.Contains(t, m.Log("a1"), "trying small packets")
+	m.AwaitLog("a1", "trying small packets")
 }
 
 // TestNamesAsMachinesHaveThem has a node whose name resolves to 127.0.1.1 on its own host, and a machine
@@ -186,7 +186,7 @@ func TestNamesAsMachinesHaveThem(t *testing.T) {
 	m.Host, m.First.Runtime.Mesh = machine, "mesh.example.org:7420"
 	began := time.Now()
 	m.Agent("a1", "eu", m.First)
-	m.Eventually("the agent is enrolled", func() bool { return strings.Contains(m.Log("a1"), "agent enrolled") })
+	m.AwaitLog("a1", "agent enrolled")
 	require.Greater(t, time.Since(began), 6*time.Second, "the dead server was asked")
 }
 

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -261,7 +260,7 @@ func TestMeteredSite(t *testing.T) {
 	const size = 6 << 20
 	payload := m.fresh("1.0.0", size)
 	m.install("1.0.0", "agent:ship1")
-	m.Eventually("the canary no longer announces", func() bool { return strings.Contains(m.Log("ship1"), "seeding changed") })
+	m.AwaitLog("ship1", "seeding changed")
 	crossed := m.crossing("ship", size)
 	m.install("1.0.0", "agent:ship2")
 	m.Eventually("both have the payload", func() bool { return m.has(payload, m.of("ship")...) })

@@ -70,11 +70,10 @@ test $site != west
 		require.LessOrEqual(t, down, mostCopies, site)
 	}
 
-	all := m.Nodes(m.First)
-	leader := all[slices.IndexFunc(all, func(n harness.NodeView) bool { return n.Leader })].ID
+	leader, others := m.Leader(m.First)
 	nodes[leader].Kill()
 	require.NoError(t, os.WriteFile(m.Path("go"), nil, 0o600))
-	survivor := nodes[map[bool]string{true: "n2", false: "n1"}[leader == "n1"]]
+	survivor := nodes[others[0]]
 	m.Eventually("two sites finish, and the third stops", func() bool {
 		show(survivor)
 		return r.Counts[api.StateSucceeded] == 6 && strings.Contains(r.Waiting, "has failed; to go on without it")

@@ -78,7 +78,10 @@ func TestAptByTheMeshBehavesLikeApt(t *testing.T) {
 // again while the agent is stopped, and disables it.
 func TestAptFetchesByTheAgent(t *testing.T) {
 	t.Parallel()
-	r := harness.NewPrivateRoot(t, "--os-updates")
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t) // the counters of a shared node would include other tests
+	m.Found()
+	r := harness.NewPrivateRootOf(m, "--os-updates")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := harness.NewAptSource(t, ln)
@@ -105,7 +108,7 @@ func TestAptFetchesByTheAgent(t *testing.T) {
 	upgrade("1.0")
 	require.Contains(t, s.Requests("large", "1.0")[0], "APT", "nobody has allowed the host yet")
 
-	r.Run("mirror", "origins", "--allow", s.Host)
+	r.Allow(s.Host)
 	s.Publish("2.0", sizes)
 	upgrade("2.0")
 	for name := range sizes {

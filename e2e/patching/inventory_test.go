@@ -5,6 +5,7 @@ package patching
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,8 @@ func fixes(r *harness.PrivateRoot) map[string]api.Fixes {
 func TestInventoryDoc(t *testing.T) {
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
+	thisMonth := func() string { return time.Now().UTC().Format("2006-01") }
+	firstMonth := thisMonth()
 	m := harness.NewMesh(t)
 	m.Found()
 	r := harness.NewPrivateRootOf(m)
@@ -85,9 +88,12 @@ func TestInventoryDoc(t *testing.T) {
 	})
 	m.First.Kill()
 	require.Regexp(t, `libssl3 +3.0.22-1`, m.Run("packages", "--server", other))
-	var files map[string]string
-	m.RunJSON(&files, "report", "--dir", m.Dir, "--server", other)
-	table := m.Sh("cat " + files["csv"])
+	var table string
+	for _, month := range slices.Compact([]string{firstMonth, thisMonth()}) {
+		var files map[string]string
+		m.RunJSON(&files, "report", "--month", month, "--dir", m.Dir, "--server", other)
+		table += m.Sh("cat " + files["csv"])
+	}
 	for _, row := range []string{
 		`patched,root\d+,eu,,libssl3,all,3.0.20-1,3.0.22-1,high,CVE-2026-54874 CVE-2026-0021,`,
 		`missing,root\d+,eu,,xz-utils,`, `approved,.*,2026-12.1,\w+,`, `failed,root\d+,.*,2026-12.2,`,

@@ -27,9 +27,11 @@ func TestEveryMachineEndsUpRight(t *testing.T) {
 
 	agents["a1"].Kill() // off from before the rollout until after it
 	agents["a2"].Kill() // revoked in the middle
-	out := m.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "label:role=till", "--wave", "25%", "--rollout-id", "r1", "--watch")
-	require.Contains(t, out, "9 succeeded")
-	require.Contains(t, out, "waiting for 2 offline agents")
+	require.Contains(t, m.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "label:role=till", "--wave", "25%", "--rollout-id", "r1", "--watch"), "offline agents")
+	m.Eventually("only these two are left", func() bool {
+		out := m.Run("rollout", "show", "r1")
+		return strings.Contains(out, "9 succeeded") && strings.Contains(out, "waiting for 2 offline agents")
+	})
 	m.Run("agents", "revoke", "a2")
 	require.Contains(t, m.Run("rollout", "show", "r1"), "1 cancelled")
 
@@ -67,7 +69,6 @@ func TestARolloutGoesOnWithoutItsFirstMachine(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()
-	m.Run("settings", "set", "rollout.offline_after=3s")
 	_, start := m.Agents(n1, 2, "role=till")
 	first := start("first", "--region", "us")
 	m.AwaitIdle(3)
@@ -75,9 +76,10 @@ func TestARolloutGoesOnWithoutItsFirstMachine(t *testing.T) {
 	first.Kill()
 	m.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "all", "--wave", "1", "--region-order", "us", "--rollout-id", "r1")
 	require.Contains(t, m.Run("rollout", "show", "r1"), "waiting for 1 agent of wave 1 of 2")
+	m.Run("settings", "set", "rollout.offline_after=3s")
 	m.Within(time.Minute, "the others have the version", func() bool { return m.Has("a1", "one") && m.Has("a2", "one") })
 	m.Eventually("the rollout says whom it waits for", func() bool {
 		return strings.Contains(m.Run("rollout", "show", "r1"), "waiting for 1 offline agent, which will follow")
 	})
-	require.Contains(t, m.Log("n1"), "rollout does not wait for offline agents")
+	m.AwaitLog("n1", "rollout does not wait for offline agents")
 }

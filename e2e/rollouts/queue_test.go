@@ -49,7 +49,7 @@ func TestCancelReachesRunningAgent(t *testing.T) {
 	for _, step := range []string{"created", "leased", "started", "cancel requested", "cancelled", "step downloading"} {
 		require.Contains(t, shown, step)
 	}
-	require.Contains(t, m.Log("a1"), "command cancelled")
+	m.AwaitLog("a1", "command cancelled")
 
 	m.Run("settings", "unset", "node.upload_limit")
 	var again harness.Rollout

@@ -118,5 +118,5 @@ func TestSnapshotCrossesThinLink(t *testing.T) {
 	harness.LeaveRow(t, "received", float64(received)/(1<<20), "MiB", "")
 	harness.LeaveRow(t, "elections", float64(elections), "", "0")
 	require.Zero(t, elections)
-	require.Contains(t, m.Log("n4"), "Installed remote snapshot")
+	m.AwaitLog("n4", "Installed remote snapshot")
 }

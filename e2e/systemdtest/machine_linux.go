@@ -75,9 +75,7 @@ func Boot(t *testing.T, c Config) *Machine {
 		tier.Missing(t, "this test needs namespaces, and overlayfs above the root file system")
 	}
 	for start := time.Now(); m.Command(t.Context(), "systemctl", "is-active", "test.target").Run() != nil; time.Sleep(50 * time.Millisecond) {
-		if time.Since(start) > patience {
-			tier.Missing(t, "systemd does not boot in a namespace of this machine")
-		}
+		require.Less(t, time.Since(start), patience, "systemd has not booted")
 	}
 	return m
 }
