@@ -214,10 +214,11 @@ func (t *tx) expireRollout(a *activeRollout) {
 	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice
 		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
 	}
-	t.leaveStopped(a)
+	stopped := t.leaveStopped(a)
 	p.endPending(api.StateTimedOut)
 	if row.PerAgent && row.FollowUpOf == "" {
-		t.leave(&row, roaring.FastOr(a.pending, a.waiting, a.retries)) // a follow-up rolls these agents back once they are online
+		// A follow-up rolls these agents back once they are online.
+		t.leave(&row, roaring.AndNot(roaring.FastOr(a.pending, a.waiting, a.retries), stopped))
 	}
 	t.closeRollout(a, row)
 }

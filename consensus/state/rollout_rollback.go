@@ -183,7 +183,7 @@ func (m *Machine) UndoneWith(id string) string {
 func (t *tx) settleRollback(c *command, row *executionRow) {
 	r, agent := &c.rollout, roaring.BitmapOf(c.ordinal)
 	wentBack := t.uses(LevelEvidence) && row.Failure != nil && row.Failure.Class == api.ErrorHook
-	stays := row.State == api.StateCancelled || (row.final() && !wentBack)
+	stays := row.State == api.StateCancelled || (row.final() && !wentBack) || t.leftStopped(c, row)
 	switch {
 	case !r.PerAgent: // the assignments changed when the rollout was created
 	case r.FollowUpOf != "" && stays:

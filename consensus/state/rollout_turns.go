@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 )
 
@@ -156,7 +158,7 @@ func (t *tx) forgiveTurns(stopped *activeRollout) {
 }
 
 // leftStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
-// then give the agent the version: only an operator decides that.
+// then change the agent's version: only an operator decides that.
 func (t *tx) leftStopped(c *command, row *executionRow) bool {
 	if row.State != api.StateTimedOut || !row.Waited {
 		return false
@@ -165,20 +167,27 @@ func (t *tx) leftStopped(c *command, row *executionRow) bool {
 	return stuck
 }
 
-// leaveStopped does the same for the agents that never got their command, when their rollout expires. Only
-// their labels say where they are.
-func (t *tx) leaveStopped(a *activeRollout) {
-	x := t.machine.index
-	assigned := x.assignmentOf(&a.row)
-	if assigned == nil || !a.row.Plan.TakesTurns() {
-		return
+// leaveStopped does the same for the agents that never got their command, when their rollout expires, and
+// returns them. Only their labels say where they are.
+func (t *tx) leaveStopped(a *activeRollout) *roaring.Bitmap {
+	x, stopped := t.machine.index, roaring.New()
+	if !a.row.Plan.TakesTurns() {
+		return stopped
 	}
 	for _, ordinal := range a.pending.ToArray() {
 		if _, stuck := x.turnWait(a, ordinal, x.rows[ordinal].Agent.Labels["site"]); stuck {
-			assigned.failed.Add(ordinal)
-			t.putAssignment(assigned)
+			stopped.Add(ordinal)
 		}
 	}
+	switch assigned := x.assignmentOf(&a.row); {
+	case assigned == nil || stopped.IsEmpty():
+	case a.row.Kind == api.KindRollback:
+		t.keep(&a.row, stopped)
+	default:
+		assigned.failed.Or(stopped)
+		t.putAssignment(assigned)
+	}
+	return stopped
 }
 
 func (t *tx) freeTurn(a *activeRollout, ordinal uint32) {

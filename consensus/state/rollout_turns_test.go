@@ -167,20 +167,37 @@ func TestReadyCanaryKeepsItsPlace(t *testing.T) {
 	require.Equal(t, []any{api.RolloutRunning, 1, 1, 0}, []any{got.State, got.Released, got.Ready, got.Failures()})
 }
 
-// The machine has gone back, but may be out of service.
-func TestHookThatFailsAfterARollbackStopsTheSite(t *testing.T) {
-	r := versions(t, 2)
-	members, err := r.AgentSet([]string{agentName(0), agentName(1)})
+// stoppedRollback rolls back three machines of a site. The first has gone back, but its hook has failed, so it
+// may be out of service. The second waits for its turn, and the third has not got its command.
+func stoppedRollback(t *testing.T) *rig {
+	t.Helper()
+	r := versions(t, 3)
+	r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}})
+	members, err := r.AgentSet([]string{agentName(0), agentName(1), agentName(2)})
 	require.NoError(t, err)
 	r.must(CreateRollout{
 		ID: "b1", Kind: api.KindRollback, Artifact: "app", Selector: everybody, RollbackOf: "r2", Members: members,
 		Plan: &api.Plan{PerSite: 1, Retries: api.DefaultRetries()},
 	})
 	first, second := r.downloads(0), r.downloads(1)
-	r.must(begins(first))
+	r.must(begins(first), waits(second))
 	r.reports(first, api.StateFailed, api.ErrorHook)
 	require.Contains(t, r.noTurn(second), agentName(0)+" of site berlin has failed")
+	return r
+}
 
+func TestFailedHookDoesNotBringTheBadVersionBack(t *testing.T) {
+	r := stoppedRollback(t)
 	r.must(CancelRollout{"b1"})
-	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"), "the bad version does not come back")
+	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"))
+}
+
+func TestNoFollowUpRollsBackAStoppedSite(t *testing.T) {
+	r := stoppedRollback(t)
+	r.wait(time.Duration(api.DefaultExpiry + api.DefaultTimeout))
+	require.Equal(t, api.RolloutDone, r.rolloutState("b1"))
+	r.reopened()
+	for _, i := range []int{1, 2} {
+		require.Empty(t, r.returns(i, "2.0.0"), "agent %d", i)
+	}
 }
