@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -238,25 +239,40 @@ func (h *history) add(client int, in opInput, out opOutput, call time.Duration) 
 	h.ops = append(h.ops, op)
 }
 
-// readAll adds the final state on every node, which must agree with the
+// readAll adds the final state, which must be the same on every node, and agree with the
 // acknowledged operations.
 func (h *history) readAll(t *testing.T, p *consensustest.Processes) {
 	t.Helper()
 	p.WaitConverged()
-	// The reads are local, and a call without an answer can still commit between two of them. So they
-	// count as concurrent with each other, and as later than every answer.
 	call := time.Since(h.began)
-	const chunk = 500
-	for node := range linNodes {
-		for at := 0; at < len(h.commands); at += chunk {
-			ids := h.commands[at:min(at+chunk, len(h.commands))]
-			resp, err := p.Call(t.Context(), node, consensustest.Request{Commands: ids})
-			require.NoError(t, err)
-			for i, c := range resp.Commands {
-				h.add(linClients+node, opInput{kind: opRead, command: ids[i]}, opOutput{state: c.State}, call)
-			}
+	var states [linNodes][]api.State
+	// The reads are local, and a call without an answer can still commit between two of them.
+	for tries := 1; ; tries++ {
+		for node := range linNodes {
+			states[node] = h.statesOn(t, p, node)
+		}
+		if !slices.ContainsFunc(states[1:], func(s []api.State) bool { return !slices.Equal(s, states[0]) }) {
+			break
+		}
+		require.Less(t, tries, 3, "the nodes differ: %v", states)
+		p.WaitConverged()
+	}
+	for i, s := range states[0] {
+		h.add(linClients, opInput{kind: opRead, command: h.commands[i]}, opOutput{state: s}, call)
+	}
+}
+
+// statesOn returns the states of all commands on one node.
+func (h *history) statesOn(t *testing.T, p *consensustest.Processes, node int) (states []api.State) {
+	t.Helper()
+	for ids := range slices.Chunk(h.commands, 500) {
+		resp, err := p.Call(t.Context(), node, consensustest.Request{Commands: ids})
+		require.NoError(t, err)
+		for _, c := range resp.Commands {
+			states = append(states, c.State)
 		}
 	}
+	return states
 }
 
 func (h *history) counts() map[string]int {
