@@ -88,17 +88,17 @@ func TestInventoryDoc(t *testing.T) {
 	})
 	m.First.Kill()
 	require.Regexp(t, `libssl3 +3.0.22-1`, m.Run("packages", "--server", other))
-	var table string
+	var tables []string
 	for _, month := range slices.Compact([]string{firstMonth, thisMonth()}) {
 		var files map[string]string
 		m.RunJSON(&files, "report", "--month", month, "--dir", m.Dir, "--server", other)
-		table += m.Sh("cat " + files["csv"])
+		tables = append(tables, m.Sh("cat "+files["csv"]))
 	}
 	for _, row := range []string{
 		`patched,root\d+,eu,,libssl3,all,3.0.20-1,3.0.22-1,high,CVE-2026-54874 CVE-2026-0021,`,
 		`missing,root\d+,eu,,xz-utils,`, `approved,.*,2026-12.1,\w+,`, `failed,root\d+,.*,2026-12.2,`,
 	} {
-		require.Regexp(t, row, table)
+		require.Regexp(t, row, strings.Join(tables, "\n"))
 	}
 }
 
