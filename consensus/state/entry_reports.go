@@ -144,7 +144,7 @@ func (t *tx) nextTry(c *command, row *executionRow, ended tryRow) executionRow {
 	}
 	next := executionRow{State: api.StatePending, Try: row.try() + 1, Transfer: row.Transfer, Earlier: append(slices.Clip(row.Earlier), ended)}
 	if t.uses(LevelEvidence) {
-		next.Evidence = row.Evidence.afterFailure(ended.Failure)
+		next.Evidence, next.Site = row.Evidence.afterFailure(ended.Failure), row.Site
 	}
 	if next.triedBefore() {
 		next.Groups = row.Groups

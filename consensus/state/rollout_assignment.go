@@ -302,7 +302,7 @@ func (t *tx) settle(c *command, row *executionRow) {
 		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal) // unless it is still unproven
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
-	case row.final(), t.leftStopped(c, row):
+	case row.final(), t.timedOutStopped(c, row):
 		changed = a.failed.CheckedAdd(c.ordinal)
 	}
 	if changed {

@@ -214,7 +214,8 @@ func (t *tx) expireRollout(a *activeRollout) {
 	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice
 		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
 	}
-	stopped := t.leaveStopped(a)
+	stopped := t.stoppedWithoutCommand(a)
+	t.preventFollowUps(&row, stopped)
 	p.endPending(api.StateTimedOut)
 	if row.PerAgent && row.FollowUpOf == "" {
 		// A follow-up rolls these agents back once they are online.

@@ -183,10 +183,10 @@ func (m *Machine) UndoneWith(id string) string {
 func (t *tx) settleRollback(c *command, row *executionRow) {
 	r, agent := &c.rollout, roaring.BitmapOf(c.ordinal)
 	wentBack := t.uses(LevelEvidence) && row.Failure != nil && row.Failure.Class == api.ErrorHook
-	stays := row.State == api.StateCancelled || (row.final() && !wentBack) || t.leftStopped(c, row)
+	stays := row.State == api.StateCancelled || (row.final() && !wentBack)
 	switch {
 	case !r.PerAgent: // the assignments changed when the rollout was created
-	case r.FollowUpOf != "" && stays:
+	case t.timedOutStopped(c, row), r.FollowUpOf != "" && stays:
 		t.keep(r, agent)
 	case r.FollowUpOf == "" && !stays: // an agent that was off or had no network gets a follow-up
 		t.leave(r, agent)
@@ -257,7 +257,7 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	a.kept = roaring.Or(a.kept, members)
 }
 
-// keep lets agents keep the version that a follow-up should have undone.
+// keep lets agents keep the version that a rollback should have undone.
 func (t *tx) keep(r *rolloutRow, agents *roaring.Bitmap) {
 	for _, a := range t.machine.index.assignments {
 		if a.assigns(r) {

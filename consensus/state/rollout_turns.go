@@ -157,37 +157,47 @@ func (t *tx) forgiveTurns(stopped *activeRollout) {
 	}
 }
 
-// leftStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
-// then change the agent's version: only an operator decides that.
-func (t *tx) leftStopped(c *command, row *executionRow) bool {
-	if row.State != api.StateTimedOut || !row.Waited {
-		return false
+// inStoppedSite reports whether a failed machine stops the site of a command's agent. If the agent has never asked
+// for its turn, only its label says where it is.
+func (x *index) inStoppedSite(c *command, row *executionRow) bool {
+	site := x.rows[c.ordinal].Agent.Labels["site"]
+	if row != nil {
+		site = cmp.Or(row.Site, site)
 	}
-	_, stuck := t.machine.index.turnWait(c.active, c.ordinal, row.Site)
+	_, stuck := x.turnWait(c.active, c.ordinal, site)
 	return stuck
 }
 
-// leaveStopped does the same for the agents that never got their command, when their rollout expires, and
-// returns them. Only their labels say where they are.
-func (t *tx) leaveStopped(a *activeRollout) *roaring.Bitmap {
-	x, stopped := t.machine.index, roaring.New()
+// timedOutStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
+// then change the agent's version: only an operator decides that.
+func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
+	return row.State == api.StateTimedOut && row.Waited && t.machine.index.inStoppedSite(c, row)
+}
+
+// stoppedWithoutCommand returns the agents of stopped sites that do not have their command.
+func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
+	stopped := roaring.New()
 	if !a.row.Plan.TakesTurns() {
 		return stopped
 	}
-	for _, ordinal := range a.pending.ToArray() {
-		if _, stuck := x.turnWait(a, ordinal, x.rows[ordinal].Agent.Labels["site"]); stuck {
+	for _, ordinal := range roaring.FastOr(a.pending, a.waiting, a.retries).ToArray() {
+		if c := t.commandAt(a, ordinal); t.machine.index.inStoppedSite(c, c.row) {
 			stopped.Add(ordinal)
 		}
 	}
-	switch assigned := x.assignmentOf(&a.row); {
-	case assigned == nil || stopped.IsEmpty():
-	case a.row.Kind == api.KindRollback:
-		t.keep(&a.row, stopped)
-	default:
-		assigned.failed.Or(stopped)
+	return stopped
+}
+
+// preventFollowUps leaves agents with the version that they have, although a rollout was to change it.
+func (t *tx) preventFollowUps(r *rolloutRow, agents *roaring.Bitmap) {
+	switch assigned := t.machine.index.assignmentOf(r); {
+	case agents.IsEmpty():
+	case r.Kind == api.KindRollback:
+		t.keep(r, agents)
+	case assigned != nil:
+		assigned.failed.Or(agents)
 		t.putAssignment(assigned)
 	}
-	return stopped
 }
 
 func (t *tx) freeTurn(a *activeRollout, ordinal uint32) {

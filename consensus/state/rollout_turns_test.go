@@ -123,6 +123,19 @@ func TestNoFollowUpInAStoppedSite(t *testing.T) {
 	r.refuses(api.CodeConflict, FollowUp{AgentID: "late", Artifact: "app"})
 }
 
+func TestNoFollowUpForARetryInAStoppedSite(t *testing.T) {
+	r, ids := shop(t, 3, api.Plan{Retries: api.DefaultRetries()})
+	elsewhere := waits(ids[2])
+	elsewhere.Site = "paris"
+	r.must(begins(ids[0]), waits(ids[1]), elsewhere)
+	r.reports(ids[1], api.StateFailed, api.ErrorNetwork)
+	r.reports(ids[2], api.StateFailed, api.ErrorNetwork)
+	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
+	require.Equal(t, api.RolloutDone, r.after(time.Duration(api.DefaultExpiry+api.DefaultTimeout), 2).State)
+	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(1), Artifact: "app"})
+	r.must(FollowUp{AgentID: agentName(2), Artifact: "app"})
+}
+
 func TestRepairedMachineFreesItsSite(t *testing.T) {
 	r, ids := shop(t, 2, api.Plan{})
 	r.must(begins(ids[0]))
@@ -167,37 +180,77 @@ func TestReadyCanaryKeepsItsPlace(t *testing.T) {
 	require.Equal(t, []any{api.RolloutRunning, 1, 1, 0}, []any{got.State, got.Released, got.Ready, got.Failures()})
 }
 
-// stoppedRollback rolls back three machines of a site. The first has gone back, but its hook has failed, so it
-// may be out of service. The second waits for its turn, and the third has not got its command.
-func stoppedRollback(t *testing.T) *rig {
-	t.Helper()
-	r := versions(t, 3)
-	r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}})
-	members, err := r.AgentSet([]string{agentName(0), agentName(1), agentName(2)})
-	require.NoError(t, err)
-	r.must(CreateRollout{
-		ID: "b1", Kind: api.KindRollback, Artifact: "app", Selector: everybody, RollbackOf: "r2", Members: members,
-		Plan: &api.Plan{PerSite: 1, Retries: api.DefaultRetries()},
-	})
+// rollsBack creates a rollback of r2 on the first n agents, with one turn for each site.
+func (r *rig) rollsBack(id string, n int, plan api.Plan) {
+	r.Helper()
+	var names []string
+	for i := range n {
+		names = append(names, agentName(i))
+	}
+	members, err := r.AgentSet(names)
+	require.NoError(r, err)
+	plan.PerSite, plan.Retries = 1, api.DefaultRetries()
+	r.must(CreateRollout{ID: id, Kind: api.KindRollback, Artifact: "app", Selector: everybody, RollbackOf: "r2", Members: members, Plan: &plan})
+}
+
+// stopsBerlin lets a hook fail on agent 0 while agent 1 waits for its turn.
+func (r *rig) stopsBerlin() {
+	r.Helper()
 	first, second := r.downloads(0), r.downloads(1)
 	r.must(begins(first), waits(second))
 	r.reports(first, api.StateFailed, api.ErrorHook)
-	require.Contains(t, r.noTurn(second), agentName(0)+" of site berlin has failed")
-	return r
+	require.Contains(r, r.noTurn(second), agentName(0)+" of site berlin has failed")
 }
 
 func TestFailedHookDoesNotBringTheBadVersionBack(t *testing.T) {
-	r := stoppedRollback(t)
+	r := versions(t, 2)
+	r.rollsBack("b1", 2, api.Plan{})
+	r.stopsBerlin()
 	r.must(CancelRollout{"b1"})
 	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"))
 }
 
+// Agents 0 to 2 are in Berlin, and agent 2 is off. So is agent 3, in another site.
 func TestNoFollowUpRollsBackAStoppedSite(t *testing.T) {
-	r := stoppedRollback(t)
-	r.wait(time.Duration(api.DefaultExpiry + api.DefaultTimeout))
-	require.Equal(t, api.RolloutDone, r.rolloutState("b1"))
-	r.reopened()
-	for _, i := range []int{1, 2} {
-		require.Empty(t, r.returns(i, "2.0.0"), "agent %d", i)
+	canary := map[string]string{"canary": "yes"}
+	expire := func(r *rig) {
+		for range 2 {
+			r.wait(time.Duration(api.DefaultExpiry + api.DefaultTimeout))
+		}
+	}
+	for name, begin := range map[string]func(r *rig){
+		"one wave":   func(r *rig) { r.rollsBack("b1", 4, api.Plan{}) },
+		"later wave": func(r *rig) { r.rollsBack("b1", 4, api.Plan{Waves: []api.Wave{{Labels: canary}}}) },
+		"rolled back before": func(r *rig) {
+			r.rollsBack("b0", 4, api.Plan{})
+			expire(r)
+			r.rollsBack("b1", 4, api.Plan{})
+		},
+		"follow-up": func(r *rig) {
+			r.rollsBack("b0", 4, api.Plan{})
+			expire(r)
+			for i := range 4 {
+				r.must(FollowUp{AgentID: agentName(i), Artifact: "app", Undoes: "2.0.0"})
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := held(t, 4)
+			for _, e := range []CreateRollout{version("r1", "1.0.0"), version("r2", "2.0.0")} {
+				r.must(planned(e, api.Plan{PerSite: 1})) // follow-ups have this plan
+				for i := range 4 {
+					r.finishes(e.ID, i, api.StateSucceeded, "")
+				}
+			}
+			r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}})
+			r.must(LabelAgent{AgentID: agentName(0), Set: canary}, LabelAgent{AgentID: agentName(1), Set: canary})
+			begin(r)
+			r.stopsBerlin()
+			expire(r)
+			r.reopened()
+			require.Empty(t, r.returns(1, "2.0.0"), "the agent that waited")
+			require.Empty(t, r.returns(2, "2.0.0"), "the agent without a command")
+			require.NotEmpty(t, r.returns(3, "2.0.0"), "the agent of another site")
+		})
 	}
 }
