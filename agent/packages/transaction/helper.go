@@ -80,7 +80,7 @@ func (r *result) watch(c Command, argv []string, output *os.File) error {
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait() }()
 	dog := watchdog{manager: cmd.Process.Pid, timeout: c.Timeout}
-	look := time.NewTicker(max(10*time.Millisecond, min(c.Timeout/10, time.Second)))
+	look := time.NewTicker(dog.interval())
 	defer look.Stop()
 	for {
 		select {

@@ -27,36 +27,45 @@ type watchdog struct {
 	timeout time.Duration
 	ended   []string // command lines
 
+	// now advances with each look, so a pause of the whole machine does not count as a hang.
+	now time.Duration
+
 	current procID // the script that runs, or the package manager
-	began   time.Time
-	told    time.Time // when it was told to end
+	began   time.Duration
+	told    time.Duration // when it was told to end; 0 if it was not
 
 	// The last progress, and the counters at that time.
-	moved   time.Time
+	moved   time.Duration
 	cpu     time.Duration
 	printed int64
 }
 
-// look is called every now and then while the package manager runs. printed is the size of its output.
+// interval is the time between two looks.
+func (w *watchdog) interval() time.Duration {
+	return max(10*time.Millisecond, min(w.timeout/10, time.Second))
+}
+
+// look is called once in each interval while the package manager runs. printed is the size of its output.
 func (w *watchdog) look(printed int64) {
-	now, procs := time.Now(), processes()
+	w.now += w.interval()
+	now, procs := w.now, processes()
 	subject := w.script(procs)
 	cpu := subject.cpu + cpuBelow(procs, subject.pid)
 	if subject.procID != w.current {
-		w.current, w.began, w.told = subject.procID, now, time.Time{}
+		w.current, w.began, w.told = subject.procID, now, 0
 		w.moved, w.cpu, w.printed = now, cpu, printed
 		return
 	}
 	if printed != w.printed || cpu-w.cpu > w.timeout/time.Duration(busyShare) {
 		w.moved, w.cpu, w.printed = now, cpu, printed
 	}
-	endless := now.Sub(w.began) > time.Duration(longestScript)*w.timeout
+	endless := now-w.began > time.Duration(longestScript)*w.timeout
 	switch {
-	case !w.told.IsZero():
-		if now.Sub(w.told) > killAfter {
+	case w.told != 0:
+		if now-w.told > killAfter {
 			kill(procs, subject.pid, syscall.SIGKILL)
 		}
-	case endless || now.Sub(w.moved) > w.timeout:
+	case endless || now-w.moved > w.timeout:
 		w.told = now
 		w.ended = append(w.ended, commandLine(subject.pid))
 		kill(procs, subject.pid, syscall.SIGTERM)
