@@ -75,7 +75,7 @@ func Boot(t *testing.T, c Config) *Machine {
 		tier.Missing(t, "this test needs namespaces, and overlayfs above the root file system")
 	}
 	for start := time.Now(); m.Command(t.Context(), "systemctl", "is-active", "test.target").Run() != nil; time.Sleep(50 * time.Millisecond) {
-		require.Less(t, time.Since(start), patience, "systemd has not booted")
+		require.Less(t, time.Since(start), patience, "systemd has not booted; its own messages are above, and those of its services in the log below")
 	}
 	return m
 }

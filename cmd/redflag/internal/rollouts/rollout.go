@@ -296,7 +296,7 @@ func someCommands(cmd *cobra.Command, rolloutID, filter, value string) []api.Com
 		commands, err = api.List[api.Command](cmd.Context(), client, "/v1/commands", url.Values{"rollout": {rolloutID}, filter: {value}}, cli.MaxCompletions)
 	}
 	if err != nil {
-		cli.PrintWarning(cmd, fmt.Sprintf("the reasons why commands ended are not shown: %v", err))
+		cli.PrintWarning(cmd, fmt.Sprintf("the reasons why commands ended are not shown (redflag rollout show %s asks again): %v", rolloutID, err))
 	}
 	return commands
 }
