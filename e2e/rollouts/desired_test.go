@@ -20,18 +20,15 @@ func TestEveryMachineEndsUpRight(t *testing.T) {
 	tier.CI(t, "runs twelve agents")
 	m := harness.NewMesh(t)
 	n1 := m.Found()
-	m.Run("settings", "set", "rollout.offline_after=3s")
 	agents, start := m.Agents(n1, 12, "role=till")
 	m.Run("agents", "label", "a12", "role=office")
 	m.Publish("1.0.0", []byte("one"))
 
 	agents["a1"].Kill() // off from before the rollout until after it
 	agents["a2"].Kill() // revoked in the middle
-	require.Contains(t, m.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "label:role=till", "--wave", "25%", "--rollout-id", "r1", "--watch"), "offline agents")
-	m.Eventually("only these two are left", func() bool {
-		out := m.Run("rollout", "show", "r1")
-		return strings.Contains(out, "9 succeeded") && strings.Contains(out, "waiting for 2 offline agents")
-	})
+	out := m.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "label:role=till", "--wave", "25%", "--rollout-id", "r1", "--watch")
+	require.Contains(t, out, "9 succeeded")
+	require.Contains(t, out, "waiting for 2 offline agents")
 	m.Run("agents", "revoke", "a2")
 	require.Contains(t, m.Run("rollout", "show", "r1"), "1 cancelled")
 

@@ -15,7 +15,6 @@ func TestRollbackReachesEveryMachine(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()
-	m.Run("settings", "set", "poll.idle=1s")
 	agents, start := m.Agents(n1, 2, "role=till")
 	for _, version := range []string{"1.0.0", "2.0.0"} {
 		m.Publish(version, []byte(version))
@@ -26,13 +25,9 @@ func TestRollbackReachesEveryMachine(t *testing.T) {
 	m.Eventually("its node knows", func() bool { return strings.Count(m.Run("agents"), "app 2.0.0") == 3 })
 	agents["a2"].Kill()
 
-	m.Run("settings", "set", "rollout.offline_after=3s")
-	m.Run("rollout", "rollback", "r2", "--rollout-id", "b2", "--watch") // ends without a2
-	m.Eventually("only the machine that is off has the version", func() bool {
-		return strings.Contains(m.Run("rollout", "show", "b2"), "1 still have app 2.0.0: a2")
-	})
-	require.True(t, m.Has("a1", "1.0.0") && m.Has("added", "1.0.0"))
-	m.Run("settings", "set", "rollout.offline_after=1h") // or a slow machine would end the next watch
+	out := m.Run("rollout", "rollback", "r2", "--rollout-id", "b2", "--watch")
+	require.Contains(t, out, "1 still have app 2.0.0: a2")
+	require.True(t, m.Has("a1", "1.0.0") && m.Has("added", "1.0.0"), out)
 	start("late")
 	m.Eventually("no other machine gets the version", func() bool { return m.Has("late", "1.0.0") })
 	agents["a2"].Start()
@@ -42,7 +37,7 @@ func TestRollbackReachesEveryMachine(t *testing.T) {
 	})
 
 	// There is no version before the first one: every machine keeps it, and a new one gets it.
-	out, _, _ := m.Try("rollout", "rollback", "r1", "--rollout-id", "b1", "--no-retry", "--watch")
+	out, _, _ = m.Try("rollout", "rollback", "r1", "--rollout-id", "b1", "--no-retry", "--watch")
 	require.Contains(t, out, "there is no version of app before the current one")
 	require.Contains(t, out, "4 still have app 1.0.0: a1, a2, added, late")
 	start("last")
