@@ -283,13 +283,15 @@ func TestHandleForwardRefusesGarbage(t *testing.T) {
 	t.Parallel()
 	c := consensustest.NewCluster(t, 1)
 	node := c.Node(0)
-	last := node.Status().LastIndex
 	for _, body := range [][]byte{nil, []byte("hello"), make([]byte, consensus.MaxForward+1)} {
-		answer, err := node.HandleForward(t.Context(), body)
-		require.NoError(t, err)
-		require.NotEmpty(t, answer)
+		require.EventuallyWithT(t, func(c *assert.CollectT) { // between two ticks
+			last := node.Status().LastIndex
+			answer, err := node.HandleForward(t.Context(), body)
+			require.NoError(c, err)
+			require.NotEmpty(c, answer)
+			require.Equal(c, last, node.Status().LastIndex, "garbage stays out of the log")
+		}, time.Minute, time.Millisecond)
 	}
-	require.LessOrEqual(t, node.Status().LastIndex, last+2, "garbage stays out of the log; only ticks get in")
 	_, err := node.Propose(t.Context(), state.TypeTick, "no body")
 	require.Error(t, err)
 }

@@ -23,7 +23,15 @@ import (
 )
 
 // scrape returns the page that Prometheus scrapes.
-func (r *running) scrape() string {
+func (r *running) scrape() (page string) {
+	r.t.Helper()
+	for start := time.Now(); !strings.Contains(page, "redflag_log_store_bytes"); page = r.scrapeOnce() {
+		require.Less(r.t, time.Since(start), patience, "the size of the log store is only left out while its query is slow")
+	}
+	return page
+}
+
+func (r *running) scrapeOnce() string {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, r.api+"/metrics", nil)
 	require.NoError(r.t, err)

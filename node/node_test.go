@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -117,6 +119,7 @@ func nonVoter(c *Config) { patient(c); c.NonVoter = true }
 // run starts a node, which stops when the test ends.
 func run(tb testing.TB, cfg Config) *running {
 	tb.Helper()
+	_ = os.Remove(filepath.Join(cfg.DataDir, "runtime.json")) // of the previous run
 	n, err := New(cfg)
 	require.NoError(tb, err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -129,7 +132,6 @@ func run(tb testing.TB, cfg Config) *running {
 		require.NoError(tb, ended())
 	}
 	tb.Cleanup(r.stop)
-	_ = os.Remove(filepath.Join(cfg.DataDir, "runtime.json")) // of the previous run
 	var at identity.Runtime
 	require.Eventually(tb, func() bool { return readJSON(filepath.Join(cfg.DataDir, "runtime.json"), &at) == nil },
 		patience, 10*time.Millisecond)
@@ -267,7 +269,11 @@ func TestEnrolmentAndPoll(t *testing.T) {
 	} {
 		require.Equal(t, want, api.CodeOf(agent.Do(ctx, http.MethodPost, path, api.PollRequest{}, nil)), path)
 	}
-	require.NoError(t, agent.Do(ctx, http.MethodPost, "/v1/agents/a1/poll", api.PollRequest{LastIndex: 1 << 62}, &resp))
+	require.Eventually(t, func() bool { // the node is behind until it has committed an entry
+		err = agent.Do(ctx, http.MethodPost, "/v1/agents/a1/poll", api.PollRequest{LastIndex: 1 << 62}, &resp)
+		return api.CodeOf(err) != api.CodeBehind
+	}, patience, time.Millisecond)
+	require.NoError(t, err)
 	require.Less(t, resp.Index, uint64(1<<62), "an index beyond the log is a lie of another node")
 }
 
@@ -367,11 +373,31 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	require.Empty(t, r.node.replica.State().Artifacts())
 	require.Zero(t, r.node.replica.State().Settings().Version)
 	require.Empty(t, r.node.replica.State().Tokens())
-	audited := uint64(len(r.node.replica.State().AuditLog(0, state.MaxPage)))
-	require.LessOrEqual(t, r.node.replica.State().Applied()-before, 10+audited, "the log has only ticks of the leader and audit records")
 	left, err := os.ReadDir(r.node.replica.Path("uploads"))
 	require.NoError(t, err)
 	require.Empty(t, left, "a refused upload leaves nothing behind")
+	own := []state.EntryType{state.TypeTick, state.TypeAnnounce, state.TypeConfirmTrust, state.TypeAssignCoordinators, state.TypeRecordEvent, state.TypeAudit}
+	require.Subset(t, own, r.stopAndListEntries(before), "the log has only what a node enters by itself")
+}
+
+// stopAndListEntries stops the node, and returns the types of the entries that follow an index in its log.
+func (r *running) stopAndListEntries(after uint64) (types []state.EntryType) {
+	r.t.Helper()
+	r.stop()
+	log, err := raftwal.Open(r.node.replica.Path("cluster", "log"))
+	require.NoError(r.t, err)
+	defer log.Close()
+	last, err := log.LastIndex()
+	require.NoError(r.t, err)
+	require.GreaterOrEqual(r.t, last, after)
+	for index := after + 1; index <= last; index++ {
+		var entry raft.Log
+		require.NoError(r.t, log.GetLog(index, &entry))
+		if entry.Type == raft.LogCommand {
+			types = append(types, state.TypeOfEntry(entry.Data))
+		}
+	}
+	return types
 }
 
 func TestHealthTellsOperatorsMore(t *testing.T) {

@@ -169,10 +169,15 @@ func noFiles(t *testing.T, m *harness.Mesh) {
 	t.Helper()
 	tier.Programs(t, "prlimit")
 	pid := strconv.Itoa(m.Found().Cmd.Process.Pid)
-	open, err := os.ReadDir("/proc/" + pid + "/fd")
-	require.NoError(t, err)
-	require.NoError(t, exec.Command("prlimit", "--pid", pid, "--nofile="+strconv.Itoa(len(open)*21/20)+":").Run())
-	_, command, _ := strings.Cut(urgent(m, "files"), ": ")
+	var files api.Check
+	m.Eventually("files is critical", func() bool {
+		open, err := os.ReadDir("/proc/" + pid + "/fd") // anew each time, as a node closes files after its start
+		require.NoError(t, err)
+		require.NoError(t, exec.Command("prlimit", "--pid", pid, "--nofile="+strconv.Itoa(len(open)*21/20)+":").Run())
+		files = checkOf(m, "files")
+		return files.Status == api.StatusCritical
+	})
+	_, command, _ := strings.Cut(files.Advice, ": ")
 	require.NoError(t, exec.Command("sh", "-c", command).Run())
 	m.Eventually("the node can open files", func() bool { return checkOf(m, "files").Status == api.StatusOK })
 }

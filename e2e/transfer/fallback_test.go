@@ -6,17 +6,13 @@ import (
 	"bytes"
 	"crypto/tls"
 	"io"
-	"io/fs"
 	"math/rand/v2"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -31,6 +27,8 @@ type firewall struct {
 	net.Listener
 	to     atomic.Value // string
 	closed atomic.Bool
+	// closeAfter is how many more bytes of the swarm pass before it closes by itself; 0 for no limit.
+	closeAfter atomic.Int64
 
 	mu    sync.Mutex
 	swarm []net.Conn
@@ -90,7 +88,15 @@ func (f *firewall) pass(c net.Conn) {
 		_, _ = io.Copy(up, io.MultiReader(bytes.NewReader(seen.read.Bytes()), c))
 		_ = up.Close()
 	}()
-	_, _ = io.Copy(c, up)
+	for {
+		const step = 64 << 10
+		if _, err := io.CopyN(c, up, step); err != nil {
+			return
+		}
+		if swarm && f.closeAfter.Load() > 0 && f.closeAfter.Add(-step) <= 0 {
+			f.close()
+		}
+	}
 }
 
 // peeked keeps what was read, and swallows the alert that is the answer.
@@ -106,22 +112,6 @@ func (p *peeked) Read(b []byte) (int, error) {
 }
 
 func (p *peeked) Write(b []byte) (int, error) { return len(b), nil }
-
-// blocks is what a directory takes of the disk, in bytes.
-func blocks(dir string) (n int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return nil //nolint:nilerr // it is being written
-		}
-		if info, err := d.Info(); err == nil {
-			if st, ok := info.Sys().(*syscall.Stat_t); ok {
-				n += st.Blocks * 512
-			}
-		}
-		return nil
-	})
-	return n
-}
 
 func TestFallbackBehindAFirewall(t *testing.T) {
 	t.Parallel()
@@ -157,14 +147,7 @@ func TestFallbackBehindAFirewall(t *testing.T) {
 	// The wall comes up in the middle: what the swarm has brought is kept.
 	wall.closed.Store(false)
 	put(2)
-	go func() {
-		for deadline := time.Now().Add(harness.Patience); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-			if blocks(m.Path("a1", "swarm")) > 12<<20+4<<20 {
-				break
-			}
-		}
-		wall.close()
-	}()
+	wall.closeAfter.Store(4 << 20)
 	a, x = m.Update("app", "2.0", file)
 	require.Positive(t, x.Transfer.FromNodes)
 	require.Positive(t, x.Transfer.FromFallback)

@@ -15,9 +15,12 @@ import (
 	"redflag/internal/tier"
 )
 
-// dialTimeout is short: in these networks an answer takes less than a millisecond, and some
-// of the attempts must fail.
-const dialTimeout = 500 * time.Millisecond
+// In these networks an answer takes less than a millisecond. An attempt that must fail ends after
+// noAnswer; one that must succeed may be held up by a busy machine.
+const (
+	noAnswer = 500 * time.Millisecond
+	patience = 30 * time.Second
+)
 
 // TestRouterHidesItsMachines has two sites with the same private addresses, as most real sites do.
 func TestRouterHidesItsMachines(t *testing.T) {
@@ -50,23 +53,23 @@ func TestRouterHidesItsMachines(t *testing.T) {
 
 	answer(t, server, "server")
 	answer(t, machines[0][1], "neighbour")
-	name, seen := call(t, machines[0][0], server.IP)
+	name, seen := call(t, machines[0][0], server.IP, patience)
 	require.Equal(t, "server", name)
-	_, other := call(t, machines[1][0], server.IP)
+	_, other := call(t, machines[1][0], server.IP, patience)
 	require.NotEqual(t, seen, other, "each site has an outer address of its own")
-	name, _ = call(t, machines[0][0], machines[0][1].IP)
+	name, _ = call(t, machines[0][0], machines[0][1].IP, patience)
 	require.Equal(t, "neighbour", name)
-	name, _ = call(t, machines[1][0], machines[0][1].IP)
+	name, _ = call(t, machines[1][0], machines[0][1].IP, noAnswer)
 	require.Empty(t, name, "this address belongs to a machine of its own site, which does not listen")
 	received, _, err := sites[0].Counters()
 	require.NoError(t, err)
 	require.Positive(t, received)
 
 	require.NoError(t, sites[0].Isolate())
-	name, _ = call(t, machines[0][0], machines[0][1].IP)
+	name, _ = call(t, machines[0][0], machines[0][1].IP, noAnswer)
 	require.Empty(t, name, "clients are isolated")
 	require.NoError(t, sites[0].Cut(true))
-	name, _ = call(t, machines[0][0], server.IP)
+	name, _ = call(t, machines[0][0], server.IP, noAnswer)
 	require.Empty(t, name, "the link is cut")
 }
 
@@ -95,10 +98,10 @@ func answer(t *testing.T, h *netlab.Host, name string) {
 }
 
 // call returns the name of the host that answers at ip, and the caller's address as that host sees it.
-func call(t *testing.T, from *netlab.Host, ip string) (name, seen string) {
+func call(t *testing.T, from *netlab.Host, ip string, within time.Duration) (name, seen string) {
 	t.Helper()
 	_ = from.Do(func() error {
-		c, err := net.DialTimeout("tcp", ip+":80", dialTimeout)
+		c, err := net.DialTimeout("tcp", ip+":80", within)
 		if err != nil {
 			return err
 		}
@@ -135,7 +138,7 @@ func TestLowerSwitchCountsItsCable(t *testing.T) {
 	require.NoError(t, err)
 
 	answer(t, server, "server")
-	name, seen := call(t, machine, server.IP)
+	name, seen := call(t, machine, server.IP, patience)
 	require.Equal(t, []string{"server", machine.IP}, []string{name, seen})
 	received, sent, err := site.Counters()
 	require.NoError(t, err)

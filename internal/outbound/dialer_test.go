@@ -148,7 +148,7 @@ func TestWithoutAProxyThatFails(t *testing.T) {
 func TestSmallPacketsAfterAStall(t *testing.T) {
 	t.Parallel()
 	addr := listen(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
-	d := &Dialer{Proxy: Direct, Patience: func(string) time.Duration { return 50 * time.Millisecond }}
+	d := &Dialer{Proxy: Direct}
 	wait := func(_ context.Context, c net.Conn) error {
 		_ = c.SetReadDeadline(time.Now().Add(time.Millisecond))
 		_, err := c.Read(make([]byte, 1))

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -67,7 +68,15 @@ func TestAuditCountsDroppedEvents(t *testing.T) {
 	for range 3 * api.MaxIncidents {
 		s.audit.Event(from, "agent a1", "refused: order", "", "")
 	}
-	require.Equal(t, strconv.Itoa(api.MaxIncidents), s.waitRecord("node "+s.ID, "audit events dropped").Detail)
+	require.Eventually(t, func() bool {
+		dropped := 0
+		for _, rec := range s.records() {
+			if n, err := strconv.Atoi(rec.Detail); err == nil && rec.Who == "node "+s.ID && rec.Action == "audit events dropped" {
+				dropped += n
+			}
+		}
+		return dropped == api.MaxIncidents
+	}, 20*time.Second, 10*time.Millisecond)
 }
 
 func TestAuditListsNewestFirst(t *testing.T) {

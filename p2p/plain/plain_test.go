@@ -96,13 +96,16 @@ func (l *leech) message() (kind byte, body []byte) {
 
 func (l *leech) send(kind byte, numbers ...uint32) {
 	l.t.Helper()
-	b := binary.BigEndian.AppendUint32(nil, uint32(1+4*len(numbers)))
-	b = append(b, kind)
+	_, err := l.Write(appendMessage(nil, kind, numbers...))
+	require.NoError(l.t, err)
+}
+
+func appendMessage(b []byte, kind byte, numbers ...uint32) []byte {
+	b = append(binary.BigEndian.AppendUint32(b, uint32(1+4*len(numbers))), kind)
 	for _, n := range numbers {
 		b = binary.BigEndian.AppendUint32(b, n)
 	}
-	_, err := l.Write(b)
-	require.NoError(l.t, err)
+	return b
 }
 
 func (l *leech) welcome() (bitfield []byte) {
@@ -189,13 +192,15 @@ func TestACancelIsReal(t *testing.T) {
 	l := dial(t, addr, known)
 	l.welcome()
 	const block = 16 << 10
+	var all []byte
 	for i := range uint32(16) {
-		l.send(kindRequest, 0, i*block, block)
+		all = appendMessage(all, kindRequest, 0, i*block, block)
 	}
 	for i := uint32(15); i > 4; i-- { // 16 blocks take a second under the cap
-		l.send(kindCancel, 0, i*block, block)
+		all = appendMessage(all, kindCancel, 0, i*block, block)
 	}
-	l.send(kindRequest, 1, 0, block)
+	_, err := l.Write(appendMessage(all, kindRequest, 1, 0, block))
+	require.NoError(t, err)
 	for got := 0; ; got++ {
 		require.Less(t, got, 15, "what was cancelled comes")
 		if _, b := l.message(); binary.BigEndian.Uint32(b) == 1 {

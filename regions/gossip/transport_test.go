@@ -112,24 +112,28 @@ func TestPacketsFindAPeerThatRestarted(t *testing.T) {
 }
 
 func TestSlowPeerDoesNotBlock(t *testing.T) {
-	a := runTransport(t, listen(t, "127.0.0.1:0"), func(ctx context.Context, _ string) (net.Conn, error) {
+	dials, answers := make(chan context.Context, 1), make(chan struct{})
+	a := runTransport(t, listen(t, "127.0.0.1:0"), func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr == "192.0.2.1:1" {
+			dials <- ctx
+			<-answers
+		}
 		<-ctx.Done()
 		return nil, ctx.Err()
 	})
-	began := time.Now()
 	for range 10 * queueLength {
 		_, err := a.WriteTo(make([]byte, 1400), "192.0.2.1:1")
 		require.NoError(t, err)
 	}
 	_, err := a.WriteTo(make([]byte, maxPacket+1), "192.0.2.1:1")
 	require.NoError(t, err, "dropped")
-	require.Less(t, time.Since(began), dialTimeout/2)
-	_, err = a.DialTimeout("192.0.2.1:1", 20*time.Millisecond)
+	_, err = a.DialTimeout("192.0.2.2:1", 20*time.Millisecond)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 
-	began = time.Now()
+	dial := <-dials
+	close(answers)
 	require.NoError(t, a.Shutdown())
-	require.Less(t, time.Since(began), dialTimeout/2, "a dial under way is given up")
+	require.ErrorIs(t, dial.Err(), context.Canceled, "a dial under way is given up")
 }
 
 func TestStrangeStreamIsClosed(t *testing.T) {

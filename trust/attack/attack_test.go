@@ -291,17 +291,22 @@ func (w *world) attack(t *testing.T, region string, fromPeer bool, tc attackCase
 	defer c.diagnose()
 	tc.do(c)
 	stop := c.start()
-	c.order("c2", "2.0.0")
+	order := "c2"
+	c.order(order, "2.0.0")
 	var incident api.Incident
 	c.until("the attack is noticed", func() (ok bool) {
-		incident, ok = c.incident(tc.detail)
-		return ok || c.reported("c2") == api.StateSucceeded
+		state := c.reported(order)
+		if incident, ok = c.incident(tc.detail); !ok && c.patience > 0 && state.Failed() { // it gave up before the attack
+			order += "-again"
+			c.order(order, "2.0.0")
+		}
+		return ok || state == api.StateSucceeded
 	})
 	stop()
 	require.Equal(t, "genuine 1.0.0", c.running(), "the old version runs")
 	require.Equal(t, tc.class, incident.Class, incident.Detail)
 	require.Contains(t, incident.Detail, tc.detail)
-	require.NotEqual(t, api.StateSucceeded, c.reported("c2"))
+	require.NotEqual(t, api.StateSucceeded, c.reported(order))
 	return incident
 }
 

@@ -26,8 +26,7 @@ func TestAttackByLocalUser(t *testing.T) {
 	}
 	w := honest(t)
 	w.publishArchive("2.0.0", map[string]int64{"app.bin": 0o777, "open": 0o666, "secret": 0o600})
-	w.patience = 2 * time.Second // nobody serves 1.0.0 any more: the agent cannot fetch it again
-	w.start()
+	stop := w.start()
 	w.order("c2", "2.0.0")
 	w.carried("c2")
 
@@ -68,6 +67,9 @@ func TestAttackByLocalUser(t *testing.T) {
 			}
 		}
 		require.Equal(t, 1, changed, "%v", kept)
+		stop()
+		w.patience = 2 * time.Second // nobody serves 1.0.0 any more: the agent cannot fetch it again
+		w.start()
 		w.command(api.Command{ID: "c3:a1", RolloutID: "c3", Kind: api.KindRollback})
 		w.until("the rollback ends", func() bool { return w.reported("c3").Terminal() })
 		require.NotContains(t, w.running(), "evil")
