@@ -157,35 +157,62 @@ func (t *tx) forgiveTurns(stopped *activeRollout) {
 	}
 }
 
-// inStoppedSite reports whether a failed machine stops the site of a command's agent. If the agent has never asked
-// for its turn, only its label says where it is.
-func (x *index) inStoppedSite(c *command, row *executionRow) bool {
-	site := x.rows[c.ordinal].Agent.Labels["site"]
-	if row != nil {
-		site = cmp.Or(row.Site, site)
+// stoppedGroups returns the groups in which a failed machine stops a rollout.
+func (x *index) stoppedGroups(a *activeRollout) map[string]bool {
+	stopped := map[string]bool{}
+	if !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
+		return stopped
 	}
-	_, stuck := x.turnWait(c.active, c.ordinal, site)
-	return stuck
+	for _, r := range x.active {
+		for _, held := range r.turns {
+			if held.stuck != "" && r.affects(held, a) {
+				for _, group := range held.groups {
+					stopped[group] = true
+				}
+			}
+		}
+	}
+	return stopped
+}
+
+// isNeighbour reports whether an agent is in one of the stopped groups, and has not failed itself. site is
+// empty if the agent has never waited for its turn; then only its label says where it is.
+func (x *index) isNeighbour(stopped map[string]bool, a *activeRollout, ordinal uint32, site string) bool {
+	if _, has := a.turns[ordinal]; has || len(stopped) == 0 || x.hasFailed(a, ordinal) {
+		return false
+	}
+	for group := range x.limitsOf(&a.row.Plan, ordinal, cmp.Or(site, x.rows[ordinal].Agent.Labels["site"])) {
+		if stopped[group] {
+			return true
+		}
+	}
+	return false
 }
 
 // timedOutStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
 // then change the agent's version: only an operator decides that.
 func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
-	return row.State == api.StateTimedOut && row.Waited && t.machine.index.inStoppedSite(c, row)
+	x := t.machine.index
+	return row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isNeighbour(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
 }
 
 // stoppedWithoutCommand returns the agents of stopped sites that do not have their command.
 func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
-	stopped := roaring.New()
-	if !a.row.Plan.TakesTurns() {
-		return stopped
+	x, agents := t.machine.index, roaring.New()
+	stopped := x.stoppedGroups(a)
+	if len(stopped) == 0 {
+		return agents
 	}
 	for _, ordinal := range roaring.FastOr(a.pending, a.waiting, a.retries).ToArray() {
-		if c := t.commandAt(a, ordinal); t.machine.index.inStoppedSite(c, c.row) {
-			stopped.Add(ordinal)
+		var row executionRow
+		if a.retries.Contains(ordinal) { // the others have no row
+			t.get(executionKey(a.row.ID, ordinal), &row)
+		}
+		if x.isNeighbour(stopped, a, ordinal, row.Site) {
+			agents.Add(ordinal)
 		}
 	}
-	return stopped
+	return agents
 }
 
 // preventFollowUps leaves agents with the version that they have, although a rollout was to change it.

@@ -113,13 +113,15 @@ func TestFailureDoesNotStopTheCorrection(t *testing.T) {
 }
 
 func TestNoFollowUpInAStoppedSite(t *testing.T) {
-	r, ids := shop(t, 2, api.Plan{})
+	r, ids := shop(t, 3, api.Plan{})
 	r.must(begins(ids[0]), waits(ids[1]))
+	r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}}) // it is switched off during the download
 	r.must(enrol("late", "eu", "t1", nil), LabelAgent{AgentID: "late", Set: map[string]string{"site": "berlin"}})
 	r.must(FollowUp{AgentID: "late", Artifact: "app"}) // it never gets its command
 	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
 	require.Equal(t, api.RolloutDone, r.after(time.Duration(api.DefaultExpiry+api.DefaultTimeout), 2).State)
 	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(1), Artifact: "app"})
+	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(2), Artifact: "app"})
 	r.refuses(api.CodeConflict, FollowUp{AgentID: "late", Artifact: "app"})
 }
 
