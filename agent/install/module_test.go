@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install/installtest"
@@ -222,14 +221,15 @@ func TestModuleThatIsMissingOrHangs(t *testing.T) {
 	r := recordFor(api.InstallModule, "1.0", []byte("x"))
 	r.Install = &api.Install{Type: api.InstallModule, Module: "hang", StepTimeout: api.Duration(200e6)}
 	require.Equal(t, api.ErrorUnsupported, ClassOf(b.install(t, r, []byte("x"))))
-	require.EventuallyWithT(t, func(c *assert.CollectT) { // on a busy machine the limit can end another step
-		b := newBox(t)
+	for start := time.Now(); ; b = newBox(t) { // on a busy machine the limit can end another step
 		b.Module(t, "hang", "#!/bin/sh\nif test \"$1\" = ArtifactInstall; then sleep 600 & echo $! > \"$2/../../../pid\"; wait; fi\nexit 0\n")
 		err := b.install(t, r, []byte("x"))
-		require.ErrorContains(c, err, "took longer than 200ms")
-		require.ErrorContains(c, err, "could not be restored: no rollback is possible")
-		require.FileExists(c, b.Path("pid"))
-	}, time.Minute, time.Millisecond)
+		require.ErrorContains(t, err, "took longer than 200ms")
+		if pid, _ := os.ReadFile(b.Path("pid")); len(pid) > 0 && strings.Contains(err.Error(), "could not be restored: no rollback is possible") {
+			return
+		}
+		require.Less(t, time.Since(start), time.Minute, err)
+	}
 }
 
 // TestModuleOfTheManual runs the module that docs/modules.md shows.

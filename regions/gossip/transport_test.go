@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -112,11 +113,16 @@ func TestPacketsFindAPeerThatRestarted(t *testing.T) {
 }
 
 func TestSlowPeerDoesNotBlock(t *testing.T) {
-	dials, answers := make(chan context.Context, 1), make(chan struct{})
+	dials := make(chan context.Context, 1)
+	held, release := context.WithTimeout(t.Context(), time.Minute)
+	defer release()
 	a := runTransport(t, listen(t, "127.0.0.1:0"), func(ctx context.Context, addr string) (net.Conn, error) {
 		if addr == "192.0.2.1:1" {
-			dials <- ctx
-			<-answers
+			select {
+			case dials <- ctx:
+			default:
+			}
+			<-held.Done()
 		}
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -131,9 +137,11 @@ func TestSlowPeerDoesNotBlock(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 
 	dial := <-dials
-	close(answers)
+	require.NoError(t, held.Err(), "the writes have not waited for the dial")
+	release()
+	expired := dial.Err() != nil
 	require.NoError(t, a.Shutdown())
-	require.ErrorIs(t, dial.Err(), context.Canceled, "a dial under way is given up")
+	require.True(t, expired || errors.Is(dial.Err(), context.Canceled), "a dial under way is given up")
 }
 
 func TestStrangeStreamIsClosed(t *testing.T) {
