@@ -149,8 +149,8 @@ type Config struct {
 	Clock func() time.Time
 	// Unreachable returns the origins of packages and images that this node cannot reach.
 	Unreachable func() []mirror.Outage
-	// SaveVotingTerms is called every few seconds. It saves what the node has to check before
-	// it votes after its next start.
+	// SaveVotingTerms saves what the node has to check before it votes after its next start. It is
+	// called after each round of checks, so that a node which has reported a contradiction remembers it.
 	SaveVotingTerms func()
 	Logger          hclog.Logger
 }
@@ -178,9 +178,9 @@ func (mon *Monitor) Run(ctx context.Context) error {
 			nextProbe = now.Add(mon.replica.Pause(probeRound))
 			mon.probeOthers(ctx)
 			mon.timeDisk()
-			mon.cfg.SaveVotingTerms()
 		}
 		mon.runChecks()
+		mon.cfg.SaveVotingTerms()
 		if !backoff.Sleep(ctx, mon.replica.Pause(healthRound)) {
 			return nil
 		}
