@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -48,6 +49,7 @@ type Client struct {
 	// incomplete, or that the request is probably not what the caller meant. OnWarning may be nil.
 	OnWarning func(text string)
 
+	member bool // see MemberClient
 	// answered is the index in Servers of the one that has answered last.
 	answered atomic.Int64
 }
@@ -89,11 +91,14 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 	}
 	var last error
 	c.each(func(server string) bool {
-		var rd io.Reader
-		if in != nil {
-			rd = bytes.NewReader(body)
+		switch {
+		case in == nil:
+			last = c.try(ctx, method, server+path, nil, 0, out)
+		case c.member:
+			last = c.tryKnown(ctx, method, path, receiver{server, reflect.TypeOf(in)}, body, out)
+		default:
+			last = c.try(ctx, method, server+path, bytes.NewReader(body), int64(len(body)), out)
 		}
-		last = c.try(ctx, method, server+path, rd, int64(len(body)), out)
 		return ctx.Err() != nil || !tryNext(last, method)
 	})
 	return c.explain(method, last)
@@ -126,7 +131,7 @@ func tryNext(err error, method string) bool {
 
 func (c *Client) explain(method string, err error) error {
 	if len(c.Servers) == 0 {
-		return Errorf(CodeInvalid, "no server is configured").WithHint("name one with --server or --credential")
+		return c.withOperatorHint(Errorf(CodeInvalid, "no server is configured"), "name one with --server or --credential")
 	}
 	u, ok := errors.AsType[*unreachedError](err)
 	if !ok {
@@ -136,8 +141,20 @@ func (c *Client) explain(method string, err error) error {
 		return Errorf(CodeIndeterminate, "the answer was lost, the change may have been made: %v", u).
 			WithHint("repeat it: that is harmless")
 	}
-	return Errorf(CodeUnavailable, "no server answers: %v", u).
-		WithHint("is a node running at %s? ask another with --server, or list several in REDFLAG_SERVER", strings.Join(c.Servers, ", "))
+	if e, ok := errors.AsType[*Error](u.cause); ok { // the dialer knows more
+		return e
+	}
+	servers := strings.Join(c.Servers, ", ")
+	e := Errorf(CodeUnavailable, "no server answers: %v", u).WithHint("check that %s is running, and can be reached from this machine", servers)
+	return c.withOperatorHint(e, "is a node running at "+servers+"? ask another with --server, or list several in REDFLAG_SERVER")
+}
+
+// withOperatorHint gives e a hint that names flags of the CLI, unless the caller is an agent or a node.
+func (c *Client) withOperatorHint(e *Error, hint string) *Error {
+	if c.member {
+		return e
+	}
+	return e.WithHint("%s", hint)
 }
 
 // Upload sends size bytes of r with PUT and decodes the response into out. It tries

@@ -9,7 +9,7 @@ import (
 // this file tell a rollout when a machine begins to change, and how the machine is afterwards.
 
 // QueryAnnounces is the query parameter of a poll with which an agent promises to follow Command.Announce,
-// Command.Terms and PollResponse.Soak. It is not a field of PollRequest, because earlier nodes refuse unknown fields.
+// Command.Terms and PollResponse.Soak.
 const QueryAnnounces = "announces"
 
 // AnnounceRule says what an agent does before a command changes its machine.

@@ -53,9 +53,9 @@ func New(socket string) *Agent {
 	}
 	return &Agent{
 		slots: make(chan struct{}, maxTransfers),
-		client: &api.Client{Servers: []string{"http://agent"}, HTTP: &http.Client{Transport: &http.Transport{
+		client: api.MemberClient(&http.Client{Transport: &http.Transport{
 			DialContext: dial, DisableCompression: true, MaxIdleConnsPerHost: maxTransfers,
-		}}},
+		}}, "http://agent"),
 	}
 }
 

@@ -24,7 +24,7 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 		if n.Region != m.cfg.Region || m.paused(n.Addr) {
 			continue
 		}
-		client := &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}
+		client := api.MemberClient(m.http, "https://" + n.Addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help

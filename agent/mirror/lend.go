@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"net/http"
 	"sync"
@@ -59,7 +60,7 @@ func errNotHere() error {
 // content is here, or on its way from a node.
 func (l *lending) lend(r *http.Request) (state api.ContentState, err error) {
 	var c api.Content
-	if err = api.Decode(r.Body, &c); err == nil {
+	if err = json.NewDecoder(r.Body).Decode(&c); err == nil {
 		err = c.Validate()
 	}
 	if err != nil {

@@ -126,7 +126,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		}
 		var got api.Transfer
 		got, err = m.store.Pull(ctx, contentstore.Source{
-			Client: &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}, Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
+			Client: api.MemberClient(m.http, "https://" + n.Addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
 		}, c, p)
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
@@ -172,7 +172,7 @@ func (m *Mirror) report(ctx context.Context) {
 				continue
 			}
 			call, cancel := context.WithTimeout(ctx, nodes.CallTimeout)
-			err = (&api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http}).Do(call, http.MethodPost, "/v1/mirror/usage", u, nil)
+			err = api.MemberClient(m.http, "https://" + n.Addr).Do(call, http.MethodPost, "/v1/mirror/usage", u, nil)
 			cancel()
 			break // after a lost answer another node would count it again
 		}

@@ -71,7 +71,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 // request makes content available to a local package manager.
 func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 	var c api.Content
-	err := api.Decode(http.MaxBytesReader(w, r.Body, maxRequest), &c)
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&c)
 	if err == nil {
 		err = c.Validate()
 	}

@@ -82,7 +82,9 @@ func (m *Client) Close() { m.http.CloseIdleConnections() }
 
 // client returns an API client for one node.
 func (m *Client) client(n api.NodeAddr) *api.Client {
-	return &api.Client{Servers: []string{"https://" + n.Addr}, HTTP: m.http, Instance: m.instance}
+	c := api.MemberClient(m.http, "https://"+n.Addr)
+	c.Instance = m.instance
+	return c
 }
 
 // Try calls the nodes in order of preference until one call succeeds. It tries the next

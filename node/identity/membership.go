@@ -334,9 +334,9 @@ func (i *Identity) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	client := &api.Client{HTTP: &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
+	client := api.MemberClient(&http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: pki.NodeServerName, MinVersion: tls.VersionTLS13},
-	}}}
+	}})
 	for _, addr := range i.cfg.Join {
 		client.Servers = append(client.Servers, "https://"+addr)
 	}

@@ -244,13 +244,29 @@ func WithBody[T any](h func(*http.Request, T) (any, error)) Handler {
 	}, h)
 }
 
-// Body decodes a body that must be one JSON value without unknown fields.
+// meshKey marks the context of a request on the mesh port.
+type meshKey struct{}
+
+// Body decodes a body that must be one JSON value. It refuses unknown fields of operators, who may have
+// mistyped them. It ignores those of agents and nodes, which may run a later version.
 func Body(r *http.Request, into any) error {
-	if err := api.Decode(r.Body, into); err != nil {
+	decode := api.Decode
+	if r.Context().Value(meshKey{}) != nil {
+		decode = decodeKnown
+	}
+	if err := decode(r.Body, into); err != nil {
 		if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 			return err
 		}
 		return api.Errorf(api.CodeInvalid, "the body is not the JSON that %s wants: %v", r.URL.Path, err)
 	}
 	return nil
+}
+
+func decodeKnown(r io.Reader, into any) error {
+	b, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, into)
 }

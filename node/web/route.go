@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"net/http"
 
 	"redflag/api"
@@ -64,7 +65,12 @@ func On(pattern string, c Caller, h Handler) Route {
 
 // Route returns the handler of a route that admits its callers with h.
 func (srv *Server) Route(r Route, h Handler) http.Handler {
-	next := srv.Serve(r.limit(), h)
+	next := srv.Serve(r.limit(), func(req *http.Request) (any, error) {
+		if !r.Caller.OnAPI() {
+			req = req.WithContext(context.WithValue(req.Context(), meshKey{}, true))
+		}
+		return h(req)
+	})
 	if !r.Basic {
 		return next
 	}
