@@ -146,7 +146,8 @@ func exportPayload(ctx context.Context, client *api.Client, out *tar.Writer, t t
 // Import publishes every payload of a bundle to the publisher's cluster, signed with the
 // publisher's keys and with the constraints of the source cluster. pin is the hash of the
 // source cluster's first root. Import verifies the bytes of a payload before it signs
-// them, and skips payloads that are already published, so that it can be repeated.
+// them, and skips payloads that are already published, so that it can be repeated. It
+// also skips payloads that this version cannot sign, and names them in its error.
 func (p *Publisher) Import(ctx context.Context, r io.Reader, pin string) ([]api.Artifact, error) {
 	if err := Sync(ctx, p.Client, p.Keys); err != nil {
 		return nil, err
@@ -159,13 +160,18 @@ func (p *Publisher) Import(ctx context.Context, r io.Reader, pin string) ([]api.
 		return nil, err
 	}
 	var imported []api.Artifact
+	var unknown []error
 	for {
 		t, body, err := b.payload()
 		if errors.Is(err, io.EOF) {
-			return imported, nil
+			return imported, errors.Join(unknown...)
 		}
 		if err != nil {
 			return imported, err
+		}
+		if err := t.Validate(); err != nil {
+			unknown = append(unknown, fmt.Errorf("all other payloads are imported, but not %w", err))
+			continue
 		}
 		a, err := p.importOne(ctx, t, body)
 		if err != nil {

@@ -83,7 +83,7 @@ func (p *Publisher) earlier(ctx context.Context, to trust.Target) ([]trust.Targe
 	for _, t := range signed.Targets {
 		order, err := trust.CompareVersions(t.Custom.Version, to.Custom.Version)
 		_, its := t.Content()
-		if err == nil && order < 0 && t.Custom.Name == to.Custom.Name && t.Path == api.TargetPath(t.Custom.Name, t.Custom.Version) && its != sum {
+		if err == nil && order < 0 && t.Custom.Name == to.Custom.Name && t.Path == api.TargetPath(t.Custom.Name, t.Custom.Version) && its != sum && t.Validate() == nil {
 			out = append(out, t)
 		}
 	}

@@ -245,6 +245,9 @@ func (p *Publisher) sign(ctx context.Context, ts []trust.Target) (api.Artifact, 
 			return api.Artifact{}, err
 		}
 		targets, err := p.signed(current, ts)
+		if try == 1 && (err == nil || errors.Is(err, signing.ErrIncomplete)) {
+			p.warnOfType(current, ts[0])
+		}
 		if errors.Is(err, signing.ErrIncomplete) {
 			return api.Artifact{}, p.stage(targets, ts, err)
 		}

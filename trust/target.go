@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 
@@ -33,6 +34,28 @@ func (t Target) Equal(o Target) bool { return reflect.DeepEqual(t, o) }
 // Validate returns an ErrMalformed error if the target must not be signed or
 // installed.
 func (t *Target) Validate() error {
+	if err := t.validateFile(); err != nil {
+		return err
+	}
+	c := &t.Custom
+	if err := c.Install.Validate(); err != nil {
+		if e, ok := errors.AsType[*api.Error](err); ok { // its hint is for the publisher, and this may be an agent
+			err = e.WithHint("if a later version of redflag has published it, upgrade this one")
+		}
+		return t.malformed("install: %v", err)
+	}
+	if wrong := checkFor(c.For); wrong != "" {
+		return t.malformed("%s", wrong)
+	}
+	if wrong := checkCoding(c.Coding); wrong != "" {
+		return t.malformed("%s", wrong)
+	}
+	return nil
+}
+
+// validateFile checks what all versions agree on: the name of a target, and how its bytes are verified.
+// A later version may have other ways to decode and install them.
+func (t *Target) validateFile() error {
 	c := &t.Custom
 	switch {
 	case !api.ValidID(c.Name):
@@ -52,15 +75,6 @@ func (t *Target) Validate() error {
 	case c.PieceLength < minPieceLength || c.PieceLength > maxPieceLength || c.PieceLength&(c.PieceLength-1) != 0:
 		return t.malformed("a piece length of %d bytes is not a power of two from 16 KiB to 64 MiB", c.PieceLength)
 	}
-	if err := c.Install.Validate(); err != nil {
-		return t.malformed("install: %v", err)
-	}
-	if wrong := checkFor(c.For); wrong != "" {
-		return t.malformed("%s", wrong)
-	}
-	if wrong := checkCoding(c.Coding); wrong != "" {
-		return t.malformed("%s", wrong)
-	}
 	return CheckVersion(c.Version)
 }
 
@@ -69,7 +83,7 @@ func (t *Target) malformed(format string, args ...any) error {
 }
 
 // targetOf converts a target from TUF metadata. go-tuf does not interpret the
-// custom field.
+// custom field. Only a target that also passes Validate may be installed.
 func targetOf(path string, file *metadata.TargetFiles) (Target, error) {
 	t := Target{Path: path, Length: file.Length, SHA256: hex.EncodeToString(file.Hashes["sha256"])}
 	if file.Custom == nil {
@@ -78,7 +92,7 @@ func targetOf(path string, file *metadata.TargetFiles) (Target, error) {
 	if err := json.Unmarshal(*file.Custom, &t.Custom); err != nil {
 		return Target{}, t.malformed("custom field: %v", err)
 	}
-	if err := t.Validate(); err != nil {
+	if err := t.validateFile(); err != nil {
 		return Target{}, err
 	}
 	return t, nil

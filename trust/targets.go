@@ -15,9 +15,10 @@ type TargetsSummary struct {
 }
 
 // CheckTargets verifies targets metadata and returns its content: root must trust
-// its signers, neither file may have expired at now, and every target must be
-// valid. A zero now skips the expiry. The caller must compare the version with the
-// current one.
+// its signers, neither file may have expired at now, and every target must have
+// a valid name, length and hash. A zero now skips the expiry. The caller must compare the
+// version with the current one. A later version may have signed targets that this one
+// cannot install: call Target.Validate before acting on one.
 func CheckTargets(root, targets []byte, now time.Time) (TargetsSummary, error) {
 	set, err := openRoot(root)
 	if err != nil {

@@ -111,8 +111,10 @@ func (v *Verifier) Target(ctx context.Context, fetch FetchFunc, path string) (Ta
 		if err != nil {
 			return err
 		}
-		t, err = targetOf(path, file)
-		return err
+		if t, err = targetOf(path, file); err != nil {
+			return err
+		}
+		return t.Validate()
 	})
 	if err != nil {
 		return Target{}, fmt.Errorf("look up target %s: %w", path, err)

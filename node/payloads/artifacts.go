@@ -185,6 +185,9 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 		uploads = append(uploads, summary.Targets[api.DeltaPath(req.Name, req.Version, d.FromSHA256)])
 	}
 	for _, t := range uploads {
+		if err := t.Validate(); err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "node %s refuses %v", p.replica.ID, err)
+		}
 		if err := p.seedUpload(t); err != nil {
 			return nil, err
 		}

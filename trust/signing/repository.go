@@ -126,6 +126,8 @@ func (r *Repository) addTargets(role string, current []byte, ts []trust.Target, 
 		}
 		if old, ok := named[t.Path]; ok && !old.Equal(t) {
 			return nil, ErrTargetExists
+		} else if ok {
+			continue // the signed form may have fields of a later version
 		}
 		if m.Signed.Targets[t.Path], err = fileOf(t); err != nil {
 			return nil, err

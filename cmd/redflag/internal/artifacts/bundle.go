@@ -128,6 +128,7 @@ An interrupted import can be repeated: payloads that are already published are s
 			p := &publish.Publisher{Client: client, Keys: repo, Dir: keys.Dir(cmd), Role: role, Progress: func(step publish.Step, done, total int64) {
 				bar.Update(string(step), done, total)
 			}}
+			p.Warn = func(message, next string) { cli.Warn(cmd, message, next) }
 			imported, err := p.Import(api.WithCorrelation(cmd.Context(), ""), bufio.NewReaderSize(f, 1<<20), root)
 			bar.Done()
 			if err != nil {

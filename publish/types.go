@@ -1,0 +1,47 @@
+package publish
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/trust"
+)
+
+// The CLIs up to 1fa3513 refuse all of a role's metadata if it has one target of a type that they do
+// not know. Later ones keep such a target as it is.
+
+// firstTypes are the install types that every released CLI knows.
+var firstTypes = []api.InstallType{api.InstallFile, api.InstallArchive, api.InstallDeb, api.InstallExec, api.InstallSelf, api.InstallModule}
+
+// lastWithout returns the last released version that cannot read a type, or "" if all can.
+func lastWithout(kind api.InstallType) string {
+	switch {
+	case slices.Contains(firstTypes, kind):
+		return ""
+	case kind == api.InstallPatches:
+		return "d6536bc"
+	case slices.Contains([]api.InstallType{api.InstallMSI, api.InstallEXE, api.InstallRAUC, api.InstallSWUpdate}, kind):
+		return "993e4e2"
+	}
+	return "1fa3513"
+}
+
+// warnOfType warns if t is the first target of a type that a released CLI cannot read. current is the role's
+// metadata without t, or nil.
+func (p *Publisher) warnOfType(current []byte, t trust.Target) {
+	kind := t.Custom.Install.Kind()
+	last := lastWithout(kind)
+	if last == "" {
+		return
+	}
+	signed, _ := p.Keys.Check(p.role(), current, time.Time{}) // metadata that is missing or invalid has no targets
+	for _, other := range signed.Targets {
+		if other.Custom.Install.Kind() == kind {
+			return
+		}
+	}
+	p.warn(fmt.Sprintf("this is the first payload of type %s: from now on a CLI of %s or earlier cannot publish, renew keys or export bundles", kind, last),
+		"upgrade redflag wherever operators or CI jobs sign")
+}

@@ -1,0 +1,46 @@
+package publish
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/trust/trusttest"
+)
+
+func TestFirstPayloadOfANewTypeWarns(t *testing.T) {
+	repo := trusttest.NewRepository(t)
+	var warnings []string
+	p := &Publisher{Keys: repo.Keys(), Warn: func(message, _ string) { warnings = append(warnings, message) }}
+	for i, kind := range []api.InstallType{api.InstallDeb, api.InstallRAUC, api.InstallRAUC} {
+		target := trusttest.Target("app", strings.Repeat("1", i+1), "app", []byte("payload"), "0123456789abcdef0123456789abcdef01234567", 1<<18)
+		target.Custom.Install = &api.Install{Type: kind}
+		p.warnOfType(repo.Targets(), target)
+		repo.PublishTarget(target)
+	}
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "type rauc: from now on a CLI of 993e4e2 or earlier")
+}
+
+// The warning and the manual name each type that a released CLI does not know.
+func TestTypesOfReleasedVersions(t *testing.T) {
+	manual, err := os.ReadFile("../docs/operations/upgrade.md")
+	require.NoError(t, err)
+	for _, kind := range api.InstallTypes {
+		last := ""
+		for _, version := range []string{"d6536bc", "993e4e2", "1fa3513"} {
+			exports, err := os.ReadFile("../e2e/compat/versions/" + version + "/exports.txt")
+			require.NoError(t, err)
+			if !strings.Contains(string(exports), `InstallType = "`+string(kind)+`"`) {
+				last = version
+			}
+		}
+		require.Equal(t, last, lastWithout(kind), kind)
+		if last != "" {
+			require.Regexp(t, `\| a CLI of `+last+".*`"+string(kind)+"`", string(manual))
+		}
+	}
+}
