@@ -79,8 +79,13 @@ func (a *Agent) enrolAndWork(ctx context.Context) error {
 }
 
 // newClient returns a client that uses the machine's current certificate for each new
-// connection.
-func (a *Agent) newClient(creds *pki.Credentials, list *nodes.List) *nodes.Client {
+// connection. It knows the nodes of the last poll, and the configured or remembered addresses.
+func (a *Agent) newClient(creds *pki.Credentials, last nodes.LastPoll) *nodes.Client {
+	addrs, err := nodes.Addresses(a.cfg.DataDir, a.cfg.Nodes)
+	if err != nil {
+		a.log.Warn("using only the nodes of the last poll", telemetry.KeyError, err)
+	}
+	list := nodes.NewList(creds.Identity().Region, addrs, last.Nodes)
 	return nodes.NewClient(list, func(addr string) *tls.Config { return creds.PollingTLS(addr, pki.ALPNHTTP) }, a.log)
 }
 

@@ -24,7 +24,8 @@ type Config struct {
 	// Labels are matched by selectors. They are sent at enrolment.
 	Labels map[string]string
 	// Nodes are the addresses (host:port) of mesh listeners for the first contact. Later
-	// the agent also uses the nodes that polls have listed.
+	// the agent also uses the nodes that polls have listed. Without any, it uses those of
+	// an earlier start that polls do not list.
 	Nodes []string
 	// Token is the registration token. It is used once.
 	Token string

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -124,4 +125,25 @@ func TestConfigValidate(t *testing.T) {
 		require.Equal(t, api.CodeInvalid, api.CodeOf(err), name)
 		require.ErrorContains(t, err, "(", name+": it says what to do")
 	}
+}
+
+// The nodes list an address that the machine cannot reach. It knows them by one that a router forwards.
+func TestForwardedAddressIsRemembered(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.node("n1", "eu")
+	cfg := c.config()
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	require.NoError(t, closed.Close())
+	c.set(func() { n.addr.Addr = closed.Addr().String() })
+	a, err := New(cfg)
+	require.NoError(t, err)
+	_, _, err = a.Enrol(t.Context())
+	require.NoError(t, err)
+
+	start(t, Config{DataDir: cfg.DataDir, SwarmAddr: cfg.SwarmAddr})
+	require.Eventually(t, func() bool { return c.count() > 0 }, time.Minute, 10*time.Millisecond)
+	require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, fileProve), []byte("{}"), 0o600))
+	require.NoError(t, Prove(t.Context(), Config{DataDir: cfg.DataDir}), "a new binary is tested without flags")
 }

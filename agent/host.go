@@ -103,7 +103,7 @@ func Prove(ctx context.Context, cfg Config) error {
 		return err
 	}
 	id := creds.Identity()
-	m := a.newClient(creds, nodes.NewList(id.Region, cfg.Nodes, known.Nodes))
+	m := a.newClient(creds, known)
 	defer m.Close()
 	var resp api.PollResponse
 	return poll.New(poll.Config{ID: id.ID, Client: m}).Exchange(api.WithCorrelation(ctx, ""), &req, &resp)

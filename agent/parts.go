@@ -85,7 +85,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	limits.Apply(last.Settings)
 
 	id := creds.Identity()
-	client := a.newClient(creds, nodes.NewList(id.Region, a.cfg.Nodes, last.Nodes))
+	client := a.newClient(creds, last)
 	client.Timeout = min(nodes.CallTimeout, a.cfg.NetworkTimeout)
 	p.onClose(client.Close)
 	machine := packages.Of(&system.System{Metered: a.cfg.Metered})

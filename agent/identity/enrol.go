@@ -146,6 +146,9 @@ func (c *Config) enrol(ctx context.Context) error {
 	if err := (nodes.LastPoll{Nodes: resp.Nodes}).Save(c.DataDir); err != nil {
 		return err
 	}
+	if err := nodes.RememberUnlisted(c.DataDir, c.Nodes); err != nil {
+		return err
+	}
 	if err := saveLabels(c.DataDir, resp.Labels); err != nil {
 		return err
 	}

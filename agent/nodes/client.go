@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,23 +50,30 @@ type Client struct {
 // connection.
 func NewClient(list *List, conf func(addr string) *tls.Config, log hclog.Logger) *Client {
 	dialer := list.Dialer(log)
-	return &Client{Nodes: list, dialer: dialer, http: httpClient(dialer, conf), log: log, Timeout: CallTimeout, instance: rand.Text()}
+	return &Client{Nodes: list, dialer: dialer, http: httpClient(dialer, conf, log), log: log, Timeout: CallTimeout, instance: rand.Text()}
 }
 
 // httpClient returns a client for HTTP/1.1 whose connections stay open between polls. It
 // calls conf for each new connection, because the credentials may have been renewed.
-func httpClient(dialer *outbound.Dialer, conf func(addr string) *tls.Config) *http.Client {
+func httpClient(dialer *outbound.Dialer, conf func(addr string) *tls.Config, log hclog.Logger) *http.Client {
+	var intercepted sync.Map // addresses whose interception is in the log
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		c, err := pki.Resume(conf(addr), func(conf *tls.Config) (c *tls.Conn, err error) {
-			err = dialer.Secure(ctx, addr, func(ctx context.Context, raw net.Conn) error {
+			err = Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
 				c, err = pki.Handshake(ctx, raw, conf)
 				return err
 			})
 			return c, err
 		})
+		if api.CodeOf(err) == api.CodeUnavailable { // a failed poll logs only the error of the last node
+			if _, logged := intercepted.LoadOrStore(addr, true); !logged {
+				log.Warn("connection to a node intercepted", "addr", addr, telemetry.KeyError, err)
+			}
+		}
 		if err != nil {
 			return nil, err // not a *tls.Conn that is nil
 		}
+		intercepted.Delete(addr)
 		return c, nil
 	}
 	return &http.Client{Transport: &http.Transport{

@@ -48,7 +48,7 @@ func capped(raw net.Conn, limits *Limits) net.Conn {
 func cappedClient(creds *pki.Credentials, limits *Limits, conns int) *http.Client {
 	dialer := &outbound.Dialer{}
 	dial := func(ctx context.Context, _, addr string) (conn net.Conn, err error) {
-		err = dialer.Secure(ctx, addr, func(ctx context.Context, raw net.Conn) error {
+		err = nodes.Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
 			secure := tls.Client(capped(raw, limits), creds.NodeClientTLS(pki.ALPNHTTP))
 			conn = secure
 			return secure.HandshakeContext(ctx)

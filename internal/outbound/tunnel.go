@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/net/proxy"
+
+	"redflag/internal/text"
 )
 
 // maxHeader bounds the answer of a proxy, in bytes.
@@ -79,7 +81,7 @@ func request(conn net.Conn, user *url.Userinfo, addr string) error {
 	case resp.StatusCode == http.StatusProxyAuthRequired:
 		return errors.New("it needs a user and a password: write https_proxy=http://USER:PASSWORD@HOST:PORT")
 	case resp.StatusCode/100 != 2:
-		return fmt.Errorf("it refuses a connection to %s: %.100s", addr, resp.Status)
+		return fmt.Errorf("it refuses a connection to %s: %.100s", addr, text.OneLine(resp.Status))
 	case answer.Buffered() > 0: // in TLS the client speaks first
 		return errors.New("it sent data before the connection was used")
 	}
