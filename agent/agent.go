@@ -46,18 +46,21 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer lock.Close()
 	for {
 		err := a.enrolAndWork(ctx)
-		if err == nil || !install.IsDiskFull(err) || errors.Is(err, install.ErrRestart) {
+		if errors.Is(err, errWritable) {
+			continue
+		}
+		if !install.IsUnwritable(err) || errors.Is(err, install.ErrRestart) {
 			return err
 		}
-		a.log.Error("the agent cannot start: the disk is full", telemetry.KeyError, err)
-		if !backoff.Sleep(ctx, fullPause) {
+		a.log.Error("the agent cannot start: the disk is full or read-only", telemetry.KeyError, err)
+		if !backoff.Sleep(ctx, diskPause) {
 			return nil
 		}
 	}
 }
 
-// fullPause is the time between two attempts to start with a full disk.
-const fullPause = 10 * time.Second
+// diskPause is the time between two attempts to start with a full or read-only disk.
+const diskPause = 10 * time.Second
 
 func (a *Agent) enrolAndWork(ctx context.Context) error {
 	if err := ensureTempDir(a.cfg.DataDir); err != nil { // the agent itself needs no temporary directory

@@ -20,6 +20,11 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if durable.IsReadOnly(err) { // a lock needs no write access
+		if existing, errRead := os.Open(filepath.Join(dir, "lock")); errRead == nil {
+			f, err = existing, nil
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open lock: %w", err)
 	}

@@ -54,26 +54,22 @@ func (p *parts) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// build opens the agent's files and adds its parts to p. The caller closes p, even after an error.
-func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) error {
+// polling opens what every poll needs, and writes nothing that a read-only disk would refuse. The caller
+// adds Versions, Swarms and Readiness.
+func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err error) {
 	commands, err := journal.Open(filepath.Join(a.cfg.DataDir, "journal.db"))
 	if err != nil {
-		return err
+		return cfg, err
 	}
 	p.onClose(func() { _ = commands.Close() })
-	store, err := versions.Open(filepath.Join(a.cfg.DataDir, dirArtifacts))
-	if err != nil {
-		return err
-	}
-	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
 	clk, err := identity.OpenClock(filepath.Join(a.cfg.DataDir, "clock.json"))
 	if err != nil {
-		return err
+		return cfg, err
 	}
 	creds.UseClock(clk.Now)
 	member, err := identity.OpenMembership(a.cfg.DataDir, creds, identity.MachineID(), clk, a.log)
 	if err != nil {
-		return err
+		return cfg, err
 	}
 	last, err := nodes.LoadLastPoll(a.cfg.DataDir)
 	if err != nil {
@@ -83,13 +79,44 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Download: a.cfg.DownloadLimit, Upload: a.cfg.UploadLimit, Debug: a.cfg.Debug, Logger: a.cfg.Logger,
 	})
 	limits.Apply(last.Settings)
-
-	id := creds.Identity()
 	client := a.newClient(creds, last)
 	client.Timeout = min(nodes.CallTimeout, a.cfg.NetworkTimeout)
 	p.onClose(client.Close)
+	return poll.Config{
+		Membership: member, Clock: clk, Credentials: creds,
+		ID: creds.Identity().ID, Version: a.cfg.Version, Client: client, Journal: commands,
+		Limits: limits, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread,
+		Save:    func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
+		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },
+		OnFirstPoll: func() {
+			if err := resetStarts(a.cfg.DataDir); err != nil {
+				a.log.Warn("resetting the start count failed", telemetry.KeyError, err)
+			}
+			if err := nodes.RememberUnlisted(a.cfg.DataDir, a.cfg.Nodes); err != nil {
+				a.log.Warn("configured nodes not remembered", telemetry.KeyError, err)
+			}
+		},
+	}, nil
+}
+
+// build opens the agent's files and adds its parts to p. The caller closes p, even after an error.
+func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) error {
+	pollCfg, err := a.polling(creds, p)
+	if err != nil {
+		return err
+	}
+	id, commands, member, limits, client := creds.Identity(), pollCfg.Journal, pollCfg.Membership, pollCfg.Limits, pollCfg.Client
 	machine := packages.Of(&system.System{Metered: a.cfg.Metered})
-	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, clk.Now)
+	if commands.ReadOnly() {
+		a.buildReadOnly(ctx, pollCfg, machine, p)
+		return nil
+	}
+	store, err := versions.Open(filepath.Join(a.cfg.DataDir, dirArtifacts))
+	if err != nil {
+		return err
+	}
+	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
+	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, pollCfg.Clock.Now)
 	peers := swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
@@ -128,26 +155,16 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 	p.onClose(logs.Close)
-	logs.Apply(last.Settings.Settings())
+	logs.Apply(pollCfg.Settings.Settings())
 	held := &holds.Watch{Machine: holds.Of(a.cfg.DataDir)}
 	if err := held.MakeFolders(); err != nil { // the agent must start on a full disk too
 		a.log.Warn("folders for holds and hooks not created", telemetry.KeyError, err)
 	}
-	pollCfg := poll.Config{
-		Membership: member, Clock: clk, Credentials: creds,
-		ID: id.ID, Version: a.cfg.Version, Client: client, Journal: commands, Versions: store,
-		Limits: limits, Logs: logs, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread,
-		Save:    func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
-		Swarms:  swarm.NewReporter(peers).Report,
-		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },
-		Readiness: func() *api.Readiness {
-			return poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
-		},
-		OnFirstPoll: func() {
-			if err := resetStarts(a.cfg.DataDir); err != nil {
-				a.log.Warn("resetting the start count failed", telemetry.KeyError, err)
-			}
-		},
+	pollCfg.Versions, pollCfg.Logs, pollCfg.Swarms = store, logs, swarm.NewReporter(peers).Report
+	pollCfg.Readiness = func() *api.Readiness {
+		r := poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
+		r.Damage = peers.Damage()
+		return r
 	}
 	poller := poll.New(pollCfg)
 	host, err := a.host(id.ID, poller, machine)

@@ -271,7 +271,7 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 		activity = api.ActivityInstalling
 	case has(func(p api.Progress) bool { return p.Waiting == "" }):
 		activity = api.ActivityDownloading
-	case has(func(p api.Progress) bool { return p.Waiting == waitsForRoom }):
+	case has(func(p api.Progress) bool { return isDiskWait(p.Waiting) }):
 		activity = api.ActivityDegraded
 	}
 	return activity, progress

@@ -7,6 +7,7 @@ import (
 
 	"redflag/agent/install"
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/p2p"
 	"redflag/trust"
 )
@@ -20,7 +21,7 @@ func diskHint(commandID string, err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "; free disk on the machine" + retry + " (the download is kept)"
-	case errors.Is(err, syscall.EROFS):
+	case durable.IsReadOnly(err):
 		return "; the disk is mounted read-only: mount it writable" + retry + " (the download is kept)"
 	case errors.Is(err, p2p.ErrDisk) && errors.Is(err, fs.ErrNotExist):
 		return "; files are missing from the agent's data directory: check its disk" + retry

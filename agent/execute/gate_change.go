@@ -138,7 +138,7 @@ func (e *Executor) closedByReadiness(t *task) string {
 	return gates.Closed(r, 0)
 }
 
-// measured returns the machine's readiness without what has a check of its own: windows, holds and a full disk.
+// measured returns the machine's readiness without what has a check of its own: windows, holds and a full or read-only disk.
 func (e *Executor) measured() *api.Readiness {
 	var r api.Readiness
 	if got := e.readiness(); got != nil {

@@ -83,15 +83,16 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	return t
 }
 
-// run carries out a task until it finishes or the agent stops. While the journal's disk is full, the command
-// resumes again and again, as it would after a restart.
+// run carries out a task until it finishes or the agent stops. While the journal's disk is full or read-only,
+// the command resumes again and again, as it would after a restart.
 func (e *Executor) run(t *task) error {
 	for {
 		err := e.execute(t)
-		if !install.IsDiskFull(err) || errors.Is(err, install.ErrRestart) {
+		if !install.IsUnwritable(err) || errors.Is(err, install.ErrRestart) {
 			return err
 		}
-		t.log.Warn("the journal cannot be written: the disk is full", telemetry.KeyError, err)
+		t.log.Warn("the journal cannot be written", "reason", diskWait(err), telemetry.KeyError, err)
+		e.update(func() { t.progress.Waiting = diskWait(err) })
 		if !backoff.Sleep(t.agent, longestFullPause) {
 			return nil
 		}

@@ -3,23 +3,46 @@ package execute
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"time"
 
 	"redflag/agent/install"
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/internal/telemetry"
+	"redflag/p2p"
 )
 
 const (
 	// lookPause is the time between two looks at what sends no news: gates, locks and holds.
 	lookPause = 2 * time.Second
-	// longestFullPause is the longest time between two attempts while the disk is full.
+	// longestFullPause is the longest time between two attempts while the disk is full or read-only.
 	longestFullPause = 10 * time.Second
 
-	// waitsForRoom is the status that operators see while the disk is full. It starts with the error class.
-	waitsForRoom = "disk: no space left on the machine; the command continues when there is room"
-	waitsForNode = "no node can be reached"
+	// Operators see these while the disk is full or read-only. They start with the error class.
+	waitsForRoom   = "disk: no space left on the machine; the command continues when there is room"
+	waitsForWrites = "disk: the file system is read-only; the command continues when it can be written"
+	waitsForNode   = "no node can be reached"
 )
+
+// diskWait returns the status of a command that has met a full or read-only disk.
+func diskWait(err error) string {
+	if durable.IsReadOnly(err) {
+		return waitsForWrites
+	}
+	return waitsForRoom
+}
+
+func isDiskWait(reason string) bool { return reason == waitsForRoom || reason == waitsForWrites }
+
+// waitsForDisk reports whether a command waits for the disk after err. It does not wait for other file
+// systems than the agent's to become writable: those may be read-only by design.
+func (e *Executor) waitsForDisk(err error) bool {
+	if !durable.IsReadOnly(err) {
+		return install.IsDiskFull(err)
+	}
+	return errors.Is(err, p2p.ErrDisk) || durable.ReadOnly(filepath.Dir(e.versions.Dir))
+}
 
 // errLater ends an attempt that has met a closed gate.
 var errLater = errors.New("the command has to wait")
@@ -59,12 +82,12 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 		return true
 	case err == nil || t.Irreversible() || t.ctx.Err() != nil || errors.Is(err, errNotJournalled):
 		return false
-	case install.IsDiskFull(err): // somebody may free space, and the download is kept
+	case e.waitsForDisk(err): // somebody may fix the disk, and the download is kept
 		if t.fullSince.IsZero() {
-			t.log.Warn("command waits: the disk is full", telemetry.KeyError, err)
+			t.log.Warn("command waits for the disk", "reason", diskWait(err), telemetry.KeyError, err)
 			t.fullSince = time.Now()
 		}
-		t.rest = &wait{reason: waitsForRoom, until: time.Now().Add(t.fullPause.Next())}
+		t.rest = &wait{reason: diskWait(err), until: time.Now().Add(t.fullPause.Next())}
 		return time.Since(t.fullSince) <= e.networkTimeout
 	case t.terms.FetchAhead && e.offline():
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
@@ -177,7 +200,7 @@ func (e *Executor) setWait(t *task, w *wait) {
 		e.tellTasks() // others need not wait for a task that waits
 	}
 	e.mu.Unlock()
-	if first && w.reason != waitsForRoom {
+	if first && !isDiskWait(w.reason) {
 		t.log.Info("command waits", "reason", w.reason)
 	}
 	if leave != t.Leave {

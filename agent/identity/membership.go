@@ -138,15 +138,15 @@ func (m *Membership) Update(ctx context.Context, news *api.TrustNews, from strin
 			return false, err
 		}
 	}
-	if news.Authorities != nil || news.Certificate != nil {
+	if news.Certificate != nil || (news.Authorities != nil && !bytes.Equal(news.Authorities, m.creds.Authorities())) {
 		if err := m.renew(news.Certificate, news.Authorities); err != nil {
 			return false, err
 		}
 		m.log.Info("certificate or CA bundle renewed", "issuer", m.creds.Issuer(), "until", m.creds.ValidUntil().UTC().Format(time.RFC3339))
+	}
+	if news.Authorities != nil {
 		m.mu.Lock()
-		if news.Authorities != nil {
-			m.authorities = news.AuthoritiesVersion
-		}
+		m.authorities = news.AuthoritiesVersion
 		m.mu.Unlock()
 	}
 	if news.RevokedVersion != 0 {

@@ -3,9 +3,9 @@ package install
 import (
 	"errors"
 	"slices"
-	"syscall"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/p2p"
 	"redflag/payload/archive"
 	"redflag/payload/delta"
@@ -43,7 +43,11 @@ func IsDiskFull(err error) bool {
 	return slices.ContainsFunc(diskFull, func(full error) bool { return errors.Is(err, full) })
 }
 
+// IsUnwritable reports whether err was caused by a full or read-only disk. The agent keeps polling
+// through both, and continues when the disk takes writes again.
+func IsUnwritable(err error) bool { return IsDiskFull(err) || durable.IsReadOnly(err) }
+
 // IsDiskFailure reports whether err comes from a full, read-only or broken disk.
 func IsDiskFailure(err error) bool {
-	return IsDiskFull(err) || errors.Is(err, p2p.ErrDisk) || errors.Is(err, syscall.EROFS)
+	return IsUnwritable(err) || errors.Is(err, p2p.ErrDisk)
 }

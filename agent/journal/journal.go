@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -95,6 +96,9 @@ type Reboot struct {
 // Journal is safe for concurrent use.
 type Journal struct {
 	db *bolt.DB
+
+	mu      sync.Mutex
+	settled []string // IDs of reports that a full or read-only disk keeps in the outbox
 }
 
 // Close closes the database.

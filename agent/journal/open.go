@@ -12,6 +12,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 
 	"redflag/api"
+	"redflag/internal/durable"
 )
 
 // errCorrupt says that the file is damaged, or is not a journal.
@@ -22,7 +23,8 @@ var errEmpty = errors.New("the journal is empty")
 
 // Open opens or creates the journal and reads all of it once. It renames a damaged file,
 // never deletes it, and returns an error. An operator, or a supervisor that restarts the
-// agent, can then continue with an empty journal.
+// agent, can then continue with an empty journal. On a read-only file system the journal can only
+// be read, until it is opened again.
 func Open(path string) (*Journal, error) {
 	j, err := tryOpen(path)
 	if err == nil {
@@ -49,6 +51,11 @@ func tryOpen(path string) (j *Journal, err error) {
 		}
 	}()
 	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second, FreelistType: bolt.FreelistMapType})
+	if durable.IsReadOnly(err) {
+		if db, err = bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second, ReadOnly: true}); errors.Is(err, os.ErrNotExist) {
+			err = durable.ErrReadOnly
+		}
+	}
 	if err != nil {
 		if isCorruption(path, err) {
 			err = fmt.Errorf("%w: %w", errCorrupt, err)

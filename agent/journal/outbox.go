@@ -8,22 +8,29 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"redflag/agent/install"
 	"redflag/api"
 )
 
 // Reports returns the oldest reports that no node has accepted yet, at most limit, in the
 // order in which they were made.
 func (j *Journal) Reports(limit int) (reports []api.Report, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	err = j.db.View(func(tx *bolt.Tx) error {
-		reports, err = readOutbox(tx, limit)
+		reports, err = readOutbox(tx, limit+len(j.settled))
 		return err
 	})
-	return reports, err
+	reports = slices.DeleteFunc(reports, func(r api.Report) bool { return slices.Contains(j.settled, r.ID) })
+	return reports[:min(len(reports), limit)], err
 }
 
 // RemoveReports removes the reports with these IDs after a node has accepted or rejected
-// them.
+// them. While the disk takes no writes it only hides them from Reports, and a later call removes them.
 func (j *Journal) RemoveReports(ids []string) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	ids, j.settled = slices.Concat(j.settled, ids), nil
 	if len(ids) == 0 {
 		return nil
 	}
@@ -49,6 +56,11 @@ func (j *Journal) RemoveReports(ids []string) error {
 		}
 		return nil
 	})
+	if install.IsUnwritable(err) {
+		slices.Sort(ids)
+		j.settled = slices.Compact(ids)
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("remove reports from journal: %w", err)
 	}

@@ -4,6 +4,8 @@ import (
 	"os"
 
 	bolt "go.etcd.io/bbolt"
+
+	"redflag/internal/durable"
 )
 
 // reserve is the free space in bytes inside the journal's file. With it the agent can still
@@ -12,8 +14,14 @@ const reserve = 1 << 20
 
 var bucketReserve = []byte("reserve") // exists only while keepReserve runs
 
+// ReadOnly reports whether the journal was opened on a read-only file system.
+func (j *Journal) ReadOnly() bool { return j.db.IsReadOnly() }
+
 // write changes the journal.
 func (j *Journal) write(change func(*bolt.Tx) error) error {
+	if j.ReadOnly() {
+		return durable.ErrReadOnly
+	}
 	err := j.db.Update(change)
 	j.keepReserve()
 	return err

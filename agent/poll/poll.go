@@ -14,6 +14,7 @@ import (
 
 	"redflag/agent/execute"
 	"redflag/agent/identity"
+	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
@@ -245,7 +246,9 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		close(p.polled)
 		p.cfg.OnFirstPoll()
 	})
-	if err := p.handleReply(ctx, req, &resp); err != nil {
+	if err := p.handleReply(ctx, req, &resp); install.IsUnwritable(err) { // the node repeats its reply
+		p.log.Warn("reply not stored: the disk is full or read-only", telemetry.KeyError, err)
+	} else if err != nil {
 		return 0, err
 	}
 	p.cfg.Logs.wake()
@@ -444,7 +447,9 @@ func (p *Poller) updateTrust(ctx context.Context, resp *api.PollResponse) {
 	reconnect, err := p.membership.Update(ctx, resp.Trust, p.from.ID, others)
 	if err != nil {
 		p.log.Error("updating the cluster's trust failed", telemetry.KeyError, err)
-		p.membership.AddIncident(api.Incident{Class: "trust", Detail: err.Error()})
+		if !install.IsUnwritable(err) { // the readiness reports that
+			p.membership.AddIncident(api.Incident{Class: "trust", Detail: err.Error()})
+		}
 	}
 	if reconnect {
 		p.client.Close()

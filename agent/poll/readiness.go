@@ -13,6 +13,9 @@ import (
 // minFree is the free disk space in bytes below which the machine is degraded.
 const minFree = 16 << 20
 
+// ReadOnly is why a machine with a read-only file system is degraded.
+const ReadOnly = "the file system of the agent's data directory is read-only: check the disk, and mount it writable"
+
 // Readiness reports on the machine and on the disk with the data directory. Fields stay
 // nil where the system gives no answer. The free disk space includes seeded bytes of
 // payloads, which an update can remove.
@@ -36,6 +39,9 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 			r.Degraded = "the disk is full: " + api.Bytes(free).String() + " free"
 		}
 		r.DiskFree, r.DiskTotal = &free, &total
+	}
+	if durable.ReadOnly(dir) {
+		r.Degraded = ReadOnly
 	}
 	return r
 }

@@ -4,6 +4,9 @@ package durable
 
 import "golang.org/x/sys/unix"
 
+// ErrReadOnly is the error of a write to a read-only file system.
+const ErrReadOnly = unix.EROFS
+
 // DiskSpace returns the space of dir's file system that is free for unprivileged processes,
 // and the size of the file system, in bytes.
 func DiskSpace(dir string) (free, total int64, err error) {

@@ -2,6 +2,9 @@ package durable
 
 import "golang.org/x/sys/windows"
 
+// ErrReadOnly is the error of a write to a read-only volume.
+const ErrReadOnly = windows.ERROR_WRITE_PROTECT
+
 // DiskSpace returns the space of dir's volume that is free for this process, and the size of
 // the volume, in bytes.
 func DiskSpace(dir string) (free, total int64, err error) {
