@@ -113,6 +113,7 @@ const (
 	EventRegionSilent     EventKind = "region_silent"
 	EventAgentsSilent     EventKind = "agents_silent"
 	EventAgentsDegraded   EventKind = "agents_degraded"
+	EventAgentsDamaged    EventKind = "agents_damaged"
 	EventAgentsRestarting EventKind = "agents_restarting"
 	EventAgentsCloned     EventKind = "agents_cloned"
 	EventAgentsWithdrawn  EventKind = "agents_withdrawn"
@@ -129,7 +130,7 @@ const (
 var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
-	EventAgentsHeld, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
+	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
 }
 
 // The settings for events.

@@ -23,6 +23,9 @@ type Readiness struct {
 	Blocked []Blocked `json:"blocked,omitempty"`
 	// Degraded says why the machine cannot do any work; empty if it can.
 	Degraded string `json:"degraded,omitempty"`
+	// Damage says that stored payloads have gone bad within the last day, and what the agent has done. It
+	// keeps no command from the machine.
+	Damage string `json:"damage,omitempty"`
 }
 
 // MaxBlocked is the largest length of Readiness.Blocked.

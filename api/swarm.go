@@ -34,6 +34,8 @@ type SwarmMember struct {
 	Wasted  int64 `json:"wasted"`
 	Corrupt int64 `json:"corrupt"`
 	Peers   int   `json:"peers"` // connected
+	// Banned lists the machines of its site that an agent did not use, because they had sent corrupt data.
+	Banned []string `json:"banned,omitempty"`
 	// Sources are the peers that sent most, in descending order.
 	Sources []SwarmSource `json:"sources,omitempty"`
 	// Took is the time from opening the payload until it was complete, or until

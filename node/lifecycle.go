@@ -278,6 +278,9 @@ func (n *Node) openSwarm() error {
 		Banned: func(peerID string) {
 			n.audit.Self("refused: peer", "peer "+peerID+" is banned because it sent corrupt data")
 		},
+		Damaged: func(d p2p.Damage) {
+			n.audit.Self("payload damaged", api.Bytes(d.Lost).String()+" of payload "+d.InfoHash+" had gone bad on the disk: check the disk")
+		},
 	})
 }
 

@@ -120,13 +120,16 @@ func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 			continue
 		}
 		a.sh.s.registry.AddListed(p)
+		if p.SameSite && a.sh.s.registry.Banned(p.ID) {
+			a.sh.ledger.avoids(p.ID)
+		}
 		if d := a.sh.entrance.division; d != nil && p.SameSite {
 			d.Expect(wait)
 			a.sh.reconnectNear(p.ID)
 		}
 		found = append(found, torrent.PeerInfo{
 			Id:     peers.ClientID(p.ID),
-			Addr:   peers.AddressOf(p.ID),
+			Addr:   a.sh.s.registry.Address(p.ID),
 			Source: torrent.PeerSourceTracker,
 		})
 	}

@@ -35,7 +35,7 @@ func TestCorruption(t *testing.T) {
 	for at := 0; at < len(spoiled); at += 20 * chunk {
 		spoiled[at+rand.IntN(chunk)] ^= 1 << rand.IntN(8)
 	}
-	w.Join(agent(8), caps).Seed(t, torrent, spoiled)
+	w.Join(agent(8), p2ptest.Options{Upload: caps.Upload, Lies: true}).Seed(t, torrent, spoiled)
 
 	var mu sync.Mutex
 	banned := map[string]int{}

@@ -230,13 +230,14 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 	if !s.registry.Admit(peer) {
 		return nil, fmt.Errorf("%s: %w", peer.ID, errRefused)
 	}
+	remote := s.registry.Address(peer.ID)
 	c := &conn{
 		Conn:          nc,
 		wire:          wire,
 		peer:          peer,
 		local:         peers.AddressOf(s.cfg.Self.ID),
-		remote:        peers.AddressOf(peer.ID),
-		key:           peers.AddressOf(peer.ID).String(),
+		remote:        remote,
+		key:           remote.String(),
 		since:         time.Now(),
 		handshake:     make([]byte, 0, handshakeSize),
 		handshakeLeft: handshakeSize,

@@ -60,3 +60,6 @@ func (s *Swarm) ServeFalseInfo(infoHash string, info []byte, dir string) error {
 	})
 	return nil
 }
+
+// SetFirstBan sets how long a peer's first ban lasts.
+func (s *Swarm) SetFirstBan(d time.Duration) { s.registry.SetFirstBan(d) }

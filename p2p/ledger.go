@@ -132,6 +132,15 @@ func moreSuspicious(a, b *record) bool {
 	return cmp.Or(cmp.Compare(a.verified, b.verified), cmp.Compare(b.corrupt, a.corrupt), cmp.Compare(a.id, b.id)) < 0
 }
 
+// avoids records that a neighbour is in the swarm, and is banned.
+func (l *ledger) avoids(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.sums.Banned) < api.MaxSources && !slices.Contains(l.sums.Banned, id) {
+		l.sums.Banned = append(slices.Clip(l.sums.Banned), id) // totals shares the slice
+	}
+}
+
 // receivedFallback records n bytes of a piece that came from the fallback.
 func (l *ledger) receivedFallback(piece int, n int64) {
 	l.mu.Lock()

@@ -2,28 +2,94 @@ package p2p
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/backoff"
+	"redflag/p2p/infodict"
 	"redflag/p2p/piecestore"
 )
 
 // changeInterval is the time between two looks whether payloads have changed on disk.
 const changeInterval = time.Minute
 
-// watchChanges looks for payloads that have changed on disk until ctx ends.
+// watchChanges looks for payloads that have changed on disk until ctx ends: regularly, and after a bad read.
 func (s *Swarm) watchChanges(ctx context.Context) {
-	for range backoff.Every(ctx, changeInterval) {
+	ticker := time.NewTicker(changeInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-s.badRead:
+		}
 		s.recheckChanged()
 	}
 }
 
+// read fills b with a block for a peer. A block that has gone bad is not sent, and its payload is verified again.
+func (sh *share) read(b []byte, piece, offset int) error {
+	if sh.s.cfg.Unchecked {
+		return sh.payload.ReadBlock(b, piece, offset)
+	}
+	err := sh.payload.ReadChecked(b, piece, offset)
+	if errors.Is(err, ErrDisk) {
+		select {
+		case sh.s.badRead <- struct{}{}:
+		default:
+		}
+	}
+	return err
+}
+
+// Read fills b from an offset of a complete payload, with the same checks as for peers.
+func (s *Swarm) Read(infoHash string, at int64, b []byte) error {
+	hash, err := infodict.ParseHash(infoHash)
+	if err != nil {
+		return fmt.Errorf("read payload: %w", err)
+	}
+	sh := s.share(hash)
+	if sh == nil || !sh.payload.IsComplete() || at < 0 || at+int64(len(b)) > sh.payload.Length {
+		return fmt.Errorf("read payload %s: %w", infoHash, ErrNotComplete)
+	}
+	p, buf := sh.payload, make([]byte, infodict.BlockSize)
+	for len(b) > 0 {
+		start := at - at%infodict.BlockSize
+		block := buf[:min(infodict.BlockSize, p.Length-start)]
+		if err := sh.read(block, int(start/p.PieceLength), int(start%p.PieceLength)); err != nil {
+			return err
+		}
+		n := copy(b, block[at-start:])
+		at, b = at+int64(n), b[n:]
+	}
+	return nil
+}
+
+// Damage describes a payload that was complete, and of which a part has gone bad on disk. A Fetch of
+// the payload downloads only that part.
+type Damage struct {
+	FetchSpec       // without Announce and Fallback
+	Lost      int64 // bytes of the bad pieces
+}
+
+// reportDamage tells the owner of the swarm about a payload that has failed its verification.
+func (s *Swarm) reportDamage(h metainfo.Hash) {
+	l, err := s.store.Layout(h)
+	if err != nil || s.cfg.Damaged == nil {
+		return
+	}
+	stored := s.store.Stored(h) // it counts the last piece as a whole one
+	lost := min(l.Length, int64(infodict.CountPieces(l.Length, l.PieceLength))*l.PieceLength-stored)
+	s.cfg.Damaged(Damage{FetchSpec{InfoHash: h.HexString(), Length: l.Length, PieceLength: l.PieceLength}, lost})
+}
+
 // recheckChanged stops sharing complete payloads whose data has changed on disk, and verifies
-// them again. Peers would ban this machine for the corrupt pieces, and nobody would repair them.
+// them again.
 func (s *Swarm) recheckChanged() {
 	if !s.ops.TryLock() { // Close holds it while it waits for the caller
 		return
@@ -97,6 +163,9 @@ func (s *Swarm) recheck(c *recheck) {
 	}
 	if err != nil {
 		log.Warn("payload on disk is not complete", "read", read, "error", err)
+		if errors.Is(err, piecestore.ErrNotComplete) {
+			s.reportDamage(c.hash)
+		}
 		return
 	}
 	log.Info("payload verified again, because its stamp did not fit", "read", read)

@@ -269,7 +269,7 @@ func (sh *share) suspend(id string) {
 // disconnect closes the connections to a peer and refuses it for d.
 func (sh *share) disconnect(id string, d time.Duration) {
 	sh.s.registry.Refuse(id, d)
-	addr := peers.AddressOf(id).String()
+	addr := sh.s.registry.Address(id).String()
 	for _, c := range sh.torrent.Load().PeerConns() {
 		if c.RemoteAddr.String() == addr {
 			_ = c.Close()

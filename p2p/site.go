@@ -244,7 +244,7 @@ func (sh *share) stayInSite(only bool, asked time.Time) {
 
 // reconnectNear closes the connection to a neighbour that was mistaken for a peer of another site.
 func (sh *share) reconnectNear(id string) {
-	for _, c := range sh.entrance.to(peers.AddressOf(id).String()) {
+	for _, c := range sh.entrance.to(sh.s.registry.Address(id).String()) {
 		if !c.peer.Near {
 			_ = c.Close()
 		}

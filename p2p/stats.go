@@ -23,6 +23,8 @@ type Stats struct {
 	SiteOnly bool
 	// Neighbours is the number of connected machines of the same site.
 	Neighbours int
+	// Banned lists the neighbours in this swarm that were banned for corrupt data.
+	Banned []string
 	// Sources lists the peers that sent most, in descending order.
 	Sources []api.SwarmSource
 	// Took is the time from opening the payload until it was complete, or until

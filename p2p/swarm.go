@@ -54,10 +54,15 @@ type Config struct {
 	// Corrupt, if not nil, is called when a piece failed its hash, with the peers
 	// that had sent a part of it. It must not block.
 	Corrupt func(infoHash string, piece int, senders []string)
-	// Banned, if not nil, is called once for each peer that is banned for corrupt
+	// Banned, if not nil, is called each time that a peer is banned for corrupt
 	// data. It must not block.
 	Banned func(peerID string)
-	Logger hclog.Logger
+	// Damaged, if not nil, is called when a complete payload has gone bad on disk, and is no longer
+	// shared. It must not block, and must not call the swarm.
+	Damaged func(Damage)
+	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
+	Unchecked bool
+	Logger    hclog.Logger
 }
 
 // Swarm fetches payloads from peers and shares them with peers. It is safe for
@@ -86,6 +91,7 @@ type Swarm struct {
 	seedAll Announcer // set by SeedAll; needs ops
 
 	arrived chan struct{} // signalled when a piece or a neighbour has arrived
+	badRead chan struct{} // signalled when a block for a peer could not be read, or had gone bad
 
 	recheckedBytes atomic.Int64 // bytes
 
@@ -105,6 +111,7 @@ func New(cfg Config) (*Swarm, error) {
 		shares:   make(map[metainfo.Hash]*share),
 		rechecks: make(map[metainfo.Hash]*recheck),
 		arrived:  make(chan struct{}, 1),
+		badRead:  make(chan struct{}, 1),
 	}
 	var err error
 	if s.store, err = piecestore.Open(cfg.Dir, s.onBadInfo); err != nil {
@@ -357,13 +364,13 @@ func (s *Swarm) Remove(infoHash string) error {
 	return s.store.Remove(hash)
 }
 
-// reportBans reports each peer once that the library has banned, because its
+// reportBans reports each ban once. The library bans a peer whose
 // blocks differ from the verified ones.
 func (s *Swarm) reportBans() {
 	for _, ip := range s.client.BadPeerIPs() {
 		addr := net.JoinHostPort(ip, strconv.Itoa(peers.Port))
-		if id, news := s.registry.MarkBanned(addr); news {
-			s.log.Warn("peer banned: it sends corrupt data", keyPeer, id)
+		if id, lasts := s.registry.MarkBanned(addr); lasts > 0 {
+			s.log.Warn("peer banned: it sends corrupt data", keyPeer, id, "for", lasts.String())
 			if s.cfg.Banned != nil {
 				s.cfg.Banned(id)
 			}

@@ -150,7 +150,7 @@ func TestCorruptPeerIsBannedAlone(t *testing.T) {
 	torrent := p2ptest.MakeTorrent(t, want)
 	caps := p2ptest.Options{Upload: 40_000_000}
 	seed := halfSeed(t, w, torrent, want) // so that the agents cannot finish without meeting the liar
-	w.Join(agent(9), caps).Seed(t, torrent, content(t, len(want)))
+	w.Join(agent(9), p2ptest.Options{Upload: caps.Upload, Lies: true}).Seed(t, torrent, content(t, len(want)))
 
 	var logs lockedBuffer
 	logger := hclog.New(&hclog.LoggerOptions{Output: &logs, Level: hclog.Info})

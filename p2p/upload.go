@@ -63,7 +63,7 @@ func (c *conn) Send(b uplink.Block) error {
 	buf := messages.Get().(*[blockHeader + infodict.BlockSize]byte) //nolint:forcetypeassert // New makes no other
 	defer messages.Put(buf)
 	m := buf[:blockHeader+b.Length]
-	if !c.share.gives(c.peer) || c.share.payload.ReadBlock(m[blockHeader:], b.Piece, b.Offset) != nil {
+	if !c.share.gives(c.peer) || c.share.read(m[blockHeader:], b.Piece, b.Offset) != nil {
 		return c.Reject([]uplink.Block{b})
 	}
 	binary.BigEndian.PutUint32(m, uint32(len(m)-prefixSize))

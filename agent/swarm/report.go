@@ -66,7 +66,7 @@ func (a *Reporter) member(hash string, last, next sample) api.SwarmMember {
 	s := next.stats
 	m := api.SwarmMember{
 		InfoHash: hash, Transfer: s.Transfer, FromSite: s.FromSite, ToSite: s.ToSite, Neighbours: s.Neighbours, Wasted: s.Wasted, Corrupt: s.Corrupt,
-		Peers: s.Peers, Sources: s.Sources, Took: api.Duration(s.Took),
+		Peers: s.Peers, Sources: s.Sources, Banned: s.Banned, Took: api.Duration(s.Took),
 		Download: api.SwarmRate{Cap: a.swarm.cfg.Limits.download.Rate()},
 		Upload:   api.SwarmRate{Cap: a.swarm.cfg.Limits.upload.Rate()},
 	}

@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -49,13 +50,19 @@ func (p seedPolicy) audience(given, length int64, age time.Duration, metered boo
 	return p2p.Everybody
 }
 
-// RunSeeding seeds payloads within the policy until ctx ends.
+// RunSeeding seeds payloads within the policy, and repairs those that have gone bad, until ctx ends.
 func (s *Swarm) RunSeeding(ctx context.Context) error {
+	var repairs sync.WaitGroup
+	defer repairs.Wait()
 	for now := range backoff.Every(ctx, seedingTick) {
 		s.mu.Lock()
 		sw := s.opened
 		s.mu.Unlock()
 		if sw != nil {
+			damaged, tooMany := s.damages.take()
+			for _, d := range damaged {
+				repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
+			}
 			s.seed(sw, now)
 			s.search(ctx, siteInterval, siteInterval)
 		}

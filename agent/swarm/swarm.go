@@ -64,6 +64,7 @@ type Swarm struct {
 
 	addresses addresses
 	site      site
+	damages   damages
 	content   atomic.Pointer[http.Handler] // for neighbours; nil for none
 
 	mu      sync.Mutex
@@ -126,7 +127,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 		Upload:     s.cfg.Limits.upload,
 		Download:   s.cfg.Limits.download,
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
-		Corrupt: s.reportCorrupt, Banned: s.reportBanned, Logger: s.cfg.Logger,
+		Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		_ = ln.Close()

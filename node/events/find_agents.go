@@ -14,7 +14,7 @@ import (
 // AgentKinds lists the kinds of events that are derived from the polls of agents.
 var AgentKinds = []api.EventKind{
 	api.EventRegionSilent, api.EventAgentsSilent, api.EventAgentsDegraded, api.EventAgentsRestarting, api.EventAgentsCloned, api.EventAgentsWithdrawn,
-	api.EventAgentsHeld,
+	api.EventAgentsHeld, api.EventAgentsDamaged,
 }
 
 // minOutage is the minimum number of silent agents for a mostly silent region to count as an outage.
@@ -52,6 +52,7 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 		byRegion(regions, api.EventAgentsCloned, roaring.AndNot(roaring.Or(with(api.EventAgentsCloned), cloned), silent)),
 		byRegion(regions, api.EventAgentsWithdrawn, withdrawn),
 		byRegion(regions, api.EventAgentsHeld, held),
+		byRegion(regions, api.EventAgentsDamaged, roaring.AndNot(with(api.EventAgentsDamaged), silent)),
 	)
 }
 

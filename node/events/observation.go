@@ -121,6 +121,9 @@ func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, retu
 	if p.Readiness != nil && p.Readiness.Degraded != "" {
 		kinds = append(kinds, api.EventAgentsDegraded)
 	}
+	if p.Readiness != nil && p.Readiness.Damage != "" {
+		kinds = append(kinds, api.EventAgentsDamaged)
+	}
 	if slices.ContainsFunc(p.Progress, func(x api.Progress) bool { return x.Phase == api.PhaseHeld }) {
 		kinds = append(kinds, api.EventAgentsHeld)
 	}

@@ -31,6 +31,7 @@ var regionWords = map[api.EventKind]wording{
 	api.EventRegionSilent:     {"region {subject} has lost contact with {share}", "check the region's network and its nodes: redflag regions"},
 	api.EventAgentsSilent:     {"{agents} {is} silent{names}", "redflag agents --silent --select region:{subject}"},
 	api.EventAgentsDegraded:   {"{agents} {is} degraded and cannot install anything{names}", "see why: redflag agents show {first}"},
+	api.EventAgentsDamaged:    {"{agents} {has} found payloads that had gone bad on disk{names}", "check the disk; see what was repaired: redflag agents show {first}"},
 	api.EventAgentsRestarting: {"{agents} {is} restarting in a loop{names}", "see why: redflag logs --agent {first}"},
 	api.EventAgentsCloned:     {"{agents} {has} been cloned{names}", "on the copy: stop the agent, run redflag agent reset-identity, and enrol it with another ID"},
 	api.EventAgentsWithdrawn:  {"{agents} still {has} a version that was withdrawn by a rollback{names}", "see why: redflag commands --agent {first}"},

@@ -80,6 +80,7 @@ type Swarm interface {
 	Complete() []string
 	Info(infoHash string) ([]byte, error)
 	Open(infoHash string) (*os.File, error)
+	Read(infoHash string, at int64, b []byte) error
 	Use(infoHash string, at time.Time) error
 	LastUse(infoHash string) time.Time
 	Remove(infoHash string) error

@@ -195,7 +195,7 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 		}
 	}
 	if r := req.Readiness; r != nil {
-		if len(r.Blocked) > api.MaxBlocked || len(r.Degraded) > maxReadinessText {
+		if len(r.Blocked) > api.MaxBlocked || max(len(r.Degraded), len(r.Damage)) > maxReadinessText {
 			return api.Errorf(api.CodeInvalid, "the readiness is too long")
 		}
 		for _, b := range r.Blocked {

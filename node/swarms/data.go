@@ -43,19 +43,32 @@ func (t *Tracker) DataRange(r *http.Request) (any, error) {
 		busy.RetryAfter = api.Duration(rangePause)
 		return nil, busy
 	}
-	f, err := t.payloads.Swarm.Open(a.InfoHash)
-	if err != nil {
-		leave()
-		return nil, err
-	}
 	web.Limit(r.Context(), t.download, t.upload)
 	t.payloads.Use(a.InfoHash, time.Now())
 	return web.Stream{
 		Name: a.Name + "-" + a.Version, Size: to - from,
 		Part:  fmt.Sprintf("bytes %d-%d/%d", from, to-1, a.Length),
-		Close: func() error { leave(); return f.Close() },
-		Write: func(w io.Writer) error { _, err := io.Copy(w, io.NewSectionReader(f, from, to-from)); return err },
+		Close: func() error { leave(); return nil },
+		Write: func(w io.Writer) error { return t.sendRange(w, a.InfoHash, from, to) },
 	}, nil
+}
+
+// sendBuffer is how many bytes of a range are read at a time.
+const sendBuffer = 32 << 10
+
+// sendRange writes a range of a payload. It stops before data that has gone bad on this node's disk.
+func (t *Tracker) sendRange(w io.Writer, infoHash string, from, to int64) error {
+	b := make([]byte, sendBuffer)
+	for ; from < to; from += sendBuffer {
+		b = b[:min(sendBuffer, to-from)]
+		if err := t.payloads.Swarm.Read(infoHash, from, b); err != nil {
+			return err
+		}
+		if _, err := w.Write(b); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // servable returns the payload with the info hash in the request's path, if this node has

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -87,6 +88,8 @@ func sitesOf(members []api.SwarmMember) []api.SwarmSite {
 	type site struct {
 		api.SwarmSite
 		apart  int             // agents without a connection to a neighbour
+		banned []string        // agents that a neighbour has banned
+		bad    int64           // bytes of corrupt pieces
 		needs  map[string]bool // info hashes
 		length int64           // total length of needs, in bytes
 	}
@@ -112,6 +115,7 @@ func sitesOf(members []api.SwarmMember) []api.SwarmSite {
 		if m.FromSite == 0 && m.ToSite == 0 && m.Neighbours == 0 {
 			s.apart++
 		}
+		s.banned, s.bad = append(s.banned, m.Banned...), s.bad+m.Corrupt
 		s.Down += m.Transfer.FromNodes + m.Transfer.FromFallback + max(0, m.Transfer.FromPeers-m.FromSite)
 		s.Up += max(0, m.Transfer.ToPeers-m.ToSite)
 	}
@@ -119,7 +123,7 @@ func sitesOf(members []api.SwarmMember) []api.SwarmSite {
 	for _, s := range found {
 		length := float64(max(1, s.length))
 		s.DownCopies, s.UpCopies = float64(s.Down)/length, float64(s.Up)/length
-		s.Warning = warning(&s.SwarmSite, s.apart)
+		s.Warning = warning(&s.SwarmSite, s.apart, s.banned, s.bad)
 		out = append(out, s.SwarmSite)
 	}
 	slices.SortFunc(out, func(a, b api.SwarmSite) int {
@@ -128,13 +132,24 @@ func sitesOf(members []api.SwarmMember) []api.SwarmSite {
 	return out
 }
 
+// maxNamed is how many machines a warning names.
+const maxNamed = 5
+
 // warning says why more than one copy crossed the link of a site. apart is how many of its
-// agents have exchanged nothing with a neighbour.
-func warning(s *api.SwarmSite, apart int) string {
+// agents have exchanged nothing with a neighbour, banned lists those that a neighbour has banned, and
+// corrupt counts the bytes of pieces that failed their hash.
+func warning(s *api.SwarmSite, apart int, banned []string, corrupt int64) string {
 	if s.Agents < 2 || s.DownCopies <= api.MaxSiteCopies {
 		return ""
 	}
 	crossed := fmt.Sprintf("%.1f copies crossed the link of site %s: ", s.DownCopies, s.Site)
+	if banned = slices.Compact(slices.Sorted(slices.Values(banned))); len(banned) > 0 {
+		return crossed + "neighbours say that they got corrupt data from " + strings.Join(banned[:min(len(banned), maxNamed)], ", ") +
+			", and avoid it for a while (check its disk and memory, and upgrade its agent)"
+	}
+	if corrupt > 0 {
+		return crossed + "its machines got corrupt data, and avoid the sender for a while (redflag audit names it)"
+	}
 	if apart > 0 {
 		return crossed + fmt.Sprintf("%d of its %d machines cannot reach the others (does the network isolate its clients, or a firewall close the swarm's port?)", apart, s.Agents)
 	}

@@ -47,6 +47,12 @@ func TestSitesOf(t *testing.T) {
 	require.Equal(t, api.SwarmSite{Region: "eu", Site: "berlin", Agents: 2, Complete: 2, Down: 110, DownCopies: 1.1}, sites[0])
 	require.InDelta(t, 2, sites[1].DownCopies, 0.001)
 	require.Contains(t, sites[1].Warning, "2 of its 2 machines cannot reach the others")
+
+	wary := member("kiosk", 100, 0, 0)
+	wary.Banned = []string{"till-1"}
+	warning := sitesOf([]api.SwarmMember{member("kiosk", 100, 0, 0), wary, wary})[0].Warning
+	require.Contains(t, warning, "corrupt data from till-1, and avoid")
+	require.NotContains(t, warning, "firewall")
 }
 
 func TestSaturation(t *testing.T) {

@@ -41,6 +41,7 @@ func (s *reports) take(id pki.Identity, swarms []api.SwarmMember, now time.Time)
 	defer s.mu.Unlock()
 	for _, m := range swarms {
 		m.ID, m.Region, m.Site, m.Node, m.Seen = id.ID, id.Region, s.sites[id.ID], false, now
+		m.Banned = slices.DeleteFunc(slices.Clone(m.Banned[:min(len(m.Banned), api.MaxSources)]), func(id string) bool { return !api.ValidID(id) })
 		if s.byHash[m.InfoHash] == nil {
 			s.byHash[m.InfoHash] = map[string]api.SwarmMember{}
 		}

@@ -45,6 +45,9 @@ type Options struct {
 	Upload, Download api.Rate
 	Logger           hclog.Logger
 	Banned           func(peerID string)
+	Damaged          func(p2p.Damage)
+	// Lies makes the machine send false data instead of noticing it.
+	Lies bool
 	// HoldAfter, if not zero, is how many bytes the machine sends before Release. It applies to
 	// incoming connections, the only kind that a seed has.
 	HoldAfter int
@@ -87,7 +90,7 @@ func (w *World) Join(peer peers.Peer, o Options) *Machine {
 		Identify: identify,
 		Upload:   upload,
 		Download: ratelimit.NewBucket(o.Download),
-		Banned:   o.Banned,
+		Banned:   o.Banned, Damaged: o.Damaged, Unchecked: o.Lies,
 		Logger:   o.Logger,
 	})
 	require.NoError(w.tb, err)

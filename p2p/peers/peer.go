@@ -25,7 +25,8 @@ const Port = 1
 // library sees: fd00::/8 (RFC 4193) and 120 bits of the SHA-256 of the peer's ID.
 type Address struct{ At netip.AddrPort }
 
-// AddressOf returns the made-up address of the peer with the given ID.
+// AddressOf returns the first made-up address of the peer with the given ID. After a ban it has
+// another: see Registry.Address.
 func AddressOf(peerID string) Address {
 	sum := sha256.Sum256([]byte("redflag swarm address\x00" + peerID))
 	var ip [16]byte

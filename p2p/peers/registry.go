@@ -2,6 +2,7 @@ package peers
 
 import (
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -12,13 +13,18 @@ const (
 	// maxEntries bounds the peers that are remembered. Beyond it any are
 	// forgotten.
 	maxEntries = 1 << 14
+	// A peer's first ban lasts firstBan, and each further one twice as long, up to longestBan. A peer whose
+	// data was bad by accident soon shares again, and a liar spoils few pieces.
+	firstBan   = time.Minute
+	longestBan = 24 * time.Hour
 )
 
 // Registry maps made-up addresses to peers. It is safe for concurrent use, and
 // its lock is a leaf.
 type Registry struct {
 	mu      sync.Mutex
-	entries map[string]*entry // by address.String
+	entries map[string]*entry // by Address.String: the first address of each peer, and its present one
+	ban     time.Duration     // firstBan, or less in a test
 }
 
 type entry struct {
@@ -29,11 +35,21 @@ type entry struct {
 	peer    Peer     // as its certificate says; zero before the first connection
 	near    bool     // in this machine's site, according to the tracker
 	refused time.Time
-	banned  bool
+
+	addr        Address   // the present made-up address
+	bans        int       // how often the peer was banned
+	bannedUntil time.Time // zero unless the library has banned addr
 }
 
 // NewRegistry returns an empty registry.
-func NewRegistry() *Registry { return &Registry{entries: make(map[string]*entry)} }
+func NewRegistry() *Registry { return &Registry{entries: make(map[string]*entry), ban: firstBan} }
+
+// SetFirstBan sets how long a peer's first ban lasts, so that a test need not wait.
+func (r *Registry) SetFirstBan(d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ban = d
+}
 
 func (r *Registry) entry(id string) *entry {
 	key := AddressOf(id).String()
@@ -46,9 +62,33 @@ func (r *Registry) entry(id string) *entry {
 		}
 		delete(r.entries, k)
 	}
-	e := &entry{id: id}
+	e := &entry{id: id, addr: AddressOf(id)}
 	r.entries[key] = e
 	return e
+}
+
+// Address returns the made-up address of a peer. The library never forgets a banned address, so a
+// peer gets a new one when its ban has ended.
+func (r *Registry) Address(id string) Address {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.entry(id)
+	if !e.bannedUntil.IsZero() && !time.Now().Before(e.bannedUntil) {
+		if e.addr != AddressOf(id) {
+			delete(r.entries, e.addr.String())
+		}
+		e.addr, e.bannedUntil = AddressOf(id+"\x00"+strconv.Itoa(e.bans)), time.Time{}
+	}
+	r.entries[e.addr.String()] = e
+	return e.addr
+}
+
+// Banned reports whether a peer is banned at present.
+func (r *Registry) Banned(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.entries[AddressOf(id).String()]
+	return e != nil && time.Now().Before(e.bannedUntil)
 }
 
 // AddListed records the address at which a tracker says that a peer listens.
@@ -132,15 +172,16 @@ func (r *Registry) Identity(addr string) (Peer, bool) {
 	return e.peer, true
 }
 
-// MarkBanned marks a peer as banned. It returns the peer's ID, and whether the
-// ban is new.
-func (r *Registry) MarkBanned(addr string) (id string, news bool) {
+// MarkBanned records that the library has banned an address. It returns the peer's ID and how long the
+// ban lasts, or zero if the ban is not new.
+func (r *Registry) MarkBanned(addr string) (id string, lasts time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.entries[addr]
-	if e == nil || e.banned {
-		return "", false
+	if e == nil || e.addr.String() != addr || !e.bannedUntil.IsZero() {
+		return "", 0
 	}
-	e.banned = true
-	return e.id, true
+	lasts = min(r.ban<<min(e.bans, 16), longestBan)
+	e.bans, e.bannedUntil = e.bans+1, time.Now().Add(lasts)
+	return e.id, lasts
 }

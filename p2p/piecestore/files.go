@@ -49,6 +49,9 @@ func (s *Store) Stored(h metainfo.Hash) int64 {
 	return s.StoredBytes(h, info.Length, info.PieceLength)
 }
 
+// Layout returns the dimensions of a payload whose info dictionary is on disk.
+func (s *Store) Layout(h metainfo.Hash) (infodict.Layout, error) { return readInfo(s.dir(h), h) }
+
 // OpenData opens a payload for reading.
 func (s *Store) OpenData(infoHash string) (*os.File, error) {
 	f, err := os.Open(filepath.Join(s.root, infoHash, fileData))

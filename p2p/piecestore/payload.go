@@ -31,7 +31,8 @@ type Payload struct {
 	// why.
 	Completed, Failed chan struct{}
 
-	data *os.File
+	data   *os.File
+	checks checks
 
 	syncMu sync.Mutex // held while data is synced; taken before mu
 	// syncErr is the error of the first failed sync. A later sync would succeed

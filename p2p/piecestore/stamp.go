@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/anacrolix/torrent/metainfo"
 
@@ -120,10 +121,13 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	return read, p.stamp()
 }
 
-// matches reports whether the data of piece i has its hash.
+// matches reports whether the data of piece i has its hash. A piece with an unreadable sector
+// has not: a disk replaces such a sector when it is written again.
 func (p *Payload) matches(i int, hashes []byte) (bool, error) {
 	sum := newHash()
-	if _, err := io.Copy(sum, p.section(i)); err != nil {
+	if _, err := io.Copy(sum, p.section(i)); errors.Is(err, syscall.EIO) {
+		return false, nil
+	} else if err != nil {
 		return false, diskError("read payload", err)
 	}
 	return bytes.Equal(sum.Sum(nil), hashes[i*infodict.HashSize:(i+1)*infodict.HashSize]), nil

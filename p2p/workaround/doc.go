@@ -21,6 +21,7 @@
 //	an info dictionary is not checked against its hash                 piecestore: Store.OpenTorrent
 //	a false info dictionary keeps out the right one                    p2p: Swarm.reopen
 //	a ban hits every peer behind an IP address           #704          peers: AddressOf
+//	a ban never ends                                                   peers: Registry.Address
 //	peers take requests from each other too early        #1094, #1095  requests: Window
 //	payload delays requests to other peers                             Inbound
 //	a seed cannot offer its pieces one by one            #1104         p2p: offerConn

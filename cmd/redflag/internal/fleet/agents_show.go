@@ -107,6 +107,7 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 		line("blocked", b.Gate+": "+b.Reason)
 	}
 	line("degraded", r.Degraded)
+	line("damage", r.Damage)
 }
 
 // either renders a fact that may be unknown.
