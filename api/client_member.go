@@ -125,9 +125,11 @@ func clearFields(v reflect.Value, names []string) {
 	case k == reflect.Struct:
 		for field, value := range v.Fields() {
 			name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if value.CanSet() && strings.Contains(options, "omit") && slices.Contains(names, name) {
+			switch {
+			case !field.IsExported():
+			case strings.Contains(options, "omit") && slices.Contains(names, name):
 				value.SetZero()
-			} else {
+			default:
 				clearFields(value, names)
 			}
 		}

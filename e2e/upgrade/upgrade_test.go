@@ -1,3 +1,5 @@
+//go:build linux
+
 package upgrade
 
 import (
@@ -17,7 +19,8 @@ import (
 )
 
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
-// one with waves, and one that halts. Afterwards all nodes have the same state, row by row.
+// one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the
+// first step and after the last node, an agent of the other version installs a payload and a patch set.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
 	for _, version := range compat.Versions() {
@@ -33,7 +36,10 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			r.Bin = old
 			nodes, agents := r.create()
 			r.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.installing=300ms", "poll.failing=300ms")
+			r.First = nodes[0]
+			r.First.Runtime.Mesh = r.nodes[0].mesh
 			r.rollOutTwice(1, old)
+			r.patchMachine("new agent with old nodes", "2026.1", today, old)
 			for i, n := range nodes {
 				n.Stop()
 				n.Bin = today
@@ -45,6 +51,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 					}
 				}
 			}
+			r.patchMachine("old agent with new nodes", "2026.2", old, today)
 			for _, a := range agents {
 				a.Stop()
 				a.Bin = today
@@ -73,6 +80,35 @@ func (r released) rollOutTwice(number int, cli string) {
 	r.Run("publish", file, "--name", "upgrade", "--version", bad, "--deltas", "0", "--check", "command:false", "--check-within", "1s")
 	_, _, err := r.Try("rollout", "create", "upgrade", "--version", bad, "--to", "label:site=lab", "--wave", "1", "--watch")
 	require.Error(r.T, err, "the rollout halts")
+}
+
+// patchMachine enrols a machine with the binary agent, and installs a payload and a patch set on it with a CLI.
+func (r released) patchMachine(name, set, agent, cli string) {
+	if r.version == "d6536bc" || (r.version == "993e4e2" && !tier.Long()) { // the first has no patch sets
+		return
+	}
+	r.T.Run(name, func(t *testing.T) {
+		harness.NeedPrivateRoots(t)
+		m := *r.Mesh
+		m.T, m.Bin = t, agent
+		machine := harness.NewPrivateRootOf(&m, "--region", "eu-west")
+		m.Bin = cli
+		machine.Publish(machine.Payload(name), "note", set)
+		machine.Succeeds("note", set)
+		require.Equal(t, name, machine.Must("cat /var/lib/redflag-agent/artifacts/note/current/payload.bin"))
+
+		source := harness.NewPatchSource(t, machine)
+		source.Release("1.0", harness.Deb{Name: "till"})
+		source.Use(machine)
+		machine.Must("apt-get -q update && apt-get -qy install till")
+		source.Release("2.0", harness.Deb{Name: "till"})
+		machine.Must("apt-get -q update")
+		machine.Scan()
+		source.Approve(set, "--to", "agent:"+machine.Agent)
+		machine.Succeeds("patches", set)
+		require.Equal(t, "2.0 install ok installed", machine.Dpkg("till"))
+		require.NotContains(t, machine.Read("/var/log/agent.log"), "unknown field")
+	})
 }
 
 // checkEqualStates compares the states of all nodes, without the rows that change with each
