@@ -209,6 +209,9 @@ type PollResponse struct {
 	// Trust is set when the agent's CA bundle, revocation list or certificate is
 	// out of date.
 	Trust *TrustNews `json:"trust,omitempty"`
+	// CutOff says that the node cannot reach the leader. The agent prefers any node that can. The response then
+	// has no commands and answers no report, announcement or soak, and Index is the agent's own.
+	CutOff bool `json:"cut_off,omitempty"`
 }
 
 // AgentSettings are the effective settings of one agent.

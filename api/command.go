@@ -287,6 +287,8 @@ type Command struct {
 	Failure    *Failure      `json:"failure,omitempty"`
 	Transfer   *Transfer     `json:"transfer,omitempty"`
 	Log        *ExecutionLog `json:"log,omitempty"`
+	// Late is what the machine did, if its agent has reported that after the command had timed out.
+	Late *LateResult `json:"late,omitempty"`
 	// Phase and Waiting come from the last poll and are not replicated.
 	Phase   Phase  `json:"phase,omitempty"`
 	Waiting string `json:"waiting,omitempty"` // why the command is not leased yet, or cannot continue
@@ -305,6 +307,14 @@ type Command struct {
 	Terms *Terms `json:"terms,omitempty"`
 	// Order is the command as signed by a node. Only agents receive it.
 	Order *SignedCommand `json:"order,omitempty"`
+}
+
+// LateResult is the result of a command that had timed out when its agent could report. The command's state
+// stays StateTimedOut.
+type LateResult struct {
+	State   State     `json:"state"`
+	At      time.Time `json:"at"` // when the command finished, by the machine's clock
+	Failure *Failure  `json:"failure,omitempty"`
 }
 
 // What names the work of a command, such as "install app 1.4".

@@ -58,7 +58,7 @@ func Open(cfg Config) (*Cluster, error) {
 	c.running, stopped = context.WithCancel(context.Background())
 	c.batcher = newBatcher(c.sendBatch)
 	c.fsm = newFSM(s.machine, func(err error) { c.broken <- err })
-	c.fsm.applied = cfg.Applied
+	c.fsm.applied, c.fsm.mark = cfg.Applied, s.committed.set
 	if cfg.Ended != nil {
 		c.fsm.ended = c.reportEnded
 	}

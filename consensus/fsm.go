@@ -19,6 +19,7 @@ type fsm struct {
 	fail    func(error) // called once, when the state machine has failed
 	applied func(index uint64, what, correlation string)
 	ended   func([]state.Outcome)
+	mark    func(*raft.Log) // called with the last entry of a batch that has changed the state; may be nil
 
 	mu       sync.Mutex
 	stopped  error         // the first failure; nothing is applied after it
@@ -59,6 +60,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		} else {
 			responses[slot] = err
 		}
+	}
+	if f.mark != nil && err == nil && f.machine.Applied() > before {
+		f.mark(logs[len(logs)-1])
 	}
 	f.reportRequests(before, entries[:len(results)])
 	f.notifyWaiters(ticked && err == nil)

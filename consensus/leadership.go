@@ -48,6 +48,12 @@ func (l *leadership) get() (leading bool, changed <-chan struct{}) {
 // IsLeader reports whether this node believes that it leads.
 func (c *Cluster) IsLeader() bool { return c.raft.State() == raft.Leader }
 
+// HasLeader reports whether this node knows a leader, which may be itself.
+func (c *Cluster) HasLeader() bool {
+	_, id := c.raft.LeaderWithID()
+	return id != ""
+}
+
 // RunOnLeader runs fn each time this node becomes leader, after it has applied all
 // earlier changes. The context of fn ends when the node loses leadership. If fn
 // returns nil earlier, it runs again in the next term. RunOnLeader returns nil when

@@ -139,3 +139,32 @@ func TestUnknownEntryStopsTheNode(t *testing.T) {
 	require.GreaterOrEqual(t, c.State().Applied(), applied)
 	require.NoError(t, c.Close(t.Context()))
 }
+
+// A node that has crashed gets its state back without a leader, which a node that is cut off does not have.
+func TestCrashedNodeReplaysItsLogAlone(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := openAlone(t, dir, vfs.NewMem())
+	require.NoError(t, c.Bootstrap())
+	writeRoots(t, c, 1, 20)
+	require.NoError(t, c.Snapshot())
+	writeRoots(t, c, 21, 30)
+	crash(t, c)
+
+	roots := func(change func(*storage)) int64 {
+		s, err := openStorage(Config{Dir: dir, stateFS: vfs.NewMem()}.filled())
+		require.NoError(t, err)
+		change(s)
+		defer func() { require.NoError(t, s.close()) }()
+		return s.machine.TrustVersions()[state.RoleRoot]
+	}
+	require.EqualValues(t, 30, roots(func(s *storage) {
+		index, term := s.committed.get()
+		s.committed.set(&raft.Log{Index: index, Term: term + 1})
+	}))
+	require.EqualValues(t, 20, roots(func(s *storage) {
+		_, err := s.committed.WriteAt([]byte{0xff}, 7)
+		require.NoError(t, err)
+	}), "the mark belongs to another log")
+	require.EqualValues(t, 20, roots(func(*storage) {}), "the mark is damaged")
+}

@@ -30,6 +30,7 @@ type storage struct {
 	log       logStore
 	snapshots raft.SnapshotStore
 	machine   *state.Machine
+	committed committedMark
 }
 
 func openStorage(cfg Config) (_ *storage, err error) {
@@ -55,6 +56,9 @@ func openStorage(cfg Config) (_ *storage, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
+	if s.committed.File, err = os.OpenFile(filepath.Join(cfg.Dir, "committed"), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return nil, fmt.Errorf("open commit index: %w", err)
+	}
 	if err := syncDirs(cfg.Dir, filepath.Dir(cfg.Dir)); err != nil {
 		return nil, err
 	}
@@ -76,24 +80,35 @@ func syncDirs(dirs ...string) error {
 	return nil
 }
 
-// catchUp restores the newest snapshot if the state is older: the log entries
-// before the snapshot are gone, and Raft is configured not to restore on start.
+// catchUp brings the state to where it was when the node stopped.
 func (s *storage) catchUp() error {
 	list, err := s.snapshots.List()
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
+	if len(list) == 0 {
+		return s.replay(0)
+	}
+	if err := s.restore(list[0]); err != nil {
+		return err
+	}
+	return s.replay(list[0].Index)
+}
+
+// restore restores the newest snapshot if the state is older: the log entries
+// before the snapshot are gone, and Raft is configured not to restore on start.
+func (s *storage) restore(newest *raft.SnapshotMeta) error {
 	// Raft's index of a snapshot also counts entries that the state never sees, so
 	// a state that is up to date can look older. The stream holds the state's own
 	// index.
-	if len(list) == 0 || s.machine.Applied() >= list[0].Index {
+	if s.machine.Applied() >= newest.Index {
 		return nil
 	}
-	newer, err := s.isNewer(list[0].ID)
+	newer, err := s.isNewer(newest.ID)
 	if err != nil || !newer {
 		return err
 	}
-	_, stream, err := s.snapshots.Open(list[0].ID)
+	_, stream, err := s.snapshots.Open(newest.ID)
 	if err != nil {
 		return fmt.Errorf("open snapshot: %w", err)
 	}
@@ -116,6 +131,9 @@ func (s *storage) close() error {
 	}
 	if s.log != nil {
 		errs = append(errs, s.log.Close())
+	}
+	if s.committed.File != nil {
+		errs = append(errs, s.committed.Close())
 	}
 	return errors.Join(errs...)
 }

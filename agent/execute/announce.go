@@ -143,7 +143,7 @@ func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
 	return proceeds || t.leave != before
 }
 
-// Unanswered says that a poll has reached no node. A change that needs no answer then goes ahead.
+// Unanswered says that a poll has reached no node, or one that is cut off. A change that needs no answer then goes ahead.
 func (e *Executor) Unanswered() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -30,12 +30,34 @@ type breaker struct {
 	err       error
 }
 
-// penaltyLocked returns 1 for a node with a breaker, else 0.
+// penaltyLocked returns 2 for a node with a breaker, 1 for one that is cut off, else 0.
 func (l *List) penaltyLocked(n api.NodeAddr) int {
-	if l.breakers[n.Addr] != nil {
+	switch {
+	case l.breakers[n.Addr] != nil:
+		return 2
+	case l.cutOff[n.Addr]:
 		return 1
 	}
 	return 0
+}
+
+// Polled records whether n has said in a poll that it is cut off from its cluster, and reports whether it
+// has newly said so. A node that is not cut off lists only nodes that it reaches, so these get another try.
+func (l *List) Polled(n api.NodeAddr, cutOff bool) (news bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if cutOff {
+		news = !l.cutOff[n.Addr] && len(l.cutOff) < maxBreakers
+		if news {
+			l.cutOff[n.Addr] = true
+		}
+		return news
+	}
+	delete(l.cutOff, n.Addr)
+	for _, listed := range l.polled {
+		delete(l.cutOff, listed.Addr)
+	}
+	return false
 }
 
 // failed records that a request to n failed, and that n accepts no other for the time

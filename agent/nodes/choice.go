@@ -22,6 +22,7 @@ type choice struct {
 const (
 	reasonFirst      = "first node that answered"
 	reasonFailed     = "previous node failed"
+	reasonCutOff     = "previous node is cut off"
 	reasonOverloaded = "previous node is overloaded"
 	reasonListed     = "first poll listed the nodes"
 	reasonRemoved    = "previous node is no longer listed"
@@ -50,6 +51,8 @@ func (l *List) choiceLocked(n api.NodeAddr) choice {
 		c.reason = reasonFirst
 	case failure != nil:
 		c.reason, c.err = reasonFailed, failure.err
+	case l.cutOff[l.used.Addr]:
+		c.reason = reasonCutOff
 	case l.preferred == "":
 		c.reason = reasonOverloaded
 	case l.used.ID == l.used.Addr: // from the configuration, which names no IDs

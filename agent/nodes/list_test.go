@@ -122,3 +122,21 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 	asked.RetryAfter = api.Duration(100 * time.Hour)
 	require.Equal(t, maxRetryAfter, RetryAfter(asked))
 }
+
+// A node that is cut off comes after every node that may not be, and before those that have failed.
+func TestCutOffNodeIsTheLastThatWorks(t *testing.T) {
+	ship := api.NodeAddr{ID: "ship", Region: "sea", Addr: "10.0.0.1:1"}
+	shore := api.NodeAddr{ID: "shore", Region: "eu", Addr: "10.0.0.2:1"}
+	l := NewList("sea", nil, []api.NodeAddr{ship, shore})
+	require.True(t, l.Polled(ship, true))
+	require.False(t, l.Polled(ship, true), "the agent looks elsewhere at once, but not again and again")
+	require.Equal(t, []string{"shore", "ship"}, ids(l.Ranked()))
+	l.failed(shore, errTest, 0)
+	require.Equal(t, []string{"ship", "shore"}, ids(l.Ranked()))
+	for range trialsNeeded {
+		l.answered(shore)
+	}
+	require.Equal(t, []string{"shore", "ship"}, ids(l.Ranked()))
+	l.Polled(shore, false)
+	require.Equal(t, []string{"ship", "shore"}, ids(l.Ranked()), "a node with a leader lists it")
+}

@@ -252,7 +252,11 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	p.cfg.Logs.wake()
-	if more {
+	if p.client.Nodes.Polled(p.from, resp.CutOff) {
+		p.log.Warn("node is cut off from its cluster: unless another node answers, results wait here and no commands come", telemetry.KeyNode, p.from.ID)
+		p.RequestPoll()
+	}
+	if more && !resp.CutOff {
 		p.RequestPoll()
 	}
 	return nextPoll(resp.NextPoll), nil
@@ -368,7 +372,11 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 		}
 		p.RequestPoll()
 	}
-	p.Executor.Answered(req, resp)
+	if resp.CutOff {
+		p.Executor.Unanswered() // what the cluster said last about changes and soaks still holds
+	} else {
+		p.Executor.Answered(req, resp)
+	}
 	if accepted.New > 0 {
 		p.Executor.Wake()
 	}

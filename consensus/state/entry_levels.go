@@ -39,6 +39,7 @@ const (
 
 	levelTotals      = 10 // transfer totals include the bytes received over HTTPS and the bytes saved
 	levelLongReasons = 10 // earlier tries and scans keep whole reasons
+	levelLate        = 10 // a result that comes after its command has timed out is stored beside that state
 
 	// LevelEvidence is the level from which a wave counts only agents that have changed and are still
 	// there, and agents check the terms of their commands; see rollout_evidence.go and rollout_turns.go.

@@ -73,6 +73,8 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 		return nil
 	}
 	switch {
+	case t.isLate(c, r):
+		return t.lateReport(c, r, known)
 	case c.row == nil || have == api.StatePending:
 		return api.Errorf(api.CodeConflict, "command %s is %s: it was never leased", r.CommandID, have)
 	case have.Terminal():

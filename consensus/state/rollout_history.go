@@ -20,8 +20,7 @@ const (
 // addToHistory adds a finished command to the history. If the agent has too many, it
 // trims the oldest.
 func (t *tx) addToHistory(c *command, row *executionRow) {
-	t.putBytes(position{order: row.End, rollout: c.rollout.ID, ordinal: c.ordinal}.key(keyEnded), nil)
-	t.putBytes(pastKey(c.ordinal, row.End, c.rollout.ID), nil)
+	t.putInHistory(c, row)
 	n := t.historyCount(c.ordinal) + 1
 	perAgent := int(t.machine.index.clusterSettings().Int(api.SettingHistoryPerAgent))
 	for range 2 { // two for each new one, so that a history above a lowered limit shrinks
@@ -31,6 +30,11 @@ func (t *tx) addToHistory(c *command, row *executionRow) {
 		n--
 	}
 	t.putHistoryCount(c.ordinal, n)
+}
+
+func (t *tx) putInHistory(c *command, row *executionRow) {
+	t.putBytes(position{order: row.End, rollout: c.rollout.ID, ordinal: c.ordinal}.key(keyEnded), nil)
+	t.putBytes(pastKey(c.ordinal, row.End, c.rollout.ID), nil)
 }
 
 func (t *tx) historyCount(ordinal uint32) int {

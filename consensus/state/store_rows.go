@@ -232,6 +232,8 @@ type executionRow struct {
 	Site string `cbor:"23,keyasint,omitempty"`
 	// ReplacedBy is the newer version for which the command is cancelled, or is to be.
 	ReplacedBy string `cbor:"22,keyasint,omitempty"`
+	// Late is the agent's result, if that came after the command had timed out; see rollout_late.go.
+	Late *lateRow `cbor:"24,keyasint,omitempty"`
 }
 
 // tryRow is a try that failed and was retried.
@@ -275,6 +277,7 @@ func (r *rolloutRow) command(agentID, region string, x *executionRow) api.Comman
 	if c.State == api.StateCancelled {
 		c.ReplacedBy = x.ReplacedBy
 	}
+	c.Late = (*api.LateResult)(x.Late)
 	if !x.Deadline.IsZero() {
 		c.Deadline = x.Deadline
 	}

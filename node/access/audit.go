@@ -200,6 +200,9 @@ func (e *eventRates) allow(who string, now time.Time) bool {
 // Run replicates queued events until ctx ends. Without a leader they stay queued.
 func (a *Audit) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, a.replica.Pause(auditEvery)) {
+		if !a.replica.Cluster.HasLeader() {
+			continue // each try would log the records again, on a ship for days
+		}
 		if _, err := a.writeAuditBatch(ctx); err != nil && ctx.Err() == nil {
 			a.log.Warn("audit events not replicated yet", telemetry.KeyError, err)
 		}

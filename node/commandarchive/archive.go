@@ -127,7 +127,7 @@ func (a *Archive) Append(ctx context.Context, records []Record, limit int64) err
 	return nil
 }
 
-// insert adds all records in one transaction.
+// insert adds all records in one transaction. A command with a late result replaces its earlier records.
 func (a *Archive) insert(ctx context.Context, records []Record) error {
 	tx, err := a.db.BeginTx(ctx, nil)
 	if err != nil {
@@ -146,6 +146,13 @@ func (a *Archive) insert(ctx context.Context, records []Record) error {
 		packed, err := pack(c)
 		if err != nil {
 			return err
+		}
+		if c.Late != nil { // the command and its earlier tries have moved here
+			if _, err := tx.ExecContext(ctx, `DELETE FROM commands WHERE agent = ?1 AND rollout = ?2 AND position =
+				(SELECT max(position) FROM commands WHERE agent = ?1 AND id = ?3 AND created = ?4 AND position < ?5)`,
+				c.AgentID, c.RolloutID, c.ID, c.CreatedAt.UnixNano(), int64(r.Index)); err != nil {
+				return err
+			}
 		}
 		class := ""
 		if c.Failure != nil {

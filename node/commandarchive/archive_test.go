@@ -212,3 +212,19 @@ func TestADamagedArchiveIsSetAside(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, aside, 1)
 }
+
+// A command that has moved in the history is in the archive once, with its earlier tries.
+func TestLateResultReplacesItsRecord(t *testing.T) {
+	a := open(t, t.TempDir())
+	tries := func(index int, late *api.LateResult) []Record {
+		first, second := record(1), record(1)
+		second.Command.ID, second.Command.Late = api.TryID("r1", "a1", 2), late
+		first.Index, second.Index = uint64(index), uint64(index)
+		return []Record{first, second}
+	}
+	require.NoError(t, a.Append(t.Context(), append(tries(1, nil), record(4)), noLimit))
+	for range 2 {
+		require.NoError(t, a.Append(t.Context(), tries(5, &api.LateResult{State: api.StateSucceeded}), noLimit))
+		require.Equal(t, []uint64{5, 5, 4}, indexes(pages(t, a, 10, Query{})))
+	}
+}

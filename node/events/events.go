@@ -130,8 +130,8 @@ func (ev *Events) list(r *http.Request) (api.EventList, error) {
 		return api.EventList{}, err
 	}
 	rp := ev.cfg.Replica
-	if stale := rp.Cluster.Stale(); stale > replica.MaxStale && !rp.Cluster.IsLeader() { // an empty list would read as good news
-		return api.EventList{}, api.Errorf(api.CodeUnavailable, "node %s %s, so its events are out of date", rp.ID, replica.Silence(stale)).
+	if rp.Cluster.Stale() > replica.MaxStale && !rp.Cluster.IsLeader() { // an empty list would read as good news
+		return api.EventList{}, api.Errorf(api.CodeUnavailable, "node %s %s, so its events are out of date", rp.ID, rp.Silence()).
 			WithHint("use another node, or see why: redflag health")
 	}
 	st := rp.State()

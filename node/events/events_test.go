@@ -65,7 +65,7 @@ func (f *fleet) after(d time.Duration) []string {
 	return slices.Concat(f.round(0), f.round(d))
 }
 
-func (f *fleet) round(d time.Duration) (titles []string) {
+func (f *fleet) round(d time.Duration) []string {
 	f.t.Helper()
 	f.now = f.now.Add(d)
 	for _, p := range f.polls {
@@ -78,6 +78,12 @@ func (f *fleet) round(d time.Duration) (titles []string) {
 	found, err := f.rollouts.find(st, f.now)
 	require.NoError(f.t, err)
 	f.rec.record(ctx, f.now, rolloutKinds, found)
+	return f.news()
+}
+
+// news returns what a reader of the feed gets.
+func (f *fleet) news() (titles []string) {
+	st := f.State()
 	for e := range st.Events(f.seq, false) {
 		described := describe(st, e, listedAgents)
 		titles, f.seq = append(titles, described.Title()), e.Seq
@@ -118,6 +124,49 @@ func TestSilentRegionIsTwoEvents(t *testing.T) {
 	}
 	require.Len(t, f.round(time.Minute), 2)
 	require.Empty(t, Unresolved(f.State()))
+}
+
+// ship returns a fleet whose region has a node that the leader may not reach, and a function for one round of the leader.
+func ship(t *testing.T, agents int) (f *fleet, round func(d time.Duration, aboard, ashore map[string]*api.Presence) []string) {
+	t.Helper()
+	f = newFleet(t, agents)
+	var lost nodeWatch
+	return f, func(d time.Duration, aboard, ashore map[string]*api.Presence) []string {
+		f.now = f.now.Add(d)
+		for _, p := range f.polls {
+			p.LastPoll = f.now
+		}
+		st := f.State()
+		seen := observations{"shore": observe(st, ashore, f.now)}
+		if aboard != nil {
+			seen[f.ID] = observe(st, aboard, f.now)
+		}
+		f.rec.record(t.Context(), f.now, AgentKinds, f.agents.find(st, seen, roaring.New(), f.now))
+		nodes := []api.Node{{ID: f.ID, Region: f.Region, Alive: aboard != nil}}
+		f.rec.record(t.Context(), f.now, []api.EventKind{api.EventNodeLost}, lost.find(st, nodes, f.agents.cutOff, f.now))
+		return f.news()
+	}
+}
+
+func TestCutOffRegionIsOneEvent(t *testing.T) {
+	f, round := ship(t, 6)
+	summary := "region eu is cut off: its nodes (" + f.ID + ") and 6 of 6 agents do not answer"
+	told := round(0, f.polls, nil)
+	for i := range 3 * 24 * 6 {
+		if told = append(told, round(10*time.Minute, nil, nil)...); i == 100 {
+			f.newLeader()
+		}
+	}
+	require.Equal(t, []string{"critical: " + summary}, told)
+	require.Equal(t, []string{"resolved: " + summary}, round(time.Second, nil, f.polls), "the agents are back before their node")
+	require.Empty(t, round(20*time.Second, map[string]*api.Presence{}, nil), "the node is back, and they are on their way to it")
+	require.Empty(t, round(20*time.Second, f.polls, nil))
+}
+
+func TestLostNodeIsNoCutIfItsAgentsMove(t *testing.T) {
+	f, round := ship(t, 2)
+	require.Empty(t, slices.Concat(round(0, f.polls, nil), round(time.Second, nil, nil), round(80*time.Second, nil, nil)))
+	require.Equal(t, []string{"critical: node " + f.ID + " does not answer"}, round(10*time.Second, nil, f.polls))
 }
 
 func TestAcknowledgementHidesNoOtherAgent(t *testing.T) {

@@ -21,7 +21,10 @@ var AgentKinds = []api.EventKind{
 const minOutage = 5
 
 // agentWatch finds the agents that have a problem.
-type agentWatch struct{ overdue, withdrawn, held stopwatch }
+type agentWatch struct {
+	overdue, withdrawn, held stopwatch
+	cutOff                   regionWatch
+}
 
 // find returns one finding for each region and problem. cloned holds the clones that no single node
 // can notice.
@@ -39,12 +42,14 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 	if w.overdue == nil { // a new leader does not restart the timers of agents that are already silent
 		w.overdue.keep(recorded[api.EventAgentsSilent], time.Time{})
 	}
-	silent := w.overdue.exceeded(st, absent, now, silentAfter)
+	cuts, behind := w.cutOff.find(st, seen, absent, recorded[api.EventAgentsSilent], now)
+	silent := w.overdue.exceeded(st, roaring.AndNot(absent, behind), now, silentAfter)
 	held := roaring.AndNot(with(api.EventAgentsHeld), silent)
 	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
 
 	regions := st.EnrolledByRegion()
 	return slices.Concat(
+		cuts, // an outage of the same region has the same key, and the first finding counts
 		outages(st, regions, silent),
 		byRegion(regions, api.EventAgentsSilent, silent),
 		byRegion(regions, api.EventAgentsDegraded, with(api.EventAgentsDegraded)),

@@ -13,7 +13,8 @@ import (
 // nodeWatch holds the time since which each lost node has been down.
 type nodeWatch map[string]time.Time
 
-func (w *nodeWatch) find(st *state.Machine, nodes []api.Node, now time.Time) []state.Finding {
+// find returns the findings about lost nodes, except for those that the event of their region stands for.
+func (w *nodeWatch) find(st *state.Machine, nodes []api.Node, cutOff regionWatch, now time.Time) []state.Finding {
 	var out []state.Finding
 	next := nodeWatch{}
 	for _, n := range nodes {
@@ -21,11 +22,12 @@ func (w *nodeWatch) find(st *state.Machine, nodes []api.Node, now time.Time) []s
 			continue
 		}
 		since, ok := (*w)[n.ID]
-		if !ok {
+		_, withRegion := cutOff[n.Region]
+		if !ok || (withRegion && IsUnresolved(st, api.EventRegionSilent, n.Region)) { // after a cut, agents may be back before their node
 			since = now
 		}
 		next[n.ID] = since
-		if now.Sub(since) >= st.Settings().Duration(api.SettingNodeLostAfter) || IsUnresolved(st, api.EventNodeLost, n.ID) {
+		if (!withRegion && now.Sub(since) >= st.Settings().Duration(api.SettingNodeLostAfter)) || IsUnresolved(st, api.EventNodeLost, n.ID) {
 			out = append(out, finding(api.EventNodeLost, n.ID, api.SeverityCritical))
 		}
 	}

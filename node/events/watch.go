@@ -56,7 +56,7 @@ func (ev *Events) Watch(ctx context.Context) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
 		}
-		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), now))
+		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))
 		if found, err := rollouts.find(st, ev.cfg.Clock()); ev.checked(ctx, err) {
 			rec.record(ctx, now, rolloutKinds, found)
 		}

@@ -39,6 +39,12 @@ var regionWords = map[api.EventKind]wording{
 	api.EventSecurityOverdue:  {"{agents} {has} overdue security updates, the oldest missing since {day}{names}", "redflag patches --security --select region:{subject}"},
 }
 
+// cutOffWords are for api.EventRegionSilent if the region's nodes are gone too.
+var cutOffWords = wording{
+	"region {subject} is cut off: its nodes ({part}) and {share} do not answer",
+	"check the region's link and its power; if its nodes run, it goes on by itself, and reports when the link is back",
+}
+
 var nodeWords = map[api.EventKind]wording{
 	api.EventNodeLost:      {"node {subject} does not answer", "start it again, or remove it: redflag nodes remove {subject}"},
 	api.EventNodeUnhealthy: {"the health check {name} is critical on node {subject}", "see why: redflag health"},
@@ -59,6 +65,9 @@ func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 		ResolvedAt: e.ResolvedAt, ResolvedBy: e.ResolvedBy, Agents: agentIDs(st, decode(e.Agents), limit),
 	}
 	words := wordsFor(&out)
+	if e.Kind == api.EventRegionSilent && e.Part != "" {
+		words = cutOffWords
+	}
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
 	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims
 	if out.State != api.EventResolved {

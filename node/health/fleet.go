@@ -9,6 +9,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/events"
+	"redflag/node/replica"
 )
 
 // maxNamed is the number of problems that one check describes.
@@ -99,18 +100,25 @@ func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Find
 	return summarize(slices.Concat(first, rest), fine)
 }
 
-// Findings returns the results of this node's checks that should become events.
+// Findings returns the results of this node's checks that should become events. A node that
+// was cut off gets time to catch up, and does not speak of expiries that the cluster may have put off meanwhile.
 func (mon *Monitor) Findings() []state.Finding {
 	var out []state.Finding
 	now, settings := mon.cfg.Clock(), mon.replica.Settings()
 	ends, _ := mon.expiries() // an error makes the check critical
+	current := time.Since(mon.replica.State().LastTick()) <= replica.MaxStale
 	for _, e := range ends {
-		if e.at.Sub(now) < settings.Duration(api.SettingHealthExpiry) {
+		if e.at.Sub(now) < settings.Duration(api.SettingHealthExpiry) && (current || e.kind == events.ExpiringNode) {
 			out = append(out, events.Expiry(e.kind, e.name, e.at, e.urgent(now))...)
 		}
 	}
-	checks, _ := mon.Last()
+	mon.mu.Lock()
+	checks, returned := mon.checks, now.Sub(mon.cutOffAt) < max(settings.Duration(api.SettingNodeLostAfter), catchUpTime)
+	mon.mu.Unlock()
 	for _, c := range checks {
+		if c.Name == "raft" && returned {
+			continue
+		}
 		f := events.Unhealthy(mon.replica.ID, c.Name)
 		explained := c.Name == "certificates" && slices.ContainsFunc(ends, func(e expiry) bool { return e.urgent(now) })
 		if c.Status == api.StatusCritical && !explained &&

@@ -40,6 +40,7 @@ type healthView struct {
 	settings api.Settings
 	raft     consensus.Status
 	stale    time.Duration
+	cutOff   bool
 	nodes    []api.Node
 	probes   map[string]probe // by node ID; nodes that do not answer are missing
 	disk     diskView
@@ -128,6 +129,8 @@ type Monitor struct {
 	// lost is the number of this node's lost log lines, and lostAt when it last grew.
 	lost   uint64
 	lostAt time.Time
+	// cutOffAt is the last time at which this node was cut off.
+	cutOffAt time.Time
 }
 
 // Config configures a Monitor. Every field is required.
@@ -191,12 +194,16 @@ func (mon *Monitor) Run(ctx context.Context) error {
 func (mon *Monitor) view() *healthView {
 	free, total, err := durable.DiskSpace(mon.replica.DataDir)
 	rollouts, unresolved := mon.replica.State().Rollouts(), events.Unresolved(mon.replica.State())
+	cutOff := mon.nodes.CutOff()
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
+	if cutOff {
+		mon.cutOffAt = mon.cfg.Clock()
+	}
 	disk := diskView{free: free, total: total, fsyncs: mon.fsyncs, err: cmp.Or(err, mon.fsErr)}
 	return &healthView{
 		now: mon.cfg.Clock(), settings: mon.replica.Settings(), raft: mon.replica.Cluster.Status(), stale: mon.replica.Cluster.Stale(),
-		nodes: mon.nodes.All(), probes: mon.probes, disk: disk, rollouts: rollouts, events: unresolved,
+		nodes: mon.nodes.All(), probes: mon.probes, disk: disk, rollouts: rollouts, events: unresolved, cutOff: cutOff,
 	}
 }
 
@@ -267,8 +274,8 @@ func servingCheck(name string) bool {
 
 // Public returns the health without details, for callers without a token. It uses the last results,
 // so that such callers cannot cause work. If the last round was long ago, for example because a disk
-// hangs, it runs the checks.
-func (mon *Monitor) Public(*http.Request) (any, error) {
+// hangs, it runs the checks. A node that is cut off still serves its agents, although load balancers should avoid it.
+func (mon *Monitor) Public(r *http.Request) (any, error) {
 	mon.mu.Lock()
 	checks, ran := mon.checks, mon.ran
 	mon.mu.Unlock()
@@ -276,6 +283,9 @@ func (mon *Monitor) Public(*http.Request) (any, error) {
 		checks = mon.runChecks()
 	}
 	status, serving := verdict(checks)
+	if member := r.TLS != nil && len(r.TLS.VerifiedChains) > 0; !serving && member && mon.nodes.CutOff() {
+		_, serving = verdict(slices.DeleteFunc(slices.Clone(checks), func(c api.Check) bool { return c.Name == "raft" }))
+	}
 	if !serving {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s is not able to serve", mon.replica.ID).
 			WithHint("operators see the reason with: redflag health")

@@ -28,11 +28,13 @@ func checkRaft(mon *Monitor, v *healthView) Finding {
 		lag = int64(leader.AppliedIndex) - int64(v.raft.AppliedIndex)
 	}
 	switch most := v.settings.Int(api.SettingHealthRaftLag); {
+	case v.cutOff:
+		return mon.cutOff(v)
 	case v.raft.LeaderID == "":
 		return Critical("no leader is known", "start the other voters again: see redflag nodes; if a majority is lost for good, stop this node, and then: "+
 			strings.Replace(adviceFor(StateNoMajority), "DIR", mon.replica.DataDir, 1))
 	case v.stale > replica.MaxStale:
-		return Critical(replica.Silence(v.stale), "check the network between this node and "+v.raft.LeaderID)
+		return Critical(mon.replica.Silence(), "check the network between this node and "+v.raft.LeaderID)
 	case v.raft.LeaderID != mon.replica.ID && !v.raft.LastContact.IsZero() && time.Since(v.raft.LastContact) > lastContactFactor*mon.cfg.RaftTimeout:
 		return Warn(fmt.Sprintf("no contact with the leader for %s", time.Since(v.raft.LastContact).Round(time.Millisecond)),
 			"check the network between this node and "+v.raft.LeaderID+", and its load")

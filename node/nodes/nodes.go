@@ -141,7 +141,7 @@ func (n *Nodes) KnownAddresses(want func(id string) bool) []string {
 
 // NodesFor returns the living nodes in the order in which agents of a region should use
 // them. A stand-in is listed as a node of the region, so that all agents of the region
-// use the same node.
+// use the same node. A node in a minority lists all nodes.
 func (n *Nodes) NodesFor(region string) []api.NodeAddr {
 	var out []api.NodeAddr
 	members := n.gossip.Members()
@@ -156,5 +156,5 @@ func (n *Nodes) NodesFor(region string) []api.NodeAddr {
 		}
 		out = append(out, a)
 	}
-	return regions.Rank(out, region, nil)
+	return regions.Rank(append(out, n.beyondTheCut(out)...), region, nil)
 }

@@ -18,9 +18,9 @@ const (
 	followUpLimit = 24 * time.Hour
 )
 
-// converge compares what an agent has installed with what is assigned to it, and creates a
+// converge compares what an agent has installed with what is assigned to it, and with follow creates a
 // command for each version that is missing. Usually nothing is: then it only reads memory.
-func (pl *Polls) converge(ctx context.Context, seen *api.Presence) {
+func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) {
 	var before []api.Drift
 	if last := pl.presence.Last(seen.AgentID); last != nil {
 		before = last.Drift
@@ -30,7 +30,7 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence) {
 		if drift.Since.IsZero() {
 			drift.Since = seen.LastPoll
 		}
-		if d.Due && (d.Undo || !presence.IsNewer(&d)) && !seen.LastPoll.Before(drift.Next) {
+		if follow && d.Due && (d.Undo || !presence.IsNewer(&d)) && !seen.LastPoll.Before(drift.Next) {
 			pl.followUp(ctx, seen, &d, &drift)
 		}
 		seen.Drift = append(seen.Drift, drift)

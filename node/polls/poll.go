@@ -107,8 +107,11 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err := checkPoll(id.ID, &req); err != nil {
 		return nil, err
 	}
-	if err := pl.catchUp(ctx, req.LastIndex); err != nil {
-		return nil, err
+	stale := pl.replica.Cluster.Stale() > replica.MaxStale
+	if !stale {
+		if err := pl.catchUp(ctx, req.LastIndex); err != nil {
+			return nil, err
+		}
 	}
 	if req.Machine.Validate() != nil {
 		req.Machine = api.Machine{} // it is only for display
@@ -125,6 +128,9 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	pl.presence.NoteProcess(r, seen)
 	defer func() { pl.presence.Put(seen) }()
 	pl.swarms.TakeReports(id, slices.DeleteFunc(req.Swarms, func(m api.SwarmMember) bool { return !pl.payloads.Knows(m.InfoHash) }), seen.LastPoll)
+	if stale {
+		return pl.withoutLeader(r, seen, &self, &req, &resp)
+	}
 	if err := pl.takeReports(ctx, id.ID, req.Reports, &resp); err != nil {
 		return nil, err
 	}
@@ -143,7 +149,7 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	pl.converge(ctx, seen)
+	pl.converge(ctx, seen, true)
 	settings := pl.replica.State().SettingsFor(self.Target())
 	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll), maxCommands)
 	if !announces {
@@ -226,9 +232,6 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 // leader for the end of the log. If that fails too it returns an error, with which the agent tries
 // another node.
 func (pl *Polls) catchUp(ctx context.Context, index uint64) error {
-	if stale := pl.replica.Cluster.Stale(); stale > replica.MaxStale {
-		return api.Errorf(api.CodeUnavailable, "node %s %s", pl.replica.ID, replica.Silence(stale)).WithHint("use another node")
-	}
 	wait, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	if pl.replica.Cluster.WaitApplied(wait, index) == nil {

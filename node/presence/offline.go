@@ -12,6 +12,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/nodes"
+	"redflag/node/replica"
 )
 
 // offlineRound is how often the leader looks for agents that hold up a rollout.
@@ -27,14 +28,16 @@ type OnlineSet struct {
 // pollDelay is how late a poll of an agent that is online may be.
 const pollDelay = 2 * time.Second
 
-// onlineSet returns the agents that have polled this node within rollout.offline_after.
+// onlineSet returns the agents that have polled this node within rollout.offline_after. A node
+// whose state is out of date has none: its agents can neither get a command nor report.
 func (g *Registry) onlineSet() (OnlineSet, error) {
 	st, now := g.replica.State(), time.Now()
 	settings := st.Settings()
 	after, idle := settings.Duration(api.SettingOfflineAfter), settings.Duration(api.SettingPollIdle)
 	var ids []string
+	current := g.replica.Cluster.Stale() <= replica.MaxStale
 	for id, p := range g.last.get(nil) {
-		if now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))) {
+		if current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))) {
 			ids = append(ids, id)
 		}
 	}

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"time"
 
@@ -93,6 +92,10 @@ func (rp *Replica) Propose(ctx context.Context, typ state.EntryType, entry any) 
 	if !signed && RequestOf(ctx) != nil && api.CodeOf(err) == api.CodeDenied && rp.Cluster.Knows(state.TypeSigned) {
 		res, signed, err = rp.propose(ctx, typ, entry) // all nodes have learned about signatures in the meantime
 	}
+	if api.CodeOf(err) == api.CodeUnavailable && rp.Cluster.Stale() > MaxStale && !rp.Cluster.HasLeader() {
+		err = api.Errorf(api.CodeUnavailable, "node %s %s, so it cannot make changes", rp.ID, rp.Silence()).
+			WithHint("nothing was changed; use a node that reaches most voters, or repeat this when the link is back; redflag health says what still works")
+	}
 	rp.traceApply(ctx, began, entry, res.Index, err)
 	if signed && err == nil {
 		RequestOf(ctx).Recorded = true
@@ -116,13 +119,13 @@ func (rp *Replica) propose(ctx context.Context, typ state.EntryType, entry any) 
 // Raft log and the state.
 const MinDiskFree = 256 << 20
 
-// Silence describes how long a node has not heard from a leader. stale is the result of
-// Cluster.Stale, which is longer than a century if the node has never heard from one.
-func Silence(stale time.Duration) string {
-	if stale > 100*365*24*time.Hour {
+// Silence describes since when this node has not heard from a leader, also across restarts.
+func (rp *Replica) Silence() string {
+	at := rp.State().LastTick()
+	if at.IsZero() {
 		return "has not heard from a leader since it started"
 	}
-	return fmt.Sprintf("has had no leader for %s", stale.Round(time.Second))
+	return "has had no leader since " + at.UTC().Format(time.DateTime+" MST")
 }
 
 // CertificateLife returns the validity of new certificates with the given settings.
@@ -150,8 +153,8 @@ func (rp *Replica) PollBudget() int {
 	return int(rp.Settings().Int(api.SettingPollBudget))
 }
 
-// MaxStale is the time without a tick of a leader after which a node refuses polls, so that
-// agents use another node.
+// MaxStale is the time without a tick of a leader after which a node's state counts as out of date.
+// The node then sends no commands, and its agents look for another node.
 const MaxStale = 30 * time.Second
 
 // CommandContext returns ctx with the correlation ID of the operator's request that has

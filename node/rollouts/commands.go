@@ -170,7 +170,7 @@ func (ro *Rollouts) addProgress(r *http.Request, commands []api.Command) {
 		}
 		c.Waiting = ro.ahead(p, c)
 		for _, w := range p.Waiting {
-			if w.CommandID == c.ID && c.State == api.StatePending {
+			if w.CommandID == c.ID {
 				c.Waiting = w.Reason
 			}
 		}

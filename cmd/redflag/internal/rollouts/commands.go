@@ -208,6 +208,9 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 	if c.Failure != nil {
 		line("failure", c.Failure.String())
 	}
+	if c.Late != nil {
+		line("late result", lateText(c.Late)+", at "+cli.Stamp(c.Late.At))
+	}
 	line("not cancelled", c.CancelRefused)
 	if !c.Deadline.IsZero() && !c.State.Terminal() {
 		line("deadline", cli.Stamp(c.Deadline))
@@ -219,9 +222,16 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 	if c.Log != nil && c.Kind != api.KindRehearsePatches {
 		printPatchResult(out, c.Log.Patches)
 	}
-	if c.State.Failed() {
+	if c.State.Failed() && (c.Late == nil || c.Late.State.Failed()) {
 		fmt.Fprintf(out, "  next: redflag commands retry %s\n", c.ID)
 	}
+}
+
+func lateText(l *api.LateResult) string {
+	if l.Failure == nil {
+		return string(l.State)
+	}
+	return string(l.State) + " (" + l.Failure.String() + ")"
 }
 
 func printLog(cmd *cobra.Command, l *api.ExecutionLog) {
@@ -261,6 +271,9 @@ func commandRow(c api.Command) []string {
 	}
 	if c.Failure != nil {
 		reason = c.Failure.String()
+	}
+	if c.Late != nil {
+		reason = "late result: " + lateText(c.Late)
 	}
 	return []string{c.ID, c.Region, string(c.Kind), cli.OrDash(artifactText(c.Artifact, c.Version)), state, peers, nodes, reason}
 }

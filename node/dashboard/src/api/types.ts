@@ -112,6 +112,7 @@ export interface Command {
   correlation_id: string; state: CommandState; attempt?: number; created_at: string; leased_at?: string;
   lease_until?: string; started_at?: string; ended_at?: string; failure?: Failure; transfer?: Transfer; phase?: string;
   retry_of?: string; not_before?: string; deadline?: string; cancel_at?: string; cancel_refused?: string; replaced_by?: string;
+  late?: { state: CommandState; at: string; failure?: Failure };
   log?: ExecutionLog; waiting?: string; repeated?: boolean; archived?: boolean; timeline?: { at: string; what: string }[];
 }
 export interface ExecutionLog {

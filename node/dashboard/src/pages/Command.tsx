@@ -58,6 +58,7 @@ function Detail({ command: c }: { command: Command }) {
             ['Kind', words(c.kind)],
             ['Artifact', c.artifact === undefined ? 'none' : `${c.artifact} ${c.version ?? ''}`],
             ...(c.replaced_by ? [['Replaced by', c.replaced_by] as [string, ReactNode]] : []),
+            ...(c.late ? [['Late result', `${words(c.late.state)} ${c.late.failure?.message ?? ''}`] as [string, ReactNode]] : []),
             ['Leased', plural(c.attempt ?? 0, 'time')],
             ['Duration', took(c) || 'not finished'],
             ...(c.retry_of ? [['Retry of', <Link key="y" to="/commands/$id" params={{ id: c.retry_of }} className="rf-link rf-mono">{c.retry_of}</Link>] as [string, ReactNode]] : []),

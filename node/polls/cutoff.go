@@ -1,0 +1,88 @@
+package polls
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"redflag/api"
+)
+
+// withoutLeader answers a poll while this node's state is out of date. Even if it refuses, the node shows the
+// machine as it is.
+func (pl *Polls) withoutLeader(r *http.Request, seen *api.Presence, self *api.Agent, req *api.PollRequest, resp *api.PollResponse) (any, error) {
+	pl.converge(r.Context(), seen, false)
+	if !pl.nodes.CutOff() {
+		return nil, pl.outOfDate()
+	}
+	if !r.URL.Query().Has(api.QueryAnnounces) {
+		if err := pl.steerEarlierAgent(r.Context(), seen, req, len(resp.Nodes)); err != nil {
+			return nil, err
+		}
+	}
+	pl.answerCutOff(seen, self, req, resp)
+	return resp, nil
+}
+
+func (pl *Polls) outOfDate() error {
+	return api.Errorf(api.CodeUnavailable, "node %s %s", pl.replica.ID, pl.replica.Silence()).WithHint("use another node")
+}
+
+// answerCutOff completes the answer of a node that is cut off. It has only what stays true whatever the
+// cluster has decided since: no commands, no acknowledgements, no answer to an announcement, and nothing
+// that is older than what the agent has. The reports stay in the agent's journal.
+func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.PollRequest, resp *api.PollResponse) {
+	st := pl.replica.State()
+	resp.CutOff, resp.Index, resp.Trust = true, req.LastIndex, newerTrust(resp.Trust, &req.Trust)
+	settings := st.SettingsFor(self.Target())
+	if settings.Version > req.SettingsVersion {
+		mine := api.NewAgentSettings(settings)
+		resp.Settings = &mine
+	}
+	// An agent polls again at once after each request to cancel, so it gets one only until it has reacted.
+	resp.Cancel = slices.DeleteFunc(st.Cancels(seen.AgentID, maxCancels), func(id string) bool {
+		refused := func(r api.Report) bool { return r.CommandID == id && r.CancelRefused != "" }
+		return !slices.Contains(req.Held, id) || slices.ContainsFunc(req.Reports, refused)
+	})
+	pl.schedule(seen, settings, 0, false, resp)
+	seen.Waiting = pl.waitingForLink(seen, req)
+}
+
+// waitingForLink says for each unfinished command that the agent does not hold why it stays unfinished.
+func (pl *Polls) waitingForLink(seen *api.Presence, req *api.PollRequest) (waiting []api.Waiting) {
+	why := "node " + pl.replica.ID + " is cut off"
+	done := slices.Clone(req.Held)
+	for _, r := range req.Reports {
+		if c, ok := pl.replica.State().Command(r.CommandID); ok && c.AgentID == seen.AgentID && r.State.Terminal() {
+			done = append(done, c.ID)
+			waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: fmt.Sprintf("%s: the agent keeps its result, %s, until the link is back", why, r.State)})
+		}
+	}
+	closed := func(*api.Command, *api.Plan, int64) string {
+		return why + ", and sends no commands until the link is back"
+	}
+	_, unsent := pl.replica.State().Due(seen.AgentID, done, seen.LastPoll, closed, maxCommands)
+	return append(waiting, unsent...)
+}
+
+// newerTrust removes from news what the agent may have in a newer version from another node. An agent that has
+// just started does not say which CA bundle it has.
+func newerTrust(news *api.TrustNews, has *api.TrustSeen) *api.TrustNews {
+	if news == nil {
+		return nil
+	}
+	var out api.TrustNews
+	if has.Authorities != 0 && news.AuthoritiesVersion > has.Authorities {
+		out.AuthoritiesVersion, out.Authorities = news.AuthoritiesVersion, news.Authorities
+	}
+	if news.RevokedVersion > has.Revoked {
+		out.RevokedVersion, out.Revoked = news.RevokedVersion, news.Revoked
+	}
+	if news.Region == "" { // otherwise the certificate could undo a move
+		out.Certificate = news.Certificate
+	}
+	if out.AuthoritiesVersion == 0 && out.RevokedVersion == 0 && out.Certificate == nil {
+		return nil
+	}
+	return &out
+}
