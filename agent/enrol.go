@@ -37,10 +37,14 @@ func (a *Agent) openIdentity(ctx context.Context) (*pki.Credentials, error) {
 	if err := durable.UseFormat(a.cfg.DataDir, "data directory", dataFormat); err != nil {
 		return nil, err
 	}
-	return identity.Open(ctx, identity.Config{
+	return identity.Open(ctx, a.identityConfig())
+}
+
+func (a *Agent) identityConfig() identity.Config {
+	return identity.Config{
 		DataDir: a.cfg.DataDir, ID: a.cfg.ID, Region: a.cfg.Region, Labels: a.cfg.Labels,
 		Nodes: a.cfg.Nodes, Token: a.cfg.Token, RootFile: a.cfg.RootFile, Logger: a.log,
-	})
+	}
 }
 
 // checkCluster returns an error if the token and the credentials belong to different clusters.

@@ -160,6 +160,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	if err := held.MakeFolders(); err != nil { // the agent must start on a full disk too
 		a.log.Warn("folders for holds and hooks not created", telemetry.KeyError, err)
 	}
+	pollCfg.Rejoiner = &identity.Rejoiner{Config: a.identityConfig(), Membership: member, Targets: targets, Nodes: client.Nodes}
 	pollCfg.Versions, pollCfg.Logs, pollCfg.Swarms = store, logs, swarm.NewReporter(peers).Report
 	pollCfg.Readiness = func() *api.Readiness {
 		r := poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())

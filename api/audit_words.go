@@ -107,12 +107,14 @@ var auditWords = map[string]func(auditedRequest) string{
 	"PUT /v1/patchsets/proposal":              about("gave the nodes a patch set to rehearse"),
 	"POST /v1/mirror/fetch":                   func(r auditedRequest) string { return "fetched " + r.text("url", "a package") + " into a region" },
 	"POST /v1/mirror/check":                   about("verified the contents of all mirrors"),
+	"GET /v1/mesh/snapshot":                   about("saved the state for a backup"),
 	"GET /v1/snapshot":                        about("saved a snapshot"),
 	"PATCH /v1/settings":                      settingWords,
 	"POST /v1/settings/history/{change}/undo": about("undid the change {} of settings"),
 
 	"PUT /v1/agents/{id}/region":   func(r auditedRequest) string { return "moved " + r.id + " to the region " + r.text("region", "?") },
 	"PATCH /v1/agents/{id}/labels": func(r auditedRequest) string { return "changed the labels of " + r.id + labelWords(r.body) },
+	"POST /v1/agents/{id}/admit":   about("admitted the agent {}"),
 	"POST /v1/agents/{id}/revoke":  about("revoked the agent {}"),
 	"DELETE /v1/nodes/{id}":        about("removed the node {}"),
 	"POST /v1/tokens": func(r auditedRequest) string {

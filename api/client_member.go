@@ -29,7 +29,7 @@ func MemberClient(h *http.Client, servers ...string) *Client {
 const (
 	// refusalLasts is how long a field is left out before the node gets it again: the node may have been upgraded.
 	refusalLasts = 5 * time.Minute
-	// maxRefusals bounds the entries of refusals.
+	// maxRefusals bounds the entries of refusedFields.
 	maxRefusals = 1024
 )
 
@@ -45,28 +45,28 @@ type refusal struct {
 	until  time.Time
 }
 
-// refusals is shared by all clients of the process, because most of them make a single request.
-var refusals = struct {
+// refusedFields is shared by all clients of the process, because most of them make a single request.
+var refusedFields = struct {
 	sync.Mutex
 	by map[receiver]refusal
 }{by: map[receiver]refusal{}}
 
 func (r receiver) refused() []string {
-	refusals.Lock()
-	defer refusals.Unlock()
-	if known := refusals.by[r]; time.Now().Before(known.until) {
+	refusedFields.Lock()
+	defer refusedFields.Unlock()
+	if known := refusedFields.by[r]; time.Now().Before(known.until) {
 		return known.fields
 	}
 	return nil
 }
 
 func (r receiver) remember(fields []string) {
-	refusals.Lock()
-	defer refusals.Unlock()
-	if len(refusals.by) >= maxRefusals {
-		clear(refusals.by)
+	refusedFields.Lock()
+	defer refusedFields.Unlock()
+	if len(refusedFields.by) >= maxRefusals {
+		clear(refusedFields.by)
 	}
-	refusals.by[r] = refusal{fields, time.Now().Add(refusalLasts)}
+	refusedFields.by[r] = refusal{fields, time.Now().Add(refusalLasts)}
 }
 
 var unknownField = regexp.MustCompile(`json: unknown field "(\w{1,64})"$`)

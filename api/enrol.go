@@ -194,6 +194,12 @@ type TrustStatus struct {
 	// NextOnlineKey replaces OnlineKey once a root lists it.
 	NextOnlineKey []byte           `json:"next_online_key,omitempty"`
 	Versions      map[string]int64 `json:"versions"` // by role; empty until the root is set
+	// MinVersion is set in a cluster that was restored from a backup. Agents may have seen versions
+	// up to this number, so the next metadata of each role but root must have at least this version.
+	MinVersion int64 `json:"min_version,omitempty"`
+	// CA is set until an operator has resolved the event of a restore. It is the public key of the
+	// cluster's CA, for the next root to name: agents may only trust a CA that the backup did not have.
+	CA []byte `json:"ca,omitempty"`
 }
 
 // TrustUpdate is offline-signed metadata from an operator. Root may be sent alone.
@@ -203,4 +209,7 @@ type TrustUpdate struct {
 	Root    []byte            `json:"root,omitempty"`
 	Targets []byte            `json:"targets,omitempty"`
 	Roles   map[string][]byte `json:"roles,omitempty"`
+	// EarlierRoots are the versions between the cluster's root and Root, the oldest first. Only a
+	// cluster that was restored from a backup lacks any.
+	EarlierRoots [][]byte `json:"earlier_roots,omitempty"`
 }

@@ -124,6 +124,8 @@ const (
 	EventNodeUnhealthy EventKind = "node_unhealthy"
 	EventExpiryNear    EventKind = "expiry_near"
 	EventExpiryDue     EventKind = "expiry_due"
+
+	EventClusterRestored EventKind = "cluster_restored"
 )
 
 // EventKinds lists the kinds that nodes of this version record.
@@ -131,6 +133,7 @@ var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
+	EventClusterRestored,
 }
 
 // The settings for events.

@@ -110,6 +110,7 @@ const (
 	SettingHealthFsync        SettingKey = "health.disk.max_fsync"
 	SettingHealthClock        SettingKey = "health.clock.max_skew"
 	SettingHealthExpiry       SettingKey = "health.certificates.warn_before"
+	SettingHealthBackup       SettingKey = "health.backup.max_age"
 	SettingHealthRaftLag      SettingKey = "health.raft.max_lag"
 	SettingHealthPending      SettingKey = "health.queue.max_pending"
 	SettingHealthFailing      SettingKey = "health.queue.max_failing_percent"
@@ -132,7 +133,7 @@ var logSpecs = []SettingSpec{
 
 // HealthChecks lists the health checks of a node in display order. HealthSwitch is
 // the setting that turns one off.
-var HealthChecks = []string{"raft", "gossip", "disk", "files", "clock", "certificates", "version", "config", "swarm", "queue", "rollouts", "agents", "patches", "regions", "logs", "address", "origins"}
+var HealthChecks = []string{"raft", "gossip", "disk", "files", "clock", "certificates", "version", "config", "swarm", "queue", "rollouts", "agents", "patches", "regions", "logs", "address", "origins", "backup"}
 
 // HealthSwitch returns the setting that turns a health check on or off.
 func HealthSwitch(check string) SettingKey { return SettingKey("health." + check + ".enabled") }
@@ -144,6 +145,7 @@ func healthSpecs() []SettingSpec {
 		{Key: SettingHealthFsync, Type: SettingDuration, Default: "500ms", Min: "1ms", Max: "1m", Scope: ScopeNode, Description: "a node warns if two of its last three synced writes took longer than this"},
 		{Key: SettingHealthClock, Type: SettingDuration, Default: "1s", Min: "1ms", Max: "1h", Scope: ScopeNode, Description: "clock skew against the majority of nodes above which a node warns; it is critical at ten times as much"},
 		{Key: SettingHealthExpiry, Type: SettingDuration, Default: "720h", Min: "1h", Max: "8784h", Scope: ScopeNode, Description: "how long before a certificate or offline-signed metadata expires a node warns"},
+		{Key: SettingHealthBackup, Type: SettingDuration, Default: "48h", Min: "1s", Max: "8784h", Scope: ScopeCluster, Description: "age of the last backup above which nodes warn, once redflag backup has made one"},
 		{Key: SettingHealthRaftLag, Type: SettingInt, Default: "1000", Min: "1", Max: "1000000000", Unit: "log entries", Scope: ScopeNode, Description: "number of entries behind the leader above which a node warns"},
 		{Key: SettingHealthPending, Type: SettingDuration, Default: "1h", Min: "1s", Max: "8784h", Scope: ScopeCluster, Description: "how long a rollout may make no progress before nodes warn; offline agents and closed maintenance windows do not count"},
 		{Key: SettingHealthFailing, Type: SettingInt, Default: "10", Min: "0", Max: "100", Unit: "percent", Scope: ScopeCluster, Description: "percentage of failed commands in a running rollout above which nodes warn"},

@@ -135,7 +135,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer meshLn.Close()
 	defer apiLn.Close()
 	n.identity = identity.New(identity.Config{
-		Self: n.self, APIURL: n.apiURL, APIHasOwnCA: n.cfg.apiHasOwnCA(),
+		Self: n.self, MeshListen: meshLn.Addr().String(), APIURL: n.apiURL, APIHasOwnCA: n.cfg.apiHasOwnCA(),
 		NonVoter: n.cfg.NonVoter, RaftTimeout: n.cfg.RaftTimeout, Join: n.cfg.Join, JoinToken: n.cfg.JoinToken, Logger: n.log,
 	})
 	bootstrap, err := n.identity.Ensure(ctx)

@@ -55,7 +55,7 @@ func (n *Node) apiRoutes() http.Handler {
 func (n *Node) admit(r web.Route) web.Handler {
 	switch r.Caller {
 	case web.Agents:
-		return n.replica.AfterReplay(n.startedAt, n.gate.AsMember(r.Handler, pki.RoleAgent))
+		return n.replica.AfterReplay(n.startedAt, n.members.NoteUnknown(n.gate.AsMember(r.Handler, pki.RoleAgent)))
 	case web.Members:
 		return n.gate.AsMember(r.Handler, pki.RoleAgent, pki.RoleNode)
 	case web.Nodes:

@@ -75,8 +75,8 @@ type Publisher struct {
 // InitTrust creates the operator's keys in dir and sends the first root to the cluster.
 // After an interruption, call it again. It takes plan.Online from the cluster.
 func InitTrust(ctx context.Context, client *api.Client, dir string, plan signing.Plan, opts signing.Options) (*signing.Repository, error) {
-	var status api.TrustStatus
-	if err := client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil {
+	status, err := trustStatus(ctx, client)
+	if err != nil {
 		return nil, err
 	}
 	repo, err := signing.Open(dir, opts)
@@ -142,11 +142,11 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 
 func (p *Publisher) role() string { return cmp.Or(p.Role, trust.RoleTargets) }
 
-// syncRole updates the local targets metadata from the cluster: it has the keys of
-// delegated roles.
+// syncRole makes this machine and the cluster agree on the keys of the role. Those of delegated
+// roles are in the targets metadata.
 func (p *Publisher) syncRole(ctx context.Context) error {
-	if p.Role == "" {
-		return nil
+	if _, err := catchUp(ctx, p.Client, p.Keys, p.role()); err != nil || p.Role == "" {
+		return err
 	}
 	return SyncTargets(ctx, p.Client, p.Keys)
 }

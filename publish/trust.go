@@ -24,12 +24,23 @@ func Sync(ctx context.Context, client *api.Client, repo *signing.Repository) err
 		return api.Errorf(api.CodeConflict, "the cluster's TUF root is not the one of these keys").
 			WithHint("pass the directory of this cluster's keys with --keys")
 	}
+	status, err := trustStatus(ctx, client)
+	if err != nil {
+		return err
+	}
+	if err := repo.SkipTo(status.MinVersion, time.Now()); err != nil {
+		return err
+	}
+	fetchRoot := func(version int64) ([]byte, error) {
+		return client.Raw(ctx, fmt.Sprintf("/v1/tuf/%d.root.json", version), maxMetadata)
+	}
+	_ = repo.KeepRoots(fetchRoot) // only a restore needs them, and then says which one is missing
 	for {
 		version, err := trust.RootVersion(repo.Root())
 		if err != nil {
 			return err
 		}
-		next, err := client.Raw(ctx, fmt.Sprintf("/v1/tuf/%d.root.json", version+1), maxMetadata)
+		next, err := fetchRoot(version + 1)
 		if api.CodeOf(err) == api.CodeNotFound {
 			return nil
 		}
@@ -46,21 +57,11 @@ func Sync(ctx context.Context, client *api.Client, repo *signing.Repository) err
 // payloads of new targets. It can be repeated.
 func Push(ctx context.Context, client *api.Client, repo *signing.Repository, s signing.Staged) error {
 	if role, file, ok := publication(s); ok {
-		added, err := newTargets(ctx, client, repo, role, file)
-		if err != nil {
+		if published, err := publishStaged(ctx, client, repo, role, file); err != nil || published {
 			return err
 		}
-		for _, t := range added {
-			req := publishRequest(role, t, file)
-			if err := client.Do(ctx, http.MethodPost, "/v1/artifacts", req, nil); err != nil {
-				return err
-			}
-		}
-		if len(added) > 0 {
-			return repo.CommitRole(role, file)
-		}
 	}
-	if err := client.Do(ctx, http.MethodPut, "/v1/trust", api.TrustUpdate{Root: s.Root, Targets: s.Targets, Roles: s.Roles}, nil); err != nil {
+	if err := updateTrust(ctx, client, repo, api.TrustUpdate{Root: s.Root, Targets: s.Targets, Roles: s.Roles}); err != nil {
 		return err
 	}
 	if s.Root != nil {
@@ -79,6 +80,32 @@ func Push(ctx context.Context, client *api.Client, repo *signing.Repository, s s
 		}
 	}
 	return nil
+}
+
+// publishStaged publishes the payloads that the next file of a role adds, and reports whether there were any.
+func publishStaged(ctx context.Context, client *api.Client, repo *signing.Repository, role string, file []byte) (published bool, err error) {
+	behind, err := catchUp(ctx, client, repo, role)
+	if err != nil {
+		return false, err
+	}
+	added, err := newTargets(ctx, client, repo, role, file)
+	if err != nil {
+		return false, err
+	}
+	for _, t := range added {
+		err := client.Do(ctx, http.MethodPost, "/v1/artifacts", publishRequest(role, t, file), nil)
+		if behind && api.CodeOf(err) == api.CodeNotFound { // not uploaded now, but published after the backup
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+		published = true
+	}
+	if !published {
+		return false, nil
+	}
+	return true, repo.CommitRole(role, file)
 }
 
 // publication returns the file of s if it is the only one, because it can then contain new
@@ -132,10 +159,15 @@ func newTargets(ctx context.Context, client *api.Client, repo *signing.Repositor
 	return added, nil
 }
 
+func trustStatus(ctx context.Context, client *api.Client) (status api.TrustStatus, err error) {
+	err = client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status)
+	return status, err
+}
+
 // currentFile returns the cluster's metadata of a role, or nil.
 func currentFile(ctx context.Context, client *api.Client, role string) ([]byte, error) {
-	var status api.TrustStatus
-	if err := client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil {
+	status, err := trustStatus(ctx, client)
+	if err != nil {
 		return nil, err
 	}
 	v, ok := status.Versions[role]
@@ -171,6 +203,9 @@ func SyncTargets(ctx context.Context, client *api.Client, repo *signing.Reposito
 	current, err := currentFile(ctx, client, trust.RoleTargets)
 	if err != nil || current == nil {
 		return err
+	}
+	if targetsVersion(current) < targetsVersion(repo.Targets()) { // after a restore it may even have revoked keys
+		return nil
 	}
 	theirs, err := trust.CheckTargets(repo.Root(), current, time.Time{})
 	if err != nil {

@@ -7,6 +7,7 @@ package identity
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -215,16 +216,18 @@ func (c *Config) newRequest(token pki.RegistrationToken) (*api.EnrolAgentRequest
 	}, nil
 }
 
+// anchoredTLS returns the configuration for calls without a certificate to the nodes of a CA.
+func anchoredTLS(ca ed25519.PublicKey) (*tls.Config, error) {
+	roots, err := pki.TrustAnchor(ca)
+	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP}}, err
+}
+
 // requestEnrolment tries the configured nodes until one answers. Repeating the request is
 // harmless, because the same key gets the same answer.
 func (c *Config) requestEnrolment(ctx context.Context, token pki.RegistrationToken, req *api.EnrolAgentRequest) (*api.EnrolAgentResponse, error) {
-	roots, err := pki.TrustAnchor(token.CA)
+	conf, err := anchoredTLS(token.CA)
 	if err != nil {
 		return nil, err
-	}
-	conf := &tls.Config{
-		MinVersion: tls.VersionTLS13, RootCAs: roots,
-		ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP},
 	}
 	m := nodes.NewClient(nodes.NewList(c.Region, c.Nodes, nil), func(string) *tls.Config { return conf }, c.Logger)
 	defer m.Close()

@@ -242,15 +242,30 @@ func (m *Membership) RemoveIncidents(n int) {
 // without a valid certificate. The node's answer is checked like any other change of trust: if it
 // would make other nodes unreachable, the next node is tried.
 func (m *Membership) RenewCertificate(ctx context.Context, list *nodes.List) error {
-	csr, err := m.creds.CSR()
-	if err != nil {
-		return err
+	if err := m.certify(ctx, list, func(string) *tls.Config { return m.creds.AnonymousTLS(pki.ALPNHTTP) }, m.requestRenewal); err != nil {
+		return fmt.Errorf("renew certificate: %w", err)
 	}
-	stranger := nodes.NewClient(list, func(string) *tls.Config { return m.creds.AnonymousTLS(pki.ALPNHTTP) }, m.log)
+	m.log.Info("expired or early certificate renewed")
+	return nil
+}
+
+func (m *Membership) requestRenewal(ctx context.Context, c *api.Client) (resp api.RenewResponse, err error) {
+	csr, err := m.creds.CSR()
+	if err == nil {
+		err = c.Do(ctx, http.MethodPost, "/v1/enrol/renew", api.RenewRequest{AgentID: m.creds.Identity().ID, CSR: csr, Moves: true}, &resp)
+	}
+	return resp, err
+}
+
+// certify requests a certificate and the CA bundle without presenting a certificate, and stores them.
+func (m *Membership) certify(
+	ctx context.Context, list *nodes.List, conf func(addr string) *tls.Config, request func(context.Context, *api.Client) (api.RenewResponse, error),
+) error {
+	stranger := nodes.NewClient(list, conf, m.log)
 	defer stranger.Close()
-	err = stranger.Try(ctx, nodes.OtherNodeMayHelp, func(call context.Context, n api.NodeAddr, c *api.Client) error {
-		var resp api.RenewResponse
-		if err := c.Do(call, http.MethodPost, "/v1/enrol/renew", api.RenewRequest{AgentID: m.creds.Identity().ID, CSR: csr, Moves: true}, &resp); err != nil {
+	return stranger.Try(ctx, nodes.OtherNodeMayHelp, func(call context.Context, n api.NodeAddr, c *api.Client) error {
+		resp, err := request(call, c)
+		if err != nil {
 			return err
 		}
 		others := slices.DeleteFunc(list.Ranked(), func(o api.NodeAddr) bool { return o.Addr == n.Addr || o.ID == n.ID })
@@ -261,11 +276,6 @@ func (m *Membership) RenewCertificate(ctx context.Context, list *nodes.List) err
 		}
 		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("renew certificate: %w", err)
-	}
-	m.log.Info("expired or early certificate renewed")
-	return nil
 }
 
 // renew replaces the certificate and the CA bundle. If the new certificate is for a different region,

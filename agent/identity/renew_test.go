@@ -1,9 +1,7 @@
 package identity
 
 import (
-	"crypto/tls"
 	"encoding/json"
-	"net"
 	"net/http"
 	"path/filepath"
 	"testing"
@@ -25,26 +23,11 @@ func TestRenewalNeedsASecondOpinion(t *testing.T) {
 	require.NoError(t, err)
 	thief, err := pki.NewAuthority("c1", time.Now().Add(-2*time.Hour))
 	require.NoError(t, err)
-	member := func(role pki.Role, id string, from time.Time) (string, *pki.Credentials) {
-		dir := t.TempDir()
-		key, err := pki.LoadOrCreateKey(filepath.Join(dir, "identity", pki.KeyFile))
-		require.NoError(t, err)
-		csr, err := pki.NewCSR(key)
-		require.NoError(t, err)
-		cert, err := honest.Sign(csr, pki.Identity{ClusterID: "c1", Role: role, ID: id, Region: "eu"}, time.Hour, from)
-		require.NoError(t, err)
-		require.NoError(t, pki.SaveCredentials(filepath.Join(dir, "identity"), cert, honest.CertificatePEM()))
-		creds, err := pki.LoadCredentials(filepath.Join(dir, "identity"))
-		require.NoError(t, err)
-		return dir, creds
-	}
 	var known []api.NodeAddr
 	for i, ca := range []*pki.Authority{thief, honest, honest} {
 		id := []string{"n1", "n2", "n3"}[i]
-		_, creds := member(pki.RoleNode, id, time.Now())
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		srv := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, creds := member(t, honest, pki.Identity{ClusterID: "c1", Role: pki.RoleNode, ID: id, Region: "eu"}, time.Now())
+		addr := serveAs(t, creds, func(w http.ResponseWriter, r *http.Request) {
 			var req api.RenewRequest
 			if json.NewDecoder(r.Body).Decode(&req) != nil || len(req.CSR) == 0 {
 				return
@@ -53,13 +36,11 @@ func TestRenewalNeedsASecondOpinion(t *testing.T) {
 			if err == nil {
 				_ = json.NewEncoder(w).Encode(api.RenewResponse{Certificate: cert, Authorities: ca.CertificatePEM()})
 			}
-		})}
-		go func() { _ = srv.Serve(tls.NewListener(ln, creds.ServerTLS(pki.ALPNHTTP))) }()
-		t.Cleanup(func() { _ = srv.Close() })
-		known = append(known, api.NodeAddr{ID: id, Region: []string{"eu", "us", "us"}[i], Addr: ln.Addr().String()}) // the stolen node is the nearest
+		})
+		known = append(known, api.NodeAddr{ID: id, Region: []string{"eu", "us", "us"}[i], Addr: addr}) // the stolen node is the nearest
 	}
 
-	dir, creds := member(pki.RoleAgent, "a1", time.Now().Add(-2*time.Hour))
+	dir, creds := member(t, honest, pki.Identity{ClusterID: "c1", Role: pki.RoleAgent, ID: "a1", Region: "eu"}, time.Now().Add(-2*time.Hour))
 	require.True(t, creds.ValidUntil().Before(time.Now()))
 	clock, err := OpenClock(filepath.Join(dir, "clock.json"))
 	require.NoError(t, err)

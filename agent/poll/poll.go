@@ -63,6 +63,7 @@ type Config struct {
 	Readiness  func() *api.Readiness
 	Swarms     func() []api.SwarmMember
 	Membership *identity.Membership
+	Rejoiner   *identity.Rejoiner
 	Clock      *identity.Clock
 	// Credentials are the key and certificate of this agent.
 	Credentials *pki.Credentials
@@ -140,6 +141,10 @@ func (p *Poller) Run(ctx context.Context) error {
 	for {
 		wait, err := p.poll(ctx)
 		p.doubt(ctx, err == nil)
+		if p.cfg.Rejoiner.AfterPoll(ctx, err) {
+			p.client.Close()
+			retry.Reset()
+		}
 		early := p.pollNow
 		if err != nil {
 			p.Executor.Unanswered()
@@ -268,11 +273,15 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.PollResponse) error {
 	var untimely *api.PollResponse
 	var from api.NodeAddr
+	var behind error // says more than that the nodes after it are down
 	err := p.client.Try(ctx, nodes.AnyFailure, func(ctx context.Context, n api.NodeAddr, c *api.Client) error {
 		p.from = n
 		request := func(ctx context.Context) error {
 			*resp = api.PollResponse{}
 			if err := c.Do(ctx, http.MethodPost, "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
+				if api.CodeOf(err) == api.CodeBehind {
+					behind = err
+				}
 				return err
 			}
 			err := p.membership.CheckTime(resp.Commands)
@@ -290,6 +299,9 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 	if err != nil && untimely != nil {
 		*resp, p.from = *untimely, from
 		return nil
+	}
+	if behind != nil && api.CodeOf(err) == api.CodeUnavailable {
+		return behind
 	}
 	return err
 }

@@ -32,6 +32,8 @@ var claims = map[EntryType]claim{
 	TypeAnnounce: {from: func(e body, node string) bool { return e.(Announce).NodeID == node }},
 	TypeAudit:    {from: func(e body, node string) bool { return e.(Audit).node() == node }},
 
+	TypeRecordBackup: {from: func(e body, node string) bool { return e.(RecordBackup).NodeID == node }},
+
 	// The leader makes these, and accepts them from no other node.
 	TypeInitCluster:        {leader: true},
 	TypeTick:               {leader: true},

@@ -60,6 +60,11 @@ func NewPublication(req api.PublishRequest, by, node string, at time.Time) (Publ
 // NewTrust returns a change of the metadata that operators sign, without the part that nodes sign.
 func NewTrust(req api.TrustUpdate) PutTrust {
 	e := PutTrust{Root: signedFile(req.Root), Targets: signedFile(req.Targets)}
+	for _, file := range req.EarlierRoots {
+		if m := signedFile(file); m != nil {
+			e.EarlierRoots = append(e.EarlierRoots, *m)
+		}
+	}
 	for role, file := range req.Roles {
 		if e.Roles == nil {
 			e.Roles = map[string]Metadata{}
@@ -90,4 +95,9 @@ func NewOperator(req api.CreateOperatorRequest, by string, expires time.Time) Pu
 	return PutOperator{Operator: api.Operator{
 		ID: req.ID, Role: req.Role, Scope: req.Scope, Token: req.Token, CreatedBy: by, ExpiresAt: expires,
 	}, PublicKey: req.PublicKey, Renew: req.Renew}
+}
+
+// NewAdmission returns the entry that enrols an agent which the cluster has lost in a restore.
+func NewAdmission(agentID string, req api.AdmitRequest) AdmitAgent {
+	return AdmitAgent{api.Agent{ID: agentID, Region: req.Region, Labels: req.Labels, KeyID: req.KeyID, Machine: req.Machine}}
 }

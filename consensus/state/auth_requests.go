@@ -94,6 +94,9 @@ var requests = []request{
 			return RevokeAgent{r.id, got.Until}, true
 		}),
 		derive(func(r requested[none], _ WithdrawAgent) (WithdrawAgent, bool) { return WithdrawAgent{r.id}, true })),
+	admins("POST /v1/agents/{id}/admit", derive(func(r requested[api.AdmitRequest], _ AdmitAgent) (AdmitAgent, bool) {
+		return NewAdmission(r.id, r.body), true
+	})),
 	admins("PATCH /v1/agents/{id}/labels", derive(func(r requested[api.LabelRequest], _ LabelAgent) (LabelAgent, bool) {
 		return LabelAgent{AgentID: r.id, Set: r.body.Set, Remove: r.body.Remove}, true
 	})),

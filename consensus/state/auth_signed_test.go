@@ -391,6 +391,7 @@ func TestEveryEntryHasAnAuthor(t *testing.T) {
 		TypeSigned:          true,
 		TypeChangeSettings:  true, // only in the log of old clusters
 		TypeUpgradeOperator: true, // only before operators have keys
+		TypeRecordRestore:   true, // in no log
 	}
 	for _, r := range requests {
 		for typ := range r.entries {

@@ -83,6 +83,10 @@ const (
 
 	TypeRecordEvent EntryType = 110
 	TypeHandleEvent EntryType = 111
+
+	TypeRecordRestore EntryType = 130
+	TypeRecordBackup  EntryType = 131
+	TypeAdmitAgent    EntryType = 132
 )
 
 // body is the content of an entry. apply validates each record before it changes
@@ -139,6 +143,10 @@ var bodies = map[EntryType]func([]byte) (body, error){
 
 	TypeRecordEvent: decodeAs[RecordEvent],
 	TypeHandleEvent: decodeAs[HandleEvent],
+
+	TypeRecordRestore: decodeAs[RecordRestore],
+	TypeRecordBackup:  decodeAs[RecordBackup],
+	TypeAdmitAgent:    decodeAs[AdmitAgent],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies

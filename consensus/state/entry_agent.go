@@ -69,15 +69,21 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		return refusal(err)
 	}
 	a := e.Agent
-	a.EnrolledAt, a.Labels = t.now, labels
+	a.Labels = labels
 	if err := t.takeSeat(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
-	ordinal := t.nextOrdinal()
-	t.machine.index.addAgent(&a, ordinal)
-	t.putAgent(agentRow{Agent: a, Ordinal: ordinal, TokenID: e.TokenID})
-	t.join(&a, ordinal)
+	t.addAgent(&a, e.TokenID)
 	return nil
+}
+
+// addAgent adds an agent whose ID is new.
+func (t *tx) addAgent(a *api.Agent, tokenID string) {
+	a.EnrolledAt = t.now
+	ordinal := t.nextOrdinal()
+	t.machine.index.addAgent(a, ordinal)
+	t.putAgent(agentRow{Agent: *a, Ordinal: ordinal, TokenID: tokenID})
+	t.join(a, ordinal)
 }
 
 // enrolAgain enrols a revoked agent again, with a new key.
@@ -89,12 +95,17 @@ func (e EnrolAgent) enrolAgain(t *tx, have *agentRow) *api.Error {
 	if err := t.takeSeat(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
-	have.Agent.KeyID, have.Agent.Machine, have.Agent.RevokedAt = e.Agent.KeyID, e.Agent.Machine, time.Time{}
+	t.replaceAgent(have, &e.Agent)
+	return nil
+}
+
+// replaceAgent gives the place of a revoked agent to the key and the machine of next.
+func (t *tx) replaceAgent(have *agentRow, next *api.Agent) {
+	have.Agent.KeyID, have.Agent.Machine, have.Agent.RevokedAt = next.KeyID, next.Machine, time.Time{}
 	have.Agent.EnrolledAt, have.Confirmed, have.Issuer = t.now, 0, ""
 	t.machine.index.addAgent(&have.Agent, have.Ordinal)
 	t.putAgent(*have)
 	t.forgetResults(have.Ordinal)
-	return nil
 }
 
 func (e EnrolAgent) validate() *api.Error {

@@ -43,7 +43,7 @@ func (e PublishArtifact) publish(t *tx) *api.Error {
 			return api.Errorf(api.CodeConflict, "%s %s is already published with other content", e.Artifact.Name, e.Artifact.Version).
 				WithHint("publish it as another version")
 		}
-		if e.Targets.Version != t.trustVersions()[e.role()]+1 {
+		if current := t.trustVersions()[e.role()]; e.Targets.Version <= current || e.Targets.Version > max(current+1, t.lastRestore().MinVersion) {
 			return nil
 		}
 		if err := e.putMetadata(t); err != nil {

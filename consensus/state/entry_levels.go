@@ -40,6 +40,7 @@ const (
 	levelTotals      = 10 // transfer totals include the bytes received over HTTPS and the bytes saved
 	levelLongReasons = 10 // earlier tries and scans keep whole reasons
 	levelLate        = 10 // a result that comes after its command has timed out is stored beside that state
+	levelRestores    = 10 // a restored cluster catches up with what signers and agents have seen
 
 	// LevelEvidence is the level from which a wave counts only agents that have changed and are still
 	// there, and agents check the terms of their commands; see rollout_evidence.go and rollout_turns.go.
@@ -67,6 +68,7 @@ var levels = map[EntryType]int{
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
+	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

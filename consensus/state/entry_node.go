@@ -130,6 +130,10 @@ func (e RemoveNode) apply(t *tx) []*api.Error {
 	key := idKey(keyNode, e.ID)
 	var n api.Node
 	if !t.get(key, &n) {
+		if t.theftAfterBackup(e) {
+			t.recordTheft(e)
+			return single(nil)
+		}
 		return single(api.Errorf(api.CodeNotFound, "node %q is not known", e.ID))
 	}
 	if e.Stolen {

@@ -119,6 +119,10 @@ func samplesOfLevel10() []body {
 		AnnounceChange{AgentID: "a2", CommandID: "r7:a2", Phase: api.PhaseWaiting, Asks: true, Site: "berlin"},
 		rollout("r8", api.Selector{All: true}),
 		ReplaceCommand{AgentID: "a2", CommandID: "r7:a2", By: "r8"},
+		RecordBackup{NodeID: "n1"},
+		RecordRestore{Authorities: []byte("ca"), SealedCAKey: []byte("key")},
+		AdmitAgent{api.Agent{ID: "a9", Region: "eu", Labels: map[string]string{"site": "berlin"}, KeyID: hexDigest("a9"), Machine: "m"}},
+		PutTrust{EarlierRoots: []Metadata{{2, []byte("root 2")}}, Root: &Metadata{3, []byte("root 3")}},
 	}
 }
 

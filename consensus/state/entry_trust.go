@@ -34,7 +34,8 @@ const maxSkip = 1000
 
 // PutTrust replaces signed metadata, all of the given files or none. The first
 // version of a role can have any number; each further version must be the next
-// number. Only the timestamp may skip numbers, up to maxSkip.
+// number. Only the timestamp may skip numbers, up to maxSkip, and after a restore
+// all roles but root, up to Restore.MinVersion.
 type PutTrust struct {
 	Root      *Metadata `cbor:"1,keyasint,omitempty"`
 	Targets   *Metadata `cbor:"2,keyasint,omitempty"`
@@ -45,11 +46,16 @@ type PutTrust struct {
 	OnlineKey []byte `cbor:"5,keyasint,omitempty"`
 	// Roles holds the metadata of delegated roles, by name.
 	Roles map[string]Metadata `cbor:"6,keyasint,omitempty"`
+	// EarlierRoots lead from the current root to Root, the oldest first.
+	EarlierRoots []Metadata `cbor:"7,keyasint,omitempty"`
 }
 
 func (PutTrust) entryType() EntryType { return TypePutTrust }
 
 func (e PutTrust) level() int {
+	if len(e.EarlierRoots) > 0 {
+		return levelRestores
+	}
 	if len(e.Roles) > 0 {
 		return levelRoles
 	}
@@ -62,6 +68,9 @@ func (e PutTrust) apply(t *tx) []*api.Error {
 		if m != nil {
 			files = append(files, roleFile{role, *m})
 		}
+	}
+	for _, root := range e.EarlierRoots {
+		add(RoleRoot, &root)
 	}
 	add(RoleRoot, e.Root)
 	add(RoleTargets, e.Targets)
@@ -141,17 +150,22 @@ type roleFile struct {
 // putTrust stores files under their names in a TUF repository with consistent
 // snapshots.
 func (t *tx) putTrust(files []roleFile) *api.Error {
-	versions := t.trustVersions()
+	before, least := t.trustVersions(), t.lastRestore().MinVersion
+	versions := maps.Clone(before)
 	for _, f := range files {
-		if err := f.follows(versions[f.role]); err != nil {
+		if err := f.follows(versions[f.role], least); err != nil {
 			return err
 		}
+		versions[f.role] = f.Version
 	}
 	for _, f := range files {
-		versions[f.role] = f.Version
 		t.putBytes(idKey(keyTrustFile, f.name(f.Version)), f.Bytes)
-		if f.role != RoleRoot && f.role != RoleTimestamp {
-			t.delete(idKey(keyTrustFile, f.name(f.Version-keptVersions)))
+		if f.role == RoleRoot || f.role == RoleTimestamp {
+			continue
+		}
+		t.delete(idKey(keyTrustFile, f.name(f.Version-keptVersions)))
+		if f.role != RoleSnapshot && before[f.role] < least {
+			t.addSignedArtifacts(f.Bytes)
 		}
 	}
 	t.put(keyTrust, versions)
@@ -166,8 +180,8 @@ func (t *tx) trustVersions() map[string]int64 {
 }
 
 // follows refuses a file that cannot replace the current version, which is 0 if
-// there is none.
-func (f roleFile) follows(current int64) *api.Error {
+// there is none. least is Restore.MinVersion.
+func (f roleFile) follows(current, least int64) *api.Error {
 	if f.Version < 1 || len(f.Bytes) == 0 {
 		return api.Errorf(api.CodeInvalid, "%s metadata is empty", f.role)
 	}
@@ -178,7 +192,7 @@ func (f roleFile) follows(current int64) *api.Error {
 	if f.role == RoleSnapshot || f.role == RoleTimestamp {
 		ok = ok && f.Version <= current+maxSkip
 	}
-	if !ok {
+	if catchesUp := f.role != RoleRoot && current < f.Version && f.Version <= least; !ok && !catchesUp {
 		return api.Errorf(api.CodeConflict, "%s metadata changed: it is at version %d, so %d cannot follow", f.role, current, f.Version).
 			WithHint("fetch the metadata and try again")
 	}

@@ -46,8 +46,8 @@ func (r *assignmentRow) public() api.Assignment {
 }
 
 // Desired returns the versions that are assigned to an agent, compared with those that it
-// has installed. With differing it returns only those that the agent does not have. It reads
-// memory only, because every poll calls it.
+// has installed. With differing it returns only those that the agent does not have. Unless one
+// differs it reads memory only, because every poll calls it.
 func (m *Machine) Desired(agentID string, installed []api.Installed, differing bool) []api.Desired {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -63,6 +63,7 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 			}
 			m.index.explain(&d, a, ordinal)
 		}
+		m.holdAfterRestore(&d)
 		out = append(out, d)
 	}
 	m.index.eachAssigned(ordinal, func(a *assignment) {

@@ -59,6 +59,9 @@ func TestSnapshotBringsAClusterBack(t *testing.T) {
 	require.Equal(t, []int{3, 1, 1, 1}, []int{counts["nodes"], counts["agents"], counts["artifacts"], counts["rollouts"]})
 
 	m.Run("settings", "set", "poll.failing=9s") // a change that the restore must undo
+	m.Agent("a2", "eu", procs["n1"], "--label", "site=berlin")
+	a3 := m.Agent("a3", "eu", procs["n1"])
+	m.AwaitIdle(3)
 	restore := []string{"snapshot", "restore", file, "--data-dir", m.Path("n1"), "--yes"}
 	_, errOut, err := m.Try(restore...)
 	require.Error(t, err)
@@ -86,11 +89,20 @@ func TestSnapshotBringsAClusterBack(t *testing.T) {
 	})
 	require.Contains(t, m.Run("settings"), "500ms*", "what came later is undone")
 	require.Contains(t, m.Run("audit"), "snapshot restored")
+	m.Eventually("the later agent polls in vain", func() bool { return strings.Contains(m.Run("agents", "admit"), "site=berlin") })
+	m.Run("agents", "admit", "a2")
+	a3.Stop()
+	m.Agent("a3", "eu", procs["n1"]) // with a new token
+	m.Retry("it is enrolled again", "agents", "show", "a3")
+	require.Contains(t, m.Run("agents", "admit"), "no unknown machine")
 	m.Publish("2.0.0", harness.Random(2, 1<<20))
+	require.Equal(t, "succeeded", m.CommandOf(m.RollOut("--version", "2.0.0", "--to", "label:site=berlin"), "a2").State)
 	require.Equal(t, "succeeded", m.CommandOf(m.RollOut("--version", "2.0.0", "--to", "all"), "a1").State, "the agent goes on")
 	require.Equal(t, string(harness.Random(2, 1<<20)), m.Installed("a1"))
 	m.RunJSON(&saved, "snapshot", "save", m.Path("later.snapshot"))
 	require.EqualValues(t, 1, saved.Epoch)
+
+	require.Contains(t, m.Run("nodes", "remove", "n3", "--stolen"), "the CA and all certificates are new", "the restore has brought back its keys")
 
 	procs["n2"].Start() // with its old data: its key is revoked
 	token := m.Run("token", "create", "--kind", "node")

@@ -62,11 +62,9 @@ func followsTheQuickStart(r *reader) {
 	you.run("redflag regions; redflag settings undo $(redflag settings history | awk '/poll.connections/ { print $1 }')")
 
 	p = r.open("backup.md")
-	p.through("operator create", you)
-	you.run("mkdir /backup; cp backup/operator.json /backup")
-	p.with("0 3 * * * ", "").through("snapshot save", you)
-	you.run("redflag operator renew --credential /backup/operator.json")
-	p.skipTo("kill").rest(you)
+	p.through("backup verify", you)
+	p.skipTo("third version").through("snapshot inspect", you)
+	you.run("redflag operator create job --role admin --out job.json; redflag operator renew --credential job.json")
 
 	r.open("ci.md").rest(you)
 	r.open("ci.md").with("1.0.0", "1.1.0").skipTo("mktemp").rest(you)

@@ -50,6 +50,11 @@ var nodeWords = map[api.EventKind]wording{
 	api.EventNodeUnhealthy: {"the health check {name} is critical on node {subject}", "see why: redflag health"},
 }
 
+var restoreWords = wording{
+	"the cluster was restored from a backup of {time}, and knows nothing of what came later: machines, operators and tokens that were revoked since are accepted again",
+	"revoke them and stolen nodes again, follow redflag health, and check redflag agents --differing; then let follow-ups go on: redflag events resolve {id}",
+}
+
 var expiryWords = map[Expiring]wording{
 	ExpiringCA:       {"the cluster's CA {name} is valid only until {time}", "redflag ca rotate"},
 	ExpiringNode:     {"the certificate of node {name} was not renewed, and is valid only until {time}", "see why: redflag logs --node {name}"},
@@ -94,6 +99,9 @@ func wordsFor(e *api.FleetEvent) wording {
 	if words, ok := nodeWords[e.Kind]; ok {
 		e.Node = subject
 		return words
+	}
+	if e.Kind == api.EventClusterRestored {
+		return wording{restoreWords.summary, strings.Replace(restoreWords.advice, "{id}", strconv.FormatUint(e.ID, 10), 1)}
 	}
 	if words, ok := expiryWords[Expiring(subject)]; ok && (e.Kind == api.EventExpiryNear || e.Kind == api.EventExpiryDue) {
 		return words

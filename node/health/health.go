@@ -100,6 +100,7 @@ var healthChecks = []healthCheck{
 	{"logs", false, checkLogs},
 	{"address", false, checkAddress},
 	{"origins", false, checkOrigins},
+	{"backup", false, checkBackup},
 }
 
 // Monitor runs the health checks and keeps the last results. It is safe for concurrent use.
@@ -152,6 +153,8 @@ type Config struct {
 	Clock func() time.Time
 	// Unreachable returns the origins of packages and images that this node cannot reach.
 	Unreachable func() []mirror.Outage
+	// UnknownAgents returns the machines that poll this node in vain.
+	UnknownAgents func() []api.UnknownAgent
 	// SaveVotingTerms saves what the node has to check before it votes after its next start. It is
 	// called after each round of checks, so that a node which has reported a contradiction remembers it.
 	SaveVotingTerms func()

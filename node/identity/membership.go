@@ -45,6 +45,8 @@ type Credential struct {
 // Config is the part of a node's configuration that its identity needs.
 type Config struct {
 	replica.Self
+	// MeshListen is the address to which the mesh port is bound.
+	MeshListen string
 	// APIURL is the URL of the operators' API at this node.
 	APIURL string
 	// APIHasOwnCA says that the cluster's own CA has signed the API's certificate.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"time"
 
 	"redflag/api"
@@ -42,22 +43,56 @@ func (i *Identity) selfRenew() error {
 	if err != nil {
 		return err
 	}
-	key, err := i.sealing.Open(sealed, replica.SealCA)
-	if err != nil {
-		return err
-	}
-	authority, err := pki.ParseIssuer(i.creds.Authorities(), key)
-	if err != nil {
-		return fmt.Errorf("renew expired certificate: %w", err)
-	}
 	csr, err := i.creds.CSR()
 	if err != nil {
 		return err
 	}
-	cert, err := authority.Sign(csr, i.creds.Identity(), replica.CertificateLife(api.Settings{}), time.Now())
+	cert, err := i.selfSign(sealed, csr)
 	if err != nil {
-		return err
+		return fmt.Errorf("renew expired certificate: %w", err)
 	}
 	i.log.Info("certificate renewed: the old one was not valid at this time")
 	return i.creds.Renew(cert, nil)
+}
+
+// selfSign returns a certificate for this node, signed with the sealed key of the CA.
+func (i *Identity) selfSign(sealed, csr []byte) ([]byte, error) {
+	key, err := i.sealing.Open(sealed, replica.SealCA)
+	if err != nil {
+		return nil, err
+	}
+	authority, err := pki.ParseIssuer(i.creds.Authorities(), key)
+	if err != nil {
+		return nil, err
+	}
+	return authority.Sign(csr, i.creds.Identity(), replica.CertificateLife(api.Settings{}), time.Now())
+}
+
+// ReplaceKey gives the node whose files were unpacked from a backup into dataDir a new key and certificate.
+// If the node was removed after the backup, agents refuse its old key.
+func ReplaceKey(dataDir string) (err error) {
+	i := New(Config{Self: replica.Self{DataDir: dataDir}})
+	dir := i.cfg.Path("identity")
+	if i.creds, err = pki.LoadCredentials(dir); err != nil {
+		return err
+	}
+	if i.sealing, err = LoadSealingKeys(dir); err != nil {
+		return err
+	}
+	sealed, err := i.creds.SavedIssuer()
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(i.cfg.Path("identity", pki.KeyFile)); err != nil {
+		return err
+	}
+	csr, _, err := i.newCSR()
+	if err != nil {
+		return err
+	}
+	cert, err := i.selfSign(sealed, csr)
+	if err != nil {
+		return err
+	}
+	return pki.SaveCredentials(dir, cert, i.creds.Authorities())
 }

@@ -14,13 +14,14 @@ type Runtime struct {
 	ID     string `json:"id"`
 	Region string `json:"region"`
 	Mesh   string `json:"mesh"`
+	Listen string `json:"listen,omitempty"` // where the mesh port is bound, for programs on this host
 	API    string `json:"api"`
 	PID    int    `json:"pid"`
 }
 
 // WriteRuntime writes runtime.json.
 func (i *Identity) WriteRuntime() error {
-	return durable.WriteJSON(i.cfg.Path("runtime.json"), Runtime{ID: i.cfg.ID, Region: i.cfg.Region, Mesh: i.cfg.MeshAddr, API: i.cfg.APIURL, PID: os.Getpid()})
+	return durable.WriteJSON(i.cfg.Path("runtime.json"), Runtime{ID: i.cfg.ID, Region: i.cfg.Region, Mesh: i.cfg.MeshAddr, Listen: i.cfg.MeshListen, API: i.cfg.APIURL, PID: os.Getpid()})
 }
 
 // ReadRuntime returns the addresses with which the node of a data directory last ran.

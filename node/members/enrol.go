@@ -38,6 +38,7 @@ type Members struct {
 	enrolments  web.LiveRate // of all
 	shares      web.Sources  // by token, or by agent for renewals
 	confirmed   confirmations
+	unknown     unknownAgents
 	savedIssuer []byte // the encrypted CA key that is on disk; only KeepIdentity uses it
 }
 

@@ -28,6 +28,15 @@ func (m *Members) Routes() []web.Route {
 			ID: "revokeAgent", Summary: "Revoke an agent: nodes and peers refuse its certificate",
 			In: api.RevokeRequest{},
 		}},
+		web.On("GET /v1/mesh/unknown-agents", web.Nodes, m.meshUnknown),
+		{Pattern: "GET /v1/unknown-agents", Caller: web.Operators, Handler: m.ListUnknown, Doc: web.Doc{
+			ID: "listUnknownAgents", Summary: "The machines that poll in vain, because they enrolled after the backup that was restored",
+			Out: []api.UnknownAgent{},
+		}},
+		{Pattern: "POST /v1/agents/{id}/admit", Caller: web.Operators, Handler: web.WithBody(m.AdmitAgent), Doc: web.Doc{
+			ID: "admitAgent", Summary: "Enrol a machine that the cluster has lost in a restore",
+			In: api.AdmitRequest{}, Out: api.Agent{},
+		}},
 		{Pattern: "GET /v1/tokens", Caller: web.Operators, Handler: web.With(web.PageLimit, m.ListTokens), Doc: web.Doc{
 			ID: "listTokens", Summary: "A page of registration tokens, without their secrets",
 			Out: web.Page[api.Token]{}, Query: web.Paged(),

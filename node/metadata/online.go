@@ -102,6 +102,9 @@ func (md *Metadata) signOnline(
 		}
 	}
 	maps.Copy(in.Roles, signed.Roles)
+	for _, role := range []string{state.RoleSnapshot, state.RoleTimestamp} {
+		in.Versions[role] = max(in.Versions[role], md.replica.State().LastRestore().MinVersion-1)
+	}
 	in.Snapshot, _ = md.Current(state.RoleSnapshot)
 	s, t, err := sign(signer, in, time.Now())
 	if err != nil {
@@ -134,15 +137,16 @@ func (md *Metadata) unseal(cluster *state.Cluster, sealed []byte) (crypto.Signer
 	return online.ParseKey(der)
 }
 
-// RefreshOnline renews snapshot and timestamp when half of their validity has passed. Only
-// the leader calls it, so that no two nodes do the same work.
+// RefreshOnline renews snapshot and timestamp when half of their validity has passed, and after a
+// restore. Only the leader calls it, so that no two nodes do the same work.
 func (md *Metadata) RefreshOnline(ctx context.Context) error {
 	timestamp, ok := md.Current(state.RoleTimestamp)
 	if !ok {
 		return nil
 	}
 	snapshot, _ := md.Current(state.RoleSnapshot)
-	if due, err := online.NeedsRefresh(timestamp, snapshot, time.Now()); err == nil && !due {
+	restored := md.replica.State().TrustVersions()[state.RoleTimestamp] < md.replica.State().LastRestore().MinVersion
+	if due, err := online.NeedsRefresh(timestamp, snapshot, time.Now()); err == nil && !due && !restored {
 		return nil // files that cannot be read are replaced too: a stolen leader can have made them
 	}
 	targets, ok := md.Current(state.RoleTargets)

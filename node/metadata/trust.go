@@ -3,9 +3,11 @@ package metadata
 import (
 	"crypto"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"redflag/api"
@@ -15,6 +17,7 @@ import (
 	"redflag/node/web"
 	"redflag/trust"
 	"redflag/trust/online"
+	"redflag/trust/pki"
 )
 
 // Status returns the online keys and the current versions of the metadata.
@@ -27,9 +30,17 @@ func (md *Metadata) Status(*http.Request) (any, error) {
 }
 
 func (md *Metadata) statusOf(c state.Cluster) api.TrustStatus {
-	return api.TrustStatus{
+	restore := md.replica.State().LastRestore()
+	status := api.TrustStatus{
 		ClusterID: c.ID, OnlineKey: c.OnlineKeyPublic, NextOnlineKey: c.NextOnlineKeyPublic, Versions: md.replica.State().TrustVersions(),
+		MinVersion: restore.MinVersion,
 	}
+	// A root must not lead agents back to a CA that is being replaced, or that a thief has.
+	stolen := slices.ContainsFunc(md.replica.State().Thefts(), func(t api.Theft) bool { return slices.Contains(t.Left, api.TheftCA) })
+	if authorities, err := pki.Bundle(c.Authorities); err == nil && restore.Event != 0 && c.CAStage == api.CASteady && !stolen {
+		status.CA = authorities[0].Key
+	}
+	return status
 }
 
 // NextOnlineKey creates an online key. Nodes sign with it as soon as an operator has
@@ -65,6 +76,15 @@ func (md *Metadata) NextOnlineKey(r *http.Request) (any, error) {
 func (md *Metadata) Update(r *http.Request, req api.TrustUpdate) (any, error) {
 	entry := state.NewTrust(req)
 	root, _ := md.Current(state.RoleRoot)
+	for _, earlier := range req.EarlierRoots {
+		if len(root) == 0 || len(req.Root) == 0 {
+			return nil, api.Errorf(api.CodeInvalid, "earlier roots must lead from the cluster's root to a new one")
+		}
+		if err := trust.CheckRootUpdate(root, earlier); err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "an earlier root is refused: %v", err)
+		}
+		root = earlier
+	}
 	if len(req.Root) > 0 {
 		var err error
 		if entry.OnlineKey, err = md.checkRoot(root, req.Root); err != nil {
@@ -138,6 +158,10 @@ func (md *Metadata) checkRoot(current, next []byte) (onlineKey []byte, err error
 	if err != nil && len(cluster.NextOnlineKeyPublic) > 0 && trust.CheckOnlineKey(next, cluster.NextOnlineKeyPublic) == nil {
 		return cluster.NextOnlineKeyPublic, nil
 	}
+	if err != nil && !md.replica.State().LastRestore().At.IsZero() {
+		return nil, api.Errorf(api.CodeInvalid, "the root metadata names an online key that the cluster's backup did not have").
+			WithHint("redflag keys rotate online")
+	}
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "the root metadata is for another cluster: %v", err).
 			WithHint("create keys for this cluster with: redflag keys init")
@@ -170,4 +194,31 @@ func (md *Metadata) File(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no metadata file %q", r.PathValue("file"))
 	}
 	return web.Raw{ContentType: "application/json", Body: b}, nil
+}
+
+// RootFile returns a version of the root to anybody. An agent that trusts another CA than the cluster has
+// can prove nothing, and looks for a root that names that CA; see trust.NamedCA.
+func (md *Metadata) RootFile(r *http.Request) (any, error) {
+	version, err := strconv.ParseUint(r.PathValue("version"), 10, 31)
+	b, ok := md.replica.State().TrustFile(fmt.Sprintf("%d.root.json", version))
+	if err != nil || !ok || md.replica.State().LastRestore().At.IsZero() {
+		return nil, api.Errorf(api.CodeNotFound, "there is no such root here")
+	}
+	return web.Raw{ContentType: "application/json", Body: b}, nil
+}
+
+// UnsignedSinceRestore returns the roles that operators have not signed since the cluster was restored.
+// An agent that has seen a later version of one of them refuses all metadata.
+func (md *Metadata) UnsignedSinceRestore() []string {
+	least, versions := md.replica.State().LastRestore().MinVersion, md.replica.State().TrustVersions()
+	targets, ok := md.Current(state.RoleTargets)
+	if !ok {
+		return nil
+	}
+	roles := []string{state.RoleTargets}
+	delegations, _ := trust.Delegations(targets) // the file was verified when it was stored
+	for _, d := range delegations {
+		roles = append(roles, d.Role)
+	}
+	return slices.DeleteFunc(roles, func(role string) bool { return versions[role] >= least })
 }

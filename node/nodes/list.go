@@ -52,10 +52,11 @@ func (n *Nodes) List(*http.Request) (any, error) { return n.All(), nil }
 // the other nodes close its connections, and accept no new ones.
 func (n *Nodes) Remove(r *http.Request) (any, error) {
 	id := r.PathValue("id")
-	if _, ok := n.replica.State().Node(id); !ok {
+	stolen := r.URL.Query().Get("stolen") == "true"
+	restored := n.replica.State().LastRestore().Event != 0 // which has removed the node, and brought back its keys
+	if _, ok := n.replica.State().Node(id); !ok && (!stolen || !restored) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no node %q", id).WithHint("list the nodes: redflag nodes")
 	}
-	stolen := r.URL.Query().Get("stolen") == "true"
 	for _, m := range n.All() {
 		if m.ID == id && m.Alive && !stolen {
 			return nil, api.Errorf(api.CodeConflict, "node %s is still running", id).

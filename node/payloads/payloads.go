@@ -185,7 +185,8 @@ func (p *Store) refresh() {
 func (p *Store) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	slots := make(chan struct{}, maxFetches)
+	// After a restore, many payloads may be nowhere. Waiting for them must not hold up new ones.
+	usual, perhapsLost := make(chan struct{}, maxFetches), make(chan struct{}, maxFetches)
 	for {
 		p.refresh()
 		p.recordUploads(time.Now())
@@ -195,6 +196,10 @@ func (p *Store) Run(ctx context.Context) error {
 		}
 		p.keepQuota(ctx, quota, needed, time.Now())
 		for _, a := range p.missing(quota, needed) {
+			slots := usual
+			if restored := p.replica.State().LastRestore().At; !restored.IsZero() && (a.OriginNode == "" || a.PublishedAt.Before(restored)) {
+				slots = perhapsLost
+			}
 			wg.Go(func() {
 				select {
 				case slots <- struct{}{}:

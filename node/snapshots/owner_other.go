@@ -2,4 +2,4 @@
 
 package snapshots
 
-func keepOwner(string) error { return nil }
+func keepOwner(string, ...string) error { return nil }

@@ -3,16 +3,17 @@
 package snapshots
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"syscall"
 )
 
-// keepOwner gives the state and the lock of a stopped node to the owner of its identity. An
-// administrator restores and recovers nodes as root, but the service of the packages has its
-// own user. Even to open the state for reading creates files.
-func keepOwner(dataDir string) error {
+// keepOwner gives the files of a stopped node that match patterns to the owner of its identity or,
+// without one, of its data directory. An administrator restores and recovers nodes as root, but the service
+// of the packages has its own user. Even to open the state for reading creates files.
+func keepOwner(dataDir string, patterns ...string) error {
 	if os.Geteuid() != 0 {
 		return nil // only root can give files away
 	}
@@ -22,6 +23,9 @@ func keepOwner(dataDir string) error {
 	}
 	defer func() { _ = root.Close() }()
 	info, err := root.Stat("identity")
+	if errors.Is(err, fs.ErrNotExist) {
+		info, err = root.Stat(".")
+	}
 	if err != nil {
 		return err
 	}
@@ -29,11 +33,15 @@ func keepOwner(dataDir string) error {
 	if !ok {
 		return nil
 	}
-	paths, err := fs.Glob(root.FS(), "cluster*")
-	if err != nil {
-		return err
+	var paths []string
+	for _, pattern := range patterns {
+		matches, err := fs.Glob(root.FS(), pattern)
+		if err != nil {
+			return err
+		}
+		paths = append(paths, matches...)
 	}
-	for _, path := range append(paths, "lock") {
+	for _, path := range paths {
 		err := fs.WalkDir(root.FS(), path, func(file string, _ fs.DirEntry, err error) error {
 			if err != nil {
 				return err

@@ -67,7 +67,9 @@ func (r *Recovering) Do() error {
 }
 
 // Close unlocks the data directory.
-func (r *Recovering) Close() error { return errors.Join(keepOwner(r.dataDir), r.lock.Unlock()) }
+func (r *Recovering) Close() error {
+	return errors.Join(keepOwner(r.dataDir, stateFiles...), r.lock.Unlock())
+}
 
 // copyDir copies a directory of regular files. It follows no link out of the directory: it runs as
 // root, and another user may write there.

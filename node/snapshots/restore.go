@@ -26,6 +26,9 @@ import (
 // probeTimeout bounds the search for nodes that are still running.
 const probeTimeout = 2 * time.Second
 
+// stateFiles are the patterns of the files that a restore or a recovery creates.
+var stateFiles = []string{"cluster*", "lock"}
+
 // Restoring is a prepared restore of a stopped node. Nothing is changed before Do. The caller
 // must call Close.
 type Restoring struct {
@@ -34,10 +37,16 @@ type Restoring struct {
 	Others   []api.Node // nodes in the snapshot that the restore removes
 	Running  []string   // addresses of other nodes that still accept connections
 	Kept     string     // directory to which the present state is moved, empty if there is none
+	Paused   []string   // rollouts that were running, and wait for an operator after the restore
+	// KeptIdentity is the directory to which the node's identity is moved, if a backup replaces it.
+	KeptIdentity string
 
-	dataDir string
-	file    *os.File
-	lock    *flock.Flock
+	dataDir   string
+	file      *os.File
+	lock      *flock.Flock
+	record    state.RecordRestore
+	artifacts []api.Artifact
+	unpacked  string // the directory with the files of a backup
 }
 
 // PrepareRestore checks whether a stopped node can be restored from a snapshot file: the file
@@ -50,7 +59,7 @@ func PrepareRestore(ctx context.Context, dataDir, file, addr string, progress fu
 			err = errors.Join(err, r.Close())
 		}
 	}()
-	creds, err := pki.LoadCredentials(r.path("identity"))
+	_, err = pki.LoadCredentials(r.path("identity"))
 	if errors.Is(err, pki.ErrNotEnrolled) {
 		return r, api.Errorf(api.CodeInvalid, "%s holds no identity of a node", dataDir).
 			WithHint("restore on a node of this cluster, or first copy the directory identity from the backup of one")
@@ -64,11 +73,7 @@ func PrepareRestore(ctx context.Context, dataDir, file, addr string, progress fu
 	if r.file, r.Snapshot, err = OpenSnapshot(file, progress); err != nil {
 		return r, err
 	}
-	if want := creds.Identity().ClusterID; r.Snapshot.Info.ClusterID != want {
-		return r, api.Errorf(api.CodeInvalid, "%s is from cluster %s, but this node belongs to %s", file, r.Snapshot.Info.ClusterID, want).
-			WithHint("nothing was changed; use a snapshot of this cluster")
-	}
-	return r, r.inspect(ctx, creds, addr)
+	return r, r.inspect(ctx, r.path("identity"), addr)
 }
 
 // OpenSnapshot opens a snapshot file and verifies its checksums. The caller must close the
@@ -110,7 +115,15 @@ func (r *Restoring) path(elem ...string) string {
 
 // inspect restores the snapshot to a temporary directory, to test whether that works, and
 // collects there what the operator has to know before the restore.
-func (r *Restoring) inspect(ctx context.Context, creds *pki.Credentials, addr string) error {
+func (r *Restoring) inspect(ctx context.Context, identityDir, addr string) error {
+	creds, err := pki.LoadCredentials(identityDir)
+	if err != nil {
+		return err
+	}
+	if want := creds.Identity().ClusterID; r.Snapshot.Info.ClusterID != want {
+		return api.Errorf(api.CodeInvalid, "the file is from cluster %s, but this node belongs to %s", r.Snapshot.Info.ClusterID, want).
+			WithHint("nothing was changed; use a file of this cluster or, if the node has founded a new one by mistake, move its data directory away")
+	}
 	trial := r.path("cluster.trial")
 	if err := os.RemoveAll(trial); err != nil {
 		return err
@@ -123,9 +136,11 @@ func (r *Restoring) inspect(ctx context.Context, creds *pki.Credentials, addr st
 	if err := m.Restore(r.Snapshot.State()); err != nil { //nolint:contextcheck // a swap of files is not given up half-way
 		return err
 	}
-	if err := r.checkSealingKey(m); err != nil {
+	cluster, _ := m.Cluster()
+	if r.record, err = recordFor(&cluster, creds, identityDir); err != nil {
 		return err
 	}
+	r.Paused, r.artifacts = m.PausedByRestore(), m.Artifacts()
 	id := creds.Identity()
 	have, known := m.Node(id.ID)
 	r.Node = api.Node{ID: id.ID, Region: id.Region, KeyID: creds.KeyID(), MeshAddr: r.meshAddr(have.MeshAddr, addr), NonVoter: false}
@@ -149,21 +164,37 @@ func (r *Restoring) inspect(ctx context.Context, creds *pki.Credentials, addr st
 
 // keptState returns the directory in which the state of a node is kept before it is replaced.
 func keptState(dataDir string) string {
-	return filepath.Join(dataDir, "cluster.before-"+time.Now().UTC().Format("20060102T150405"))
+	return filepath.Join(dataDir, "cluster.before-"+time.Now().UTC().Format(keptAt))
 }
 
-// checkSealingKey returns an error if this node's key does not decrypt the secrets in m.
-func (r *Restoring) checkSealingKey(m *state.Machine) error {
-	keys, err := identity.LoadSealingKeys(r.path("identity"))
+// keptAt is the format of the time in the names of what a restore moves aside.
+const keptAt = "20060102T150405"
+
+var errOtherSealingKey = api.Errorf(api.CodeInvalid, "this node's sealing key does not open the cluster's keys in the snapshot").
+	WithHint("nothing was changed; if the key was rotated since, use a newer snapshot, or the directory identity from a backup of that time")
+
+// recordFor returns the record of the restore, with the node's CA if that is newer than the snapshot's:
+// agents trust no other. It returns errOtherSealingKey if the node cannot decrypt the snapshot's secrets.
+func recordFor(cluster *state.Cluster, creds *pki.Credentials, identityDir string) (record state.RecordRestore, err error) {
+	keys, err := identity.LoadSealingKeys(identityDir)
 	if err != nil {
-		return err
+		return record, err
 	}
-	cluster, _ := m.Cluster()
 	if _, err := keys.Open(cluster.SealedCAKey, replica.SealCA); err != nil {
-		return api.Errorf(api.CodeInvalid, "this node's sealing key does not open the cluster's keys in the snapshot").
-			WithHint("nothing was changed; if the key was rotated since, use a newer snapshot, or the directory identity from a backup of that time")
+		return record, errOtherSealingKey
 	}
-	return nil
+	old, errOld := pki.Bundle(cluster.Authorities)
+	own, errOwn := pki.Bundle(creds.Authorities())
+	if err := errors.Join(errOld, errOwn); err != nil || own[0].ID == old[0].ID || own[0].Created().Before(old[0].Created()) {
+		return record, err
+	}
+	sealed, _ := creds.SavedIssuer() // without it, the snapshot's CA is the only one that can sign
+	if key, err := keys.Open(sealed, replica.SealCA); err == nil {
+		if _, err := pki.ParseIssuer(creds.Authorities(), key); err == nil {
+			record.Authorities, record.SealedCAKey = creds.Authorities(), sealed
+		}
+	}
+	return record, nil
 }
 
 // meshAddr returns this node's mesh address: the operator's if there is one, else that of
@@ -226,6 +257,11 @@ func exists(path string) bool {
 // directory and then moves the present one to Kept, so that an operator can undo the restore.
 // After a crash the restore can be repeated.
 func (r *Restoring) Do() error {
+	if r.unpacked != "" {
+		if err := r.moveUnpacked(); err != nil {
+			return err
+		}
+	}
 	fresh := r.path("cluster.restored")
 	if err := os.RemoveAll(fresh); err != nil {
 		return err
@@ -255,6 +291,7 @@ func (r *Restoring) changes() []consensus.Change {
 	h := r.Snapshot.Header
 	return append(out,
 		consensus.Change{Type: state.TypePutNode, Body: state.PutNode{Node: r.Node}},
+		consensus.Change{Type: state.TypeRecordRestore, Body: r.record},
 		consensus.Change{Type: state.TypeAudit, Body: state.Audit{Records: []api.AuditRecord{{
 			Who: "local root", Action: "snapshot restored", Target: r.Node.ID, Node: r.Node.ID,
 			Detail: fmt.Sprintf("index %d, written by %s at %s, nodes removed: %d", h.Index, h.NodeID, h.WrittenAt.Format(time.RFC3339), len(r.Others)),
@@ -268,8 +305,11 @@ func (r *Restoring) Close() error {
 	if r.file != nil {
 		errs = append(errs, r.file.Close())
 	}
+	if r.unpacked != "" {
+		errs = append(errs, os.RemoveAll(r.unpacked))
+	}
 	if r.lock != nil {
-		errs = append(errs, keepOwner(r.dataDir), r.lock.Unlock())
+		errs = append(errs, keepOwner(r.dataDir, stateFiles...), r.lock.Unlock())
 	}
 	return errors.Join(errs...)
 }

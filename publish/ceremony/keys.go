@@ -3,6 +3,7 @@ package ceremony
 import (
 	"context"
 	"crypto"
+	"crypto/ed25519"
 	"crypto/x509"
 	"fmt"
 	"net/http"
@@ -44,6 +45,7 @@ type Result struct {
 	Dir       string
 	Standings []signing.Standing
 	Sent      bool
+	CA        *trust.NamedCA // the one that the change names, if any
 }
 
 // Complete reports whether enough keys have signed.
@@ -95,7 +97,8 @@ func (k *Keys) Revoke(ctx context.Context, key, role string, threshold int) (Res
 	return k.submit(ctx, staged)
 }
 
-// Rotate replaces this machine's key for a role. With RoleOnline it replaces the nodes' online key.
+// Rotate replaces this machine's key for a role. With RoleOnline it replaces the nodes' online key, and
+// after a restore also names the cluster's CA.
 func (k *Keys) Rotate(ctx context.Context, role string) (Result, error) {
 	switch role {
 	case RoleOnline:
@@ -107,7 +110,10 @@ func (k *Keys) Rotate(ctx context.Context, role string) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		return k.changeRoot(ctx, signing.RootChange{Online: public})
+		change := signing.RootChange{Online: public, CA: restoredCA(&status)}
+		r, err := k.changeRoot(ctx, change)
+		r.CA = change.CA
+		return r, err
 	case roleRoot, trust.RoleTargets:
 		old, next, err := k.replace(role)
 		if err != nil {
@@ -252,4 +258,13 @@ func (k *Keys) Push(ctx context.Context, staged signing.Staged, dir string) (Res
 	}
 	r.Sent = true
 	return r, os.RemoveAll(dir)
+}
+
+// restoredCA returns the CA that a restored cluster asks the root to name, or nil. It is named as of the
+// restore: that is later than every lost CA, and earlier than any that replaces it, whatever this machine's clock says.
+func restoredCA(status *api.TrustStatus) *trust.NamedCA {
+	if len(status.CA) != ed25519.PublicKeySize {
+		return nil
+	}
+	return &trust.NamedCA{Key: status.CA, At: time.UnixMilli(min(status.MinVersion, time.Now().UnixMilli()))}
 }

@@ -103,3 +103,6 @@ func IdentityOf(state tls.ConnectionState) (Identity, error) {
 	}
 	return identityOfCert(state.VerifiedChains[0][0])
 }
+
+// ClaimedIdentity returns the identity in a certificate that nobody has verified.
+func ClaimedIdentity(cert *x509.Certificate) (Identity, error) { return identityOfCert(cert) }

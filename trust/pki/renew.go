@@ -139,6 +139,9 @@ type AuthorityInfo struct {
 	PEM       []byte
 }
 
+// Created returns when the authority was created.
+func (a AuthorityInfo) Created() time.Time { return a.NotAfter.Add(-authorityLife) }
+
 // Bundle parses a CA bundle. The signing authority comes first.
 func Bundle(bundle []byte) ([]AuthorityInfo, error) {
 	certs, err := parseCertificates(bundle)

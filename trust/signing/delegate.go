@@ -150,7 +150,7 @@ func (r *Repository) RenewRole(s Staged, role string, current []byte, now time.T
 	if err != nil {
 		return s, err
 	}
-	m.Signed.Version++
+	m.Signed.Version = r.versionAfter(m.Signed.Version)
 	m.Signed.Expires = expiry(now, TargetsLifetime)
 	m.ClearSignatures()
 	file, err := r.signAs(next, m)

@@ -33,9 +33,10 @@ type Repository struct {
 	first   []byte // pinned by registration tokens
 	root    []byte // newest root that a cluster is known to have
 	targets []byte // newest targets that a cluster is known to have
+	least   int64  // see SkipTo
 }
 
-func firstPath(dir string) string   { return filepath.Join(dir, "1.root.json") }
+func firstPath(dir string) string   { return numberedRootPath(dir, 1) }
 func rootPath(dir string) string    { return filepath.Join(dir, "root.json") }
 func targetsPath(dir string) string { return filepath.Join(dir, "targets.json") }
 

@@ -24,6 +24,8 @@ type RootChange struct {
 	Threshold map[string]int
 	// Online replaces the nodes' key for snapshot and timestamp.
 	Online crypto.PublicKey
+	// CA names the cluster's CA; nil keeps what the root says.
+	CA *trust.NamedCA
 }
 
 // ChangeRoot returns the next root, signed by the keys on this machine. It takes
@@ -67,6 +69,9 @@ func (c *RootChange) apply(root *metadata.RootType) error {
 				return err
 			}
 		}
+	}
+	if c.CA != nil {
+		c.CA.AddTo(root)
 	}
 	for role, n := range c.Threshold {
 		if root.Roles[role] == nil {
@@ -136,8 +141,10 @@ func (r *Repository) CommitRoot(root []byte) error {
 	if err := trust.CheckRootUpdate(r.root, root); err != nil {
 		return fmt.Errorf("commit root: %w", err)
 	}
-	if err := durable.WriteFile(rootPath(r.dir), root, 0o644); err != nil {
-		return fmt.Errorf("commit root: %w", err)
+	for _, path := range []string{numberedRootPath(r.dir, metadataVersion(root)), rootPath(r.dir)} {
+		if err := durable.WriteFile(path, root, 0o644); err != nil {
+			return fmt.Errorf("commit root: %w", err)
+		}
 	}
 	r.root = root
 	return nil

@@ -316,7 +316,7 @@ func (r *Repository) renew(s Staged, now time.Time, change func(*metadata.Target
 		return s, err
 	}
 	if !next {
-		m.Signed.Version++
+		m.Signed.Version = r.versionAfter(m.Signed.Version)
 	}
 	m.Signed.Expires = expiry(now, TargetsLifetime)
 	if change != nil {

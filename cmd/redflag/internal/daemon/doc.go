@@ -1,10 +1,12 @@
 // Package daemon has the commands that run a node, an agent, the notifier or the demo, and those that
-// work on their files, such as snapshots.
+// work on their files, such as backups.
 package daemon
 
 import "github.com/spf13/cobra"
 
 // Commands returns the commands that this package adds to the root.
 func Commands() []*cobra.Command {
-	return append([]*cobra.Command{newNodeCommand(), newAgentCommand(), newNotifyCommand(), newSnapshotCommand(), newDemoCommand(), newAptMethod()}, newPluginCommands()...)
+	return append([]*cobra.Command{
+		newNodeCommand(), newAgentCommand(), newNotifyCommand(), newBackupCommand(), newRestoreCommand(), newSnapshotCommand(), newDemoCommand(), newAptMethod(),
+	}, newPluginCommands()...)
 }

@@ -32,7 +32,7 @@ A snapshot contains nodes, agents, tokens, artifacts, signed metadata, rollouts,
 commands, settings, operators and the audit log. It does not contain payloads, logs or
 archived commands: those are in the data directory of each node. The cluster's keys in it
 are encrypted; to restore them you need the directory identity/ of a node of the same
-cluster.`,
+cluster. redflag backup saves all of this in one file.`,
 		Example: "  redflag snapshot save /backup/redflag.snapshot && redflag snapshot inspect /backup/redflag.snapshot",
 	}
 	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore())

@@ -68,7 +68,7 @@ func newAgentsCommand() *cobra.Command {
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
 	cmd.AddCommand(newAgentsShow(), newAgentsReadiness(), newAgentsOutdated(), rollouts.NewAgentsUpdate(),
-		rollouts.NewAgentsCollectLogs(), rollouts.NewAgentsReboot(), rollouts.NewAgentsRun(), newAgentsRevoke(), newAgentsLabel(), newAgentsMove())
+		rollouts.NewAgentsCollectLogs(), rollouts.NewAgentsReboot(), rollouts.NewAgentsRun(), newAgentsRevoke(), newAgentsLabel(), newAgentsMove(), newAgentsAdmit())
 	return cmd
 }
 

@@ -105,6 +105,9 @@ func newKeysPush() *cobra.Command {
 // printResult prints the outcome of a change to the signed metadata.
 func printResult(cmd *cobra.Command, r ceremony.Result) error {
 	out := cmd.OutOrStdout()
+	if r.CA != nil {
+		fmt.Fprintf(out, "the root names the CA of the restored cluster, with the key %x: agents that trust a lost one accept it\n", []byte(r.CA.Key))
+	}
 	if r.Sent {
 		_, err := fmt.Fprintln(out, "the cluster has the new metadata; agents use it after their next refresh\n  next: redflag keys status")
 		return err

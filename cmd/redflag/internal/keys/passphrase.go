@@ -18,14 +18,19 @@ import (
 const passphraseEnv = "REDFLAG_PASSPHRASE" //nolint:gosec // the name of a variable, not a passphrase
 
 // AddPassphraseFlags adds the flags that Options reads.
-func AddPassphraseFlags(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("passphrase-file", "", "file with the passphrase of the signing keys (default: "+passphraseEnv+", or a prompt)")
+func AddPassphraseFlags(cmd *cobra.Command) { AddPassphraseFlagFor(cmd, signingKeys) }
+
+const signingKeys = "the signing keys"
+
+// AddPassphraseFlagFor adds the flag that Passphrase reads. of names what the passphrase protects.
+func AddPassphraseFlagFor(cmd *cobra.Command, of string) {
+	cmd.PersistentFlags().String("passphrase-file", "", "file with the passphrase of "+of+" (default: "+passphraseEnv+", or a prompt)")
 }
 
 // Options takes the passphrase from the flags, the environment or the terminal, but
 // only if a key is encrypted.
 func Options(cmd *cobra.Command) signing.Options {
-	return signing.Options{Passphrase: func() (string, error) { return passphrase(cmd, false) }}
+	return signing.Options{Passphrase: func() (string, error) { return Passphrase(cmd, signingKeys, false) }}
 }
 
 // newKeyOptions is Options for new keys: the terminal asks for the passphrase
@@ -34,14 +39,15 @@ func newKeyOptions(cmd *cobra.Command) signing.Options {
 	if plain, _ := cmd.Flags().GetBool("plain-keys"); plain {
 		return signing.Options{}
 	}
-	return signing.Options{Passphrase: func() (string, error) { return passphrase(cmd, true) }}
+	return signing.Options{Passphrase: func() (string, error) { return Passphrase(cmd, signingKeys, true) }}
 }
 
 func addPlainKeysFlag(cmd *cobra.Command) {
 	cmd.Flags().Bool("plain-keys", false, "create keys without a passphrase, for tests: anyone with a copy of the file can sign")
 }
 
-func passphrase(cmd *cobra.Command, twice bool) (string, error) {
+// Passphrase returns the passphrase from the flag, the environment or the terminal, which asks twice for a new one.
+func Passphrase(cmd *cobra.Command, of string, twice bool) (string, error) {
 	if path, _ := cmd.Flags().GetString("passphrase-file"); path != "" {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -53,10 +59,10 @@ func passphrase(cmd *cobra.Command, twice bool) (string, error) {
 		return p, nil
 	}
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		return "", api.Errorf(api.CodeInvalid, "the signing keys need a passphrase, and standard input is not a terminal").
+		return "", api.Errorf(api.CodeInvalid, "a passphrase is needed for %s, and standard input is not a terminal", of).
 			WithHint("set %s, or pass --passphrase-file FILE", passphraseEnv)
 	}
-	first, err := ask(cmd, "Passphrase of the signing keys: ")
+	first, err := ask(cmd, "Passphrase of "+of+": ")
 	if err != nil || !twice {
 		return first, err
 	}

@@ -1,0 +1,99 @@
+package daemon
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/node"
+	"redflag/node/snapshots"
+)
+
+const theBackup = "the backup"
+
+func newBackupCommand() *cobra.Command {
+	var dataDir string
+	var noPayloads bool
+	cmd := &cobra.Command{
+		Use:     "backup FILE",
+		GroupID: "operate",
+		Short:   "Save all that a restore needs, from the running node of this host",
+		Long: `Save all that a restore needs, from the running node of this host.
+
+Run it as root or as the node's user; it needs no credential. The file has the replicated state, the
+cluster's own keys, the history and the payloads, and is encrypted with a passphrase. It does not have
+your signing keys. FILE is replaced only when the new backup is complete.
+
+Once a cluster has a backup, redflag health warns when the last one is too old.`,
+		Example: `  redflag backup /backup/redflag.backup --data-dir /var/lib/redflag-node
+  redflag backup /backup/small.backup --no-payloads --passphrase-file /etc/redflag/backup.passphrase`,
+		Args: cli.ExactArgs("FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := withBackup(cmd, args[0], true, func(b *snapshots.Backup) (snapshots.Contents, error) {
+				return b.Write(cmd.Context(), dataDir, !noPayloads)
+			})
+			if err != nil {
+				return err
+			}
+			if err := snapshots.RecordBackup(cmd.Context(), dataDir); err != nil {
+				cli.Warn(cmd, fmt.Sprintf("the backup is complete, but the cluster has not recorded it, and may have a newer state: %v", err), "redflag health")
+			}
+			return cli.Print(cmd, c, func(c snapshots.Contents) error {
+				return cli.Printf(cmd, "%s  next: redflag backup verify %s, and keep the file away from the nodes\n", backupText(&c), c.File)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node")
+	cmd.Flags().BoolVar(&noPayloads, "no-payloads", false, "leave out payloads, packages and images")
+	keys.AddPassphraseFlagFor(cmd, theBackup)
+	cli.AddJSONFlag(cmd)
+	cmd.AddCommand(newBackupVerify())
+	return cmd
+}
+
+func newBackupVerify() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify FILE",
+		Short: "Prove a backup by restoring it in a temporary directory, without a cluster",
+		Long: `Prove a backup by restoring it in a temporary directory, without a cluster.
+
+The command also compares each payload with its signed hash. It needs the size of the backup in the
+temporary directory, which TMPDIR can name.`,
+		Example: "  redflag backup verify /backup/redflag.backup",
+		Args:    cli.ExactArgs("FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := withBackup(cmd, args[0], false, func(b *snapshots.Backup) (snapshots.Contents, error) { return b.Verify(cmd.Context()) })
+			if err != nil {
+				return err
+			}
+			return cli.Print(cmd, c, func(c snapshots.Contents) error {
+				missing := ""
+				if len(c.Missing) > 0 {
+					missing = fmt.Sprintf("; it lacks %d: %s", len(c.Missing), cli.ClippedTo(200, strings.Join(c.Missing, ", ")))
+				}
+				return cli.Printf(cmd, "%s  it can be restored, with %s%s\n", backupText(&c), cli.Counted(c.Payloads, "payload"), missing)
+			})
+		},
+	}
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// withBackup gets the passphrase, and shows the progress of do.
+func withBackup[T any](cmd *cobra.Command, file string, isNew bool, do func(*snapshots.Backup) (T, error)) (result T, err error) {
+	passphrase, err := keys.Passphrase(cmd, theBackup, isNew)
+	if err != nil {
+		return result, err
+	}
+	bar := cli.NewBar(cmd.ErrOrStderr())
+	defer bar.Done()
+	return do(&snapshots.Backup{File: file, Passphrase: passphrase, Progress: bar.Update})
+}
+
+func backupText(c *snapshots.Contents) string {
+	return fmt.Sprintf("%s, %s\n  cluster %s, as node %s knew it at %s\n", c.File, api.Bytes(c.Size), c.Cluster, c.Node, cli.Stamp(c.TakenAt))
+}

@@ -1,0 +1,128 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/node"
+	"redflag/node/snapshots"
+)
+
+const restoreHelp = `The command verifies the file, lists the consequences and asks for confirmation. The
+cluster loses all later changes, revocations too. Rollouts that were running are paused.
+All other nodes are removed and their keys revoked: they join again, with empty data
+directories. The node's current state is moved aside, not deleted. Afterwards,
+redflag health says what is left to do.`
+
+func newRestoreCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "restore FILE",
+		GroupID: "operate",
+		Short:   "Restore a backup as the only node of its cluster",
+		Long: `Restore a backup as the only node of its cluster.
+
+Stop every node first, then run this on the host of one of them, or on a new one.
+` + restoreHelp,
+		Example: `  redflag restore /backup/redflag.backup --data-dir /var/lib/redflag-node
+  redflag restore /backup/redflag.backup --mesh-advertise n1.example.com:7420 --yes`,
+	}
+	keys.AddPassphraseFlagFor(cmd, theBackup)
+	return restoring(cmd, func(file, dataDir, addr string) (*snapshots.Restoring, error) {
+		return withBackup(cmd, file, false, func(b *snapshots.Backup) (*snapshots.Restoring, error) {
+			return b.PrepareRestore(cmd.Context(), dataDir, addr)
+		})
+	})
+}
+
+func newSnapshotRestore() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Restore a snapshot on a stopped node, which becomes the only member of the cluster",
+		Long: `Restore a snapshot on a stopped node, which becomes the only member of the cluster.
+
+Stop every node first, then run this on the host of one of them.
+` + restoreHelp,
+		Example: `  redflag snapshot restore /backup/redflag.snapshot --data-dir /var/lib/redflag-node
+  redflag snapshot restore /backup/redflag.snapshot --data-dir /var/lib/redflag-node --yes`,
+	}
+	return restoring(cmd, func(file, dataDir, addr string) (*snapshots.Restoring, error) {
+		bar := cli.NewBar(cmd.ErrOrStderr())
+		defer bar.Done()
+		return snapshots.PrepareRestore(cmd.Context(), dataDir, file, addr, func(done, total int64) { bar.Update("checking", done, total) })
+	})
+}
+
+// restoring completes a command that restores what prepare has checked.
+func restoring(cmd *cobra.Command, prepare func(file, dataDir, addr string) (*snapshots.Restoring, error)) *cobra.Command {
+	var dataDir, addr string
+	var yes, force bool
+	cmd.Args = cli.ExactArgs("FILE")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		r, err := prepare(args[0], dataDir, addr)
+		if err != nil {
+			return err
+		}
+		return errors.Join(restore(cmd, r, yes, force), r.Close())
+	}
+	f := cmd.Flags()
+	f.StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node")
+	f.StringVar(&addr, "mesh-advertise", "", "host:port at which agents and nodes will reach the node (default: the last one)")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&force, "force", false, "continue even if another node seems to be running")
+	return cmd
+}
+
+func restore(cmd *cobra.Command, r *snapshots.Restoring, yes, force bool) error {
+	out := cmd.OutOrStdout()
+	printConsequences(out, r)
+	if err := refuseRunning(r.Running, force); err != nil {
+		return err
+	}
+	if err := cli.Confirm(cmd, yes, "Restore this?", "nothing was changed"); err != nil {
+		return err
+	}
+	if err := r.Do(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, `
+restored
+  next: start the node with --id %s --region %s
+        revoke again what was revoked since %s; for a stolen node: redflag nodes remove ID --stolen
+        if the CA or the online key was rotated since: redflag keys rotate online
+        with the signing keys that were used last: redflag keys renew targets
+        let the other nodes join with empty data directories: redflag token create --kind node
+        see what is left: redflag health
+`, r.Node.ID, r.Node.Region, cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
+	return err
+}
+
+func printConsequences(out io.Writer, r *snapshots.Restoring) {
+	h := r.Snapshot.Header
+	fmt.Fprintf(out, "snapshot   log index %d of cluster %s, written by %s at %s\n", h.Index, h.ClusterID, h.NodeID, cli.Stamp(h.WrittenAt))
+	fmt.Fprintf(out, "node       %s at %s becomes the only voter, in a new epoch\n", r.Node.ID, r.Node.MeshAddr)
+	if r.Kept != "" {
+		fmt.Fprintf(out, "moved      the current state to %s\n", r.Kept)
+	}
+	if r.KeptIdentity != "" {
+		fmt.Fprintf(out, "moved      this node's identity, which does not open the backup, to %s\n", r.KeptIdentity)
+	}
+	fmt.Fprintln(out, "lost       all later revocations: machines, operators and tokens that were revoked since are accepted again")
+	fmt.Fprintln(out, "lost       keys that were replaced since, also after the theft of a node: the thief's keys are valid again")
+	fmt.Fprintln(out, "lost       later rollouts, rollbacks, labels, settings, operators and tokens")
+	fmt.Fprintln(out, "returns    later publications and signing keys, with the next signature; later machines, with redflag agents admit")
+	if len(r.Paused) > 0 {
+		fmt.Fprintf(out, "paused     %s: if they are still wanted, redflag rollout resume\n", strings.Join(r.Paused, ", "))
+	}
+	for _, n := range r.Others {
+		if n.ID != r.Node.ID {
+			fmt.Fprintf(out, "removed    %s at %s, and its key revoked\n", n.ID, n.MeshAddr)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"redflag/api"
+)
+
+// The world is newer than a backup. Signers and agents have seen higher versions of the metadata, and
+// operators may have taken back what the backup still has as decided. So a restored cluster continues
+// with versions that nobody has seen, and changes no installed version until an operator says so.
+
+// RecordRestore is applied to a restored state, before its node starts. It is in no log.
+type RecordRestore struct {
+	// Authorities and SealedCAKey are the CAs (PEM, the signing one first) and the signing key that
+	// the node had, if they are newer than those of the backup.
+	Authorities []byte `cbor:"1,keyasint,omitempty"`
+	SealedCAKey []byte `cbor:"2,keyasint,omitempty"`
+}
+
+// Restore is the last restore of a cluster.
+type Restore struct {
+	At      time.Time `cbor:"1,keyasint"`
+	TakenAt time.Time `cbor:"2,keyasint,omitzero"` // of the backup
+	// MinVersion is above all versions of metadata that the cluster can have had. It is the time in
+	// milliseconds, so that this also holds if one backup is restored twice.
+	MinVersion int64 `cbor:"3,keyasint"`
+	// Event is the ID of the restore's event, or 0 once an operator has resolved that.
+	Event uint64 `cbor:"-"`
+}
+
+// restoreReason is the reason of the rollouts that a restore pauses.
+const restoreReason = "the cluster was restored from a backup"
+
+var restoreEvent = EventKey{Kind: api.EventClusterRestored, Subject: "cluster"}
+
+func (RecordRestore) entryType() EntryType { return TypeRecordRestore }
+
+func (e RecordRestore) apply(t *tx) []*api.Error {
+	var tick tickRow
+	t.get(keyTick, &tick)
+	row := Restore{At: t.now, TakenAt: tick.At, MinVersion: t.now.UnixMilli()}
+	for _, version := range t.trustVersions() {
+		row.MinVersion = max(row.MinVersion, version+1)
+	}
+	t.put(keyRestore, row)
+	e.adoptCA(t)
+	for _, a := range t.machine.index.active {
+		t.askAgain(a)
+		if pausedByRestore(a.state, a.row.Kind) {
+			t.setState(a, t.progressOf(a.row.ID), api.RolloutPaused, restoreReason)
+		}
+	}
+	// An agent would answer a follow-up whose ID it knows with the result of the earlier one.
+	for _, a := range t.machine.index.assignments {
+		a.row.FollowUps += int(max(time.Second, min(t.now.Sub(tick.At), maxExpiry)) / time.Second)
+		t.putAssignment(a)
+	}
+	if last, ok := eventAt(t.get, restoreEvent.key()); ok && last.ResolvedAt.IsZero() {
+		last.Time, last.AcknowledgedAt, last.AcknowledgedBy = tick.At, time.Time{}, ""
+		t.announceEvent(&last)
+		return single(nil)
+	}
+	_ = t.openEvent(&Finding{EventKey: restoreEvent, Severity: api.SeverityWarning, Time: tick.At}) // too many events must not prevent a restore
+	return single(nil)
+}
+
+// askAgain makes the running commands of a rollout leased ones, with their whole time. Their results are
+// lost, and an agent repeats a result when it gets the command again.
+func (t *tx) askAgain(a *activeRollout) {
+	for _, ordinal := range a.open.ToArray() {
+		c := t.commandAt(a, ordinal)
+		if c.row == nil {
+			continue // the store has failed
+		}
+		row := *c.row
+		row.State = api.StateLeased
+		if deadline := t.now.Add(a.row.Plan.CommandTimeout()); !row.Deadline.IsZero() && row.Deadline.Before(deadline) {
+			row.Deadline = deadline
+		}
+		t.putExecution(c, row)
+	}
+}
+
+func pausedByRestore(s api.RolloutState, kind api.Kind) bool {
+	return s == api.RolloutRunning && kind.ChangesMachine()
+}
+
+// PausedByRestore returns the IDs of the rollouts that a restore of this state would pause.
+func (m *Machine) PausedByRestore() (ids []string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, a := range m.index.active {
+		if pausedByRestore(a.state, a.row.Kind) {
+			ids = append(ids, a.row.ID)
+		}
+	}
+	return ids
+}
+
+func (e RecordRestore) adoptCA(t *tx) {
+	var c Cluster
+	if len(e.Authorities) == 0 || !t.get(keyCluster, &c) {
+		return
+	}
+	c.Authorities, c.SealedCAKey, c.SealedNextCAKey = e.Authorities, e.SealedCAKey, nil
+	c.CAStage, c.CAVersion, c.CASince = api.CASteady, t.index, t.now
+	if len(certificates(e.Authorities)) > 1 {
+		c.CAStage = api.CAReissue
+	}
+	t.putCluster(c)
+}
+
+// lastRestore returns the zero Restore if there was none, or if not all nodes know restores.
+func lastRestore(get func(key []byte, v any) bool, level int) (r Restore) {
+	if level < levelRestores || !get(keyRestore, &r) {
+		return Restore{}
+	}
+	if e, ok := eventAt(get, restoreEvent.key()); ok && e.ResolvedAt.IsZero() {
+		r.Event = e.ID
+	}
+	return r
+}
+
+func (t *tx) lastRestore() Restore { return lastRestore(t.get, t.machine.Level()) }
+
+// LastRestore returns the last restore of the cluster, or the zero Restore.
+func (m *Machine) LastRestore() Restore { return lastRestore(m.read, m.Level()) }
+
+// holdAfterRestore withholds a follow-up that would replace an installed version by a decision from
+// before a restore, until an operator has resolved the restore's event. The caller must hold mu.
+func (m *Machine) holdAfterRestore(d *api.Desired) {
+	if !d.Due || d.Installed == "" || (d.Installed == d.Version && !d.Undo) {
+		return
+	}
+	if r := lastRestore(m.readLocked, m.Level()); r.Event != 0 && (d.Undo || d.Since.Before(r.At)) {
+		d.Due, d.Reason = false, restoreReason+", and the event of that is not resolved"
+	}
+}
+
+// addSignedArtifacts adds the versions that a targets file lists and the state does not have. They were
+// published after the backup.
+func (t *tx) addSignedArtifacts(file []byte) {
+	versions := SignedVersions(file)
+	slices.SortFunc(versions, func(a, b api.TargetCustom) int {
+		return slices.Compare([]string{a.Name, a.Version}, []string{b.Name, b.Version})
+	})
+	for _, v := range versions {
+		key := artifactKey(v.Name, v.Version)
+		if t.get(key, &api.Artifact{}) {
+			continue
+		}
+		if a, _, err := SignedArtifact(file, v.Name, v.Version); err == nil && (PublishArtifact{Artifact: a}).validate() == nil {
+			a.PublishedAt = t.now
+			t.put(key, a)
+		}
+	}
+}
+
+// theftAfterBackup reports whether e names a theft that a restore has lost. The restore has removed the
+// node, but has brought back the keys that the thief has.
+func (t *tx) theftAfterBackup(e RemoveNode) bool {
+	return e.Stolen && checkID("node", e.ID) == nil && t.lastRestore().Event != 0 && !t.get(idKey(keyTheft, e.ID), &theftRow{})
+}

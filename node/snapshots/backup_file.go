@@ -1,0 +1,190 @@
+package snapshots
+
+import (
+	"archive/tar"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"filippo.io/age"
+
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+// A backup is a tar archive, encrypted with age and a passphrase. It holds the snapshot, and files of the
+// data directory under their own names.
+const snapshotName = "redflag.snapshot"
+
+var (
+	// keyFiles are in every backup.
+	keyFiles = []string{"identity", "operator.json"}
+	// databases are in every backup too, but cannot be read as files while the node runs.
+	databases = []string{"observed.db", "archive/commands.db"}
+	// payloadFiles can be left out.
+	payloadFiles = []string{"swarm", "mirror", "public-images.json", "binaries"}
+)
+
+// packed is a file on its way into a backup.
+type packed struct {
+	dir  fs.FS
+	name string
+	size int64 // when it was listed
+}
+
+// listFiles returns the regular files at and below names in dir. Those that do not exist are left out.
+func listFiles(dir fs.FS, names ...string) (files []packed, err error) {
+	for _, name := range names {
+		err := fs.WalkDir(dir, name, func(name string, d fs.DirEntry, err error) error {
+			var info fs.FileInfo
+			if err == nil && d.Type().IsRegular() {
+				info, err = d.Info()
+			}
+			if info != nil {
+				files = append(files, packed{dir, name, info.Size()})
+			}
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// pack writes an encrypted archive of files.
+func pack(w io.Writer, passphrase string, files []packed, count *counter) error {
+	to, err := age.NewScryptRecipient(passphrase)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "the passphrase is empty")
+	}
+	sealed, err := age.Encrypt(w, to)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		count.total += f.size
+	}
+	archive := tar.NewWriter(sealed)
+	for _, f := range files {
+		if err := packFile(archive, f, count); err != nil {
+			return fmt.Errorf("save %s: %w", f.name, err)
+		}
+	}
+	return errors.Join(archive.Close(), sealed.Close())
+}
+
+func packFile(archive *tar.Writer, f packed, count *counter) error {
+	in, err := f.dir.Open(f.name)
+	if errors.Is(err, fs.ErrNotExist) { // the node has deleted it in the meantime
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	if err := archive.WriteHeader(&tar.Header{Name: f.name, Size: info.Size(), Mode: 0o600, ModTime: info.ModTime()}); err != nil {
+		return err
+	}
+	_, err = io.CopyN(archive, io.TeeReader(in, count), info.Size())
+	return err
+}
+
+// counter reports the bytes that are written to it, and fails once the caller has given up.
+type counter struct {
+	done, total int64
+	progress    func(done, total int64)
+	stopped     func() error
+}
+
+// unlessStopped returns err, unless the caller's giving up has caused it.
+func (c *counter) unlessStopped(err error) error { return cmp.Or(c.stopped(), err) }
+
+func (c *counter) Write(b []byte) (int, error) {
+	c.done += int64(len(b))
+	c.progress(min(c.done, c.total), c.total)
+	return len(b), c.stopped()
+}
+
+// unpack writes the files of a backup into the new directory dir.
+func unpack(file, passphrase, dir string, count *counter) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "cannot read the backup: %v", err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	key, err := age.NewScryptIdentity(passphrase)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "the passphrase is empty")
+	}
+	count.total = info.Size()
+	plain, err := age.Decrypt(io.TeeReader(f, count), key)
+	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
+		return api.Errorf(api.CodeInvalid, "the passphrase does not open %s", file).WithHint("nothing was changed; use the one that the backup was made with")
+	}
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "%s is not a backup", file).WithHint("nothing was changed; a snapshot is restored with: redflag snapshot restore")
+	}
+	err = extract(plain, dir, info.Size())
+	if _, disk := errors.AsType[*fs.PathError](err); err != nil && !disk {
+		return count.unlessStopped(api.Errorf(api.CodeInvalid, "%s is not a complete backup: %v", file, err).WithHint("nothing was changed; use another file"))
+	}
+	return err
+}
+
+// extract writes the files of an archive, at most limit bytes, into dir.
+func extract(r io.Reader, dir string, limit int64) error {
+	archive := tar.NewReader(r)
+	for {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			_, err = io.Copy(io.Discard, r) // only its end proves that the file is whole
+			return err
+		}
+		if err != nil {
+			return err
+		}
+		if limit -= h.Size; limit < 0 || h.Typeflag != tar.TypeReg || !belongsInBackup(h.Name) {
+			return fmt.Errorf("it has the entry %.80q, which this version does not write", h.Name)
+		}
+		if err := extractFile(archive, filepath.Join(dir, filepath.FromSlash(h.Name))); err != nil {
+			return err
+		}
+	}
+}
+
+func belongsInBackup(name string) bool {
+	known := slices.Concat([]string{snapshotName}, keyFiles, databases, payloadFiles)
+	return filepath.IsLocal(name) && name == path.Clean(name) && !strings.Contains(name, `\`) &&
+		slices.ContainsFunc(known, func(k string) bool { return name == k || strings.HasPrefix(name, k+"/") })
+}
+
+func extractFile(r io.Reader, to string) error {
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	f, err := durable.Create(to, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, r)
+	return errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(to)))
+}
