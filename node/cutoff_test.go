@@ -67,7 +67,7 @@ func TestThreeDaysCutOff(t *testing.T) {
 		require.Empty(t, resp.Rejected)
 		require.Equal(t, requests[m.id].LastIndex, resp.Index)
 		require.Len(t, resp.Nodes, 2, "the agent keeps the node beyond the cut")
-		require.NoError(t, m.client.Do(t.Context(), http.MethodGet, "/v1/health", nil, nil))
+		require.Error(t, m.client.Do(t.Context(), http.MethodGet, "/v1/health", nil, nil), "an agent that has found another node stays there")
 		var a api.Agent
 		require.NoError(t, ship.operator.Do(t.Context(), http.MethodGet, "/v1/agents/"+m.id, nil, &a))
 		require.Equal(t, api.ActivityIdle, a.Presence.Activity)
@@ -81,6 +81,7 @@ func TestThreeDaysCutOff(t *testing.T) {
 	ship.stop()
 	clock.by.Store(int64(3 * day))
 	shore = shore.again()
+	shore.awaitCluster()
 	cut := shore.event(api.EventRegionSilent, api.EventOpen)
 	require.Equal(t, "region eu is cut off: its nodes (n2) and 2 of 2 agents do not answer", cut.Summary)
 	require.Equal(t, api.StateTimedOut, shore.show("held:a1").State)

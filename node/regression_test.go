@@ -246,8 +246,8 @@ func TestAgentCannotCompleteAnothersCommand(t *testing.T) {
 	require.Nil(t, a.reports("p1", "r1:a1", api.StateSucceeded))
 }
 
-// A report after the deadline is refused and changes nothing. The agent gets an answer, so that
-// it does not send the report again.
+// A result after the deadline changes neither the command's state nor its rollout: it is stored beside
+// that state. The agent gets an answer, so that it does not send the report again.
 func TestReportAfterDeadline(t *testing.T) {
 	t.Parallel()
 	r, advance := startWithClock(t)
@@ -259,8 +259,12 @@ func TestReportAfterDeadline(t *testing.T) {
 	require.Eventually(t, func() bool { return r.show("r1:a1").State == api.StateTimedOut }, patience, 50*time.Millisecond)
 	ended := r.show("r1:a1")
 	require.Equal(t, api.ErrorDeadline, ended.Failure.Class)
-	require.Equal(t, api.CodeConflict, a.reports("p2", "r1:a1", api.StateSucceeded).Code)
-	require.Equal(t, ended, r.show("r1:a1"))
+	require.Nil(t, a.reports("p2", "r1:a1", api.StateSucceeded))
+	require.Equal(t, api.CodeConflict, a.reports("p3", "r1:a1", api.StateRolledBack).Code)
+	after := r.show("r1:a1")
+	require.Equal(t, api.StateSucceeded, after.Late.State)
+	after.Late = nil
+	require.Equal(t, ended, after)
 	var ro api.Rollout
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/rollouts/r1", nil, &ro))
 	require.Equal(t, api.RolloutDone, ro.State)

@@ -19,8 +19,8 @@ const (
 	maxBreakers = 2 * maxNodes
 )
 
-// breaker is the circuit breaker of a node that has failed. While it exists, the node is
-// the last choice. Trial requests beside the polls close it.
+// breaker is the circuit breaker of a node that has failed or is cut off. While it exists, the
+// node is the last choice. Trial requests beside the polls close it.
 type breaker struct {
 	nextTrial time.Time // time of the next trial
 	notBefore time.Time // no request at all before this time, as the node demanded
@@ -28,49 +28,69 @@ type breaker struct {
 	successes int // successful trials in a row
 	failures  int // failures since the node last worked
 	err       error
+	// cutOff says that the node answers polls, but is cut off from its cluster. Its trials fail meanwhile.
+	cutOff bool
 }
 
-// penaltyLocked returns 2 for a node with a breaker, 1 for one that is cut off, else 0.
+// Penalties order the nodes: one that is cut off is better than none.
+const (
+	penaltyNone = iota
+	penaltyCutOff
+	penaltyFailed
+)
+
 func (l *List) penaltyLocked(n api.NodeAddr) int {
-	switch {
-	case l.breakers[n.Addr] != nil:
-		return 2
-	case l.cutOff[n.Addr]:
-		return 1
+	switch b := l.breakers[n.Addr]; {
+	case b == nil:
+		return penaltyNone
+	case b.cutOff:
+		return penaltyCutOff
 	}
-	return 0
+	return penaltyFailed
 }
 
 // Polled records whether n has said in a poll that it is cut off from its cluster, and reports whether it
-// has newly said so. A node that is not cut off lists only nodes that it reaches, so these get another try.
+// has newly said so.
 func (l *List) Polled(n api.NodeAddr, cutOff bool) (news bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	was := l.penaltyLocked(n) == penaltyCutOff
 	if cutOff {
-		news = !l.cutOff[n.Addr] && len(l.cutOff) < maxBreakers
-		if news {
-			l.cutOff[n.Addr] = true
-		}
-		return news
+		b := l.breakerLocked(n)
+		b.cutOff, b.successes = true, 0
+	} else if was {
+		delete(l.breakers, n.Addr)
 	}
-	delete(l.cutOff, n.Addr)
-	for _, listed := range l.polled {
-		delete(l.cutOff, listed.Addr)
+	return cutOff && !was
+}
+
+// breakerLocked returns the breaker of n, which it creates if there is none.
+func (l *List) breakerLocked(n api.NodeAddr) *breaker {
+	if l.breakers[n.Addr] == nil {
+		l.breakers[n.Addr] = &breaker{wait: backoff.Backoff{Base: trialWaitBase, Limit: trialWaitLimit}}
 	}
-	return false
+	return l.breakers[n.Addr]
 }
 
 // failed records that a request to n failed, and that n accepts no other for the time
 // pause.
 func (l *List) failed(n api.NodeAddr, err error, pause time.Duration) {
-	l.rtt.Fail(n.ID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	b := l.breakers[n.Addr]
-	if b == nil {
-		b = &breaker{wait: backoff.Backoff{Base: trialWaitBase, Limit: trialWaitLimit}}
-		l.breakers[n.Addr] = b
-	}
+	l.failedLocked(n, err, pause)
+	l.breakers[n.Addr].cutOff = false
+}
+
+// trialFailed records that n is not healthy. A node that is cut off is not expected to be.
+func (l *List) trialFailed(n api.NodeAddr, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failedLocked(n, err, 0)
+}
+
+func (l *List) failedLocked(n api.NodeAddr, err error, pause time.Duration) {
+	l.rtt.Fail(n.ID)
+	b := l.breakerLocked(n)
 	b.successes, b.err = 0, err
 	b.failures++
 	b.nextTrial, b.notBefore = l.now().Add(max(b.wait.Next(), pause)), l.now().Add(pause)
@@ -80,6 +100,10 @@ func (l *List) failed(n api.NodeAddr, err error, pause time.Duration) {
 func (l *List) answered(n api.NodeAddr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.answeredLocked(n)
+}
+
+func (l *List) answeredLocked(n api.NodeAddr) {
 	b := l.breakers[n.Addr]
 	if b == nil {
 		return

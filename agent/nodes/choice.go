@@ -33,9 +33,11 @@ const (
 // succeeded records that n answered a request, and makes it the preferred node. It
 // returns the choice if another node was used before.
 func (l *List) succeeded(n api.NodeAddr) (c choice, changed bool) {
-	l.answered(n)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.penaltyLocked(n) != penaltyCutOff { // such a node answers most requests
+		l.answeredLocked(n)
+	}
 	if n.ID != l.used.ID {
 		c, changed = l.choiceLocked(n), true
 	}
@@ -49,10 +51,10 @@ func (l *List) choiceLocked(n api.NodeAddr) choice {
 	switch failure := l.breakers[l.used.Addr]; {
 	case l.used.ID == "":
 		c.reason = reasonFirst
+	case failure != nil && failure.cutOff:
+		c.reason = reasonCutOff
 	case failure != nil:
 		c.reason, c.err = reasonFailed, failure.err
-	case l.cutOff[l.used.Addr]:
-		c.reason = reasonCutOff
 	case l.preferred == "":
 		c.reason = reasonOverloaded
 	case l.used.ID == l.used.Addr: // from the configuration, which names no IDs

@@ -25,11 +25,11 @@ const (
 	nearNoise  = 5 * time.Millisecond
 )
 
-// List ranks the nodes: first those in the agent's region, then by round trip. Nodes that are cut off
-// from their cluster follow, and nodes that have failed recently are last. The agent stays with its node while no other is clearly
-// nearer. Among equally near nodes it makes its first choice by the power of two choices
-// (Mitzenmacher, 2001): it draws two and takes the one with less load. List is safe for
-// concurrent use.
+// List ranks the nodes: first those in the agent's region, then by round trip. Nodes that
+// are cut off from their cluster follow, and nodes that have failed recently are last.
+// The agent stays with its node while no other is clearly nearer. Among equally near nodes
+// it makes its first choice by the power of two choices (Mitzenmacher, 2001): it draws two
+// and takes the one with less load. List is safe for concurrent use.
 type List struct {
 	region     string
 	configured []string // host:port from the configuration
@@ -39,7 +39,6 @@ type List struct {
 	mu       sync.Mutex
 	polled   []api.NodeAddr
 	breakers map[string]*breaker // by address
-	cutOff   map[string]bool     // by address
 	// preferred is the ID of the node to stay with. It is empty when the agent leaves an
 	// overloaded node.
 	preferred string
@@ -49,7 +48,7 @@ type List struct {
 // NewList returns the list for an agent in region. It starts with the addresses
 // (host:port) from the configuration, and with the nodes that the last poll listed.
 func NewList(region string, configured []string, polled []api.NodeAddr) *List {
-	return &List{region: region, configured: configured, polled: polled, now: time.Now, breakers: map[string]*breaker{}, cutOff: map[string]bool{}}
+	return &List{region: region, configured: configured, polled: polled, now: time.Now, breakers: map[string]*breaker{}}
 }
 
 // Ranked returns all nodes, the best one first.
@@ -60,8 +59,8 @@ func (l *List) Ranked() []api.NodeAddr {
 	ranked := regions.Rank(l.allLocked(), l.region, rtt)
 	slices.SortStableFunc(ranked, func(a, b api.NodeAddr) int { return l.penaltyLocked(a) - l.penaltyLocked(b) })
 	best := 0
-	for best < len(ranked) && l.breakers[ranked[best].Addr] == nil &&
-		l.penaltyLocked(ranked[best]) == l.penaltyLocked(ranked[0]) && l.equallyNear(ranked[0], ranked[best], rtt) {
+	for best < len(ranked) && l.penaltyLocked(ranked[best]) == min(l.penaltyLocked(ranked[0]), penaltyCutOff) &&
+		l.equallyNear(ranked[0], ranked[best], rtt) {
 		best++
 	}
 	if best > 1 {
@@ -80,7 +79,7 @@ func (l *List) healthy(id string) (api.NodeAddr, bool) {
 	defer l.mu.Unlock()
 	for _, n := range l.allLocked() {
 		if n.ID == id {
-			return n, l.breakers[n.Addr] == nil
+			return n, l.penaltyLocked(n) == penaltyNone
 		}
 	}
 	return api.NodeAddr{}, false

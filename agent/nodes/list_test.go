@@ -131,12 +131,24 @@ func TestCutOffNodeIsTheLastThatWorks(t *testing.T) {
 	require.True(t, l.Polled(ship, true))
 	require.False(t, l.Polled(ship, true), "the agent looks elsewhere at once, but not again and again")
 	require.Equal(t, []string{"shore", "ship"}, ids(l.Ranked()))
-	l.failed(shore, errTest, 0)
-	require.Equal(t, []string{"ship", "shore"}, ids(l.Ranked()))
 	for range trialsNeeded {
-		l.answered(shore)
+		l.succeeded(ship)
 	}
-	require.Equal(t, []string{"shore", "ship"}, ids(l.Ranked()))
-	l.Polled(shore, false)
-	require.Equal(t, []string{"ship", "shore"}, ids(l.Ranked()), "a node with a leader lists it")
+	require.Equal(t, []string{"shore", "ship"}, ids(l.Ranked()), "that it serves other requests proves nothing")
+	for range trialsNeeded {
+		l.answered(ship)
+	}
+	require.Equal(t, []string{"ship", "shore"}, ids(l.Ranked()), "it is healthy again")
+
+	require.True(t, l.Polled(shore, true))
+	l.trialFailed(shore, errTest)
+	l.failed(ship, errTest, 0)
+	require.Equal(t, []string{"shore", "ship"}, ids(l.Ranked()), "it is better than a nearer one that has failed")
+	l.failed(shore, errTest, 0)
+	require.Equal(t, []string{"ship", "shore"}, ids(l.Ranked()), "until it fails too")
+
+	l.Polled(ship, true)
+	l.Polled(ship, false)
+	_, healthy := l.healthy(ship.ID)
+	require.True(t, healthy, "it has a leader again")
 }

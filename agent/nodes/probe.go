@@ -52,7 +52,7 @@ func (m *Client) probe(ctx context.Context, n api.NodeAddr) {
 		})
 		if err != nil {
 			if ctx.Err() == nil {
-				m.Nodes.failed(n, err, 0)
+				m.Nodes.trialFailed(n, err)
 			}
 			return
 		}

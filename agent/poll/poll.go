@@ -257,11 +257,13 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	p.cfg.Logs.wake()
-	if p.client.Nodes.Polled(p.from, resp.CutOff) {
+	switch {
+	case p.client.Nodes.Polled(p.from, resp.CutOff): // no change goes ahead unannounced before the other nodes were tried
 		p.log.Warn("node is cut off from its cluster: unless another node answers, results wait here and no commands come", telemetry.KeyNode, p.from.ID)
 		p.RequestPoll()
-	}
-	if more && !resp.CutOff {
+	case resp.CutOff:
+		p.Executor.Unanswered()
+	case more:
 		p.RequestPoll()
 	}
 	return nextPoll(resp.NextPoll), nil
@@ -384,9 +386,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 		}
 		p.RequestPoll()
 	}
-	if resp.CutOff {
-		p.Executor.Unanswered() // what the cluster said last about changes and soaks still holds
-	} else {
+	if !resp.CutOff { // otherwise the cluster's last answer about changes and soaks still holds
 		p.Executor.Answered(req, resp)
 	}
 	if accepted.New > 0 {

@@ -101,12 +101,13 @@ func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Find
 }
 
 // Findings returns the results of this node's checks that should become events. A node that
-// was cut off gets time to catch up, and does not speak of expiries that the cluster may have put off meanwhile.
+// was cut off gets time to catch up, and does not report expiries that the
+// cluster may have postponed meanwhile.
 func (mon *Monitor) Findings() []state.Finding {
 	var out []state.Finding
 	now, settings := mon.cfg.Clock(), mon.replica.Settings()
 	ends, _ := mon.expiries() // an error makes the check critical
-	current := time.Since(mon.replica.State().LastTick()) <= replica.MaxStale
+	current := mon.replica.Cluster.IsLeader() || time.Since(mon.replica.State().LastTick()) <= replica.MaxStale
 	for _, e := range ends {
 		if e.at.Sub(now) < settings.Duration(api.SettingHealthExpiry) && (current || e.kind == events.ExpiringNode) {
 			out = append(out, events.Expiry(e.kind, e.name, e.at, e.urgent(now))...)

@@ -277,8 +277,8 @@ func servingCheck(name string) bool {
 
 // Public returns the health without details, for callers without a token. It uses the last results,
 // so that such callers cannot cause work. If the last round was long ago, for example because a disk
-// hangs, it runs the checks. A node that is cut off still serves its agents, although load balancers should avoid it.
-func (mon *Monitor) Public(r *http.Request) (any, error) {
+// hangs, it runs the checks.
+func (mon *Monitor) Public(*http.Request) (any, error) {
 	mon.mu.Lock()
 	checks, ran := mon.checks, mon.ran
 	mon.mu.Unlock()
@@ -286,9 +286,6 @@ func (mon *Monitor) Public(r *http.Request) (any, error) {
 		checks = mon.runChecks()
 	}
 	status, serving := verdict(checks)
-	if member := r.TLS != nil && len(r.TLS.VerifiedChains) > 0; !serving && member && mon.nodes.CutOff() {
-		_, serving = verdict(slices.DeleteFunc(slices.Clone(checks), func(c api.Check) bool { return c.Name == "raft" }))
-	}
 	if !serving {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s is not able to serve", mon.replica.ID).
 			WithHint("operators see the reason with: redflag health")

@@ -7,7 +7,7 @@ import (
 	"redflag/node/replica"
 )
 
-// CutOff reports whether this node's state is out of date, and gossip does not see a majority of the voters.
+// CutOff reports whether this node's state is out of date, and it reaches neither a leader nor a majority of the voters.
 // Such a node goes on with what needs no leader. A node that sees a majority is only behind: it sends its
 // agents to the others.
 func (n *Nodes) CutOff() bool {
@@ -15,6 +15,9 @@ func (n *Nodes) CutOff() bool {
 }
 
 func (n *Nodes) inMinority() bool {
+	if n.replica.Cluster.HasLeader() {
+		return false
+	}
 	voters, alive := n.replica.Cluster.Status().Voters, 0
 	members := n.gossip.Members()
 	for _, v := range voters {
@@ -30,7 +33,7 @@ func (n *Nodes) inMinority() bool {
 // beyondTheCut returns the enrolled nodes that are not among the living, if this node is in a minority. They
 // may be well, and agents may be able to reach them.
 func (n *Nodes) beyondTheCut(living []api.NodeAddr) (out []api.NodeAddr) {
-	if n.replica.Cluster.HasLeader() || !n.inMinority() {
+	if !n.inMinority() {
 		return nil
 	}
 	for _, m := range n.replica.State().Nodes() {

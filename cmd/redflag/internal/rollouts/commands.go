@@ -272,7 +272,7 @@ func commandRow(c api.Command) []string {
 	if c.Failure != nil {
 		reason = c.Failure.String()
 	}
-	if c.Late != nil {
+	if c.Late != nil && (c.Late.Failure == nil || c.Late.Failure.Class != api.ErrorDeadline) { // that would be no news
 		reason = "late result: " + lateText(c.Late)
 	}
 	return []string{c.ID, c.Region, string(c.Kind), cli.OrDash(artifactText(c.Artifact, c.Version)), state, peers, nodes, reason}
