@@ -96,9 +96,12 @@ func (m *Client) client(n api.NodeAddr) *api.Client {
 }
 
 // Try calls the nodes in order of preference until one call succeeds. It tries the next
-// node only if movesOn approves of the error.
+// node only if movesOn approves of the error. Once it has reached a node, the others get only
+// shortPatience to connect: while a region is cut off, waiting for them would keep the agent from its own
+// node for minutes. Trials find the nodes behind slow links.
 func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(context.Context, api.NodeAddr, *api.Client) error) error {
 	err := error(api.Errorf(api.CodeUnavailable, "no node is known").WithHint("pass --node host:port"))
+	reached := false
 	for _, n := range m.Nodes.Ranked() {
 		if left := m.Nodes.closedFor(n); left > 0 {
 			closed := api.Errorf(api.CodeRateLimited, "node %s accepts no requests for another %s", n.ID, left.Round(time.Second))
@@ -106,7 +109,8 @@ func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(co
 			err = closed
 			continue
 		}
-		if err = m.Call(ctx, n, call); err == nil {
+		var connected bool
+		if connected, err = m.attempt(ctx, n, reached, call); err == nil {
 			if c, changed := m.Nodes.succeeded(n); changed {
 				m.logChoice(ctx, c)
 			}
@@ -118,6 +122,7 @@ func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(co
 		if !movesOn(err) {
 			return err
 		}
+		reached = reached || connected
 		m.Nodes.failed(n, err, RetryAfter(err))
 		telemetry.For(ctx, m.log).Debug("request failed, trying the next node", telemetry.KeyNode, n.ID, "addr", n.Addr, telemetry.KeyError, err)
 	}
@@ -126,16 +131,35 @@ func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(co
 
 // Call sends one request to n. Its timeout grows after failures, like the connection timeout.
 func (m *Client) Call(ctx context.Context, n api.NodeAddr, call func(context.Context, api.NodeAddr, *api.Client) error) error {
+	_, err := m.attempt(ctx, n, false, call)
+	return err
+}
+
+// attempt is Call, and reports whether it had a connection. With hurry it gives up if it has none after shortPatience.
+func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call func(context.Context, api.NodeAddr, *api.Client) error) (bool, error) {
 	times := max(1, int(m.Nodes.Patience(n.Addr)/outbound.DefaultPatience))
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(times)*m.Timeout)
 	defer cancel()
 	var connected atomic.Bool
+	var gaveUp atomic.Bool
+	if hurry {
+		defer time.AfterFunc(shortPatience, func() {
+			if !connected.Load() {
+				gaveUp.Store(true)
+				cancel()
+			}
+		}).Stop()
+	}
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	err := call(httptrace.WithClientTrace(ctx, trace), n, m.client(n))
 	if connected.Load() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		m.dialer.Stalled(n.Addr)
 	}
-	return err
+	if err != nil && gaveUp.Load() {
+		err = api.Errorf(api.CodeUnavailable, "no connection to %s within %s", n.Addr, shortPatience).
+			WithHint("check that the node is running, and can be reached from this machine")
+	}
+	return connected.Load(), err
 }
 
 // Announce sends an announce to the tracker of the best node.
