@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
@@ -91,14 +92,15 @@ func (r *Rejoiner) attempt(ctx context.Context, code api.Code) error {
 // namedCA returns the CA that the root keys have named later than the trusted ones were created.
 func (r *Rejoiner) namedCA(ctx context.Context, trusted []pki.AuthorityInfo) (trust.NamedCA, error) {
 	found := false
+	var sameCA atomic.Bool
 	conf := &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP},
 		InsecureSkipVerify: true, //nolint:gosec // it carries only roots, which are verified by their signatures
 		VerifyConnection: func(s tls.ConnectionState) error {
 			leaf := s.PeerCertificates[0]
 			id, err := pki.ClaimedIdentity(leaf)
-			if err != nil || id.ClusterID != r.Membership.creds.Identity().ClusterID ||
-				slices.ContainsFunc(trusted, func(ca pki.AuthorityInfo) bool { return ca.ID == pki.Issuer(leaf) }) {
+			sameCA.Store(slices.ContainsFunc(trusted, func(ca pki.AuthorityInfo) bool { return ca.ID == pki.Issuer(leaf) }))
+			if err != nil || id.ClusterID != r.Membership.creds.Identity().ClusterID || sameCA.Load() {
 				return errNotRestored
 			}
 			return nil
@@ -114,6 +116,9 @@ func (r *Rejoiner) namedCA(ctx context.Context, trusted []pki.AuthorityInfo) (tr
 			})
 			return b, err
 		})
+		if sameCA.Load() {
+			break // the others may be beyond a cut, and each would hold up the next poll for a minute
+		}
 		if err != nil {
 			continue
 		}
