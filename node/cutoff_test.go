@@ -57,6 +57,7 @@ func TestThreeDaysCutOff(t *testing.T) {
 	ship.stop()
 	shore.stop()
 	ship = ship.again()
+	require.ErrorContains(t, ship.operator.Do(t.Context(), http.MethodPost, "/v1/commands/held:a1/cancel", nil, nil), "so it cannot make changes")
 	err := agents[1].client.Do(t.Context(), http.MethodPost, paths["a2"], requests["a2"], nil)
 	require.Equal(t, api.CodeUnavailable, api.CodeOf(err), "an agent of the last version looks for another node first")
 	for _, m := range agents {
@@ -76,7 +77,6 @@ func TestThreeDaysCutOff(t *testing.T) {
 	}
 	require.Error(t, ship.stranger().Do(t.Context(), http.MethodGet, "/v1/health", nil, nil), "load balancers avoid it")
 	ship.says("raft", api.StatusCritical, "It renews certificates until its CA expires")
-	require.ErrorContains(t, ship.operator.Do(t.Context(), http.MethodPost, "/v1/commands/held:a1/cancel", nil, nil), "so it cannot make changes")
 
 	ship.stop()
 	clock.by.Store(int64(3 * day))

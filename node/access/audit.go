@@ -109,11 +109,15 @@ func cut(s string, limit int) string {
 // write appends records to the replicated audit log, and logs them on this node, because
 // the log can be exported to other machines.
 func (a *Audit) write(ctx context.Context, records ...api.AuditRecord) error {
+	a.logRecords(ctx, records)
+	_, err := a.replica.Propose(ctx, state.TypeAudit, state.Audit{Records: records})
+	return err
+}
+
+func (a *Audit) logRecords(ctx context.Context, records []api.AuditRecord) {
 	for _, r := range records {
 		telemetry.For(ctx, a.log).Info("audit", "who", r.Who, "action", r.Action, "target", r.Target, "from", r.From, "detail", r.Detail)
 	}
-	_, err := a.replica.Propose(ctx, state.TypeAudit, state.Audit{Records: records})
-	return err
 }
 
 // auditQueue contains the events that are not replicated yet.
@@ -210,8 +214,16 @@ func (a *Audit) Run(ctx context.Context) error {
 	return nil
 }
 
-// Flush replicates the rest of the queue. Call it when no more events can occur.
+// Flush replicates the rest of the queue. Call it when no more events can occur. A node
+// that has long been without a leader only logs the events.
 func (a *Audit) Flush(ctx context.Context) error {
+	for a.replica.Leaderless() {
+		records, _ := a.queue.take()
+		if len(records) == 0 {
+			return nil
+		}
+		a.logRecords(ctx, records)
+	}
 	for {
 		if more, err := a.writeAuditBatch(ctx); !more || err != nil {
 			return err

@@ -4,20 +4,16 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/node/replica"
 )
 
 // CutOff reports whether this node's state is out of date, and it reaches neither a leader nor a majority of the voters.
 // Such a node goes on with what needs no leader. A node that sees a majority is only behind: it sends its
 // agents to the others.
 func (n *Nodes) CutOff() bool {
-	return n.replica.Cluster.Stale() > replica.MaxStale && n.inMinority()
+	return n.replica.Leaderless() && n.inMinority()
 }
 
 func (n *Nodes) inMinority() bool {
-	if n.replica.Cluster.HasLeader() {
-		return false
-	}
 	voters, alive := n.replica.Cluster.Status().Voters, 0
 	members := n.gossip.Members()
 	for _, v := range voters {
@@ -33,7 +29,7 @@ func (n *Nodes) inMinority() bool {
 // beyondTheCut returns the enrolled nodes that are not among the living, if this node is in a minority. They
 // may be well, and agents may be able to reach them.
 func (n *Nodes) beyondTheCut(living []api.NodeAddr) (out []api.NodeAddr) {
-	if !n.inMinority() {
+	if n.replica.Cluster.HasLeader() || !n.inMinority() {
 		return nil
 	}
 	for _, m := range n.replica.State().Nodes() {

@@ -68,7 +68,7 @@ func Dialer(h *http.Client) func(addr string) *api.Client {
 
 // Client returns a client of the node whose mesh port is at addr.
 func Client(h *http.Client, addr string) *api.Client {
-	return api.MemberClient(h, "https://" + addr)
+	return api.MemberClient(h, "https://"+addr)
 }
 
 // AliveByID returns the living nodes, sorted by ID. This node is always among them.

@@ -92,7 +92,7 @@ func (rp *Replica) Propose(ctx context.Context, typ state.EntryType, entry any) 
 	if !signed && RequestOf(ctx) != nil && api.CodeOf(err) == api.CodeDenied && rp.Cluster.Knows(state.TypeSigned) {
 		res, signed, err = rp.propose(ctx, typ, entry) // all nodes have learned about signatures in the meantime
 	}
-	if api.CodeOf(err) == api.CodeUnavailable && rp.Cluster.Stale() > MaxStale && !rp.Cluster.HasLeader() {
+	if api.CodeOf(err) == api.CodeUnavailable && rp.Leaderless() {
 		err = api.Errorf(api.CodeUnavailable, "node %s %s, so it cannot make changes", rp.ID, rp.Silence()).
 			WithHint("nothing was changed; use a node that reaches most voters, or repeat this when the link is back; redflag health says what still works")
 	}
@@ -118,6 +118,9 @@ func (rp *Replica) propose(ctx context.Context, typ state.EntryType, entry any) 
 // MinDiskFree is the disk space in bytes that uploads and downloads must leave free for the
 // Raft log and the state.
 const MinDiskFree = 256 << 20
+
+// Leaderless reports whether this node knows no leader, and its state is out of date.
+func (rp *Replica) Leaderless() bool { return rp.Cluster.Stale() > MaxStale && !rp.Cluster.HasLeader() }
 
 // Silence describes since when this node has not heard from a leader, also across restarts.
 func (rp *Replica) Silence() string {
