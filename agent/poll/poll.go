@@ -63,7 +63,7 @@ type Config struct {
 	Readiness  func() *api.Readiness
 	Swarms     func() []api.SwarmMember
 	Membership *identity.Membership
-	Rejoiner   *identity.Rejoiner
+	Rejoiner   *identity.Rejoiner // nil while credentials cannot be stored
 	Clock      *identity.Clock
 	// Credentials are the key and certificate of this agent.
 	Credentials *pki.Credentials
@@ -141,7 +141,7 @@ func (p *Poller) Run(ctx context.Context) error {
 	for {
 		wait, err := p.poll(ctx)
 		p.doubt(ctx, err == nil)
-		if p.cfg.Rejoiner.AfterPoll(ctx, err) {
+		if p.cfg.Rejoiner != nil && p.cfg.Rejoiner.AfterPoll(ctx, err) {
 			p.client.Close()
 			retry.Reset()
 		}
