@@ -20,11 +20,11 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 	ctx, cancel := context.WithTimeout(ctx, imageWait)
 	defer cancel()
 	err = api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
-	for _, n := range m.cfg.Nodes.Ranked() {
-		if n.Region != m.cfg.Region || m.paused(n.Addr) {
+	for _, n := range m.cfg.Nodes.OfRegion() {
+		if m.paused(n.Addr) {
 			continue
 		}
-		client := api.MemberClient(m.http, "https://" + n.Addr)
+		client := api.MemberClient(m.http, "https://"+n.Addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
