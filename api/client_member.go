@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Nodes ignore the fields of agents and nodes that they do not know. Nodes up to 1fa3513 refuse the
+// Nodes ignore the fields of agents that they do not know. Nodes up to 1fa3513 refuse the
 // request instead, and name the first such field. The sender then repeats the request without it.
 //
 // So a new field of such a request must be optional, and its name must differ from those of the other

@@ -40,7 +40,8 @@ func (n *strictNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	if err := Decode(r.Body, n.into); err != nil {
 		w.WriteHeader(http.StatusBadRequest)
-		return w.Result(), json.NewEncoder(w).Encode(Errorf(CodeInvalid, "the body is not the JSON that %s wants: %v", r.URL.Path, err))
+		err = json.NewEncoder(w).Encode(Errorf(CodeInvalid, "the body is not the JSON that %s wants: %v", r.URL.Path, err))
+		return w.Result(), err
 	}
 	return w.Result(), nil
 }

@@ -45,7 +45,7 @@ func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, p *contentsto
 }
 
 func (m *Mirror) neighbour(addr string) *api.Client {
-	return api.MemberClient(m.neighbours, "https://" + addr)
+	return api.MemberClient(m.neighbours, "https://"+addr)
 }
 
 // lender returns the first neighbour that says it has the content. Otherwise it returns the keeper, chosen

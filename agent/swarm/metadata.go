@@ -19,7 +19,7 @@ func (s *Swarm) MetadataSources(ctx context.Context) (list []trust.FetchFunc) {
 	client := s.NeighbourClient()
 	client.Timeout = 2 * contentTimeout
 	for _, addr := range s.Neighbours(ctx) {
-		neighbour := api.MemberClient(client, "https://" + addr)
+		neighbour := api.MemberClient(client, "https://"+addr)
 		list = append(list, func(ctx context.Context, name string, maxLength int64) ([]byte, error) {
 			defer client.CloseIdleConnections()
 			return neighbour.Raw(ctx, pathMetadata+name, maxLength)

@@ -90,7 +90,7 @@ func (s *source) each(ctx context.Context, call func(context.Context, *api.Clien
 	err := error(api.Errorf(api.CodeUnavailable, "no node is known"))
 	for _, n := range s.nodes.Ranked() {
 		work, cancel := context.WithTimeout(ctx, rangeTimeout)
-		err = call(work, api.MemberClient(s.http, "https://" + n.Addr))
+		err = call(work, api.MemberClient(s.http, "https://"+n.Addr))
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			break

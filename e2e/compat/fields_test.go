@@ -13,7 +13,8 @@ import (
 
 // ofAgents has a value of each request that agents send as JSON.
 var ofAgents = []any{
-	api.EnrolAgentRequest{}, api.RenewRequest{}, api.PollRequest{}, api.AnnounceRequest{}, api.MirrorUsage{}, api.Content{}, api.ImageObject{},
+	api.EnrolAgentRequest{}, api.RenewRequest{}, api.PollRequest{}, api.AnnounceRequest{}, api.PackageReport{},
+	api.MirrorUsage{}, api.Content{}, api.ImageObject{},
 }
 
 // api.MemberClient leaves out the optional fields with the name that a released node refuses. That must
@@ -29,8 +30,8 @@ func TestNewFieldsCanBeLeftOut(t *testing.T) {
 				for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice {
 					of = of.Elem()
 				}
-				if of.Kind() != reflect.Struct || of.PkgPath() != "redflag/api" {
-					return
+				if of.Kind() != reflect.Struct || of.PkgPath() != "redflag/api" || !strings.Contains(string(exports), "api field "+of.Name()+".") {
+					return // a node that does not know a request has no route for it
 				}
 				for field := range of.Fields() {
 					name, options, _ := strings.Cut(field.Tag.Get("json"), ",")

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"redflag/api"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/web"
@@ -83,7 +84,9 @@ func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Re
 			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+time.Duration(trips)*min(cmp.Or(m.RTT, maxRTT), maxRTT))
 			defer cancel()
 			a, began := &answers[i], time.Now()
-			if err := n.Client(m.MeshAddr).Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {
+			// Unlike n.Client, this one leaves out no field: a node that does not know a filter must not answer.
+			exact := api.Client{Servers: []string{"https://" + m.MeshAddr}, HTTP: n.http}
+			if err := exact.Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {
 				telemetry.For(ctx, n.log).Debug("node not answering", "other", m.ID, "path", r.Path, telemetry.KeyError, err)
 				return
 			}

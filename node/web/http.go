@@ -244,14 +244,15 @@ func WithBody[T any](h func(*http.Request, T) (any, error)) Handler {
 	}, h)
 }
 
-// meshKey marks the context of a request on the mesh port.
-type meshKey struct{}
+// lenientKey marks the context of a request on a route that agents call.
+type lenientKey struct{}
 
-// Body decodes a body that must be one JSON value. It refuses unknown fields of operators, who may have
-// mistyped them. It ignores those of agents and nodes, which may run a later version.
+// Body decodes a body that must be one JSON value. It ignores unknown fields of agents, which may run a
+// later version. It refuses those of operators, who may have mistyped them, and those on routes between
+// nodes, where a filter that is ignored would give a wrong answer.
 func Body(r *http.Request, into any) error {
 	decode := api.Decode
-	if r.Context().Value(meshKey{}) != nil {
+	if r.Context().Value(lenientKey{}) != nil {
 		decode = decodeKnown
 	}
 	if err := decode(r.Body, into); err != nil {

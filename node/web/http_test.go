@@ -13,7 +13,7 @@ import (
 	"redflag/api"
 )
 
-func TestOnlyOperatorsMustNotSendUnknownFields(t *testing.T) {
+func TestAgentsMaySendUnknownFields(t *testing.T) {
 	srv := NewServer("n1", hclog.NewNullLogger(), func(string, int, time.Duration) {})
 	echo := WithBody(func(_ *http.Request, req api.AnnounceRequest) (any, error) { return req.Port, nil })
 	for caller := Strangers; caller <= Admins; caller++ {
@@ -22,7 +22,7 @@ func TestOnlyOperatorsMustNotSendUnknownFields(t *testing.T) {
 			srv.Route(Route{Caller: caller}, echo).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(body)))
 			return w
 		}
-		if got := post(`{"later":{"a":1},"port":7}`).Body.String(); caller.OnAPI() {
+		if got := post(`{"later":{"a":1},"port":7}`).Body.String(); caller.OnAPI() || caller == Nodes {
 			require.Contains(t, got, "unknown field")
 		} else {
 			require.Equal(t, "7\n", got)

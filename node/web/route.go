@@ -66,8 +66,8 @@ func On(pattern string, c Caller, h Handler) Route {
 // Route returns the handler of a route that admits its callers with h.
 func (srv *Server) Route(r Route, h Handler) http.Handler {
 	next := srv.Serve(r.limit(), func(req *http.Request) (any, error) {
-		if !r.Caller.OnAPI() {
-			req = req.WithContext(context.WithValue(req.Context(), meshKey{}, true))
+		if !r.Caller.OnAPI() && r.Caller != Nodes {
+			req = req.WithContext(context.WithValue(req.Context(), lenientKey{}, true))
 		}
 		return h(req)
 	})

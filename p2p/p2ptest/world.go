@@ -91,7 +91,7 @@ func (w *World) Join(peer peers.Peer, o Options) *Machine {
 		Upload:   upload,
 		Download: ratelimit.NewBucket(o.Download),
 		Banned:   o.Banned, Damaged: o.Damaged, Unchecked: o.Lies,
-		Logger:   o.Logger,
+		Logger: o.Logger,
 	})
 	require.NoError(w.tb, err)
 	w.tb.Cleanup(func() { _ = s.Close() })

@@ -249,7 +249,7 @@ func (w *world) seed(torrent infodict.Torrent, payload []byte) (dir string) {
 	require.NoError(w.t, err)
 	swarm, err := p2p.New(p2p.Config{
 		Unchecked: true, // an attacker sends what it likes
-		Dir: dir, Self: p2p.Peer{ID: id, Region: "eu", Node: !w.fromPeer},
+		Dir:       dir, Self: p2p.Peer{ID: id, Region: "eu", Node: !w.fromPeer},
 		Listener: tlsListener{ln, creds.PeerServerTLS(pki.ALPNSwarm)},
 		Dial:     func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
 		Identify: func(c net.Conn) (p2p.Peer, error) {

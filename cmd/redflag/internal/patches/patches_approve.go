@@ -131,7 +131,6 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 		return err
 	}
 	p.Warn = func(message, next string) { cli.Warn(cmd, message, next) }
-	p.Warn = func(message, next string) { cli.Warn(cmd, message, next) }
 	p.Progress = func(step publish.Step, done, total int64) { bar.Update(string(step), done, total) }
 	published, err := p.PatchSet(ctx, &draft.Set, version, how)
 	bar.Done()
