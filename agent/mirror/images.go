@@ -20,8 +20,8 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 	ctx, cancel := context.WithTimeout(ctx, imageWait)
 	defer cancel()
 	err = api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
-	for _, n := range m.cfg.Nodes.OfRegion() {
-		if m.paused(n.Addr) {
+	for _, n := range m.cfg.Nodes.Ranked() {
+		if n.Region != m.cfg.Region || m.paused(n.Addr) {
 			continue
 		}
 		client := api.MemberClient(m.http, "https://"+n.Addr)

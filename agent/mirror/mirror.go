@@ -120,8 +120,8 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	m.fromNodes.Store(c.SHA256, true)
 	defer m.fromNodes.Delete(c.SHA256)
 	err = api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
-	for _, n := range m.cfg.Nodes.OfRegion() {
-		if m.paused(n.Addr) {
+	for _, n := range m.cfg.Nodes.Ranked() {
+		if n.Region != m.cfg.Region || m.paused(n.Addr) {
 			continue
 		}
 		var got api.Transfer
@@ -167,10 +167,14 @@ func (m *Mirror) report(ctx context.Context) {
 			continue
 		}
 		err := error(api.Errorf(api.CodeUnavailable, "no node of region %s is known", m.cfg.Region))
-		if own := m.cfg.Nodes.OfRegion(); len(own) > 0 { // only one: after a lost answer another node would count it again
+		for _, n := range m.cfg.Nodes.Ranked() {
+			if n.Region != m.cfg.Region {
+				continue
+			}
 			call, cancel := context.WithTimeout(ctx, nodes.CallTimeout)
-			err = api.MemberClient(m.http, "https://"+own[0].Addr).Do(call, http.MethodPost, "/v1/mirror/usage", u, nil)
+			err = api.MemberClient(m.http, "https://"+n.Addr).Do(call, http.MethodPost, "/v1/mirror/usage", u, nil)
 			cancel()
+			break // after a lost answer another node would count it again
 		}
 		if err != nil {
 			m.log.Debug("counts not reported", telemetry.KeyError, err)

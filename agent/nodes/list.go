@@ -72,20 +72,6 @@ func (l *List) Ranked() []api.NodeAddr {
 	return ranked
 }
 
-// OfRegion returns the nodes of the agent's region, the best one first. If all of them have failed, it
-// includes the configured addresses that polls do not list: a router may forward one to such a node.
-func (l *List) OfRegion() []api.NodeAddr {
-	ranked := l.Ranked()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	listed := slices.ContainsFunc(ranked, func(n api.NodeAddr) bool { return n.Region == l.region })
-	works := slices.ContainsFunc(ranked, func(n api.NodeAddr) bool { return n.Region == l.region && l.breakers[n.Addr] == nil })
-	return slices.DeleteFunc(ranked, func(n api.NodeAddr) bool {
-		forwarded := listed && !works && n.ID == n.Addr && l.breakers[n.Addr] == nil
-		return n.Region != l.region && !forwarded
-	})
-}
-
 // healthy returns the node with this ID, and whether it is known and has not failed
 // recently.
 func (l *List) healthy(id string) (api.NodeAddr, bool) {

@@ -152,13 +152,3 @@ func TestCutOffNodeIsTheLastThatWorks(t *testing.T) {
 	_, healthy := l.healthy(ship.ID)
 	require.True(t, healthy, "it has a leader again")
 }
-
-func TestForwardedAddressStandsInForTheRegion(t *testing.T) {
-	own, other := api.NodeAddr{ID: "eu1", Region: "eu", Addr: "10.0.0.1:1"}, api.NodeAddr{ID: "us1", Region: "us", Addr: "10.0.0.3:1"}
-	l := NewList("eu", []string{"router:1"}, []api.NodeAddr{own, other})
-	require.Equal(t, []string{"eu1"}, ids(l.OfRegion()))
-	l.failed(own, errTest, 0)
-	require.Equal(t, []string{"router:1", "eu1"}, ids(l.OfRegion()))
-	l.Update([]api.NodeAddr{other})
-	require.Empty(t, l.OfRegion(), "the region has no node to forward to")
-}
