@@ -75,7 +75,8 @@ func (s *Swarm) repair(ctx context.Context, sw peers, d p2p.Damage, tooMany bool
 	log := s.cfg.Logger.With("info_hash", d.InfoHash, "lost", d.Lost)
 	log.Warn("stored payload has gone bad: check the disk")
 	const givenUp = "the agent no longer shares that copy"
-	if tooMany || s.cfg.Metered() || !(sw.Has(d.InfoHash) || slices.Contains(sw.Unfinished(time.Now()), d.InfoHash)) {
+	kept := sw.Has(d.InfoHash) || slices.Contains(sw.Unfinished(time.Now()), d.InfoHash)
+	if tooMany || s.cfg.Metered() || !kept {
 		s.damages.ended(givenUp)
 		return
 	}

@@ -13,8 +13,14 @@ import (
 
 // ofAgents has a value of each request that agents send as JSON.
 var ofAgents = []any{
-	api.EnrolAgentRequest{}, api.RenewRequest{}, api.PollRequest{}, api.AnnounceRequest{}, api.PackageReport{},
-	api.MirrorUsage{}, api.Content{}, api.ImageObject{},
+	api.EnrolAgentRequest{},
+	api.RenewRequest{},
+	api.PollRequest{},
+	api.AnnounceRequest{},
+	api.PackageReport{},
+	api.MirrorUsage{},
+	api.Content{},
+	api.ImageObject{},
 }
 
 // api.MemberClient leaves out the optional fields with the name that a released node refuses. That must
