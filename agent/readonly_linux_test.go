@@ -20,6 +20,7 @@ func TestReadOnlyFileSystem(t *testing.T) {
 	c.node("n1", "eu")
 	c.publish("app", "1.0", payload(1, 100<<10))
 	c.publish("app", "2.0", payload(2, 100<<10))
+	c.publish("tool", "1.0", payload(3, 100<<10))
 	cfg := c.config()
 	stop := start(t, cfg)
 	require.Equal(t, api.StateSucceeded, c.await(c.order(api.KindInstall, "app", "1.0")).State)
@@ -49,8 +50,11 @@ func TestReadOnlyFileSystem(t *testing.T) {
 	stop = start(t, cfg)
 	defer stop()
 	nextPoll("the agent starts", func(p api.PollRequest) bool { return degraded(p) && len(p.Held) == 1 })
+	unstored := c.order(api.KindInstall, "tool", "1.0")
+	nextPoll("polls go on", func(p api.PollRequest) bool { return degraded(p) && len(p.Held) == 1 })
 
 	require.NoError(t, unix.Mount("", cfg.DataDir, "", unix.MS_REMOUNT|unix.MS_BIND, ""))
 	require.Equal(t, api.StateSucceeded, c.await(id).State)
+	require.Equal(t, api.StateSucceeded, c.await(unstored).State)
 	nextPoll("the machine is well", func(p api.PollRequest) bool { return p.Readiness.Degraded == "" })
 }

@@ -132,6 +132,9 @@ func (m *Membership) Update(ctx context.Context, news *api.TrustNews, from strin
 		if !confirmed {
 			err = m.keepFallback(from)
 		} else {
+			m.mu.Lock()
+			m.revoked.KeyIDs = revoked.KeyIDs // also if nothing can be written; the version follows once that works
+			m.mu.Unlock()
 			err = m.dropFallback()
 		}
 		if err != nil {

@@ -88,6 +88,7 @@ type Poller struct {
 
 	mu        sync.Mutex // for the fields of a request, which the test of a new binary also builds
 	lastIndex uint64
+	cutOff    bool // what the last answer said
 	settings  api.AgentSettings
 	spread    api.Duration
 	renewedAt time.Time // last renewal of a certificate that was not valid yet
@@ -340,6 +341,9 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 		p.log.Warn("reading the labels failed", telemetry.KeyError, err)
 	}
 	waiting := len(reports)
+	if p.cutOff { // the node acknowledges nothing: an inventory would come with every poll, and hide what is behind it
+		reports = slices.DeleteFunc(reports, func(r api.Report) bool { return r.Inventory != nil })
+	}
 	reports = splitInventory(reports)
 	activity, progress := p.Executor.Activity()
 	readiness := p.cfg.Readiness()
@@ -373,7 +377,9 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 	p.membership.RemoveIncidents(len(req.Incidents))
 	p.updateTrust(ctx, resp)
 	accepted, err := p.journal.Accept(toLocalClock(p.membership.VerifyCommands(resp.Commands), resp.Now, time.Now()))
-	if err != nil {
+	if install.IsUnwritable(err) { // the node sends them again
+		p.log.Warn("commands not stored: the disk is full or read-only", telemetry.KeyError, err)
+	} else if err != nil {
 		return err
 	}
 	for _, id := range resp.Cancel {
@@ -402,7 +408,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 	defer p.mu.Unlock()
 	// A node answers with a lower index only if the leader does not know the higher one
 	// either: then another node has lied.
-	p.lastIndex = resp.Index
+	p.lastIndex, p.cutOff = resp.Index, resp.CutOff
 	changed := p.client.Nodes.Update(resp.Nodes) || resp.StartSpread != p.spread
 	p.spread = resp.StartSpread
 	if resp.Settings != nil && resp.Settings.Version != p.settings.Version {

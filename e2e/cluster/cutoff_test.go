@@ -41,8 +41,8 @@ func TestCutOffRegionGoesOn(t *testing.T) {
 	ship.Kill()
 	require.NoError(t, os.WriteFile(m.Path("cut"), nil, 0o600))
 	ship.Start()
+	m.Eventually("both have finished", func() bool { return strings.Count(aboard("commands"), "keeps its result, succeeded") == 2 })
 	for _, a := range agents {
-		m.AwaitLog(a.ID, "command succeeded")
 		a.Kill()
 		a.Start()
 	}

@@ -71,7 +71,7 @@ func TestNotify(t *testing.T) {
 	nodes := m.Cluster()
 	m.Env = []string{"REDFLAG_SERVER=" + nodes["n1"].Runtime.API + "," + nodes["n2"].Runtime.API + "," + nodes["n3"].Runtime.API}
 	m.Run("settings", "set", "events.silent_after=1h")
-	m.Agent("a1", "eu", m.First)
+	m.Agent("a1", "shop", m.First) // in a region without a node, which the loss of one does not cut off
 	m.AwaitIdle(1)
 	m.Run("operator", "create", "notify", "--role", "viewer", "--out", m.Path("viewer.json"))
 	follow := m.Start("follow", "events", "--follow", "--credential", m.Path("viewer.json"))

@@ -46,7 +46,7 @@ func TestPayloadGoesBadOnDisk(t *testing.T) {
 	neighbour := m.Agent("neighbour", "eu", n1)
 	m.AwaitIdle(2)
 
-	good := harness.Random(2, 1<<20)
+	good := harness.Random(2, 3<<20)
 	m.Run("settings", "set", "node.upload_limit=8mbit") // so that the node cannot send everything before a peer is asked
 	m.Publish("2.0.0", good)
 	m.RollOut("--version", "2.0.0", "--to", "agent:owner")
@@ -64,9 +64,11 @@ func TestPayloadGoesBadOnDisk(t *testing.T) {
 	next := harness.Random(3, 1<<20)
 	m.Publish("3.0.0", next)
 	corrupt(m, "n1", next)
-	m.Run("rollout", "create", "app", "--version", "3.0.0", "--to", "agent:neighbour")
+	var r harness.Rollout
+	m.RunJSON(&r, "rollout", "create", "app", "--version", "3.0.0", "--to", "agent:neighbour")
 	m.Eventually("the node notices", func() bool { return strings.Contains(m.Run("audit"), "payload damaged") })
 	require.Equal(t, string(good), m.Installed("neighbour"), "the old version runs on")
+	require.NotEqual(t, "succeeded", m.CommandOf(r, "neighbour").State)
 	require.NotContains(t, m.Log("neighbour"), badPiece)
 	require.Zero(t, neighbour.Stop(), "an agent in the middle of a download stops cleanly")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -124,6 +125,7 @@ func (a *Audit) logRecords(ctx context.Context, records []api.AuditRecord) {
 type auditQueue struct {
 	mu      sync.Mutex
 	waiting []api.AuditRecord
+	logged  int // how many of them are in the node's log
 	dropped int
 }
 
@@ -149,8 +151,17 @@ func (q *auditQueue) take() (records []api.AuditRecord, dropped int) {
 	defer q.mu.Unlock()
 	k := min(len(q.waiting), 100)
 	records, q.waiting = q.waiting[:k:k], q.waiting[k:]
-	dropped, q.dropped = q.dropped, 0
+	dropped, q.dropped, q.logged = q.dropped, 0, max(0, q.logged-k)
 	return records, dropped
+}
+
+// unlogged returns the events that it has not returned before. They stay in the queue.
+func (q *auditQueue) unlogged() []api.AuditRecord {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	records := slices.Clone(q.waiting[q.logged:])
+	q.logged = len(q.waiting)
+	return records
 }
 
 // Later records something that has happened, without waiting until it is replicated.
@@ -201,9 +212,12 @@ func (e *eventRates) allow(who string, now time.Time) bool {
 	return e.each.Allow(who, now, eventsPerMinute, eventBurst) && e.all.AllowN(now, 1)
 }
 
-// Run replicates queued events until ctx ends. Without a leader they stay queued.
+// Run replicates queued events until ctx ends. Without a leader they stay queued, and are logged.
 func (a *Audit) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, a.replica.Pause(auditEvery)) {
+		if a.replica.Leaderless() {
+			a.logRecords(ctx, a.queue.unlogged())
+		}
 		if !a.replica.Cluster.HasLeader() {
 			continue // each try would log the records again, on a ship for days
 		}
@@ -217,12 +231,9 @@ func (a *Audit) Run(ctx context.Context) error {
 // Flush replicates the rest of the queue. Call it when no more events can occur. A node
 // that has long been without a leader only logs the events.
 func (a *Audit) Flush(ctx context.Context) error {
-	for a.replica.Leaderless() {
-		records, _ := a.queue.take()
-		if len(records) == 0 {
-			return nil
-		}
-		a.logRecords(ctx, records)
+	if a.replica.Leaderless() {
+		a.logRecords(ctx, a.queue.unlogged())
+		return nil
 	}
 	for {
 		if more, err := a.writeAuditBatch(ctx); !more || err != nil {

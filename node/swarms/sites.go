@@ -143,15 +143,19 @@ func warning(s *api.SwarmSite, apart int, banned []string, corrupt int64) string
 		return ""
 	}
 	crossed := fmt.Sprintf("%.1f copies crossed the link of site %s: ", s.DownCopies, s.Site)
+	var reasons []string
 	if banned = slices.Compact(slices.Sorted(slices.Values(banned))); len(banned) > 0 {
-		return crossed + "neighbours say that they got corrupt data from " + strings.Join(banned[:min(len(banned), maxNamed)], ", ") +
-			", and avoid it for a while (check its disk and memory, and upgrade its agent)"
+		reasons = append(reasons, "neighbours say that they got corrupt data from "+strings.Join(banned[:min(len(banned), maxNamed)], ", ")+
+			", and avoid it for a while (check its disk and memory, and upgrade its agent)")
+	} else if corrupt > 0 {
+		reasons = append(reasons, "its machines got corrupt data, and avoid the sender for a while (redflag audit names it)")
 	}
-	if corrupt > 0 {
-		return crossed + "its machines got corrupt data, and avoid the sender for a while (redflag audit names it)"
+	// A ban keeps the sender apart, and the neighbour that had nobody else.
+	if explained := 2 * max(len(banned), len(reasons)); apart > explained {
+		reasons = append(reasons, fmt.Sprintf("%d of its %d machines cannot reach the others (does the network isolate its clients, or a firewall close the swarm's port?)", apart, s.Agents))
 	}
-	if apart > 0 {
-		return crossed + fmt.Sprintf("%d of its %d machines cannot reach the others (does the network isolate its clients, or a firewall close the swarm's port?)", apart, s.Agents)
+	if len(reasons) > 0 {
+		return crossed + strings.Join(reasons, "; ")
 	}
 	return crossed + "its machines reach each other, but slowly or only in part (do they share the same site label by mistake?)"
 }

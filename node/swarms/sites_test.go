@@ -50,9 +50,10 @@ func TestSitesOf(t *testing.T) {
 
 	wary := member("kiosk", 100, 0, 0)
 	wary.Banned = []string{"till-1"}
-	warning := sitesOf([]api.SwarmMember{member("kiosk", 100, 0, 0), wary, wary})[0].Warning
+	warning := sitesOf([]api.SwarmMember{member("kiosk", 100, 0, 0), wary})[0].Warning
 	require.Contains(t, warning, "corrupt data from till-1, and avoid")
 	require.NotContains(t, warning, "firewall")
+	require.Contains(t, sitesOf([]api.SwarmMember{wary, wary, wary, wary})[0].Warning, "4 of its 4 machines cannot reach", "one ban does not explain that")
 }
 
 func TestSaturation(t *testing.T) {
