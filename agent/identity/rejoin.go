@@ -72,7 +72,7 @@ func (r *Rejoiner) attempt(ctx context.Context, code api.Code) error {
 	if err != nil {
 		return err
 	}
-	token, _ := pki.ParseRegistrationToken(r.Config.Token) // without one the agent can only be admitted
+	token, _ := pki.ParseRegistrationToken(r.Config.Token)         // without one the agent can only be admitted
 	expired := !time.Now().Before(r.Membership.creds.ValidUntil()) // then it is the renewal that has failed
 	unknown := code == api.CodeBehind || (code == api.CodeDenied && expired)
 	switch {

@@ -18,7 +18,6 @@ import (
 	"redflag/api"
 	"redflag/trust"
 	"redflag/trust/pki"
-	"redflag/trust/signing"
 	"redflag/trust/trusttest"
 )
 
@@ -60,8 +59,7 @@ func TestOnlyTheRootKeysNameAnotherCA(t *testing.T) {
 	bundle, err := pki.Bundle(old.CertificatePEM())
 	require.NoError(t, err)
 	named := func(by *trusttest.Repository, at time.Time) {
-		root, err := by.Keys().ChangeRoot(signing.RootChange{CA: &trust.NamedCA{Key: bundle[0].Key, At: at}}, time.Now())
-		require.NoError(t, err)
+		root := by.RootNaming(trust.NamedCA{Key: bundle[0].Key, At: at})
 		secondRoot.Store(&root)
 	}
 

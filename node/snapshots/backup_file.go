@@ -92,7 +92,7 @@ func packFile(archive *tar.Writer, f packed, count *counter) error {
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer in.Close() //nolint:errcheck // it was only read
 	info, err := in.Stat()
 	if err != nil {
 		return err

@@ -97,7 +97,7 @@ func (b *Backup) Verify(ctx context.Context) (c Contents, err error) {
 	if err != nil {
 		return c, err
 	}
-	if err := errors.Join(r.Do(), r.Close()); err != nil {
+	if err := errors.Join(r.Do(), r.Close()); err != nil { //nolint:contextcheck // a swap of files is not given up half-way
 		return c, err
 	}
 	for _, name := range databases {

@@ -158,3 +158,11 @@ func (r *Repository) OnlineKey() []byte {
 	require.NoError(r.tb, err)
 	return public
 }
+
+// RootNaming returns a next root that names a CA. The repository does not serve it.
+func (r *Repository) RootNaming(ca trust.NamedCA) []byte {
+	r.tb.Helper()
+	root, err := r.keys.ChangeRoot(signing.RootChange{CA: &ca}, r.now)
+	require.NoError(r.tb, err)
+	return root
+}
