@@ -244,6 +244,9 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	n1.set(map[api.SettingKey]string{api.SettingClusterRaftTimeout: "5s"})
 	n2.says("config", api.StatusCritical, "the cluster wants 5s")
 	n2.stop()
+	terms, err := os.ReadFile(n2.node.cfg.path("voting.json"))
+	require.NoError(t, err)
+	require.Contains(t, string(terms), `"5s"`, "it knows this also if no other node answers in time")
 	n1.says("gossip", api.StatusWarn, "n2")
 	n1.says("raft", api.StatusWarn, "2 of 3 voters")
 

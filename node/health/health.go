@@ -156,7 +156,7 @@ type Config struct {
 	// UnknownAgents returns the machines that poll this node in vain.
 	UnknownAgents func() []api.UnknownAgent
 	// SaveVotingTerms saves what the node has to check before it votes after its next start. It is
-	// called after each round of checks, so that a node which has reported a contradiction remembers it.
+	// called every few seconds, and when the node stops.
 	SaveVotingTerms func()
 	Logger          hclog.Logger
 }
@@ -178,15 +178,16 @@ func (mon *Monitor) Last() ([]api.Check, time.Duration) {
 
 // Run runs the checks until ctx ends.
 func (mon *Monitor) Run(ctx context.Context) error {
+	defer mon.cfg.SaveVotingTerms()
 	nextProbe := time.Time{}
 	for {
 		if now := time.Now(); now.After(nextProbe) {
 			nextProbe = now.Add(mon.replica.Pause(probeRound))
 			mon.probeOthers(ctx)
 			mon.timeDisk()
+			mon.cfg.SaveVotingTerms()
 		}
 		mon.runChecks()
-		mon.cfg.SaveVotingTerms()
 		if !backoff.Sleep(ctx, mon.replica.Pause(healthRound)) {
 			return nil
 		}
