@@ -30,7 +30,8 @@ func TestThreeDaysCutOff(t *testing.T) {
 	tier.CI(t, "a node that starts without a leader holds polls for ten seconds")
 	clock := &skewedClock{}
 	shore := startWith(t, func(c *Config) { c.leaderClock, c.Region = clock.now, "shore" })
-	shore.set(map[api.SettingKey]string{api.SettingPollIdle: "1s", api.SettingNodeLostAfter: "5s"})
+	// The agents poll only when the test does it for them. node/events tests that a cut hides their silence.
+	shore.set(map[api.SettingKey]string{api.SettingPollIdle: "1s", api.SettingNodeLostAfter: "5s", api.SettingSilentAfter: "1000h"})
 	ship := shore.join("n2", nonVoter)
 	paths := map[string]string{"a1": "/v1/agents/a1/poll?" + api.QueryAnnounces, "a2": "/v1/agents/a2/poll"}
 	agents := []*member{ship.member("a1"), ship.member("a2")}
