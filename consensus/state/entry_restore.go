@@ -161,5 +161,8 @@ func (t *tx) addSignedArtifacts(file []byte) {
 // theftAfterBackup reports whether e names a theft that a restore has lost. The restore has removed the
 // node, but has brought back the keys that the thief has.
 func (t *tx) theftAfterBackup(e RemoveNode) bool {
-	return e.Stolen && checkID("node", e.ID) == nil && t.lastRestore().Event != 0 && !t.get(idKey(keyTheft, e.ID), &theftRow{})
+	var known theftRow // an ID can be used again, and stolen again
+	t.get(idKey(keyTheft, e.ID), &known)
+	restore := t.lastRestore()
+	return e.Stolen && checkID("node", e.ID) == nil && restore.Event != 0 && known.RemovedAt.Before(restore.At)
 }

@@ -106,4 +106,5 @@ func TestATheftCanBeRecordedAgainAfterARestore(t *testing.T) {
 	require.True(t, ok)
 	require.Contains(t, theft.Left, api.TheftOnlineKey)
 	r.refuses(api.CodeNotFound, stolen)
+	r.must(RecordRestore{}, stolen)
 }

@@ -102,6 +102,9 @@ func TestSnapshotBringsAClusterBack(t *testing.T) {
 	m.RunJSON(&saved, "snapshot", "save", m.Path("later.snapshot"))
 	require.EqualValues(t, 1, saved.Epoch)
 
+	_, errOut, err = m.Try("nodes", "remove", "n1", "--stolen")
+	require.Error(t, err)
+	require.Contains(t, errOut, "the only one")
 	require.Contains(t, m.Run("nodes", "remove", "n3", "--stolen"), "the CA and all certificates are new", "the restore has brought back its keys")
 
 	procs["n2"].Start() // with its old data: its key is revoked

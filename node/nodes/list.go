@@ -57,6 +57,10 @@ func (n *Nodes) Remove(r *http.Request) (any, error) {
 	if _, ok := n.replica.State().Node(id); !ok && (!stolen || !restored) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no node %q", id).WithHint("list the nodes: redflag nodes")
 	}
+	if all := n.replica.State().Nodes(); stolen && restored && len(all) == 1 && all[0].ID == id {
+		return nil, api.Errorf(api.CodeConflict, "node %s is the restored node, and the only one", id).
+			WithHint("if its former host was stolen, replace the keys under another name: redflag nodes remove %s-old --stolen", id)
+	}
 	for _, m := range n.All() {
 		if m.ID == id && m.Alive && !stolen {
 			return nil, api.Errorf(api.CodeConflict, "node %s is still running", id).
