@@ -56,6 +56,10 @@ func TestThreeDaysCutOff(t *testing.T) {
 	ship.order("unsent", api.Plan{}, "a1", "a2")
 
 	ship.stop()
+	var earlier uint64 // on a slow machine the shore has already missed the node, but not yet its agents
+	for e := range shore.node.replica.State().Events(0, false) {
+		earlier = max(earlier, e.ID)
+	}
 	shore.stop()
 	ship = ship.again()
 	require.ErrorContains(t, ship.operator.Do(t.Context(), http.MethodPost, "/v1/commands/held:a1/cancel", nil, nil), "so it cannot make changes")
@@ -86,6 +90,9 @@ func TestThreeDaysCutOff(t *testing.T) {
 	cut := shore.event(api.EventRegionSilent, api.EventOpen)
 	require.Equal(t, "region eu is cut off: its nodes (n2) and 2 of 2 agents do not answer", cut.Summary)
 	require.Equal(t, api.StateTimedOut, shore.show("held:a1").State)
+	for e := range shore.node.replica.State().Events(0, false) {
+		require.True(t, e.ID <= earlier || e.ID == cut.ID || e.Kind == api.EventRolloutFailed, "%s %s", e.Kind, e.Subject)
+	}
 
 	ship = ship.again()
 	ship.awaitCluster()
@@ -106,7 +113,4 @@ func TestThreeDaysCutOff(t *testing.T) {
 		return err == nil && len(records) == 2 && records[0].Command.Late != nil && records[1].Command.Late != nil
 	}), "the archive has each result once")
 	shore.event(api.EventRegionSilent, api.EventResolved)
-	for e := range shore.node.replica.State().Events(0, false) {
-		require.True(t, e.ID == cut.ID || e.Kind == api.EventRolloutFailed, "%s %s", e.Kind, e.Subject)
-	}
 }

@@ -221,9 +221,9 @@ func TestHealthSeesDiskTrouble(t *testing.T) {
 }
 
 // Of three nodes, one has a wrong clock and another configuration and then stops, and one has
-// another version.
+// another version. It runs alone: under the race detector, the nodes of seven other tests would
+// take the processor from its elections.
 func TestHealthSeesTheOthers(t *testing.T) {
-	t.Parallel()
 	tier.CI(t, "waits for three nodes to lose their leader and elect another")
 	n1 := startWith(t, patient)
 	clock := &skewedClock{}
