@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install"
+	"redflag/agent/journal"
 	"redflag/api"
 )
 
@@ -198,4 +199,17 @@ func TestStepsAreTimed(t *testing.T) {
 		names = append(names, s.Name)
 	}
 	require.Equal(t, []string{"verifying", "downloading", "installing", "checking"}, names)
+}
+
+// A cancelled command must not end as failed because the release of its deadline's timer was quicker.
+func TestCancelKeepsItsCause(t *testing.T) {
+	m := newMachine(t)
+	cmd := command(1)
+	cmd.Terms = &api.Terms{End: time.Now().Add(time.Hour)}
+	for range 100_000 {
+		m.tasks = nil
+		task := m.addTask(t.Context(), &journal.Entry{Command: cmd})
+		require.NoError(t, m.Cancel(cmd.ID))
+		require.Equal(t, errCancelled, context.Cause(task.ctx))
+	}
 }

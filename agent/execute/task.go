@@ -72,13 +72,13 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	if t.cmd.Terms != nil {
 		t.terms, deadline = *t.cmd.Terms, t.cmd.Terms.End
 	}
-	work, cancel := context.WithCancelCause(ctx)
-	t.ctx, t.cancel = work, cancel
+	// The deadline's context is the parent. As the child, it could be stopped before the cause has reached it.
+	stop := func() {}
 	if !deadline.IsZero() {
-		limited, stop := context.WithDeadlineCause(work, deadline, errDeadline)
-		context.AfterFunc(work, stop)
-		t.ctx = limited
+		ctx, stop = context.WithDeadlineCause(ctx, deadline, errDeadline)
 	}
+	t.ctx, t.cancel = context.WithCancelCause(ctx)
+	context.AfterFunc(t.ctx, stop)
 	e.tasks = append(e.tasks, t)
 	return t
 }
