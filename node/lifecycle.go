@@ -217,6 +217,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Download: n.download, Upload: n.upload},
 	})
 	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.log)
+	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,
 		Upload: n.upload, Download: n.download, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,

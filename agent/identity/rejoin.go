@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
@@ -17,6 +15,7 @@ import (
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/rootoffer"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 	"redflag/trust/pki"
@@ -65,7 +64,10 @@ func (r *Rejoiner) AfterPoll(ctx context.Context, failure error) (reconnect bool
 	return err == nil
 }
 
-var errNotRestored = errors.New("nothing points to a restore")
+var (
+	errNotRestored = errors.New("nothing points to a restore")
+	errSameCA      = errors.New("the node has a CA that this agent trusts")
+)
 
 func (r *Rejoiner) attempt(ctx context.Context, code api.Code) error {
 	trusted, err := pki.Bundle(r.Membership.creds.Authorities())
@@ -92,31 +94,9 @@ func (r *Rejoiner) attempt(ctx context.Context, code api.Code) error {
 // namedCA returns the CA that the root keys have named later than the trusted ones were created.
 func (r *Rejoiner) namedCA(ctx context.Context, trusted []pki.AuthorityInfo) (trust.NamedCA, error) {
 	found := false
-	var sameCA atomic.Bool
-	conf := &tls.Config{
-		MinVersion: tls.VersionTLS13, ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP},
-		InsecureSkipVerify: true, //nolint:gosec // it carries only roots, which are verified by their signatures
-		VerifyConnection: func(s tls.ConnectionState) error {
-			leaf := s.PeerCertificates[0]
-			id, err := pki.ClaimedIdentity(leaf)
-			sameCA.Store(slices.ContainsFunc(trusted, func(ca pki.AuthorityInfo) bool { return ca.ID == pki.Issuer(leaf) }))
-			if err != nil || id.ClusterID != r.Membership.creds.Identity().ClusterID || sameCA.Load() {
-				return errNotRestored
-			}
-			return nil
-		},
-	}
-	stranger := nodes.NewClient(r.Nodes, func(string) *tls.Config { return conf }, r.Config.Logger)
-	defer stranger.Close()
 	for _, n := range r.Nodes.Ranked() {
-		root, err := r.Targets.newestRoot(ctx, func(ctx context.Context, name string, maxLength int64) (b []byte, err error) {
-			err = stranger.Call(ctx, n, func(ctx context.Context, _ api.NodeAddr, c *api.Client) error {
-				b, err = c.Raw(ctx, "/v1/enrol/roots/"+strings.TrimSuffix(name, ".root.json"), maxLength)
-				return err
-			})
-			return b, err
-		})
-		if sameCA.Load() {
+		root, err := r.Targets.newestRoot(ctx, r.offeredRoots(n.Addr, trusted))
+		if errors.Is(err, errSameCA) {
 			break // the others may be beyond a cut, and each would hold up the next poll for a minute
 		}
 		if err != nil {
@@ -133,6 +113,29 @@ func (r *Rejoiner) namedCA(ctx context.Context, trusted []pki.AuthorityInfo) (tr
 	}
 	return trust.NamedCA{}, api.Errorf(api.CodeDenied, "a node says that it belongs to this cluster, but has another CA").
 		WithHint("if the cluster was restored, an operator lets agents return with: redflag keys rotate online")
+}
+
+// offeredRoots reads roots from the handshakes of a node that says it belongs to this cluster, and has
+// none of the trusted CAs.
+func (r *Rejoiner) offeredRoots(addr string, trusted []pki.AuthorityInfo) trust.FetchFunc {
+	dialer := r.Nodes.Dialer(r.Config.Logger)
+	return func(ctx context.Context, name string, _ int64) ([]byte, error) {
+		chain, err := nodes.ShownChain(ctx, dialer, addr, pki.ALPNHTTP, rootoffer.Protocol(name))
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(trusted, func(ca pki.AuthorityInfo) bool { return ca.ID == pki.Issuer(chain[0]) }) {
+			return nil, errSameCA
+		}
+		if id, err := pki.ClaimedIdentity(chain[0]); err != nil || id.ClusterID != r.Membership.creds.Identity().ClusterID {
+			return nil, errNotRestored
+		}
+		root, ok := rootoffer.Find(chain)
+		if !ok {
+			return nil, api.Errorf(api.CodeNotFound, "%s offers no %s", addr, name)
+		}
+		return root, nil
+	}
 }
 
 // join gets a certificate from a node with this CA: for the enrolled key or, if the cluster does not

@@ -1,11 +1,11 @@
 package identity
 
 import (
+	"bytes"
 	"crypto/tls"
 	"encoding/json"
 	"net"
 	"net/http"
-	"path"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -16,6 +16,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/rootoffer"
 	"redflag/trust"
 	"redflag/trust/pki"
 	"redflag/trust/trusttest"
@@ -31,18 +32,20 @@ func TestOnlyTheRootKeysNameAnotherCA(t *testing.T) {
 	agent := pki.Identity{ClusterID: "c1", Role: pki.RoleAgent, ID: "a1", Region: "eu"}
 	_, nodeCreds := member(t, old, pki.Identity{ClusterID: "c1", Role: pki.RoleNode, ID: "n1", Region: "eu"}, time.Now())
 	var secondRoot atomic.Pointer[[]byte]
-	addr := serveAs(t, nodeCreds, func(w http.ResponseWriter, r *http.Request) {
-		var req api.RenewRequest
-		switch root := secondRoot.Load(); {
-		case root != nil && path.Base(r.URL.Path) == "2":
-			_, _ = w.Write(*root)
-		case json.NewDecoder(r.Body).Decode(&req) == nil:
-			cert, _ := old.Sign(req.CSR, agent, time.Hour, time.Now())
-			_ = json.NewEncoder(w).Encode(api.RenewResponse{Certificate: cert, Authorities: old.CertificatePEM()})
-		default:
-			w.WriteHeader(http.StatusNotFound)
-			_ = json.NewEncoder(w).Encode(api.Errorf(api.CodeNotFound, "no such root"))
+	var requests atomic.Int32
+	conf := nodeCreds.ServerTLS(pki.ALPNHTTP)
+	rootoffer.Serve(conf, func(file string) ([]byte, bool) {
+		if root := secondRoot.Load(); root != nil && file == "2.root.json" {
+			return *root, true
 		}
+		return nil, false
+	})
+	addr := serveTLS(t, conf, func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		var req api.RenewRequest
+		_ = json.NewDecoder(r.Body).Decode(&req)
+		cert, _ := old.Sign(req.CSR, agent, time.Hour, time.Now())
+		_ = json.NewEncoder(w).Encode(api.RenewResponse{Certificate: cert, Authorities: old.CertificatePEM()})
 	})
 
 	dir, creds := member(t, present, agent, time.Now())
@@ -68,7 +71,10 @@ func TestOnlyTheRootKeysNameAnotherCA(t *testing.T) {
 	require.ErrorIs(t, r.attempt(t.Context(), api.CodeUnavailable), errNotRestored, "other keys name it")
 	named(repo, time.Now().Add(-36*time.Hour))
 	require.ErrorContains(t, r.attempt(t.Context(), api.CodeUnavailable), "has another CA", "it was named before it was replaced")
+	secondRoot.Store(new(bytes.Repeat([]byte(" "), trust.MaxRootLength)))
+	require.ErrorIs(t, r.attempt(t.Context(), api.CodeUnavailable), errNotRestored, "it is no root")
 	require.Equal(t, present.CertificatePEM(), creds.Authorities())
+	require.Zero(t, requests.Load(), "the agent has talked to a server that it could not verify")
 
 	named(repo, time.Now())
 	require.NoError(t, r.attempt(t.Context(), api.CodeUnavailable))
@@ -94,10 +100,15 @@ func member(t *testing.T, ca *pki.Authority, id pki.Identity, from time.Time) (s
 // serveAs answers with a node's credentials, and returns the address.
 func serveAs(t *testing.T, creds *pki.Credentials, h http.HandlerFunc) string {
 	t.Helper()
+	return serveTLS(t, creds.ServerTLS(pki.ALPNHTTP), h)
+}
+
+func serveTLS(t *testing.T, conf *tls.Config, h http.HandlerFunc) string {
+	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	srv := &http.Server{ReadHeaderTimeout: time.Minute, Handler: h}
-	go func() { _ = srv.Serve(tls.NewListener(ln, creds.ServerTLS(pki.ALPNHTTP))) }()
+	go func() { _ = srv.Serve(tls.NewListener(ln, conf)) }()
 	t.Cleanup(func() { _ = srv.Close() })
 	return ln.Addr().String()
 }

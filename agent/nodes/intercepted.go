@@ -40,7 +40,7 @@ func Secure(ctx context.Context, dialer *outbound.Dialer, addr string, handshake
 			WithHint("if a firewall inspects TLS, exempt this address; if the network has a captive portal, sign in to it")
 	}
 	if strings.Contains(err.Error(), "protocol version") { // crypto/tls has no value for these errors
-		if issuer, ok := foreignIssuer(dialer.Secure(ctx, addr, showCertificate)); ok {
+		if issuer, ok := foreignIssuer(refuseCertificate(ctx, dialer, addr)); ok {
 			return intercepted("without TLS 1.3 and with a certificate issued by " + issuer)
 		}
 		return intercepted("without TLS 1.3")
@@ -57,9 +57,20 @@ func Secure(ctx context.Context, dialer *outbound.Dialer, addr string, handshake
 	return err
 }
 
-// showCertificate performs a handshake that fails as soon as the server has shown its certificate.
-func showCertificate(ctx context.Context, raw net.Conn) error {
-	return tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS12, ServerName: pki.NodeServerName, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
+// ShownChain returns the certificates that the server at addr shows to a client with these ALPN protocols.
+// They are not verified, and the handshake ends there.
+func ShownChain(ctx context.Context, dialer *outbound.Dialer, addr string, protos ...string) ([]*x509.Certificate, error) {
+	err := refuseCertificate(ctx, dialer, addr, protos...)
+	if refused, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(refused.UnverifiedCertificates) > 0 {
+		return refused.UnverifiedCertificates, nil
+	}
+	return nil, fmt.Errorf("%s shows no certificate: %w", addr, err)
+}
+
+// refuseCertificate performs a handshake that trusts nobody, and so fails as soon as the server has shown its certificate.
+func refuseCertificate(ctx context.Context, dialer *outbound.Dialer, addr string, protos ...string) error {
+	conf := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: pki.NodeServerName, RootCAs: x509.NewCertPool(), NextProtos: protos}
+	return dialer.Secure(ctx, addr, func(ctx context.Context, raw net.Conn) error { return tls.Client(raw, conf).HandshakeContext(ctx) })
 }
 
 // foreignIssuer returns the issuer of the certificate that err refuses, in quotes, unless that is the CA of

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
 
+	"redflag/internal/rootoffer"
 	"redflag/node/web"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"
@@ -48,6 +49,7 @@ type Port struct {
 
 	enrolled Enrolled
 	ready    chan struct{} // closed once enrolled is set
+	roots    atomic.Pointer[func(file string) ([]byte, bool)]
 }
 
 // Enrolled returns an error unless the member id is enrolled with the key of
@@ -73,6 +75,16 @@ func New(ln net.Listener, creds *pki.Credentials, log hclog.Logger) *Port {
 func (m *Port) Admit(enrolled Enrolled) {
 	m.enrolled = enrolled
 	close(m.ready)
+}
+
+// OfferRoots shows the roots that lookUp returns to anybody who asks in a handshake; see package rootoffer.
+func (m *Port) OfferRoots(lookUp func(file string) ([]byte, bool)) { m.roots.Store(&lookUp) }
+
+func (m *Port) offeredRoot(file string) ([]byte, bool) {
+	if lookUp := m.roots.Load(); lookUp != nil {
+		return (*lookUp)(file)
+	}
+	return nil, false
 }
 
 // Cut closes the connections of members whose key is revoked, and returns how
@@ -102,6 +114,7 @@ func (m *Port) Run(ctx context.Context) error {
 	defer stop()
 	conf := m.creds.ServerTLS(pki.ALPNHTTP, pki.ALPNRaft, pki.ALPNGossip, pki.ALPNSwarm)
 	conf.SetSessionTicketKeys([][32]byte{m.creds.TicketKey()})
+	rootoffer.Serve(conf, m.offeredRoot)
 	for {
 		raw, err := m.ln.Accept()
 		if err != nil {

@@ -9,7 +9,6 @@ import (
 func (m *Metadata) Routes() []web.Route {
 	return []web.Route{
 		web.On("GET /v1/tuf/{file}", web.Members, m.File),
-		web.On("GET /v1/enrol/roots/{version}", web.Strangers, m.RootFile),
 		{Pattern: "GET /v1/tuf/{file}", Caller: web.Operators, Handler: m.File, Doc: web.Doc{
 			ID: "getMetadataFile", Summary: "A file of the signed TUF metadata",
 			Out: map[string]any{},

@@ -3,11 +3,11 @@ package metadata
 import (
 	"crypto"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -196,15 +196,14 @@ func (md *Metadata) File(r *http.Request) (any, error) {
 	return web.Raw{ContentType: "application/json", Body: b}, nil
 }
 
-// RootFile returns a version of the root to anybody. An agent that trusts another CA than the cluster has
-// can prove nothing, and looks for a root that names that CA; see trust.NamedCA.
-func (md *Metadata) RootFile(r *http.Request) (any, error) {
-	version, err := strconv.ParseUint(r.PathValue("version"), 10, 31)
-	b, ok := md.replica.State().TrustFile(fmt.Sprintf("%d.root.json", version))
-	if err != nil || !ok || md.replica.State().LastRestore().At.IsZero() {
-		return nil, api.Errorf(api.CodeNotFound, "there is no such root here")
+// RootForStrangers returns a file such as 2.root.json if the cluster was restored. An agent that trusts
+// another CA than the cluster has can prove nothing, and looks for a root that names that CA; see trust.NamedCA.
+func (md *Metadata) RootForStrangers(file string) ([]byte, bool) {
+	version, ok := strings.CutSuffix(file, ".root.json")
+	if _, err := strconv.ParseUint(version, 10, 31); err != nil || !ok || md.replica.State().LastRestore().At.IsZero() {
+		return nil, false
 	}
-	return web.Raw{ContentType: "application/json", Body: b}, nil
+	return md.replica.State().TrustFile(file)
 }
 
 // UnsignedSinceRestore returns the roles that operators have not signed since the cluster was restored.
