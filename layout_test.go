@@ -21,7 +21,7 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"api", "internal/backoff", "internal/text", "packaging"},
+	{"api", "internal/backoff", "internal/rootoffer", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
 	{"internal/telemetry"},
 	{"trust"},
