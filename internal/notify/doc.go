@@ -2,5 +2,6 @@
 // a command. It runs on any machine that has a viewer's credential.
 //
 // For each destination it keeps a record of what was delivered, and writes the record after the delivery.
-// It must never skip an event, and repeats an event only if it is killed between delivering and recording it.
+// An event that a destination refuses stays in the record while later ones pass.
+// It must never lose an event, and repeats an event only if it is killed between delivering and recording it.
 package notify

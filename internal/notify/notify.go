@@ -26,6 +26,7 @@ type Notice struct {
 // The kinds of event that come from this package and not from the cluster. Their ID is 0.
 const (
 	KindUnreachable api.EventKind = "cluster_unreachable"
+	KindRefused     api.EventKind = "events_refused"
 	KindTest        api.EventKind = "test"
 )
 
@@ -132,12 +133,13 @@ func (n *Notifier) Poll(ctx context.Context) error {
 	var group sync.WaitGroup
 	for i, r := range n.relays {
 		group.Go(func() {
+			r.down = false
 			if err != nil {
 				errs[i] = r.unreachable(ctx, err)
 			} else {
 				errs[i] = r.poll(ctx, client)
 			}
-			errs[i] = errors.Join(errs[i], r.remind(ctx), r.record.save())
+			errs[i] = errors.Join(errs[i], r.retryRefused(ctx), r.remind(ctx), r.record.save())
 		})
 	}
 	group.Wait()

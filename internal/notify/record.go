@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -24,11 +25,16 @@ type record struct {
 	Destination string `json:"destination"`
 	Cluster     string `json:"cluster"`
 	// Start is the end of the feed at the first poll, and Seq the position up to which the feed has
-	// been passed on.
+	// been passed on or put into Refused.
 	Start uint64 `json:"start"`
 	Seq   uint64 `json:"seq"`
 	// Unresolved holds the delivered events whose resolution has not been delivered yet, keyed by keyOf.
 	Unresolved map[string]api.FleetEvent `json:"unresolved"`
+	// Refused holds the events that later ones have passed, each in its latest version, until the destination
+	// accepts them. The first is the next to be tried.
+	Refused []Notice `json:"refused,omitempty"`
+	// Failures is the number of polls in a row that have ended at the same undelivered event.
+	Failures int `json:"failures,omitempty"`
 	// FailingSince is the time of the first failed poll since the last successful poll.
 	FailingSince time.Time `json:"failing_since,omitzero"`
 	// BehindSince is when the end of the feed was first found to be before Seq or Start.
@@ -85,6 +91,32 @@ func (r *record) note(e *api.FleetEvent) {
 		delete(r.Unresolved, keyOf(e))
 	} else {
 		r.Unresolved[keyOf(e)] = *e
+	}
+}
+
+// refusedAt returns the position of an event of the current cluster in Refused, or -1.
+func (r *record) refusedAt(e *api.FleetEvent) int {
+	return slices.IndexFunc(r.Refused, func(n Notice) bool {
+		return n.ID == e.ID && n.Cluster == r.Cluster && keyOf(&n.FleetEvent) == keyOf(e)
+	})
+}
+
+func (r *record) isRefused(e api.FleetEvent) bool { return r.refusedAt(&e) >= 0 }
+
+// setAside moves the position past undelivered notices, and keeps them in Refused. A notice replaces an
+// earlier one of its event, which must never arrive after it.
+func (r *record) setAside(notices []Notice) {
+	for _, n := range notices {
+		r.Seq = max(r.Seq, n.Seq)
+		if n.State == api.EventResolved {
+			delete(r.Unresolved, keyOf(&n.FleetEvent))
+		}
+		if i := r.refusedAt(&n.FleetEvent); i >= 0 {
+			n.Update = n.Update || r.Refused[i].Update
+			r.Refused[i] = n
+		} else {
+			r.Refused = append(r.Refused, n)
+		}
 	}
 }
 

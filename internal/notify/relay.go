@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
 )
 
 // rewindAfter is how long a node may be behind the record before the record is rewound to match its feed.
@@ -21,6 +22,7 @@ type relay struct {
 	cfg    *Config
 	to     Destination
 	record *record
+	down   bool // a delivery has failed in this poll
 }
 
 func (r *relay) poll(ctx context.Context, c *api.Client) error {
@@ -32,6 +34,9 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 	if unresolved.Cluster != rec.Cluster {
 		if err := r.endExcept(ctx, nil); err != nil {
 			return err
+		}
+		if err := r.tellRefused(ctx, nil); err != nil { // the event is opened again for the new cluster
+			r.cfg.Logger.Warn("event not resolved", "to", r.to.Name(), "kind", string(KindRefused), telemetry.KeyError, err)
 		}
 		rec.Cluster, rec.Start, rec.Seq = unresolved.Cluster, unresolved.Seq, 0
 	}
@@ -83,26 +88,65 @@ func (r *relay) checkPosition(end uint64) error {
 // unwanted reports whether an event is not severe enough, or was resolved before the first poll.
 func (r *relay) unwanted(e api.FleetEvent) bool {
 	_, delivered := r.record.Unresolved[keyOf(&e)]
-	return !delivered && (e.Severity.Rank() < r.cfg.Severity.Rank() || e.State == api.EventResolved && e.Seq <= r.record.Start)
+	return !delivered && !r.record.isRefused(e) && (e.Severity.Rank() < r.cfg.Severity.Rank() || e.State == api.EventResolved && e.Seq <= r.record.Start)
 }
 
-// deliver sends events, and writes the record after each batch.
+// deliver sends events in order, and writes the record after each batch. It stops at a failure, which
+// usually means that the destination is down. Only after several such polls does it look for an event
+// that the destination refuses: see refused.go.
 func (r *relay) deliver(ctx context.Context, events []api.FleetEvent) error {
-	for batch := range slices.Chunk(events, r.to.Batch()) {
-		if err := send(ctx, r.to, r.notices(batch)); err != nil {
+	rec, size := r.record, r.to.Batch()
+	searching := rec.Failures%searchEvery == searchEvery-1
+	if searching {
+		size = 1
+	}
+	for len(events) > 0 {
+		if rec.isRefused(events[0]) { // this version waits in the place of the earlier one
+			rec.setAside(r.notices(events[:1]))
+			events = events[1:]
+			continue
+		}
+		batch := events[:min(size, len(events))]
+		if i := slices.IndexFunc(batch, rec.isRefused); i >= 0 {
+			batch = batch[:i]
+		}
+		done, err := len(batch), send(ctx, r.to, r.notices(batch))
+		switch {
+		case err == nil:
+			r.delivered(batch...)
+			size = min(2*size, r.to.Batch())
+		case searching && len(batch) > 1:
+			size = 1
+			continue
+		case searching:
+			done, err = r.pass(ctx, events, err)
+			size = 1
+		}
+		if err != nil {
+			if r.down = true; ctx.Err() == nil {
+				rec.Failures++
+			}
 			return err
 		}
-		for i := range batch {
-			r.record.note(&batch[i])
-		}
-		if err := r.record.save(); err != nil {
+		events, rec.Failures = events[done:], 0
+		if err := rec.save(); err != nil {
 			return err
-		}
-		for _, e := range batch {
-			r.cfg.Logger.Info("event passed on", "to", r.to.Name(), "event", e.ID, "kind", string(e.Kind), "state", string(e.State))
 		}
 	}
+	rec.Failures = 0
 	return nil
+}
+
+// delivered notes events that the destination has accepted. The caller saves the record.
+func (r *relay) delivered(events ...api.FleetEvent) {
+	for i := range events {
+		r.record.note(&events[i])
+		r.logDelivery(&events[i])
+	}
+}
+
+func (r *relay) logDelivery(e *api.FleetEvent) {
+	r.cfg.Logger.Info("event passed on", "to", r.to.Name(), "event", e.ID, "kind", string(e.Kind), "state", string(e.State))
 }
 
 func (r *relay) notices(events []api.FleetEvent) []Notice {
@@ -115,20 +159,26 @@ func (r *relay) notices(events []api.FleetEvent) []Notice {
 }
 
 // endExcept updates the record with the current text of the cluster's unresolved events, and resolves all other
-// delivered events: KindUnreachable, and those that a restored backup does not have.
+// delivered or refused events: KindUnreachable, and those that a restored backup does not have.
 func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) error {
 	gone := maps.Clone(r.record.Unresolved)
-	var due []api.FleetEvent
-	for _, e := range unresolved {
-		if _, delivered := gone[keyOf(&e)]; delivered {
-			r.record.note(&e)
-			delete(gone, keyOf(&e))
-		} else if !r.unwanted(e) { // the event is open again after a restore, or Config.Severity was lowered
-			due = append(due, e)
+	delete(gone, refusedKey) // tellRefused resolves it
+	for _, n := range r.record.Refused {
+		if n.State != api.EventResolved {
+			gone[keyOf(&n.FleetEvent)] = n.FleetEvent
 		}
 	}
-	for _, e := range gone {
-		due = append(due, resolved(e))
+	var due []api.FleetEvent
+	for _, e := range unresolved {
+		if _, known := gone[keyOf(&e)]; known && !r.record.isRefused(e) {
+			r.record.note(&e)
+		} else if !r.unwanted(e) { // the event is refused or open again after a restore, or Config.Severity was lowered
+			due = append(due, e)
+		}
+		delete(gone, keyOf(&e))
+	}
+	for _, key := range slices.Sorted(maps.Keys(gone)) {
+		due = append(due, resolved(gone[key]))
 	}
 	return r.deliver(ctx, due)
 }

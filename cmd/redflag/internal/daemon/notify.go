@@ -22,7 +22,8 @@ const notifyLong = `Pass events on: by mail, to Alertmanager, or to a command.
 This polls the cluster from any machine; the credential of a viewer is enough. It starts with
 the events that are unresolved, and after a restart continues where it stopped. An event is
 passed on when it opens, when it affects more agents, and when it is resolved. A destination
-that fails gets its events later.
+that is down gets its events later, in order. If it refuses one event and accepts others, later
+events pass, the refused one is tried again, and the destination gets the event events_refused.
 
 The command of --exec runs once for each event. It gets the event as JSON on its standard input,
 and in REDFLAG_EVENT_ID, _KIND, _SEVERITY, _STATE, _SUMMARY and _ADVICE. It must exit with 0
