@@ -133,7 +133,7 @@ func (n *Notifier) Poll(ctx context.Context) error {
 	var group sync.WaitGroup
 	for i, r := range n.relays {
 		group.Go(func() {
-			r.down = false
+			r.down, r.alarms = false, 0
 			if err != nil {
 				errs[i] = r.unreachable(ctx, err)
 			} else {

@@ -26,6 +26,12 @@ const (
 	maxRefused = 5000
 	// maxNamed is the number of events that KindRefused names.
 	maxNamed = 10
+	// scanAfter is how often one poll sends KindRefused before it offers later events instead.
+	scanAfter = 2
+	// maxAlarms is how often one poll may send KindRefused to get past events. tellRefused may add one update.
+	maxAlarms = 4
+	// dropAfter is how long a refused event is kept after it was resolved.
+	dropAfter = 7 * 24 * time.Hour
 )
 
 var refusedKey = keyOf(&api.FleetEvent{Kind: KindRefused})
@@ -33,22 +39,65 @@ var refusedKey = keyOf(&api.FleetEvent{Kind: KindRefused})
 // pass tries to get past the first of events, whose delivery has failed with cause. It returns how many
 // events are now delivered or set aside, or cause if the destination seems to be down.
 func (r *relay) pass(ctx context.Context, events []api.FleetEvent, cause error) (int, error) {
-	rec, first := r.record, r.notices(events[:1])
+	rec, failed := r.record, 1
 	if len(rec.Refused) >= maxRefused {
 		return 0, cause
 	}
-	if r.sendOwn(ctx, r.refusal(slices.Concat(rec.Refused, first))) != nil {
+	if r.alarms >= scanAfter {
+		var accepted bool
+		if failed, accepted = r.scan(ctx, events); accepted {
+			r.sendOrRefuse(ctx, events[:failed], cause)
+			r.delivered(events[failed])
+			return failed + 1, nil
+		}
+	}
+	if r.alarms >= maxAlarms {
+		return 0, cause
+	}
+	fresh := slices.DeleteFunc(slices.Clone(events[:failed]), rec.isRefused)
+	if r.sendOwn(ctx, r.refusal(slices.Concat(rec.Refused, r.notices(fresh)))) != nil {
 		return r.overtake(ctx, events, cause)
 	}
+	r.alarms++
 	if err := rec.save(); err != nil {
 		return 0, err
 	}
-	if err := send(ctx, r.to, first); err == nil { // the destination has just come back
-		r.delivered(events[0])
-		return 1, nil
+	r.sendOrRefuse(ctx, events[:failed], cause)
+	return failed, nil
+}
+
+// scan offers the events after the first, one by one, until the destination accepts one. It returns how many
+// events at the start are undelivered, and whether the next was accepted. It starts no attempt after
+// deliveryTimeout, so that a destination that hangs does not hold up the poll for each event.
+func (r *relay) scan(ctx context.Context, events []api.FleetEvent) (failed int, accepted bool) {
+	rec, start := r.record, time.Now()
+	seen := map[string]bool{keyOf(&events[0]): true}
+	for failed = 1; failed < min(len(events), maxRefused-len(rec.Refused)); failed++ {
+		e := events[failed]
+		if seen[keyOf(&e)] || time.Since(start) >= deliveryTimeout {
+			break
+		}
+		seen[keyOf(&e)] = true
+		if !rec.isRefused(e) && send(ctx, r.to, r.notices(events[failed:failed+1])) == nil {
+			return failed, true
+		}
 	}
-	r.refuse(first, cause)
-	return 1, nil
+	return failed, false
+}
+
+// sendOrRefuse tries failed events again after the destination has accepted something else, because it may
+// have just come back. It sets aside those that fail again.
+func (r *relay) sendOrRefuse(ctx context.Context, events []api.FleetEvent, cause error) {
+	for i, e := range events {
+		switch n := r.notices(events[i : i+1]); {
+		case r.record.isRefused(e):
+			r.record.setAside(n)
+		case send(ctx, r.to, n) == nil:
+			r.delivered(e)
+		default:
+			r.refuse(n, cause)
+		}
+	}
 }
 
 // overtake offers one later event, another one each time, to a destination that may refuse KindRefused too.
@@ -73,6 +122,32 @@ func (r *relay) overtake(ctx context.Context, events []api.FleetEvent, cause err
 func (r *relay) refuse(notices []Notice, cause error) {
 	r.record.setAside(notices)
 	r.cfg.Logger.Warn("event refused, later events pass", "to", r.to.Name(), "event", notices[0].ID, telemetry.KeyError, cause)
+}
+
+// expired reports whether an event was resolved more than dropAfter ago.
+func expired(e *api.FleetEvent) bool {
+	return e.State == api.EventResolved && !e.ResolvedAt.IsZero() && time.Since(e.ResolvedAt) > dropAfter
+}
+
+// dropExpired gives up on refused events that have expired. It also looks at the waiting events: while
+// Refused is full, a resolution can be stuck in the feed.
+func (r *relay) dropExpired(waiting []api.FleetEvent) {
+	rec := r.record
+	for _, e := range waiting {
+		if !expired(&e) {
+			continue
+		}
+		if i := rec.refusedAt(&e); i >= 0 {
+			rec.Refused[i].FleetEvent = e
+		}
+	}
+	rec.Refused = slices.DeleteFunc(rec.Refused, func(n Notice) bool {
+		if !expired(&n.FleetEvent) {
+			return false
+		}
+		r.cfg.Logger.Warn("refused event dropped, it was resolved over a week ago", "to", r.to.Name(), "event", n.ID, "kind", string(n.Kind))
+		return true
+	})
 }
 
 // retryRefused sends refused events until one fails, which then goes to the end of the line. So a poll costs

@@ -194,3 +194,77 @@ func TestRecordOfAnEarlierVersion(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(p.dir, digest(p.Name())+".json"), []byte(record), 0o600))
 	require.Equal(t, "2:open", p.polls(2))
 }
+
+func TestManyRefusedEventsRaiseFewAlarms(t *testing.T) {
+	for name, refuses := range map[string]func(Notice) bool{
+		"all":         func(n Notice) bool { return n.ID != 0 },
+		"all but one": func(n Notice) bool { return n.ID != 0 && n.ID != 100 },
+		"every other": func(n Notice) bool { return n.ID%2 == 1 },
+	} {
+		count := 500
+		if name == "every other" {
+			count = 40
+		}
+		p := newPicky(t, 1, count)
+		p.refuses = refuses
+		p.polls(searchEvery)
+		got := len(p.got)
+		events := len(slices.DeleteFunc(p.got, func(n Notice) bool { return n.Kind == KindRefused }))
+		require.LessOrEqual(t, got-events, maxAlarms+1, name)
+		require.Len(t, p.record().Refused, count-events, name)
+		require.EqualValues(t, count, p.record().Seq, name)
+	}
+}
+
+func (p *picky) record() *record {
+	p.t.Helper()
+	rec := &record{path: filepath.Join(p.dir, digest(p.Name())+".json")}
+	require.NoError(p.t, rec.load())
+	return rec
+}
+
+// The destination refuses two events and then goes down, for some attempts or for the whole poll.
+func TestOutageAfterRefusalsSetsNothingAside(t *testing.T) {
+	for _, outage := range []int{1, 3, 8, 1000} {
+		p := newPicky(t, 1, 10)
+		p.refuses = func(n Notice) bool {
+			if n.ID == 1 || n.ID == 2 {
+				return true
+			}
+			if len(p.got) >= scanAfter {
+				outage--
+				return outage >= 0
+			}
+			return false
+		}
+		p.polls(searchEvery)
+		require.Len(t, p.record().Refused, 2)
+		require.Equal(t, outage > 0, p.record().Seq == 2)
+	}
+}
+
+func TestRefusedEventIsDroppedAWeekAfterItWasResolved(t *testing.T) {
+	p := newPicky(t, 1, 1, 1)
+	require.Equal(t, "0:open", p.polls(searchEvery))
+	p.announce(1, api.EventResolved)
+	p.events[0].ResolvedAt = time.Now().Add(time.Hour - dropAfter)
+	require.Empty(t, p.polls(2))
+	rec := p.record()
+	rec.Refused[0].ResolvedAt = time.Now().Add(-time.Hour - dropAfter)
+	require.NoError(t, rec.save())
+	require.Equal(t, "0:resolved", p.polls(2))
+	require.Equal(t, 1, p.attempts)
+}
+
+func TestResolutionStuckInTheFeedMakesRoom(t *testing.T) {
+	p := newPicky(t, 1, maxRefused+2)
+	p.refuses = func(n Notice) bool { return n.ID != 0 && n.ID != maxRefused+2 }
+	rec := &record{Cluster: p.cluster, Seq: maxRefused, Unresolved: map[string]api.FleetEvent{}, path: filepath.Join(p.dir, digest(p.Name())+".json")}
+	for _, e := range p.events[:maxRefused] {
+		rec.Refused = append(rec.Refused, Notice{FleetEvent: e, Cluster: p.cluster})
+	}
+	require.NoError(t, rec.save())
+	p.announce(1, api.EventResolved)
+	p.events[len(p.events)-1].ResolvedAt = time.Now().Add(-time.Hour - dropAfter)
+	require.Contains(t, p.polls(searchEvery), fmt.Sprintf("%d:open", maxRefused+2))
+}

@@ -23,6 +23,7 @@ type relay struct {
 	to     Destination
 	record *record
 	down   bool // a delivery has failed in this poll
+	alarms int  // how often pass has delivered KindRefused in this poll
 }
 
 func (r *relay) poll(ctx context.Context, c *api.Client) error {
@@ -48,6 +49,7 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 		return r.unreachable(ctx, err)
 	}
 	rec.FailingSince = time.Time{}
+	r.dropExpired(news.Items)
 	// Send nothing if the record cannot be written: otherwise every run would send the same events again.
 	if err := rec.save(); err != nil {
 		return err
