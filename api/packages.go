@@ -11,9 +11,11 @@ const (
 	PackageRPM     PackageKind = "rpm"
 	PackageImage   PackageKind = "image"   // a container image; its version is the digest
 	PackagePayload PackageKind = "payload" // an artifact that a rollout has installed
+	// PackageSource marks a line of PackageLines that is no package: see Package.SourceEntry.
+	PackageSource PackageKind = "source"
 )
 
-// PackageKinds lists the kinds above. A node may know more.
+// PackageKinds lists the kinds of installed packages. A node may know more.
 var PackageKinds = []PackageKind{PackageDeb, PackageRPM, PackageImage, PackagePayload}
 
 // Package is a piece of software that is installed on a machine.
@@ -24,6 +26,9 @@ type Package struct {
 	Arch    string      `json:"arch,omitempty"`
 	// Source is the source package that this package was built from, if the names differ.
 	Source string `json:"source,omitempty"`
+	// SourceVersion is the version of the source package, if it differs from Version. A listing has it
+	// only if the request names a source.
+	SourceVersion string `json:"source_version,omitempty"`
 }
 
 // PackageUse counts the machines that have a package.
@@ -40,6 +45,14 @@ type PackageList struct {
 	Matching int          `json:"matching"` // reporting agents that have one of the packages
 	Items    []PackageUse `json:"items"`
 	Next     string       `json:"next,omitempty"`
+	// Incomplete counts the selected agents that may have a package which the list lacks, by reason.
+	// An agent can count for several. It is nil if the node is too old to know. Later versions may add reasons.
+	//
+	//	not_scanned        no scan has listed the machine's images
+	//	cut                the machine's list of packages or images has reached its limit
+	//	no_source_version  the agent is too old to report versions of sources, so those of the binaries were compared
+	//	no_tag             the machine has a selected image only by digest, so no tag could be compared
+	Incomplete map[string]int `json:"incomplete"`
 }
 
 // PackageAgent is a machine, together with its packages that match a request.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,13 +14,22 @@ import (
 // Limits on the package list of one machine.
 const (
 	MaxPackages       = 20_000
-	maxPackageLine    = 512     // bytes
-	maxPackageChanges = 4 << 20 // bytes, unpacked
+	MaxImages         = maxImages // in a scan
+	maxPackageLine    = 512       // bytes
+	maxPackageChanges = 4 << 20   // bytes, unpacked
 )
 
-// Line formats the package as an element of PackageLines.
+// Line formats the package as an element of PackageLines. It leaves out SourceVersion.
 func (p Package) Line() string {
 	return strings.Join([]string{p.Name, p.Version, p.Arch, p.Source, string(p.Kind)}, " ")
+}
+
+// SourceEntry returns the element of a list that holds the version of p's source. That version has a line
+// of its own because earlier nodes refuse lines with more fields. Name identifies p, and no package has it.
+//
+// An agent that knows these versions sends at least one entry, and one for each package with a SourceVersion.
+func (p Package) SourceEntry() Package {
+	return Package{Kind: PackageSource, Name: p.Name + "=" + p.Version, Version: cmp.Or(p.SourceVersion, p.Version), Source: cmp.Or(p.Source, p.Name)}
 }
 
 // ParsePackage is the reverse of Package.Line. It accepts printable ASCII only.
