@@ -115,10 +115,19 @@ func (r *Reporter) look(ctx context.Context, now time.Time) {
 
 func (r *Reporter) list(ctx context.Context) (api.PackageLines, error) {
 	all, err := r.cfg.Machine.Packages(ctx)
+	var sources []api.Package
+	for _, p := range all {
+		if p.SourceVersion != "" {
+			sources = append(sources, p.SourceEntry())
+		}
+	}
+	if len(sources) == 0 && len(all) > 0 { // one entry tells the nodes that no other is missing
+		sources = append(sources, slices.MinFunc(all, func(a, b api.Package) int { return strings.Compare(a.Line(), b.Line()) }).SourceEntry())
+	}
 	for _, p := range r.payloads {
 		all = append(all, api.Package{Kind: api.PackagePayload, Name: p.Name, Version: p.Version})
 	}
-	return api.NewPackageLines(append(all, r.images...)), err
+	return api.NewPackageLines(slices.Concat(all, r.images, sources)), err
 }
 
 // report sends the digest or the changes, and the whole list if the node needs it.

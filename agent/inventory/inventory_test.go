@@ -55,19 +55,33 @@ func TestOnlyChangesCrossTheLink(t *testing.T) {
 
 	setLast("install ok installed")
 	r.Scanned(t.Context(), &api.Inventory{Images: []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: "sha256:1"}}})
-	require.Len(t, atNode, 602)
+	require.Len(t, atNode, 603, "with the image and the entry of one source")
 	copied = true
 	require.Equal(t, []int{0}, after(time.Hour), "the digest, until a second node has the list")
 	require.Empty(t, after(2*time.Hour))
 
 	setLast("deinstall ok config-files")
 	require.Len(t, after(time.Minute), 1)
-	require.Less(t, sent[0], 100)
-	require.Len(t, atNode, 601)
+	require.Less(t, sent[0], 130)
+	require.Len(t, atNode, 602)
 
 	r = New(cfg)
 	require.Equal(t, []int{0}, after(time.Minute), "a restart keeps the list and its images")
 	atNode = nil // the cluster was restored from a snapshot
 	after(confirmEvery)
-	require.Len(t, atNode, 601)
+	require.Len(t, atNode, 602)
+}
+
+func TestVersionsOfSourcesHaveLinesOfTheirOwn(t *testing.T) {
+	tier.Programs(t, "dpkg-query")
+	root := t.TempDir()
+	const stanza = "Package: %s\nStatus: install ok installed\nVersion: %s\nSource: %s\nArchitecture: all\n\n"
+	status := fmt.Sprintf(stanza+stanza, "libmapper", "2:1.02.185-2", "volumes (2.03.16-2)", "volumes-doc", "2.03.16-2", "volumes")
+	require.NoError(t, os.MkdirAll(filepath.Join(root, "var/lib/dpkg"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(root, "var/lib/dpkg/status"), []byte(status), 0o644))
+	lines, err := New(Config{DataDir: root, Machine: apt.New(&system.System{Root: root})}).list(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, api.PackageLines{ // five fields each, as earlier nodes require
+		"libmapper 2:1.02.185-2 all volumes deb", "libmapper=2:1.02.185-2 2.03.16-2  volumes source", "volumes-doc 2.03.16-2 all volumes deb",
+	}, lines)
 }

@@ -37,3 +37,12 @@ func TestParse(t *testing.T) {
 	require.Equal(t, []Conffile{{"/etc/a b.conf", "89", false}, {"/etc/old", "22", true}}, parseConffiles(" /etc/a b.conf 89\n /etc/old 22 obsolete\n\n"))
 	require.Equal(t, []string{"/usr/share/v/a", "/usr/share/v/b"}, parseVerify("??5?????? c /etc/v.conf\n??5??????   /usr/share/v/a\nmissing     /usr/share/v/b\n"))
 }
+
+func FuzzParseInventory(f *testing.F) {
+	f.Add("libmapper\t2:1.02.185-2\tall\tvolumes\t2.03.16-2\tinstalled\nsed\t4.9-1\tamd64\tsed\t4.9-1\tinstalled\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, p := range parseInventory(text) {
+			require.True(t, p.SourceVersion == "" || p.SourceVersion != p.Version)
+		}
+	})
+}
