@@ -88,6 +88,6 @@ func TestVersionsThatBeginWithV(t *testing.T) {
 	for raw, want := range map[string]bool{"below=1.10": true, "below=v1.10": true, "below=1.9.0": false, "version=1.9": true, "version=v1.9.0": true, "version=1.8": false} {
 		q, err := queryOf(&http.Request{URL: &url.URL{RawQuery: raw}})
 		require.NoError(t, err)
-		require.Equal(t, want, q.matches(api.Package{Kind: api.PackageImage, Name: "example.org/app:v1.9.0"}), raw)
+		require.Equal(t, want, q.matchesVersion(api.PackageImage, tagOf("example.org/app:v1.9.0")), raw)
 	}
 }

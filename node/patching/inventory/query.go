@@ -28,6 +28,17 @@ type query struct {
 	selected map[string][]*api.PackageUse
 }
 
+// The keys of api.PackageList.Incomplete.
+const (
+	notScanned      = "not_scanned"
+	cut             = "cut"
+	noSourceVersion = "no_source_version"
+	noTag           = "no_tag"
+)
+
+// doubts are the reasons why a machine's list may not answer a query.
+type doubts struct{ cut, noSourceVersion, noTag bool }
+
 func queryOf(r *http.Request) (q *query, err error) {
 	v := r.URL.Query()
 	q = &query{
@@ -62,8 +73,9 @@ func (q *query) validate() error {
 	return nil
 }
 
-// each calls f with the selected packages of a list.
-func (q *query) each(l *list, dictionary []api.Package, f func(*api.PackageUse)) {
+// each calls f with the selected packages of a list. sourceVersion is set if the query names a source,
+// and this machine has reported a version of it that differs from the package's.
+func (q *query) each(l *list, dictionary []api.Package, f func(use *api.PackageUse, sourceVersion string)) (d doubts) {
 	selected := q.selected[l.Dictionary]
 	for len(selected) < len(dictionary) {
 		p := dictionary[len(selected)]
@@ -73,21 +85,89 @@ func (q *query) each(l *list, dictionary []api.Package, f func(*api.PackageUse))
 		selected = append(selected, q.found[p])
 	}
 	q.selected[l.Dictionary] = selected
+	var sourceVersions map[string]string // read for the first package that needs them
+	length := 0
 	for i := range l.Packages.below(len(selected)) {
-		if selected[i] != nil {
-			f(selected[i])
+		length++
+		switch use := selected[i]; {
+		case use == nil:
+		case use.Kind == api.PackageImage:
+			tag := tagOf(use.Name)
+			d.noTag = d.noTag || tag == "" && q.comparesVersions() && !q.namesDigest()
+			if q.matchesDigest(use.Version) || q.matchesVersion(use.Kind, tag) {
+				f(use, "")
+			}
+		case q.bySource(use.Kind):
+			if sourceVersions == nil {
+				sourceVersions = sourceVersionsOf(l, dictionary)
+				d.noSourceVersion = len(sourceVersions) == 0 && q.comparesVersions()
+			}
+			version := sourceVersions[use.SourceEntry().Name]
+			if version == use.Version {
+				version = ""
+			}
+			if q.matchesSource(use.Package, version) {
+				f(use, version)
+			}
+		default:
+			f(use, "")
 		}
 	}
+	d.cut = length >= api.MaxPackages
+	return d
 }
 
+// sourceVersionsOf returns the versions in a list's source entries, by the names of the entries. An agent
+// of an earlier version sends none.
+func sourceVersionsOf(l *list, dictionary []api.Package) map[string]string {
+	versions := map[string]string{}
+	for i := range l.Packages.below(len(dictionary)) {
+		if p := &dictionary[i]; p.Kind == api.PackageSource {
+			versions[p.Name] = p.Version
+		}
+	}
+	return versions
+}
+
+// matches reports whether p may be selected. The versions of images and sources are left to each, which
+// knows the machine.
 func (q *query) matches(p api.Package) bool {
-	if (q.kind != "" && p.Kind != q.kind) || !like(q.source, cmp.Or(p.Source, p.Name)) {
+	if p.Kind == api.PackageSource || (q.kind != "" && p.Kind != q.kind) || !like(q.source, cmp.Or(p.Source, p.Name)) {
 		return false
 	}
 	if p.Kind == api.PackageImage {
-		return q.matchesImage(p)
+		return q.matchesImage(p.Name)
 	}
-	return like(q.name, p.Name) && q.matchesVersion(p.Kind, p.Version)
+	return like(q.name, p.Name) && (q.bySource(p.Kind) || q.matchesVersion(p.Kind, p.Version))
+}
+
+// bySource reports whether the version of the source counts for packages of a kind.
+func (q *query) bySource(kind api.PackageKind) bool {
+	return q.source != "" && kind != api.PackagePayload
+}
+
+// wantsImages reports whether images are a part of the answer. They are not built from source packages.
+func (q *query) wantsImages() bool {
+	return q.kind == api.PackageImage || q.kind == "" && q.source == ""
+}
+
+func (q *query) comparesVersions() bool { return q.version != "" || q.below != "" }
+
+func (q *query) namesDigest() bool { return strings.HasPrefix(q.version, "sha256:") }
+
+func (q *query) matchesDigest(digest string) bool {
+	return q.namesDigest() && strings.HasPrefix(digest, q.version)
+}
+
+// matchesSource compares the version of a package's source, which is "" if it is the package's own.
+func (q *query) matchesSource(p api.Package, version string) bool {
+	if version == "" || p.Kind != api.PackageRPM {
+		return q.matchesVersion(p.Kind, cmp.Or(version, p.Version))
+	}
+	// An RPM does not say the epoch of its source, so epochs cannot be compared.
+	withoutEpoch := func(v string) string { return v[strings.Index(v, ":")+1:] }
+	plain := query{version: withoutEpoch(q.version), below: withoutEpoch(q.below)}
+	return plain.matchesVersion(p.Kind, version)
 }
 
 func (q *query) matchesVersion(kind api.PackageKind, version string) bool {
@@ -103,17 +183,20 @@ func withoutV(version string) string {
 	return version
 }
 
-// matchesImage also matches docker.io/library/nginx:1.27 by the name nginx, and accepts either the tag
-// or the digest as the image's version.
-func (q *query) matchesImage(p api.Package) bool {
-	_, tag, _ := strings.Cut(path.Base(p.Name), ":")
-	byDigest := strings.HasPrefix(q.version, "sha256:") && strings.HasPrefix(p.Version, q.version)
-	for name := p.Name; name != ""; _, name, _ = strings.Cut(name, "/") {
+// matchesImage also matches docker.io/library/nginx:1.27 by the name nginx.
+func (q *query) matchesImage(image string) bool {
+	tag := tagOf(image)
+	for name := image; name != ""; _, name, _ = strings.Cut(name, "/") {
 		if like(q.name, name) || like(q.name, strings.TrimSuffix(name, ":"+tag)) {
-			return byDigest || q.matchesVersion(p.Kind, tag)
+			return true
 		}
 	}
 	return false
+}
+
+func tagOf(image string) string {
+	_, tag, _ := strings.Cut(path.Base(image), ":")
+	return tag
 }
 
 // like reports whether a name matches a valid pattern, ignoring case. * also matches slashes.

@@ -1,12 +1,14 @@
 package inventory
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/web"
 )
 
@@ -22,7 +24,7 @@ func (inv *Inventory) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST /v1/inventory", web.Agents, web.WithBody(inv.Receive)),
 		{Pattern: "GET /v1/packages", Caller: web.Operators, Handler: inv.List, Doc: web.Doc{
-			ID: "listPackages", Summary: "A page of the packages, images and payloads that machines have installed. name and source may contain *, and version 5.6.1 matches 1:5.6.1-2.",
+			ID: "listPackages", Summary: "A page of the packages, images and payloads that machines have installed. name and source may contain *, and version 5.6.1 matches 1:5.6.1-2. With source, version and below compare the version of the source.",
 			Out: api.PackageList{}, Query: filters,
 		}},
 		{Pattern: "GET /v1/packages/agents", Caller: web.Operators, Handler: inv.ListAgents, Doc: web.Doc{
@@ -60,27 +62,51 @@ func (inv *Inventory) List(r *http.Request) (any, error) {
 
 // count adds the selected machines to q.found, and returns a list with their totals.
 func (inv *Inventory) count(q *query) api.PackageList {
-	out := api.PackageList{Items: []api.PackageUse{}}
+	out := api.PackageList{Items: []api.PackageUse{}, Incomplete: map[string]int{}}
+	var images map[string]int
+	if q.wantsImages() {
+		images = inv.imageCounts()
+	}
+	doubt := func(reason string, applies bool) {
+		if applies {
+			out.Incomplete[reason]++
+		}
+	}
 	inv.replica.State().EachAgent(func(a *api.Agent) {
 		if !q.selector.Matches(a) {
 			return
 		}
 		out.Agents++
-		l, dictionary := inv.listOf(a.ID)
-		if l == nil {
-			return
+		var d doubts
+		if l, dictionary := inv.listOf(a.ID); l != nil {
+			has := false
+			d = q.each(l, dictionary, func(use *api.PackageUse, sourceVersion string) {
+				has, use.SourceVersion = true, cmp.Or(use.SourceVersion, sourceVersion)
+				if use.Agents++; use.Agents <= maxExamples {
+					use.Examples = append(use.Examples, a.ID)
+				}
+			})
+			out.Reported++
+			out.Matching += web.Btoi(has)
 		}
-		has := false
-		q.each(l, dictionary, func(use *api.PackageUse) {
-			has = true
-			if use.Agents++; use.Agents <= maxExamples {
-				use.Examples = append(use.Examples, a.ID)
-			}
-		})
-		out.Reported++
-		out.Matching += web.Btoi(has)
+		count, scanned := images[a.ID]
+		doubt(notScanned, q.wantsImages() && !scanned)
+		doubt(cut, d.cut || count >= api.MaxImages)
+		doubt(noSourceVersion, d.noSourceVersion)
+		doubt(noTag, d.noTag)
 	})
 	return out
+}
+
+// imageCounts returns the number of images of each machine that has had a successful scan.
+func (inv *Inventory) imageCounts() map[string]int {
+	counts := map[string]int{}
+	inv.replica.State().EachScan(func(agent string, scan *api.Inventory, _ []*state.Patch) {
+		if !scan.At.IsZero() {
+			counts[agent] = len(scan.Images)
+		}
+	})
+	return counts
 }
 
 // ListAgents returns a page of the machines that have a selected package, sorted by agent.
@@ -96,7 +122,11 @@ func (inv *Inventory) ListAgents(r *http.Request) (any, error) {
 			continue
 		}
 		m := api.PackageAgent{Agent: a.ID, Region: a.Region, Changed: l.changed}
-		q.each(l, dictionary, func(use *api.PackageUse) { m.Packages = append(m.Packages, use.Package) })
+		q.each(l, dictionary, func(use *api.PackageUse, sourceVersion string) {
+			p := use.Package
+			p.SourceVersion = sourceVersion
+			m.Packages = append(m.Packages, p)
+		})
 		if len(m.Packages) == 0 {
 			continue
 		}

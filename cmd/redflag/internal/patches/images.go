@@ -1,6 +1,9 @@
 package patches
 
 import (
+	"cmp"
+	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -22,40 +25,62 @@ func newImagesCommand() *cobra.Command {
 
 The list comes from the last scan of each machine, and shows the images of Docker and
 Podman, if the agent may query them. With an IMAGE it shows every digest under that
-name, and the machines that have images but not this one.`,
+name, and the machines that have images but not this one. Images of Compose projects have
+the tags that their Compose files name.`,
 		Example: `  redflag rollout create --kind scan --to all --watch
   redflag images
   redflag images ghcr.io/example/shop
   redflag images prefetch ghcr.io/example/shop:2.1 --to label:site=berlin`,
 		Args: cli.AtMostOneArg,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			path := "/v1/images"
-			if len(args) == 1 {
-				image, err := imageName(args[0])
-				if err != nil {
-					return err
-				}
-				path += "?image=" + url.QueryEscape(image)
-			}
-			return cli.ShowList(cmd, path, func(uses []api.ImageUse) error {
-				var rows [][]string
-				for _, u := range uses {
-					digest := u.Digest
-					if digest == "" {
-						digest = "missing"
-					}
-					rows = append(rows, []string{u.Name, digest, strconv.Itoa(u.Machines), cli.Clipped(strings.Join(u.Agents, " "))})
-				}
-				return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
-					[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
-			})
-		},
+		RunE: cli.Connected(listImages),
 	}
 	cli.WithLimit(cmd)
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
 	cmd.AddCommand(newImagesPrefetch())
 	return cmd
+}
+
+// maxImageRows is the number of images at which a node cuts its answer.
+const maxImageRows = 1000
+
+func listImages(cmd *cobra.Command, client *api.Client, args []string) error {
+	path, q := "/v1/images", url.Values{"kind": {string(api.PackageImage)}}
+	if len(args) == 1 {
+		image, err := imageName(args[0])
+		if err != nil {
+			return err
+		}
+		path += "?image=" + url.QueryEscape(image)
+		if i := strings.LastIndex(image, ":"); i > strings.LastIndex(image, "/") {
+			q.Set("name", image[:i])
+			q.Set("version", image[i+1:])
+		}
+	}
+	var uses []api.ImageUse
+	if err := client.Do(cmd.Context(), http.MethodGet, path, nil, &uses); err != nil {
+		return err
+	}
+	totals, err := totalsOf(cmd, client, q)
+	if err != nil && api.CodeOf(err) != api.CodeNotFound { // the earliest nodes have no list of packages
+		return err
+	}
+	note := blindSpots(totals)
+	if len(uses) >= maxImageRows {
+		note += fmt.Sprintf("The list ends after the %d most used images: name an image to see others.\n", len(uses))
+	}
+	err = cli.Print(cmd, cli.FirstOf(cmd, uses), func(uses []api.ImageUse) error {
+		var rows [][]string
+		for _, u := range uses {
+			rows = append(rows, []string{u.Name, cmp.Or(u.Digest, "missing"), strconv.Itoa(u.Machines), cli.Clipped(strings.Join(u.Agents, " "))})
+		}
+		return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: redflag rollout create --kind scan --to all",
+			[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
+	})
+	if err != nil {
+		return err
+	}
+	return printBelow(cmd, note)
 }
 
 // imageName returns the whole name of an image: debian is docker.io/library/debian.

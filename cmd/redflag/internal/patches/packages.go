@@ -1,9 +1,12 @@
 package patches
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,7 +30,8 @@ Agents report what is installed within a minute of each change, no matter who ma
 Container images are those of the last scan. A machine that is offline keeps its last list.
 
 --version 5.6.1 matches 5.6.1-1 and 1:5.6.1-2, but not 5.6.10. For an image it is the tag
-or the digest. --source xz-utils also finds liblzma5, which is built from it.
+or the digest. --source xz-utils also finds liblzma5, which is built from it. With --source,
+--version and --below compare the version of the source package.
 
 "redflag patches" shows what the machines lack.`,
 		Example: `  redflag packages --name xz-utils --version 5.6.1
@@ -106,36 +110,89 @@ func listPackages(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	if err := cli.PrintTable(cmd.OutOrStdout(), noPackage, []string{"NAME", "VERSION", "ARCH", "KIND", "MACHINES", "AGENTS"}, rows); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("\nFound on %d of %d machines.", list.Matching, list.Reported)
+	_, err := fmt.Fprint(cmd.OutOrStdout(), "\n"+foundOn(list))
+	return err
+}
+
+// foundOn says on how many machines the packages were found, and which machines may be missing.
+func foundOn(list api.PackageList) string {
+	text := fmt.Sprintf("Found on %d of %d machines.", list.Matching, list.Reported)
 	if silent := list.Agents - list.Reported; silent > 0 {
 		text += fmt.Sprintf(" %d more have not reported their packages: their agents have just started, are offline, or need an update.", silent)
 	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
+	return text + "\n" + blindSpots(list)
+}
+
+// blindReasons explains the keys of api.PackageList.Incomplete.
+var blindReasons = map[string]string{
+	"not_scanned":       "not scanned, so the images are unknown",
+	"cut":               fmt.Sprintf("list cut at its limit of %d packages or %d images", api.MaxPackages, api.MaxImages),
+	"no_source_version": "the agent is too old to report versions of sources, so those of the binary packages were compared",
+	"no_tag":            "has such an image by digest, with no known tag",
+}
+
+// blindSpots returns a line for each reason why machines may be missing from an answer.
+func blindSpots(list api.PackageList) string {
+	if list.Incomplete == nil {
+		return "The node runs an earlier version: it does not say which machines it could not look at, and --source compares the versions of binary packages.\n"
+	}
+	var text strings.Builder
+	for _, reason := range slices.Sorted(maps.Keys(list.Incomplete)) {
+		fmt.Fprintf(&text, "Incomplete for %s: %s.\n", cli.Counted(list.Incomplete[reason], "machine"), cmp.Or(blindReasons[reason], cli.Plain(reason)))
+	}
+	return text.String()
+}
+
+// totalsOf returns the counts of machines for a query.
+func totalsOf(cmd *cobra.Command, client *api.Client, q url.Values) (list api.PackageList, err error) {
+	q.Set("limit", "1")
+	defer q.Del("limit")
+	err = client.Do(cmd.Context(), http.MethodGet, "/v1/packages?"+q.Encode(), nil, &list)
+	return list, err
+}
+
+// printBelow prints a note below a table. A JSON array has no place for it, so it then goes to standard error.
+func printBelow(cmd *cobra.Command, note string) (err error) {
+	if cli.WantsJSON(cmd) {
+		_, err = fmt.Fprint(cmd.ErrOrStderr(), note)
+	} else if note != "" {
+		_, err = fmt.Fprint(cmd.OutOrStdout(), "\n"+note)
+	}
 	return err
 }
 
 const noPackage = "No machine has reported such a package. Names must match as a whole: try --name '*xz*'."
 
 func listPackageAgents(cmd *cobra.Command, client *api.Client, q url.Values) error {
+	totals, err := totalsOf(cmd, client, q)
+	if err != nil {
+		return err
+	}
 	agents, err := api.List[api.PackageAgent](cmd.Context(), client, "/v1/packages/agents", q, cli.LimitOf(cmd))
 	if err != nil {
 		return err
 	}
-	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), agents)
-	}
-	var rows [][]string
-	for _, a := range agents {
-		for _, p := range a.Packages {
-			rows = append(rows, append([]string{a.Agent, a.Region}, packageCells(p)...))
+	err = cli.Print(cmd, agents, func(agents []api.PackageAgent) error {
+		var rows [][]string
+		for _, a := range agents {
+			for _, p := range a.Packages {
+				rows = append(rows, append([]string{a.Agent, a.Region}, packageCells(p)...))
+			}
 		}
+		return cli.PrintTable(cmd.OutOrStdout(), noPackage, []string{"AGENT", "REGION", "NAME", "VERSION", "ARCH", "KIND"}, rows)
+	})
+	if err != nil || cli.WantsJSON(cmd) && totals.Reported == totals.Agents && blindSpots(totals) == "" {
+		return err
 	}
-	return cli.PrintTable(cmd.OutOrStdout(), noPackage, []string{"AGENT", "REGION", "NAME", "VERSION", "ARCH", "KIND"}, rows)
+	return printBelow(cmd, foundOn(totals))
 }
 
 func packageCells(p api.Package) []string {
 	if p.Kind == api.PackageImage {
 		p.Version = fmt.Sprintf("%.19s", p.Version) // sha256: and 12 digits, as engines print it
+	}
+	if p.SourceVersion != "" {
+		p.Version += " (source " + p.SourceVersion + ")"
 	}
 	return []string{p.Name, p.Version, cli.OrDash(p.Arch), string(p.Kind)}
 }
