@@ -2,6 +2,8 @@ package system
 
 import (
 	"context"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/durable"
 )
 
 // engineTime is how long a container engine may take to answer.
@@ -40,8 +43,53 @@ func (s *System) Images(ctx context.Context) []api.MachineImage {
 			found = append(found, parseImages(out)...)
 		}
 	}
-	slices.SortFunc(found, func(a, b api.MachineImage) int { return strings.Compare(a.Name+a.Digest, b.Name+b.Digest) })
-	return slices.Compact(found)
+	return sortedImages(found)
+}
+
+func sortedImages(images []api.MachineImage) []api.MachineImage {
+	slices.SortFunc(images, func(a, b api.MachineImage) int { return strings.Compare(a.Name+a.Digest, b.Name+b.Digest) })
+	return slices.Compact(images)
+}
+
+const (
+	// fileImageTags is the file in which the bundle of a Compose project has a line "IMAGE@DIGEST TAG" for each image.
+	fileImageTags = "image-tags"
+	maxImageTags  = 256 << 10 // bytes
+)
+
+// WithComposeTags gives images the tags under which the Compose projects in the directories bundles name them.
+// An engine knows no tag of an image that it has pulled by digest.
+func WithComposeTags(images []api.MachineImage, bundles []string) []api.MachineImage {
+	var lines strings.Builder
+	for _, dir := range bundles {
+		if b, err := durable.ReadFile(filepath.Join(dir, fileImageTags), maxImageTags); err == nil { // other bundles have none
+			lines.Write(append(b, '\n'))
+		}
+	}
+	return withTags(images, lines.String())
+}
+
+func withTags(images []api.MachineImage, lines string) (out []api.MachineImage) {
+	tags := map[string][]string{}
+	for line := range strings.Lines(lines) {
+		pinned, tag, _ := strings.Cut(strings.TrimSpace(line), " ")
+		repository, _, _ := strings.Cut(pinned, "@")
+		if manifest, err := api.ImageManifest(repository, tag); err == nil && manifest.IsTag() {
+			tags[pinned] = append(tags[pinned], tag)
+		}
+	}
+	for _, image := range images {
+		dir, base := path.Split(image.Name)
+		base, _, tagged := strings.Cut(base, ":")
+		named := tags[dir+base+"@"+image.Digest]
+		if tagged || len(named) == 0 {
+			out = append(out, image)
+		}
+		for _, tag := range named {
+			out = append(out, api.MachineImage{Name: clip(dir + base + ":" + tag), Digest: image.Digest})
+		}
+	}
+	return sortedImages(out)
 }
 
 // parseImages reads lines with a name and a digest. Images without a name or digest were built

@@ -53,3 +53,15 @@ func FuzzParseImages(f *testing.F) {
 		}
 	})
 }
+
+func FuzzWithTags(f *testing.F) {
+	f.Add("quay.io/a/b@sha256:1 2.0\nquay.io/a/b@sha256:1 \x1b[2J\nquay.io/a/b@sha256:1\n")
+	f.Fuzz(func(t *testing.T, lines string) {
+		images := withTags([]api.MachineImage{{Name: "quay.io/a/b", Digest: "sha256:1"}}, lines)
+		require.NotEmpty(t, images)
+		for _, image := range images {
+			require.Regexp(t, `^quay\.io/a/b(:[\w.-]+)?$`, image.Name)
+			require.Equal(t, "sha256:1", image.Digest)
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
 
+	"redflag/agent/system"
 	"redflag/api"
 )
 
@@ -188,6 +190,30 @@ func TestParametersAndImagesAreSigned(t *testing.T) {
 	for name, value := range map[string]string{"remove": "false", "takeover": "0", "wait": "5m"} {
 		require.ErrorContains(t, Complete(&api.Install{Params: map[string]string{name: value}}, dir), name)
 	}
+}
+
+func TestScansFindPinnedImagesByTag(t *testing.T) {
+	dir := t.TempDir()
+	source := write(t, map[string]string{"compose.yaml": `services:
+  a: {image: 'example.org:5000/app:1.2'}
+  b: {image: 'example.org:5000/app:1'}
+  c: {image: 'example.org:5000/cache'}
+  d: {image: 'example.org:5000/db:16@sha256:1'}
+  e: {image: 'example.org:5000/edge@sha256:1'}
+  f: {image: 'example.org:5000/gone:1'}
+`})
+	require.NoError(t, Bundle(t.Context(), "shop", source, dir, func(_ context.Context, image string) (string, error) {
+		return regexp.MustCompile(`^.*/[a-z]+`).FindString(image) + "@sha256:1", nil
+	}))
+	images := func(digest string, names ...string) (all []api.MachineImage) {
+		for _, name := range names {
+			all = append(all, api.MachineImage{Name: "example.org:5000/" + name, Digest: digest})
+		}
+		return all
+	}
+	other := images("sha256:2", "app")
+	require.ElementsMatch(t, append(images("sha256:1", "app:1.2", "app:1", "cache:latest", "db:16", "db:mine", "edge"), other...),
+		system.WithComposeTags(append(images("sha256:1", "app", "cache", "db:mine", "edge"), other...), []string{dir, t.TempDir()}))
 }
 
 func pinsOf(t *testing.T, source string) string {

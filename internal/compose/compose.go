@@ -26,13 +26,14 @@ var scripts embed.FS
 
 // Files of a bundle, beside the scripts.
 const (
-	dirProject   = "project"   // the published files
-	filePlan     = "plan"      // the scripts' settings, as shell variables
-	fileFiles    = "files"     // the published files: see manifest
-	fileDirs     = "dirs"      // permissions and path of each published directory
-	fileWritable = "writable"  // the published paths that services can write to, one per line
-	fileImages   = "images"    // the images, one per line
-	filePins     = "pins.yaml" // the last override of the project: images by digest
+	dirProject   = "project"    // the published files
+	filePlan     = "plan"       // the scripts' settings, as shell variables
+	fileFiles    = "files"      // the published files: see manifest
+	fileDirs     = "dirs"       // permissions and path of each published directory
+	fileWritable = "writable"   // the published paths that services can write to, one per line
+	fileImages   = "images"     // the images, one per line
+	fileTags     = "image-tags" // each image and its tag in the Compose file; agents read it for their scans
+	filePins     = "pins.yaml"  // the last override of the project: images by digest
 )
 
 // Pin resolves an image name to a reference by digest.
@@ -67,7 +68,14 @@ func (l *loader) bundle(ctx context.Context, source, dir string, pin Pin) error 
 	if err != nil {
 		return err
 	}
-	pins, images, err := pinned(ctx, l, p, pin)
+	var tags strings.Builder
+	pins, images, err := pinned(ctx, l, p, func(ctx context.Context, image string) (string, error) {
+		byDigest, err := pin(ctx, image)
+		if tag := tagOf(image); tag != "" {
+			fmt.Fprintln(&tags, byDigest, tag)
+		}
+		return byDigest, err
+	})
 	if err != nil {
 		return err
 	}
@@ -79,7 +87,7 @@ func (l *loader) bundle(ctx context.Context, source, dir string, pin Pin) error 
 	files, dirs := manifest(entries, used, data, l.config(p))
 	for name, text := range map[string]string{
 		filePins: string(pins), fileImages: strings.Join(images, "\n") + "\n", filePlan: plan, fileFiles: files, fileDirs: dirs,
-		fileWritable: strings.Join(data, "\n") + "\n",
+		fileWritable: strings.Join(data, "\n") + "\n", fileTags: tags.String(),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err

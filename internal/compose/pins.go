@@ -95,6 +95,16 @@ func pinned(ctx context.Context, l *loader, p *types.Project, pin Pin) (override
 	return override, slices.Sorted(maps.Keys(enabled)), err
 }
 
+// tagOf returns the tag that an image's name gives or implies, or "" if it has only a digest.
+func tagOf(image string) string {
+	name, _, hasDigest := strings.Cut(image, "@")
+	_, tag, hasTag := strings.Cut(name[strings.LastIndex(name, "/")+1:], ":")
+	if !hasTag && !hasDigest {
+		return "latest"
+	}
+	return tag
+}
+
 // publishable returns an error if machines could not run a service.
 func publishable(s *types.ServiceConfig) error {
 	switch {
