@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/system"
+	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -39,7 +41,7 @@ func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Invento
 	if err != nil {
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)
 	}
-	inv.Artifacts = installed
+	inv.Artifacts, inv.Images = installed, system.WithComposeTags(inv.Images, e.bundlesWithImages(installed))
 	if why := e.engine.RefusedReboot(); why != "" {
 		inv.Reboot = cmp.Or(inv.Reboot, "a patch set needs it") + "; the machine has refused to restart: " + why
 	}
@@ -47,4 +49,16 @@ func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Invento
 		e.onScan(ctx, inv)
 	}
 	return inv
+}
+
+// bundlesWithImages returns the directories of the current and previous versions that run container images.
+func (e *Executor) bundlesWithImages(installed []api.Installed) (dirs []string) {
+	for _, artifact := range installed {
+		for _, read := range []func(string) (*versions.Record, error){e.versions.Current, e.versions.Previous} {
+			if r, err := read(artifact.Name); err == nil && r != nil && r.Install != nil && len(r.Install.Images) > 0 {
+				dirs = append(dirs, e.versions.Files(r))
+			}
+		}
+	}
+	return dirs
 }
