@@ -35,22 +35,46 @@ type Fixes struct {
 	CVEs     []string    `json:"cves,omitempty"`
 	CVECount int         `json:"cve_count,omitempty"`
 	Severity FixSeverity `json:"severity,omitempty"`
+	// NamedAgain lists those of the CVEs that the installed version names already, as when an update repairs
+	// or reverts a fix. They do not make a security update. Listings do not shorten this list.
+	NamedAgain []string `json:"named_again,omitempty"`
 	// Incomplete says why the update may fix more than is listed, such as a truncated changelog.
 	Incomplete string `json:"incomplete,omitempty"`
 	// Reading says that the nodes have yet to read the changelog.
 	Reading bool `json:"reading,omitempty"`
 }
 
-// Add adds the fixes of another update to f.
+// Add adds the fixes of another update to f. A CVE that either of them fixes is not named again.
 func (f *Fixes) Add(other Fixes) {
+	again := map[string]bool{}
+	for _, id := range slices.Concat(f.NamedAgain, other.NamedAgain) {
+		again[id] = true
+	}
+	for _, id := range slices.Concat(f.fixed(), other.fixed()) {
+		delete(again, id)
+	}
 	all := slices.Concat(f.CVEs, other.CVEs)
 	slices.SortFunc(all, func(a, b string) int {
 		const year = len("CVE-2026")
 		return cmp.Or(cmp.Compare(b[:min(year, len(b))], a[:min(year, len(a))]), cmp.Compare(len(b), len(a)), cmp.Compare(b, a))
 	})
-	f.CVEs = slices.Compact(all)
+	f.CVEs, f.NamedAgain = slices.Compact(all), nil
+	for _, id := range f.CVEs {
+		if again[id] {
+			f.NamedAgain = append(f.NamedAgain, id)
+		}
+	}
 	f.CVECount, f.Severity = len(f.CVEs), f.Severity.Max(other.Severity)
 	f.Incomplete, f.Reading = cmp.Or(f.Incomplete, other.Incomplete), f.Reading || other.Reading
+}
+
+// fixed returns the CVEs that are not just named again.
+func (f *Fixes) fixed() []string {
+	again := make(map[string]bool, len(f.NamedAgain))
+	for _, id := range f.NamedAgain {
+		again[id] = true
+	}
+	return slices.DeleteFunc(slices.Clone(f.CVEs), func(id string) bool { return again[id] })
 }
 
 // ParseCVE returns the ID of a CVE in upper case, or a CodeInvalid error.

@@ -66,4 +66,6 @@ type PatchAgent struct {
 	Candidate string `json:"candidate,omitempty"`
 	// Fixing names the packages whose updates fix a CVE that the request names.
 	Fixing string `json:"fixing,omitempty"`
+	// NamedAgain says that these updates only name the CVEs again, see Fixes.NamedAgain.
+	NamedAgain bool `json:"named_again,omitempty"`
 }

@@ -175,6 +175,8 @@ type PatchDraft struct {
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.
 	Superseded []string `json:"superseded,omitempty"`
+	// Unsure lists the updates that are not known to be security updates, but whose changelog is not fully known.
+	Unsure []string `json:"unsure,omitempty"`
 	// Groups divides the selected machines into groups, largest first.
 	Groups []PatchGroup `json:"groups,omitempty"`
 }
@@ -204,6 +206,8 @@ type PatchPending struct {
 	Since time.Time `json:"since,omitzero"`
 	// Untested says that one of the machines in PatchDraftRequest.Tested lacks it too.
 	Untested bool `json:"untested,omitempty"`
+	// FixesCVE says that the nodes have read that the update fixes a CVE on one of the machines.
+	FixesCVE bool `json:"fixes_cve,omitempty"`
 	// For is the update that needs this package, if the package is in the set only for that reason.
 	For string `json:"for,omitempty"`
 }
