@@ -133,7 +133,8 @@ func debChangelogs(files Files, all []*Update, _ map[string]bool) ReadChangelog 
 }
 
 // read reads a Debian package. If its changelog is a link to another package of the same
-// source, the package depends on the linked package, which is therefore also among the updates.
+// source, the package depends on the linked package, which is therefore also among the updates. It must come
+// from the same archive, because another one can have its own build of that version.
 func (d *debLogs) read(ctx context.Context, u *Update, links int) (log *changelog.Log, err error) {
 	if log = d.logs[u.SHA256]; log == nil {
 		err = d.files.Read(ctx, u.File(), u.Security, func(r io.Reader) (err error) {
@@ -149,7 +150,7 @@ func (d *debLogs) read(ctx context.Context, u *Update, links int) (log *changelo
 		if len(log.Entries) > 0 || links == 0 {
 			return log, nil
 		}
-		if other.Name != log.Link || other == u {
+		if other.Name != log.Link || other == u || !sameArchive(u, other) {
 			continue
 		}
 		linked, problem := d.read(ctx, other, links-1)
@@ -160,4 +161,21 @@ func (d *debLogs) read(ctx context.Context, u *Update, links int) (log *changelo
 		}
 	}
 	return log, err
+}
+
+// sameArchive reports whether an archive has the files of both updates.
+func sameArchive(a, b *Update) bool {
+	archives := map[string]bool{}
+	for _, url := range a.URLs {
+		archives[archiveOf(url)] = true
+	}
+	return slices.ContainsFunc(b.URLs, func(url string) bool { return archives[archiveOf(url)] })
+}
+
+// archiveOf returns the part of a package's URL before the pool, or the directory if there is no pool.
+func archiveOf(url string) string {
+	if archive, _, ok := strings.Cut(url, "/pool/"); ok {
+		return archive
+	}
+	return path.Dir(url)
 }

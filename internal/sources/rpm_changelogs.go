@@ -12,7 +12,8 @@ import (
 	"redflag/internal/sources/repomd"
 )
 
-var errNotOffered = errors.New("no repository of the machines has this version any more")
+// ErrNotOffered says that the repositories that were searched lack an update.
+var ErrNotOffered = errors.New("no repository of the machines has this version any more")
 
 // rpmLogs reads the advisories of repositories, and the changelogs in RPM packages.
 type rpmLogs struct {
@@ -27,7 +28,7 @@ func rpmChangelogs(files Files, _ []*Update, due map[string]bool) ReadChangelog 
 
 // repository holds what a dnf or zypper repository says about the packages whose changelogs are needed.
 type repository struct {
-	files      map[string]api.Content // by repomd.Spec
+	files      map[string]repomd.File // by repomd.Spec; without an address, because mirrors share them
 	advisories map[[2]string][]advice // by name and architecture
 	err        error
 }
@@ -52,14 +53,14 @@ func (p *rpmLogs) read(ctx context.Context, u *Update) (*changelog.Log, error) {
 		for _, a := range repo.advisories[[2]string{u.Name, u.Arch}] {
 			log.Advise(a.version, a.advisory)
 		}
-		err := p.files.Read(ctx, file, u.Security, log.ReadRPM)
+		err := p.files.Read(ctx, file.At(rpmRoot(url)), u.Security, log.ReadRPM)
 		if len(log.Advisories) > 0 {
 			log.Unread = err != nil
 			return log, nil // the advisories are useful even without the changelog
 		}
 		return log, err
 	}
-	return nil, cmp.Or(problem, errNotOffered)
+	return nil, cmp.Or(problem, ErrNotOffered)
 }
 
 // repository returns the repository with the index at url. Mirrors with the same index are read once.
@@ -70,7 +71,7 @@ func (p *rpmLogs) repository(ctx context.Context, url string) *repository {
 	if !strings.HasSuffix(url, repomd.IndexPath) {
 		return &repository{err: repomd.ErrIndex}
 	}
-	repo := &repository{files: map[string]api.Content{}, advisories: map[[2]string][]advice{}}
+	repo := &repository{files: map[string]repomd.File{}, advisories: map[[2]string][]advice{}}
 	index, err := p.files.Latest(ctx, url)
 	switch same := p.repositories[index.SHA256]; {
 	case err != nil:
@@ -97,7 +98,7 @@ func (p *rpmLogs) readRepository(ctx context.Context, repo *repository, base str
 	for _, f := range index.Used() { // the list of packages comes first
 		switch {
 		case f.Kind == repomd.KindPrimary:
-			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readFiles(r, base, p.due) })
+			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readFiles(r, p.due) })
 		case f.Kind == repomd.KindUpdateinfo && len(repo.files) > 0:
 			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readAdvisories(r, p.due) })
 		}
@@ -108,10 +109,10 @@ func (p *rpmLogs) readRepository(ctx context.Context, repo *repository, base str
 	return nil
 }
 
-func (repo *repository) readFiles(r io.Reader, base string, names map[string]bool) error {
+func (repo *repository) readFiles(r io.Reader, names map[string]bool) error {
 	return repomd.Packages(r, func(x repomd.Package) {
 		if names[x.Name] {
-			repo.files[x.Spec()] = x.At(base)
+			repo.files[x.Spec()] = x.File
 		}
 	})
 }

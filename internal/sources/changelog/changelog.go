@@ -5,7 +5,6 @@
 package changelog
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -22,6 +21,9 @@ const (
 	maxCVEs    = 20_000
 )
 
+// revision rises when the readers find more in the same file.
+const revision = 1
+
 // Log is the history of one version of a package. Nodes store it.
 type Log struct {
 	Kind    api.PackageKind `cbor:"1,keyasint"`
@@ -36,6 +38,8 @@ type Log struct {
 	Link string `cbor:"7,keyasint,omitempty"`
 	// Unread means that the package could not be read, so the log has only Advisories.
 	Unread bool `cbor:"8,keyasint,omitempty"`
+	// Revision is that of the readers that made the log.
+	Revision int `cbor:"9,keyasint,omitempty"`
 
 	cves int // number of CVEs in all entries, counted while reading
 }
@@ -45,12 +49,30 @@ type Entry struct {
 	Version  string          `cbor:"1,keyasint"`
 	Severity api.FixSeverity `cbor:"2,keyasint,omitempty"`
 	CVEs     []string        `cbor:"3,keyasint,omitempty"`
+	Security bool            `cbor:"4,keyasint,omitempty"` // set for a security advisory
+}
+
+// Final reports whether reading the package again would add nothing.
+func (l *Log) Final() bool {
+	return !l.Unread && l.Revision >= revision && (l.Link == "" || len(l.Entries) > 0)
+}
+
+// Advised reports whether a security advisory applies to an RPM package in the installed version.
+func (l *Log) Advised(installed string) bool {
+	return slices.ContainsFunc(l.Advisories, func(e Entry) bool { return e.Security && pkgversion.RPM(installed, e.Version) })
 }
 
 // since returns the fixes in the advisories and in entries, which are the entries after the installed version.
 // whole means that none of these entries is missing.
 func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, whole bool) (fixes api.Fixes) {
 	var found api.Fixes
+	named := map[string]bool{} // up to the installed version
+	if whole {
+		for _, e := range l.Entries[len(entries):] {
+			note(named, e.CVEs)
+		}
+	}
+	advised := map[string]bool{} // an advisory is the distribution's word that the installed version lacks a fix
 	for _, e := range entries {
 		if len(e.CVEs) > 0 { // without CVEs, the urgency is not about security
 			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
@@ -60,8 +82,12 @@ func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, w
 		if older(installed, e.Version) {
 			found.CVEs, found.Severity = append(found.CVEs, e.CVEs...), found.Severity.Max(e.Severity)
 			whole = whole || len(l.Entries) == 0 // SUSE's changelogs name no versions, so its advisories count instead
+			note(advised, e.CVEs)
+		} else {
+			note(named, e.CVEs)
 		}
 	}
+	found.NamedAgain = slices.DeleteFunc(slices.Clone(found.CVEs), func(id string) bool { return !named[id] || advised[id] })
 	switch {
 	case strings.HasPrefix(l.Source, "linux-meta"):
 		found.Incomplete = "Ubuntu names the kernel's CVEs only in the new packages that this one installs"
@@ -79,12 +105,18 @@ func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, w
 	return fixes
 }
 
+func note(set map[string]bool, ids []string) {
+	for _, id := range ids {
+		set[id] = true
+	}
+}
+
 // Advise adds an advisory that is resolved by version of an RPM package, unless version is newer than l.Version.
 func (l *Log) Advise(version string, a *repomd.Advisory) {
 	if pkgversion.RPM(l.Version, version) || len(l.Advisories) == maxEntries {
 		return
 	}
-	e := Entry{Version: version, CVEs: l.findCVEs(strings.Join(a.References, "\n"))}
+	e := Entry{Version: version, Security: a.Security, CVEs: l.findCVEs(strings.Join(a.References, "\n"))}
 	if a.Security {
 		e.Severity = severities[strings.ToLower(a.Severity)]
 		if len(e.CVEs) == 0 {
@@ -98,23 +130,6 @@ func (l *Log) Advise(version string, a *repomd.Advisory) {
 var severities = map[string]api.FixSeverity{
 	"low": api.FixLow, "medium": api.FixMedium, "moderate": api.FixMedium, "high": api.FixHigh, "important": api.FixHigh,
 	"critical": api.FixCritical, "emergency": api.FixCritical,
-}
-
-// cvePattern matches CVE-2024-3094, and the short form CVE-2023-{4911,4527}.
-var cvePattern = regexp.MustCompile(`(CVE-\d{4}-)(\d{4,9}|\{\d{4,9}(?:, ?\d{4,9}){0,50}\})`)
-
-// findCVEs returns the CVEs that text names, up to the log's limit.
-func (l *Log) findCVEs(text string) (ids []string) {
-	for _, m := range cvePattern.FindAllStringSubmatch(strings.ToUpper(text), maxCVEs) {
-		for number := range strings.SplitSeq(m[2], ",") {
-			ids = append(ids, m[1]+strings.Trim(number, "{ }"))
-		}
-	}
-	slices.Sort(ids)
-	ids = slices.Compact(ids)
-	ids = ids[:min(len(ids), maxCVEs-l.cves)]
-	l.cves += len(ids)
-	return ids
 }
 
 func (l *Log) full() bool { return len(l.Entries) == maxEntries || l.cves == maxCVEs }

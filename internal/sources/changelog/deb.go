@@ -25,7 +25,7 @@ func ReadDeb(r io.Reader) (*Log, error) {
 	}
 	name, version := p.Control["Package"], p.Control["Version"]
 	source, sourceVersion, _ := strings.Cut(p.Control["Source"], " ") // NAME or NAME (VERSION)
-	l := &Log{Kind: api.PackageDeb, Version: version, Source: cmp.Or(source, name), SourceVersion: cmp.Or(strings.Trim(sourceVersion, "()"), version)}
+	l := &Log{Kind: api.PackageDeb, Revision: revision, Version: version, Source: cmp.Or(source, name), SourceVersion: cmp.Or(strings.Trim(sourceVersion, "()"), version)}
 	dir := "/usr/share/doc/" + name
 	return l, p.Files(func(h *tar.Header, content io.Reader) (done bool, err error) {
 		file := strings.TrimSuffix(h.Name, ".gz")

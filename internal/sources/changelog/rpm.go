@@ -46,6 +46,7 @@ func (l *Log) ReadRPM(r io.Reader) error {
 		return err
 	}
 	names, texts := h.texts(tagChangelogName), h.texts(tagChangelogText)
+	l.Revision = revision
 	version, versioned := l.Version, false
 	for i := 0; i < min(len(names), len(texts)) && !l.full(); i++ {
 		if m := rpmHeading.FindStringSubmatch(names[i]); m != nil {
