@@ -14,30 +14,58 @@ import (
 	"redflag/api"
 	"redflag/internal/sources"
 	"redflag/internal/sources/changelog"
-	"redflag/internal/sources/repomd"
 	"redflag/node/observed"
 	"redflag/node/replica"
 )
 
-// The key prefixes of records. Each is followed by the ID of an update.
+// The key prefixes of records.
 const (
+	// keyLog is followed by a hash: that of a Debian package, or that of the log of an RPM package. Earlier
+	// versions stored the latter by distribution and version, and the compliance history still refers to these.
 	keyLog     = "changelog/"
-	keyProblem = "unread/" // why a node could not read the changelog
+	keyProblem = "unread/"  // why a node could not read a Debian package, by its hash
+	keyOffer   = "offer/"   // see offerKey
+	keySources = "sources/" // the URLs of a machine's indexes, by their hash
 )
 
-// maxCached is the number of answers that are kept in memory.
+// maxCached is the number of updates whose records are kept in memory.
 const maxCached = 20_000
 
-// ID identifies the file of an update, and is empty if the scan lacks the details. If scans name files, the ID
-// is the file's hash, so that a false claim by one machine does not affect the others.
+// ID identifies an update of a machine for Fixes, and is empty if the scan lacks the details. If scans name
+// files, the ID is the file's hash. Otherwise it names the version and the machine's repositories. Either way,
+// what one machine claims does not affect the others.
 func ID(inv *api.Inventory, u *api.PackageUpdate) string {
-	if !sources.OfManager(inv.Manager).ScansNameFiles {
-		return inv.OS.ID + "/" + repomd.Spec(u.Name, u.Candidate, u.Arch)
-	}
-	if u.URL == "" {
+	switch {
+	case !sources.OfManager(inv.Manager).ScansNameFiles:
+		return offeredID(sourcesID(indexURLs(inv.Indexes)), u)
+	case u.URL == "":
 		return ""
 	}
 	return u.SHA256
+}
+
+// Finding is what the nodes have read about an update, for one installed version. It never changes, and
+// machines with the same answer usually share the pointer.
+type Finding struct {
+	api.Fixes
+
+	advised bool // a security advisory applies
+}
+
+// FixesCVE reports whether the update fixes a CVE that the installed version has not fixed.
+func (f *Finding) FixesCVE() bool { return len(f.CVEs) > len(f.NamedAgain) }
+
+func (f *Finding) security() bool { return f.advised || f.FixesCVE() }
+
+var (
+	nothing = &Finding{}
+	noFile  = &Finding{Fixes: api.Fixes{Incomplete: "the nodes know no file of this version"}}
+	waiting = &Finding{Fixes: api.Fixes{Incomplete: "the nodes have not read the changelog yet", Reading: true}}
+)
+
+// failed returns the finding after an error of the store. The next call may know more.
+func failed(err error) *Finding {
+	return &Finding{Fixes: api.Fixes{Incomplete: err.Error(), Reading: true}}
 }
 
 // Advisories answers from the stored changelogs. It is safe for concurrent use.
@@ -45,51 +73,140 @@ type Advisories struct {
 	replica *replica.Replica
 	store   *observed.Store
 
-	mu    sync.Mutex
-	cache map[[2]string]api.Fixes // by ID and installed version
+	mu       sync.Mutex
+	logs     map[string]*cachedLog // by ID
+	offers   map[string]offers     // by repomd.Spec
+	settings map[string]string     // by region, see settingsOf
+	applied  uint64                // the log index to which settings belongs
+}
+
+// cachedLog is what the store has for the ID of a log.
+type cachedLog struct {
+	findings map[string]*Finding // by installed version
+	missing  bool
+	problem  *problem // why it is missing, if a node has tried
 }
 
 // New returns the Advisories in a store.
 func New(rp *replica.Replica, store *observed.Store) *Advisories {
-	a := &Advisories{replica: rp, store: store, cache: map[[2]string]api.Fixes{}}
-	store.Watch(func(r observed.Record) {
-		if strings.HasPrefix(r.Key, keyLog) {
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			clear(a.cache)
-		}
-	})
+	a := &Advisories{replica: rp, store: store, logs: map[string]*cachedLog{}, offers: map[string]offers{}, settings: map[string]string{}}
+	store.Watch(a.forget)
 	return a
 }
 
-// Fixes returns what an update fixes on a machine with the installed version. The caller must not
-// change the list of CVEs.
-func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes {
-	if installed == "" { // a new package replaces nothing
-		return api.Fixes{}
+// forget drops what a new record makes obsolete.
+func (a *Advisories) forget(r observed.Record) {
+	kind, id, _ := strings.Cut(r.Key, "/")
+	switch kind + "/" {
+	case keyLog, keyProblem, keyOffer:
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		spec, _, _ := strings.Cut(id, " ")
+		delete(a.logs, id)
+		delete(a.offers, spec)
 	}
-	if id == "" {
-		return api.Fixes{Incomplete: "the nodes know no file of this version"}
+}
+
+// Security reports whether an update of a machine is a security update: it comes from a security source, has
+// a security advisory, or fixes a CVE that the installed version has not fixed. reading says that it is none
+// so far, but the nodes have yet to read its changelog. Once they have tried and failed, reading is false, and
+// Find says why the answer is incomplete.
+func (a *Advisories) Security(ctx context.Context, inv *api.Inventory, u *api.PackageUpdate) (security, reading bool) {
+	if u.Security {
+		return true, false
+	}
+	f := a.Find(ctx, inv, u)
+	return f.security(), f.Reading && !f.security()
+}
+
+// Find returns what an update fixes on a machine. It answers from memory, except after a change.
+func (a *Advisories) Find(ctx context.Context, inv *api.Inventory, u *api.PackageUpdate) *Finding {
+	if u.New() { // a new package replaces nothing
+		return nothing
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	key := [2]string{id, installed}
-	if fixes, ok := a.cache[key]; ok {
-		return fixes
+	if sources.OfManager(inv.Manager).ScansNameFiles {
+		return a.inLog(ctx, ID(inv, u), u.Installed)
 	}
+	if !wellFormed(u) {
+		return noFile
+	}
+	return a.inRepositories(ctx, specOf(u), inv.Indexes, u.Installed)
+}
+
+// Fixes is like Find for an update of the past, by its ID. The caller must not change the lists of CVEs.
+func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes {
+	if installed == "" {
+		return api.Fixes{}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	key, spec, offered := strings.Cut(id, " ")
+	if !offered || !strings.HasPrefix(key, keySources) {
+		return a.inLog(ctx, id, installed).Fixes
+	}
+	r, err := a.store.Get(ctx, key)
+	if err != nil {
+		return failed(err).Fixes
+	}
+	var indexes []api.PackageIndex
+	if !r.Decode(&indexes) {
+		return waiting.Fixes
+	}
+	return a.inRepositories(ctx, spec, indexes, installed).Fixes
+}
+
+// inLog returns what the log with an ID says. The caller holds a.mu.
+func (a *Advisories) inLog(ctx context.Context, id, installed string) *Finding {
+	if id == "" {
+		return noFile
+	}
+	c := a.logs[id]
+	if c == nil {
+		c = &cachedLog{findings: map[string]*Finding{}}
+	}
+	if !c.missing && c.findings[installed] == nil {
+		if err := a.load(ctx, c, id, installed); err != nil {
+			return failed(err)
+		}
+		remember(a.logs, id, c)
+	}
+	switch {
+	case !c.missing:
+		return c.findings[installed]
+	case a.applies(c.problem):
+		return c.problem.finding()
+	}
+	return waiting
+}
+
+// load adds the finding for an installed version to c, or the reason why there is none.
+func (a *Advisories) load(ctx context.Context, c *cachedLog, id, installed string) error {
 	r, err := a.store.Get(ctx, keyLog+id)
 	if err != nil {
-		return api.Fixes{Incomplete: err.Error()}
+		return err
 	}
-	var log changelog.Log
-	if !r.Decode(&log) {
-		return a.unread(ctx, id)
+	if log := new(changelog.Log); r.Decode(log) {
+		remember(c.findings, installed, &Finding{sources.OfKind(log.Kind).FixedSince(log, installed), log.Advised(installed)})
+		return nil
 	}
-	if len(a.cache) == maxCached {
-		clear(a.cache)
+	if r, err = a.store.Get(ctx, keyProblem+id); err != nil {
+		return err
 	}
-	a.cache[key] = sources.OfKind(log.Kind).FixedSince(&log, installed)
-	return a.cache[key]
+	if p := new(problem); r.Decode(p) {
+		c.problem = p
+	}
+	c.missing = true
+	return nil
+}
+
+// remember adds to a cache, which starts anew when it is full.
+func remember[V any](cache map[string]V, key string, value V) {
+	if len(cache) >= maxCached {
+		clear(cache)
+	}
+	cache[key] = value
 }
 
 // problem says why a node has not read an update. It applies while the settings of the node's region are unchanged.
@@ -97,6 +214,15 @@ type problem struct {
 	Text     string `cbor:"1,keyasint"`
 	Region   string `cbor:"2,keyasint"`
 	Settings string `cbor:"3,keyasint"`
+
+	shown *Finding
+}
+
+func (p *problem) finding() *Finding {
+	if p.shown == nil {
+		p.shown = &Finding{Fixes: api.Fixes{Incomplete: p.Text}}
+	}
+	return p.shown
 }
 
 // settingsOf returns the settings that decide what the nodes of a region may fetch.
@@ -105,17 +231,29 @@ func (a *Advisories) settingsOf(region string) string {
 	return s.Get(api.SettingMirrorOrigins) + " " + s.Get(api.SettingChangelogs)
 }
 
-// unread returns why an update has no changelog in the store.
-func (a *Advisories) unread(ctx context.Context, id string) api.Fixes {
-	var p problem
-	if r, err := a.store.Get(ctx, keyProblem+id); err == nil && r.Decode(&p) && p.Settings == a.settingsOf(p.Region) {
-		return api.Fixes{Incomplete: p.Text}
+// applies reports whether there is a problem, and the settings are those under which it occurred. The caller holds a.mu.
+func (a *Advisories) applies(p *problem) bool {
+	if p == nil {
+		return false
 	}
-	return api.Fixes{Incomplete: "the nodes have not read the changelog yet", Reading: true}
+	if applied := a.replica.State().Applied(); applied != a.applied {
+		clear(a.settings)
+		a.applied = applied
+	}
+	if _, ok := a.settings[p.Region]; !ok {
+		a.settings[p.Region] = a.settingsOf(p.Region)
+	}
+	return p.Settings == a.settings[p.Region]
 }
 
 // Expire deletes the records that no report needs any more.
-func (a *Advisories) Expire(ctx context.Context, now time.Time) error {
-	before := now.Add(-observed.Retention)
-	return errors.Join(a.store.Expire(ctx, keyLog, before, nil), a.store.Expire(ctx, keyProblem, before, nil))
+func (a *Advisories) Expire(ctx context.Context, now time.Time) (err error) {
+	for _, prefix := range []string{keyOffer, keySources, keyLog, keyProblem} {
+		err = errors.Join(err, a.store.Expire(ctx, prefix, now.Add(-observed.Retention), nil))
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	clear(a.logs)
+	clear(a.offers)
+	return err
 }

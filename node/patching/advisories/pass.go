@@ -1,17 +1,19 @@
 package advisories
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"redflag/api"
 	"redflag/internal/sources"
-	"redflag/internal/sources/changelog"
 )
 
 const (
@@ -54,8 +56,17 @@ func newPass(rd *Reader, all, due []*update) *pass {
 	return p
 }
 
-func (p *pass) read(ctx context.Context, u *update) (*changelog.Log, error) {
-	return p.readers[u.format](ctx, &u.Update)
+// someOrigins returns as many of a file's addresses as one fetch can take. It leaves out those that are not
+// allowed, and picks the others at random, so that bad addresses cannot keep a good one from being tried.
+func someOrigins(all []string, check func([]string) error) []string {
+	usable := slices.DeleteFunc(slices.Clone(all), func(url string) bool { return check([]string{url}) != nil })
+	if len(usable) == 0 {
+		return all[:min(1, len(all))] // the fetch says what is wrong with it
+	}
+	if len(usable) > api.MaxContentOrigins {
+		rand.Shuffle(len(usable), func(i, j int) { usable[i], usable[j] = usable[j], usable[i] })
+	}
+	return usable[:min(len(usable), api.MaxContentOrigins)]
 }
 
 // Latest fetches the file that is currently at url, if the settings allow it.
@@ -71,6 +82,10 @@ func (p *pass) Latest(ctx context.Context, url string) (api.Content, error) {
 // Read calls read with a file from the mirror. It fetches the file first if fetching is allowed.
 func (p *pass) Read(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error {
 	if !p.Mirror.Complete(c) {
+		c.Origins = someOrigins(c.Origins, func(urls []string) error {
+			one := api.Content{SHA256: c.SHA256, Size: c.Size, Origins: urls}
+			return cmp.Or(one.Validate(), p.Mirror.CheckURLs(urls))
+		})
 		if err := p.mayFetch(c, anySize); err != nil {
 			return err
 		}

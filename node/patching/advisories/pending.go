@@ -11,24 +11,27 @@ import (
 	"redflag/node/web"
 )
 
-// maxIndexes is how many repositories a node searches for a package if no scan names the package's file.
-const maxIndexes = 64
-
-// claim identifies an update. It includes the size, because a false size makes the fetch fail.
+// claim identifies an update. It includes the name and the size, because a false one makes the reading fail.
 type claim struct {
-	id   string
-	size int64
+	id, name string
+	size     int64
 }
 
-func (u *update) claim() claim { return claim{u.id, u.Size} }
+func (u *update) claim() claim { return claim{u.id, u.Name, u.Size} }
 
-// update is an update that machines lack.
+// update is an update that machines lack. It has every address that they name, however many there are.
 type update struct {
 	sources.Update
 
 	id      string
 	format  *sources.Format
 	regions []string // regions of the machines that lack the update
+}
+
+// repositories are the indexes that some machines have in common.
+type repositories struct {
+	id   string // see sourcesID
+	urls []string
 }
 
 // pending returns the updates in the last scans: security updates first, then small ones.
@@ -38,27 +41,40 @@ func pending(st *state.Machine) []*update {
 		region  string
 		indexes *api.PackageIndex // machines with the same system and sources share them
 	}
-	found, seen := map[claim]*update{}, map[source]bool{}
+	found, seen, known := map[claim]*update{}, map[source]bool{}, map[*api.PackageIndex]repositories{}
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
 		a, _, _ := st.Member(agent)
-		from := source{region: a.Region}
+		from, format, named := source{region: a.Region}, sources.OfManager(inv.Manager), map[claim]bool{}
 		if len(inv.Indexes) > 0 {
 			from.indexes = &inv.Indexes[0]
+		}
+		repos, ok := known[from.indexes]
+		if !ok {
+			repos.urls = indexURLs(inv.Indexes)
+			repos.id = sourcesID(repos.urls)
+			known[from.indexes] = repos
 		}
 		for _, p := range patches {
 			if from.patch = p; seen[from] {
 				continue
 			}
 			seen[from] = true
-			id := ID(inv, &p.PackageUpdate)
-			if id == "" {
+			key, urls := claim{name: p.Name, size: p.Size}, []string{p.URL}
+			if format.ScansNameFiles {
+				key.id = ID(inv, &p.PackageUpdate)
+			} else {
+				key.id, urls = offeredID(repos.id, &p.PackageUpdate), repos.urls
+			}
+			if key.id == "" {
 				continue
 			}
-			key := claim{id, p.Size}
 			if found[key] == nil {
-				found[key] = &update{Update: sources.Update{PackageUpdate: p.PackageUpdate}, id: id, format: sources.OfManager(inv.Manager)}
+				found[key] = &update{Update: sources.Update{PackageUpdate: p.PackageUpdate, URLs: slices.Clip(urls)}, id: key.id, format: format}
+			} else if u := found[key]; format.ScansNameFiles && !named[key] && !slices.Contains(u.URLs, p.URL) {
+				u.URLs = append(u.URLs, p.URL)
 			}
-			found[key].add(a.Region, inv, p)
+			named[key] = true // a scan has one address for a file
+			found[key].add(a.Region, p)
 		}
 	})
 	return slices.SortedFunc(maps.Values(found), func(a, b *update) int {
@@ -66,22 +82,9 @@ func pending(st *state.Machine) []*update {
 	})
 }
 
-func (u *update) add(region string, inv *api.Inventory, p *state.Patch) {
+func (u *update) add(region string, p *state.Patch) {
 	u.Security, u.Installed = u.Security || p.Security, cmp.Or(u.Installed, p.Installed)
 	if !slices.Contains(u.regions, region) {
 		u.regions = append(u.regions, region)
-	}
-	if u.format.ScansNameFiles {
-		u.addURL(p.URL, api.MaxContentOrigins)
-		return
-	}
-	for _, index := range inv.Indexes {
-		u.addURL(index.URL, maxIndexes)
-	}
-}
-
-func (u *update) addURL(url string, limit int) {
-	if len(u.URLs) < limit && !slices.Contains(u.URLs, url) {
-		u.URLs = append(u.URLs, url)
 	}
 }

@@ -2,21 +2,16 @@ package advisories
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
 
 	"redflag/api"
-	"redflag/internal/sources/changelog"
 	"redflag/internal/telemetry"
-	"redflag/internal/text"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
-	"redflag/node/observed"
 	"redflag/node/replica"
 )
 
@@ -37,8 +32,9 @@ type Reader struct {
 	Logger     hclog.Logger
 
 	tries    map[claim]*try
-	settings string        // the settings under which the tries were made
-	volume   *rate.Limiter // bytes fetched
+	noted    map[string]time.Time // when each record of keySources was last checked
+	settings string               // the settings under which the tries were made
+	volume   *rate.Limiter        // bytes fetched
 }
 
 // try is the progress of this node with one update.
@@ -61,6 +57,9 @@ func (rd *Reader) Run(ctx context.Context) error {
 }
 
 func (rd *Reader) readDue(ctx context.Context, all []*update) error {
+	if err := rd.noteSources(ctx, all); err != nil {
+		return err
+	}
 	due, err := rd.due(ctx, all)
 	if err != nil {
 		return err
@@ -75,16 +74,7 @@ func (rd *Reader) readDue(ctx context.Context, all []*update) error {
 		tried[u.id] = true
 		t.pause = min(max(firstPause, 2*t.pause), lastPause)
 		t.next = time.Now().Add(t.pause)
-		log, err := p.read(ctx, u)
-		switch {
-		case ctx.Err() != nil:
-			err = ctx.Err()
-		case err != nil:
-			err = rd.noteProblem(ctx, u, err)
-		default:
-			err = rd.noteLog(ctx, u, log)
-		}
-		if err != nil {
+		if err := rd.read(ctx, u, p.readers[u.format]); err != nil {
 			return err
 		}
 	}
@@ -109,12 +99,10 @@ func (rd *Reader) due(ctx context.Context, all []*update) (due []*update, err er
 		if t.done || u.New() || (time.Now().Before(t.next) && !arrived) {
 			continue
 		}
-		r, err := rd.Advisories.store.Get(ctx, keyLog+u.id)
-		if err != nil {
+		if t.done, err = rd.isRead(ctx, u); err != nil {
 			return nil, err
 		}
-		var log changelog.Log
-		if t.done = r.Decode(&log) && !log.Unread; !t.done {
+		if !t.done {
 			due = append(due, u)
 		}
 	}
@@ -134,21 +122,4 @@ func (rd *Reader) place(u *update) int {
 		}
 	}
 	return max(0, slices.Index(append(first, later...), rd.Replica.ID))
-}
-
-// noteLog stores a log. A log without its changelog never replaces a stored log.
-func (rd *Reader) noteLog(ctx context.Context, u *update, log *changelog.Log) error {
-	if r, err := rd.Advisories.store.Get(ctx, keyLog+u.id); err != nil || (log.Unread && r.Key != "") {
-		return err
-	}
-	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyLog + u.id, Value: log})
-}
-
-// noteProblem stores why an update was not read, for the operators.
-func (rd *Reader) noteProblem(ctx context.Context, u *update, cause error) error {
-	why := text.OneLine(fmt.Sprintf("not read: %.300s", strings.ToValidUTF8(cause.Error(), "")))
-	if rd.Advisories.unread(ctx, u.id).Incomplete == why {
-		return nil
-	}
-	return rd.Advisories.store.Put(ctx, observed.Entry{Key: keyProblem + u.id, Value: problem{why, rd.Replica.Region, rd.settings}})
 }
