@@ -46,7 +46,8 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	}
 	n.events.Lacking = n.compliance.Lacking
 	n.patchsets = patchsets.New(patchsets.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Installed: n.inventory.Newest, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Advisories: fixes,
+		Installed: n.inventory.Newest, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
 	if err := n.inventory.Load(ctx); err != nil {

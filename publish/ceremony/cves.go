@@ -18,7 +18,7 @@ const changelogPatience = 2 * time.Minute
 // operator sees them before signing, and their files come from the package sources.
 func (a *Approval) findFixes(ctx context.Context) error {
 	for _, cve := range a.CVEs {
-		list, err := a.fixesOf(ctx, cve)
+		list, err := a.awaitChangelogs(ctx, url.Values{"cve": {cve}})
 		if err != nil {
 			return err
 		}
@@ -34,9 +34,9 @@ func (a *Approval) findFixes(ctx context.Context) error {
 	return nil
 }
 
-// fixesOf returns the updates that fix a CVE, after the nodes have read all changelogs.
-func (a *Approval) fixesOf(ctx context.Context, cve string) (api.PatchList, error) {
-	q := url.Values{"cve": {cve}, "select": strings.Fields(a.Machines.String()), "limit": {"1000"}}
+// awaitChangelogs returns the updates that a filter selects, after the nodes have read all changelogs.
+func (a *Approval) awaitChangelogs(ctx context.Context, q url.Values) (api.PatchList, error) {
+	q["select"], q["limit"] = strings.Fields(a.Machines.String()), []string{"1000"}
 	var total, left int
 	for moved := time.Now(); ; {
 		var list api.PatchList

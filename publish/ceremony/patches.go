@@ -3,6 +3,8 @@ package ceremony
 import (
 	"context"
 	"net/http"
+	"net/url"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -68,6 +70,10 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if err := a.findFixes(ctx); err != nil {
 		return nil, err
 	}
+	if a.Rule.Security {
+		// A changelog can make a security update. If some stay unread, the draft names them in Unsure.
+		_, _ = a.awaitChangelogs(ctx, url.Values{"security": {"true"}})
+	}
 	d, err := publish.DraftPatchSet(ctx, a.Client, a.Machines, a.Tested, func(done, total int64) { a.Progress("indexes", done, total) })
 	if err != nil {
 		return nil, err
@@ -81,6 +87,9 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.Rule.Select(&out.PatchDraft, time.Now())
 	a.complete(&out.PatchDraft)
 	out.Left = a.left(&out.PatchDraft)
+	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
+		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
+	})
 	return out, nil
 }
 
@@ -95,7 +104,9 @@ func (a *Approval) lookUp(d *Draft) {
 			continue
 		}
 		u := update{hint, pending[i]}
-		if u.Security = a.offered.security(found[0], hint.Security, u.pending.Installed); hint.Security && !u.Security {
+		// Only the nodes read changelogs. As with CVEs, their answer selects a package but not its file.
+		u.Security = u.pending.FixesCVE || a.offered.security(found[0], hint.Security, u.pending.Installed)
+		if hint.Security && !u.Security {
 			d.NoFix = append(d.NoFix, hint.Name)
 		}
 		a.updates = append(a.updates, u)

@@ -30,13 +30,15 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
 		found := inv.Unknown() // such a machine may lack any patch
 		var fixing []string
+		fixed := false
 		for _, u := range lacks {
-			if !wanted.judge(r.Context(), inv, u).matches {
+			v := wanted.judge(r.Context(), inv, u)
+			if m.Security += unreported(u, v); !v.matches {
 				continue
 			}
 			m.Since, found = earlier(m.Since, u.Since), true
 			if len(wanted.cves) > 0 {
-				fixing = append(fixing, u.Name)
+				fixing, fixed = append(fixing, u.Name), fixed || v.fixesWanted
 			}
 			if wanted.name != "" {
 				m.Installed, m.Candidate = u.Installed, u.Candidate
@@ -44,7 +46,7 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 		}
 		if found {
 			slices.Sort(fixing)
-			m.Fixing = strings.Join(slices.Compact(fixing), ", ")
+			m.Fixing, m.NamedAgain = strings.Join(slices.Compact(fixing), ", "), len(fixing) > 0 && !fixed
 			out = append(out, m)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"
 	"redflag/node/patching/advisories"
+	"redflag/node/web"
 )
 
 // filter selects patches. Empty fields select all.
@@ -20,19 +21,28 @@ type filter struct {
 	cves     []string // selects updates that fix one of these CVEs
 
 	advisories *advisories.Advisories
-	verdicts   map[*state.Patch]*verdict
+	verdicts   map[judged]*verdict
+}
+
+// judged identifies an update. If scans name no files, one version can be different builds.
+type judged struct {
+	patch *state.Patch
+	found *advisories.Finding
 }
 
 // verdict is the result of the filter for one update.
 type verdict struct {
-	matches bool
-	fixes   api.Fixes // set even if the update is excluded by the CVE filter alone
+	matches  bool
+	security bool
+	fixes    api.Fixes // set even if the filters for CVEs or security updates exclude the update
+	// fixesWanted says that one of the filter's CVEs is fixed, and not just named again.
+	fixesWanted bool
 }
 
 func (p *Patches) filterOf(q url.Values) (*filter, error) {
 	f := &filter{
 		security: q.Get("security") == "true", name: q.Get("package"), below: q.Get("below"),
-		advisories: p.advisories, verdicts: map[*state.Patch]*verdict{},
+		advisories: p.advisories, verdicts: map[judged]*verdict{},
 	}
 	if f.name != "" && !api.ValidPackage(f.name) {
 		return nil, api.Errorf(api.CodeInvalid, "%.130q is not the name of a package", f.name)
@@ -53,26 +63,41 @@ func (p *Patches) filterOf(q url.Values) (*filter, error) {
 	return f, pkgversion.Check(f.below)
 }
 
-// judge applies the filter, once for all machines with the same update.
+// judge applies the filter, once for all machines with the same update from the same source.
 func (f *filter) judge(ctx context.Context, inv *api.Inventory, u *state.Patch) *verdict {
-	if v := f.verdicts[u]; v != nil {
+	key, format := judged{patch: u}, sources.OfManager(inv.Manager)
+	if !format.ScansNameFiles {
+		key.found = f.advisories.Find(ctx, inv, &u.PackageUpdate)
+	}
+	if v := f.verdicts[key]; v != nil {
 		return v
 	}
 	v := &verdict{}
-	f.verdicts[u] = v
-	below := f.below == "" || (!u.New() && pkgversion.Below(sources.OfManager(inv.Manager).Older, u.Installed, f.below))
-	if below && (!f.security || u.Security) && (f.name == "" || u.Name == f.name) {
-		v.fixes = f.advisories.Fixes(ctx, advisories.ID(inv, &u.PackageUpdate), u.Installed)
-		v.matches = len(f.cves) == 0 || slices.ContainsFunc(f.cves, func(id string) bool { return slices.Contains(v.fixes.CVEs, id) })
+	f.verdicts[key] = v
+	v.security, _ = f.advisories.Security(ctx, inv, &u.PackageUpdate)
+	below := f.below == "" || (!u.New() && pkgversion.Below(format.Older, u.Installed, f.below))
+	if !below || (f.name != "" && u.Name != f.name) {
+		return v
 	}
+	v.fixes = f.advisories.Find(ctx, inv, &u.PackageUpdate).Fixes
+	v.matches = len(f.cves) == 0
+	for _, id := range f.cves {
+		if slices.Contains(v.fixes.CVEs, id) {
+			v.matches, v.fixesWanted = true, v.fixesWanted || !slices.Contains(v.fixes.NamedAgain, id)
+		}
+	}
+	v.matches = v.matches && (v.security || !f.security)
 	return v
 }
+
+// unreported returns 1 for a security update that its scan does not count, and otherwise 0.
+func unreported(u *state.Patch, v *verdict) int { return web.Btoi(v.security && !u.Security) }
 
 // doubts counts the judged updates that may fix more than is known, and the unread ones among them.
 func (f *filter) doubts() (unsure, unread int) {
 	incomplete, reading := map[[2]string]bool{}, map[[2]string]bool{}
-	for u, v := range f.verdicts {
-		key := [2]string{u.Name, u.Candidate}
+	for j, v := range f.verdicts {
+		key := [2]string{j.patch.Name, j.patch.Candidate}
 		if v.fixes.Incomplete != "" {
 			incomplete[key] = true
 		}

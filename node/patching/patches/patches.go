@@ -56,19 +56,23 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	for _, n := range p.replica.CountAgents(selector) {
 		out.Agents += n
 	}
-	tallies := map[*state.Patch]*tally{}
+	tallies := map[*verdict]*tally{}
 	found := map[[2]string]*missing{} // by name and candidate
 	p.each(selector, func(_ *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
 		count(&out.PatchCounts, inv)
+		security := inv.Security
 		for _, u := range lacks {
-			t := tallies[u]
+			v := wanted.judge(r.Context(), inv, u)
+			security += unreported(u, v)
+			t := tallies[v]
 			if t == nil {
 				t = &tally{Patch: u}
-				if v := wanted.judge(r.Context(), inv, u); v.matches {
+				if v.matches {
 					t.in = missingOf(found, u)
+					t.in.Security = t.in.Security || v.security
 					t.in.Add(v.fixes)
 				}
-				tallies[u] = t
+				tallies[v] = t
 			}
 			t.machines++
 			if t.in != nil && t.in.last != out.Scanned+out.Unknown {
@@ -77,9 +81,10 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 				t.in.Held += web.Btoi(u.Held)
 			}
 		}
+		out.Insecure += web.Btoi(security > 0 && !inv.Unknown())
 	})
-	for _, t := range tallies {
-		if t.Security {
+	for v, t := range tallies {
+		if v.security {
 			out.InsecureSince = earlier(out.InsecureSince, t.Since)
 		}
 		if t.in != nil && !t.New() {
@@ -121,11 +126,11 @@ func missingOf(found map[[2]string]*missing, u *state.Patch) *missing {
 		found[key] = &missing{Patch: api.Patch{Package: u.Name, Candidate: u.Candidate}, installed: map[string]int{}}
 	}
 	m := found[key]
-	m.Security, m.Since = m.Security || u.Security, earlier(m.Since, u.Since)
+	m.Since = earlier(m.Since, u.Since)
 	return m
 }
 
-// count adds a machine to the counts.
+// count adds a machine to the counts, except for Insecure, which depends on its updates.
 func count(c *api.PatchCounts, inv *api.Inventory) {
 	c.SelfUpgrading += web.Btoi(inv.SelfUpgrades != "")
 	if inv.Unknown() {
@@ -134,7 +139,6 @@ func count(c *api.PatchCounts, inv *api.Inventory) {
 	}
 	c.Scanned++
 	c.Outdated += web.Btoi(inv.Pending > 0)
-	c.Insecure += web.Btoi(inv.Security > 0)
 	c.Reboot += web.Btoi(inv.Reboot != "")
 	c.OldestScan, c.OldestLists = earlier(c.OldestScan, inv.At), earlier(c.OldestLists, inv.Refreshed)
 }

@@ -90,7 +90,7 @@ func (p *PatchSets) forgetDrafts() bool {
 
 // make fetches the indexes that the selected machines use, and lists their updates.
 func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progress func(done, total int)) (api.PatchDraft, error) {
-	lacks := p.lacking(req.Selector)
+	lacks := p.lacking(ctx, req.Selector)
 	out := api.PatchDraft{
 		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
 		Failed: lacks.failed, SelfUpgrading: lacks.selfUpgrading,
@@ -125,7 +125,11 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progres
 			Content: u.file,
 		})
 		out.Pending = append(out.Pending, u.PatchPending)
+		if u.unsure && !u.Security {
+			out.Unsure = append(out.Unsure, u.Name)
+		}
 	}
+	out.Unsure = slices.Compact(out.Unsure)
 	out.Groups = lacks.groupsOf(p.Presence.OnlineIDs(ctx))
 	return out, out.Set.Validate()
 }

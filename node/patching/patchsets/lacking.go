@@ -2,6 +2,7 @@ package patchsets
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/sources"
 	"redflag/internal/sources/repomd"
+	"redflag/node/patching/advisories"
 )
 
 // lacking is what some machines lack, according to their last scans.
@@ -37,6 +39,7 @@ type update struct {
 
 	systems []string    // the systems of the machines, see systemOf
 	file    api.Content // empty until a package source offers the update
+	unsure  bool        // its changelog is not fully known
 }
 
 // key identifies an update by what its package source says about it. Files and hashes in a scan are
@@ -71,12 +74,13 @@ func (p *PatchSets) selected(selector api.Selector) map[string]string {
 }
 
 // lacking reads the scans of the selected machines.
-func (p *PatchSets) lacking(selector api.Selector) *lacking {
+func (p *PatchSets) lacking(ctx context.Context, selector api.Selector) *lacking {
 	region := p.selected(selector)
 	out := &lacking{agents: len(region), sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
 	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
 		if region[id] != "" {
 			out.add(id, region[id], inv, patches)
+			out.judge(ctx, p.Advisories, inv, patches)
 		}
 	})
 	return out
@@ -109,6 +113,31 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 	}
 }
 
+// judge marks the security updates of a machine that add has added. If the package lists do not say what an update
+// needs, the machine's new packages count too, as they do in a scan that finds a security update.
+func (l *lacking) judge(ctx context.Context, known *advisories.Advisories, inv *api.Inventory, patches []*state.Patch) {
+	var added []*update
+	unreported := false
+	for _, p := range patches {
+		u := l.updates[key(p.Name, p.Candidate, p.Arch)]
+		if u == nil {
+			continue
+		}
+		security, _ := known.Security(ctx, inv, &p.PackageUpdate)
+		found := known.Find(ctx, inv, &p.PackageUpdate)
+		u.Security, u.FixesCVE, u.unsure = u.Security || security, u.FixesCVE || found.FixesCVE(), u.unsure || found.Incomplete != ""
+		unreported = unreported || security && !p.Security
+		if p.New() {
+			added = append(added, u)
+		}
+	}
+	if unreported && !sources.OfManager(inv.Manager).ListsRelations {
+		for _, u := range added {
+			u.Security = true
+		}
+	}
+}
+
 func (l *lacking) addSource(agent string, index api.PackageIndex) {
 	s := l.sources[index.URL]
 	if s == nil {
@@ -138,7 +167,7 @@ func (l *lacking) mostUsed() []string {
 
 // count counts a machine that lacks the update.
 func (u *update) count(region, system string, lacks *state.Patch) {
-	u.Security, u.systems = u.Security || lacks.Security, some(u.systems, system)
+	u.systems = some(u.systems, system)
 	if !lacks.New() {
 		u.PatchPending.Installed = some(u.PatchPending.Installed, lacks.Installed)
 	}

@@ -23,6 +23,7 @@ import (
 	"redflag/internal/telemetry"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
+	"redflag/node/patching/advisories"
 	"redflag/node/payloads"
 	"redflag/node/presence"
 	"redflag/node/replica"
@@ -54,11 +55,12 @@ type PatchSets struct {
 
 // Config configures PatchSets. Every field is required.
 type Config struct {
-	Replica  *replica.Replica
-	Nodes    *nodes.Nodes
-	Presence *presence.Registry
-	Payloads *payloads.Store
-	Mirror   *mirror.Mirror
+	Replica    *replica.Replica
+	Nodes      *nodes.Nodes
+	Presence   *presence.Registry
+	Payloads   *payloads.Store
+	Mirror     *mirror.Mirror
+	Advisories *advisories.Advisories
 	// Installed returns the newest version of a package that an agent has, or "".
 	Installed func(agent, name, arch string) string
 	Logger    hclog.Logger

@@ -45,6 +45,9 @@ FIXES and SEVERITY are what the changelog and the advisories of an update say ab
 versions after the installed one. --package lists all CVEs of an update, and --cve the
 machines that lack a fix. Neither says whether a machine is vulnerable.
 
+A security update comes from a security source, has a security advisory, or fixes a CVE.
+A CVE that the installed version names already is "named again", and does not count.
+
 --below compares versions as the package manager does. To find the machines that lack
 openssl 3.0.17, see the examples.`,
 		Example: `  redflag patches --security
@@ -167,6 +170,9 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 	if list.Unknown > 0 {
 		text += fmt.Sprintf("\nunknown: %s whose last scan failed; redflag patches --by machine says why", machines(list.Unknown))
 	}
+	if list.Unread > 0 {
+		text += fmt.Sprintf("\nthere may be more security updates: the nodes have yet to read %s", cli.Counted(list.Unread, "changelog"))
+	}
 	if list.SelfUpgrading > 0 {
 		text += fmt.Sprintf("\nautomatic updates are on, so patch sets do not decide the versions, on %s", machines(list.SelfUpgrading))
 	}
@@ -199,6 +205,9 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 			row = append(row, cli.OrDash(a.Installed), a.Candidate)
 		}
 		if len(flags.cves) > 0 {
+			if a.NamedAgain {
+				a.Fixing += namedAgain
+			}
 			row = append(row, cli.OrDash(a.Fixing))
 		}
 		if a.Problem != "" {

@@ -14,11 +14,27 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// fixesCell names the newest CVE of an update. A question mark says that there may be more.
+// namedAgain marks a CVE that the installed version names already.
+const namedAgain = " (named again)"
+
+// fixedCVEs returns the listed CVEs that an update fixes, without those that it only names again.
+func fixedCVEs(f api.Fixes) []string {
+	return slices.DeleteFunc(slices.Clone(f.CVEs), func(id string) bool { return slices.Contains(f.NamedAgain, id) })
+}
+
+// fixesCell names the newest CVE that an update fixes. A question mark says that there may be more.
 func fixesCell(f api.Fixes) string {
-	words := slices.Clone(f.CVEs[:min(1, len(f.CVEs))])
-	if f.CVECount > 1 {
-		words = append(words, fmt.Sprintf("+%d", f.CVECount-1))
+	var words []string
+	ids, count, mark := fixedCVEs(f), f.CVECount-len(f.NamedAgain), ""
+	if count == 0 {
+		ids, count, mark = f.NamedAgain, f.CVECount, namedAgain
+	}
+	words = append(words, ids[:min(1, len(ids))]...)
+	if count > len(words) {
+		words = append(words, fmt.Sprintf("+%d", count-len(words)))
+	}
+	if count > 0 {
+		words[len(words)-1] += mark
 	}
 	if f.Incomplete != "" {
 		words = append(words, "?")
@@ -28,7 +44,7 @@ func fixesCell(f api.Fixes) string {
 
 // printFixes explains the question marks, and lists all CVEs if all patches belong to one package.
 func printFixes(w io.Writer, patches []api.Patch) {
-	const perLine, named = 5, 3
+	const named = 3
 	one := !slices.ContainsFunc(patches, func(p api.Patch) bool { return p.Package != patches[0].Package })
 	reasons := map[string][]string{}
 	for _, p := range patches {
@@ -36,10 +52,8 @@ func printFixes(w io.Writer, patches []api.Patch) {
 			reasons[p.Incomplete] = append(reasons[p.Incomplete], p.Package)
 		}
 		if one && p.CVECount > 1 && p.CVECount == len(p.CVEs) {
-			fmt.Fprintf(w, "\n%s %s fixes:\n", p.Package, p.Candidate)
-			for line := range slices.Chunk(p.CVEs, perLine) {
-				fmt.Fprintln(w, " ", strings.Join(line, "  "))
-			}
+			printCVEs(w, p.Package+" "+p.Candidate+" fixes", fixedCVEs(p.Fixes))
+			printCVEs(w, p.Package+" "+p.Candidate+" names again what the installed version names already", p.NamedAgain)
 		}
 	}
 	if len(reasons) > 0 {
@@ -54,6 +68,30 @@ func printFixes(w io.Writer, patches []api.Patch) {
 	}
 }
 
+func printCVEs(w io.Writer, heading string, ids []string) {
+	const perLine = 5
+	if len(ids) > 0 {
+		fmt.Fprintf(w, "\n%s:\n", heading)
+	}
+	for line := range slices.Chunk(ids, perLine) {
+		fmt.Fprintln(w, " ", strings.Join(line, "  "))
+	}
+}
+
+// onlyNamedAgain reports whether none of the patches fixes one of the CVEs, although they name them.
+func onlyNamedAgain(patches []api.Patch, cves []string) bool {
+	for _, p := range patches {
+		for _, s := range cves {
+			// The list of CVEs may be shortened, so a CVE that it lacks may be fixed.
+			id, _ := api.ParseCVE(s) // the node has checked it
+			if !slices.Contains(p.NamedAgain, id) && (slices.Contains(p.CVEs, id) || len(p.CVEs) < p.CVECount) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // explainCVEs says what the answer to --cve does not prove.
 func explainCVEs(cmd *cobra.Command, client *api.Client, flags patchesFlags) error {
 	var list api.PatchList
@@ -66,6 +104,8 @@ func explainCVEs(cmd *cobra.Command, client *api.Client, flags patchesFlags) err
 		fmt.Fprintln(w, "This does not prove that the machines are safe: they may have the fix, or their distribution has released none.")
 	case list.Items[0].CVECount == 0:
 		return api.Errorf(api.CodeInvalid, "this node does not know CVEs, and has ignored --cve").WithHint("upgrade the node")
+	case onlyNamedAgain(list.Items, flags.cves):
+		fmt.Fprintln(w, "\nThe installed versions name it already. The updates name it again: they may repair, complete or revert the fix.")
 	default:
 		fmt.Fprintf(w, "\nThese machines lack an update that fixes it. A changelog does not say whether they are vulnerable.\n  next: redflag patches approve VERSION --cve %s\n", strings.Join(flags.cves, ","))
 	}
