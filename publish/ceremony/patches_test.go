@@ -257,3 +257,30 @@ func TestNodeCannotForgeAnIndex(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, d.Sources[0].Signer, "unknown")
 }
+
+// The source is no security source, so only a changelog can make a security update.
+func TestSecuritySelectsTheFixOfACVE(t *testing.T) {
+	t.Parallel()
+	n := &lyingNode{files: map[string][]byte{}}
+	index := n.source(t, newKey(t, "vendor"), "Depends: libnew\n"+stanza("fetch", "2"), "Source: fetch\n"+stanza("fetch-doc", "2"),
+		stanza("libnew", "2"), stanza("claimed", "2"), stanza("unread", "2"))
+	old := api.PatchPending{Installed: []string{"1"}}
+	n.draft = api.PatchDraft{
+		Ready: true, Unsure: []string{"fetch-doc", "unread"}, Pending: []api.PatchPending{{Installed: old.Installed, FixesCVE: true}, old, {}, old, old},
+		Set: api.PatchSet{Indexes: []api.FrozenIndex{index}, Packages: []api.PatchPackage{
+			named("fetch", "2"), named("fetch-doc", "2"), named("libnew", "2"), named("claimed", "2"), named("unread", "2"),
+		}},
+	}
+	n.draft.Set.Packages[0].Security, n.draft.Set.Packages[3].Security = true, true
+	a := n.approval(t)
+	a.Rule.Security = true
+	d, err := a.Draft(t.Context())
+	require.NoError(t, err)
+	var names []string
+	for _, p := range d.Set.Packages {
+		names = append(names, p.Name)
+	}
+	require.Equal(t, []string{"fetch", "fetch-doc", "libnew"}, names)
+	require.Equal(t, []string{"claimed"}, d.NoFix)
+	require.Equal(t, []string{"unread"}, d.Unsure)
+}

@@ -4,43 +4,26 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/consensus/state"
+	"redflag/internal/sources/changelog"
+	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 )
 
-func serve(tb testing.TB) (*replicatest.Replica, *api.Client) {
+func serve(tb testing.TB, logs ...observed.Entry) (*replicatest.Replica, *api.Client) {
 	tb.Helper()
 	r := replicatest.New(tb)
-	p := New(r.Replica, advisories.New(r.Replica, r.Observed()))
+	store := r.Observed()
+	require.NoError(tb, store.Put(tb.Context(), logs...))
+	p := New(r.Replica, advisories.New(r.Replica, store))
 	return r, replicatest.Serve(tb, map[string]web.Handler{"GET /v1/patches": web.With(web.SelectorOf, p.List), "GET /v1/patches/agents": web.With(web.SelectorOf, p.ListAgents)})
-}
-
-// scan enrols an agent, if needed, and stores a scan of its machine.
-func scan(tb testing.TB, r *replicatest.Replica, agent string, inv api.Inventory) {
-	tb.Helper()
-	if _, ok := r.State().Agent(agent); !ok {
-		r.Enrol(agent)
-	}
-	id := fmt.Sprintf("scan%d", r.State().Applied())
-	command := api.CommandID(id, agent)
-	inv.At = time.Now().UTC()
-	for _, u := range inv.Updates {
-		inv.Pending += web.Btoi(!u.New())
-		inv.Security += web.Btoi(!u.New() && u.Security)
-	}
-	r.Must(state.TypeCreateRollout, state.CreateRollout{ID: id, Kind: api.KindScan, Selector: api.Selector{Agents: []string{agent}}})
-	r.Must(state.TypeLease, state.Lease{AgentID: agent, CommandIDs: []string{command}, NodeID: r.ID, Duration: time.Minute})
-	r.Must(state.TypeReports, state.Reports{Agents: []state.AgentReports{{AgentID: agent, Reports: []api.Report{
-		{ID: "done", CommandID: command, State: api.StateSucceeded, Inventory: &inv},
-	}}}})
 }
 
 func get[T any](t *testing.T, c *api.Client, path string) (out T) {
@@ -66,10 +49,10 @@ func TestPatches(t *testing.T) {
 	foreign := bash
 	foreign.Arch = "i386"
 	kernel := api.PackageUpdate{Name: "linux-image-9", Arch: "amd64", Candidate: "9.1", Auto: true}
-	scan(t, r, "a1", api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{openssl("1:3.0.15-1"), bash, foreign}})
-	scan(t, r, "a2", api.Inventory{Manager: "apt", Reboot: "a new kernel", Updates: []api.PackageUpdate{openssl("1:3.0.16-1"), bash, kernel}})
-	scan(t, r, "a3", api.Inventory{Manager: "apt"})
-	scan(t, r, "a4", api.Inventory{Manager: "dnf", Updates: []api.PackageUpdate{{Name: "openssl", Installed: "1:3.0.9-2.el9", Candidate: "1:3.0.17-1.el9"}}})
+	r.Scan("a1", api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{openssl("1:3.0.15-1"), bash, foreign}})
+	r.Scan("a2", api.Inventory{Manager: "apt", Reboot: "a new kernel", Updates: []api.PackageUpdate{openssl("1:3.0.16-1"), bash, kernel}})
+	r.Scan("a3", api.Inventory{Manager: "apt"})
+	r.Scan("a4", api.Inventory{Manager: "dnf", Updates: []api.PackageUpdate{{Name: "openssl", Installed: "1:3.0.9-2.el9", Candidate: "1:3.0.17-1.el9"}}})
 	r.Enrol("a5")
 
 	all := get[api.PatchList](t, c, "/v1/patches")
@@ -113,12 +96,45 @@ func TestPatches(t *testing.T) {
 
 func TestBrokenMachineIsNotUpToDate(t *testing.T) {
 	r, c := serve(t)
-	scan(t, r, "a1", api.Inventory{Manager: "apt"})
-	scan(t, r, "a2", api.Inventory{Manager: "apt"})
-	scan(t, r, "a2", api.Inventory{Manager: "apt", Problem: "E: Malformed entry"})
+	r.Scan("a1", api.Inventory{Manager: "apt"})
+	r.Scan("a2", api.Inventory{Manager: "apt"})
+	r.Scan("a2", api.Inventory{Manager: "apt", Problem: "E: Malformed entry"})
 	all := get[api.PatchList](t, c, "/v1/patches")
 	require.Equal(t, []int{2, 1, 1}, []int{all.Agents, all.Scanned, all.Unknown})
 	listed := get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents").Items
 	require.Len(t, listed, 1)
 	require.Equal(t, "E: Malformed entry", listed[0].Problem)
+}
+
+// The source is no security source. Version 2 fixes a CVE, and version 3 names it again.
+func TestFixOfACVEIsASecurityUpdate(t *testing.T) {
+	const cve = "CVE-2026-1001"
+	read, unread := strings.Repeat("a", 64), strings.Repeat("b", 64)
+	r, c := serve(t, observed.Entry{Key: "changelog/" + read, Value: changelog.Log{
+		Version: "3", SourceVersion: "3", Entries: []changelog.Entry{{Version: "3", CVEs: []string{cve}}, {Version: "2", CVEs: []string{cve}}, {Version: "1"}},
+	}})
+	lacks := func(agent, name, installed, hash string) {
+		r.Scan(agent, api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{{Name: name, Installed: installed, Candidate: "3", URL: "http://deb/" + name, SHA256: hash, Size: 1}}})
+	}
+	lacks("lacking", "parser", "1", read)
+	lacks("fixed", "parser", "2", read)
+	lacks("waiting", "other", "1", unread)
+
+	list := get[api.PatchList](t, c, "/v1/patches?security=true")
+	require.Equal(t, []string{"parser [1]→3 1"}, names(list))
+	require.True(t, list.Items[0].Security)
+	require.Equal(t, []int{1, 1}, []int{list.Insecure, list.Unread})
+	require.False(t, list.InsecureSince.IsZero())
+	require.Empty(t, get[api.PatchList](t, c, "/v1/patches?package=parser").Items[0].NamedAgain)
+
+	list = get[api.PatchList](t, c, "/v1/patches?select=agent:fixed")
+	require.False(t, list.Items[0].Security)
+	require.Equal(t, []string{cve}, list.Items[0].NamedAgain)
+	require.Zero(t, list.Insecure)
+
+	var agents []string
+	for _, a := range get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents?cve="+cve).Items {
+		agents = append(agents, fmt.Sprint(a.Agent, " ", a.Security, " ", a.NamedAgain))
+	}
+	require.Equal(t, []string{"fixed 0 true", "lacking 1 false"}, agents)
 }
