@@ -40,7 +40,7 @@ var layers = [][]string{
 var rooms = map[string][][]string{
 	"agent": {
 		{"local"},
-		{"loopback", "nodes", "packages/patchset", "process", "service", "yield"},
+		{"loopback", "nodes", "packages/lists", "packages/patchset", "process", "service", "yield"},
 		{"holds", "identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
 		{"packages/rpm", "soak"},
 		{"packages/apt", "packages/dnf", "packages/zypper"},
@@ -66,8 +66,8 @@ var rooms = map[string][][]string{
 		{"nodes", "patching/inventory", "settings"},
 		{"identity", "logs", "payloads", "presence"},
 		{"events", "mirror"},
-		{"images", "patching/advisories", "patching/patchsets"},
-		{"patching/compliance", "patching/patches"},
+		{"images", "patching/advisories"},
+		{"patching/compliance", "patching/patches", "patching/patchsets"},
 		{"agents", "health", "members", "snapshots", "swarms"},
 		{"metrics", "polls", "rollouts"},
 		{"leader"},

@@ -107,6 +107,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	id, commands, member, limits, client := creds.Identity(), pollCfg.Journal, pollCfg.Membership, pollCfg.Limits, pollCfg.Client
 	machine := packages.Of(&system.System{Metered: a.cfg.Metered})
+	machine.KeepListsIn(filepath.Join(a.cfg.DataDir, "lists"))
 	if commands.ReadOnly() {
 		a.buildReadOnly(ctx, pollCfg, machine, p)
 		return nil

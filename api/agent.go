@@ -228,7 +228,8 @@ type AgentSettings struct {
 // Settings returns the values in the form that can be read by key.
 func (s AgentSettings) Settings() Settings { return Settings{Version: s.Version, Values: s.Values} }
 
-// NewAgentSettings selects from effective settings those that apply to agents.
+// NewAgentSettings selects from effective settings those that apply to agents. The origins tell an agent
+// whether it can refresh package lists through the mesh.
 func NewAgentSettings(s Settings) AgentSettings {
 	out := AgentSettings{
 		Version: s.Version, Debug: s.Bool(SettingDebug),
@@ -236,7 +237,7 @@ func NewAgentSettings(s Settings) AgentSettings {
 		Values: map[SettingKey]string{},
 	}
 	for k, v := range s.Values {
-		if spec, ok := Spec(k); ok && (spec.Scope == ScopeAgent || spec.Scope == ScopeEvery) {
+		if spec, ok := Spec(k); ok && (spec.Scope == ScopeAgent || spec.Scope == ScopeEvery || k == SettingMirrorOrigins) {
 			out.Values[k] = spec.Portable(v)
 		}
 	}

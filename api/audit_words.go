@@ -132,6 +132,9 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/operators/recover":      about("recovered an operator with the root keys"),
 	"operator recovered":              about("recovered the operator {}"),
 
+	"POST /v1/acceptances":        func(r auditedRequest) string { return "accepted updates that are kept back: " + r.text("reason", "") },
+	"DELETE /v1/acceptances/{id}": about("withdrew the acceptance {}"),
+
 	"POST /v1/events/{id}/acknowledge": about("acknowledged the event {}"),
 	"POST /v1/events/{id}/resolve":     about("resolved the event {}"),
 

@@ -5,10 +5,10 @@ import "time"
 // ComplianceCounts counts machines by whether they lack security updates.
 type ComplianceCounts struct {
 	Agents    int `json:"agents"`    // the sum of Compliant, Lacking and Unknown
-	Compliant int `json:"compliant"` // a recent scan found no missing security update
+	Compliant int `json:"compliant"` // can see its security updates, has them, and runs them
 	Lacking   int `json:"lacking"`
 	Overdue   int `json:"overdue"` // machines in Lacking that have exceeded the time limit
-	Unknown   int `json:"unknown"` // without a recent scan of a package manager
+	Unknown   int `json:"unknown"` // without a recent scan that can see all security updates
 }
 
 // Percent returns the percentage of compliant machines, rounded down to a tenth, so 100 means all of them.
@@ -43,7 +43,16 @@ type OverdueAgent struct {
 	Agent    string    `json:"agent"`
 	Region   string    `json:"region"`
 	Since    time.Time `json:"since"`
-	Packages int       `json:"packages"` // number of security updates that the machine lacks
+	Packages int       `json:"packages"` // number of security updates that the machine lacks; 0 if it only has to restart
+}
+
+// CaveatGroup is the lacking or unknown machines with one cause.
+type CaveatGroup struct {
+	Cause   CaveatCause `json:"cause"`
+	Meaning string      `json:"meaning"` // see CaveatCause.Meaning
+	Agents  int         `json:"agents"`
+	// Reasons has the details of up to 20 of these machines, by agent.
+	Reasons map[string]string `json:"reasons"`
 }
 
 // Compliance says how well machines have kept up with security updates over a period.
@@ -55,4 +64,6 @@ type Compliance struct {
 	Groups    []ComplianceGroup `json:"groups"`
 	// Overdue lists up to 1,000 machines, longest overdue first.
 	Overdue []OverdueAgent `json:"overdue"`
+	// Caveats says why machines are not compliant at the end of the period, the most frequent cause first.
+	Caveats []CaveatGroup `json:"caveats,omitempty"`
 }

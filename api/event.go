@@ -119,6 +119,7 @@ const (
 	EventAgentsWithdrawn  EventKind = "agents_withdrawn"
 	EventAgentsHeld       EventKind = "agents_held"
 	EventSecurityOverdue  EventKind = "security_overdue"
+	EventSecurityUnknown  EventKind = "security_unknown"
 
 	EventNodeLost      EventKind = "node_lost"
 	EventNodeUnhealthy EventKind = "node_unhealthy"
@@ -133,7 +134,7 @@ var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
-	EventClusterRestored,
+	EventClusterRestored, EventSecurityUnknown,
 }
 
 // The settings for events.

@@ -30,11 +30,21 @@ type PackageUpdate struct {
 	URL    string `json:"url,omitempty" cbor:"8,keyasint,omitempty"`
 	SHA256 string `json:"sha256,omitempty" cbor:"9,keyasint,omitempty"`
 	Size   int64  `json:"size,omitempty" cbor:"10,keyasint,omitempty"`
+	// Kept says why the package manager would not install the update. Nodes of entry level 10 and higher keep it.
+	Kept KeptCause `json:"kept,omitempty" cbor:"11,keyasint,omitempty"`
 }
 
 // New reports whether the package is not installed: another update needs it, such as a new
 // kernel. Inventory.Pending does not count it.
 func (u *PackageUpdate) New() bool { return u.Installed == "" }
+
+// Cause returns why the update is kept back, or "". Earlier agents only set Held.
+func (u *PackageUpdate) Cause() KeptCause {
+	if u.Kept == "" && u.Held {
+		return KeptHold
+	}
+	return u.Kept
+}
 
 // PackageIndex is a signed index of a package source, with the lists that the machine uses.
 type PackageIndex struct {
@@ -52,8 +62,8 @@ type Inventory struct {
 	Artifacts []Installed `json:"artifacts,omitempty" cbor:"3,keyasint,omitempty"`
 	// Manager is the machine's package manager; empty if it has none.
 	Manager string `json:"manager,omitempty" cbor:"4,keyasint,omitempty"`
-	// Refreshed is when the machine last fetched its package lists. Updates
-	// published later are not in Updates.
+	// Refreshed is when the machine last refreshed the oldest of its package lists. Updates
+	// published later may not be in Updates.
 	Refreshed time.Time       `json:"refreshed,omitzero" cbor:"5,keyasint,omitzero"`
 	Updates   []PackageUpdate `json:"updates,omitempty" cbor:"6,keyasint,omitempty"`
 	// Pending counts the installed packages that have an update, and Security those with a
@@ -83,6 +93,9 @@ type Inventory struct {
 	SelfUpgrades string `json:"self_upgrades,omitempty" cbor:"21,keyasint,omitempty"`
 	// Fingerprint is the same on machines that have the same packages in the same versions.
 	Fingerprint string `json:"fingerprint,omitempty" cbor:"22,keyasint,omitempty"`
+	// Blind says why the package manager cannot see all security updates, although it has answered. Nodes
+	// of entry level 10 and higher keep it.
+	Blind Caveat `json:"blind,omitzero" cbor:"23,keyasint,omitzero"`
 }
 
 // Unknown reports whether the machine may lack updates that i does not list, because its
@@ -131,9 +144,10 @@ func (i *Inventory) Trim() *Inventory {
 	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.Manager, &out.SelfUpgrades, &out.Fingerprint} {
 		*s = head(*s)
 	}
-	for _, s := range []*string{&out.Problem, &out.Reboot} {
+	for _, s := range []*string{&out.Problem, &out.Reboot, &out.Blind.Reason} {
 		*s = strings.ToValidUTF8((*s)[:min(len(*s), maxInventoryReason)], "")
 	}
+	out.Blind.Cause = CaveatCause(head(string(out.Blind.Cause)))
 	out.Artifacts, out.Updates, out.Indexes = nil, nil, nil
 	out.Sources, out.Services = heads(i.Sources, maxSourceHosts), heads(i.Services, maxServices)
 	for _, x := range i.Indexes[:min(len(i.Indexes), maxIndexes)] {
@@ -157,7 +171,7 @@ func (i *Inventory) Trim() *Inventory {
 				continue
 			}
 			u = u.trim()
-			if left -= len(u.Name) + len(u.Installed) + len(u.Candidate) + len(u.Arch) + len(u.URL) + len(u.SHA256); left < 0 {
+			if left -= len(u.Name) + len(u.Installed) + len(u.Candidate) + len(u.Arch) + len(u.URL) + len(u.SHA256) + len(u.Kept); left < 0 {
 				return &out
 			}
 			out.Updates = append(out.Updates, u)
@@ -169,6 +183,7 @@ func (i *Inventory) Trim() *Inventory {
 // trim returns u within the limits. Without its whole address or hash, a file is left out.
 func (u PackageUpdate) trim() PackageUpdate {
 	u.Name, u.Installed, u.Candidate, u.Arch = head(u.Name), head(u.Installed), head(u.Candidate), head(u.Arch)
+	u.Kept = KeptCause(head(string(u.Kept)))
 	if len(u.URL) > maxFileURL || !utf8.ValidString(u.URL) {
 		u.URL = ""
 	}

@@ -13,6 +13,8 @@ type Patch struct {
 	Security  bool     `json:"security"`
 	Agents    int      `json:"agents"` // that lack it
 	Held      int      `json:"held"`   // of these, those whose administrator keeps the old version
+	// Kept says why the package managers of some of these machines would not install it.
+	Kept []KeptCause `json:"kept,omitempty"`
 	// Since is when a scan first found this version; zero if that is not known.
 	Since time.Time `json:"since,omitzero"`
 	// Fixes is what the update fixes on any of these machines.
@@ -41,7 +43,11 @@ type PatchCounts struct {
 	Insecure int `json:"insecure"` // of these, with a security update that they lack
 	// InsecureSince is when a scan first found the oldest of these security updates.
 	InsecureSince time.Time `json:"insecure_since,omitzero"`
-	Reboot        int       `json:"reboot"` // agents whose machine should restart
+	Reboot        int       `json:"reboot"` // agents whose machine, or a service on it, should restart
+	// Blind counts the scanned machines that may lack more than is listed, see PatchAgent.Caveat, and BlindOnly those of them
+	// that are not among Outdated.
+	Blind     int `json:"blind,omitempty"`
+	BlindOnly int `json:"blind_only,omitempty"`
 	// SelfUpgrading counts the machines that install updates without an approval.
 	SelfUpgrading int `json:"self_upgrading"`
 	// OldestScan and OldestLists say how old the facts are: a scan knows only what is in the
@@ -61,6 +67,8 @@ type PatchAgent struct {
 	Scanned  time.Time `json:"scanned"`
 	// Problem is why the last scan failed. The other fields come from the last successful scan.
 	Problem string `json:"problem,omitempty"`
+	// Caveat says why the machine is not compliant even with the listed updates.
+	Caveat Caveat `json:"caveat,omitzero"`
 	// Installed and Candidate are the versions of the package that the request names.
 	Installed string `json:"installed,omitempty"`
 	Candidate string `json:"candidate,omitempty"`

@@ -49,12 +49,29 @@ type KeptCause string
 const (
 	KeptHold    KeptCause = "hold"    // an administrator of the machine keeps the package at its version
 	KeptPin     KeptCause = "pin"     // a pin on the machine keeps the package at its version
-	KeptNeeds   KeptCause = "needs"   // the update needs packages that are not in the set; see Companions
+	KeptNeeds   KeptCause = "needs"   // the update needs packages that are not in the set, or in no source; see Companions
 	KeptRemoves KeptCause = "removes" // the update would remove packages; see Removals
 	KeptNewer   KeptCause = "newer"   // the machine has a newer version: something else upgrades the package
 	KeptSource  KeptCause = "source"  // the machine cannot use the package source that offers the update
+	KeptPhased  KeptCause = "phased"  // the distribution offers the update only to some machines so far
 	KeptOther   KeptCause = "other"
 )
+
+// Words returns the cause as people read it.
+func (c KeptCause) Words() string {
+	switch c {
+	case KeptHold:
+		return "on hold"
+	case KeptPin:
+		return "pinned"
+	case KeptNeeds:
+		return "blocked by a dependency"
+	case KeptPhased:
+		return "phased"
+	default:
+		return "kept back"
+	}
+}
 
 // PackageChange is a change to one package. Version is empty if the package is removed.
 type PackageChange struct {

@@ -117,3 +117,35 @@ func TestOverdueSecurityUpdate(t *testing.T) {
 	scans("s2")
 	r.event(api.EventSecurityOverdue, api.EventResolved)
 }
+
+// A blind machine is an event at once. An update that is kept back is overdue, except while it is accepted.
+func TestBlindAndAccepted(t *testing.T) {
+	t.Parallel()
+	clock := &skewedClock{}
+	r := startWith(t, func(c *Config) { c.Clock = clock.now })
+	m := r.member("a1")
+	r.order("s1", api.Plan{}, m.id)
+	m.awaitCommand()
+	require.Nil(t, m.sends(api.Report{ID: "s1", CommandID: api.CommandID("s1", m.id), State: api.StateSucceeded, At: time.Now(), Inventory: &api.Inventory{
+		At: time.Now(), Manager: "apt", Pending: 1, Security: 1, Blind: api.Caveat{Cause: api.CaveatUnsupported, Reason: "since 2022"},
+		Updates: []api.PackageUpdate{{Name: "libssl3", Installed: "1", Candidate: "2", Security: true, Kept: api.KeptPin}},
+	}}))
+	require.Equal(t, "1 agent in eu cannot see all security updates (no longer supported): a1", r.event(api.EventSecurityUnknown, api.EventOpen).Summary)
+	clock.by.Store(int64(8 * day))
+	r.event(api.EventSecurityOverdue, api.EventOpen)
+
+	status := func(method, path string, body any) int {
+		resp, _ := r.ask(method, path, body)
+		return resp.StatusCode
+	}
+	req := api.AcceptRequest{Packages: []string{"libssl*"}, Selector: api.Selector{All: true}, Reason: "the till", Until: time.Now().AddDate(2, 0, 0)}
+	require.Equal(t, http.StatusBadRequest, status(http.MethodPost, "/v1/acceptances", req), "two years")
+	req.Until = time.Now().Add(time.Hour)
+	require.Equal(t, http.StatusOK, status(http.MethodPost, "/v1/acceptances", req))
+	r.event(api.EventSecurityOverdue, api.EventResolved)
+	require.Equal(t, http.StatusNotFound, status(http.MethodDelete, "/v1/acceptances/2", nil))
+	require.Less(t, status(http.MethodDelete, "/v1/acceptances/1", nil), http.StatusMultipleChoices)
+	r.event(api.EventSecurityOverdue, api.EventOpen)
+	_, metrics := r.ask(http.MethodGet, "/metrics", nil)
+	require.Contains(t, string(metrics), `redflag_compliance_machines{cause="no_longer_supported",status="lacking"} 1`)
+}

@@ -3,6 +3,7 @@ package execute
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -25,6 +26,18 @@ func (e *Executor) scan(ctx context.Context, t *task) error {
 		return api.Failf(api.ErrorInstall, "the package manager could not list the updates that the machine lacks: %s", inv.Problem)
 	}
 	return nil
+}
+
+// refreshLists fetches package lists for the next scan, if those of the machine are old. It can take long on a thin
+// link, so it runs outside of whileStill. The scan reports the sources whose lists are still old.
+func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration) {
+	origins, err := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins))
+	if err == nil {
+		err = e.system.Refresh(ctx, e.engine.Host.Executable, e.engine.Host.Contents, origins, pause)
+	}
+	if err != nil && ctx.Err() == nil {
+		log.Warn("package lists not refreshed", telemetry.KeyError, err)
+	}
 }
 
 func logScan(log hclog.Logger, inv *api.Inventory) {

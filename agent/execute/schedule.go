@@ -22,11 +22,12 @@ const (
 
 // schedule decides when the agent scans without a command.
 type schedule struct {
-	since time.Time     // the agent's start, or its last scheduled scan
-	pause time.Duration // minimum time until the next scan
+	since     time.Time     // the agent's start, or its last scheduled scan
+	pause     time.Duration // minimum time until the next scan
+	refreshed bool          // the lists are ready for the next scan
 }
 
-func newSchedule() schedule { return schedule{time.Now(), scanDelay + rand.N(scanDelay)} }
+func newSchedule() schedule { return schedule{since: time.Now(), pause: scanDelay + rand.N(scanDelay)} }
 
 // wait returns the time until the next scan. last is the time of the last scan that got a result.
 func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duration {
@@ -50,14 +51,27 @@ func (e *Executor) runRoutine(ctx context.Context) {
 			pruned = time.Now()
 			e.prunePayloads()
 		}
+		if wait <= 0 && !e.scans.refreshed {
+			e.refreshLists(ctx, e.log, e.refreshPause(ctx))
+			e.scans.refreshed = true
+		}
 		if wait > 0 {
 			sleep(ctx, news, time.Now().Add(wait))
 		} else if e.whileStill(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
-			e.scans = schedule{time.Now(), scanRetry}
+			e.scans = schedule{since: time.Now(), pause: scanRetry}
 		} else {
 			sleep(ctx, news, time.Time{})
 		}
 	}
+}
+
+// refreshPause returns the least time between two refreshes of package lists without a command. On a metered
+// link it is as long as the lists allow.
+func (e *Executor) refreshPause(ctx context.Context) time.Duration {
+	if metered := e.system.LinkMetered(ctx); metered != nil && *metered {
+		return api.EvidenceLife - 2*24*time.Hour
+	}
+	return 20 * time.Hour
 }
 
 // scheduledScan scans the machine and reports the result.

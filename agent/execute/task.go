@@ -77,8 +77,9 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	if !deadline.IsZero() {
 		ctx, stop = context.WithDeadlineCause(ctx, deadline, errDeadline)
 	}
-	t.ctx, t.cancel = context.WithCancelCause(ctx)
-	context.AfterFunc(t.ctx, stop)
+	work, cancel := context.WithCancelCause(ctx)
+	context.AfterFunc(work, stop)
+	t.ctx, t.cancel = work, cancel
 	e.tasks = append(e.tasks, t)
 	return t
 }
@@ -214,7 +215,12 @@ func (e *Executor) perform(ctx context.Context, t *task) error {
 		return e.install(ctx, t)
 	case api.KindRollback:
 		return e.rollback(ctx, t)
-	case api.KindScan, api.KindCollectSpecs:
+	case api.KindScan:
+		if e.fetchGate(t) == nil {
+			e.refreshLists(ctx, t.log, 0)
+		}
+		fallthrough
+	case api.KindCollectSpecs:
 		return e.whileStill(t, func() error { return e.scan(ctx, t) })
 	case api.KindRehearsePatches:
 		return e.whileStill(t, func() error { return e.rehearsePatches(ctx, t) })

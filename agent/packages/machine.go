@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/packages/lists"
 	"redflag/agent/system"
 	"redflag/api"
 )
@@ -14,9 +15,12 @@ import (
 type Machine struct {
 	*system.System
 
-	managers []Manager
-	restart  system.Cached[string] // why replaced packages need a reboot
-	kernel   system.Cached[string] // how the package of the running kernel has changed
+	managers   []Manager
+	own        *Machine // reads the agent's own lists; nil if it keeps none
+	ownDir     string
+	refreshing chan struct{}         // has an element during a refresh
+	restart    system.Cached[string] // why replaced packages need a reboot
+	kernel     system.Cached[string] // how the package of the running kernel has changed
 }
 
 // Of returns the machine with its package managers.
@@ -55,7 +59,9 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 	}
 	if manager := m.Manager(); manager != nil {
 		var err error
-		inv.Manager, inv.Refreshed, inv.SelfUpgrades = manager.Name(), manager.Refreshed(), manager.SelfUpgrades(ctx)
+		manager = m.withNewerLists(ctx, manager)
+		sources, listsErr := manager.Lists(ctx) // first, because lists that are refreshed meanwhile must not vouch for this scan
+		inv.Manager, inv.SelfUpgrades = manager.Name(), manager.SelfUpgrades(ctx)
 		if inv.Updates, err = manager.Updates(ctx); err != nil {
 			inv.SetProblem(err)
 		}
@@ -63,6 +69,11 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 			inv.SetProblem(err)
 		}
 		inv.Sources = hosts(inv.Indexes)
+		if listsErr == nil {
+			inv.Refreshed, inv.Blind = lists.Oldest(sources), lists.Blind(sources, m.SupportEnd(), inv.At)
+		} else if inv.Problem == "" {
+			inv.SetProblem(listsErr)
+		}
 		if installed, err := manager.Packages(ctx); err == nil { // without a fingerprint, machines are told apart by their updates
 			inv.Fingerprint = api.NewPackageLines(installed).Digest()[:16]
 		}

@@ -14,6 +14,7 @@ import (
 
 	"redflag/agent/packages/apt"
 	"redflag/agent/packages/dnf"
+	"redflag/agent/packages/lists"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
 	"redflag/agent/packages/zypper"
@@ -48,9 +49,9 @@ type Manager interface {
 // Scanner finds out what the machine lacks. It changes nothing, waits for no lock and fetches
 // nothing.
 type Scanner interface {
-	// Refreshed is when the machine last fetched the lists of its sources.
-	Refreshed() time.Time
-	// Updates lists what the manager would upgrade, according to the lists that the machine has.
+	// Lists describes the machine's lists of each enabled source.
+	Lists(ctx context.Context) ([]lists.Source, error)
+	// Updates lists what the manager would upgrade, according to these lists, and what it keeps back.
 	Updates(ctx context.Context) ([]api.PackageUpdate, error)
 	// Indexes returns the indexes of the machine's package sources.
 	Indexes(ctx context.Context) ([]api.PackageIndex, error)
@@ -68,6 +69,9 @@ type Fetcher interface {
 	Enable(binary, socket string) error
 	// Disable undoes Enable, and reports whether there was something to undo.
 	Disable() (bool, error)
+	// Refresh fetches the lists of all sources into the system's ListsDir, and leaves the machine's own alone.
+	// Only the small signed indexes, and what the agent cannot get, come straight from the sources.
+	Refresh(ctx context.Context, binary, socket string) error
 }
 
 // Plugin is a manager whose plugin starts a hidden redflag command.

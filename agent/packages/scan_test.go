@@ -110,12 +110,11 @@ func TestScanParsesAptAndDnf(t *testing.T) {
 	apt := root(t, map[string]string{"usr/bin/apt-get": "#!/bin/sh\ncat <<'E'\n" + aptOutput + "E\n", "var/lib/apt/lists/x": "", "var/lib/dpkg/status": held}).Scan(t.Context())
 	require.Empty(t, apt.Problem)
 	require.Equal(t, "apt", apt.Manager)
-	require.False(t, apt.Refreshed.IsZero())
 	require.Equal(t, 2, apt.Pending, "a package that is not installed is not outdated")
 	require.Equal(t, 1, apt.Security)
 	require.Equal(t, []api.PackageUpdate{
 		{Name: "libssl3", Installed: "3.0.15-1~deb12u1", Candidate: "3.0.17-1~deb12u2", Arch: "i386", Security: true},
-		{Name: "base-files", Installed: "12.4+deb12u10", Candidate: "12.4+deb12u12", Arch: "amd64", Held: true},
+		{Name: "base-files", Installed: "12.4+deb12u10", Candidate: "12.4+deb12u12", Arch: "amd64", Held: true, Kept: api.KeptHold},
 		{Name: "linux-image-6.1.0-40-amd64", Candidate: "6.1.153-1", Arch: "amd64", Auto: true},
 	}, apt.Updates)
 
@@ -132,6 +131,12 @@ func TestScanParsesAptAndDnf(t *testing.T) {
 		{Name: "a-package-with-a-name-that-is-too-long", Candidate: "2:1.0-1.fc40", Arch: "noarch", Security: true, Auto: true},
 		{Name: "libnew", Candidate: "2.0-1", Arch: "x86_64", Security: true, Auto: true},
 	}, dnf.Updates)
+
+	dnf5 := root(t, map[string]string{
+		"usr/bin/dnf": "#!/bin/sh\ncase \"$*\" in *updateinfo*) echo 'FEDORA-2025-1 security Important bash-5.2.26-3.fc40.x86_64 2025-01-02 03:04:05'; exit ;; esac\ncat <<'E'\n" + dnfOutput + "E\nexit 100\n",
+		"usr/bin/rpm": "#!/bin/sh\necho bash.x86_64 5.2.26-2.fc40\n",
+	}).Scan(t.Context())
+	require.True(t, dnf5.Updates[0].Security, "dnf 5 ends the line of an advisory with its time")
 
 	broken := root(t, map[string]string{"usr/bin/dnf": "#!/bin/sh\necho no cache >&2\nexit 1\n"}).Scan(t.Context())
 	require.Contains(t, broken.Problem, "no cache")

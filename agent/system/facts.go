@@ -1,7 +1,9 @@
 package system
 
 import (
+	"cmp"
 	"strings"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/text"
@@ -13,17 +15,35 @@ const maxText = 128
 // Facts describes the machine's operating system.
 func (s *System) Facts() api.OSFacts {
 	f := s.nativeFacts()
-	for _, path := range []string{"etc/os-release", "usr/lib/os-release"} {
-		if text, ok := s.Fact(path); ok {
-			release := parseRelease(text)
-			if id := release["ID"]; id != "" {
-				f.ID = clip(id)
-			}
-			f.Version, f.Name = clip(release["VERSION_ID"]), clip(release["PRETTY_NAME"])
-			break
+	if release := s.release(); release != nil {
+		if id := release["ID"]; id != "" {
+			f.ID = clip(id)
 		}
+		f.Version, f.Name = clip(release["VERSION_ID"]), clip(release["PRETTY_NAME"])
 	}
 	return f
+}
+
+// SupportEnd returns the first day on which the release is not supported, or zero if it names none.
+func (s *System) SupportEnd() time.Time {
+	end, _ := time.Parse(time.DateOnly, s.release()["SUPPORT_END"])
+	return end
+}
+
+// Codename returns the name of the release of Debian or Ubuntu that the machine has or is derived from, or "".
+func (s *System) Codename() string {
+	release := s.release()
+	return cmp.Or(release["UBUNTU_CODENAME"], release["DEBIAN_CODENAME"], release["VERSION_CODENAME"])
+}
+
+// release returns the machine's os-release, or nil if it has none.
+func (s *System) release() map[string]string {
+	for _, path := range []string{"etc/os-release", "usr/lib/os-release"} {
+		if text, ok := s.Fact(path); ok {
+			return parseRelease(text)
+		}
+	}
+	return nil
 }
 
 // parseRelease reads the assignments of an os-release file, see os-release(5).

@@ -24,6 +24,8 @@ type System struct {
 	// Apt, Dpkg and Dnf are arguments that come before all others, for a root of
 	// their own.
 	Apt, Dpkg, Dnf []string
+	// ListsDir is the directory with the package lists that a scan reads; "" for those of the machine.
+	ListsDir string
 	// Metered overrides what NetworkManager says of the machine's link; nil asks it.
 	Metered *bool
 

@@ -66,6 +66,13 @@ var requests = []request{
 	})),
 	operators("POST /v1/events/{id}/acknowledge", handlesEvent(false)),
 	operators("POST /v1/events/{id}/resolve", handlesEvent(true)),
+	operators("POST /v1/acceptances", derive(func(r requested[api.AcceptRequest], _ Accept) (Accept, bool) {
+		return Accept{r.body, r.by.ID}, true
+	})),
+	operators("DELETE /v1/acceptances/{id}", derive(func(r requested[none], _ WithdrawAcceptance) (WithdrawAcceptance, bool) {
+		id, err := strconv.Atoi(r.id)
+		return WithdrawAcceptance{id, r.by.ID}, err == nil
+	})),
 	operators("PUT /v1/uploads/{sha256}"),
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/check"),

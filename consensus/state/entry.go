@@ -87,6 +87,9 @@ const (
 	TypeRecordRestore EntryType = 130
 	TypeRecordBackup  EntryType = 131
 	TypeAdmitAgent    EntryType = 132
+
+	TypeAccept             EntryType = 140
+	TypeWithdrawAcceptance EntryType = 141
 )
 
 // body is the content of an entry. apply validates each record before it changes
@@ -147,6 +150,9 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeRecordRestore: decodeAs[RecordRestore],
 	TypeRecordBackup:  decodeAs[RecordBackup],
 	TypeAdmitAgent:    decodeAs[AdmitAgent],
+
+	TypeAccept:             decodeAs[Accept],
+	TypeWithdrawAcceptance: decodeAs[WithdrawAcceptance],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies

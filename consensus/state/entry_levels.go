@@ -46,6 +46,10 @@ const (
 	// there, and agents check the terms of their commands; see rollout_evidence.go and rollout_turns.go.
 	LevelEvidence = 10
 
+	// LevelCaveats is the level from which scans say why a machine cannot see updates or keeps one back, and
+	// operators can accept the latter.
+	LevelCaveats = 10
+
 	// LevelNames is the level from which nodes serve the routes under their current names. Below it,
 	// nodes use the old names in their requests.
 	LevelNames = 9
@@ -69,6 +73,7 @@ var levels = map[EntryType]int{
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
+	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

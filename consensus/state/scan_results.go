@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -32,6 +33,12 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	inv.Failed = time.Time{}
 	if !t.uses(levelLongReasons) {
 		inv.Problem, inv.Reboot = truncate(inv.Problem, maxOldScanReason), truncate(inv.Reboot, maxOldScanReason)
+	}
+	if !t.uses(LevelCaveats) {
+		inv.Blind, inv.Updates = api.Caveat{}, slices.Clone(inv.Updates)
+		for i := range inv.Updates {
+			inv.Updates[i].Kept = ""
+		}
 	}
 	switch {
 	case !t.uses(levelScans):

@@ -49,6 +49,7 @@ const (
 )
 
 var (
+	keyAcceptances = metaKey("acceptances")
 	keyApplied     = metaKey("applied")
 	keyRevocations = metaKey("revocations")
 	keyAuditHead   = metaKey("audit_head")

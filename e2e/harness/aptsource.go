@@ -137,6 +137,18 @@ func (s *AptSource) Requests(name, version string) []string {
 	return slices.Clone(s.agents["/pool/"+filepath.Base(s.Pool(name, version))])
 }
 
+// ListRequests returns the user agents that have fetched a list of packages.
+func (s *AptSource) ListRequests() (agents []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for path, all := range s.agents {
+		if strings.Contains(path, "/binary-all/") {
+			agents = append(agents, all...)
+		}
+	}
+	return agents
+}
+
 // Line returns the source as a line of sources.list.
 func (s *AptSource) Line(key string) string {
 	return fmt.Sprintf("deb [signed-by=%s] http://%s stable main", key, s.Host)

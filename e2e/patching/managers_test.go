@@ -22,6 +22,7 @@ type managed struct {
 	kernels  string // the kernels that the machine has after the second kernel was installed
 	// Scripts of the machine's administrator.
 	install, refresh, lock, installed string
+	obstacles
 }
 
 // managers has a machine for each package manager. A new package manager needs an entry here.
@@ -37,21 +38,25 @@ var managers = map[string]func(*testing.T) managed{
 			publish: func(version string, names ...string) {
 				var all []harness.Deb
 				for _, name := range names {
-					all = append(all, harness.Deb{Name: name, Fields: relations(version, "Depends")[name]})
+					d := harness.Deb{Name: name, Fields: relations(version, "Depends")[name]}
+					if name == "kernel" && version == "4.0" {
+						d.Fields = "Phased-Update-Percentage: 10\n"
+					}
+					all = append(all, d)
 				}
 				s.Release(version, all...)
 			},
 			install: "apt-get -qy install", refresh: "apt-get -q update", lock: "apt-mark hold",
-			installed: "dpkg-query --show --showformat='${Package}-${Version}\n'",
+			installed: "dpkg-query --show --showformat='${Package}-${Version}\n'", obstacles: aptObstacles(s),
 		}
 	},
 	"dnf": func(t *testing.T) managed {
 		t.Helper()
-		return rpmMachine(t, "2028.2", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query", "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
+		return rpmMachine(t, dnfObstacles, "2028.2", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query", "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
 	},
 	"zypper": func(t *testing.T) managed {
 		t.Helper()
-		return rpmMachine(t, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
+		return rpmMachine(t, zypperObstacles, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
 			"zypper --non-interactive install", "zypper --non-interactive --gpg-auto-import-keys refresh", "zypper addlock")
 	},
 }
@@ -59,13 +64,16 @@ var managers = map[string]func(*testing.T) managed{
 // relations returns the lines that relate packages of a version to others, by their names. needs is
 // the package format's word for a dependency.
 func relations(version, needs string) map[string]string {
+	if version == "4.0" {
+		return map[string]string{"tool": needs + ": nowhere\n"}
+	}
 	if version != "2.0" {
 		return map[string]string{}
 	}
 	return map[string]string{"shop": needs + ": added\nConflicts: allowed\n", "rival": "Conflicts: tool\n"}
 }
 
-func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) managed {
+func rpmMachine(t *testing.T, obstacles func(*harness.RPMSource) obstacles, set, prepare, install, refresh, lock string) managed {
 	t.Helper()
 	s := harness.NewRPMSource(t)
 	r := harness.NewPrivateRoot(t)
@@ -83,13 +91,14 @@ func rpmMachine(t *testing.T, set, prepare, install, refresh, lock string) manag
 			}
 			s.Publish(version, sizes)
 		},
-		kernels: "kernel-1.0 kernel-2.0", set: set, install: install, refresh: refresh, lock: lock,
+		kernels: "kernel-1.0 kernel-2.0", set: set, install: install, refresh: refresh, lock: lock, obstacles: obstacles(s),
 		installed: "rpm --query --all --queryformat '%{NAME}-%{VERSION}\\n' | grep -v gpg-pubkey",
 	}
 }
 
 // TestPackageManagers checks what every package manager must do: fetch packages through the mesh, report
-// what the machine lacks, install exactly what was approved, and roll back to the previous versions.
+// what the machine lacks, install exactly what was approved, roll back to the previous versions, and say
+// what it keeps back or cannot see.
 func TestPackageManagers(t *testing.T) {
 	for name, machine := range managers {
 		t.Run(name, func(t *testing.T) {
@@ -122,6 +131,9 @@ func TestPackageManagers(t *testing.T) {
 			rollBackPatches(m.PrivateRoot)
 			require.Contains(t, versions(), " later-1.0 locked-1.0 rival-1.0 shop-1.0 tool-1.0")
 			m.Must("redflag agent packages disable")
+
+			m.checkKeptBack(t)
+			m.checkBlindSpots(t)
 		})
 	}
 }

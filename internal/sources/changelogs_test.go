@@ -30,6 +30,15 @@ func TestLinkedChangelogComesFromTheSameArchive(t *testing.T) {
 	log, err := d.read(t.Context(), tool, maxLinks)
 	require.NoError(t, err)
 	require.Equal(t, d.logs["vendor"].Entries, log.Entries)
+
+	// A machine of the lab says that the vendor has the lab's build, or one that cannot be read.
+	d.files, d.logs["linking"] = sameIndex{}, &changelog.Log{Link: "lib"}
+	for _, hash := range []string{"lab", "missing"} {
+		d.all[0] = at("lib", hash, "http://vendor/pool/main/l/lib.deb")
+		log, err = d.read(t.Context(), tool, maxLinks)
+		require.NoError(t, err)
+		require.Empty(t, log.Entries, hash)
+	}
 }
 
 // sameIndex serves one index at every address, and fails with the address of any package.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -146,21 +147,38 @@ func (d *debLogs) read(ctx context.Context, u *Update, links int) (log *changelo
 		}
 		d.logs[u.SHA256] = log
 	}
+	if len(log.Entries) == 0 && links > 0 {
+		log.Entries, err = d.follow(ctx, u, log, links-1)
+	}
+	return log, err
+}
+
+// follow returns the entries to which a log links. Any scan can name an address in the same archive, so there
+// are none if two builds differ, or if one that may differ cannot be read. The linked update still has its own.
+func (d *debLogs) follow(ctx context.Context, u *Update, log *changelog.Log, links int) (_ []changelog.Entry, err error) {
+	var found *changelog.Log
+	unread := map[string]bool{} // by version
 	for _, other := range d.all {
-		if len(log.Entries) > 0 || links == 0 {
-			return log, nil
-		}
 		if other.Name != log.Link || other == u || !sameArchive(u, other) {
 			continue
 		}
-		linked, problem := d.read(ctx, other, links-1)
-		if problem != nil {
-			err = problem
-		} else if linked.Source == log.Source && linked.SourceVersion == log.SourceVersion {
-			log.Entries, err = linked.Entries, nil
+		switch linked, problem := d.read(ctx, other, links); {
+		case problem != nil:
+			err, unread[other.Candidate] = problem, true
+		case linked.Source != log.Source || linked.SourceVersion != log.SourceVersion || len(linked.Entries) == 0:
+		case found != nil && !reflect.DeepEqual(found.Entries, linked.Entries):
+			return nil, nil
+		default:
+			found = linked
 		}
 	}
-	return log, err
+	switch {
+	case found == nil:
+		return nil, err
+	case unread[u.Candidate] || unread[found.Version]:
+		return nil, nil
+	}
+	return found.Entries, nil
 }
 
 // sameArchive reports whether an archive has the files of both updates.

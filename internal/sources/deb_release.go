@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,6 +69,12 @@ func ReadRelease(r io.Reader) (*Release, error) {
 
 // forms are the file name suffixes of a package list, in apt's order of preference.
 var forms = []string{".xz", ".gz", ".zst", ".bz2", ""}
+
+// HasPackages reports whether the index names a list that is not empty.
+func (r *Release) HasPackages(name string) bool {
+	const empty = 100 // more than the bytes of an empty list in any form
+	return slices.ContainsFunc(forms, func(form string) bool { return r.files[name+form].Size > empty })
+}
 
 // Forms returns the files that hold one package list, best first. A mirror may not have every file
 // that its index names. base is the URL of the index's directory. The result is empty for a list that the

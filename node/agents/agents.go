@@ -46,7 +46,7 @@ func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no agent %q", id).WithHint("list the agents: redflag agents")
 	}
 	if inv, ok := ag.replica.State().Inventory(id); ok {
-		a.Inventory = inv
+		inv.Blind, a.Inventory = blindness(inv), inv
 	}
 	shown := []api.Agent{a}
 	ag.presence.AddTo(r.Context(), shown)

@@ -58,14 +58,24 @@ func setOf(ids []string) map[string]bool {
 	return set
 }
 
-// addScans adds the last scan to each agent, without the scan's lists, which can be long.
+// addScans adds the last scan to each agent, without the scan's lists, which can be long. One service is enough
+// to show that a restart is needed.
 func (ag *Agents) addScans(agents []api.Agent) {
 	for i := range agents {
 		if inv, ok := ag.replica.State().Inventory(agents[i].ID); ok {
 			agents[i].Inventory = &api.Inventory{
 				At: inv.At, OS: inv.OS, Manager: inv.Manager, Refreshed: inv.Refreshed,
 				Pending: inv.Pending, Security: inv.Security, Problem: inv.Problem, Reboot: inv.Reboot,
+				Blind: blindness(inv), Services: inv.Services[:min(len(inv.Services), 1)],
 			}
 		}
 	}
+}
+
+// blindness returns Inventory.Blind, also for an earlier agent that does not set it.
+func blindness(inv *api.Inventory) api.Caveat {
+	if c := inv.Caveat(); c.Cause.Blind() && !inv.Unknown() {
+		return c
+	}
+	return api.Caveat{}
 }

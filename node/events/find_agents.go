@@ -140,4 +140,21 @@ func findOverdue(st *state.Machine, lacking map[string]time.Time, now time.Time)
 	return found
 }
 
+// findBlind finds the machines that cannot see all of their security updates, by region and cause.
+func findBlind(st *state.Machine) (all []state.Finding) {
+	ids := map[api.CaveatCause][]string{}
+	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
+		if cause := inv.Caveat().Cause; cause.Blind() {
+			ids[cause] = append(ids[cause], id)
+		}
+	})
+	for _, cause := range slices.Sorted(maps.Keys(ids)) {
+		for _, f := range byRegion(st.EnrolledByRegion(), api.EventSecurityUnknown, decode(encode(st, ids[cause]))) {
+			f.Subject += "/" + string(cause)
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

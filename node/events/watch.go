@@ -55,6 +55,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			if lacking, err := ev.Lacking(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
+			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown}, findBlind(st))
 		}
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))
 		if found, err := rollouts.find(st, ev.cfg.Clock()); ev.checked(ctx, err) {

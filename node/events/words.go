@@ -36,7 +36,8 @@ var regionWords = map[api.EventKind]wording{
 	api.EventAgentsCloned:     {"{agents} {has} been cloned{names}", "on the copy: stop the agent, run redflag agent reset-identity, and enrol it with another ID"},
 	api.EventAgentsWithdrawn:  {"{agents} still {has} a version that was withdrawn by a rollback{names}", "see why: redflag commands --agent {first}"},
 	api.EventAgentsHeld:       {"{agents} {is} held, so that a change cannot begin{names}", "see who holds it: redflag agents show {first}"},
-	api.EventSecurityOverdue:  {"{agents} {has} overdue security updates, the oldest missing since {day}{names}", "redflag patches --security --select region:{subject}"},
+	api.EventSecurityOverdue:  {"{agents} {has} overdue security updates, the oldest missing since {day}{names}", "redflag compliance --select region:{subject}"},
+	api.EventSecurityUnknown:  {"{agents} cannot see all security updates ({cause}){names}", "see why: redflag compliance --select region:{subject}"},
 }
 
 // cutOffWords are for api.EventRegionSilent if the region's nodes are gone too.
@@ -124,7 +125,7 @@ func placeholders(f *state.Finding, agents []string) *strings.Replacer {
 	}
 	what := strings.TrimSpace(string(f.Action) + " " + f.Artifact + " " + f.Version)
 	return strings.NewReplacer(
-		"{kind}", string(f.Kind), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
+		"{kind}", string(f.Kind), "{cause}", api.CaveatCause(name).Words(), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
 		"{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
 		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(f.Part, subject), "{wave}", strconv.Itoa(f.Wave),
 		"{day}", f.Time.UTC().Format(time.DateOnly), "{time}", f.Time.UTC().Format("2006-01-02 15:04 MST"),

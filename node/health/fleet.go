@@ -68,7 +68,7 @@ func checkAgents(mon *Monitor, v *healthView) Finding {
 }
 
 func checkPatches(mon *Monitor, v *healthView) Finding {
-	return checkEvents(v.events, mon.ifRecorded("no scanned machine has overdue security updates"), api.EventSecurityOverdue)
+	return checkEvents(v.events, mon.ifRecorded("no scanned machine has overdue security updates"), api.EventSecurityOverdue, api.EventSecurityUnknown)
 }
 
 func (mon *Monitor) ifRecorded(fine string) string {

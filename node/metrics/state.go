@@ -13,6 +13,7 @@ import (
 	"redflag/node/logs"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
+	"redflag/node/patching/compliance"
 	"redflag/node/payloads"
 	"redflag/node/presence"
 	"redflag/node/replica"
@@ -31,6 +32,7 @@ type Parts struct {
 	Presence         *presence.Registry
 	Health           *health.Monitor
 	Logs             *logs.Logs
+	Compliance       *compliance.Compliance
 	Upload, Download *ratelimit.Bucket // the node's caps
 	StartedAt        time.Time
 	Clock            func() time.Time
@@ -101,7 +103,7 @@ var stateDescs = []*prometheus.Desc{
 	descQueued, descCommands, descOldest, descAgents, descPolling, descReadiness, descCap, descWire, descWAN,
 	descPlainSent, descPlainPeers, descPlainAnnounces, descPlainRefused, descSiteBytes, descSites, descSeeding, descMissing, descChecked, descPayloads,
 	descQuota, descOver, descEvicted, descMirrorBytes, descMirrorRequests, descMirrorReceived, descMirrorAgents, descMirrorRefused, descDiskFree, descFsync, descLogsLost, descLogStore,
-	descEvents, descEventAgents,
+	descEvents, descEventAgents, descCompliance,
 }
 
 // Describe implements prometheus.Collector.
@@ -133,6 +135,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	c.collectMirror(g)
 	c.collectHealth(g)
 	c.collectEvents(g)
+	c.collectCompliance(g)
 }
 
 func (c stateCollector) collectRaft(g gauges) {

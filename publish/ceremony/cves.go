@@ -11,8 +11,26 @@ import (
 	"redflag/internal/backoff"
 )
 
-// changelogPatience is how long an approval waits for the nodes to finish reading another changelog.
-const changelogPatience = 2 * time.Minute
+const (
+	// changelogPatience is how long an approval waits for the nodes to finish reading another changelog.
+	changelogPatience = 2 * time.Minute
+	// changelogWait is how long it waits for all of them.
+	changelogWait = 15 * time.Minute
+)
+
+// patience decides how long to wait for changelogs. Scans can add more all the time, so only a new minimum is progress.
+type patience struct {
+	started, moved time.Time
+	least          int
+}
+
+// over notes how many changelogs are left, and reports whether to give up.
+func (p *patience) over(now time.Time, left int) bool {
+	if p.least == 0 || left < p.least {
+		p.least, p.moved = left, now
+	}
+	return now.Sub(p.moved) > changelogPatience || now.Sub(p.started) > changelogWait
+}
 
 // findFixes limits the rule to the updates that fix a.CVEs. The nodes' answer only selects packages: the
 // operator sees them before signing, and their files come from the package sources.
@@ -37,16 +55,14 @@ func (a *Approval) findFixes(ctx context.Context) error {
 // awaitChangelogs returns the updates that a filter selects, after the nodes have read all changelogs.
 func (a *Approval) awaitChangelogs(ctx context.Context, q url.Values) (api.PatchList, error) {
 	q["select"], q["limit"] = strings.Fields(a.Machines.String()), []string{"1000"}
-	var total, left int
-	for moved := time.Now(); ; {
+	total := 0
+	for wait := (patience{started: time.Now()}); ; {
 		var list api.PatchList
 		if err := a.Client.Do(ctx, http.MethodGet, "/v1/patches?"+q.Encode(), nil, &list); err != nil || list.Unread == 0 {
 			return list, err
 		}
-		if list.Unread != left {
-			total, left, moved = max(total, list.Unread), list.Unread, time.Now()
-		}
-		if time.Since(moved) > changelogPatience {
+		left := list.Unread
+		if total = max(total, left); wait.over(time.Now(), left) {
 			return list, api.Errorf(api.CodeUnavailable, "the nodes have yet to read %d changelogs", left).WithHint("try again later, or name the packages with --only")
 		}
 		a.Progress("changelogs", int64(total-left), int64(total))

@@ -54,6 +54,8 @@ type Draft struct {
 	Unknown []string `json:"unknown,omitempty"`
 	// NoFix lists the updates that a scan reports as security updates but no package source marks as such.
 	NoFix []string `json:"no_fix,omitempty"`
+	// ByChangelog lists the updates that are selected as security updates only because of what the nodes have read.
+	ByChangelog []string `json:"by_changelog,omitempty"`
 }
 
 // Draft freezes the package sources and returns the updates that the rule selects. It takes
@@ -90,6 +92,9 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
 		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
+	out.ByChangelog = slices.DeleteFunc(slices.Compact(out.ByChangelog), func(name string) bool {
+		return !a.Rule.Security || !slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
+	})
 	return out, nil
 }
 
@@ -105,7 +110,10 @@ func (a *Approval) lookUp(d *Draft) {
 		}
 		u := update{hint, pending[i]}
 		// Only the nodes read changelogs. As with CVEs, their answer selects a package but not its file.
-		u.Security = u.pending.FixesCVE || a.offered.security(found[0], hint.Security, u.pending.Installed)
+		u.Security = a.offered.security(found[0], hint.Security, u.pending.Installed)
+		if u.pending.FixesCVE && !u.Security {
+			u.Security, d.ByChangelog = true, append(d.ByChangelog, hint.Name)
+		}
 		if hint.Security && !u.Security {
 			d.NoFix = append(d.NoFix, hint.Name)
 		}

@@ -283,4 +283,5 @@ func TestSecuritySelectsTheFixOfACVE(t *testing.T) {
 	require.Equal(t, []string{"fetch", "fetch-doc", "libnew"}, names)
 	require.Equal(t, []string{"claimed"}, d.NoFix)
 	require.Equal(t, []string{"unread"}, d.Unsure)
+	require.Equal(t, []string{"fetch"}, d.ByChangelog)
 }

@@ -55,27 +55,35 @@ func (j *job) configure(ctx context.Context) (err error) {
 	return durable.WriteFile(filepath.Join(j.Dir, fileConfig), j.config(), 0o644)
 }
 
+// writeListsConfig writes the configuration with which apt fetches only the lists of packages, through the
+// agent, into dir.
+func (own machineConfig) writeListsConfig(b *strings.Builder, dir string) {
+	set := func(key, value string) { fmt.Fprintf(b, "%s %q;\n", key, value) }
+	for _, scheme := range Schemes {
+		set("Dir::Bin::Methods::"+scheme, filepath.Join(dir, dirMethods, scheme))
+	}
+	set("Dir::State::Lists", filepath.Join(dir, dirLists))
+	set("APT::Sandbox::User", "root")       // only root may enter the agent's directory
+	set("Acquire::Retries::Delay", "false") // apt 2.6 can hang forever after a delayed retry of a dead source
+	set("Acquire::Languages", "none")
+	b.WriteString("Acquire::CompressionTypes::Order { \"xz\"; \"gz\"; \"zst\"; \"bz2\"; };\n") // the formats that nodes keep
+	for _, kind := range own.kinds {                                                           // apt ignores a whole source if one index is missing
+		set("Acquire::IndexTargets::deb::"+kind+"::DefaultEnabled", "false")
+	}
+	b.WriteString("#clear APT::Update::Post-Invoke-Success;\n") // these hooks would mark the machine's own lists as fresh
+}
+
 // config returns the text of apt's configuration.
 func (j *job) config() []byte {
 	var b strings.Builder
+	j.own.writeListsConfig(&b, j.Dir)
 	set := func(key, value string) { fmt.Fprintf(&b, "%s %q;\n", key, value) }
-	for _, scheme := range Schemes {
-		set("Dir::Bin::Methods::"+scheme, filepath.Join(j.Dir, dirMethods, scheme))
-	}
-	set("Dir::State::Lists", filepath.Join(j.Dir, dirLists))
 	set("Dir::Cache::Archives", filepath.Join(j.Dir, dirArchives))
 	set("Dir::Cache::pkgcache", "")
 	set("Dir::Cache::srcpkgcache", "")
 	set("Dir::Etc::Preferences", filepath.Join(j.Dir, filePins))
-	set("APT::Sandbox::User", "root")          // only root may enter the agent's directory, which holds the job
-	set("Acquire::Check-Valid-Until", "false") // the patch set names the SHA-256 of each index
-	set("Acquire::Check-Date", "false")        // the machine's clock does not matter for a frozen index
-	set("Acquire::Retries::Delay", "false")    // apt 2.6 can hang forever after a delayed retry of a dead source
-	set("Acquire::Languages", "none")
-	b.WriteString("Acquire::CompressionTypes::Order { \"xz\"; \"gz\"; \"zst\"; \"bz2\"; };\n") // the formats that nodes keep
-	for _, kind := range j.own.kinds {                                                         // apt ignores a whole source if one index is missing
-		set("Acquire::IndexTargets::deb::"+kind+"::DefaultEnabled", "false")
-	}
+	set("Acquire::Check-Valid-Until", "false")             // the patch set names the SHA-256 of each index
+	set("Acquire::Check-Date", "false")                    // the machine's clock does not matter for a frozen index
 	set("APT::Get::Always-Include-Phased-Updates", "true") // the operator's waves replace the distribution's phases
 	set("APT::Install-Recommends", "false")                // only what the approved packages need
 	set("APT::Solver", "internal")                         // apt 3's solver does not say why it adds a package
@@ -87,7 +95,6 @@ func (j *job) config() []byte {
 	}
 	set("DPkg::Lock::Timeout", fmt.Sprint(int(patchset.LockTime.Seconds())))
 	b.WriteString("Dpkg::Options { \"--force-confdef\"; \"--force-confold\"; };\n")
-	b.WriteString("#clear APT::Update::Post-Invoke-Success;\n") // these hooks would mark the machine's own lists as fresh
 	return []byte(b.String())
 }
 

@@ -16,38 +16,7 @@ func (m *Manager) cacheProgram(args ...string) []string {
 	if program == "" {
 		return nil
 	}
-	return append(append([]string{program}, m.Apt...), args...)
-}
-
-// markSecurity marks updates that skip over a security update: the newer version from another source
-// also contains the fix.
-func (m *Manager) markSecurity(ctx context.Context, updates []api.PackageUpdate) error {
-	var names []string
-	for _, u := range updates {
-		if !u.Security && !u.New() {
-			names = append(names, u.Name+":"+u.Arch)
-		}
-	}
-	if len(names) == 0 || m.cacheProgram() == nil {
-		return nil
-	}
-	lists, err := process.Ask(ctx, process.Question{Argv: m.cacheProgram("policy")})
-	if err != nil {
-		return err
-	}
-	security := securityLists(lists)
-	known, err := policies(ctx, m.cacheProgram(), names)
-	for i := range updates {
-		u := &updates[i]
-		p, foreign := known[u.Name+":"+u.Arch]
-		if !foreign {
-			p = known[u.Name]
-		}
-		for _, v := range p.upgrades() {
-			u.Security = u.Security || slices.ContainsFunc(v.lists, func(list string) bool { return security[list] })
-		}
-	}
-	return err
+	return append(append([]string{program}, m.options()...), args...)
 }
 
 // hasLists returns an error if apt has no lists for any of its sources, as on a new
@@ -72,32 +41,36 @@ func (m *Manager) offered(ctx context.Context, problem error) ([]api.PackageUpda
 	if program == "" {
 		return nil, problem
 	}
-	out, err := process.Ask(ctx, process.Question{Argv: append(append([]string{program}, m.Apt...), "list", "--upgradable")})
+	out, err := process.Ask(ctx, process.Question{Argv: append(append([]string{program}, m.options()...), "list", "--upgradable")})
 	if err != nil {
 		return nil, problem
 	}
 	updates := parseUpgradable(out)
-	_ = m.markSecurity(ctx, updates) // problem is the more useful error
-	argv := m.call("download", "--print-uris", "-o", "Acquire::ForceHash=sha256")
-	for _, u := range updates {
-		argv = append(argv, u.Name+":"+u.Arch+"="+u.Candidate)
+	if offers, err := m.readOffers(ctx); err == nil { // problem is the more useful error
+		offers.markSecurity(updates)
 	}
-	if len(updates) == 0 {
-		return nil, problem
-	}
-	if out, err = process.Ask(ctx, process.Question{Argv: argv}); err != nil {
-		return updates, problem
-	}
-	files, err := parseFiles(strings.NewReader(out))
-	if err != nil {
-		return updates, problem
-	}
+	files := m.locate(ctx, updates)
 	for i := range updates {
 		u := &updates[i]
 		file := files[aptVersion{u.Name, u.Arch, u.Candidate}]
 		u.URL, u.SHA256, u.Size = file.URL, file.SHA256, file.Size
 	}
 	return updates, problem
+}
+
+// locate returns the files of updates that are in no plan of apt. Without its file, an update is still
+// listed, but cannot be approved.
+func (m *Manager) locate(ctx context.Context, updates []api.PackageUpdate) map[aptVersion]aptFile {
+	if len(updates) == 0 {
+		return nil
+	}
+	argv := m.call("download", "--print-uris", "-o", "Acquire::ForceHash=sha256")
+	for _, u := range updates {
+		argv = append(argv, u.Name+":"+u.Arch+"="+u.Candidate)
+	}
+	out, _ := process.Ask(ctx, process.Question{Argv: argv})
+	files, _ := parseFiles(strings.NewReader(out))
+	return files
 }
 
 // parseUpgradable reads lines of the form

@@ -30,7 +30,7 @@ Conf libssl3:i386 (3.0.2 Debian-Security:12/oldstable-security [i386])
         100 /var/lib/dpkg/status
 `, known)
 	require.Equal(t, map[string]policy{"tool": {installed: "1.0", candidate: "2.0", versions: []version{
-		{"2.0", 500, []string{"http://deb.example.org stable/main amd64 Packages"}}, {"1.0", 100, nil},
+		{"2.0", 500, []string{"http://deb.example.org stable/main amd64 Packages"}, false}, {"1.0", 100, nil, false},
 	}}}, known)
 	const debug = "Calculating upgrade...  Installing linux-image-6.1.0-41-amd64:amd64 as Depends of linux-image-amd64:amd64\n"
 	require.Equal(t, []string{"linux-image-amd64:amd64"}, rootsOf(debug, "linux-image-6.1.0-41-amd64"))

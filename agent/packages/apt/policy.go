@@ -23,6 +23,7 @@ type version struct {
 	name     string
 	priority int
 	lists    []string // lists of the package sources that offer this version
+	phased   bool
 }
 
 // rank returns the position of a version among all, 0 for the newest, or -1.
@@ -81,7 +82,7 @@ func parsePolicy(text string, out map[string]policy) {
 		case f[0] == "Candidate:":
 			p.candidate = f[1]
 		case err == nil:
-			p.versions = append(p.versions, version{name: f[0], priority: priority})
+			p.versions = append(p.versions, version{name: f[0], priority: priority, phased: strings.Contains(line, "(phased ")})
 		case len(p.versions) > 0 && len(f) > 2: // the line for dpkg's own list has only a path
 			v := &p.versions[len(p.versions)-1]
 			v.lists = append(v.lists, strings.Join(f[1:], " "))
@@ -95,12 +96,19 @@ func parsePolicy(text string, out map[string]policy) {
 //
 //	500 http://deb.example.org stable/main amd64 Packages
 //	    release v=12,o=Debian,a=stable-security,l=Debian-Security,c=main
-func securityLists(text string) map[string]bool {
+//
+// A list is false if it is for another release than the machine's codename.
+func securityLists(text, codename string) map[string]bool {
 	found, list := map[string]bool{}, ""
 	for line := range strings.Lines(text) {
 		first, rest, _ := strings.Cut(strings.Join(strings.Fields(line), " "), " ")
 		if first == "release" && strings.Contains(strings.ToLower(rest), "security") {
-			found[list] = true
+			fields := map[string]string{}
+			for field := range strings.SplitSeq(rest, ",") {
+				key, value, _ := strings.Cut(field, "=")
+				fields[key] = value
+			}
+			found[list] = !otherRelease(fields["o"], fields["n"], codename)
 		}
 		list = rest
 	}

@@ -3,9 +3,9 @@ package apt
 import (
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/process"
@@ -31,11 +31,6 @@ func (m *Manager) Name() string { return "apt" }
 // Present implements packages.Manager.
 func (m *Manager) Present() bool { return m.Program("apt-get") != "" }
 
-// Refreshed implements packages.Scanner.
-func (m *Manager) Refreshed() time.Time {
-	return m.Changed("var/lib/apt/periodic/update-success-stamp", "var/lib/apt/lists")
-}
-
 // SelfUpgrades implements packages.Scanner.
 func (m *Manager) SelfUpgrades(ctx context.Context) string {
 	if m.Program("unattended-upgrade") == "" {
@@ -57,7 +52,7 @@ func (m *Manager) Locked() *bool {
 
 // call returns the arguments of apt-get.
 func (m *Manager) call(args ...string) []string {
-	return append(append([]string{m.Program("apt-get")}, m.Apt...), args...)
+	return append(append([]string{m.Program("apt-get")}, m.options()...), args...)
 }
 
 func (m *Manager) database() dpkg.Database {
@@ -83,16 +78,22 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
-	if len(updates) == 0 {
-		return nil, m.hasLists(ctx)
+	files := map[aptVersion]aptFile{}
+	if len(updates) > 0 {
+		if files, err = m.files(ctx); err != nil {
+			return updates, err
+		}
 	}
-	if err := m.markSecurity(ctx, updates); err != nil {
-		return updates, err
-	}
-	files, err := m.files(ctx)
+	offers, err := m.readOffers(ctx)
 	if err != nil {
 		return updates, err
 	}
+	kept := offers.keptBack(updates)
+	if updates = append(updates, kept...); len(updates) == 0 {
+		return nil, m.hasLists(ctx)
+	}
+	offers.markSecurity(updates)
+	maps.Copy(files, m.locate(ctx, kept))
 	auto, err := m.automatic(ctx)
 	if err != nil {
 		return updates, err
@@ -102,7 +103,9 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 		u := &updates[i]
 		file := files[aptVersion{u.Name, u.Arch, u.Candidate}]
 		u.URL, u.SHA256, u.Size = file.URL, file.SHA256, file.Size
-		u.Held = slices.Contains(held, u.Name)
+		if slices.Contains(held, u.Name) {
+			u.Held, u.Kept = true, api.KeptHold
+		}
 		u.Auto = u.New() || auto[u.Name] || auto[u.Name+":"+u.Arch]
 	}
 	return updates, err
@@ -115,7 +118,7 @@ func (m *Manager) automatic(ctx context.Context) (map[string]bool, error) {
 	if program == "" {
 		return nil, nil
 	}
-	out, err := process.Ask(ctx, process.Question{Argv: append(append([]string{program}, m.Apt...), "showauto")})
+	out, err := process.Ask(ctx, process.Question{Argv: append(append([]string{program}, m.options()...), "showauto")})
 	auto := map[string]bool{}
 	for name := range strings.FieldsSeq(out) {
 		auto[name] = true

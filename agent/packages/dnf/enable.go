@@ -37,17 +37,20 @@ func (m *Manager) Enable(binary, socket string) error {
 	if len(dirs) == 0 {
 		return api.Errorf(api.CodeInvalid, "dnf 5 fetches packages by itself: only dnf 4 can use the agent")
 	}
-	text := strings.NewReplacer(`"@BINARY@"`, quote(binary), `"@SOCKET@"`, quote(socket)).Replace(plugin)
 	for _, dir := range dirs {
-		path := filepath.Join(dir+"-plugins", pluginName)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return err
-		}
-		if err := durable.WriteFile(path, []byte(text), 0o644); err != nil {
+		if err := writePlugin(dir+"-plugins", binary, socket); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func writePlugin(dir, binary, socket string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	text := strings.NewReplacer(`"@BINARY@"`, quote(binary), `"@SOCKET@"`, quote(socket)).Replace(plugin)
+	return durable.WriteFile(filepath.Join(dir, pluginName), []byte(text), 0o644)
 }
 
 // Disable implements packages.Fetcher.

@@ -1,15 +1,17 @@
 package dnf
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+	"sync"
 
 	"redflag/agent/packages/rpm"
 	"redflag/agent/process"
@@ -51,11 +53,6 @@ func (m *Manager) Name() string { return "dnf" }
 // Present implements packages.Manager.
 func (m *Manager) Present() bool { return m.Program("dnf") != "" }
 
-// Refreshed implements packages.Scanner.
-func (m *Manager) Refreshed() time.Time {
-	return m.Changed("var/cache/dnf/last_makecache", "var/cache/dnf")
-}
-
 // Locked looks at rpm's locks, and at the files into which dnf writes its process id.
 func (m *Manager) Locked() *bool {
 	held := m.System.Locked("usr/lib/sysimage/rpm/.rpm.lock", "var/lib/rpm/.rpm.lock")
@@ -79,7 +76,20 @@ func (m *Manager) Locked() *bool {
 }
 
 func (m *Manager) call(args ...string) []string {
-	return append(append([]string{m.Program("dnf"), skipDead}, m.Dnf...), args...)
+	if m.ListsDir != "" {
+		args = append([]string{"--setopt=cachedir=" + m.ListsDir, "--setopt=system_cachedir=" + m.ListsDir}, args...)
+	}
+	return slices.Concat([]string{m.Program("dnf"), skipDead}, m.Dnf, args)
+}
+
+// folders returns dnf's directories for the lists that m reads.
+func (m *Manager) folders() rpm.Folders {
+	in := folders
+	if m.isDnf5() {
+		in.Mirrors = "var/cache/libdnf5"
+	}
+	in.Mirrors = cmp.Or(m.ListsDir, in.Mirrors)
+	return in
 }
 
 // Updates implements packages.Scanner.
@@ -88,6 +98,17 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
+	all, err := m.check(ctx, m.withoutExcludes()...)
+	if err != nil {
+		return updates, err
+	}
+	ofOtherVendor := m.ofOtherVendor(ctx)
+	updates = rpm.AddKept(updates, all, func(u api.PackageUpdate) api.KeptCause {
+		if ofOtherVendor(u) {
+			return ""
+		}
+		return api.KeptHold
+	})
 	if len(updates) == 0 {
 		return nil, m.hasLists(ctx)
 	}
@@ -95,13 +116,18 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
-	advisories, err := process.Ask(ctx, process.Question{Argv: m.call("--quiet", "--cacheonly", "--color=never", "updateinfo", "list", "--updates", "--security")})
+	advisories, err := process.Ask(ctx, process.Question{Argv: m.call(append(m.withoutExcludes(), "--quiet", "--cacheonly", "--color=never", "updateinfo", "list", "--updates", "--security")...)})
+	plan := m.plan(ctx)
+	skipped := parseSkipped(plan)
 	for i := range updates {
 		u := &updates[i]
 		u.Installed = installed.Newest(u.Name, u.Arch)
 		u.Security = u.Security || hasAdvisory(advisories, u.Name, u.Arch)
+		if u.Kept == "" && slices.Contains(skipped, u.Name) {
+			u.Kept = api.KeptNeeds
+		}
 	}
-	added := m.dependencies(ctx, slices.ContainsFunc(updates, func(u api.PackageUpdate) bool { return u.Security }))
+	added := dependencies(plan, slices.ContainsFunc(updates, func(u api.PackageUpdate) bool { return u.Security }))
 	// dnf lists a kernel as a new package too.
 	return append(updates, slices.DeleteFunc(added, func(u api.PackageUpdate) bool { return installed.Newest(u.Name, u.Arch) != "" })...), err
 }
@@ -130,16 +156,60 @@ func (m *Manager) SelfUpgrades(context.Context) string {
 
 var appliesUpdates = regexp.MustCompile(`(?im)^apply_updates\s*=\s*(yes|true|on|1)`)
 
-// dependencies returns the packages that the updates need and that are not installed. If one of
-// the updates is a security update, that may need them, so they count as such too. dnf tells
-// them to root only, and to nobody while another dnf works.
-func (m *Manager) dependencies(ctx context.Context, security bool) []api.PackageUpdate {
-	out, err := process.Ask(ctx, process.Question{Argv: m.call("--cacheonly", "--color=never", "--assumeno", "--setopt=exit_on_lock=1", "upgrade"), Codes: []int{dnfDeclined}})
-	if err != nil {
-		return nil
+// isDnf5 reports whether the command dnf is dnf 5. The Python package of dnf 4 may be installed beside it.
+func (m *Manager) isDnf5() bool {
+	program, _ := filepath.EvalSymlinks(m.Program("dnf"))
+	return filepath.Base(program) == "dnf5"
+}
+
+// ofOtherVendor reports whether an update comes from another vendor than the installed package, as those do
+// that one repository excludes in favour of another.
+func (m *Manager) ofOtherVendor(ctx context.Context) func(api.PackageUpdate) bool {
+	lines := func(argv ...string) func() string {
+		return sync.OnceValue(func() string {
+			out, _ := process.Ask(ctx, process.Question{Argv: argv}) // without an answer the update counts
+			return "\n" + out
+		})
 	}
+	installed := lines(m.Program("rpm"), "--query", "--all", `--queryformat=%{NAME} %|VENDOR?{%{VENDOR}}|\n`)
+	offered := lines(m.call(append(m.withoutExcludes(), "--quiet", "--cacheonly", "repoquery", "--upgrades", "--queryformat=%{name}-%{evr} %{vendor}\n")...)...)
+	vendor := func(text, key string) string {
+		_, rest, _ := strings.Cut(text, "\n"+key+" ")
+		rest, _, _ = strings.Cut(rest, "\n")
+		return strings.TrimSuffix(rest, "(none)")
+	}
+	return func(u api.PackageUpdate) bool {
+		have := vendor(installed(), u.Name)
+		if have == "" {
+			return false
+		}
+		other := vendor(offered(), u.Name+"-"+u.Candidate)
+		return other != "" && other != have
+	}
+}
+
+// withoutExcludes returns the options with which dnf also sees excluded and locked packages.
+func (m *Manager) withoutExcludes() []string {
+	if m.isDnf5() {
+		return []string{"--setopt=disable_excludes=*"}
+	}
+	return []string{"--disableexcludes=all", "--disableplugin=versionlock"}
+}
+
+// plan returns the table of what an upgrade of everything would do, or "". dnf tells it to root only,
+// and to nobody while another dnf works.
+func (m *Manager) plan(ctx context.Context) string {
+	out, _ := process.Ask(ctx, process.Question{
+		Argv: m.call("--cacheonly", "--color=never", "--assumeno", "--setopt=exit_on_lock=1", "--setopt=best=0", "upgrade"), Codes: []int{dnfDeclined},
+	})
+	return out
+}
+
+// dependencies returns the packages that a plan needs and that are not installed. If one of
+// the updates is a security update, that may need them, so they count as such too.
+func dependencies(plan string, security bool) []api.PackageUpdate {
 	var found []api.PackageUpdate
-	for _, c := range parseTable(out) {
+	for _, c := range parseTable(plan) {
 		if c.Installed == "" {
 			found = append(found, api.PackageUpdate{Name: c.Name, Arch: c.Arch, Candidate: c.Version, Auto: true, Security: security})
 		}
@@ -148,14 +218,10 @@ func (m *Manager) dependencies(ctx context.Context, security bool) []api.Package
 }
 
 // hasAdvisory reports whether the package is in the list of advisories that the machine lacks: a later
-// version contains the fix. The lines of the list end with NAME-VERSION-RELEASE.ARCH.
+// version contains the fix. dnf 4 and 5 have NAME-VERSION-RELEASE.ARCH in different columns.
 func hasAdvisory(list, name, arch string) bool {
-	for line := range strings.Lines(list) {
-		f := strings.Fields(line)
-		if len(f) == 0 {
-			continue
-		}
-		found, ok := strings.CutSuffix(f[len(f)-1], "."+arch)
+	for word := range strings.FieldsSeq(list) {
+		found, ok := strings.CutSuffix(word, "."+arch)
 		for range 2 { // strip the release and the version
 			found = found[:max(0, strings.LastIndexByte(found, '-'))]
 		}
@@ -166,18 +232,28 @@ func hasAdvisory(list, name, arch string) bool {
 	return false
 }
 
-func (m *Manager) check(ctx context.Context) ([]api.PackageUpdate, error) {
-	out, err := process.Ask(ctx, process.Question{Argv: m.call("--quiet", "--cacheonly", "--color=never", "check-update"), Codes: []int{dnfUpdates}})
+func (m *Manager) check(ctx context.Context, options ...string) ([]api.PackageUpdate, error) {
+	argv := m.call(append(options, "--quiet", "--cacheonly", "--color=never", "check-update")...)
+	out, err := process.Ask(ctx, process.Question{Argv: argv, Codes: []int{dnfUpdates}})
+	if err != nil && strings.Contains(err.Error(), "no enabled repositories") { // Lists shows that
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
-	return parseDnf(strings.NewReader(out))
+	updates, err := parseDnf(strings.NewReader(out))
+	if len(updates) == 0 && strings.TrimSpace(out) != "" && !strings.Contains(out, "Obsoleting") {
+		if _, err := process.Ask(ctx, process.Question{Argv: argv}); err != nil { // the exit code tells updates from a plugin's remarks
+			return nil, fmt.Errorf("dnf has updates, but their list cannot be read: %.100q", out)
+		}
+	}
+	return updates, err
 }
 
 // Indexes names the mirrors of repositories that have a metalink or a mirrorlist.
 func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
 	var out []api.PackageIndex
-	for _, source := range rpm.Sources(ctx, m.System, folders) {
+	for _, source := range rpm.Sources(ctx, m.System, m.folders()) {
 		if address := system.PublicURL(source); address != "" {
 			out = append(out, api.PackageIndex{URL: address})
 		}

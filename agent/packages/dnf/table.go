@@ -85,3 +85,16 @@ func checkTable(text string, changes []api.PackageChange) error {
 	}
 	return nil
 }
+
+// parseSkipped returns the names of the packages that a table lists under "Skipping packages with …".
+func parseSkipped(text string) (names []string) {
+	skipping := false
+	for line := range strings.Lines(text) {
+		if f := strings.Fields(line); !strings.HasPrefix(line, " ") {
+			skipping = strings.HasPrefix(line, "Skipping packages") || (skipping && strings.HasPrefix(line, "("))
+		} else if skipping && len(f) > 0 && !strings.HasPrefix(line, "  ") {
+			names = append(names, f[0])
+		}
+	}
+	return names
+}

@@ -1,17 +1,21 @@
 package zypper
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
-	"time"
 
+	"redflag/agent/packages/lists"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/sources/repomd"
 )
 
 // Manager is zypper on one machine.
@@ -49,15 +53,39 @@ func (m *Manager) Locked() *bool {
 	return m.System.Locked("usr/lib/sysimage/rpm/.rpm.lock", "var/lib/rpm/.rpm.lock")
 }
 
-// Refreshed implements packages.Scanner.
-func (m *Manager) Refreshed() time.Time {
-	return m.Changed("var/cache/zypp/solv", "var/cache/zypp/raw")
+// Lists implements packages.Scanner.
+func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
+	for _, r := range rpm.Repositories(ctx, m.System, folders) {
+		stamp, solv := m.cached("raw", r.ID, repomd.IndexPath), m.cached("solv", r.ID, "solv")
+		if !exists(stamp) || !exists(solv) { // a directory of packages has no index
+			stamp = solv
+		}
+		all = append(all, r.Lists(stamp))
+	}
+	return all, nil
+}
+
+// cached returns a path in the cache with the lists that m reads.
+func (m *Manager) cached(elem ...string) string {
+	return filepath.Join(append([]string{cmp.Or(m.ListsDir, m.Path(cacheDir))}, elem...)...)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func (m *Manager) call(args ...string) []string {
+	if m.ListsDir != "" {
+		args = append([]string{"--cache-dir", m.ListsDir}, args...)
+	}
+	return append([]string{m.Program("zypper"), "--non-interactive"}, args...)
 }
 
 // ask runs a zypper query against the lists of packages that zypper already has. codes are
 // additional exit codes that count as success.
 func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer, error) {
-	argv := append([]string{m.Program("zypper"), "--non-interactive", "--no-refresh", "--xmlout"}, args...)
+	argv := m.call(append([]string{"--no-refresh", "--xmlout"}, args...)...)
 	text, err := process.Ask(ctx, process.Question{Argv: argv, Codes: append(codes, skippedRepository)})
 	if err != nil {
 		return nil, err
@@ -77,7 +105,10 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := merge(list.updates(), fixes.changes(), true)
+	out, err := m.addKept(ctx, list.updates())
+	if out = merge(out, fixes.changes(), true); err != nil {
+		return out, err
+	}
 	if len(out) == 0 {
 		return nil, m.hasLists(ctx)
 	}
@@ -106,7 +137,7 @@ func merge(updates []api.PackageUpdate, plan []api.PackageChange, security bool)
 // hasLists returns an error if zypper has repositories but no lists for any of them.
 func (m *Manager) hasLists(ctx context.Context) error {
 	all := rpm.Repositories(ctx, m.System, folders)
-	if len(all) == 0 || slices.ContainsFunc(all, func(r rpm.Repository) bool { return m.Exists(cacheDir + "/solv/" + r.ID + "/solv") }) {
+	if len(all) == 0 || slices.ContainsFunc(all, func(r rpm.Repository) bool { return exists(m.cached("solv", r.ID, "solv")) }) {
 		return nil
 	}
 	return errors.New("zypper has no lists of packages; run on the machine: zypper refresh")

@@ -20,6 +20,7 @@ type answer struct {
 	Downgrade     []solvable `xml:"install-summary>to-downgrade>solvable"`
 	Install       []solvable `xml:"install-summary>to-install>solvable"`
 	Remove        []solvable `xml:"install-summary>to-remove>solvable"`
+	Locked        []solvable `xml:"locks>lock>matches>match"`
 	Problem       string     `xml:"prompt>description"`
 }
 

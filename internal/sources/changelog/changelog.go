@@ -50,12 +50,18 @@ type Entry struct {
 	Severity api.FixSeverity `cbor:"2,keyasint,omitempty"`
 	CVEs     []string        `cbor:"3,keyasint,omitempty"`
 	Security bool            `cbor:"4,keyasint,omitempty"` // set for a security advisory
+	// Reverted lists those of the CVEs that the entry names where it speaks of a revert.
+	Reverted []string `cbor:"5,keyasint,omitempty"`
 }
 
 // Final reports whether reading the package again would add nothing.
 func (l *Log) Final() bool {
 	return !l.Unread && l.Revision >= revision && (l.Link == "" || len(l.Entries) > 0)
 }
+
+// Outdated reports whether the current readers may find more CVEs in the package's own changelog. A linked
+// changelog does not count, because the package that has it may not be available again.
+func (l *Log) Outdated() bool { return l.Revision < revision && l.Link == "" && len(l.Entries) > 0 }
 
 // Advised reports whether a security advisory applies to an RPM package in the installed version.
 func (l *Log) Advised(installed string) bool {
@@ -66,10 +72,14 @@ func (l *Log) Advised(installed string) bool {
 // whole means that none of these entries is missing.
 func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, whole bool) (fixes api.Fixes) {
 	var found api.Fixes
-	named := map[string]bool{} // up to the installed version
+	named := map[string]bool{}    // up to the installed version
+	reverted := map[string]bool{} // by the latest of these mentions
 	if whole {
-		for _, e := range l.Entries[len(entries):] {
-			note(named, e.CVEs)
+		for _, e := range slices.Backward(l.Entries[len(entries):]) {
+			for _, id := range e.CVEs {
+				named[id], reverted[id] = true, false
+			}
+			note(reverted, e.Reverted)
 		}
 	}
 	advised := map[string]bool{} // an advisory is the distribution's word that the installed version lacks a fix
@@ -87,7 +97,7 @@ func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, w
 			note(named, e.CVEs)
 		}
 	}
-	found.NamedAgain = slices.DeleteFunc(slices.Clone(found.CVEs), func(id string) bool { return !named[id] || advised[id] })
+	found.NamedAgain = slices.DeleteFunc(slices.Clone(found.CVEs), func(id string) bool { return !named[id] || reverted[id] || advised[id] })
 	switch {
 	case strings.HasPrefix(l.Source, "linux-meta"):
 		found.Incomplete = "Ubuntu names the kernel's CVEs only in the new packages that this one installs"

@@ -43,6 +43,27 @@ func (l *Log) findCVEs(text string) (ids []string) {
 	return ids
 }
 
+// item is the point of a changelog entry that is being read. It can have several lines.
+type item struct {
+	indent  int
+	from    int // the index of its first CVE that is not marked as reverted
+	reverts bool
+}
+
+// readLine adds the CVEs in a line to an entry. All CVEs of a point that speaks of a revert count as reverted,
+// and so do those of its subpoints: a mistake makes one security update too many, and hides none.
+func (l *Log) readLine(e *Entry, it *item, line string) {
+	text := strings.TrimLeft(line, " \t")
+	indent := len(line) - len(text)
+	if starts := text == "" || strings.ContainsAny(text[:1], "*-+"); starts && (!it.reverts || indent <= it.indent) {
+		*it = item{indent: indent, from: len(e.CVEs)}
+	}
+	e.CVEs = append(e.CVEs, l.findCVEs(text)...)
+	if it.reverts = it.reverts || strings.Contains(strings.ToLower(text), "revert"); it.reverts {
+		e.Reverted, it.from = append(e.Reverted, e.CVEs[it.from:]...), len(e.CVEs)
+	}
+}
+
 // listed returns the CVEs whose numbers are at the start of text.
 func listed(year, text string) (ids []string) {
 	const list, stem, from, to, single = 1, 2, 3, 4, 5

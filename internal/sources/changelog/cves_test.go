@@ -68,3 +68,26 @@ func TestNamedAgain(t *testing.T) {
 	require.Equal(t, []string{other}, log.RPMFixes("1-2").NamedAgain, "an advisory says that the first fix was not enough")
 	require.True(t, log.Advised("1-2"))
 }
+
+func TestFixAfterARevert(t *testing.T) {
+	deb, rpm := &Log{Version: "1-5", SourceVersion: "1-5"}, &Log{Version: "1-5"}
+	var text strings.Builder
+	for _, e := range [][2]string{
+		{"1-5", "* Repair the test of CVE-2026-1001."},
+		{"1-4", "* Fix CVE-2026-1001."},
+		{"1-3", "* Revert the fix for\n    CVE-2026-1001.\n  * Fix CVE-2026-1002."},
+		{"1-2", "* Fix CVE-2026-1001."},
+	} {
+		text.WriteString("p (" + e[0] + ") stable; urgency=low\n\n  " + e[1] + "\n\n")
+		rpm.Entries = append(rpm.Entries, rpm.rpmEntry(e[0], "  "+e[1]))
+	}
+	deb.readEntries(strings.NewReader(text.String()))
+	want := []string{"CVE-2026-1001"}
+	require.Equal(t, want, deb.Entries[2].Reverted)
+	for _, since := range []func(string) api.Fixes{deb.DebFixes, rpm.RPMFixes} {
+		require.Equal(t, want, since("1-2").NamedAgain)
+		require.Equal(t, want, since("1-3").CVEs)
+		require.Empty(t, since("1-3").NamedAgain)
+		require.Equal(t, want, since("1-4").NamedAgain)
+	}
+}

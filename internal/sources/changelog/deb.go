@@ -61,11 +61,13 @@ func (l *Log) readEntries(r io.Reader) {
 	}
 	defer release()
 	l.Entries, l.cves = nil, 0
+	var it item
 	for lines := bufio.NewScanner(io.LimitReader(plain, maxText)); lines.Scan() && lines.Err() == nil && !l.full(); {
 		if m := debHeading.FindStringSubmatch(lines.Text()); m != nil {
 			l.Entries = append(l.Entries, Entry{Version: m[1], Severity: severities[strings.ToLower(m[2])]})
+			it = item{}
 		} else if n := len(l.Entries); n > 0 {
-			l.Entries[n-1].CVEs = append(l.Entries[n-1].CVEs, l.findCVEs(lines.Text())...)
+			l.readLine(&l.Entries[n-1], &it, lines.Text())
 		}
 	}
 }

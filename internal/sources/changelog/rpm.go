@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"redflag/api"
@@ -52,12 +53,27 @@ func (l *Log) ReadRPM(r io.Reader) error {
 		if m := rpmHeading.FindStringSubmatch(names[i]); m != nil {
 			version, versioned = strings.Clone(m[1]), true
 		}
-		l.Entries = append(l.Entries, Entry{Version: version, CVEs: l.findCVEs(texts[i])})
+		l.Entries = append(l.Entries, l.rpmEntry(version, texts[i]))
 	}
 	if !versioned {
 		l.Entries = nil
 	}
 	return nil
+}
+
+// rpmEntry reads the text of an entry. A CVE that several of its lines name counts once.
+func (l *Log) rpmEntry(version, text string) Entry {
+	e, it, before := Entry{Version: version}, item{}, l.cves
+	for line := range strings.SplitSeq(text, "\n") {
+		l.readLine(&e, &it, line)
+	}
+	cut := l.cves == maxCVEs
+	slices.Sort(e.CVEs)
+	slices.Sort(e.Reverted)
+	if e.CVEs, e.Reverted = slices.Compact(e.CVEs), slices.Compact(e.Reverted); !cut {
+		l.cves = before + len(e.CVEs)
+	}
+	return e
 }
 
 func readRPMHeader(r io.Reader, skip int) (h rpmHeader, err error) {

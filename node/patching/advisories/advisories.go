@@ -5,10 +5,12 @@
 package advisories
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redflag/api"
@@ -49,7 +51,12 @@ func ID(inv *api.Inventory, u *api.PackageUpdate) string {
 type Finding struct {
 	api.Fixes
 
-	advised bool // a security advisory applies
+	// Unread says that the nodes have not seen the changelog or have to read it again, so this may be a security
+	// update. Incomplete says why.
+	Unread bool
+
+	advised bool       // a security advisory applies
+	stored  *api.Fixes // what an outdated log says by itself
 }
 
 // FixesCVE reports whether the update fixes a CVE that the installed version has not fixed.
@@ -57,21 +64,25 @@ func (f *Finding) FixesCVE() bool { return len(f.CVEs) > len(f.NamedAgain) }
 
 func (f *Finding) security() bool { return f.advised || f.FixesCVE() }
 
+// past returns the fixes for the history, whose updates are not read again.
+func (f *Finding) past() api.Fixes { return *cmp.Or(f.stored, &f.Fixes) }
+
 var (
 	nothing = &Finding{}
-	noFile  = &Finding{Fixes: api.Fixes{Incomplete: "the nodes know no file of this version"}}
-	waiting = &Finding{Fixes: api.Fixes{Incomplete: "the nodes have not read the changelog yet", Reading: true}}
+	noFile  = &Finding{Fixes: api.Fixes{Incomplete: "the nodes know no file of this version"}, Unread: true}
+	waiting = &Finding{Fixes: api.Fixes{Incomplete: "the nodes have not read the changelog yet", Reading: true}, Unread: true}
 )
 
 // failed returns the finding after an error of the store. The next call may know more.
 func failed(err error) *Finding {
-	return &Finding{Fixes: api.Fixes{Incomplete: err.Error(), Reading: true}}
+	return &Finding{Fixes: api.Fixes{Incomplete: err.Error(), Reading: true}, Unread: true}
 }
 
 // Advisories answers from the stored changelogs. It is safe for concurrent use.
 type Advisories struct {
 	replica *replica.Replica
 	store   *observed.Store
+	changes atomic.Uint64
 
 	mu       sync.Mutex
 	logs     map[string]*cachedLog // by ID
@@ -104,6 +115,7 @@ func (a *Advisories) forget(r observed.Record) {
 		spec, _, _ := strings.Cut(id, " ")
 		delete(a.logs, id)
 		delete(a.offers, spec)
+		a.changes.Add(1)
 	}
 }
 
@@ -135,6 +147,22 @@ func (a *Advisories) Find(ctx context.Context, inv *api.Inventory, u *api.Packag
 	return a.inRepositories(ctx, specOf(u), inv.Indexes, u.Installed)
 }
 
+// FindOffered is like Find for the file that some indexes offer, whatever scans say about it. u has the hash of
+// that file, and indexes is not empty. security says that the changelog or an advisory makes a security update.
+func (a *Advisories) FindOffered(ctx context.Context, indexes []api.PackageIndex, u *api.PackageUpdate) (f *Finding, security bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case sources.OfIndex(indexes[0].URL).ScansNameFiles:
+		f = a.inLog(ctx, u.SHA256, u.Installed)
+	case wellFormed(u):
+		f = a.inRepositories(ctx, specOf(u), indexes, u.Installed)
+	default:
+		f = noFile
+	}
+	return f, f.security()
+}
+
 // Fixes is like Find for an update of the past, by its ID. The caller must not change the lists of CVEs.
 func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes {
 	if installed == "" {
@@ -144,7 +172,7 @@ func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes 
 	defer a.mu.Unlock()
 	key, spec, offered := strings.Cut(id, " ")
 	if !offered || !strings.HasPrefix(key, keySources) {
-		return a.inLog(ctx, id, installed).Fixes
+		return a.inLog(ctx, id, installed).past()
 	}
 	r, err := a.store.Get(ctx, key)
 	if err != nil {
@@ -154,7 +182,7 @@ func (a *Advisories) Fixes(ctx context.Context, id, installed string) api.Fixes 
 	if !r.Decode(&indexes) {
 		return waiting.Fixes
 	}
-	return a.inRepositories(ctx, spec, indexes, installed).Fixes
+	return a.inRepositories(ctx, spec, indexes, installed).past()
 }
 
 // inLog returns what the log with an ID says. The caller holds a.mu.
@@ -188,7 +216,17 @@ func (a *Advisories) load(ctx context.Context, c *cachedLog, id, installed strin
 		return err
 	}
 	if log := new(changelog.Log); r.Decode(log) {
-		remember(c.findings, installed, &Finding{sources.OfKind(log.Kind).FixedSince(log, installed), log.Advised(installed)})
+		fixes := sources.OfKind(log.Kind).FixedSince(log, installed)
+		f := &Finding{Fixes: fixes, Unread: log.Unread, advised: log.Advised(installed)}
+		if log.Outdated() {
+			if r, err = a.store.Get(ctx, keyProblem+id); err != nil {
+				return err
+			}
+			p := problem{Text: "the nodes have to read the changelog again after their upgrade"}
+			tried := r.Decode(&p)
+			f.Unread, f.Reading, f.Incomplete, f.stored = true, !tried, p.Text, &fixes
+		}
+		remember(c.findings, installed, f)
 		return nil
 	}
 	if r, err = a.store.Get(ctx, keyProblem+id); err != nil {
@@ -220,7 +258,7 @@ type problem struct {
 
 func (p *problem) finding() *Finding {
 	if p.shown == nil {
-		p.shown = &Finding{Fixes: api.Fixes{Incomplete: p.Text}}
+		p.shown = &Finding{Fixes: api.Fixes{Incomplete: p.Text}, Unread: true}
 	}
 	return p.shown
 }
@@ -248,6 +286,7 @@ func (a *Advisories) applies(p *problem) bool {
 
 // Expire deletes the records that no report needs any more.
 func (a *Advisories) Expire(ctx context.Context, now time.Time) (err error) {
+	err = a.store.Expire(ctx, keyOffer, now.Add(-failureRetention), func(key string) bool { return !isFailedOffer(key) })
 	for _, prefix := range []string{keyOffer, keySources, keyLog, keyProblem} {
 		err = errors.Join(err, a.store.Expire(ctx, prefix, now.Add(-observed.Retention), nil))
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -150,4 +151,36 @@ func TestScansDoNotDisplaceAddresses(t *testing.T) {
 		tried = tried || slices.Contains(some, "vendor")
 	}
 	require.True(t, tried)
+}
+
+func TestLogWithoutItsChangelogIsUnread(t *testing.T) {
+	partial := &changelog.Log{Kind: api.PackageRPM, Version: "1.1-1", Unread: true, Advisories: []changelog.Entry{{Version: "1.1-1"}}}
+	f := newFleet(t, map[string]*changelog.Log{"partial": partial, "whole": logOf(api.PackageRPM)})
+	one, both := f.dnf("one", "partial"), f.dnf("both", "partial", "whole")
+	f.dnf("other", "whole")
+	f.readAll()
+	require.True(t, f.Find(t.Context(), one, &libone).Unread)
+	require.False(t, f.Find(t.Context(), both, &libone).Unread)
+
+	inv, old := debScan("vendor"), logOf(api.PackageDeb)
+	old.Revision = 0
+	for log, unread := range map[*changelog.Log]bool{old: true, logOf(api.PackageDeb): false, {Revision: 1}: false, {Revision: 1, Link: "lib"}: false} {
+		require.NoError(t, f.store.Put(t.Context(), observed.Entry{Key: keyLog + inv.Updates[0].SHA256, Value: log}))
+		found := f.Find(t.Context(), inv, &inv.Updates[0])
+		require.Equal(t, []bool{unread, unread}, []bool{found.Unread, found.Reading}, log)
+	}
+}
+
+func TestFailedOffersExpireEarly(t *testing.T) {
+	f := newFleet(t, map[string]*changelog.Log{"vendor": logOf(api.PackageRPM, cve)})
+	f.dnf("rome", "down")
+	f.dnf("berlin", "vendor")
+	f.readAll()
+	for i, after := range []time.Duration{0, failureRetention + time.Hour} {
+		require.NoError(t, f.Expire(t.Context(), time.Now().Add(after)))
+		known, err := f.offered(t.Context(), specOf(&libone))
+		require.NoError(t, err)
+		require.Len(t, known, 2-i)
+		require.Contains(t, known, "vendor")
+	}
 }

@@ -34,6 +34,11 @@ func offerKey(spec string, o offer) string {
 	return keyOffer + spec + " " + hashOf([]byte(o.URL)) + " " + outcome
 }
 
+// isFailedOffer reports whether a key is that of an offer without a log.
+func isFailedOffer(key string) bool {
+	return strings.HasPrefix(key, keyOffer) && strings.HasSuffix(key, " unread")
+}
+
 // offers holds the best offer of each repository for one version, by URL.
 type offers map[string]offer
 
@@ -97,7 +102,7 @@ func (a *Advisories) offered(ctx context.Context, spec string) (offers, error) {
 }
 
 // inRepositories returns what a version fixes according to a machine's own repositories. If they are known to
-// have different builds, a security update counts. The caller holds a.mu.
+// have different builds, a security update counts, or else a changelog that was read. The caller holds a.mu.
 func (a *Advisories) inRepositories(ctx context.Context, spec string, indexes []api.PackageIndex, installed string) *Finding {
 	known, err := a.offersOf(ctx, spec)
 	if err != nil {
@@ -106,7 +111,7 @@ func (a *Advisories) inRepositories(ctx context.Context, spec string, indexes []
 	var read *Finding
 	for _, index := range indexes {
 		if id := known[index.URL].Log; id != "" {
-			if f := a.inLog(ctx, id, installed); read == nil || f.security() && !read.security() {
+			if f := a.inLog(ctx, id, installed); read == nil || outranks(f, read) {
 				read = f
 			}
 		}
@@ -125,6 +130,13 @@ func (a *Advisories) inRepositories(ctx context.Context, spec string, indexes []
 		}
 	}
 	return why
+}
+
+func outranks(f, other *Finding) bool {
+	if f.security() != other.security() {
+		return f.security()
+	}
+	return other.Unread && !f.Unread
 }
 
 var notOffered = reason(sources.ErrNotOffered)

@@ -22,6 +22,9 @@ import (
 // does not expire before the history that refers to it.
 const sourcesRefresh = 7 * 24 * time.Hour
 
+// failureRetention is how long a failed offer is kept. One that still fails is written again after half of that.
+const failureRetention = 7 * 24 * time.Hour
+
 // isRead reports whether the store has all that reading an update would yield.
 func (rd *Reader) isRead(ctx context.Context, u *update) (bool, error) {
 	if u.format.ScansNameFiles {
@@ -134,7 +137,8 @@ func (rd *Reader) note(ctx context.Context, entries ...observed.Entry) error {
 		if err != nil {
 			return err
 		}
-		if b, err := cbor.Marshal(e.Value); err != nil || !bytes.Equal(b, r.Value) {
+		aging := isFailedOffer(e.Key) && time.Since(r.Time()) > failureRetention/2
+		if b, err := cbor.Marshal(e.Value); err != nil || aging || !bytes.Equal(b, r.Value) {
 			changed = append(changed, e)
 		}
 	}

@@ -2,7 +2,8 @@
 // it produces statistics and the report for auditors.
 //
 // The leader compares each new scan with the one before, and node/observed copies the result to all
-// nodes. This package must never count a machine as compliant without a recent scan that says so.
+// nodes. This package must never count a machine as compliant unless a recent scan shows that it can
+// see its security updates, has them, and runs them.
 package compliance
 
 import (
@@ -45,6 +46,10 @@ type Compliance struct {
 
 	approved sync.Map // keys of the approvals that are already stored
 
+	counting     sync.Mutex
+	counts       []Count
+	countedUntil time.Time
+
 	once    sync.Once
 	readers chan struct{} // one element for each request that reads the history
 }
@@ -70,6 +75,17 @@ func (c *Compliance) Routes() []web.Route {
 		{Pattern: "GET /v1/report", Caller: web.Operators, Handler: c.Report, Doc: web.Doc{
 			ID: "getReport", Summary: "A report for auditors as a file: what was patched, what is missing and since when, who approved, and what failed",
 			Media: "application/octet-stream", Query: []string{"select", "by", "days", "month", "limit_days", "format"},
+		}},
+		{Pattern: "GET /v1/acceptances", Caller: web.Operators, Handler: c.ListAcceptances, Doc: web.Doc{
+			ID: "listAcceptances", Summary: "The decisions to live without updates that machines keep back, also those that have ended",
+			Out: []api.Acceptance{},
+		}},
+		{Pattern: "POST /v1/acceptances", Caller: web.Operators, Handler: web.WithBody(c.Accept), Doc: web.Doc{
+			ID: "createAcceptance", Summary: "Accept until a date that machines keep security updates back",
+			In: api.AcceptRequest{}, Out: api.Acceptance{},
+		}},
+		{Pattern: "DELETE /v1/acceptances/{id}", Caller: web.Operators, Handler: c.WithdrawAcceptance, Doc: web.Doc{
+			ID: "withdrawAcceptance", Summary: "End an acceptance now",
 		}},
 	}
 }

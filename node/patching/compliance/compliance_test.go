@@ -19,7 +19,7 @@ func on(date int) int64 { return time.Date(2026, 11, date, 12, 0, 0, 0, time.UTC
 
 // found returns a scan of a machine with a version of openssl. offered is empty for no update.
 func found(date int, installed, offered string) *scan {
-	sc := &scan{stamp: on(date), at: on(date), answered: true, older: pkgversion.Debian, newest: func(_, _ string) string { return installed }}
+	sc := &scan{stamp: on(date), at: on(date), answered: true, strict: true, older: pkgversion.Debian, newest: func(_, _ string) string { return installed }}
 	if offered != "" {
 		sc.offers = []offer{{fix{Name: "openssl", Installed: installed, Needed: offered, Version: offered}, true, on(date)}}
 	}
@@ -32,7 +32,7 @@ func november(t *testing.T) (*Compliance, *report) {
 	r := replicatest.New(t)
 	c := &Compliance{Replica: r.Replica, Store: r.Observed()}
 	failed := found(29, "2", "")
-	failed.answered = false
+	failed.answered, failed.caveat = false, api.Caveat{Cause: api.CaveatScanFailed}
 	month, err := monthOf("2026-11", utc(on(50)))
 	require.NoError(t, err)
 	rep := &report{query: query{period: month, limitDays: 14}}
@@ -57,7 +57,7 @@ func november(t *testing.T) (*Compliance, *report) {
 		}
 		h, err := c.load(t.Context(), time.Time{})
 		require.NoError(t, err)
-		rep.machines = append(rep.machines, h.machine(&api.Agent{ID: m.id, Region: m.region, EnrolledAt: utc(on(1))}))
+		rep.machines = append(rep.machines, h.machine(&api.Agent{ID: m.id, Region: m.region, EnrolledAt: utc(on(1))}, nil))
 	}
 	rep.machines = append(rep.machines, machine{Agent: &api.Agent{ID: "revoked", Region: "us", EnrolledAt: utc(on(2)), RevokedAt: utc(on(9))}})
 	return c, rep

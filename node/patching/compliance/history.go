@@ -13,6 +13,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/sources"
+	"redflag/internal/text"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 )
@@ -30,6 +31,7 @@ type history struct {
 	sets      map[string][]fix
 	standings map[string]standing
 	closed    map[string][]gap
+	read      uint64 // one more than Advisories.Changes at the last catchUp
 }
 
 // load reads all standings, and the gaps that have ended since a time.
@@ -92,6 +94,9 @@ func (h *history) share(gaps []gap) {
 		g, sum := &gaps[i], sha256.New()
 		for _, f := range g.fixes {
 			fmt.Fprintln(sum, f.Name, f.Arch, f.Installed, f.Needed, f.Version, f.ID)
+			if f.Kept != "" {
+				fmt.Fprintln(sum, f.Kept, f.KeptSince, f.KeptUntil)
+			}
 		}
 		if g.Set = base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]); h.sets[g.Set] == nil {
 			h.sets[g.Set] = g.fixes
@@ -101,16 +106,20 @@ func (h *history) share(gaps []gap) {
 }
 
 // catchUp adds the scans of the replicated state that the history lacks, and returns their agents.
-func (c *Compliance) catchUp(h *history, now time.Time) (changed []string) {
+func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (changed []string) {
 	st := c.Replica.State()
+	read := c.Advisories.Changes() + 1
+	news := read != h.read
+	h.read = read
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
 		before := h.standings[agent]
-		if before.Scan == stampOf(inv) && !before.Doubt {
+		if before.Scan == stampOf(inv) && !before.Doubt && (!news || before.spellAt(now.Unix()).Cause != api.CaveatUnread) {
 			return
 		}
 		a, _, _ := st.Member(agent)
-		next, closed := before.advance(c.scanOf(&a, inv, patches), now.Unix())
-		if next.Scan != before.Scan || len(closed) > 0 {
+		sc := c.scanOf(ctx, &a, inv, patches)
+		next, closed := before.advance(sc, now.Unix())
+		if before.outdatedBy(sc, now.Unix()) || len(closed) > 0 || countFixes(next.Open) != countFixes(before.Open) {
 			h.put(agent, next, closed)
 			changed = append(changed, agent)
 		}
@@ -118,26 +127,36 @@ func (c *Compliance) catchUp(h *history, now time.Time) (changed []string) {
 	return changed
 }
 
-// stampOf returns a number that changes with each scan, and when scans begin to fail.
+func countFixes(gaps []gap) (n int) {
+	for _, g := range gaps {
+		n += len(g.fixes)
+	}
+	return n
+}
+
+// stampOf returns a number that changes with each scan, whether or not it fails.
 func stampOf(inv *api.Inventory) int64 {
 	if inv.Unknown() {
-		return -inv.At.UnixMicro()
+		return -max(inv.At.UnixMicro(), inv.Failed.UnixMicro())
 	}
 	return inv.At.UnixMicro()
 }
 
-func (c *Compliance) scanOf(a *api.Agent, inv *api.Inventory, patches []*state.Patch) *scan {
+func (c *Compliance) scanOf(ctx context.Context, a *api.Agent, inv *api.Inventory, patches []*state.Patch) *scan {
 	enrolled := a.EnrolledAt.Unix()
 	sc := &scan{
-		stamp: stampOf(inv), at: max(inv.At.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), older: sources.OfManager(inv.Manager).Older,
+		stamp: stampOf(inv), at: max(inv.At.Unix(), inv.Failed.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), older: sources.OfManager(inv.Manager).Older,
+		caveat: c.Advisories.Caveat(ctx, inv, patches), restart: inv.Restart() != "", strict: c.Replica.State().Level() >= state.LevelCaveats,
 		newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
 	}
+	sc.caveat.Reason = text.Head(sc.caveat.Reason, maxSpellReason)
 	for _, p := range patches {
 		if p.New() {
 			continue
 		}
-		o := offer{security: p.Security, since: max(p.Since.Unix(), enrolled)}
-		o.fix = fix{Name: p.Name, Arch: p.Arch, Installed: p.Installed, Needed: p.Candidate, Version: p.Candidate, ID: advisories.ID(inv, &p.PackageUpdate)}
+		security, _ := c.Advisories.Security(ctx, inv, &p.PackageUpdate)
+		o := offer{security: security, since: max(p.Since.Unix(), enrolled)}
+		o.fix = fix{Name: p.Name, Arch: p.Arch, Installed: p.Installed, Needed: p.Candidate, Version: p.Candidate, ID: advisories.ID(inv, &p.PackageUpdate), Kept: p.Cause()}
 		if p.Since.IsZero() {
 			o.since = sc.at
 		}

@@ -2,24 +2,28 @@ package compliance
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"redflag/api"
-	"redflag/node/observed"
 )
 
-// Lacking returns, by agent, the time since which the machine's oldest missing security update has been missing.
+// Lacking returns, by agent, since when the machine has lacked a security update that is not accepted, or has had to restart.
 // It returns a CodeBehind error while this node may lack what earlier leaders have recorded.
 func (c *Compliance) Lacking(ctx context.Context) (map[string]time.Time, error) {
 	if !c.Current() {
 		return nil, api.Errorf(api.CodeBehind, "node %s has not copied the history yet", c.Replica.ID)
 	}
-	out := map[string]time.Time{}
-	err := c.Store.Each(ctx, keyStanding, func(r observed.Record) {
-		if s := (standing{}); r.Decode(&s) && len(s.Open) > 0 {
-			out[strings.TrimPrefix(r.Key, keyStanding)] = utc(s.Open[0].Since) // addFix keeps the gaps sorted
+	now := time.Now()
+	h, err := c.load(ctx, now)
+	if err != nil {
+		return nil, err
+	}
+	out, acceptances := map[string]time.Time{}, c.Replica.State().Acceptances()
+	for a := range c.Replica.AgentsAfter("") {
+		m := h.machine(a, acceptances)
+		if _, _, since := m.at(now.Unix(), maxDays); since != 0 {
+			out[a.ID] = utc(since)
 		}
-	})
-	return out, err
+	}
+	return out, nil
 }

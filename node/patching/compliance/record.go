@@ -29,7 +29,7 @@ func (c *Compliance) Run(ctx context.Context) error {
 	)
 	c.Replica.Survey(ctx, func() {
 		if h != nil {
-			changed = c.catchUp(h, time.Now())
+			changed = c.catchUp(ctx, h, time.Now())
 		}
 	}, func() {
 		var err error

@@ -18,11 +18,12 @@ import (
 // report holds the data of a period, for both output formats.
 type report struct {
 	query
-	machines  []machine
-	fixes     map[fix]api.Fixes
-	approvals []approval
-	failures  []failure
-	restarts  []restart
+	machines    []machine
+	fixes       map[fix]api.Fixes
+	approvals   []approval
+	failures    []failure
+	restarts    []restart
+	acceptances []api.Acceptance // that held at some time of the period
 }
 
 // failure is an install of a patch set that has failed on a machine.
@@ -42,7 +43,8 @@ type restart struct {
 type finding struct {
 	fix
 	agent        *api.Agent
-	since, until int64 // until is 0 for a missing update
+	since, until int64           // until is 0 for a missing update
+	accepted     *api.Acceptance // nil unless a missing update is accepted
 }
 
 // Report returns the report of a period as a file.
@@ -93,12 +95,18 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	}
 	for f := range rep.findings() {
 		if _, ok := rep.fixes[f.fix]; !ok {
-			rep.fixes[f.fix] = c.Advisories.Fixes(ctx, f.ID, f.Installed)
+			fixes := c.Advisories.Fixes(ctx, f.ID, f.Installed)
+			fixes.CVEs = slices.DeleteFunc(slices.Clone(fixes.CVEs), func(id string) bool { return slices.Contains(fixes.NamedAgain, id) })
+			fixes.CVECount = len(fixes.CVEs)
+			rep.fixes[f.fix] = fixes
 		}
 	}
 	if rep.approvals, err = c.approvals(ctx, q.period); err != nil {
 		return nil, err
 	}
+	rep.acceptances = slices.DeleteFunc(c.Replica.State().Acceptances(), func(a api.Acceptance) bool {
+		return a.From.Unix() > q.to || a.Until.Unix() < q.from || !slices.ContainsFunc(rep.machines, func(m machine) bool { return a.Selector.Matches(m.Agent) })
+	})
 	rep.restarts = c.restarts(rep)
 	rep.failures, err = c.failures(ctx, q)
 	return rep, err
@@ -109,8 +117,8 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 func (c *Compliance) restarts(rep *report) (all []restart) {
 	last := map[string]restart{}
 	c.Replica.State().EachScan(func(agentID string, inv *api.Inventory, _ []*state.Patch) {
-		if inv.Reboot != "" {
-			last[agentID] = restart{Agent: agentID, Reason: inv.Reboot, At: inv.At.Unix()}
+		if why := inv.Restart(); why != "" {
+			last[agentID] = restart{Agent: agentID, Reason: why, At: inv.At.Unix()}
 		}
 	})
 	for _, m := range rep.machines {
@@ -120,6 +128,18 @@ func (c *Compliance) restarts(rep *report) (all []restart) {
 		}
 	}
 	return all
+}
+
+// strictSince returns from when all scans were checked for caveats, or 0 if that was so throughout the period.
+func (rep *report) strictSince() (at int64) {
+	for _, m := range rep.machines {
+		for _, k := range m.Known {
+			if end := min(cmp.Or(m.Strict, k[1]), k[1], rep.now.Unix()); k[0] < end && end > rep.from {
+				at = max(at, end)
+			}
+		}
+	}
+	return at
 }
 
 // findings yields the findings by machine.
@@ -133,9 +153,11 @@ func (rep *report) findings() iter.Seq[finding] {
 					continue
 				}
 				for _, f := range g.fixes {
-					found := finding{f, m.Agent, g.Since, g.Until}
+					found := finding{fix: f.at(rep.to), agent: m.Agent, since: g.Since, until: g.Until}
 					if missing {
-						found.until, found.Version = 0, cmp.Or(f.Version, f.Needed)
+						found.until, found.Version, found.accepted = 0, cmp.Or(f.Version, f.Needed), m.acceptance(f, rep.to)
+					} else {
+						found.Kept = ""
 					}
 					if !yield(found) {
 						return

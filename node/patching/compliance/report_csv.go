@@ -20,22 +20,24 @@ type row struct {
 	record, agent, region, status                      string
 	name, arch, from, to, severity, cves               string
 	since, at, days, patchSet, operator, command, note string
+	cause, until                                       string
 }
 
-// writeCSV writes a row for each machine, finding, pending restart, approval and failure.
+// writeCSV writes a row for each machine, finding, pending restart, acceptance, approval and failure.
 func (rep *report) writeCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	write := func(r row) { // out.Error reports a failure
 		_ = out.Write(api.TextCells(r.record, r.agent, r.region, r.status, r.name, r.arch, r.from, r.to, r.severity, r.cves,
-			r.since, r.at, r.days, r.patchSet, r.operator, r.command, r.note))
+			r.since, r.at, r.days, r.patchSet, r.operator, r.command, r.note, r.cause, r.until))
 	}
 	write(row{
 		"record", "agent", "region", "status", "package", "arch", "from_version", "to_version", "severity", "fixes_cves",
-		"missing_since", "at", "days", "patch_set", "operator", "command", "note",
+		"missing_since", "at", "days", "patch_set", "operator", "command", "note", "cause", "until",
 	})
 	for _, m := range rep.machines {
 		if s, _, since := m.at(rep.to, rep.limitDays); s != absent {
-			write(row{record: "machine", agent: m.ID, region: m.Region, status: string(s), since: stamp(since), at: stamp(rep.to)})
+			c := m.caveat(rep.to)
+			write(row{record: "machine", agent: m.ID, region: m.Region, status: string(s), since: stamp(since), at: stamp(rep.to), note: c.Reason, cause: string(c.Cause)})
 		}
 	}
 	for f := range rep.findings() {
@@ -43,6 +45,15 @@ func (rep *report) writeCSV(w io.Writer) error {
 	}
 	for _, r := range rep.restarts {
 		write(row{record: "restart", agent: r.Agent, region: r.Region, at: stamp(r.At), note: r.Reason})
+	}
+	for _, a := range rep.acceptances {
+		write(row{
+			record: "acceptance", agent: a.Selector.String(), name: strings.Join(a.Packages, " "), operator: a.By, note: a.Reason,
+			at: stamp(a.From.Unix()), until: stamp(a.Until.Unix()),
+		})
+	}
+	if at := rep.strictSince(); at != 0 {
+		write(row{record: "rule", at: stamp(at), note: "before this time, a scan without a missing security update was enough"})
 	}
 	for _, a := range rep.approvals {
 		write(row{record: "approved", patchSet: a.Set, operator: a.Who, at: stamp(a.At)})
@@ -59,7 +70,7 @@ func (rep *report) rowOf(f finding) row {
 	r := row{
 		record: "patched", agent: f.agent.ID, region: f.agent.Region, name: f.Name, arch: f.Arch, from: f.Installed, to: f.Version,
 		severity: string(fixes.Severity), cves: strings.Join(fixes.CVEs[:min(len(fixes.CVEs), maxCellCVEs)], " "),
-		since: stamp(f.since), at: stamp(end), days: days(end - f.since), note: fixes.Incomplete,
+		since: stamp(f.since), at: stamp(end), days: days(end - f.since), note: fixes.Incomplete, cause: string(f.Kept),
 	}
 	if more := len(fixes.CVEs) - maxCellCVEs; more > 0 {
 		r.cves += fmt.Sprintf(" and %d more", more)
@@ -67,7 +78,9 @@ func (rep *report) rowOf(f finding) row {
 	if f.until == 0 {
 		r.record = "missing"
 	}
-	if end-f.since > int64(rep.limitDays)*day {
+	if a := f.accepted; a != nil {
+		r.status, r.operator, r.note, r.until = string(api.CaveatAccepted), a.By, a.Reason, stamp(a.Until.Unix())
+	} else if end-f.since > int64(rep.limitDays)*day {
 		r.status = string(overdue)
 	}
 	return r

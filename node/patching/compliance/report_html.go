@@ -25,8 +25,9 @@ type updateRow struct {
 
 // machineRow is a machine at the end of the period.
 type machineRow struct {
-	Agent, Group     string
-	Status           status
+	Agent, Group string
+	Status       status
+	api.Caveat
 	Missing, Patched int
 	Since            int64
 }
@@ -41,16 +42,19 @@ func (rep *report) writeHTML(w io.Writer) error {
 	return page.Execute(w, map[string]any{
 		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
 		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
-		"Missing": rep.updateRows(false), "Patched": rep.updateRows(true), "Machines": rep.machineRows(),
+		"Missing":  rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),
+		"Accepted": rep.updateRows(func(f finding) bool { return f.accepted != nil }),
+		"Patched":  rep.updateRows(func(f finding) bool { return f.until != 0 }),
+		"Machines": rep.machineRows(), "Acceptances": rep.acceptances, "Strict": rep.strictSince(),
 		"Approvals": rep.approvals, "Failures": rep.failures, "Restarts": rep.restarts,
 	})
 }
 
-// updateRows returns the missing or the installed updates, the oldest first.
-func (rep *report) updateRows(patched bool) []*updateRow {
+// updateRows returns the updates of some findings, the oldest first.
+func (rep *report) updateRows(wanted func(finding) bool) []*updateRow {
 	rows := map[fix]*updateRow{}
 	for f := range rep.findings() {
-		if patched != (f.until != 0) {
+		if !wanted(f) {
 			continue
 		}
 		key := f.fix
@@ -68,7 +72,7 @@ func (rep *report) updateRows(patched bool) []*updateRow {
 // machineRows returns the machines, starting with those that need attention.
 func (rep *report) machineRows() (rows []machineRow) {
 	for _, m := range rep.machines {
-		r := machineRow{Agent: m.ID, Group: rep.groupOf(m.Agent), Patched: fixTimes(rep.period, []machine{m}).Count}
+		r := machineRow{Agent: m.ID, Group: rep.groupOf(m.Agent), Caveat: m.caveat(rep.to), Patched: fixTimes(rep.period, []machine{m}).Count}
 		if r.Status, r.Missing, r.Since = m.at(rep.to, rep.limitDays); r.Status != absent {
 			rows = append(rows, r)
 		}

@@ -3,6 +3,7 @@ package compliance
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/sources/pkgversion"
@@ -11,9 +12,8 @@ import (
 
 // Times in this package are Unix seconds.
 const (
-	day = 24 * 60 * 60
-	// scanLife is how long a scan counts as proof that a machine lacks nothing. It covers weekly scans.
-	scanLife = 8 * day
+	day      = 24 * 60 * 60
+	scanLife = int64(api.EvidenceLife / time.Second)
 )
 
 // maxOpen is the number of missing fixes that are kept for one machine. The limit is higher than that
@@ -30,6 +30,32 @@ type fix struct {
 	Needed  string `cbor:"4,keyasint"`
 	Version string `cbor:"5,keyasint"`
 	ID      string `cbor:"6,keyasint,omitempty"` // identifies Version, see advisories.ID
+	// Kept is why the package manager would not install the update. KeptSince and KeptUntil limit that to a
+	// part of the gap, unless they are 0. They are the starts of days, so that machines share their sets.
+	Kept      api.KeptCause `cbor:"7,keyasint,omitempty"`
+	KeptSince int64         `cbor:"8,keyasint,omitempty"`
+	KeptUntil int64         `cbor:"9,keyasint,omitempty"`
+}
+
+// at returns the fix as it was at a time.
+func (f fix) at(at int64) fix {
+	if at < f.KeptSince || (f.KeptUntil != 0 && at >= f.KeptUntil) {
+		f.Kept = ""
+	}
+	f.KeptSince, f.KeptUntil = 0, 0
+	return f
+}
+
+// continuing returns the fix of a new scan with what is known about its earlier form.
+func (f fix) continuing(before fix, now int64) fix {
+	f.Needed, f.KeptSince = before.Needed, before.KeptSince
+	switch today, was := now/day*day, before.Kept != "" && before.KeptUntil == 0; {
+	case f.Kept != "" && !was:
+		f.KeptSince = today
+	case f.Kept == "" && before.Kept != "":
+		f.Kept, f.KeptUntil = before.Kept, cmp.Or(before.KeptUntil, today)
+	}
+	return f
 }
 
 // gap is a period in which a machine lacked some security updates.
@@ -43,16 +69,51 @@ type gap struct {
 
 func (g *gap) covers(at int64) bool { return g.Since <= at && (g.Until == 0 || at < g.Until) }
 
+// spell is a period in which the scans of a machine had a caveat.
+type spell struct {
+	api.Caveat
+	Since   int64 `cbor:"10,keyasint"`
+	Until   int64 `cbor:"11,keyasint"`
+	Restart int64 `cbor:"12,keyasint,omitempty"` // see standing.Restart
+}
+
+// Limits of the spells of a machine. Where a spell is forgotten, the machine was unknown.
+const (
+	maxSpells      = 100
+	maxSpellReason = 300 // bytes
+)
+
 // standing is what is known of a machine after its last scan.
 type standing struct {
 	Scan int64 `cbor:"1,keyasint"` // identifies the last scan, see stampOf
-	Seen int64 `cbor:"2,keyasint"` // when the last scan with an answer was noticed
-	// Known lists the periods in which the machine had a recent scan, as start and end.
+	Seen int64 `cbor:"2,keyasint"` // when the last scan that could see all updates was noticed
+	// Known lists the periods in which the machine had a recent scan without a caveat, as start and end.
 	Known [][2]int64 `cbor:"3,keyasint,omitempty"`
 	Open  []gap      `cbor:"4,keyasint,omitempty"`
 	// Doubt says that an update has disappeared from the scan although the machine still has the old version.
 	// Either its package lists are damaged, or its new inventory has not arrived yet.
-	Doubt bool `cbor:"5,keyasint,omitempty"`
+	Doubt  bool    `cbor:"5,keyasint,omitempty"`
+	Spells []spell `cbor:"6,keyasint,omitempty"`
+	// Strict is when the first scan was checked for caveats. Earlier versions of RedFlag did not do that.
+	Strict int64 `cbor:"7,keyasint,omitempty"`
+	// Restart is since when the machine has lacked the updates that now wait for a restart; 0 if none wait.
+	Restart int64 `cbor:"8,keyasint,omitempty"`
+}
+
+// spellAt returns the spell at a time, which has no cause if there is none.
+func (s *standing) spellAt(at int64) spell {
+	for _, sp := range slices.Backward(s.Spells) {
+		if sp.Since <= at && at < sp.Until {
+			return sp
+		}
+	}
+	return spell{}
+}
+
+// outdatedBy reports whether a scan has to be noted: it is new, or the nodes have read its changelogs since.
+func (s *standing) outdatedBy(sc *scan, now int64) bool {
+	sp := s.spellAt(now)
+	return sc.stamp != s.Scan || (sp.Cause == api.CaveatUnread && sc.caveat != sp.Caveat)
 }
 
 // scan holds the relevant parts of a machine's last scan.
@@ -60,6 +121,9 @@ type scan struct {
 	stamp    int64
 	at       int64 // by the machine's clock
 	answered bool  // a package manager has answered
+	caveat   api.Caveat
+	restart  bool // installed updates wait for one
+	strict   bool // the state keeps all caveats
 	older    pkgversion.Order
 	offers   []offer
 	// newest returns the installed version of a package, or "" if it is not installed or not known.
@@ -75,10 +139,7 @@ type offer struct {
 
 // advance returns the standing after a scan, and the gaps that the scan ends.
 func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
-	next = standing{Scan: sc.stamp, Seen: s.Seen, Known: s.Known}
-	if sc.stamp != s.Scan {
-		next.noteScan(sc, now)
-	}
+	next = standing{Scan: sc.stamp, Seen: s.Seen, Known: s.Known, Spells: s.Spells, Strict: s.Strict, Restart: s.Restart}
 	offers := map[[2]string]offer{}
 	for _, o := range sc.offers {
 		offers[[2]string{o.Name, o.Arch}] = o
@@ -93,8 +154,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 			}
 			switch lacks := installed != "" && sc.older(installed, f.Needed); {
 			case lacks && offered: // a newer update does not reset the clock
-				o.Needed = f.Needed
-				next.Open = addFix(next.Open, o.fix, g.Since, 0)
+				next.Open = addFix(next.Open, o.continuing(f, now), g.Since, 0)
 				delete(offers, key)
 			case lacks || !sc.answered:
 				next.Open, next.Doubt = addFix(next.Open, f, g.Since, 0), next.Doubt || lacks
@@ -110,7 +170,32 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 		}
 	}
 	next.Open = oldestFixes(next.Open, maxOpen)
+	if s.outdatedBy(sc, now) {
+		from, until := now, now+scanLife
+		if sc.stamp == s.Scan {
+			until = s.spellAt(now).Until
+		} else if s.Scan == 0 { // the first scan may be older than the history
+			from = min(now, sc.at)
+			until = from + scanLife
+		}
+		if sc.strict {
+			next.Strict = cmp.Or(s.Strict, from)
+		}
+		next.noteRestart(sc, closed, from)
+		next.note(sc.caveat, from, until)
+	}
 	return next, closed
+}
+
+// noteRestart keeps the clock of installed updates running until the machine has restarted.
+func (s *standing) noteRestart(sc *scan, closed []gap, now int64) {
+	if !sc.restart {
+		s.Restart = 0
+		return
+	}
+	if s.Restart = cmp.Or(s.Restart, now); len(closed) > 0 {
+		s.Restart = min(s.Restart, closed[0].Since)
+	}
 }
 
 // oldestFixes truncates sorted gaps after n fixes. The oldest fixes decide whether a machine is overdue.
@@ -135,22 +220,33 @@ func (f fix) endedBy(older pkgversion.Order, installed string) fix {
 	return f
 }
 
-// noteScan extends the period in which the machine's status is known, or ends that period after a failed scan.
-func (s *standing) noteScan(sc *scan, now int64) {
-	oldest := now - int64(observed.Retention.Seconds())
+// note records the period for which a scan speaks. It ends the periods of earlier scans, or extends them.
+func (s *standing) note(c api.Caveat, from, until int64) {
+	oldest := from - int64(observed.Retention.Seconds())
 	s.Known = slices.DeleteFunc(slices.Clone(s.Known), func(k [2]int64) bool { return k[1] < oldest })
-	from, until := now, now
-	if sc.answered {
-		if s.Seen == 0 { // the first scan may be older than the history
-			from = min(now, sc.at)
-		}
-		s.Seen, until = from, from+scanLife
-	}
+	s.Spells = slices.DeleteFunc(slices.Clone(s.Spells), func(sp spell) bool { return sp.Until < oldest })
+	since := from
 	if last := len(s.Known) - 1; last >= 0 && s.Known[last][1] >= from {
-		s.Known[last][1] = until
-	} else if sc.answered {
-		s.Known = append(s.Known, [2]int64{from, until})
+		if s.Known[last][1] = from; c.Cause == "" {
+			since, s.Known = s.Known[last][0], s.Known[:last]
+		}
 	}
+	if last := len(s.Spells) - 1; last >= 0 && s.Spells[last].Until >= from {
+		sp := &s.Spells[last]
+		if sp.Until = from; sp.Cause == c.Cause && sp.Restart == s.Restart {
+			since, s.Spells = sp.Since, s.Spells[:last]
+		} else if sp.Cause == api.CaveatUnread && from-sp.Since < day { // it would crowd out the spells that matter
+			s.Spells = s.Spells[:last]
+		}
+	}
+	if c.Cause == "" || c.Cause == api.CaveatRestart {
+		s.Seen = from
+	}
+	if c.Cause == "" {
+		s.Known = append(s.Known, [2]int64{since, until})
+		return
+	}
+	s.Spells = append(s.Spells[max(0, len(s.Spells)-maxSpells+1):], spell{c, since, until, s.Restart})
 }
 
 func addFix(gaps []gap, f fix, since, until int64) []gap {

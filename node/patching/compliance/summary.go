@@ -14,31 +14,10 @@ import (
 // Limits that keep a response below api.MaxBody.
 const (
 	maxOverdue   = 1000
+	maxReasons   = 20     // for each cause
+	maxCauses    = 20     // agents can send any
 	maxGroupDays = 25_000 // total over all groups
 )
-
-// status is a machine's compliance status at a point in time.
-type status string
-
-const (
-	absent    status = "" // not enrolled yet, or revoked
-	compliant status = "compliant"
-	lacking   status = "lacking"
-	overdue   status = "overdue"
-	unknown   status = "unknown"
-)
-
-// machine is an agent with its history.
-type machine struct {
-	*api.Agent
-	known [][2]int64
-	gaps  []gap
-}
-
-func (h *history) machine(a *api.Agent) machine {
-	s := h.standings[a.ID]
-	return machine{a, s.Known, slices.Concat(h.closed[a.ID], s.Open)}
-}
 
 // machines returns the selected machines, sorted by agent. It includes the scans that the leader has
 // not recorded yet.
@@ -47,34 +26,14 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 	if err != nil {
 		return nil, err
 	}
-	c.catchUp(h, q.now)
+	c.catchUp(ctx, h, q.now)
+	acceptances := c.Replica.State().Acceptances()
 	for a := range c.Replica.AgentsAfter("") {
 		if q.selector.Matches(a) {
-			all = append(all, h.machine(a))
+			all = append(all, h.machine(a, acceptances))
 		}
 	}
 	return all, nil
-}
-
-// at returns the status at a time, the number of missing updates, and since when the oldest is missing.
-func (m *machine) at(at int64, limitDays int) (s status, packages int, since int64) {
-	if at < m.EnrolledAt.Unix() || (!m.RevokedAt.IsZero() && at >= m.RevokedAt.Unix()) {
-		return absent, 0, 0
-	}
-	for i := range m.gaps {
-		if g := &m.gaps[i]; g.covers(at) {
-			packages, since = packages+len(g.fixes), min(cmp.Or(since, g.Since), g.Since)
-		}
-	}
-	switch {
-	case since != 0 && at-since > int64(limitDays)*day:
-		return overdue, packages, since
-	case since != 0:
-		return lacking, packages, since
-	case slices.ContainsFunc(m.known, func(k [2]int64) bool { return k[0] <= at && at < k[1] }):
-		return compliant, 0, 0
-	}
-	return unknown, 0, 0
 }
 
 func (q query) groupOf(a *api.Agent) string {
@@ -87,7 +46,7 @@ func (q query) groupOf(a *api.Agent) string {
 func summarize(q query, machines []machine) api.Compliance {
 	out := api.Compliance{
 		From: utc(q.from), To: utc(q.to), LimitDays: q.limitDays, Total: tally(q, "", machines),
-		Groups: []api.ComplianceGroup{}, Overdue: []api.OverdueAgent{},
+		Groups: []api.ComplianceGroup{}, Overdue: []api.OverdueAgent{}, Caveats: caveats(q.to, machines),
 	}
 	groups := map[string][]machine{}
 	for _, m := range machines {
@@ -109,6 +68,29 @@ func summarize(q query, machines []machine) api.Compliance {
 	slices.SortStableFunc(out.Overdue, func(a, b api.OverdueAgent) int { return a.Since.Compare(b.Since) })
 	out.Overdue = out.Overdue[:min(len(out.Overdue), maxOverdue)]
 	return out
+}
+
+// caveats groups machines by why they are not compliant at a time.
+func caveats(at int64, machines []machine) (all []api.CaveatGroup) {
+	groups := map[api.CaveatCause]api.CaveatGroup{}
+	for _, m := range machines {
+		c := m.caveat(at)
+		if c.Cause == "" {
+			continue
+		}
+		g, ok := groups[c.Cause]
+		if !ok {
+			g = api.CaveatGroup{Cause: c.Cause, Meaning: c.Cause.Meaning(), Reasons: map[string]string{}}
+		}
+		if g.Agents++; g.Agents <= maxReasons {
+			g.Reasons[m.ID] = c.Reason
+		}
+		groups[c.Cause] = g
+	}
+	all = slices.SortedFunc(maps.Values(groups), func(a, b api.CaveatGroup) int {
+		return cmp.Or(cmp.Compare(b.Agents, a.Agents), cmp.Compare(a.Cause, b.Cause))
+	})
+	return all[:min(len(all), maxCauses)]
 }
 
 // tally counts machines at the end of each day.

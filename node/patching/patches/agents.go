@@ -10,8 +10,8 @@ import (
 	"redflag/node/web"
 )
 
-// ListAgents returns a page of the selected machines that lack patches or whose last scan
-// failed, sorted by agent.
+// ListAgents returns a page of the selected machines that lack patches, cannot see them or
+// have to restart, sorted by agent.
 func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error) {
 	limit, err := web.PageLimit(r)
 	if err != nil {
@@ -28,7 +28,9 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 			return
 		}
 		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
-		found := inv.Unknown() // such a machine may lack any patch
+		m.Caveat = p.caveat(r.Context(), inv, lacks)
+		found := m.Caveat.Cause.Blind() || m.Caveat.Cause == api.CaveatNoScan // such a machine may lack any patch
+		found = found || (m.Caveat.Cause != "" && wanted.name == "" && len(wanted.cves) == 0)
 		var fixing []string
 		fixed := false
 		for _, u := range lacks {

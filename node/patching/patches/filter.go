@@ -94,6 +94,7 @@ func (f *filter) judge(ctx context.Context, inv *api.Inventory, u *state.Patch) 
 func unreported(u *state.Patch, v *verdict) int { return web.Btoi(v.security && !u.Security) }
 
 // doubts counts the judged updates that may fix more than is known, and the unread ones among them.
+// If the filter asks only for security updates, those that are known to be such do not count as unread.
 func (f *filter) doubts() (unsure, unread int) {
 	incomplete, reading := map[[2]string]bool{}, map[[2]string]bool{}
 	for j, v := range f.verdicts {
@@ -101,7 +102,7 @@ func (f *filter) doubts() (unsure, unread int) {
 		if v.fixes.Incomplete != "" {
 			incomplete[key] = true
 		}
-		if v.fixes.Reading {
+		if settled := f.security && len(f.cves) == 0 && v.security; v.fixes.Reading && !settled {
 			reading[key] = true
 		}
 	}

@@ -2,6 +2,7 @@ package patches
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"slices"
 	"strconv"
@@ -59,7 +60,7 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	tallies := map[*verdict]*tally{}
 	found := map[[2]string]*missing{} // by name and candidate
 	p.each(selector, func(_ *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
-		count(&out.PatchCounts, inv)
+		count(&out.PatchCounts, inv, p.caveat(r.Context(), inv, lacks))
 		security := inv.Security
 		for _, u := range lacks {
 			v := wanted.judge(r.Context(), inv, u)
@@ -71,6 +72,9 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 					t.in = missingOf(found, u)
 					t.in.Security = t.in.Security || v.security
 					t.in.Add(v.fixes)
+					if cause := u.Cause(); cause != "" && !slices.Contains(t.in.Kept, cause) && len(t.in.Kept) < maxKept {
+						t.in.Kept = append(t.in.Kept, cause)
+					}
 				}
 				tallies[v] = t
 			}
@@ -109,6 +113,14 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	return out, nil
 }
 
+// caveat returns why a machine would not be compliant now, even with all listed updates.
+func (p *Patches) caveat(ctx context.Context, inv *api.Inventory, lacks []*state.Patch) api.Caveat {
+	if !inv.Unknown() && time.Since(inv.At) > api.EvidenceLife {
+		return api.Caveat{Cause: api.CaveatNoScan, Reason: "the last scan was on " + inv.At.UTC().Format(time.DateOnly)}
+	}
+	return p.advisories.Caveat(ctx, inv, lacks)
+}
+
 // each calls f for the last scan of each selected machine, sorted by agent.
 func (p *Patches) each(selector api.Selector, f func(*api.Agent, *api.Inventory, []*state.Patch)) {
 	st := p.replica.State()
@@ -131,7 +143,7 @@ func missingOf(found map[[2]string]*missing, u *state.Patch) *missing {
 }
 
 // count adds a machine to the counts, except for Insecure, which depends on its updates.
-func count(c *api.PatchCounts, inv *api.Inventory) {
+func count(c *api.PatchCounts, inv *api.Inventory, caveat api.Caveat) {
 	c.SelfUpgrading += web.Btoi(inv.SelfUpgrades != "")
 	if inv.Unknown() {
 		c.Unknown++
@@ -139,7 +151,10 @@ func count(c *api.PatchCounts, inv *api.Inventory) {
 	}
 	c.Scanned++
 	c.Outdated += web.Btoi(inv.Pending > 0)
-	c.Reboot += web.Btoi(inv.Reboot != "")
+	if caveat.Cause != "" && caveat.Cause != api.CaveatRestart {
+		c.Blind, c.BlindOnly = c.Blind+1, c.BlindOnly+web.Btoi(inv.Pending == 0)
+	}
+	c.Reboot += web.Btoi(inv.Restart() != "")
 	c.OldestScan, c.OldestLists = earlier(c.OldestScan, inv.At), earlier(c.OldestLists, inv.Refreshed)
 }
 
@@ -153,6 +168,9 @@ func earlier(a, b time.Time) time.Time {
 
 // maxCVEs is the number of CVEs that a patch lists, unless the request names its package.
 const maxCVEs = 100
+
+// maxKept is the number of causes that a patch lists. Agents can send any.
+const maxKept = 8
 
 // maxInstalled is the number of installed versions that a patch lists.
 const maxInstalled = 5

@@ -111,7 +111,7 @@ func TestFixOfACVEIsASecurityUpdate(t *testing.T) {
 	const cve = "CVE-2026-1001"
 	read, unread := strings.Repeat("a", 64), strings.Repeat("b", 64)
 	r, c := serve(t, observed.Entry{Key: "changelog/" + read, Value: changelog.Log{
-		Version: "3", SourceVersion: "3", Entries: []changelog.Entry{{Version: "3", CVEs: []string{cve}}, {Version: "2", CVEs: []string{cve}}, {Version: "1"}},
+		Revision: 1, Version: "3", SourceVersion: "3", Entries: []changelog.Entry{{Version: "3", CVEs: []string{cve}}, {Version: "2", CVEs: []string{cve}}, {Version: "1"}},
 	}})
 	lacks := func(agent, name, installed, hash string) {
 		r.Scan(agent, api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{{Name: name, Installed: installed, Candidate: "3", URL: "http://deb/" + name, SHA256: hash, Size: 1}}})
@@ -137,4 +137,10 @@ func TestFixOfACVEIsASecurityUpdate(t *testing.T) {
 		agents = append(agents, fmt.Sprint(a.Agent, " ", a.Security, " ", a.NamedAgain))
 	}
 	require.Equal(t, []string{"fixed 0 true", "lacking 1 false"}, agents)
+
+	r.Scan("marked", api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{
+		{Name: "marked", Installed: "1", Candidate: "3", Security: true, URL: "http://deb/marked", SHA256: strings.Repeat("c", 64), Size: 1},
+	}})
+	require.Equal(t, 1, get[api.PatchList](t, c, "/v1/patches?security=true").Unread, "its changelog cannot change the result")
+	require.Equal(t, 2, get[api.PatchList](t, c, "/v1/patches?security=true&cve="+cve).Unread)
 }

@@ -90,7 +90,7 @@ func (p *PatchSets) forgetDrafts() bool {
 
 // make fetches the indexes that the selected machines use, and lists their updates.
 func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progress func(done, total int)) (api.PatchDraft, error) {
-	lacks := p.lacking(ctx, req.Selector)
+	lacks := p.lacking(req.Selector)
 	out := api.PatchDraft{
 		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
 		Failed: lacks.failed, SelfUpgrading: lacks.selfUpgrading,
@@ -113,6 +113,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progres
 		first := out.Set.Skipped[0]
 		return out, api.Errorf(api.CodeUnavailable, "none of %d package sources can be fetched, such as %s: %s", len(out.Set.Skipped), first.URL, first.Reason)
 	}
+	lacks.judge(ctx, p.Advisories)
 	for _, u := range lacks.sorted() {
 		if u.file.SHA256 == "" {
 			if !fromSkipped(u, out.Set.Skipped) {
@@ -163,7 +164,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
-				err = sources.Offers(&index, p.Mirror.Content, lacks.offer)
+				err = sources.Offers(&index, p.Mirror.Content, func(o sources.Offer) { lacks.offer(url, o) })
 			}
 			if err == nil {
 				frozen, skipped = append(frozen, index), append(skipped, lists...)

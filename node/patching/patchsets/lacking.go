@@ -20,6 +20,19 @@ type lacking struct {
 	sources               map[string]*source // by the URL of the index
 	updates               map[string]*update // by key
 	groups                map[string]*group
+	additions             []addition
+}
+
+// addition has the new packages of a machine whose package lists do not say which update needs them.
+type addition struct {
+	added    []*update
+	ordinary []upgrade // the updates that the scan does not call security updates
+}
+
+// upgrade is an update of one installed version.
+type upgrade struct {
+	to   *update
+	from string
 }
 
 // source is a package source with the machines that have it.
@@ -40,20 +53,31 @@ type update struct {
 	systems []string    // the systems of the machines, see systemOf
 	file    api.Content // empty until a package source offers the update
 	unsure  bool        // its changelog is not fully known
+
+	from      map[string]bool    // all installed versions; true if the changelog or an advisory makes a security update
+	suppliers []api.PackageIndex // the indexes that offer file
 }
 
 // key identifies an update by what its package source says about it. Files and hashes in a scan are
 // only one machine's claims, and must not hide what another machine lacks.
 func key(name, version, arch string) string { return repomd.Spec(name, version, arch) }
 
-// offer notes that a package source has an update. Several mirrors can have the same file.
-func (l *lacking) offer(o sources.Offer) {
+// offer notes that a package source has an update. Several mirrors can have the same file. Of different
+// files, that of the source with the most machines counts.
+func (l *lacking) offer(index string, o sources.Offer) {
 	u := l.updates[key(o.Name, o.Version, o.Arch)]
 	switch {
 	case u == nil:
 	case u.file.SHA256 == "":
-		u.file = o.File
-	case u.file.SHA256 == o.File.SHA256:
+		u.file, u.suppliers = o.File, []api.PackageIndex{{URL: index}}
+	case u.file.SHA256 != o.File.SHA256:
+		u.unsure = true // the other build may fix more
+		if l.byUse(index, u.suppliers[0].URL) < 0 {
+			u.file, u.suppliers = o.File, []api.PackageIndex{{URL: index}}
+		}
+	default:
+		u.suppliers = append(u.suppliers, api.PackageIndex{URL: index})
+		slices.SortFunc(u.suppliers, func(a, b api.PackageIndex) int { return l.byUse(a.URL, b.URL) })
 		for _, origin := range o.File.Origins {
 			if len(u.file.Origins) < api.MaxContentOrigins && !slices.Contains(u.file.Origins, origin) {
 				u.file.Origins = append(slices.Clone(u.file.Origins), origin)
@@ -74,13 +98,12 @@ func (p *PatchSets) selected(selector api.Selector) map[string]string {
 }
 
 // lacking reads the scans of the selected machines.
-func (p *PatchSets) lacking(ctx context.Context, selector api.Selector) *lacking {
+func (p *PatchSets) lacking(selector api.Selector) *lacking {
 	region := p.selected(selector)
 	out := &lacking{agents: len(region), sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
 	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
 		if region[id] != "" {
 			out.add(id, region[id], inv, patches)
-			out.judge(ctx, p.Advisories, inv, patches)
 		}
 	})
 	return out
@@ -101,39 +124,47 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 	for _, i := range inv.Indexes {
 		l.addSource(id, i)
 	}
+	var more addition
 	for _, u := range patches {
 		if sources.OfManager(inv.Manager).ScansNameFiles && u.URL == "" { // the package is on the machine's own disk
 			continue
 		}
 		k := key(u.Name, u.Candidate, u.Arch)
 		if l.updates[k] == nil {
-			l.updates[k] = &update{PackageUpdate: u.PackageUpdate, PatchPending: api.PatchPending{Regions: []string{}, Since: u.Since}}
+			l.updates[k] = &update{PackageUpdate: u.PackageUpdate, PatchPending: api.PatchPending{Regions: []string{}, Since: u.Since}, from: map[string]bool{}}
 		}
 		l.updates[k].count(region, systemOf(inv), u)
+		if u.New() {
+			more.added = append(more.added, l.updates[k])
+		} else if !u.Security {
+			more.ordinary = append(more.ordinary, upgrade{l.updates[k], u.Installed})
+		}
+	}
+	if len(more.added) > 0 && !sources.OfManager(inv.Manager).ListsRelations {
+		l.additions = append(l.additions, more)
 	}
 }
 
-// judge marks the security updates of a machine that add has added. If the package lists do not say what an update
-// needs, the machine's new packages count too, as they do in a scan that finds a security update.
-func (l *lacking) judge(ctx context.Context, known *advisories.Advisories, inv *api.Inventory, patches []*state.Patch) {
-	var added []*update
-	unreported := false
-	for _, p := range patches {
-		u := l.updates[key(p.Name, p.Candidate, p.Arch)]
-		if u == nil {
+// judge marks the security updates by the files that the sources offer, and not by those that scans name. If the
+// package lists do not say what an update needs, a machine's new packages count too, as they do in a scan that
+// finds a security update.
+func (l *lacking) judge(ctx context.Context, known *advisories.Advisories) {
+	for _, u := range l.updates {
+		if len(u.suppliers) == 0 {
 			continue
 		}
-		security, _ := known.Security(ctx, inv, &p.PackageUpdate)
-		found := known.Find(ctx, inv, &p.PackageUpdate)
-		u.Security, u.FixesCVE, u.unsure = u.Security || security, u.FixesCVE || found.FixesCVE(), u.unsure || found.Incomplete != ""
-		unreported = unreported || security && !p.Security
-		if p.New() {
-			added = append(added, u)
+		offered := api.PackageUpdate{Name: u.Name, Arch: u.Arch, Candidate: u.Candidate, SHA256: u.file.SHA256}
+		for offered.Installed = range u.from {
+			found, security := known.FindOffered(ctx, u.suppliers, &offered)
+			u.from[offered.Installed] = security
+			u.Security, u.FixesCVE, u.unsure = u.Security || security, u.FixesCVE || found.FixesCVE(), u.unsure || found.Incomplete != ""
 		}
 	}
-	if unreported && !sources.OfManager(inv.Manager).ListsRelations {
-		for _, u := range added {
-			u.Security = true
+	for _, more := range l.additions {
+		if slices.ContainsFunc(more.ordinary, func(x upgrade) bool { return x.to.from[x.from] }) {
+			for _, u := range more.added {
+				u.Security = true
+			}
 		}
 	}
 }
@@ -160,15 +191,19 @@ func some(names []string, name string) []string {
 
 // mostUsed returns the URLs of the indexes, starting with the index that the most machines use.
 func (l *lacking) mostUsed() []string {
-	return slices.SortedFunc(maps.Keys(l.sources), func(a, b string) int {
-		return cmp.Or(cmp.Compare(l.sources[b].agents, l.sources[a].agents), cmp.Compare(a, b))
-	})
+	return slices.SortedFunc(maps.Keys(l.sources), l.byUse)
+}
+
+func (l *lacking) byUse(a, b string) int {
+	return cmp.Or(cmp.Compare(l.sources[b].agents, l.sources[a].agents), cmp.Compare(a, b))
 }
 
 // count counts a machine that lacks the update.
 func (u *update) count(region, system string, lacks *state.Patch) {
 	u.systems = some(u.systems, system)
+	u.Security = u.Security || lacks.Security
 	if !lacks.New() {
+		u.from[lacks.Installed] = false
 		u.PatchPending.Installed = some(u.PatchPending.Installed, lacks.Installed)
 	}
 	u.Agents++

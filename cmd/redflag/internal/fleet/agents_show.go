@@ -158,6 +158,9 @@ func showInventory(id string, inv *api.Inventory, line func(name, value string))
 	line("packages", text)
 	line("upgraded by", inv.SelfUpgrades)
 	line("problem", inv.Problem)
+	if c := inv.Caveat(); c.Cause.Blind() && !inv.Unknown() {
+		line("may lack more", c.Cause.Words()+": "+c.Reason)
+	}
 	line("restart due", inv.Reboot)
 	line("old code in", strings.Join(inv.Services, ", "))
 }

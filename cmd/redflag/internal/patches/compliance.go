@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +19,7 @@ import (
 const (
 	trendWidth   = 30 // characters
 	shownOverdue = 20
+	shownReasons = 5 // for each cause
 )
 
 func newComplianceCommand() *cobra.Command {
@@ -27,10 +30,13 @@ func newComplianceCommand() *cobra.Command {
 		Short:   "Show how well machines keep up with security updates",
 		Long: `Show how well machines keep up with security updates.
 
-A machine is compliant if a scan of the last 8 days has found no missing security update,
-and unknown without such a scan. TREND is the compliant share over the period, today on
-the right; --json has each day. FIXED counts the security updates that machines have
-installed in the period, and MEDIAN and 95% say how long these had been missing.
+A machine is compliant if a scan of the last 8 days shows that it can see its security
+updates, has them, and runs them. It is lacking without an update or a restart, and
+unknown if it cannot see them. The causes follow the table.
+
+TREND is the compliant share over the period, today on the right; --json has each day.
+FIXED counts the security updates that machines have installed in the period, and MEDIAN
+and 95% say how long these had been missing.
 
 "redflag report" writes the details of a month for auditors.`,
 		Example: `  redflag compliance
@@ -68,9 +74,7 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 	if err := cli.PrintTable(w, "No machine is selected.", header, rows); err != nil {
 		return err
 	}
-	if c.Total.Unknown > 0 {
-		fmt.Fprintln(w, "\nUnknown machines have no recent scan of a package manager.\n  next: redflag rollout create --kind scan --to all")
-	}
+	printCaveats(w, c.Caveats)
 	if len(c.Overdue) == 0 {
 		return nil
 	}
@@ -80,6 +84,34 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 	}
 	fmt.Fprintf(w, "\nBeyond the limit of %d days (%d of %d; redflag report lists all):\n", c.LimitDays, len(rows), c.Total.Overdue)
 	return cli.PrintTable(w, "", []string{"AGENT", "REGION", "SECURITY", "SINCE"}, rows)
+}
+
+// remedies says what to do about each cause.
+var remedies = map[api.CaveatCause]string{
+	api.CaveatNoScan:      "redflag rollout create --kind scan --to all",
+	api.CaveatScanFailed:  "repair the package manager, and scan again",
+	api.CaveatNoSource:    "add the package source, and scan again",
+	api.CaveatOldLists:    "repair or remove a source that does not answer; agents refresh the others after: redflag mirror origins --allow-all",
+	api.CaveatFixed:       "point the machine at the current release",
+	api.CaveatUnsupported: "upgrade to a supported release",
+	api.CaveatUnread:      "install the update, or let the nodes read it: redflag mirror origins",
+	api.CaveatKeptBack:    "remove the obstacle, or see redflag patches accept --help",
+	api.CaveatRestart:     "restart, and scan again",
+}
+
+func printCaveats(w io.Writer, groups []api.CaveatGroup) {
+	for _, g := range groups {
+		fmt.Fprintf(w, "\n%s: %s\n", cli.Plain(g.Cause.Words()), machines(g.Agents))
+		for _, agent := range slices.Sorted(maps.Keys(g.Reasons))[:min(len(g.Reasons), shownReasons)] {
+			fmt.Fprintf(w, "  %s: %s\n", agent, cli.Plain(g.Reasons[agent]))
+		}
+		if more := g.Agents - shownReasons; more > 0 {
+			fmt.Fprintf(w, "  and %d more; redflag report lists all\n", more)
+		}
+		if next := remedies[g.Cause]; next != "" {
+			fmt.Fprintln(w, "  next:", next)
+		}
+	}
 }
 
 func complianceRow(name string, g api.ComplianceGroup) []string {

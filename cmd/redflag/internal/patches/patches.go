@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,7 +35,8 @@ func newPatchesCommand() *cobra.Command {
 
 The list comes from the last scan of each machine, and a scan knows only what is in the
 package lists of its machine. Agents scan once a day (agent.scan_interval) and after each
-patch set. A machine whose last scan failed is "unknown". To scan now:
+patch set. A machine whose last scan failed, or that cannot see all security updates, is
+"unknown". To scan now:
 
   redflag rollout create --kind scan --to all
 
@@ -89,7 +91,7 @@ openssl 3.0.17, see the examples.`,
 	f.IntVar(&flags.limit, "limit", 0, "maximum number of rows; 0 for all")
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
-	cmd.AddCommand(newPatchesApprove(), newPatchesPrefetch(), newPatchesSets())
+	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesPrefetch(), newPatchesSets())
 	return cmd
 }
 
@@ -143,9 +145,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 			installed += ", …"
 		}
 		agents := strconv.Itoa(p.Agents)
-		if p.Held > 0 {
-			agents += fmt.Sprintf(" (%d on hold)", p.Held)
-		}
+		agents += keptNote(p)
 		rows = append(rows, []string{p.Package, installed, p.Candidate, cli.YesOrDash(p.Security), agents, agoOrDash(p.Since), cli.OrDash(string(p.Severity)), fixesCell(p.Fixes)})
 	}
 	empty := "No machine lacks such a package."
@@ -156,7 +156,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		return err
 	}
 	printFixes(cmd.OutOrStdout(), list.Items)
-	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated, list.Scanned, list.Insecure)
+	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated-list.BlindOnly, list.Scanned, list.Insecure)
 	if !list.InsecureSince.IsZero() {
 		text += ", the oldest known for " + strings.TrimSuffix(cli.Ago(list.InsecureSince), " ago")
 	}
@@ -173,14 +173,31 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 	if list.Unread > 0 {
 		text += fmt.Sprintf("\nthere may be more security updates: the nodes have yet to read %s", cli.Counted(list.Unread, "changelog"))
 	}
+	if list.Blind > 0 {
+		text += fmt.Sprintf("\nunknown: %s that may lack more; redflag patches --by machine says why", machines(list.Blind))
+	}
 	if list.SelfUpgrading > 0 {
 		text += fmt.Sprintf("\nautomatic updates are on, so patch sets do not decide the versions, on %s", machines(list.SelfUpgrading))
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
-	if !list.OldestLists.IsZero() && time.Since(list.OldestLists) > 7*cli.Day {
-		cli.Warn(cmd, "a machine with old package lists can lack updates that its scan does not show", "check that apt-daily.timer or dnf-makecache.timer refreshes them")
-	}
 	return err
+}
+
+// keptNote says why machines would not install an update, or is "".
+func keptNote(p api.Patch) string {
+	var notes []string
+	if p.Held > 0 && !slices.Contains(p.Kept, api.KeptPin) {
+		notes = append(notes, fmt.Sprintf("%d on hold", p.Held))
+	}
+	for _, cause := range p.Kept {
+		if cause != api.KeptHold || slices.Contains(p.Kept, api.KeptPin) {
+			notes = append(notes, cause.Words())
+		}
+	}
+	if len(notes) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(notes, ", ") + ")"
 }
 
 func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags) error {
@@ -200,7 +217,7 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	}
 	rows := make([][]string, 0, len(agents))
 	for _, a := range agents {
-		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), cli.YesOrDash(a.Reboot != ""), cli.Ago(a.Scanned)}
+		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), cli.YesOrDash(a.Reboot != "" || a.Caveat.Cause == api.CaveatRestart), cli.Ago(a.Scanned)}
 		if flags.name != "" {
 			row = append(row, cli.OrDash(a.Installed), a.Candidate)
 		}
@@ -213,6 +230,10 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 		if a.Problem != "" {
 			row[2], row[3] = "unknown", "unknown"
 			cli.Warn(cmd, "the last scan of "+a.Agent+" failed: "+cli.Plain(a.Problem), "repair it, then: redflag rollout create --kind scan --to agent:"+a.Agent)
+		}
+		if a.Problem == "" && a.Caveat.Cause != "" && a.Caveat.Cause != api.CaveatRestart {
+			row[3] += " or more"
+			cli.Warn(cmd, a.Agent+" may lack more: "+cli.Plain(a.Caveat.Cause.Words()+": "+a.Caveat.Reason), remedies[a.Caveat.Cause])
 		}
 		rows = append(rows, row)
 	}

@@ -34,6 +34,9 @@ func (p *preview) print(cmd *cobra.Command) error {
 // printNotes shows everything that an operator must know besides the packages. The dashboard shows it too.
 func (p *preview) printNotes(cmd *cobra.Command) {
 	p.printSources(cmd)
+	if len(p.ByChangelog) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("selected because its changelog fixes a CVE, as the nodes have read it: "+someOf(p.ByChangelog)))
+	}
 	if len(p.Set.Packages) > 0 {
 		p.printRemovals(cmd.ErrOrStderr())
 	}

@@ -1,0 +1,112 @@
+package apt
+
+import (
+	"context"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/agent/packages/lists"
+	"redflag/agent/process"
+	"redflag/internal/sources"
+)
+
+// longestUpdate is how long apt-get update may go on after its last download.
+const longestUpdate = time.Hour
+
+// Lists implements packages.Scanner.
+func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
+	const format = "$(BASE_URI)\t$(METAKEY)\t$(FILENAME)\t$(RELEASE)\t$(SOURCESENTRY)"
+	out, err := process.Ask(ctx, process.Question{Argv: m.call("indextargets", "--no-release-info", "--format", format, "Created-By: Packages")})
+	codename := m.Codename()
+	for line := range strings.Lines(out) {
+		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		if len(f) != 5 || strings.Contains(f[1], "binary-all/") { // sources have that list besides the others, if at all
+			continue
+		}
+		s, address := readList(f[1], f[2], codename), withoutPassword(resolve(f[0]))
+		s.Name, s.URLs, s.Fixed = nameOf(address, f[3], f[4]), []string{address}, lists.Snapshot.MatchString(address)
+		i := slices.IndexFunc(all, func(o lists.Source) bool { return o.URLs[0] == address })
+		if i < 0 {
+			all = append(all, s)
+			continue
+		}
+		if s.Checked.IsZero() {
+			all[i].Checked = s.Checked
+		}
+		if s.Published.After(all[i].Published) {
+			all[i].Published = s.Published
+		}
+	}
+	return all, err
+}
+
+// nameOf names a source by its host, its suite and the line that configures it. Its path may contain a token.
+func nameOf(address, suite, entry string) string {
+	if u, err := url.Parse(address); err == nil && u.Host != "" {
+		return u.Host + " " + suite + " (" + filepath.Base(entry) + ")"
+	}
+	return address
+}
+
+// otherRelease reports whether a source is one of Debian or Ubuntu for another release than the machine's.
+func otherRelease(origin, codename, machine string) bool {
+	return (origin == "Debian" || origin == "Ubuntu") && machine != "" && !strings.HasPrefix(codename, machine)
+}
+
+// readList describes the list of packages that an index calls name, and that apt keeps in file.
+func readList(name, file, codename string) (s lists.Source) {
+	entries, _ := os.ReadDir(filepath.Dir(file))
+	list, index := "", ""
+	for _, e := range entries {
+		path := filepath.Join(filepath.Dir(file), e.Name())
+		if strings.TrimSuffix(path, filepath.Ext(path)) == file || path == file {
+			list = path
+		}
+		if prefix, ok := strings.CutSuffix(path, "Release"); ok && strings.HasPrefix(file, strings.TrimSuffix(prefix, "In")) && len(path) > len(index) {
+			index = path
+		}
+	}
+	release, err := readRelease(index)
+	if err != nil { // apt uses a trusted source without an index
+		return lists.Source{Checked: checked(list)}
+	}
+	if !otherRelease(release.Origin, release.Codename, codename) {
+		s.Security = strings.Contains(strings.ToLower(release.Label+" "+release.Suite), "security")
+		s.NeedsSecurity = release.Origin == "Ubuntu" || (release.Origin == "Debian" && strings.HasSuffix(release.Suite, "stable") && release.Suite != "unstable")
+	}
+	if info, err := os.Stat(list); err == nil { // an index is signed again and again even if its lists stay the same
+		if s.Published = release.Date; s.Security && info.ModTime().Before(s.Published) {
+			s.Published = info.ModTime()
+		}
+	} else if !s.Security {
+		s.Published = release.Date
+	}
+	if list != "" || !release.HasPackages(name) {
+		s.Checked = checked(index)
+	}
+	return s
+}
+
+func readRelease(path string) (*sources.Release, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return sources.ReadRelease(f)
+}
+
+// checked returns when a source last confirmed a file among apt's lists, or zero without the file. Its time of
+// modification is the server's, but apt sets its mode after each successful check. Copying a machine's image
+// does that too, and keeps the time of the directory to which each update writes.
+func checked(path string) time.Time {
+	at := statusChanged(path)
+	if partial, err := os.Stat(filepath.Join(filepath.Dir(path), "partial")); err == nil && at.Sub(partial.ModTime()) > longestUpdate {
+		return partial.ModTime()
+	}
+	return at
+}

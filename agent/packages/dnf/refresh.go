@@ -1,0 +1,68 @@
+package dnf
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"redflag/agent/packages/patchset"
+	"redflag/agent/packages/rpm"
+	"redflag/agent/process"
+)
+
+// Refresh implements packages.Fetcher.
+func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
+	for _, r := range rpm.Repositories(ctx, m.System, folders) {
+		if err := m.copyLists(ctx, r.ID); err != nil {
+			return err
+		}
+	}
+	options, err := m.pluginOptions(binary, socket)
+	if err != nil {
+		return err
+	}
+	_, err = process.Ask(ctx, process.Question{Argv: m.call(append(options, "--quiet", "--assumeno", "--refresh", "makecache")...), Timeout: patchset.FetchTime})
+	return err
+}
+
+// copyLists starts the agent's lists of a repository with those of the machine. The plugin fetches the kinds of
+// files that it finds there, and the copy has the keys that the machine trusts.
+func (m *Manager) copyLists(ctx context.Context, id string) error {
+	primary := newestPrimary(m.caches(), id)
+	if primary == "" || newestPrimary([]string{m.ListsDir}, id) != "" {
+		return nil
+	}
+	from := filepath.Dir(filepath.Dir(primary))
+	to := filepath.Join(m.ListsDir, filepath.Base(from))
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	argv := []string{"cp", "-pR"} // the times say when the repository was last checked
+	for _, e := range entries {
+		if e.Name() != "packages" {
+			argv = append(argv, filepath.Join(from, e.Name()))
+		}
+	}
+	return process.Run(ctx, process.Command{Argv: append(argv, to), Timeout: patchset.LockTime})
+}
+
+// pluginOptions returns the options that add the plugin to those of the machine, unless that has it or has dnf 5.
+func (m *Manager) pluginOptions(binary, socket string) ([]string, error) {
+	var dirs []string
+	for _, dir := range m.pythonPackages() {
+		if _, err := os.Stat(filepath.Join(dir+"-plugins", pluginName)); err == nil {
+			return nil, nil
+		}
+		dirs = append(dirs, dir+"-plugins")
+	}
+	if len(dirs) == 0 || m.isDnf5() {
+		return nil, nil
+	}
+	own := filepath.Join(m.ListsDir, "plugins")
+	return []string{"--setopt=pluginpath=" + strings.Join(append(dirs, own), ",")}, writePlugin(own, binary, socket)
+}

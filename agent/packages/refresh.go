@@ -1,0 +1,113 @@
+package packages
+
+import (
+	"context"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"redflag/agent/packages/lists"
+	"redflag/agent/packages/patchset"
+	"redflag/agent/system"
+	"redflag/api"
+)
+
+const (
+	// freshLists is the age up to which the machine's lists need no help. It covers the two days of dnf's timer.
+	freshLists = 60 * time.Hour
+	// unusedLists is how long the agent keeps lists that it has not needed.
+	unusedLists = 14 * 24 * time.Hour
+	// refreshTime limits a refresh. The agent keeps what has arrived for the next one.
+	refreshTime = 30 * time.Minute
+)
+
+// KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
+func (m *Machine) KeepListsIn(dir string) {
+	m.own = Of(&system.System{Root: m.Root, Apt: m.Apt, Dpkg: m.Dpkg, Dnf: m.Dnf, ListsDir: dir})
+	m.ownDir, m.refreshing = dir, make(chan struct{}, 1)
+}
+
+// Refresh fetches the agent's own lists if those of the machine are old or missing, and the last refresh is longer ago
+// than pause. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
+// else each machine would pay for a copy.
+func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins api.Origins, pause time.Duration) error {
+	manager := m.Manager()
+	if m.own == nil || manager == nil {
+		return nil
+	}
+	select {
+	case m.refreshing <- struct{}{}:
+		defer func() { <-m.refreshing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	sources, err := manager.Lists(ctx)
+	if err != nil {
+		return err
+	}
+	age := m.ownAge(ctx)
+	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(freshLists, pause) }) {
+		if age > unusedLists {
+			return os.RemoveAll(m.ownDir)
+		}
+		return nil
+	}
+	if age < pause || !m.mayChange() || !slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
+		return nil
+	}
+	if err := os.MkdirAll(m.ownDir, 0o700); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, refreshTime)
+	defer cancel()
+	return m.own.Manager().Refresh(ctx, binary, socket)
+}
+
+// ownLists describes the agent's own lists, if it has any.
+func (m *Machine) ownLists(ctx context.Context) []lists.Source {
+	if _, err := os.Stat(m.ownDir); err != nil || m.own == nil {
+		return nil
+	}
+	all, _ := m.own.Manager().Lists(ctx) // lists that cannot be read are not used
+	return all
+}
+
+// ownAge returns the time since a source last answered a refresh.
+func (m *Machine) ownAge(ctx context.Context) time.Duration {
+	age := time.Since(time.Time{})
+	for _, s := range m.ownLists(ctx) {
+		age = min(age, time.Since(s.Checked))
+	}
+	return age
+}
+
+func (m *Machine) mayChange() bool { return patchset.Writable(m.Path("usr")) == nil }
+
+func allowed(s lists.Source, origins api.Origins) bool {
+	return slices.ContainsFunc(s.URLs, func(address string) bool {
+		u, err := url.Parse(address)
+		return err == nil && origins.Allows(u)
+	})
+}
+
+// withNewerLists returns the manager that reads the agent's own lists if these are newer for most sources,
+// and otherwise the given one.
+func (m *Machine) withNewerLists(ctx context.Context, manager Manager) Manager {
+	ours := m.ownLists(ctx)
+	if len(ours) == 0 {
+		return manager
+	}
+	theirs, _ := manager.Lists(ctx) // the scan reports an error
+	newer := 0
+	for i := range min(len(ours), len(theirs)) {
+		if ours[i].Checked.IsZero() && time.Since(theirs[i].Checked) <= api.EvidenceLife { // the source is down for now
+			return manager
+		}
+		newer += ours[i].Checked.Compare(theirs[i].Checked)
+	}
+	if newer > 0 {
+		return m.own.Manager()
+	}
+	return manager
+}

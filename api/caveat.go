@@ -1,0 +1,89 @@
+package api
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// EvidenceLife is how long a scan, and the lists of a package source, count as evidence. It covers a weekly rhythm.
+const EvidenceLife = 8 * 24 * time.Hour
+
+// CaveatCause says why a machine is not compliant, other than by an update that only has to be installed.
+type CaveatCause string
+
+// The causes. Later versions may add more.
+const (
+	// With these, it is unknown whether a machine lacks security updates.
+	CaveatNoScan      CaveatCause = "no_recent_scan"
+	CaveatScanFailed  CaveatCause = "scan_failed"
+	CaveatNoManager   CaveatCause = "no_package_manager"
+	CaveatNoSource    CaveatCause = "no_package_source"
+	CaveatOldLists    CaveatCause = "old_package_lists" // or none, of at least one source
+	CaveatFixed       CaveatCause = "fixed_to_one_release"
+	CaveatUnsupported CaveatCause = "no_longer_supported"
+	CaveatUnread      CaveatCause = "changelog_not_read"
+
+	// With these, it lacks them.
+	CaveatKeptBack CaveatCause = "kept_back"
+	CaveatAccepted CaveatCause = "accepted" // all that it lacks is kept back, and has an Acceptance
+	CaveatRestart  CaveatCause = "restart_needed"
+)
+
+// Words returns the cause as people read it.
+func (c CaveatCause) Words() string { return strings.ReplaceAll(string(c), "_", " ") }
+
+// Meaning explains the cause in a sentence, for readers who do not know RedFlag.
+func (c CaveatCause) Meaning() string { return caveatMeanings[c] }
+
+var caveatMeanings = map[CaveatCause]string{
+	CaveatNoScan:      "The machine has not reported recently which updates it lacks.",
+	CaveatScanFailed:  "Its package manager could not say which updates it lacks.",
+	CaveatNoManager:   "RedFlag cannot read the updates of this kind of system.",
+	CaveatNoSource:    "It has no place from which to get security updates.",
+	CaveatOldLists:    "Its list of available updates is old or missing, so it may lack newer ones.",
+	CaveatFixed:       "It is tied to a past state of its distribution, which gets no updates.",
+	CaveatUnsupported: "Security updates are no longer published for it.",
+	CaveatUnread:      "It lacks an update, and it is not known yet whether that is a security update.",
+	CaveatKeptBack:    "A security update exists, and a setting or a dependency prevents its installation.",
+	CaveatAccepted:    "It lacks only updates that are kept back, and an operator has accepted that until a date.",
+	CaveatRestart:     "Updates are installed, but the old code runs until the machine or a service restarts.",
+}
+
+// Caveat is a cause with its details. The zero value is no caveat.
+type Caveat struct {
+	Cause  CaveatCause `json:"cause" cbor:"1,keyasint"`
+	Reason string      `json:"reason" cbor:"2,keyasint"`
+}
+
+// Caveat returns why the machine is not compliant even if the scan lists no security update.
+func (i *Inventory) Caveat() Caveat {
+	switch {
+	case i.Unknown():
+		return Caveat{CaveatScanFailed, i.Problem}
+	case i.Manager == "":
+		return Caveat{CaveatNoManager, "the machine has no supported package manager"}
+	case i.Blind.Cause.Blind():
+		return i.Blind
+	case i.Blind.Cause != "": // of a later agent, or one that is not for an agent to state
+		return Caveat{CaveatScanFailed, i.Blind.Cause.Words() + ": " + i.Blind.Reason}
+	case !i.Refreshed.IsZero() && i.At.Sub(i.Refreshed) > EvidenceLife: // earlier agents do not set Blind
+		return Caveat{CaveatOldLists, "the package lists were last refreshed on " + i.Refreshed.UTC().Format(time.DateOnly)}
+	case i.Restart() != "":
+		return Caveat{CaveatRestart, i.Restart()}
+	}
+	return Caveat{}
+}
+
+// Restart says why the machine or one of its services has to restart to use installed updates, or is "".
+func (i *Inventory) Restart() string {
+	if i.Reboot != "" || len(i.Services) == 0 {
+		return i.Reboot
+	}
+	return "these services still run replaced code: " + strings.Join(i.Services, ", ")
+}
+
+// Blind reports whether the machine has a package manager that cannot show all of its security updates.
+func (c CaveatCause) Blind() bool {
+	return slices.Contains([]CaveatCause{CaveatScanFailed, CaveatNoSource, CaveatOldLists, CaveatFixed, CaveatUnsupported}, c)
+}

@@ -1,0 +1,84 @@
+package patches
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newPatchesAccept() *cobra.Command {
+	var (
+		to            []string
+		reason, until string
+		withdraw      int
+	)
+	cmd := &cobra.Command{
+		Use:   "accept [PACKAGE...]",
+		Short: "Accept until a date that machines keep security updates back",
+		Long: `Accept until a date that machines keep security updates back.
+
+It covers updates that are on hold, pinned, excluded, locked, phased or blocked by a dependency,
+in any version. The machines still count as lacking, but no longer as overdue, and the report lists
+these updates apart, with your name and your reason. An acceptance lasts a year at most.
+
+Without a package the command lists all acceptances.`,
+		Example: `  redflag patches accept 'linux-image*' --to role=till --until 2027-03-31 --reason "the scale's driver needs 6.1"
+  redflag patches accept
+  redflag patches accept --withdraw 3`,
+		RunE: func(cmd *cobra.Command, packages []string) error {
+			withdraws := cmd.Flags().Changed("withdraw")
+			switch creates := len(packages) > 0 || len(to) > 0 || reason+until != ""; {
+			case withdraws && creates:
+				return cli.Usagef("--withdraw takes only the ID of an acceptance\n  next: redflag patches accept --withdraw %d", withdraw)
+			case withdraws:
+				if err := cli.Do(cmd, http.MethodDelete, "/v1/acceptances/"+strconv.Itoa(withdraw), nil, nil); err != nil {
+					return err
+				}
+			case creates:
+				return accept(cmd, packages, to, reason, until)
+			}
+			return cli.Show(cmd, "/v1/acceptances", func(all []api.Acceptance) error { return printAcceptances(cmd, all...) })
+		},
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&to, "to", nil, cli.SelectHelp)
+	f.StringVar(&reason, "reason", "", "why the updates cannot be installed, for auditors")
+	f.StringVar(&until, "until", "", "last day of the acceptance in UTC, such as 2027-03-31")
+	f.IntVar(&withdraw, "withdraw", 0, "end the acceptance with this ID now")
+	return cmd
+}
+
+func accept(cmd *cobra.Command, packages, to []string, reason, until string) error {
+	last, err := api.ParseTime(until, time.Now())
+	if err != nil || len(to) == 0 {
+		return cli.Usagef("an acceptance needs machines and a last day\n  next: add --to all --until %s", time.Now().AddDate(0, 3, 0).Format(time.DateOnly))
+	}
+	req := api.AcceptRequest{Packages: packages, Reason: reason, Until: last.Truncate(cli.Day).Add(cli.Day - time.Second)}
+	if req.Selector, err = api.ParseSelector(to...); err == nil {
+		err = req.Validate()
+	}
+	if err != nil {
+		return cli.WrongUsage(err)
+	}
+	return cli.Send(cmd, http.MethodPost, "/v1/acceptances", req, func(a api.Acceptance) error { return printAcceptances(cmd, a) })
+}
+
+func printAcceptances(cmd *cobra.Command, all ...api.Acceptance) error {
+	var rows [][]string
+	for _, a := range all {
+		state := "valid"
+		if a.WithdrawnBy != "" {
+			state = "withdrawn by " + a.WithdrawnBy
+		} else if time.Now().After(a.Until) {
+			state = "ended"
+		}
+		rows = append(rows, []string{strconv.Itoa(a.ID), strings.Join(a.Packages, " "), a.Selector.String(), a.By, a.Until.UTC().Format(time.DateOnly), state, cli.Plain(a.Reason)})
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), "Nothing has been accepted.", []string{"ID", "PACKAGES", "MACHINES", "BY", "UNTIL", "STATE", "REASON"}, rows)
+}

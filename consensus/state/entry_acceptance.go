@@ -1,0 +1,83 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"redflag/api"
+)
+
+const (
+	day = 24 * time.Hour
+	// longestAcceptance makes somebody look at each acceptance once a year.
+	longestAcceptance = 366 * day
+	// acceptanceKept is how long an acceptance stays after its end: as long as reports reach back.
+	acceptanceKept = 400 * day
+	// All acceptances are in one row, and in one response.
+	maxAcceptances    = 400
+	maxAcceptanceSize = 2000 // bytes
+)
+
+// Accept records an api.Acceptance.
+type Accept struct {
+	Request api.AcceptRequest `cbor:"1,keyasint"`
+	By      string            `cbor:"2,keyasint"`
+}
+
+func (Accept) entryType() EntryType { return TypeAccept }
+
+func (e Accept) apply(t *tx) []*api.Error { return single(e.accept(t)) }
+
+func (e Accept) accept(t *tx) *api.Error {
+	if err := e.Request.Validate(); err != nil {
+		return api.Errorf(api.CodeInvalid, "%v", err)
+	}
+	if encoded, err := marshal(e); err != nil || len(encoded) > maxAcceptanceSize {
+		return api.Errorf(api.CodeInvalid, "the acceptance is longer than %d bytes", maxAcceptanceSize).WithHint("select the machines by a label")
+	}
+	if left := e.Request.Until.Sub(t.now); left <= 0 || left > longestAcceptance {
+		return api.Errorf(api.CodeInvalid, "an acceptance must end in the future, and within a year").WithHint("choose another date with --until")
+	}
+	var all []api.Acceptance
+	t.get(keyAcceptances, &all)
+	next := api.Acceptance{AcceptRequest: e.Request, ID: 1, By: e.By, From: t.now.Truncate(time.Second)}
+	if len(all) > 0 {
+		next.ID = all[len(all)-1].ID + 1
+	}
+	all = slices.DeleteFunc(all, func(a api.Acceptance) bool { return t.now.Sub(a.Until) > acceptanceKept })
+	if len(all) >= maxAcceptances {
+		return api.Errorf(api.CodeConflict, "the cluster has %d acceptances, which it keeps for reports", maxAcceptances).
+			WithHint("each is removed 400 days after its end; accept several packages and machines at a time")
+	}
+	t.put(keyAcceptances, append(all, next))
+	return nil
+}
+
+// WithdrawAcceptance ends an acceptance now.
+type WithdrawAcceptance struct {
+	ID int    `cbor:"1,keyasint"`
+	By string `cbor:"2,keyasint"`
+}
+
+func (WithdrawAcceptance) entryType() EntryType { return TypeWithdrawAcceptance }
+
+func (e WithdrawAcceptance) apply(t *tx) []*api.Error {
+	var all []api.Acceptance
+	t.get(keyAcceptances, &all)
+	i := slices.IndexFunc(all, func(a api.Acceptance) bool { return a.ID == e.ID })
+	if i < 0 {
+		return single(api.Errorf(api.CodeNotFound, "there is no acceptance %d", e.ID).WithHint("list them: redflag patches accept"))
+	}
+	if t.now.Before(all[i].Until) {
+		all[i].Until, all[i].WithdrawnBy = t.now.Truncate(time.Second), e.By
+		t.put(keyAcceptances, all)
+	}
+	return single(nil)
+}
+
+// Acceptances returns all acceptances, also those that have ended, oldest first.
+func (m *Machine) Acceptances() []api.Acceptance {
+	all := []api.Acceptance{}
+	m.read(keyAcceptances, &all)
+	return all
+}

@@ -1,0 +1,11 @@
+package metrics
+
+import "context"
+
+var descCompliance = desc("compliance_machines", "Machines by whether they are compliant, and why not.", "status", "cause")
+
+func (c stateCollector) collectCompliance(g gauges) {
+	for _, n := range c.Compliance.Counts(context.Background()) {
+		g.set(descCompliance, float64(n.Machines), n.Status, string(n.Cause))
+	}
+}

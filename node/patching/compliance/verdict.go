@@ -1,0 +1,125 @@
+package compliance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"redflag/api"
+)
+
+// status is a machine's compliance status at a point in time.
+type status string
+
+const (
+	absent    status = "" // not enrolled yet, or revoked
+	compliant status = "compliant"
+	lacking   status = "lacking"
+	overdue   status = "overdue"
+	unknown   status = "unknown"
+)
+
+// maxNamed is the number of packages in a reason.
+const maxNamed = 5
+
+// machine is an agent with its history.
+type machine struct {
+	*api.Agent
+	standing
+	gaps        []gap // closed and open
+	acceptances []*api.Acceptance
+}
+
+func (h *history) machine(a *api.Agent, acceptances []api.Acceptance) machine {
+	s := h.standings[a.ID]
+	m := machine{Agent: a, standing: s, gaps: slices.Concat(h.closed[a.ID], s.Open)}
+	for i := range acceptances {
+		if acceptances[i].Selector.Matches(a) {
+			m.acceptances = append(m.acceptances, &acceptances[i])
+		}
+	}
+	return m
+}
+
+// acceptance returns the acceptance of a missing update at a time, or nil.
+func (m *machine) acceptance(f fix, at int64) *api.Acceptance {
+	for _, a := range m.acceptances {
+		if f.at(at).Kept != "" && a.Covers(f.Name, utc(at)) {
+			return a
+		}
+	}
+	return nil
+}
+
+// at returns the status at a time, the number of missing updates, and since when the machine has lacked the oldest
+// that is not accepted, or has had to restart.
+func (m *machine) at(at int64, limitDays int) (s status, packages int, since int64) {
+	if at < m.EnrolledAt.Unix() || (!m.RevokedAt.IsZero() && at >= m.RevokedAt.Unix()) {
+		return absent, 0, 0
+	}
+	since = m.spellAt(at).Restart
+	for i := range m.gaps {
+		if g := &m.gaps[i]; g.covers(at) {
+			packages += len(g.fixes)
+			if len(m.acceptances) == 0 || slices.ContainsFunc(g.fixes, func(f fix) bool { return m.acceptance(f, at) == nil }) {
+				since = min(cmp.Or(since, g.Since), g.Since)
+			}
+		}
+	}
+	switch {
+	case since != 0 && at-since > int64(limitDays)*day:
+		return overdue, packages, since
+	case since != 0 || packages > 0:
+		return lacking, packages, since
+	case m.knownAt(at):
+		return compliant, 0, 0
+	}
+	return unknown, 0, 0
+}
+
+func (m *machine) knownAt(at int64) bool {
+	return slices.ContainsFunc(m.Known, func(k [2]int64) bool { return k[0] <= at && at < k[1] })
+}
+
+// caveat returns why the machine is not compliant at a time, unless it only has to install updates.
+func (m *machine) caveat(at int64) api.Caveat {
+	var kept, accepted []string
+	for _, g := range m.gaps {
+		for _, f := range g.fixes {
+			if f = f.at(at); !g.covers(at) || f.Kept == "" {
+				continue
+			}
+			if a := m.acceptance(f, at); a != nil {
+				accepted = append(accepted, fmt.Sprintf("%s (acceptance %d)", f.Name, a.ID))
+			} else {
+				kept = append(kept, fmt.Sprintf("%s (%s)", f.Name, f.Kept.Words()))
+			}
+		}
+	}
+	sp := m.spellAt(at)
+	switch s, packages, _ := m.at(at, maxDays); {
+	case s == absent || s == compliant:
+	case sp.Cause.Blind():
+		return sp.Caveat
+	case len(kept) > 0:
+		return api.Caveat{Cause: api.CaveatKeptBack, Reason: someOf(kept)}
+	case sp.Cause == api.CaveatRestart:
+		return sp.Caveat
+	case packages > len(accepted):
+	case sp.Cause != "":
+		return sp.Caveat
+	case m.knownAt(at):
+		return api.Caveat{Cause: api.CaveatAccepted, Reason: someOf(accepted)}
+	default:
+		return api.Caveat{Cause: api.CaveatNoScan, Reason: fmt.Sprintf("no scan of the last %d days has shown its updates", scanLife/day)}
+	}
+	return api.Caveat{}
+}
+
+func someOf(names []string) string {
+	if more := len(names) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}

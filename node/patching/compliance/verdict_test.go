@@ -1,0 +1,131 @@
+package compliance
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func (sc *scan) with(cause api.CaveatCause) *scan {
+	sc.caveat, sc.restart = api.Caveat{Cause: cause, Reason: "the reason"}, cause == api.CaveatRestart
+	return sc
+}
+
+func (sc *scan) pinned() *scan {
+	sc.offers[0].Kept = api.KeptPin
+	return sc
+}
+
+// scanned returns a machine that had a standing, and then these scans.
+func scanned(s standing, acceptances []api.Acceptance, scans ...*scan) machine {
+	h := &history{sets: map[string][]fix{}, standings: map[string]standing{"a1": s}, closed: map[string][]gap{}}
+	for _, sc := range scans {
+		next, closed := h.standings["a1"].advance(sc, sc.at)
+		h.put("a1", next, closed)
+	}
+	return h.machine(&api.Agent{ID: "a1", Region: "eu", EnrolledAt: utc(on(1))}, acceptances)
+}
+
+func accepted(pattern, region string, from, until int) []api.Acceptance {
+	return []api.Acceptance{{ID: 7, By: "bob", From: utc(on(from)), AcceptRequest: api.AcceptRequest{
+		Packages: []string{pattern}, Selector: api.Selector{Regions: []string{region}}, Reason: "the till needs it", Until: utc(on(until)),
+	}}}
+}
+
+func TestVerdicts(t *testing.T) {
+	t.Parallel()
+	read := found(1, "1", "")
+	read.at = on(3)
+	late := found(20, "1", "2")
+	late.offers[0].since = on(2)
+	for name, tc := range map[string]struct {
+		scans       []*scan
+		acceptances []api.Acceptance
+		want        map[int]string // by date
+	}{
+		"blind for a while": {
+			scans: []*scan{found(1, "1", ""), found(3, "1", "").with(api.CaveatOldLists), found(5, "1", "")},
+			want:  map[int]string{2: "compliant", 4: "unknown old_package_lists", 6: "compliant", 14: "unknown no_recent_scan"},
+		},
+		"blindness does not stop the clock": {
+			scans: []*scan{found(1, "1", ""), found(19, "1", "").with(api.CaveatOldLists), late},
+			want:  map[int]string{20: "overdue"},
+		},
+		"lacking and unsupported": {
+			scans: []*scan{found(1, "1", "2").with(api.CaveatUnsupported)},
+			want:  map[int]string{2: "lacking no_longer_supported"},
+		},
+		"installed, and not restarted": {
+			scans: []*scan{found(1, "2", "").with(api.CaveatRestart), found(8, "2", "").with(api.CaveatRestart), found(15, "2", "").with(api.CaveatRestart), found(18, "2", "")},
+			want:  map[int]string{2: "lacking restart_needed", 17: "overdue restart_needed", 19: "compliant"},
+		},
+		"the clock runs until the restart": {
+			scans: []*scan{found(1, "1", "2"), found(20, "2", "").with(api.CaveatRestart), found(22, "2", "")},
+			want:  map[int]string{21: "overdue restart_needed", 23: "compliant"},
+		},
+		"a hold that has ended": {
+			scans: []*scan{found(1, "1", "2").pinned(), found(18, "1", "2").pinned(), found(22, "1", "2")}, acceptances: accepted("*", "eu", 1, 30),
+			want: map[int]string{20: "lacking accepted", 23: "overdue"},
+		},
+		"a new hold excuses nothing earlier": {
+			scans: []*scan{found(1, "1", "2"), found(22, "1", "2").pinned()}, acceptances: accepted("*", "eu", 1, 40),
+			want: map[int]string{20: "overdue", 23: "lacking accepted", 35: "lacking no_recent_scan"},
+		},
+		"reading does not renew a scan": {
+			scans: []*scan{found(1, "1", "").with(api.CaveatUnread), read},
+			want:  map[int]string{2: "unknown changelog_not_read", 4: "compliant", 10: "unknown no_recent_scan"},
+		},
+		"accepted for a time": {
+			scans: []*scan{found(1, "1", "2").pinned(), found(19, "1", "2").pinned()}, acceptances: accepted("open*", "eu", 5, 25),
+			want: map[int]string{2: "lacking kept_back", 20: "lacking accepted", 26: "overdue kept_back"},
+		},
+		"accepted elsewhere": {
+			scans: []*scan{found(1, "1", "2").pinned()}, acceptances: accepted("openssl", "us", 5, 25),
+			want: map[int]string{20: "overdue kept_back"},
+		},
+		"only what is kept back can be accepted": {
+			scans: []*scan{found(1, "1", "2")}, acceptances: accepted("*", "eu", 5, 25),
+			want: map[int]string{20: "overdue"},
+		},
+	} {
+		m := scanned(standing{}, tc.acceptances, tc.scans...)
+		for date, want := range tc.want {
+			s, _, _ := m.at(on(date), 14)
+			require.Equal(t, want, strings.TrimSpace(string(s)+" "+string(m.caveat(on(date)).Cause)), "%s, day %d", name, date)
+		}
+	}
+}
+
+func TestReportKeepsEarlierHistoryAndListsAcceptancesApart(t *testing.T) {
+	t.Parallel()
+	earlier := standing{Scan: 1, Seen: on(1), Known: [][2]int64{{on(1), on(9)}}}
+	acceptances := accepted("openssl", "eu", 5, 40)
+	m := scanned(earlier, acceptances, found(4, "1", "2").pinned())
+	month, err := monthOf("2026-11", utc(on(50)))
+	require.NoError(t, err)
+	rep := &report{query: query{period: month, limitDays: 14, now: time.Unix(on(50), 0)}, machines: []machine{m}, acceptances: acceptances}
+	days := summarize(rep.query, rep.machines).Total.Days
+	require.Equal(t, api.ComplianceCounts{Agents: 1, Compliant: 1}, days[1].ComplianceCounts)
+	require.Equal(t, api.ComplianceCounts{Agents: 1, Lacking: 1}, days[29].ComplianceCounts)
+
+	var page, table strings.Builder
+	require.NoError(t, rep.writeHTML(&page))
+	require.Contains(t, page.String(), "This rule counts for all machines from 2026-11-04 12:00")
+	require.Regexp(t, `(?s)Missing at the end of the period</h2>\s*<p>None.*Missing, and accepted.*openssl.*pinned.*bob.*the till needs it`, page.String())
+	require.NoError(t, rep.writeCSV(&table))
+	require.Regexp(t, `(?m)^missing,a1,eu,accepted,openssl,.*,bob,,the till needs it,pin,2026-12-10T12:00:00Z$`, table.String())
+}
+
+func TestSpellsAreLimited(t *testing.T) {
+	t.Parallel()
+	var s standing
+	for i := range int64(3 * maxSpells) {
+		s.note(api.Caveat{Cause: []api.CaveatCause{api.CaveatRestart, api.CaveatOldLists}[i%2]}, on(1)+i, on(9))
+	}
+	require.Len(t, s.Spells, maxSpells)
+	require.Empty(t, s.Known)
+}
