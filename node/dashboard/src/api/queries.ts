@@ -112,6 +112,7 @@ export const queries = {
   packages: (f: PackageFilter, after = '') => list<T.PackageList>(`/v1/packages${search({ ...f, after, limit: 50 })}`, 10_000),
   packageAgents: (f: PackageFilter, after = '') => list<T.Page<T.PackageAgent>>(`/v1/packages/agents${search({ ...f, after, limit: 50 })}`, 30_000),
   compliance: (select: string[], by: string, days: number) => list<T.Compliance>(`/v1/compliance${search({ select, by, days })}`, 60_000),
+  acceptances: () => query<T.Acceptance[]>('/v1/acceptances', 60_000),
   unresolved: () => all<T.FleetEvent>('/v1/events', 4000, { state: 'unresolved' }),
   resolved: (limit: number) => query<T.Page<T.FleetEvent>>(`/v1/events${search({ state: 'resolved', limit })}`, 10_000),
   patchSets: () => query<T.PatchSetStatus[]>('/v1/patchsets', 10_000),

@@ -60,8 +60,9 @@ export interface Agent {
 /** The fields of a scan that pages use. */
 export interface Inventory {
   at: string; os: { name?: string; kernel?: string }; manager?: string; refreshed?: string; pending: number; security: number;
-  problem?: string; reboot?: string; services?: string[];
+  problem?: string; reboot?: string; services?: string[]; blind?: Caveat;
 }
+export interface Caveat { cause: string; reason: string }
 
 export interface AgentCounts {
   region: string; agents: number; online: number;
@@ -157,15 +158,15 @@ export interface OriginUse { host: string; agents: number; regions: string[]; al
 
 export interface Patch {
   package: string; candidate: string; installed: string[]; security: boolean; agents: number; held: number; since?: string;
-  cves?: string[]; cve_count?: number; severity?: string; incomplete?: string; reading?: boolean;
+  cves?: string[]; cve_count?: number; severity?: string; incomplete?: string; reading?: boolean; named_again?: string[]; kept?: string[];
 }
 export interface PatchList extends Page<Patch> {
   agents: number; scanned: number; outdated: number; insecure: number; insecure_since?: string; reboot: number;
-  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number;
+  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number; unread?: number; blind?: number; blind_only?: number;
 }
 export interface PatchAgent {
   agent: string; region: string; outdated: number; security: number; since?: string; reboot?: string; scanned: string;
-  installed?: string; candidate?: string; fixing?: string; problem?: string;
+  installed?: string; candidate?: string; fixing?: string; problem?: string; named_again?: boolean; caveat?: Caveat;
 }
 export interface PatchPackage { name: string; arch: string; version: string; security?: boolean; size?: number }
 export interface PatchPending { agents: number; since?: string; for?: string }
@@ -178,7 +179,7 @@ export interface PatchSetStatus {
 
 export interface Package { kind: string; name: string; version: string; arch?: string; source?: string }
 export interface PackageUse extends Package { agents: number; examples: string[] }
-export interface PackageList extends Page<PackageUse> { agents: number; reported: number; matching: number }
+export interface PackageList extends Page<PackageUse> { agents: number; reported: number; matching: number; incomplete?: Record<string, number> | null }
 export interface PackageAgent { agent: string; region: string; packages: Package[] }
 
 export interface ComplianceDay { day: string; agents: number; compliant: number }
@@ -187,7 +188,9 @@ export interface ComplianceGroup {
   name: string; agents: number; compliant: number; lacking: number; overdue: number; unknown: number; fixed: FixTimes; days: ComplianceDay[];
 }
 export interface OverdueAgent { agent: string; region: string; since: string; packages: number }
-export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[] }
+export interface CaveatGroup { cause: string; meaning: string; agents: number; reasons: Record<string, string> }
+export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[]; caveats?: CaveatGroup[] }
+export interface Acceptance { id: number; packages: string[]; selector: Selector; reason: string; by: string; until: string; withdrawn_by?: string }
 
 export interface FleetEvent {
   id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;

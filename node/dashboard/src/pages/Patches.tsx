@@ -57,7 +57,7 @@ export function Patches() {
 }
 
 function Figures({ list: l }: { list: PatchList }) {
-  const current = l.scanned - l.outdated;
+  const current = l.scanned - l.outdated - (l.blind_only ?? 0);
   const failed = <Link to="/patches" search={(s) => ({ select: s.select, by: 'machine' })} className="rf-link rf-bad">scan failed on {count(l.unknown ?? 0)}</Link>;
   return (
     <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">

@@ -6,6 +6,7 @@ import type { Agent, PatchList, Selector } from '../api/types';
 import { useOperator } from '../auth/session';
 import { Ago } from './Ago';
 import { Stat } from './Card';
+import { CaveatStatus } from './Caveat';
 import { ConfirmButton } from './Confirm';
 import { count, plural } from './format';
 import { flags, terms, withinScope } from './Selectors';
@@ -30,28 +31,33 @@ export function ScanButton({ of, machines }: { of: Selector; machines: number })
   );
 }
 
-/** Missing says which updates a machine lacks. Only a scan without a problem can say "up to date". */
+/** Missing says which updates a machine lacks. Only a scan without a caveat can say "up to date". */
 export function Missing({ agent: { id, inventory: i } }: { agent: Agent }) {
   if (i === undefined) return <span className="rf-calm">not scanned</span>;
   if (i.problem) return <span title={i.problem}><Status state="critical" label="scan failed" /></span>;
   if (i.manager === undefined) return <span className="rf-calm" title="The machine has no supported package manager">not supported</span>;
-  if (i.pending === 0) return <Status state="ok" label="up to date" />;
+  const restart = i.reboot ?? i.services?.join(', ');
+  const caveat = i.blind ?? (restart === undefined ? undefined : { cause: 'restart_needed', reason: restart });
+  if (i.pending === 0) return caveat ? <CaveatStatus of={caveat} /> : <Status state="ok" label="up to date" />;
   return (
-    <Link to="/patches" search={{ select: `agent:${id}` }} className="rf-link">
-      {i.security > 0 ? <><Status state="warn" label={`${count(i.security)} security`} />{i.pending > i.security && ` + ${count(i.pending - i.security)}`}</> : plural(i.pending, 'update')}
-    </Link>
+    <>
+      <Link to="/patches" search={{ select: `agent:${id}` }} className="rf-link">
+        {i.security > 0 ? <><Status state="warn" label={`${count(i.security)} security`} />{i.pending > i.security && ` + ${count(i.pending - i.security)}`}</> : plural(i.pending, 'update')}
+      </Link>
+      {caveat && <> <CaveatStatus of={caveat} /></>}
+    </>
   );
 }
 
-/** Insecure counts the machines that lack security updates. It is green only if all machines have been scanned. */
+/** Insecure counts the machines that lack security updates. It is green only if all machines have been scanned, and can see them. */
 export function Insecure({ list: l }: { list: PatchList | undefined }) {
   const label = 'Lack security updates';
   if (l === undefined) return <Stat label={label} value="…" />;
-  const unknown = l.agents - l.scanned;
+  const unknown = l.agents - l.scanned + (l.blind ?? 0);
   const state = l.insecure > 0 ? 'warn' : unknown > 0 || l.scanned === 0 ? 'unknown' : 'ok';
   return (
     <Stat
-      label={label} note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" />{unknown > 0 && `, ${count(unknown)} not scanned`}</> : unknown > 0 && `${count(unknown)} not scanned`}
+      label={label} note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" />{unknown > 0 && `, ${count(unknown)} unknown`}</> : unknown > 0 && `${count(unknown)} unknown`}
       value={(
         <Link to="/patches" search={(s) => ({ select: s.select, security: 'true' })} className="rf-link">
           <Status state={state} label={l.scanned > 0 ? `${count(l.insecure)} of ${count(l.scanned)}` : 'unknown'} />

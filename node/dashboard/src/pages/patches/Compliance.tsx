@@ -13,6 +13,7 @@ import { count, percent, plural, span } from '../../ui/format';
 import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table, type Column } from '../../ui/Table';
+import { Acceptances, Caveats } from './Caveats';
 import { useView } from './view';
 
 const days = 90;
@@ -27,7 +28,7 @@ export function ComplianceTab() {
   return (
     <>
       <Card
-        title="Machines with all security updates" flush
+        title="Machines that see, have and run all security updates" flush
         actions={<Filter aria-label="Group by label" placeholder="By region, or a label: site" leftSection={null} maw={220} value={label} apply={(key) => change({ by: key && `label:${key}` })} />}
       >
         <Settled query={compliance} what="compliance">
@@ -39,7 +40,9 @@ export function ComplianceTab() {
           )}
         </Settled>
       </Card>
+      {compliance.data?.caveats && <Caveats groups={compliance.data.caveats} />}
       {compliance.data && <Overdue of={compliance.data} />}
+      <Acceptances />
       <Report select={terms} />
     </>
   );
@@ -83,7 +86,7 @@ function Overdue({ of: c }: { of: Compliance }) {
           columns={[
             { name: 'Agent', cell: (a) => <AgentLink id={a.agent} /> },
             { name: 'Region', cell: (a) => a.region },
-            { name: 'Security updates', right: true, cell: (a) => count(a.packages) },
+            { name: 'Security updates', right: true, cell: (a) => (a.packages > 0 ? count(a.packages) : 'restart needed') },
             { name: 'Found', right: true, cell: (a) => <Ago at={a.since} /> },
           ]}
         />

@@ -5,6 +5,7 @@ import { queries, type PackageFilter } from '../../api/queries';
 import type { PackageList } from '../../api/types';
 import { AgentLink } from '../../ui/AgentLink';
 import { Card } from '../../ui/Card';
+import { words } from '../../ui/Caveat';
 import { Empty } from '../../ui/Empty';
 import { count, plural, some } from '../../ui/format';
 import { Pager } from '../../ui/Pager';
@@ -12,6 +13,10 @@ import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
 import { useView } from './view';
+
+const unseen: Record<string, string | undefined> = {
+  not_scanned: 'no scan has listed the images', cut: 'the list has reached its limit', no_tag: 'an image has no tag',
+};
 
 /** Installed answers which machines have a package, an image or an artifact. */
 export function Installed() {
@@ -25,6 +30,9 @@ export function Installed() {
           flush title={name ?? version ? `Installed on ${count(list.matching)} of ${plural(list.reported, 'machine')}` : `Packages of ${plural(list.reported, 'machine')}`}
           actions={list.agents > list.reported && <Text size="xs"><Status state="warn" label={`no report from ${count(list.agents - list.reported)} more`} /></Text>}
         >
+          {Object.entries(list.incomplete ?? {}).map(([reason, n]) => (
+            <Text key={reason} size="xs" px="sm" py={4} className="rf-calm">May be incomplete for {plural(n, 'machine')}: {unseen[reason] ?? words(reason)}.</Text>
+          ))}
           {list.matching === 0 && <Empty title="No machine has reported such a package">The name must be complete. For a part of it, type <span className="rf-mono">*ssl*</span>.</Empty>}
           {list.matching > 0 && (machines ? <ByMachine filter={filter} /> : <ByPackage list={list} />)}
         </Card>

@@ -6,6 +6,7 @@ import type { Patch, PatchAgent, PatchList } from '../../api/types';
 import { AgentLink } from '../../ui/AgentLink';
 import { Ago } from '../../ui/Ago';
 import { Card } from '../../ui/Card';
+import { CaveatStatus } from '../../ui/Caveat';
 import { Empty } from '../../ui/Empty';
 import { count, plural } from '../../ui/format';
 import { Pager } from '../../ui/Pager';
@@ -31,7 +32,7 @@ export function Updates() {
                 label="Patches" rows={list.items.toSorted((a, b) => urgency(b) - urgency(a))} rowKey={(p) => `${p.package} ${p.candidate}`}
                 columns={[
                   { name: 'Package', cell: (p) => <Name patch={p} /> },
-                  { name: 'Machines', right: true, cell: (p) => <>{count(p.agents)}{p.held > 0 && <span className="rf-calm"> ({count(p.held)} on hold)</span>}</> },
+                  { name: 'Machines', right: true, cell: (p) => <>{count(p.agents)}<Kept patch={p} /></> },
                   { name: 'Fixes', fill: true, cell: (p) => Boolean(p.cves ?? p.reading ?? p.incomplete) && <Fixes patch={p} all={filter.package !== undefined} asked={cve?.toUpperCase()} /> },
                   { name: 'Installed → candidate', wide: !named, cell: (p) => <Versions patch={p} /> },
                   { name: 'Found', right: true, wide: !named, cell: (p) => <Ago at={p.since} never="unknown" /> },
@@ -39,6 +40,7 @@ export function Updates() {
               />
             )}
             {cve && Boolean(list.unsure) && <Text size="sm" p="sm" className="rf-warn">For {plural(list.unsure ?? 0, 'update')}, the nodes do not know all fixes. This answer may be incomplete.</Text>}
+            {!cve && Boolean(list.unread) && <Text size="sm" p="sm" className="rf-warn">The nodes are still reading {plural(list.unread ?? 0, 'update')}, which may turn out to be security updates.</Text>}
             {!named && <Pager shown={list.items.length} next={list.next} after={after} go={(a) => change({ after: a })} />}
           </>
         )}
@@ -66,11 +68,18 @@ function Name({ patch: p }: { patch: Patch }) {
   );
 }
 
-function Fixes({ patch: { cves = [], cve_count: total = 0, reading, incomplete }, all, asked }: { patch: Patch; all: boolean; asked?: string }) {
-  const shown = all ? cves : cves.filter((cve) => cve === (asked ?? cves[0]));
+const keptWords: Record<string, string | undefined> = { hold: 'on hold', pin: 'pinned', needs: 'blocked by a dependency', phased: 'phased' };
+
+function Kept({ patch: { kept = [], held } }: { patch: Patch }) {
+  const note = (cause: string) => (cause === 'hold' && !kept.includes('pin') ? `${count(held)} on hold` : keptWords[cause] ?? 'kept back');
+  return kept.length > 0 && <span className="rf-calm"> ({kept.map(note).join(', ')})</span>;
+}
+
+function Fixes({ patch: { cves = [], named_again: again = [], cve_count: total = 0, reading, incomplete }, all, asked }: { patch: Patch; all: boolean; asked?: string }) {
+  const shown = all ? cves : cves.filter((cve) => cve === (asked ?? cves.find((c) => !again.includes(c)) ?? cves[0]));
   return (
     <Group gap={8} style={{ rowGap: 0 }}>
-      {shown.map((cve) => <Link key={cve} to="/patches" search={(s) => ({ select: s.select, cve })} className="rf-link rf-nowrap">{cve}</Link>)}
+      {shown.map((cve) => <Link key={cve} to="/patches" search={(s) => ({ select: s.select, cve })} className="rf-link rf-nowrap">{cve}{again.includes(cve) && ' (named again)'}</Link>)}
       {total > shown.length && <span>and {count(total - shown.length)} more</span>}
       {reading && <span className="rf-calm">not read yet</span>}
       {!reading && incomplete && <span className="rf-calm" title={incomplete}>{total > 0 ? 'perhaps more' : 'unknown'}{all && `: ${incomplete}`}</span>}
@@ -83,23 +92,30 @@ function Versions({ patch: p }: { patch: Patch }) {
   return <span className="rf-mono rf-break" title={p.installed.join('\n')}>{p.installed[0] ?? 'new'}{more > 0 && ` + ${more}`} → {p.candidate}</span>;
 }
 
-/** Machines lists the machines that lack updates, and those whose scan has failed. */
+const blind = (a: PatchAgent) => a.caveat !== undefined && a.caveat.cause !== 'restart_needed';
+
+/** Machines lists the machines that lack updates, cannot see them, or have to restart. */
 export function Machines() {
   const { filter, named, cve, after, change } = useView();
   const agents = useQuery(queries.patchAgents(filter, after));
   const lacks = (a: PatchAgent) => (named
-    ? <span className="rf-mono rf-break">{a.fixing ?? `${a.installed ?? 'new'} → ${a.candidate}`}</span>
+    ? <span className="rf-mono rf-break">{a.fixing ?? `${a.installed ?? 'new'} → ${a.candidate}`}{a.named_again && ' (named again)'}</span>
     : <><Link to="/patches" search={{ select: `agent:${a.agent}` }} className="rf-link">{plural(a.outdated, 'package')}</Link> {a.security > 0 && <Status state="warn" label={`${count(a.security)} security`} />}</>);
   const columns: Column<PatchAgent>[] = [
     { name: 'Agent', cell: (a) => <AgentLink id={a.agent} /> },
     { name: 'Region', cell: (a) => a.region },
-    { name: 'Lacks', fill: true, cell: (a) => (a.problem ? <span className="rf-break"><Status state="critical" label="scan failed" />: {a.problem}</span> : lacks(a)) },
-    { name: 'Restart', cell: (a) => a.reboot && <span title={a.reboot}><Status state="warn" label="due" /></span> },
+    { name: 'Lacks', fill: true, cell: (a) => (a.problem ? <span className="rf-break"><Status state="critical" label="scan failed" />: {a.problem}</span> : (
+      <>
+        {(named ? a.fixing ?? a.candidate : a.outdated > 0) && lacks(a)}
+        {blind(a) && a.caveat && <div className="rf-break"><CaveatStatus of={a.caveat} />: {a.caveat.reason}</div>}
+      </>
+    )) },
+    { name: 'Restart', cell: (a) => (a.reboot ?? a.caveat?.cause === 'restart_needed') && <span title={a.reboot ?? a.caveat?.reason}><Status state="warn" label="due" /></span> },
     { name: 'Found', right: true, cell: (a) => a.since && <Ago at={a.since} /> },
     { name: 'Scanned', right: true, wide: true, cell: (a) => <Ago at={a.scanned} /> },
   ];
   return (
-    <Card title={`Machines that ${agents.data?.items.some((a) => a.problem) ? 'lack or may lack' : 'lack'} ${cve ? 'the fix' : named ? `the newest ${named}` : 'packages'}`} flush>
+    <Card title={`Machines that ${agents.data?.items.some(blind) ? 'lack or may lack' : 'lack'} ${cve ? 'the fix' : named ? `the newest ${named}` : 'packages'}`} flush>
       <Settled query={agents} what="machines">
         {(page) => (
           <>
