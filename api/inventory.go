@@ -31,7 +31,7 @@ type PackageUpdate struct {
 	SHA256 string `json:"sha256,omitempty" cbor:"9,keyasint,omitempty"`
 	Size   int64  `json:"size,omitempty" cbor:"10,keyasint,omitempty"`
 	// Kept says why the package manager would not install the update. Nodes of entry level 10 and higher keep it.
-	Kept KeptCause `json:"kept,omitempty" cbor:"11,keyasint,omitempty"`
+	Kept KeptCause `json:"kept_back,omitempty" cbor:"11,keyasint,omitempty"`
 }
 
 // New reports whether the package is not installed: another update needs it, such as a new

@@ -2,8 +2,10 @@ package packages
 
 import (
 	"context"
+	"math"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/durable"
 )
 
 const (
@@ -20,6 +23,8 @@ const (
 	unusedLists = 14 * 24 * time.Hour
 	// refreshTime limits a refresh. The agent keeps what has arrived for the next one.
 	refreshTime = 30 * time.Minute
+	// fileRefreshed is written by each refresh.
+	fileRefreshed = "refreshed"
 )
 
 // KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
@@ -46,7 +51,7 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 	if err != nil {
 		return err
 	}
-	age := m.ownAge(ctx)
+	age := m.ownAge()
 	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(freshLists, pause) }) {
 		if age > unusedLists {
 			return os.RemoveAll(m.ownDir)
@@ -57,6 +62,9 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 		return nil
 	}
 	if err := os.MkdirAll(m.ownDir, 0o700); err != nil {
+		return err
+	}
+	if err := durable.WriteFile(filepath.Join(m.ownDir, fileRefreshed), nil, 0o600); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshTime)
@@ -73,13 +81,13 @@ func (m *Machine) ownLists(ctx context.Context) []lists.Source {
 	return all
 }
 
-// ownAge returns the time since a source last answered a refresh.
-func (m *Machine) ownAge(ctx context.Context) time.Duration {
-	age := time.Since(time.Time{})
-	for _, s := range m.ownLists(ctx) {
-		age = min(age, time.Since(s.Checked))
+// ownAge returns the time since the last refresh began.
+func (m *Machine) ownAge() time.Duration {
+	info, err := os.Stat(filepath.Join(m.ownDir, fileRefreshed))
+	if err != nil || info.ModTime().After(time.Now()) {
+		return math.MaxInt64
 	}
-	return age
+	return time.Since(info.ModTime())
 }
 
 func (m *Machine) mayChange() bool { return patchset.Writable(m.Path("usr")) == nil }

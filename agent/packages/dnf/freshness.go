@@ -33,8 +33,9 @@ func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
 	fixed := !extended && m.fixedRelease()
 	for _, r := range repositories {
 		s := r.Lists(newestPrimary(caches, r.ID))
-		s.Fixed = s.Fixed || (fixed && strings.Contains(r.Value("baseurl")+r.Value("mirrorlist")+r.Value("metalink"), "releasever"))
-		s.Fixed = s.Fixed || (!extended && slices.ContainsFunc(r.Indexes, minorRelease.MatchString))
+		mirrors := r.Value("mirrorlist") + r.Value("metalink") // these answer with the current minor release
+		s.Fixed = s.Fixed || (fixed && strings.Contains(r.Value("baseurl")+mirrors, "releasever"))
+		s.Fixed = s.Fixed || (!extended && mirrors == "" && slices.ContainsFunc(r.Indexes, minorRelease.MatchString))
 		if !s.Checked.IsZero() {
 			s.Checked = checkedBy(r, s.Checked, time.Now())
 		}

@@ -113,7 +113,7 @@ func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (ch
 	h.read = read
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
 		before := h.standings[agent]
-		if before.Scan == stampOf(inv) && !before.Doubt && (!news || before.spellAt(now.Unix()).Cause != api.CaveatUnread) {
+		if before.Scan == stampOf(inv) && !before.Doubt && (!news || before.spellAt(now.Unix()).Cause == "") { // other causes hide an unread changelog
 			return
 		}
 		a, _, _ := st.Member(agent)

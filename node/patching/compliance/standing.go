@@ -49,8 +49,8 @@ func (f fix) at(at int64) fix {
 // continuing returns the fix of a new scan with what is known about its earlier form.
 func (f fix) continuing(before fix, now int64) fix {
 	f.Needed, f.KeptSince = before.Needed, before.KeptSince
-	switch today, was := now/day*day, before.Kept != "" && before.KeptUntil == 0; {
-	case f.Kept != "" && !was:
+	switch today := now / day * day; {
+	case f.Kept != "" && before.Kept == "": // a break between two holds counts as a part of them
 		f.KeptSince = today
 	case f.Kept == "" && before.Kept != "":
 		f.Kept, f.KeptUntil = before.Kept, cmp.Or(before.KeptUntil, today)
@@ -170,7 +170,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 		}
 	}
 	next.Open = oldestFixes(next.Open, maxOpen)
-	if s.outdatedBy(sc, now) {
+	if s.outdatedBy(sc, now) || (len(closed) > 0 && s.spellAt(now).Restart != 0) { // the inventory can come after the scan
 		from, until := now, now+scanLife
 		if sc.stamp == s.Scan {
 			until = s.spellAt(now).Until

@@ -42,6 +42,8 @@ func TestVerdicts(t *testing.T) {
 	read.at = on(3)
 	late := found(20, "1", "2")
 	late.offers[0].since = on(2)
+	beforeInventory, afterInventory := found(20, "1", "").with(api.CaveatRestart), found(20, "2", "").with(api.CaveatRestart)
+	afterInventory.at++
 	for name, tc := range map[string]struct {
 		scans       []*scan
 		acceptances []api.Acceptance
@@ -66,6 +68,10 @@ func TestVerdicts(t *testing.T) {
 		"the clock runs until the restart": {
 			scans: []*scan{found(1, "1", "2"), found(20, "2", "").with(api.CaveatRestart), found(22, "2", "")},
 			want:  map[int]string{21: "overdue restart_needed", 23: "compliant"},
+		},
+		"also if the inventory is late": {
+			scans: []*scan{found(1, "1", "2"), beforeInventory, afterInventory},
+			want:  map[int]string{21: "overdue restart_needed"},
 		},
 		"a hold that has ended": {
 			scans: []*scan{found(1, "1", "2").pinned(), found(18, "1", "2").pinned(), found(22, "1", "2")}, acceptances: accepted("*", "eu", 1, 30),
