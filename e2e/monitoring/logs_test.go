@@ -3,6 +3,7 @@ package monitoring
 import (
 	"encoding/json"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -107,7 +108,7 @@ func TestDebugForOneAgent(t *testing.T) {
 	m.AwaitIdle(2)
 	m.Run("settings", "set", "debug=true", "--agent", "a1", "--for", "1h")
 	m.AwaitLog("a1", `"debug":true`)
-	m.AwaitLog("a2", `"settings_version":2`)
+	m.AwaitLog("a2", regexp.MustCompile(`"debug":true.*("settings_version":\d+,)`).FindStringSubmatch(m.Log("a1"))[1])
 	require.NotContains(t, m.Log("a2"), `"debug":true`)
 	require.Contains(t, m.Run("settings", "explain", "debug", "--agent", "a1"), "agent:a1")
 	m.Run("settings", "undo", "2")

@@ -180,6 +180,9 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		text += fmt.Sprintf("\nautomatic updates are on, so patch sets do not decide the versions, on %s", machines(list.SelfUpgrading))
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
+	if !list.OldestLists.IsZero() && time.Since(list.OldestLists) > api.EvidenceLife {
+		cli.Warn(cmd, "a machine with old package lists can lack updates that its scan does not show", remedies[api.CaveatOldLists])
+	}
 	return err
 }
 
