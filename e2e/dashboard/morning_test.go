@@ -17,7 +17,7 @@ func (b *browser) answersEvents(m *harness.Mesh, bad *harness.PrivateRoot) {
 	b.open("/")
 	b.see("(install patches 2026.10) failed on 1 of 2 agents: " + bad.Agent)
 	b.see("silent: till-paris-1")
-	b.see("4 not scanned")
+	b.see("4 unknown")
 	b.shoot("fleet-overview")
 	press := func(button string) {
 		b.run(button, chromedp.Click(`//li[contains(., "patches 2026.10")]//button[normalize-space(.)="`+button+`"]`, chromedp.NodeVisible))
