@@ -348,7 +348,8 @@ func (s *soak) settle() {
 				}
 			}
 		}
-		if len(open) == 0 || time.Now().After(deadline) {
+		// A rollout whose answer was lost runs all the same.
+		if (len(open) == 0 && len(s.unfinished()) == 0) || time.Now().After(deadline) {
 			break
 		}
 	}
