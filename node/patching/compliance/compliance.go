@@ -121,6 +121,11 @@ type query struct {
 	limitDays int
 }
 
+// limitDays returns the number of days after which a machine that lacks a security update is overdue.
+func (c *Compliance) limitDays() int {
+	return int(math.Ceil(c.Replica.Settings().Duration(api.SettingSecurityAfter).Seconds() / day))
+}
+
 func (c *Compliance) queryOf(r *http.Request, now time.Time) (q query, err error) {
 	q.now = now
 	if q.selector, err = web.SelectorOf(r); err != nil {
@@ -131,8 +136,7 @@ func (c *Compliance) queryOf(r *http.Request, now time.Time) (q query, err error
 			return q, api.Errorf(api.CodeInvalid, "machines cannot be grouped by %.40q", by).WithHint("use region or label:KEY")
 		}
 	}
-	limit := c.Replica.Settings().Duration(api.SettingSecurityAfter)
-	if q.limitDays, err = daysOf(r, "limit_days", int(math.Ceil(limit.Seconds()/day))); err != nil {
+	if q.limitDays, err = daysOf(r, "limit_days", c.limitDays()); err != nil {
 		return q, err
 	}
 	if month := r.URL.Query().Get("month"); month != "" {

@@ -2,7 +2,6 @@ package compliance
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"redflag/api"
@@ -30,7 +29,7 @@ func (c *Compliance) Counts(ctx context.Context) []Count {
 	if err != nil || !c.Current() {
 		return nil
 	}
-	limit := int(math.Ceil(c.Replica.Settings().Duration(api.SettingSecurityAfter).Seconds() / day))
+	limit := c.limitDays()
 	acceptances, found, all := c.Replica.State().Acceptances(), map[Count]int{{Status: string(compliant)}: 0}, 0
 	for a := range c.Replica.AgentsAfter("") {
 		m := h.machine(a, acceptances)

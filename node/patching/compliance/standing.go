@@ -110,6 +110,20 @@ func (s *standing) spellAt(at int64) spell {
 	return spell{}
 }
 
+// restartAt returns since when the machine had to restart at a time, or 0. A later scan ends that; silence does not.
+func (s *standing) restartAt(at int64) int64 {
+	for _, sp := range slices.Backward(s.Spells) {
+		if sp.Since > at {
+			continue
+		}
+		if slices.ContainsFunc(s.Known, func(k [2]int64) bool { return k[0] <= at && sp.Until < k[1] }) {
+			return 0
+		}
+		return sp.Restart
+	}
+	return 0
+}
+
 // outdatedBy reports whether a scan has to be noted: it is new, or the nodes have read its changelogs since.
 func (s *standing) outdatedBy(sc *scan, now int64) bool {
 	sp := s.spellAt(now)

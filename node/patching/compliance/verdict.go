@@ -58,7 +58,7 @@ func (m *machine) at(at int64, limitDays int) (s status, packages int, since int
 	if at < m.EnrolledAt.Unix() || (!m.RevokedAt.IsZero() && at >= m.RevokedAt.Unix()) {
 		return absent, 0, 0
 	}
-	since = m.spellAt(at).Restart
+	since = m.restartAt(at)
 	for i := range m.gaps {
 		if g := &m.gaps[i]; g.covers(at) {
 			packages += len(g.fixes)

@@ -69,6 +69,10 @@ func TestVerdicts(t *testing.T) {
 			scans: []*scan{found(1, "1", "2"), found(20, "2", "").with(api.CaveatRestart), found(22, "2", "")},
 			want:  map[int]string{21: "overdue restart_needed", 23: "compliant"},
 		},
+		"silence is no restart": {
+			scans: []*scan{found(1, "2", "").with(api.CaveatRestart), found(30, "2", "")},
+			want:  map[int]string{12: "lacking no_recent_scan", 29: "overdue no_recent_scan", 31: "compliant", 40: "unknown no_recent_scan"},
+		},
 		"also if the inventory is late": {
 			scans: []*scan{found(1, "1", "2"), beforeInventory, afterInventory},
 			want:  map[int]string{21: "overdue restart_needed"},
