@@ -36,7 +36,7 @@ func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause tim
 		err = e.system.Refresh(ctx, e.engine.Host.Executable, e.engine.Host.Contents, origins, pause)
 	}
 	if err != nil && ctx.Err() == nil {
-		log.Warn("package lists not refreshed", telemetry.KeyError, err)
+		log.Warn("package lists not refreshed through the mesh", telemetry.KeyError, err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"redflag/agent/packages"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -71,7 +72,7 @@ func (e *Executor) refreshPause(ctx context.Context) time.Duration {
 	if metered := e.system.LinkMetered(ctx); metered != nil && *metered {
 		return api.EvidenceLife - 2*24*time.Hour
 	}
-	return 20 * time.Hour
+	return packages.RefreshPause
 }
 
 // scheduledScan scans the machine and reports the result.

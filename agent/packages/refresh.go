@@ -21,6 +21,8 @@ const (
 	freshLists = 60 * time.Hour
 	// unusedLists is how long the agent keeps lists that it has not needed.
 	unusedLists = 14 * 24 * time.Hour
+	// RefreshPause is the shortest time between two scheduled refreshes. It lets each daily scan have one.
+	RefreshPause = 20 * time.Hour
 	// refreshTime limits a refresh. The agent keeps what has arrived for the next one.
 	refreshTime = 30 * time.Minute
 	// fileRefreshed is written by each refresh.
@@ -33,7 +35,7 @@ func (m *Machine) KeepListsIn(dir string) {
 	m.ownDir, m.refreshing = dir, make(chan struct{}, 1)
 }
 
-// Refresh fetches the agent's own lists if those of the machine are old or missing, and the last refresh is longer ago
+// Refresh fetches the agent's own lists if those of the machine are old or missing, and its own are older
 // than pause. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
 // else each machine would pay for a copy.
 func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins api.Origins, pause time.Duration) error {
@@ -58,7 +60,10 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 		}
 		return nil
 	}
-	if age < pause || !m.mayChange() || !slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
+	if !m.mayChange() || !slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
+		return nil
+	}
+	if age < pause && (age < RefreshPause || !worthRepeating(m.ownLists(ctx), pause)) {
 		return nil
 	}
 	if err := os.MkdirAll(m.ownDir, 0o700); err != nil {
@@ -70,6 +75,21 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 	ctx, cancel := context.WithTimeout(ctx, refreshTime)
 	defer cancel()
 	return m.own.Manager().Refresh(ctx, binary, socket)
+}
+
+// worthRepeating reports whether the last refresh should be repeated before its pause is over: it has reached no
+// source, or has missed one whose lists will soon be too old. A source that stays dead must not cost a refresh a day.
+func worthRepeating(own []lists.Source, pause time.Duration) bool {
+	reached := false
+	for _, s := range own {
+		switch age := time.Since(s.Checked); {
+		case age < pause:
+			reached = true
+		case age <= api.EvidenceLife:
+			return true
+		}
+	}
+	return !reached
 }
 
 // ownLists describes the agent's own lists, if it has any.

@@ -57,10 +57,10 @@ func otherRelease(origin, codename, machine string) bool {
 	return (origin == "Debian" || origin == "Ubuntu") && machine != "" && !strings.HasPrefix(codename, machine)
 }
 
-// readList describes the list of packages that an index calls name, and that apt keeps in file.
-func readList(name, file, codename string) (s lists.Source) {
+// findList returns the paths of the list that apt calls file, which may be compressed, and of its index.
+// Each is empty if it is missing.
+func findList(file string) (list, index string) {
 	entries, _ := os.ReadDir(filepath.Dir(file))
-	list, index := "", ""
 	for _, e := range entries {
 		path := filepath.Join(filepath.Dir(file), e.Name())
 		if strings.TrimSuffix(path, filepath.Ext(path)) == file || path == file {
@@ -70,6 +70,12 @@ func readList(name, file, codename string) (s lists.Source) {
 			index = path
 		}
 	}
+	return list, index
+}
+
+// readList describes the list of packages that an index calls name, and that apt keeps in file.
+func readList(name, file, codename string) (s lists.Source) {
+	list, index := findList(file)
 	release, err := readRelease(index)
 	if err != nil { // apt uses a trusted source without an index
 		return lists.Source{Checked: checked(list)}

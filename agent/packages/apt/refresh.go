@@ -31,6 +31,9 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 			return fmt.Errorf("make directory for apt: %w", err)
 		}
 	}
+	if err := removeListsWithoutIndex(filepath.Join(m.ListsDir, dirLists)); err != nil {
+		return err
+	}
 	own, err := m.readConfig(ctx)
 	if err != nil {
 		return err
@@ -47,4 +50,21 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	}
 	_, err = process.Ask(ctx, process.Question{Argv: m.call("--config-file", config, "--quiet", "update"), Env: env, Timeout: patchset.FetchTime})
 	return err
+}
+
+// removeListsWithoutIndex makes apt fetch these lists again. It leaves no trace when such a source confirms its list.
+func removeListsWithoutIndex(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if _, index := findList(path); index == "" && strings.Contains(e.Name(), "_Packages") {
+			if err := os.Remove(path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -2,6 +2,8 @@ package zypper
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -28,13 +30,16 @@ var listKinds = []string{repomd.KindPrimary, repomd.KindUpdateinfo, "susedata", 
 // from its cache if their hashes are right.
 func (m *Manager) Refresh(ctx context.Context, _, socket string) error {
 	agent := local.New(socket)
+	var problems []error
 	for _, r := range rpm.Repositories(ctx, m.System, folders) {
 		if len(r.Indexes) > 0 && system.PublicURL(r.Indexes[0]) == r.Indexes[0] {
-			_ = m.fillCache(ctx, agent, r) // zypper fetches what is missing
+			if err := m.fillCache(ctx, agent, r); err != nil {
+				problems = append(problems, fmt.Errorf("zypper asks the source of %s itself: %w", r.ID, err))
+			}
 		}
 	}
 	_, err := process.Ask(ctx, process.Question{Argv: m.call("--quiet", "refresh"), Env: env, Timeout: patchset.FetchTime})
-	return err
+	return errors.Join(append(problems, err)...)
 }
 
 // fillCache has the agent fetch the files that the present index of a repository names.
@@ -59,6 +64,7 @@ func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repos
 	return nil
 }
 
+// fetchIndex asks the source, or the proxy of the environment. It opens no tunnel, which proxies refuse for port 80.
 func fetchIndex(ctx context.Context, address string) (*repomd.Index, error) {
 	ctx, cancel := context.WithTimeout(ctx, indexTime)
 	defer cancel()

@@ -1,0 +1,30 @@
+package apt
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestOnlyListsWithoutIndexAreFetchedAgain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	stays := map[string]bool{
+		"deb.example.org_debian_dists_stable_InRelease":                      true,
+		"deb.example.org_debian_dists_stable_main_binary-amd64_Packages.lz4": true,
+		"flat.example.org_._Release":                                         true,
+		"flat.example.org_._Packages":                                        true,
+		"lock":                                                               true,
+		"trusted.example.org_._Packages.lz4":                                 false,
+	}
+	for name := range stays {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	}
+	require.NoError(t, removeListsWithoutIndex(dir))
+	for name, want := range stays {
+		_, err := os.Stat(filepath.Join(dir, name))
+		require.Equal(t, want, err == nil, name)
+	}
+}
