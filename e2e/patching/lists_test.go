@@ -1,0 +1,57 @@
+//go:build linux
+
+package patching
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/harness"
+)
+
+// TestListsCrossToASiteOnce scans three machines of one site that have no lists, one after another as
+// their schedules do.
+func TestListsCrossToASiteOnce(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t) // the counters of a shared node would include other tests
+	m.Found()
+	var site []*harness.PrivateRoot
+	for range 3 {
+		site = append(site, harness.NewPrivateRootOf(m))
+	}
+	s := harness.NewPatchSource(t, site[0])
+	var filler strings.Builder // compressed, about as much as the list of Debian's security source
+	for i := range 15_000 {
+		if i%1000 == 0 {
+			fmt.Fprintf(&filler, "Filler-%d:\n", i)
+		}
+		fmt.Fprintln(&filler, "", rand.Text())
+	}
+	s.Release("1.0", harness.Deb{Name: "shop", Fields: filler.String()})
+	for _, r := range site {
+		s.Use(r)
+		m.Run("agents", "label", r.Agent, "site=shop")
+		time.Sleep(time.Second) // an agent asks its node about new neighbours once a second at most
+		r.Scan()
+	}
+	var list api.PatchList
+	m.RunJSON(&list, "patches")
+	require.Equal(t, []int{len(site), 0}, []int{list.Scanned, list.Unknown})
+	require.Equal(t, []string{"redflag"}, s.ListRequests())
+	var nodes []api.MirrorNode
+	m.Eventually("all agents report their list", func() bool {
+		m.RunJSON(&nodes, "mirror")
+		return nodes[0].Agents.Contents == int64(len(site))
+	})
+	used := nodes[0].Agents
+	copies := float64(len(site)) * float64(used.FromNodes) / float64(used.FromNodes+used.FromPeers)
+	t.Logf("%.2f copies: %s from the node, %s from neighbours", copies, api.Bytes(used.FromNodes), api.Bytes(used.FromPeers))
+	require.LessOrEqual(t, copies, 1.1)
+}
