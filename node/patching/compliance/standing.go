@@ -249,7 +249,7 @@ func (s *standing) note(c api.Caveat, from, until int64) {
 		sp := &s.Spells[last]
 		if sp.Until = from; sp.Cause == c.Cause && sp.Restart == s.Restart {
 			since, s.Spells = sp.Since, s.Spells[:last]
-		} else if sp.Cause == api.CaveatUnread && from-sp.Since < day { // it would crowd out the spells that matter
+		} else if sp.Cause == api.CaveatUnread && from-sp.Since < day && (last == 0 || s.Spells[last-1].Restart == 0) { // it would crowd out the spells that matter
 			s.Spells = s.Spells[:last]
 		}
 	}

@@ -112,7 +112,11 @@ func (m *machine) caveat(at int64) api.Caveat {
 	case m.knownAt(at):
 		return api.Caveat{Cause: api.CaveatAccepted, Reason: someOf(accepted)}
 	default:
-		return api.Caveat{Cause: api.CaveatNoScan, Reason: fmt.Sprintf("no scan of the last %d days has shown its updates", scanLife/day)}
+		reason := fmt.Sprintf("no scan of the last %d days has shown its updates", scanLife/day)
+		if m.restartAt(at) != 0 {
+			reason += ", and at its last scan it had to restart"
+		}
+		return api.Caveat{Cause: api.CaveatNoScan, Reason: reason}
 	}
 	return api.Caveat{}
 }
