@@ -25,8 +25,12 @@ const (
 	RefreshPause = 20 * time.Hour
 	// refreshTime limits a refresh. The agent keeps what has arrived for the next one.
 	refreshTime = 30 * time.Minute
-	// fileRefreshed is written by each refresh.
+	// never is the age of a stamp that is missing.
+	never time.Duration = math.MaxInt64
+	// fileRefreshed is written by each refresh. fileFailing is written by the first of the refreshes that
+	// have missed a source since one reached all.
 	fileRefreshed = "refreshed"
+	fileFailing   = "failing"
 )
 
 // KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
@@ -35,8 +39,8 @@ func (m *Machine) KeepListsIn(dir string) {
 	m.ownDir, m.refreshing = dir, make(chan struct{}, 1)
 }
 
-// Refresh fetches the agent's own lists if those of the machine are old or missing, and its own are older
-// than pause. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
+// Refresh fetches the agent's own lists if those of the machine are old or missing, and the last refresh is longer ago
+// than pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
 // else each machine would pay for a copy.
 func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins api.Origins, pause time.Duration) error {
 	manager := m.Manager()
@@ -53,43 +57,49 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 	if err != nil {
 		return err
 	}
-	age := m.ownAge()
+	age := m.age(fileRefreshed)
 	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(freshLists, pause) }) {
 		if age > unusedLists {
 			return os.RemoveAll(m.ownDir)
 		}
 		return nil
 	}
-	if !m.mayChange() || !slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
+	if age < pauseAfter(m.age(fileFailing)-age, pause) || !m.mayChange() ||
+		!slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
 		return nil
 	}
-	if age < pause && (age < RefreshPause || !worthRepeating(m.ownLists(ctx), pause)) {
-		return nil
-	}
+	return m.fetchLists(ctx, binary, socket)
+}
+
+// pauseAfter returns the pause after refreshes have failed for a time. It doubles with each of them, so that
+// a source that stays dead does not cost a metered link a refresh a day.
+func pauseAfter(failing, longest time.Duration) time.Duration {
+	return min(max(failing, RefreshPause), longest)
+}
+
+// fetchLists refreshes the agent's own lists. That counts as failed until the lists show otherwise: package
+// managers only warn of a source that does not answer.
+func (m *Machine) fetchLists(ctx context.Context, binary, socket string) error {
 	if err := os.MkdirAll(m.ownDir, 0o700); err != nil {
 		return err
 	}
-	if err := durable.WriteFile(filepath.Join(m.ownDir, fileRefreshed), nil, 0o600); err != nil {
+	if m.age(fileFailing) == never {
+		if err := m.stamp(fileFailing); err != nil {
+			return err
+		}
+	}
+	if err := m.stamp(fileRefreshed); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshTime)
 	defer cancel()
-	return m.own.Manager().Refresh(ctx, binary, socket)
-}
-
-// worthRepeating reports whether the last refresh should be repeated before its pause is over: it has reached no
-// source, or has missed one whose lists will soon be too old. A source that stays dead must not cost a refresh a day.
-func worthRepeating(own []lists.Source, pause time.Duration) bool {
-	reached := false
-	for _, s := range own {
-		switch age := time.Since(s.Checked); {
-		case age < pause:
-			reached = true
-		case age <= api.EvidenceLife:
-			return true
-		}
+	if err := m.own.Manager().Refresh(ctx, binary, socket); err != nil {
+		return err
 	}
-	return !reached
+	if slices.ContainsFunc(m.ownLists(ctx), func(s lists.Source) bool { return time.Since(s.Checked) > RefreshPause }) {
+		return nil
+	}
+	return os.Remove(filepath.Join(m.ownDir, fileFailing))
 }
 
 // ownLists describes the agent's own lists, if it has any.
@@ -101,11 +111,15 @@ func (m *Machine) ownLists(ctx context.Context) []lists.Source {
 	return all
 }
 
-// ownAge returns the time since the last refresh began.
-func (m *Machine) ownAge() time.Duration {
-	info, err := os.Stat(filepath.Join(m.ownDir, fileRefreshed))
+func (m *Machine) stamp(name string) error {
+	return durable.WriteFile(filepath.Join(m.ownDir, name), nil, 0o600)
+}
+
+// age returns the time since a stamp was written, or never.
+func (m *Machine) age(name string) time.Duration {
+	info, err := os.Stat(filepath.Join(m.ownDir, name))
 	if err != nil || info.ModTime().After(time.Now()) {
-		return math.MaxInt64
+		return never
 	}
 	return time.Since(info.ModTime())
 }

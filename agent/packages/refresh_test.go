@@ -5,24 +5,20 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"redflag/agent/packages/lists"
 )
 
-func TestFailedRefreshIsRepeated(t *testing.T) {
+func TestFailedRefreshIsRepeatedLessAndLess(t *testing.T) {
 	t.Parallel()
-	checked := func(days int) lists.Source { return lists.Source{Checked: time.Now().AddDate(0, 0, -days)} }
-	for name, tc := range map[string]struct {
-		own  []lists.Source
-		want bool
-	}{
-		"it has worked":            {[]lists.Source{checked(1), checked(1)}, false},
-		"the first one has failed": {[]lists.Source{{}, {}}, true},
-		"the link is still down":   {[]lists.Source{checked(20), checked(20)}, true},
-		"one source was down":      {[]lists.Source{checked(1), checked(7)}, true},
-		"one source stays dead":    {[]lists.Source{checked(1), checked(9)}, false},
-		"one has never answered":   {[]lists.Source{checked(1), {}}, false},
-	} {
-		require.Equal(t, tc.want, worthRepeating(tc.own, 6*24*time.Hour), name)
+	const day, metered = 24 * time.Hour, 6 * 24 * time.Hour
+	require.Equal(t, metered, pauseAfter(never-day, metered), "after a success")
+	require.Zero(t, pauseAfter(day, 0), "for a scan that was ordered")
+
+	var repeats []int
+	var last time.Duration // the first failure is on day 0
+	for now := day; now <= 20*day; now += day {
+		if now-last >= pauseAfter(last, metered) {
+			repeats, last = append(repeats, int(now/day)), now
+		}
 	}
+	require.Equal(t, []int{1, 2, 4, 8, 14, 20}, repeats)
 }

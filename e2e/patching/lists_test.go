@@ -45,6 +45,7 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	m.RunJSON(&list, "patches")
 	require.Equal(t, []int{len(site), 0}, []int{list.Scanned, list.Unknown})
 	require.Equal(t, []string{"redflag"}, s.ListRequests())
+	site[0].Must("cd /var/lib/redflag-agent/lists && test -e refreshed && ! test -e failing")
 	var nodes []api.MirrorNode
 	m.Eventually("all agents report their list", func() bool {
 		m.RunJSON(&nodes, "mirror")
@@ -54,4 +55,9 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	copies := float64(len(site)) * float64(used.FromNodes) / float64(used.FromNodes+used.FromPeers)
 	t.Logf("%.2f copies: %s from the node, %s from neighbours", copies, api.Bytes(used.FromNodes), api.Bytes(used.FromPeers))
 	require.LessOrEqual(t, copies, 1.1)
+
+	require.NoError(t, s.Ln.Close())
+	site[0].Must("rm /var/lib/redflag-agent/lists/lists/*stable*")
+	_, _, _ = m.Try("rollout", "create", "--kind", "scan", "--to", "agent:"+site[0].Agent, "--no-retry", "--watch")
+	site[0].Must("test -e /var/lib/redflag-agent/lists/failing")
 }

@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
+	"redflag/api"
 	"redflag/internal/durable"
 )
 
@@ -52,7 +54,11 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	return err
 }
 
-// removeListsWithoutIndex makes apt fetch these lists again. It leaves no trace when such a source confirms its list.
+// expiring is the age at which a list is about to be too old for a scan.
+const expiring = api.EvidenceLife - 3*24*time.Hour
+
+// removeListsWithoutIndex makes apt fetch such lists again before they expire: it leaves no trace when their source
+// confirms them.
 func removeListsWithoutIndex(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -60,7 +66,7 @@ func removeListsWithoutIndex(dir string) error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if _, index := findList(path); index == "" && strings.Contains(e.Name(), "_Packages") {
+		if _, index := findList(path); index == "" && strings.Contains(e.Name(), "_Packages") && time.Since(checked(path)) > expiring {
 			if err := os.Remove(path); err != nil {
 				return err
 			}

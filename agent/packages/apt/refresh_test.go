@@ -1,9 +1,12 @@
+//go:build unix
+
 package apt
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -22,6 +25,12 @@ func TestOnlyListsWithoutIndexAreFetchedAgain(t *testing.T) {
 	for name := range stays {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
+	require.NoError(t, removeListsWithoutIndex(dir))
+	require.FileExists(t, filepath.Join(dir, "trusted.example.org_._Packages.lz4"), "it is new")
+
+	partial, lastUpdate := filepath.Join(dir, "partial"), time.Now().AddDate(0, 0, -6)
+	require.NoError(t, os.Mkdir(partial, 0o700))
+	require.NoError(t, os.Chtimes(partial, lastUpdate, lastUpdate))
 	require.NoError(t, removeListsWithoutIndex(dir))
 	for name, want := range stays {
 		_, err := os.Stat(filepath.Join(dir, name))
