@@ -1,4 +1,4 @@
-// Package tier sorts tests into the three commands that run them. Each command includes the
+// Package tier sorts tests into the three commands that run them. Each adds to the
 // one before it:
 //
 //	make test          go test -short; needs neither root nor other programs
