@@ -21,7 +21,7 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"api", "internal/backoff", "internal/rootoffer", "internal/text", "packaging"},
+	{"api", "internal/backoff", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
 	{"internal/telemetry"},
 	{"trust"},
@@ -76,7 +76,7 @@ var rooms = map[string][][]string{
 
 // tools lists the directories of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
-var tools = []string{"bench", "e2e", "examples", "internal/tier", "trust/attack"}
+var tools = []string{"bench", "e2e", "examples", "internal/memnet", "internal/tier", "trust/attack"}
 
 // forbidden lists further dependencies that must not exist, direct or not.
 var forbidden = []struct{ from, to, reason string }{

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 )
 
@@ -69,6 +70,8 @@ type Config struct {
 	// Speedup divides the pauses between the rounds of background tasks, such as the health
 	// checks, so that tests need not wait for them. It changes no timeout. 0 counts as 1.
 	Speedup int
+	// Sockets replaces the sockets of the operating system, for tests.
+	Sockets sockets.Network
 	// Logger is the root logger of the process.
 	Logger hclog.Logger
 

@@ -59,6 +59,7 @@ const (
 // all other parts communicate through it.
 func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *identity.Bootstrap) (err error) {
 	n.port = mesh.New(meshLn, n.identity.Credentials(), n.log.Named("mesh"))
+	n.port.Sockets = n.cfg.Sockets
 	n.http = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return n.port.Dial(ctx, addr, pki.ALPNHTTP)

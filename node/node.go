@@ -16,6 +16,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry/otlp"
 	"redflag/node/access"
 	"redflag/node/agents"
@@ -136,7 +137,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer apiLn.Close()
 	n.identity = identity.New(identity.Config{
 		Self: n.self, MeshListen: meshLn.Addr().String(), APIURL: n.apiURL, APIHasOwnCA: n.cfg.apiHasOwnCA(),
-		NonVoter: n.cfg.NonVoter, RaftTimeout: n.cfg.RaftTimeout, Join: n.cfg.Join, JoinToken: n.cfg.JoinToken, Logger: n.log,
+		NonVoter: n.cfg.NonVoter, RaftTimeout: n.cfg.RaftTimeout, Join: n.cfg.Join, JoinToken: n.cfg.JoinToken, Sockets: n.cfg.Sockets, Logger: n.log,
 	})
 	bootstrap, err := n.identity.Ensure(ctx)
 	if err != nil {
@@ -152,11 +153,11 @@ func portError(name, flag string, err error) error {
 
 func (n *Node) listen(ctx context.Context) (meshLn, apiLn net.Listener, err error) {
 	lc := net.ListenConfig{KeepAlive: -1} // the mesh port turns it on for the protocols that need it
-	if meshLn, err = lc.Listen(ctx, "tcp", n.bind(ctx, n.cfg.MeshListen)); err != nil {
+	if meshLn, err = sockets.Listen(ctx, n.cfg.Sockets, &lc, "tcp", n.bind(ctx, n.cfg.MeshListen)); err != nil {
 		return nil, nil, portError("mesh", "--mesh-listen", err)
 	}
 	lc = net.ListenConfig{}
-	if apiLn, err = lc.Listen(ctx, "tcp", n.bind(ctx, n.cfg.APIListen)); err != nil {
+	if apiLn, err = sockets.Listen(ctx, n.cfg.Sockets, &lc, "tcp", n.bind(ctx, n.cfg.APIListen)); err != nil {
 		_ = meshLn.Close()
 		return nil, nil, portError("API", "--api-listen", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -23,6 +24,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
 	"redflag/trust/online"
@@ -59,6 +61,7 @@ type Config struct {
 	Join []string
 	// JoinToken is a registration token of kind node, needed once.
 	JoinToken string
+	Sockets   sockets.Network // optional
 	Logger    hclog.Logger
 }
 
@@ -337,7 +340,11 @@ func (i *Identity) join(ctx context.Context) error {
 		return err
 	}
 	client := api.MemberClient(&http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: pki.NodeServerName, MinVersion: tls.VersionTLS13},
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return sockets.Dial(ctx, i.cfg.Sockets, &net.Dialer{}, network, addr)
+		},
+		DisableKeepAlives: true,
+		TLSClientConfig:   &tls.Config{RootCAs: roots, ServerName: pki.NodeServerName, MinVersion: tls.VersionTLS13},
 	}})
 	for _, addr := range i.cfg.Join {
 		client.Servers = append(client.Servers, "https://"+addr)

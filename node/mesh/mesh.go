@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/internal/rootoffer"
+	"redflag/internal/sockets"
 	"redflag/node/web"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"
@@ -33,6 +34,9 @@ const (
 // Port is the port that nodes and agents connect to. Each of its protocols has a
 // listener of its own.
 type Port struct {
+	// Sockets is optional, and must be set before Dial is called.
+	Sockets sockets.Network
+
 	ln        net.Listener
 	creds     *pki.Credentials
 	log       hclog.Logger
@@ -190,10 +194,10 @@ func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config) {
 	if proto == "" {
 		proto = pki.ALPNHTTP
 	}
-	if tcp, ok := raw.(*net.TCPConn); ok && proto != pki.ALPNHTTP {
+	if proto != pki.ALPNHTTP {
 		// HTTP has its own timeouts, and most of its connections are closed after one
 		// poll. Keep-alive would take four system calls for each.
-		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true})
+		sockets.KeepAlive(raw, net.KeepAliveConfig{Enable: true})
 	}
 	m.protocols[proto].deliver(conn)
 }
@@ -252,8 +256,7 @@ func keyIDOf(conn *tls.Conn) string {
 
 // Dial opens an authenticated connection to another node.
 func (m *Port) Dial(ctx context.Context, addr, proto string) (*tls.Conn, error) {
-	var d net.Dialer
-	raw, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := sockets.Dial(ctx, m.Sockets, &net.Dialer{}, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
