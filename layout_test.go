@@ -22,7 +22,7 @@ import (
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
 	{"api", "internal/backoff", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
+	{"internal/durable", "internal/netlab", "internal/outbound", "internal/shortpoll", "ratelimit"},
 	{"internal/telemetry"},
 	{"trust"},
 	{"payload"},

@@ -89,6 +89,7 @@ func (a *Agent) newClient(creds *pki.Credentials, last nodes.LastPoll) *nodes.Cl
 		a.log.Warn("using only the nodes of the last poll", telemetry.KeyError, err)
 	}
 	list := nodes.NewList(creds.Identity().Region, addrs, last.Nodes)
+	list.Sockets = a.cfg.Sockets
 	return nodes.NewClient(list, func(addr string) *tls.Config { return creds.PollingTLS(addr, pki.ALPNHTTP) }, a.log)
 }
 

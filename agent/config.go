@@ -9,6 +9,7 @@ import (
 	"redflag/agent/execute"
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
@@ -74,6 +75,8 @@ type Config struct {
 	// LogOutput is the writer behind Logger, from which the log is also sent to the
 	// nodes. Without it the log stays on this machine.
 	LogOutput *telemetry.Output
+	// Sockets replaces the sockets of the operating system, for tests.
+	Sockets sockets.Network
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
 }

@@ -71,6 +71,7 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 	if err != nil {
 		return cfg, err
 	}
+	member.Sockets = a.cfg.Sockets
 	last, err := nodes.LoadLastPoll(a.cfg.DataDir)
 	if err != nil {
 		a.log.Warn("reading the last poll failed", telemetry.KeyError, err)
@@ -85,7 +86,7 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 	return poll.Config{
 		Membership: member, Clock: clk, Credentials: creds,
 		ID: creds.Identity().ID, Version: a.cfg.Version, Client: client, Journal: commands,
-		Limits: limits, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread,
+		Limits: limits, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread, Windows: a.cfg.Windows,
 		Save:    func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
 		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },
 		OnFirstPoll: func() {
@@ -118,6 +119,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
 	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, pollCfg.Clock.Now)
+	var poller *poll.Poller // nil while the swarm resumes: the first poll follows that anyway
 	peers := swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
@@ -127,8 +129,13 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 			installed, errInstalled := store.Payloads()
 			return append(installed, spare...), errors.Join(err, errInstalled)
 		},
-		Metadata: targets.Stored,
-		Metered:  func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
+		Metadata: targets.Stored, Sockets: a.cfg.Sockets,
+		OnListen: func() {
+			if poller != nil {
+				poller.RequestPoll()
+			}
+		},
+		Metered: func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
 	})
 	p.onClose(func() { _ = peers.Close() })
 	targets.Neighbours = peers.MetadataSources
@@ -137,7 +144,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 
 	contents, err := mirror.Open(ctx, mirror.Config{
-		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Logger: a.log,
+		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Sockets: a.cfg.Sockets, Logger: a.log,
 		Free: func() int64 {
 			free, total, err := durable.DiskSpace(a.cfg.DataDir)
 			if err != nil {
@@ -168,7 +175,8 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		r.Damage = peers.Damage()
 		return r
 	}
-	poller := poll.New(pollCfg)
+	pollCfg.Seeding, pollCfg.OnAnswer = func() *api.Seeding { return peers.Seeding(ctx) }, peers.Polled
+	poller = poll.New(pollCfg)
 	host, err := a.host(id.ID, poller, machine)
 	if err != nil {
 		return err
@@ -191,9 +199,9 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}
 	p.loops = append(p.loops,
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks,
-		client.Probe, client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,
+		client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
-		func(ctx context.Context) error { return limits.RunYield(ctx, client.RoundTrip) },
+		func(ctx context.Context) error { return limits.RunYield(ctx, client) },
 	)
 	if logs != nil {
 		p.loops = append(p.loops, logs.Run)

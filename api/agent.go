@@ -172,7 +172,24 @@ type PollRequest struct {
 	Swarms []SwarmMember `json:"swarms,omitempty"`
 	// Soaks answers PollResponse.Soak. A command is left out while its result is in doubt.
 	Soaks []SoakReport `json:"soaks,omitempty"`
+	// Seeding is nil unless the agent listens for swarm peers.
+	Seeding *Seeding `json:"seeding,omitempty"`
 }
+
+// Seeding takes the place of announces for complete payloads and for SiteSwarm.
+type Seeding struct {
+	// Port, Local and Metered are as in AnnounceRequest.
+	Port    int      `json:"port"`
+	Local   []string `json:"local,omitempty"`
+	Metered bool     `json:"metered,omitempty"`
+	// Digest names the list of complete payloads; it is empty for none. InfoHashes is that list, with 20 bytes for
+	// each of at most MaxSeeded. It is sent after a change, and after PollResponse.WantsSeeding.
+	Digest     string `json:"digest,omitempty"`
+	InfoHashes []byte `json:"info_hashes,omitempty"`
+}
+
+// MaxSeeded is the largest number of payloads in Seeding.
+const MaxSeeded = 512
 
 // RejectedReport names a report that no node will ever accept. The agent drops it.
 type RejectedReport struct {
@@ -212,6 +229,11 @@ type PollResponse struct {
 	// CutOff says that the node cannot reach the leader. The agent prefers any node that can. The response then
 	// has no commands and answers no report, announcement or soak, and Index is the agent's own.
 	CutOff bool `json:"cut_off,omitempty"`
+	// Repeat names the poll and this answer. While the poll stays the same, the agent can send only that name
+	// to this node.
+	Repeat string `json:"repeat,omitempty"`
+	// WantsSeeding says that the node does not have the list that Seeding.Digest names.
+	WantsSeeding bool `json:"wants_seeding,omitempty"`
 }
 
 // AgentSettings are the effective settings of one agent.

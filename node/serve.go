@@ -36,7 +36,7 @@ func (n *Node) serveAPI(ctx context.Context, ln net.Listener) error {
 func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, watch func(net.Conn, http.ConnState)) error {
 	var unused sync.Map // connections that have carried no request yet
 	srv := &http.Server{
-		Handler: h, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: web.BodyTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
+		Handler: h, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: web.BodyTimeout, IdleTimeout: 10 * time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog:    n.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 		ConnContext: web.WithWire,

@@ -34,6 +34,8 @@ const (
 	// steadyInterval is the time between the announces of a machine that has its node and its
 	// neighbours, and needs no other peers: announces share the thin link with the payload.
 	steadyInterval = 8 * time.Second
+	// restInterval is how often a payload that needs no announces checks that this is still so.
+	restInterval = 30 * time.Second
 )
 
 // announceLoop announces one payload again and again. From the answers it adds
@@ -53,8 +55,15 @@ type announceLoop struct {
 func (a *announceLoop) run(ctx context.Context) {
 	t := a.sh.torrent.Load()
 	complete, gotInfo := a.sh.payload.Completed, t.GotInfo()
+	fetched := false // the last announce said that pieces were missing
 	for ctx.Err() == nil {
 		left := a.sh.payload.Length - a.sh.payload.Done()
+		if left == 0 && !fetched {
+			if a.rest(ctx); ctx.Err() != nil {
+				return
+			}
+		}
+		fetched = left > 0
 		timer := time.NewTimer(a.announceOnce(ctx, left))
 		if left == 0 {
 			complete = nil // the tracker knows
@@ -77,6 +86,20 @@ func (a *announceLoop) run(ctx context.Context) {
 	}
 }
 
+// rest waits while a complete payload needs no announces. A peer that connects ends that: only an announce
+// tells whether it is a neighbour, and gets a share of the site's caps.
+func (a *announceLoop) rest(ctx context.Context) {
+	for listed := a.sh.s.cfg.Listed; listed != nil && listed() && len(a.sh.entrance.all()) == 0; {
+		select {
+		case <-a.sh.entrance.visitor:
+			return
+		case <-ctx.Done():
+			return
+		case <-time.After(restInterval):
+		}
+	}
+}
+
 // announceOnce announces and returns the time until the next announce.
 func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Duration {
 	asked, conns := time.Now(), a.sh.entrance.all()
@@ -84,6 +107,10 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 		return time.Second
 	}
 	a.conns, a.steadyUntil = conns, time.Time{}
+	select {
+	case <-a.sh.entrance.visitor: // this announce is for that peer too
+	default:
+	}
 	resp, err := a.announce(ctx, a.sh.hex, left)
 	if err != nil {
 		if ctx.Err() == nil {

@@ -135,6 +135,10 @@ func (c *conn) checkHandshake() error {
 		c.offers.Store(newOfferConn(c.swarm, c, p))
 	}
 	if c.share = c.swarm.share(hash); c.share != nil {
+		select {
+		case c.share.entrance.visitor <- struct{}{}:
+		default:
+		}
 		if c.share.siteOnly.Load() && c.swarm.far(c.peer) {
 			return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errOtherSite)
 		}

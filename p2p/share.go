@@ -73,7 +73,7 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 		infoSize:  infodict.Size(p.Length, p.PieceLength),
 		dropped:   make(chan struct{}),
 		falseInfo: make(chan struct{}, 1),
-		entrance:  entrance{stranger: make(chan struct{}, 1)},
+		entrance:  entrance{stranger: make(chan struct{}, 1), visitor: make(chan struct{}, 1)},
 	}
 	if !s.cfg.Self.Node {
 		sh.entrance.division = plan.NewDivision(s.cfg.Self.ID, p.Pieces, p.Has)

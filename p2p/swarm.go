@@ -60,6 +60,9 @@ type Config struct {
 	// Damaged, if not nil, is called when a complete payload has gone bad on disk, and is no longer
 	// shared. It must not block, and must not call the swarm.
 	Damaged func(Damage)
+	// Listed, if not nil, reports whether trackers list this machine for the payloads of Offered without
+	// announces. Such a payload is then announced only while peers connect. It must not block.
+	Listed func() bool
 	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
 	Unchecked bool
 	Logger    hclog.Logger
@@ -280,6 +283,17 @@ func (s *Swarm) Complete() []string {
 	var found []string
 	for _, sh := range s.all() {
 		if sh.payload.IsComplete() {
+			found = append(found, sh.hex)
+		}
+	}
+	return found
+}
+
+// Offered returns the info hashes of the complete payloads that everybody may fetch, in no order.
+func (s *Swarm) Offered() []string {
+	var found []string
+	for _, sh := range s.all() {
+		if sh.payload.IsComplete() && Audience(sh.audience.Load()) == Everybody {
 			found = append(found, sh.hex)
 		}
 	}

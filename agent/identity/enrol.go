@@ -24,6 +24,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 	"redflag/trust/pki"
@@ -48,6 +49,7 @@ type Config struct {
 	// root hash in the token.
 	Token    string
 	RootFile string
+	Sockets  sockets.Network // optional
 	Logger   hclog.Logger
 }
 
@@ -229,7 +231,9 @@ func (c *Config) requestEnrolment(ctx context.Context, token pki.RegistrationTok
 	if err != nil {
 		return nil, err
 	}
-	m := nodes.NewClient(nodes.NewList(c.Region, c.Nodes, nil), func(string) *tls.Config { return conf }, c.Logger)
+	list := nodes.NewList(c.Region, c.Nodes, nil)
+	list.Sockets = c.Sockets
+	m := nodes.NewClient(list, func(string) *tls.Config { return conf }, c.Logger)
 	defer m.Close()
 	ctx = api.WithCorrelation(ctx, "")
 	wait := backoff.Backoff{Base: enrolRetryBase, Limit: enrolRetryLimit}

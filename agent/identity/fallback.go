@@ -87,10 +87,10 @@ func (m *Membership) dropFallback() error {
 // secondOpinion tries a change on other nodes. It returns an error if the change would cut
 // the agent off from all of them, and confirmed if one of them can still be reached.
 func (m *Membership) secondOpinion(ctx context.Context, next *pki.Credentials, others []api.NodeAddr) (confirmed bool, err error) {
-	if reachable(ctx, next, others) > 0 {
+	if m.reachable(ctx, next, others) > 0 {
 		return true, nil
 	}
-	if lost := reachable(ctx, m.creds, others); lost >= enoughAgainst {
+	if lost := m.reachable(ctx, m.creds, others); lost >= enoughAgainst {
 		return false, fmt.Errorf("the change would cut this agent off from %d other nodes, and from all that it can reach", lost)
 	}
 	return false, nil
@@ -107,7 +107,7 @@ func (m *Membership) GoBack(ctx context.Context, known []api.NodeAddr, answered 
 		return false, nil
 	}
 	others := slices.DeleteFunc(slices.Clone(known), func(n api.NodeAddr) bool { return n.ID == f.From })
-	if reachable(ctx, m.creds, others) > 0 {
+	if m.reachable(ctx, m.creds, others) > 0 {
 		return false, m.dropFallback()
 	}
 	before, err := m.creds.Trial(f.Certificate, f.Authorities)
@@ -119,7 +119,7 @@ func (m *Membership) GoBack(ctx context.Context, known []api.NodeAddr, answered 
 	if answered {
 		enough = enoughAgainst
 	}
-	if reachable(ctx, before, others) < enough {
+	if m.reachable(ctx, before, others) < enough {
 		return false, nil
 	}
 	if err := m.saveRevoked(f.Revoked); err != nil {
@@ -138,14 +138,14 @@ func (m *Membership) GoBack(ctx context.Context, known []api.NodeAddr, answered 
 
 // reachable returns how many of the first maxOpinions nodes accept a connection with creds,
 // and are accepted.
-func reachable(ctx context.Context, creds *pki.Credentials, nodes []api.NodeAddr) int {
+func (m *Membership) reachable(ctx context.Context, creds *pki.Credentials, nodes []api.NodeAddr) int {
 	ctx, cancel := context.WithTimeout(ctx, opinionTimeout)
 	defer cancel()
 	var count atomic.Int64
 	var wg sync.WaitGroup
 	for _, n := range nodes[:min(len(nodes), maxOpinions)] {
 		wg.Go(func() {
-			if answers(ctx, creds, n.Addr) {
+			if m.answers(ctx, creds, n.Addr) {
 				count.Add(1)
 			}
 		})
@@ -156,12 +156,12 @@ func reachable(ctx context.Context, creds *pki.Credentials, nodes []api.NodeAddr
 
 // answers reports whether a node answers a request, with whatever status. With TLS 1.3 a
 // client learns only from the answer that its certificate was accepted.
-func answers(ctx context.Context, creds *pki.Credentials, addr string) bool {
+func (m *Membership) answers(ctx context.Context, creds *pki.Credentials, addr string) bool {
 	conf := creds.NodeClientTLS(pki.ALPNHTTP)
 	if !time.Now().Before(creds.ValidUntil()) { // it is renewed without one
 		conf = creds.AnonymousTLS(pki.ALPNHTTP)
 	}
-	transport := &http.Transport{DialContext: (&outbound.Dialer{}).DialContext, TLSClientConfig: conf, DisableKeepAlives: true}
+	transport := &http.Transport{DialContext: (&outbound.Dialer{Sockets: m.Sockets}).DialContext, TLSClientConfig: conf, DisableKeepAlives: true}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+addr+"/v1/health", nil)
 	if err != nil {
 		return false

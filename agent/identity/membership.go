@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -19,6 +20,7 @@ import (
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
@@ -28,11 +30,15 @@ const (
 	maxRevokedMembers = 1 << 14
 	// maxDetail bounds the text of an incident in bytes, because it is replicated.
 	maxDetail = 1024
+	// unstoredPause is how long no certificate is requested after one could not be stored.
+	unstoredPause = 6 * time.Hour
 )
 
 // Membership holds what the agent knows about the cluster's trust: the CA bundle, the
 // revoked members, and the renewal of its own certificate. It is safe for concurrent use.
 type Membership struct {
+	Sockets sockets.Network // optional; it must be set before the first use
+
 	dir     string
 	creds   *pki.Credentials
 	machine string
@@ -45,6 +51,7 @@ type Membership struct {
 	incidents   []api.Incident
 	region      string    // the region an operator moved the agent to; empty until a node reports a move
 	fallback    *fallback // nil if the present trust is confirmed
+	unstored    time.Time // when a certificate last came that could not be stored
 }
 
 // revocations is the revocation list, stored beside the certificate.
@@ -86,8 +93,9 @@ func (m *Membership) TrustSeen() (api.TrustSeen, error) {
 	region := m.creds.Identity().Region
 	s := api.TrustSeen{Authorities: m.authorities, Revoked: m.revoked.Version, Machine: m.machine, Region: region}
 	moved := m.region != "" && m.region != region
+	paused := time.Since(m.unstored) < unstoredPause
 	m.mu.Unlock()
-	if !moved && !m.creds.RenewalDue("", time.Now()) && !m.issuerChanged() {
+	if paused || (!moved && !m.creds.RenewalDue("", time.Now()) && !m.issuerChanged()) {
 		return s, nil
 	}
 	csr, err := m.creds.CSR()
@@ -109,6 +117,13 @@ func (m *Membership) Update(ctx context.Context, news *api.TrustNews, from strin
 	if news == nil {
 		return false, nil
 	}
+	defer func() {
+		if news.Certificate != nil && (errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOSPC)) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.unstored = time.Now()
+		}
+	}()
 	m.mu.Lock()
 	revoked := m.revoked
 	m.region = news.Region

@@ -15,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/registry"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
 	"redflag/p2p/contentstore"
@@ -48,8 +49,9 @@ type Config struct {
 	Limits  *swarm.Limits
 	Nodes   *nodes.List
 	// Free returns how many bytes the mirror may still write to the disk.
-	Free   func() int64
-	Logger hclog.Logger
+	Free    func() int64
+	Logger  hclog.Logger
+	Sockets sockets.Network // optional
 }
 
 // Mirror gets contents and keeps them for the peers of this machine. It is safe for

@@ -18,6 +18,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 )
@@ -43,7 +44,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash; the agent holds the lock of the directory
 		m.log.Warn("old socket not removed", telemetry.KeyError, err)
 	}
-	ln, err := (&net.ListenConfig{}).Listen(ctx, "unix", path)
+	ln, err := sockets.Listen(ctx, m.cfg.Sockets, &net.ListenConfig{}, "unix", path)
 	if err != nil {
 		m.log.Warn("package managers are not served: socket not opened", "path", path, telemetry.KeyError, err)
 		<-ctx.Done()

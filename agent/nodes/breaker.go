@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -8,9 +9,14 @@ import (
 )
 
 const (
-	// Range of the wait after a failure, with full jitter.
-	trialWaitBase  = 2 * time.Second
-	trialWaitLimit = time.Minute
+	// Range of the wait after a failure, with full jitter. The limit grows to an outageShare of the time
+	// since the first failure, up to longestTrialWait.
+	trialWaitBase    = 2 * time.Second
+	trialWaitLimit   = time.Minute
+	outageShare      = 5
+	longestTrialWait = 6 * time.Hour
+	// forgetAfter is how long a failure counts against a node that gets no trials.
+	forgetAfter = 10 * time.Minute
 	// trialsNeeded is how many trials in a row must succeed before a failed node is
 	// preferred again. This keeps the agent away from a node that is up and down.
 	trialsNeeded = 2
@@ -22,12 +28,14 @@ const (
 // breaker is the circuit breaker of a node that has failed or is cut off. While it exists, the
 // node is the last choice. Trial requests beside the polls close it.
 type breaker struct {
+	since     time.Time // of the first failure
 	nextTrial time.Time // time of the next trial
 	notBefore time.Time // no request at all before this time, as the node demanded
 	wait      backoff.Backoff
 	successes int // successful trials in a row
 	failures  int // failures since the node last worked
 	err       error
+	roundTrip time.Duration // before the first failure; 0 if unknown
 	// cutOff says that the node answers polls, but is cut off from its cluster. Its trials fail meanwhile.
 	cutOff bool
 }
@@ -67,7 +75,7 @@ func (l *List) Polled(n api.NodeAddr, cutOff bool) (news bool) {
 // breakerLocked returns the breaker of n, which it creates if there is none.
 func (l *List) breakerLocked(n api.NodeAddr) *breaker {
 	if l.breakers[n.Addr] == nil {
-		l.breakers[n.Addr] = &breaker{wait: backoff.Backoff{Base: trialWaitBase, Limit: trialWaitLimit}}
+		l.breakers[n.Addr] = &breaker{since: l.now(), roundTrip: l.rtt.Snapshot()[n.ID], wait: backoff.Backoff{Base: trialWaitBase}}
 	}
 	return l.breakers[n.Addr]
 }
@@ -89,10 +97,11 @@ func (l *List) trialFailed(n api.NodeAddr, err error) {
 }
 
 func (l *List) failedLocked(n api.NodeAddr, err error, pause time.Duration) {
-	l.rtt.Fail(n.ID)
 	b := l.breakerLocked(n)
+	l.rtt.Fail(n.ID)
 	b.successes, b.err = 0, err
 	b.failures++
+	b.wait.Limit = min(max(trialWaitLimit, l.now().Sub(b.since)/outageShare), longestTrialWait)
 	b.nextTrial, b.notBefore = l.now().Add(max(b.wait.Next(), pause)), l.now().Add(pause)
 }
 
@@ -125,16 +134,49 @@ func (l *List) closedFor(n api.NodeAddr) time.Duration {
 	return 0
 }
 
-// onTrial returns the failed nodes whose next trial is due.
+// onTrial returns the failed nodes whose next trial is due. A node that is no better than the one in use
+// gets none: the agent would not return to it.
 func (l *List) onTrial() (due []api.NodeAddr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	rtt := l.distancesLocked()
 	for _, n := range l.allLocked() {
-		if b := l.breakers[n.Addr]; b != nil && l.now().After(b.nextTrial) {
+		switch b := l.breakers[n.Addr]; {
+		case b == nil || l.now().Before(b.nextTrial):
+		case n.Addr == l.used.Addr && b.cutOff: // each poll says whether that is still so
+		case n.Addr == l.used.Addr || l.penaltyLocked(l.used) != penaltyNone || l.betterLocked(n, b, rtt):
 			due = append(due, n)
+		case l.now().Sub(b.nextTrial) > forgetAfter:
+			delete(l.breakers, n.Addr)
 		}
 	}
 	return due
+}
+
+// betterLocked reports whether the agent would leave its node for the failed node n. It would if n is
+// clearly nearer, as measured before the failure.
+func (l *List) betterLocked(n api.NodeAddr, b *breaker, rtt map[string]time.Duration) bool {
+	if n.ID == n.Addr { // from the configuration: no node lists it as alive
+		return false
+	}
+	used := l.used
+	if i := slices.IndexFunc(l.polled, func(p api.NodeAddr) bool { return p.Addr == used.Addr }); i >= 0 {
+		used = l.polled[i] // a stand-in has the agent's region only for a while
+	}
+	if (n.Region == l.region) != (used.Region == l.region) {
+		return n.Region == l.region
+	}
+	if b.roundTrip > 0 {
+		rtt[n.ID] = b.roundTrip
+	}
+	return !l.equallyNear(n, used, rtt)
+}
+
+// inUse returns the node that has answered last.
+func (l *List) inUse() api.NodeAddr {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.used
 }
 
 // pruneLocked limits the number of breakers. It removes those of nodes that are no

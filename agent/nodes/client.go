@@ -7,10 +7,8 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
-	"net"
 	"net/http"
 	"net/http/httptrace"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,16 +17,12 @@ import (
 	"redflag/api"
 	"redflag/internal/outbound"
 	"redflag/internal/telemetry"
-	"redflag/trust/pki"
 )
 
 const (
 	// CallTimeout bounds one request to one node. A node that lags behind the cluster may
 	// take a second before it says so.
 	CallTimeout = 15 * time.Second
-	// idleConn is longer than the usual poll interval, because a new connection costs a
-	// node many times as much as a poll. A node with too many connections closes some.
-	idleConn = 3 * time.Minute
 )
 
 // Client sends requests to one node at a time, the best one first. It is safe for
@@ -42,6 +36,9 @@ type Client struct {
 
 	instance string // random; names this process to the nodes
 
+	polled  chan struct{}             // signalled after each successful poll
+	pollRTT atomic.Pointer[roundTrip] // of the last poll, until PollRoundTrip takes it
+
 	rttNode  string // ID of the node that RoundTrip uses
 	rttSince time.Time
 }
@@ -50,39 +47,10 @@ type Client struct {
 // connection.
 func NewClient(list *List, conf func(addr string) *tls.Config, log hclog.Logger) *Client {
 	dialer := list.Dialer(log)
-	return &Client{Nodes: list, dialer: dialer, http: httpClient(dialer, conf, log), log: log, Timeout: CallTimeout, instance: rand.Text()}
-}
-
-// httpClient returns a client for HTTP/1.1 whose connections stay open between polls. It
-// calls conf for each new connection, because the credentials may have been renewed.
-func httpClient(dialer *outbound.Dialer, conf func(addr string) *tls.Config, log hclog.Logger) *http.Client {
-	var intercepted sync.Map // addresses whose interception is in the log
-	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
-		c, err := pki.Resume(conf(addr), func(conf *tls.Config) (c *tls.Conn, err error) {
-			err = Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
-				c, err = pki.Handshake(ctx, raw, conf)
-				return err
-			})
-			return c, err
-		})
-		if api.CodeOf(err) == api.CodeUnavailable { // a failed poll logs only the error of the last node
-			if _, logged := intercepted.LoadOrStore(addr, true); !logged {
-				log.Warn("connection to a node intercepted", "addr", addr, telemetry.KeyError, err)
-			}
-		}
-		if err != nil {
-			return nil, err // not a *tls.Conn that is nil
-		}
-		intercepted.Delete(addr)
-		return c, nil
+	return &Client{
+		Nodes: list, dialer: dialer, http: &http.Client{Transport: newTransport(dialer, conf, log)}, log: log, Timeout: CallTimeout,
+		instance: rand.Text(), polled: make(chan struct{}, 1),
 	}
-	return &http.Client{Transport: &http.Transport{
-		DialTLSContext:      dial,
-		MaxIdleConnsPerHost: 1,
-		MaxIdleConns:        4,
-		IdleConnTimeout:     idleConn,
-		DisableCompression:  true,
-	}}
 }
 
 // Close closes the idle connections.
@@ -102,6 +70,7 @@ func (m *Client) client(n api.NodeAddr) *api.Client {
 func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(context.Context, api.NodeAddr, *api.Client) error) error {
 	err := error(api.Errorf(api.CodeUnavailable, "no node is known").WithHint("pass --node host:port"))
 	reached := false
+	var denied error // says more than that the nodes after it are down
 	for _, n := range m.Nodes.Ranked() {
 		if left := m.Nodes.closedFor(n); left > 0 {
 			closed := api.Errorf(api.CodeRateLimited, "node %s accepts no requests for another %s", n.ID, left.Round(time.Second))
@@ -122,9 +91,14 @@ func (m *Client) Try(ctx context.Context, movesOn func(error) bool, call func(co
 		if !movesOn(err) {
 			return err
 		}
-		reached = reached || connected
+		if reached = reached || connected; api.CodeOf(err) == api.CodeDenied {
+			denied = err
+		}
 		m.Nodes.failed(n, err, RetryAfter(err))
 		telemetry.For(ctx, m.log).Debug("request failed, trying the next node", telemetry.KeyNode, n.ID, "addr", n.Addr, telemetry.KeyError, err)
+	}
+	if denied != nil && api.CodeOf(err) != api.CodeBehind {
+		return denied
 	}
 	return err
 }
@@ -141,7 +115,7 @@ func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call f
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(times)*m.Timeout)
 	defer cancel()
 	var connected atomic.Bool
-	var gaveUp atomic.Bool
+	var gaveUp, refused atomic.Bool
 	if hurry {
 		defer time.AfterFunc(shortPatience, func() {
 			if !connected.Load() {
@@ -151,13 +125,16 @@ func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call f
 		}).Stop()
 	}
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	err := call(httptrace.WithClientTrace(ctx, trace), n, m.client(n))
+	err := call(httptrace.WithClientTrace(context.WithValue(ctx, refusedKey{}, &refused), trace), n, m.client(n))
 	if connected.Load() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		m.dialer.Stalled(n.Addr)
 	}
 	if err != nil && gaveUp.Load() {
 		err = api.Errorf(api.CodeUnavailable, "no connection to %s within %s", n.Addr, shortPatience).
 			WithHint("check that the node is running, and can be reached from this machine")
+	}
+	if err != nil && refused.Load() {
+		err = api.Errorf(api.CodeDenied, "node %s refuses this agent's certificate", n.ID).WithHint("if the agent was revoked, enrol it again with a new key")
 	}
 	return connected.Load(), err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/sockets"
 	"redflag/regions"
 )
 
@@ -31,6 +32,8 @@ const (
 // it makes its first choice by the power of two choices (Mitzenmacher, 2001): it draws two
 // and takes the one with less load. List is safe for concurrent use.
 type List struct {
+	Sockets sockets.Network // optional; it must be set before Dialer is called
+
 	region     string
 	configured []string // host:port from the configuration
 	rtt        regions.RTT

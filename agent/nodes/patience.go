@@ -34,7 +34,7 @@ func (l *List) Patience(addr string) time.Duration {
 
 // Dialer returns a dialer for the nodes in l. log may be nil.
 func (l *List) Dialer(log hclog.Logger) *outbound.Dialer {
-	return &outbound.Dialer{Patience: l.Patience, Logger: log}
+	return &outbound.Dialer{Patience: l.Patience, Logger: log, Sockets: l.Sockets}
 }
 
 // Has reports whether addr is the address of a node.

@@ -3,61 +3,55 @@ package nodes
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"redflag/api"
 	"redflag/internal/backoff"
 )
 
-// probeInterval is the mean time between two probes. It is long because 100,000 agents
-// already send 333 probes a second.
-const probeInterval = 5 * time.Minute
-
-// Probe measures the round trips to the other nodes in turn, so that a failover goes to
-// the nearest one.
-func (m *Client) Probe(ctx context.Context) error {
-	for i := 0; ; i++ {
-		if !backoff.Sleep(ctx, probeInterval/2+rand.N(probeInterval)) {
-			return nil
-		}
-		if others := m.Nodes.Ranked(); len(others) > 1 {
-			m.probe(ctx, others[1+i%(len(others)-1)])
-		}
+// Polled says that a poll has succeeded.
+func (m *Client) Polled() {
+	select {
+	case m.polled <- struct{}{}:
+	default:
 	}
 }
 
-// trialInterval is how often the agent checks whether a trial of a failed node is due.
-const trialInterval = time.Second
-
-// RetryFailed sends trial requests to failed nodes until they work again. Polls need not
-// try them.
+// RetryFailed follows successful polls with trial requests to the failed nodes that the agent would rather
+// use, until ctx ends. While polls fail, they try all nodes themselves.
 func (m *Client) RetryFailed(ctx context.Context) error {
-	for backoff.Sleep(ctx, trialInterval) {
-		for _, n := range m.Nodes.onTrial() {
-			m.probe(ctx, n)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.polled:
+		}
+		for range trialsNeeded {
+			due := m.Nodes.onTrial()
+			for _, n := range due {
+				m.probe(ctx, n)
+			}
+			if len(due) == 0 || !backoff.Sleep(ctx, trialGap) {
+				break
+			}
 		}
 	}
-	return nil
 }
 
 func (m *Client) probe(ctx context.Context, n api.NodeAddr) {
-	for range 2 { // the first opens the connection, the second is measured
-		err := m.Call(ctx, n, func(ctx context.Context, n api.NodeAddr, c *api.Client) error {
-			return m.Measure(ctx, n, func(ctx context.Context) error {
-				return c.Do(ctx, http.MethodGet, "/v1/health", nil, nil)
-			})
+	err := m.Call(ctx, n, func(ctx context.Context, n api.NodeAddr, c *api.Client) error {
+		return m.Measure(ctx, n, func(ctx context.Context) error {
+			return c.Do(ctx, http.MethodGet, "/v1/health", nil, nil)
 		})
-		if err != nil {
-			if ctx.Err() == nil {
-				m.Nodes.trialFailed(n, err)
-			}
-			return
-		}
+	})
+	if err == nil {
+		m.Nodes.answered(n)
+	} else if ctx.Err() == nil {
+		m.Nodes.trialFailed(n, err)
 	}
-	m.Nodes.answered(n)
 }
 
 // errNewConnection says that there is no measurement, because the time includes a
@@ -95,15 +89,30 @@ func (m *Client) RoundTrip(ctx context.Context) (to string, took time.Duration, 
 	return n.ID, took, err
 }
 
-// Measure makes one request to n and records its round trip. It ignores requests that had
-// to open a connection, because a handshake takes two more round trips.
+// roundTrip is a measurement with the ID of its node.
+type roundTrip struct {
+	to   string
+	took time.Duration
+}
+
+// Measure makes one request to n and records its round trip, without the time for a new connection.
 func (m *Client) Measure(ctx context.Context, n api.NodeAddr, request func(context.Context) error) error {
-	reused := false
-	trace := &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { reused = i.Reused }}
-	began := time.Now()
-	err := request(httptrace.WithClientTrace(ctx, trace))
-	if err == nil && reused {
-		m.Nodes.rtt.Observe(n.ID, time.Since(began))
+	var sent atomic.Pointer[time.Time]
+	err := request(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(new(time.Now())) }}))
+	if at := sent.Load(); err == nil && at != nil {
+		took := time.Since(*at)
+		m.Nodes.rtt.Observe(n.ID, took)
+		if n.ID == m.Nodes.inUse().ID {
+			m.pollRTT.Store(&roundTrip{n.ID, took})
+		}
 	}
 	return err
+}
+
+// PollRoundTrip returns what Measure has found for the agent's node since the last call, or 0.
+func (m *Client) PollRoundTrip() (to string, took time.Duration) {
+	if last := m.pollRTT.Swap(nil); last != nil {
+		return last.to, last.took
+	}
+	return "", 0
 }

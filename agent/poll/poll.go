@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/shortpoll"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
@@ -31,9 +31,9 @@ const (
 	// pollDefault is the time between polls if the node does not name one.
 	pollDefault = time.Minute
 	// pollLimit bounds the time that a node can name.
-	pollLimit      = 24 * time.Hour
-	pollRetryBase  = time.Second
-	pollRetryLimit = time.Minute
+	pollLimit = 36 * time.Hour
+	// openingSpread is the time within which agents poll when their machines' own windows open.
+	openingSpread = 30 * time.Second
 	// spreadLimit bounds the time for which a node can delay the first poll.
 	spreadLimit = 5 * time.Minute
 	// doubtAfter is the number of network timeouts without an answer from any node after
@@ -43,7 +43,7 @@ const (
 	doubtInterval = time.Hour
 )
 
-// Config configures a Poller. Logs may be nil; every other field is required.
+// Config configures a Poller. Fields are required unless their comment says otherwise.
 type Config struct {
 	ID       string // of the agent
 	Version  string // of the binary
@@ -59,6 +59,12 @@ type Config struct {
 	Save func(nodes.LastPoll) error
 	// OnFirstPoll is called after the first successful poll.
 	OnFirstPoll func()
+	// OnAnswer is called with each answer, for work that rides on polls. It must not block, and is optional.
+	OnAnswer func(*api.PollResponse)
+	// Seeding is optional. It returns the info hashes each time.
+	Seeding func() *api.Seeding
+	// Windows are the machine's own maintenance windows, if it has any.
+	Windows []api.Window
 	// Readiness reports whether the machine can take a change now.
 	Readiness  func() *api.Readiness
 	Swarms     func() []api.SwarmMember
@@ -94,6 +100,8 @@ type Poller struct {
 	renewedAt time.Time // last renewal of a certificate that was not valid yet
 
 	// Only Run and what it calls use these.
+	sender     shortpoll.Sender
+	seeded     string       // the digest of the seeded payloads that a node has
 	from       api.NodeAddr // the node that has answered last
 	answeredAt time.Time    // when any node has answered, or when the agent last doubted
 	doubtedAt  time.Time
@@ -131,7 +139,7 @@ func (p *Poller) RequestPoll() {
 // Run polls until ctx ends, or returns ErrMoved.
 func (p *Poller) Run(ctx context.Context) error {
 	region := p.cfg.Credentials.Identity().Region
-	retry := backoff.Backoff{Base: pollRetryBase, Limit: pollRetryLimit}
+	var retry retries
 	if wait := p.startDelay(); wait > 0 {
 		p.log.Info("first poll waits, because many agents may have started at once", "wait", wait.Round(time.Millisecond).String())
 		if !p.waitForNext(ctx, wait, p.pollNow) {
@@ -144,18 +152,18 @@ func (p *Poller) Run(ctx context.Context) error {
 		p.doubt(ctx, err == nil)
 		if p.cfg.Rejoiner != nil && p.cfg.Rejoiner.AfterPoll(ctx, err) {
 			p.client.Close()
-			retry.Reset()
+			retry = retries{}
 		}
 		early := p.pollNow
 		if err != nil {
 			p.Executor.Unanswered()
-			wait = max(retry.Next(), nodes.RetryAfter(err))
+			wait = retry.next(err, p.idleInterval())
 			early = nil // new reports do not shorten the wait after an error
 			if ctx.Err() == nil {
 				p.log.Warn("poll failed", telemetry.KeyError, err, "wait", wait.Round(time.Millisecond).String())
 			}
 		} else {
-			retry.Reset()
+			retry = retries{}
 		}
 		if p.cfg.Credentials.Identity().Region != region {
 			return ErrMoved
@@ -164,6 +172,16 @@ func (p *Poller) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// idleInterval returns the setting poll.idle, or 0 while the agent has commands or results.
+func (p *Poller) idleInterval() time.Duration {
+	held, _ := p.journal.Held() // the poll has logged an error
+	reports, _ := p.journal.Reports(1)
+	if len(held) > 0 || (len(reports) > 0 && reports[0].CommandID != "") {
+		return 0
+	}
+	return p.cfg.Limits.Settings().Duration(api.SettingPollIdle)
 }
 
 // startDelay returns the time until the first poll. When the power comes back in a region, all its
@@ -231,6 +249,9 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+	if req.Seeding = p.seeding(); req.Seeding != nil && req.Seeding.Digest == p.seeded {
+		req.Seeding.InfoHashes = nil
+	}
 	var resp api.PollResponse
 	if !time.Now().Before(p.cfg.Credentials.ValidUntil()) {
 		if err := p.membership.RenewCertificate(ctx, p.client.Nodes); err != nil {
@@ -258,6 +279,14 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	p.cfg.Logs.wake()
+	if p.cfg.OnAnswer != nil {
+		p.cfg.OnAnswer(&resp)
+	}
+	if req.Seeding != nil {
+		if p.seeded = req.Seeding.Digest; resp.WantsSeeding && req.Seeding.InfoHashes == nil {
+			p.seeded, more = "", true
+		}
+	}
 	switch {
 	case p.client.Nodes.Polled(p.from, resp.CutOff): // no change goes ahead unannounced before the other nodes were tried
 		p.log.Warn("node is cut off from its cluster: unless another node answers, results wait here and no commands come", telemetry.KeyNode, p.from.ID)
@@ -267,7 +296,24 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 	case more:
 		p.RequestPoll()
 	}
-	return nextPoll(resp.NextPoll), nil
+	p.client.Polled()
+	return p.untilOwnWindow(nextPoll(resp.NextPoll)), nil
+}
+
+func (p *Poller) seeding() *api.Seeding {
+	if p.cfg.Seeding == nil {
+		return nil
+	}
+	return p.cfg.Seeding()
+}
+
+// untilOwnWindow shortens a wait so that it ends when the machine's own window opens. Nodes do not know when that is.
+func (p *Poller) untilOwnWindow(wait time.Duration) time.Duration {
+	open := func(at time.Time) bool { return api.WindowsOpen(p.cfg.Windows, at) }
+	if now := time.Now(); !open(now) {
+		return min(wait, backoff.Until(now, wait, open)+rand.N(openingSpread))
+	}
+	return wait
 }
 
 // Exchange tries the nodes in order until one answers. It treats a node whose clock is wrong
@@ -281,7 +327,7 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 		p.from = n
 		request := func(ctx context.Context) error {
 			*resp = api.PollResponse{}
-			if err := c.Do(ctx, http.MethodPost, "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
+			if err := p.sender.Poll(ctx, c, "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
 				if api.CodeOf(err) == api.CodeBehind {
 					behind = err
 				}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p/socket"
 	"redflag/ratelimit"
@@ -130,7 +131,7 @@ func (s *Swarm) NeighbourClient() *http.Client {
 		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, contentTimeout)
 			defer cancel()
-			raw, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+			raw, err := sockets.Dial(ctx, s.cfg.Sockets, &net.Dialer{}, network, addr)
 			if err != nil {
 				return nil, err
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/nodes"
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/internal/backoff"
@@ -31,6 +32,7 @@ type Limits struct {
 	// share is this machine's share of its site's bandwidth. It is valid until shareEnds.
 	share     api.Lease
 	shareEnds time.Time
+	passed    int64 // bytes over the link at the last call of needsLease
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
 	otherTraffic yield.Caps
 	// slowed has the download limits of the package managers that are running.
@@ -142,9 +144,9 @@ func (l *Limits) transferred() yield.Bytes {
 
 // RunYield adapts the limits to other traffic on the interface of the default route,
 // until ctx ends.
-func (l *Limits) RunYield(ctx context.Context, roundTrip func(context.Context) (string, time.Duration, error)) error {
+func (l *Limits) RunYield(ctx context.Context, client *nodes.Client) error {
 	return yield.Run(ctx, yield.Link{
-		On: l.yields, Own: l.transferred, Interface: yield.DefaultInterface, RTT: roundTrip, Set: l.setOtherTraffic,
+		On: l.yields, Own: l.transferred, Interface: yield.DefaultInterface, RTT: client.RoundTrip, Idle: client.PollRoundTrip, Set: l.setOtherTraffic,
 	})
 }
 
@@ -160,6 +162,22 @@ func (l *Limits) siteShare(budget, share api.Rate, now time.Time) api.Rate {
 	default:
 		return share
 	}
+}
+
+// leaseAhead is how long before the end of its lease a transfer asks for the next.
+const leaseAhead = 2 * time.Second
+
+// needsLease reports whether bytes have crossed the link of a site with caps since the last call, and this
+// machine's share is about to end.
+func (l *Limits) needsLease(now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := l.passed
+	if l.passed = l.download.Passed() + l.upload.Passed(); l.passed == before || now.Add(leaseAhead).Before(l.shareEnds) {
+		return false
+	}
+	down, up := l.settings.Settings().SiteCaps(now)
+	return down != api.Unlimited || up != api.Unlimited
 }
 
 // setLease sets this machine's share of its site's bandwidth. The lease starts at the

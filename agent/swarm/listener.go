@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 	"redflag/p2p"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"
@@ -37,13 +38,17 @@ func (l swarmListener) Accept() (net.Conn, error) {
 // to a node: only nodes may be behind a proxy. The machines of a site connect to each
 // other directly.
 func Dial(creds *pki.Credentials, isNode func(addr string) bool) func(context.Context, string) (net.Conn, error) {
-	toNode := &outbound.Dialer{}
-	return func(ctx context.Context, addr string) (net.Conn, error) {
-		dial := (&net.Dialer{}).DialContext
+	return dialPeers(nil, creds, isNode)
+}
+
+func dialPeers(n sockets.Network, creds *pki.Credentials, isNode func(addr string) bool) func(context.Context, string) (net.Conn, error) {
+	toNode := &outbound.Dialer{Sockets: n}
+	return func(ctx context.Context, addr string) (raw net.Conn, err error) {
 		if isNode(addr) {
-			dial = toNode.DialContext
+			raw, err = toNode.DialContext(ctx, "tcp", addr)
+		} else {
+			raw, err = sockets.Dial(ctx, n, &net.Dialer{}, "tcp", addr)
 		}
-		raw, err := dial(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err
 		}

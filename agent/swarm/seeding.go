@@ -64,7 +64,11 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 				repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
 			}
 			s.seed(sw, now)
-			s.search(ctx, siteInterval, siteInterval)
+			if s.cfg.Limits.needsLease(now) {
+				s.search(ctx, siteRefresh, forever)
+			} else if s.mustAnnounce.Load() {
+				s.search(ctx, siteInterval, siteInterval)
+			}
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +19,7 @@ const (
 	// siteRefresh is the minimum time between two searches for neighbours. It is shorter
 	// than the lease of a site's caps, which the same request renews.
 	siteRefresh = 5 * time.Second
-	// siteInterval is the maximum time between two reports of the agent's listen address to its node.
+	// siteInterval is the time between two reports of the agent's listen address to a node of an earlier version.
 	siteInterval = 5 * time.Minute
 	// siteStale is the age at which a search is stale, so that callers wait for the next search.
 	siteStale = time.Minute
@@ -26,6 +27,8 @@ const (
 	replyTime = 200 * time.Millisecond
 	// neighbourTTL is how long a neighbour is remembered after a node last listed it.
 	neighbourTTL = 3 * siteInterval
+	// forever is the age of a search that never gets stale.
+	forever time.Duration = math.MaxInt64
 )
 
 // site is what nodes have said about this machine's site. It is safe for concurrent use.
@@ -115,7 +118,7 @@ func (s *Swarm) search(ctx context.Context, refresh, stale time.Duration) {
 	}
 	running, patience := n.running, nodePatience-time.Since(n.began)
 	n.mu.Unlock()
-	if running == nil || age < stale {
+	if running == nil || age < stale || stale == forever {
 		return
 	}
 	select {
@@ -149,6 +152,7 @@ func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
 		return slices.ContainsFunc(s.site.with(s.inLAN(false)), func(p api.SwarmPeer) bool { return p.ID == id })
 	}
 	if known() {
+		s.search(ctx, siteInterval, forever) // it may have left the site since
 		return true
 	}
 	if !slices.ContainsFunc(s.inLAN(false), func(p api.SwarmPeer) bool { return p.ID == id }) {

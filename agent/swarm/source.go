@@ -45,8 +45,8 @@ func capped(raw net.Conn, limits *Limits) net.Conn {
 
 // cappedClient returns a client for nodes whose connections are within the limits, at most
 // conns to each node.
-func cappedClient(creds *pki.Credentials, limits *Limits, conns int) *http.Client {
-	dialer := &outbound.Dialer{}
+func cappedClient(cfg *Config, conns int) *http.Client {
+	creds, limits, dialer := cfg.Credentials, cfg.Limits, &outbound.Dialer{Sockets: cfg.Sockets}
 	dial := func(ctx context.Context, _, addr string) (conn net.Conn, err error) {
 		err = nodes.Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
 			secure := tls.Client(capped(raw, limits), creds.NodeClientTLS(pki.ALPNHTTP))

@@ -23,6 +23,7 @@ import (
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
 	"redflag/trust"
@@ -51,6 +52,9 @@ type Config struct {
 	// OnIncident is called with an incident when a piece has the wrong hash, and when a
 	// peer is banned for this.
 	OnIncident func(api.Incident)
+	// OnListen is called when the machine begins to listen for peers, which Seeding then says. It is optional.
+	OnListen func()
+	Sockets  sockets.Network // optional
 }
 
 // Swarm joins the swarm when it is first needed: a machine that has installed nothing
@@ -67,6 +71,8 @@ type Swarm struct {
 	damages   damages
 	content   atomic.Pointer[http.Handler] // for neighbours; nil for none
 
+	mustAnnounce atomic.Bool // the node does not take Seeding from polls
+
 	mu      sync.Mutex
 	lan     *discovery // nil if no peer can connect from the local network
 	opened  peers
@@ -82,6 +88,7 @@ type peers interface {
 	Awaits(infoHash string) bool
 	Has(infoHash string) bool
 	Complete() []string
+	Offered() []string
 	Unfinished(before time.Time) []string
 	Stored(infoHash string) int64
 	Open(infoHash string) (*os.File, error)
@@ -95,13 +102,15 @@ type peers interface {
 
 // New returns the agent's side of the swarm. It does not listen yet.
 func New(cfg Config) *Swarm {
-	creds := cfg.Credentials
+	if cfg.OnListen == nil {
+		cfg.OnListen = func() {}
+	}
 	if cfg.Metered == nil {
 		cfg.Metered = func() bool { return false }
 	}
 	return &Swarm{
 		cfg:    cfg,
-		source: newSource(cfg.Nodes.Nodes, cappedClient(creds, cfg.Limits, 1), cfg.Limits),
+		source: newSource(cfg.Nodes.Nodes, cappedClient(&cfg, 1), cfg.Limits),
 		spared: func(string) bool { return false },
 	}
 }
@@ -112,11 +121,11 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 	if s.opened != nil {
 		return s.opened, nil
 	}
-	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", s.cfg.Addr)
+	ln, err := sockets.Listen(ctx, s.cfg.Sockets, &net.ListenConfig{}, "tcp", s.cfg.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for swarm peers: %w", err)
 	}
-	id, dial := s.cfg.Credentials.Identity(), Dial(s.cfg.Credentials, s.cfg.Nodes.Nodes.Has)
+	id, dial := s.cfg.Credentials.Identity(), dialPeers(s.cfg.Sockets, s.cfg.Credentials, s.cfg.Nodes.Nodes.Has)
 	accepted := openPortal(swarmListener{ln, s.cfg.Credentials.PeerServerTLS(pki.ALPNSwarm, pki.ALPNHTTP)}) //nolint:contextcheck // it outlives the call
 	opened, err := p2p.New(p2p.Config{
 		Dir:        filepath.Join(s.cfg.DataDir, "swarm"),
@@ -128,6 +137,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 		Download:   s.cfg.Limits.download,
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
 		Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
+		Listed: func() bool { return !s.mustAnnounce.Load() },
 	})
 	if err != nil {
 		_ = ln.Close()
@@ -137,6 +147,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 	go s.serveContent(accepted)
 	s.findNeighbours(dial) //nolint:contextcheck // it outlives the call
 	s.cfg.Logger.Info("swarm opened", "port", s.listens.Port)
+	s.cfg.OnListen()
 	return opened, nil
 }
 
@@ -248,13 +259,13 @@ func (s *Swarm) FetchShared(ctx context.Context, spec p2p.FetchSpec, progress fu
 // HTTPClient returns a client for nodes whose connections are within the agent's limits.
 // It opens at most conns connections to one node.
 func (s *Swarm) HTTPClient(conns int) *http.Client {
-	return cappedClient(s.cfg.Credentials, s.cfg.Limits, conns)
+	return cappedClient(&s.cfg, conns)
 }
 
 // OriginTransport returns a transport for hosts outside the cluster whose connections are
 // within the agent's limits.
 func (s *Swarm) OriginTransport() *http.Transport {
-	dialer := &outbound.Dialer{Proxy: outbound.Direct} // the transport uses the proxy itself
+	dialer := &outbound.Dialer{Proxy: outbound.Direct, Sockets: s.cfg.Sockets} // the transport uses the proxy itself
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: nodes.CallTimeout, ResponseHeaderTimeout: nodes.CallTimeout,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

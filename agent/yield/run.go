@@ -11,10 +11,8 @@ const (
 	// interval is the time between two samples.
 	interval = time.Second
 	// activePeriod is how long after the last traffic of the transfer each sample
-	// measures a round trip. An idle machine measures one every idleInterval, and so
-	// learns the round trip without a queue.
+	// measures a round trip.
 	activePeriod = 30 * time.Second
-	idleInterval = time.Minute
 	// maxTimeouts is how many timeouts in a row count as a long queue. After that many
 	// a queue would have drained, so the node does not answer.
 	maxTimeouts = 3 * recent
@@ -32,6 +30,9 @@ type Link struct {
 	// RTT measures a round trip over the link, and names the machine at the other end.
 	// Errors are ignored, except for a timeout while the transfer is active.
 	RTT func(context.Context) (to string, took time.Duration, err error)
+	// Idle returns a round trip that other requests have measured since the last call, or 0. It shows the link
+	// without a queue, and costs no traffic. It is optional.
+	Idle func() (to string, took time.Duration)
 	// Set applies new limits.
 	Set func(Caps)
 }
@@ -46,20 +47,22 @@ func Run(ctx context.Context, l Link) error {
 		}
 	}
 	timeouts := 0 // timeouts in a row
-	var active, probed time.Time
+	var active time.Time
 	var last Bytes
 	for range backoff.Every(ctx, interval) {
 		if !l.On() {
 			set(Caps{})
-			c, active, probed, last = &Controller{delay: c.delay, to: c.to}, time.Time{}, time.Time{}, l.Own()
+			c, active, last = &Controller{delay: c.delay, to: c.to}, time.Time{}, l.Own()
 			continue
 		}
 		s := Sample{Own: l.Own()}
 		if s.Own != last {
 			active, last = time.Now(), s.Own
 		}
-		if time.Since(active) < activePeriod || time.Since(probed) >= idleInterval {
-			probed = time.Now()
+		if l.Idle != nil {
+			s.To, s.RTT = l.Idle()
+		}
+		if time.Since(active) < activePeriod && s.RTT == 0 {
 			probing, cancel := context.WithTimeout(ctx, interval)
 			to, rtt, err := l.RTT(probing)
 			switch {

@@ -9,11 +9,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/shortpoll"
 	"redflag/trust/pki"
 )
 
@@ -34,6 +36,7 @@ type agent struct {
 	roots       *x509.CertPool
 	session     session
 	link        link
+	polls       shortpoll.Sender
 
 	due    time.Time
 	tries  int           // consecutive failed polls
@@ -70,7 +73,7 @@ func (a *agent) enrol(ctx context.Context, token pki.RegistrationToken, stranger
 	req := api.EnrolAgentRequest{TokenID: token.ID, Secret: token.Secret, AgentID: a.id, Region: a.p.region, CSR: csr}
 	var resp api.EnrolAgentResponse
 	a.link.conf = func() *tls.Config { return stranger }
-	if _, err := a.link.post(ctx, "/v1/enrol/agent", req, &resp); err != nil {
+	if err := a.link.Do(ctx, http.MethodPost, "/v1/enrol/agent", req, &resp); err != nil {
 		return fmt.Errorf("enrol %s: %w", a.id, err)
 	}
 	a.link.close()
@@ -112,7 +115,9 @@ func (a *agent) poll(ctx context.Context) (seen exchange, err error) {
 	a.work(time.Now())
 	req := a.request()
 	var resp api.PollResponse
-	seen, err = a.link.post(ctx, "/v1/agents/"+a.id+"/poll", req, &resp)
+	a.link.seen = exchange{}
+	err = a.polls.Poll(ctx, &a.link, "/v1/agents/"+a.id+"/poll", req, &resp)
+	seen = a.link.seen
 	if err == nil && rand.Float64()*100 < a.p.lose {
 		err = errLost
 	}
@@ -179,7 +184,7 @@ func (a *agent) absorb(resp *api.PollResponse) {
 // restart discards the agent's in-memory state and schedules its first poll.
 func (a *agent) restart(now time.Time) {
 	a.link.close()
-	a.session, a.tries, a.index = session{}, 0, 0
+	a.session, a.polls, a.tries, a.index = session{}, shortpoll.Sender{}, 0, 0
 	a.due = now.Add(rand.N(a.spread + 1))
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -34,6 +33,7 @@ type link struct {
 	of   int // number of the agent, from 0
 	conf func() *tls.Config
 	conn *tls.Conn // nil if not connected
+	seen exchange  // since the caller last reset it
 }
 
 // believed is the cluster's authorities, once for all agents: parsed for each
@@ -61,25 +61,48 @@ type exchange struct {
 
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
-// post sends a request, over a new connection if the kept one was closed
-// meanwhile.
-func (l *link) post(ctx context.Context, path string, in, out any) (seen exchange, err error) {
-	if l.p.away(time.Now()) {
-		l.close()
-		return seen, errOutage
-	}
+// Server implements shortpoll.Client.
+func (l *link) Server() string { return l.p.node }
+
+// Do implements shortpoll.Client, for POST.
+func (l *link) Do(ctx context.Context, _, path string, in, out any) error {
 	body, err := json.Marshal(in)
+	if err == nil {
+		body, err = l.Exchange(ctx, path, "application/json", body, api.MaxBody)
+	}
 	if err != nil {
-		return seen, err
+		return err
 	}
-	kept := l.conn != nil
-	if seen, err = l.once(ctx, path, body, out); err != nil && kept && !errors.As(err, new(*api.Error)) {
-		seen, err = l.once(ctx, path, body, out)
-	}
-	return seen, err
+	return json.Unmarshal(body, out)
 }
 
-func (l *link) once(ctx context.Context, path string, body []byte, out any) (seen exchange, err error) {
+// Exchange implements shortpoll.Client.
+func (l *link) Exchange(ctx context.Context, path, contentType string, body []byte, _ int64) ([]byte, error) {
+	head := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: n\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n", path, contentType, len(body))
+	return l.send(ctx, append(head, body...))
+}
+
+// Raw implements shortpoll.Client.
+func (l *link) Raw(ctx context.Context, path string, _ int64) ([]byte, error) {
+	return l.send(ctx, []byte("GET "+path+" HTTP/1.1\r\nHost: n\r\n\r\n"))
+}
+
+// send sends a request, over a new connection if the kept one was closed
+// meanwhile.
+func (l *link) send(ctx context.Context, request []byte) ([]byte, error) {
+	if l.p.away(time.Now()) {
+		l.close()
+		return nil, errOutage
+	}
+	kept := l.conn != nil
+	answer, err := l.once(ctx, request)
+	if err != nil && kept && !errors.As(err, new(*api.Error)) {
+		return l.once(ctx, request)
+	}
+	return answer, err
+}
+
+func (l *link) once(ctx context.Context, request []byte) (answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	keep := false
@@ -89,48 +112,41 @@ func (l *link) once(ctx context.Context, path string, body []byte, out any) (see
 		}
 	}()
 	if l.conn == nil {
-		seen.dialled = true
+		l.seen.dialled = true
 		d := net.Dialer{KeepAlive: -1}
 		if l.p.loopback {
 			d.LocalAddr = localAddr(l.of)
 		}
 		if l.conn, err = pki.DialResuming(ctx, &d, l.p.node, l.conf()); err != nil {
-			return seen, err
+			return nil, err
 		}
-		seen.resumed = l.conn.ConnectionState().DidResume
+		l.seen.resumed = l.conn.ConnectionState().DidResume
 	}
 	if l.p.latency > 0 {
 		time.Sleep(l.p.latency)
 	}
 	deadline, _ := ctx.Deadline()
 	_ = l.conn.SetDeadline(deadline)
-	if _, err := l.conn.Write(requestOf(l.p.node, path, body)); err != nil {
-		return seen, err
+	if _, err := l.conn.Write(request); err != nil {
+		return nil, err
 	}
 	r := readers.Get().(*bufio.Reader)
 	defer readers.Put(r)
 	r.Reset(l.conn)
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
-		return seen, err
+		return nil, err
 	}
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, api.MaxBody))
+	answer, err = io.ReadAll(io.LimitReader(resp.Body, api.MaxBody))
 	_ = resp.Body.Close()
 	if err != nil {
-		return seen, err
+		return nil, err
 	}
 	keep = l.p.keepAlive && !resp.Close
 	if resp.StatusCode >= 300 {
-		return seen, refusal(resp, answer)
+		return nil, refusal(resp, answer)
 	}
-	return seen, json.Unmarshal(answer, out)
-}
-
-func requestOf(host, path string, body []byte) []byte {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, host, len(body))
-	b.Write(body)
-	return b.Bytes()
+	return answer, nil
 }
 
 // refusal is an error response of the node.

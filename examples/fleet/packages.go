@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 
 	"redflag/api"
 )
@@ -14,7 +15,7 @@ func (a *agent) reportPackages(ctx context.Context) error {
 		return nil
 	}
 	defer a.link.close()
-	_, err := a.link.post(ctx, "/v1/inventory", packagesOf(a.link.of, a.p.packages).Report(nil), &api.PackageReceipt{})
+	err := a.link.Do(ctx, http.MethodPost, "/v1/inventory", packagesOf(a.link.of, a.p.packages).Report(nil), &api.PackageReceipt{})
 	return err
 }
 

@@ -67,3 +67,13 @@ func NowAndEvery(ctx context.Context, period time.Duration) iter.Seq[time.Time] 
 		}
 	}
 }
+
+// Until returns the time from now to the first whole minute at which ok holds, or limit if that is earlier.
+func Until(now time.Time, limit time.Duration, ok func(time.Time) bool) time.Duration {
+	for at := now.Truncate(time.Minute).Add(time.Minute); at.Sub(now) < limit; at = at.Add(time.Minute) {
+		if ok(at) {
+			return at.Sub(now)
+		}
+	}
+	return limit
+}

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"redflag/internal/sockets"
 )
 
 // DefaultPatience is how long connecting may take when there is no other host to try. A
@@ -35,7 +37,8 @@ type Dialer struct {
 	// optional.
 	Control func(network, addr string, c syscall.RawConn) error
 	// Logger receives a line when the route to a host changes. It is optional.
-	Logger hclog.Logger
+	Logger  hclog.Logger
+	Sockets sockets.Network // optional
 }
 
 // Direct is a value for Dialer.Proxy that never uses a proxy.
@@ -123,7 +126,7 @@ func (d *Dialer) connect(ctx context.Context, network, via, addr string) (net.Co
 		}
 		return nil
 	}
-	conn, err := (&net.Dialer{Timeout: d.patience(addr), Control: control}).DialContext(ctx, network, via)
+	conn, err := sockets.Dial(ctx, d.Sockets, &net.Dialer{Timeout: d.patience(addr), Control: control}, network, via)
 	if err != nil {
 		return nil, err
 	}

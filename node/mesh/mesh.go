@@ -118,6 +118,11 @@ func (m *Port) Run(ctx context.Context) error {
 	defer stop()
 	conf := m.creds.ServerTLS(pki.ALPNHTTP, pki.ALPNRaft, pki.ALPNGossip, pki.ALPNSwarm)
 	conf.SetSessionTicketKeys([][32]byte{m.creds.TicketKey()})
+	small, err := newTickets(m.creds.TicketKey(), m.creds.Authorities)
+	if err != nil {
+		return err
+	}
+	small.serve(conf)
 	rootoffer.Serve(conf, m.offeredRoot)
 	for {
 		raw, err := m.ln.Accept()

@@ -1,8 +1,8 @@
 package polls
 
 import (
+	"context"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"redflag/api"
@@ -10,18 +10,18 @@ import (
 
 // withoutLeader answers a poll while this node's state is out of date. Even if it refuses, the node shows the
 // machine as it is.
-func (pl *Polls) withoutLeader(r *http.Request, seen *api.Presence, self *api.Agent, req *api.PollRequest, resp *api.PollResponse) (any, error) {
-	pl.converge(r.Context(), seen, false)
+func (pl *Polls) withoutLeader(ctx context.Context, seen *api.Presence, self *api.Agent, req *request, resp *api.PollResponse) error {
+	pl.converge(ctx, seen, false)
 	if !pl.nodes.CutOff() {
-		return nil, pl.outOfDate()
+		return pl.outOfDate()
 	}
-	if !r.URL.Query().Has(api.QueryAnnounces) {
-		if err := pl.steerEarlierAgent(r.Context(), seen, req, len(resp.Nodes)); err != nil {
-			return nil, err
+	if !req.announces {
+		if err := pl.steerEarlierAgent(ctx, seen, &req.PollRequest, len(resp.Nodes)); err != nil {
+			return err
 		}
 	}
-	pl.answerCutOff(seen, self, req, resp)
-	return resp, nil
+	pl.answerCutOff(seen, self, &req.PollRequest, resp)
+	return nil
 }
 
 func (pl *Polls) outOfDate() error {
@@ -44,7 +44,7 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 		refused := func(r api.Report) bool { return r.CommandID == id && r.CancelRefused != "" }
 		return !slices.Contains(req.Held, id) || slices.ContainsFunc(req.Reports, refused)
 	})
-	pl.schedule(seen, settings, 0, false, resp)
+	pl.schedule(seen, settings, waits{}, resp)
 	seen.Waiting = pl.waitingForLink(seen, req)
 }
 

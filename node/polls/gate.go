@@ -8,27 +8,38 @@ import (
 	"redflag/consensus/state"
 )
 
+// openings has a function for each command that waits for a time of day, which reports whether the command
+// can be sent at a time.
+type openings []func(time.Time) bool
+
 // gate returns a function that tells why a command is not sent yet, or returns an empty string. A
 // command waits until the machine is ready and all its maintenance windows are open. The agent checks again
 // before it changes the machine, so one that follows the terms of its commands can fetch ahead.
-func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, now time.Time) state.Gate {
-	own, ok := settings.Windows(api.SettingWindows)
-	open := ok && api.WindowsOpen(own, now)
+func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, now time.Time, timed *openings) state.Gate {
 	return func(c *api.Command, plan *api.Plan, payload int64) string {
+		own, ok := settings.Windows(api.SettingWindows)
 		if c.Windows = api.FormatWindows(plan.Windows); !followsTerms {
 			c.Windows = forEarlierAgent(plan.Windows, own)
 		}
 		if plan.FetchAhead && followsTerms && c.Kind.ChangesMachine() {
 			return api.Gates{DiskFree: plan.Gates.DiskFree}.Closed(unblocked(readiness, func(api.Blocked) bool { return true }), payload)
 		}
-		if !api.WindowsOpen(plan.Windows, now) {
-			return "the maintenance window of the rollout is closed"
+		windows, kind, urgent := plan.Windows, c.Kind, plan.Urgent
+		closed := func(at time.Time) string {
+			if !api.WindowsOpen(windows, at) {
+				return "the maintenance window of the rollout is closed"
+			}
+			if !kind.OnlyReads() && (!ok || !api.WindowsOpen(own, at)) {
+				return "the maintenance window of the agent is closed"
+			}
+			return settings.Frozen(kind, urgent, at)
 		}
-		if !open && !c.Kind.OnlyReads() {
-			return "the maintenance window of the agent is closed"
-		}
-		if why := settings.Frozen(c.Kind, plan.Urgent, now); why != "" {
+		if why := closed(now); why != "" {
+			*timed = append(*timed, func(at time.Time) bool { return closed(at) == "" })
 			return why
+		}
+		if followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
+			*timed = append(*timed, func(time.Time) bool { return false }) // the agent polls when its own window opens
 		}
 		enforced := func(b api.Blocked) bool { return b.Gate == api.GateHold && (followsTerms || !c.Kind.ChangesMachine()) }
 		return plan.Gates.Closed(unblocked(readiness, enforced), payload)

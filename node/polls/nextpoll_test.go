@@ -48,11 +48,13 @@ func TestPollsStayInsideTheBudget(t *testing.T) {
 
 func TestFailingAgentsBackOff(t *testing.T) {
 	s := api.Settings{}
-	require.Equal(t, 10*time.Second, interval(s, api.ActivityFailing, false, false, 1))
-	require.Equal(t, 20*time.Second, interval(s, api.ActivityFailing, false, false, 2))
-	require.Equal(t, time.Minute, interval(s, api.ActivityFailing, false, false, 50), "at most the idle interval")
-	require.Equal(t, 60*time.Second, interval(s, api.ActivityDegraded, false, false, 0))
-	require.Equal(t, waitingInterval, interval(s, api.ActivityIdle, false, true, 0))
+	require.Equal(t, 10*time.Second, interval(s, api.ActivityFailing, false, 0, 1))
+	require.Equal(t, 20*time.Second, interval(s, api.ActivityFailing, false, 0, 2))
+	require.Equal(t, time.Minute, interval(s, api.ActivityFailing, false, 0, 50), "at most the idle interval")
+	require.Equal(t, 60*time.Second, interval(s, api.ActivityDegraded, false, 0, 0))
+	require.Equal(t, waitingInterval, interval(s, api.ActivityIdle, false, time.Second, 0))
+	require.Equal(t, 30*time.Second, interval(s, api.ActivityIdle, false, 5*time.Minute, 0))
+	require.Equal(t, time.Minute, interval(s, api.ActivityIdle, false, time.Hour, 0), "at most the idle interval")
 
 	// A command resets the interval.
 	p := newPace()

@@ -24,8 +24,10 @@ const (
 	agentBurst = 10
 	// paceMemory is the number of missed polls after which an agent no longer counts.
 	paceMemory = 3
-	// waitingInterval is the poll interval of an agent with a command that must wait.
+	// waitingInterval is the first poll interval of an agent with a command whose wait can end at any time. It
+	// grows to a waitingShare of the time that the command has waited, up to the idle interval.
 	waitingInterval = 15 * time.Second
+	waitingShare    = 10
 	// firstPolls is the number of first polls per second that a node plans for. Each first poll needs a full
 	// TLS handshake.
 	firstPolls = 500
@@ -47,6 +49,7 @@ type paced struct {
 	base    time.Duration // interval without stretching
 	until   time.Time     // without another poll, the agent counts until then
 	failing int           // consecutive polls with ActivityFailing since the last command
+	waiting time.Time     // since when a command waits; zero if none does
 }
 
 func newPace() *pace {
@@ -89,6 +92,21 @@ func (p *pace) startSpread(idle time.Duration) api.Duration {
 	return api.Duration(min(time.Second<<bits.Len(seconds), idle))
 }
 
+// spread returns a random time within which all agents can poll, for a moment that they all wait for.
+func (p *pace) spread(s api.Settings, budget int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return rand.N(max(min(s.Duration(api.SettingPollIdle), waitingInterval), time.Duration(len(p.agents)/budget)*time.Second))
+}
+
+// knows reports whether an agent polls this node.
+func (p *pace) knows(agentID string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, ok := p.agents[agentID]
+	return ok
+}
+
 // usual returns the unstretched interval that preceded the agent's current poll.
 func (p *pace) usual(agentID string, idle time.Duration) time.Duration {
 	p.mu.Lock()
@@ -97,7 +115,7 @@ func (p *pace) usual(agentID string, idle time.Duration) time.Duration {
 }
 
 // next returns the time until the agent's next poll. sent is true if the agent got a command, and
-// waits is true if a command for the agent has to wait.
+// waits is true if a command for the agent waits, and nobody knows until when.
 func (p *pace) next(agentID string, s api.Settings, budget int, activity api.Activity, sent, waits bool, now time.Time) api.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,7 +123,16 @@ func (p *pace) next(agentID string, s api.Settings, budget int, activity api.Act
 	if a.failing++; sent || activity != api.ActivityFailing {
 		a.failing = 0
 	}
-	base := interval(s, activity, sent, waits, a.failing)
+	var waited time.Duration
+	switch {
+	case !waits:
+		a.waiting = time.Time{}
+	case sent || a.waiting.IsZero():
+		a.waiting, waited = now, 1
+	default:
+		waited = max(1, now.Sub(a.waiting))
+	}
+	base := interval(s, activity, sent, waited, a.failing)
 	stretched := time.Duration(float64(base) * p.stretchLocked(agentID, base, budget))
 	a.base, a.until = base, now.Add(paceMemory*stretched)
 	p.setLocked(agentID, a)
@@ -151,8 +178,8 @@ func (p *pace) sweep(now time.Time) {
 	}
 }
 
-// interval returns the poll interval of an agent without stretching.
-func interval(s api.Settings, activity api.Activity, sent, waits bool, failing int) time.Duration {
+// interval returns the poll interval of an agent without stretching. waited is 0 unless a command waits.
+func interval(s api.Settings, activity api.Activity, sent bool, waited time.Duration, failing int) time.Duration {
 	key := api.SettingPollIdle
 	switch {
 	case sent:
@@ -166,8 +193,8 @@ func interval(s api.Settings, activity api.Activity, sent, waits bool, failing i
 		return max(base, min(base<<min(failing-1, 20), s.Duration(api.SettingPollIdle)))
 	case activity == api.ActivityDegraded:
 		key = api.SettingPollDegraded
-	case waits: // for a window, a wave or the machine
-		return max(s.Duration(api.SettingPollPending), min(s.Duration(api.SettingPollIdle), waitingInterval))
+	case waited > 0:
+		return max(s.Duration(api.SettingPollPending), min(s.Duration(api.SettingPollIdle), max(waitingInterval, waited/waitingShare)))
 	}
 	return s.Duration(key)
 }

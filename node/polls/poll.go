@@ -39,6 +39,8 @@ const (
 	// catchUpWait is how long a poll waits until this node has applied the log entry that
 	// the agent has already seen at another node.
 	catchUpWait = time.Second
+	// seederGrace is how late a poll may be before its agent is no longer listed in swarms.
+	seederGrace = 90 * time.Second
 )
 
 // Polls answers the polls of agents. It is safe for concurrent use.
@@ -55,6 +57,8 @@ type Polls struct {
 	pace     *pace
 	gauge    gauge
 	starts   starts
+
+	repeatable repeatable
 }
 
 // Config configures Polls. Every field is required.
@@ -80,7 +84,10 @@ func New(cfg Config) *Polls {
 }
 
 // Sweep deletes what is known about agents that no longer poll this node.
-func (pl *Polls) Sweep(now time.Time) { pl.pace.sweep(now) }
+func (pl *Polls) Sweep(now time.Time) {
+	pl.pace.sweep(now)
+	pl.repeatable.sweep(pl.pace.knows)
+}
 
 // Load returns the share of this node's poll budget that its agents need, in percent.
 func (pl *Polls) Load() int { return pl.pace.load(pl.budget()) }
@@ -88,25 +95,11 @@ func (pl *Polls) Load() int { return pl.pace.load(pl.budget()) }
 // budget returns the number of polls per second that this node plans for.
 func (pl *Polls) budget() int { return pl.gauge.budget(pl.replica.PollBudget()) }
 
-// Poll answers a poll: it takes the agent's reports, and returns its commands, settings and
+// answer answers a poll: it takes the agent's reports, and returns its commands, settings and
 // trust metadata, and the time of the next poll. Reports are acknowledged and commands sent
 // only after that is committed.
-func (pl *Polls) Poll(r *http.Request) (any, error) {
+func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error) {
 	ctx, id := r.Context(), access.Identity(r.Context())
-	if r.PathValue("id") != id.ID {
-		return nil, api.Errorf(api.CodeDenied, "agent %s may not poll for %s", id.ID, r.PathValue("id"))
-	}
-	if err := pl.pace.admit(id.ID, pl.replica.PollBudget()); err != nil {
-		return nil, err
-	}
-	pl.gauge.observe()
-	var req api.PollRequest
-	if err := web.Body(r, &req); err != nil {
-		return nil, err
-	}
-	if err := checkPoll(id.ID, &req); err != nil {
-		return nil, err
-	}
 	stale := pl.replica.Cluster.Stale() > replica.MaxStale
 	if !stale {
 		if err := pl.catchUp(ctx, req.LastIndex); err != nil {
@@ -122,14 +115,15 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	}
 	resp := api.PollResponse{Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
 	self, confirmed, _ := pl.replica.State().Member(id.ID)
-	if err := pl.members.TellTrust(r, &self, confirmed, &req, &resp); err != nil {
+	if err := pl.members.TellTrust(r, &self, confirmed, &req.PollRequest, &resp); err != nil {
 		return nil, err // before presence.Put: a clone of the agent must not replace its presence
 	}
-	pl.presence.NoteProcess(r, seen)
+	pl.presence.NoteProcess(req.instance, r.RemoteAddr, seen)
 	defer func() { pl.presence.Put(seen) }()
-	pl.swarms.TakeReports(id, slices.DeleteFunc(req.Swarms, func(m api.SwarmMember) bool { return !pl.payloads.Knows(m.InfoHash) }), seen.LastPoll)
+	settings := pl.replica.State().SettingsFor(self.Target())
+	defer pl.takeSwarms(r, req, settings, &resp)
 	if stale {
-		return pl.withoutLeader(r, seen, &self, &req, &resp)
+		return &resp, pl.withoutLeader(ctx, seen, &self, req, &resp)
 	}
 	if err := pl.takeReports(ctx, id.ID, req.Reports, &resp); err != nil {
 		return nil, err
@@ -137,7 +131,7 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err := pl.replaceEarlier(ctx, seen); err != nil {
 		return nil, err
 	}
-	announces := r.URL.Query().Has(api.QueryAnnounces) && pl.replica.State().Level() >= state.LevelEvidence
+	announces := req.announces && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := siteOf(&self, r.RemoteAddr), false
 	if announces {
 		var err error
@@ -150,8 +144,8 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 		return nil, err
 	}
 	pl.converge(ctx, seen, true)
-	settings := pl.replica.State().SettingsFor(self.Target())
-	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll), maxCommands)
+	var timed openings
+	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll, &timed), maxCommands)
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)
@@ -170,15 +164,24 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 		mine := api.NewAgentSettings(settings)
 		resp.Settings = &mine
 	}
-	pl.schedule(seen, settings, len(heldBack), turnSoon, &resp)
+	pl.schedule(seen, settings, waits{heldBack: len(heldBack), untimed: turnSoon || len(waiting) > len(timed), timed: timed}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
 	}
 	resp.Index = pl.replica.State().Applied()
-	if working := len(resp.Commands) > 0 || len(req.Held) > 0; working && pl.spare() {
-		return web.Kept{Value: resp}, nil
+	return &resp, nil
+}
+
+// takeSwarms passes on what a poll says about swarms. The agent counts as a seeder until it has missed a poll.
+func (pl *Polls) takeSwarms(r *http.Request, req *request, settings api.Settings, resp *api.PollResponse) {
+	id := access.Identity(r.Context())
+	if req.Seeding != nil {
+		until := resp.Now.Add(time.Duration(resp.NextPoll) + seederGrace)
+		resp.WantsSeeding = !pl.swarms.TakeSeeding(r, id, req.Seeding, settings, until)
 	}
-	return resp, nil
+	if len(req.Swarms) > 0 {
+		pl.swarms.TakeReports(id, slices.DeleteFunc(req.Swarms, func(m api.SwarmMember) bool { return !pl.payloads.Knows(m.InfoHash) }), resp.Now)
+	}
 }
 
 // checkPoll returns an error if a poll is not valid, or contains more than this node should
@@ -209,6 +212,9 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 				return api.Errorf(api.CodeInvalid, "the readiness is too long")
 			}
 		}
+	}
+	if s := req.Seeding; s != nil && !swarms.ValidSeeding(s) {
+		return api.Errorf(api.CodeInvalid, "the list of seeded payloads is not valid")
 	}
 	for _, s := range req.Swarms {
 		tooLong := func(s api.SwarmSource) bool { return len(s.ID) > maxReadinessText }

@@ -1,10 +1,14 @@
 package polls
 
-import "redflag/node/web"
+import (
+	"redflag/internal/shortpoll"
+	"redflag/node/web"
+)
 
 // Routes returns the routes of this package.
 func (pl *Polls) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST /v1/agents/{id}/poll", web.Agents, pl.Poll),
+		web.On("GET "+shortpoll.Path, web.Agents, pl.Repeat),
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 )
 
 const (
@@ -55,15 +56,25 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 	return due[:sent], waiting
 }
 
-// schedule tells the agent when to poll next. heldBack is the number of its commands that wait only
-// because the node is busy, and turnSoon says that one waits for a machine of its site to finish.
-func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, heldBack int, turnSoon bool, resp *api.PollResponse) {
+// waits says why the commands of an agent wait.
+type waits struct {
+	heldBack int      // how many wait only because the node is busy
+	timed    openings // those that wait for a time of day
+	untimed  bool     // one waits for something else, such as its wave, a gate or a machine of its site
+}
+
+// schedule tells the agent when to poll next.
+func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w waits, resp *api.PollResponse) {
 	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
 	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
-	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, turnSoon || len(seen.Waiting) > heldBack, seen.LastPoll)
+	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, w.untimed, seen.LastPoll)
+	for _, open := range w.timed {
+		next := time.Duration(seen.NextPoll)
+		seen.NextPoll = api.Duration(min(next, backoff.Until(seen.LastPoll, next, open)+pl.pace.spread(settings, budget)))
+	}
 	switch {
 	case sent:
-	case heldBack > 0:
+	case w.heldBack > 0:
 		if wait, ok := pl.starts.turn(usual, pl.spareRate(budget)/startCost, seen.LastPoll); ok {
 			seen.NextPoll = api.Duration(wait)
 		}

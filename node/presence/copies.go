@@ -3,7 +3,6 @@ package presence
 import (
 	"maps"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -44,8 +43,8 @@ type caller struct{ instance, addr string }
 
 // NoteProcess records which process sent a poll. It adds this process to p, along with the addresses of the
 // processes that share the agent's identity.
-func (g *Registry) NoteProcess(r *http.Request, p *api.Presence) {
-	p.Process, p.Copies = g.copies.note(p.AgentID, callerOf(r), p.LastPoll)
+func (g *Registry) NoteProcess(instance, remoteAddr string, p *api.Presence) {
+	p.Process, p.Copies = g.copies.note(p.AgentID, callerOf(instance, remoteAddr), p.LastPoll)
 }
 
 // loopRestarts is the number of restarts in quick succession that count as a loop.
@@ -55,11 +54,10 @@ const loopRestarts = 4
 func RestartsInALoop(p *api.Presence) bool { return p.Process.Restarts >= loopRestarts }
 
 // callerOf returns the process that sent a request.
-func callerOf(r *http.Request) caller {
-	instance := r.Header.Get(api.HeaderInstance)
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
+func callerOf(instance, remoteAddr string) caller {
+	host, _, err := net.SplitHostPort(remoteAddr)
 	if err != nil {
-		host = r.RemoteAddr
+		host = remoteAddr
 	}
 	return caller{instance[:min(len(instance), maxInstance)], host}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -35,17 +36,36 @@ func (t *Tracker) siteOf(id pki.Identity, addr string, local []string) string {
 // siteLease is the announce interval used to derive the lease that is sent with a site's list.
 const siteLease = 3 * time.Second
 
-// listSite answers an announce of api.SiteSwarm with the other machines of the agent's site.
+// listSite answers an announce of api.SiteSwarm with the other machines of the agent's site. Each node
+// knows those that poll it, so all nodes of the region are asked.
 func (t *Tracker) listSite(ctx context.Context, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
 	if a.Site == "" {
 		return api.AnnounceResponse{}
 	}
 	a.Left, a.Lasting = 1, true // complete members would not see each other
-	listed := t.announceSite(ctx, api.SiteSwarm, a, now).Peers
-	return api.AnnounceResponse{
-		Peers:    slices.DeleteFunc(listed, func(p api.SwarmPeer) bool { return !p.SameSite }),
-		Labelled: t.siteLabel(a.ID) != "", Lease: t.lease(a.ID, a.Site, siteLease),
+	listed, others := t.members.Announce(api.SiteSwarm, a.member(), now), t.otherNodes()
+	a.ForSite = true
+	answers := make([]api.AnnounceResponse, len(others))
+	var wg sync.WaitGroup
+	for i, n := range others {
+		wg.Go(func() { answers[i], _ = t.forward(ctx, n, api.SiteSwarm, a) })
 	}
+	wg.Wait()
+	resp := api.AnnounceResponse{Labelled: t.siteLabel(a.ID) != "", Lease: t.lease(a.ID, a.Site, siteLease)}
+	for _, answer := range append(answers, listed) {
+		resp.Peers = withNeighbours(resp.Peers, answer.Peers)
+	}
+	return resp
+}
+
+// withNeighbours appends the peers of the caller's site that are not listed yet.
+func withNeighbours(listed, peers []api.SwarmPeer) []api.SwarmPeer {
+	for _, p := range peers {
+		if p.SameSite && !slices.ContainsFunc(listed, func(l api.SwarmPeer) bool { return l.ID == p.ID }) {
+			listed = append(listed, p)
+		}
+	}
+	return listed
 }
 
 // siteLabel returns the label site of an agent; empty if it has none.

@@ -32,6 +32,7 @@ type Tracker struct {
 	log      hclog.Logger
 
 	reports                  *reports
+	seeders                  seeders
 	fetchers                 fetcherCache
 	ranges                   ranges
 	saturation               saturation
@@ -56,7 +57,7 @@ type Config struct {
 func New(cfg Config) *Tracker {
 	return &Tracker{
 		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, members: cfg.Members, upload: cfg.Upload, download: cfg.Download,
-		log: cfg.Logger, reports: newReports(), siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
+		log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
 	}
 }
 
@@ -66,6 +67,7 @@ func (t *Tracker) Sweep(now time.Time) {
 	t.siteDownload.Sweep(now)
 	t.siteUpload.Sweep(now)
 	t.reports.sweep(now)
+	t.seeders.sweep(now)
 }
 
 // Announce answers an agent's announce with peers of its own region. The agent's ID and

@@ -112,12 +112,13 @@ func (t *Tracker) remoteSource(hash, region string) (first gossip.Member) {
 }
 
 // announce forwards an agent's announce to the home node. If the home node does not
-// answer, this node's tracker does.
+// answer, this node's tracker does. It also does once an agent that polls this node has the
+// payload: the region then needs no WAN fetcher, and only this node knows that agent.
 func (t *Tracker) announce(ctx context.Context, hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
 	if a.Region == t.replica.Region {
 		return t.complete(hash, a, t.announceSite(ctx, hash, a, now), now)
 	}
-	if home := t.homeNode(hash, a.Region); home.ID != t.replica.ID {
+	if home := t.homeNode(hash, a.Region); home.ID != t.replica.ID && !t.members.Seeded(hash, a.Region, now) {
 		if resp, ok := t.forward(ctx, home, hash, a); ok {
 			return resp
 		}
@@ -140,6 +141,7 @@ func (t *Tracker) announceSite(ctx context.Context, hash string, a forwardedAnno
 	if home := t.siteHome(a.Site); home.ID != "" {
 		a.ForSite = true
 		if all, ok := t.forward(ctx, home, hash, a); ok {
+			all.Peers = withNeighbours(all.Peers, resp.Peers) // seeders are listed only at the node that they poll
 			return all
 		}
 	}
@@ -153,12 +155,15 @@ func (t *Tracker) siteHome(site string) (home gossip.Member) {
 		return home
 	}
 	nodes, ids := map[string]gossip.Member{}, []string{t.replica.ID}
-	for _, m := range t.nodes.AliveByID() {
-		if m.Region == t.replica.Region && m.ID != t.replica.ID {
-			nodes[m.ID], ids = m, append(ids, m.ID)
-		}
+	for _, m := range t.otherNodes() {
+		nodes[m.ID], ids = m, append(ids, m.ID)
 	}
 	return nodes[payloads.Keeper(site, ids)]
+}
+
+// otherNodes returns the other living nodes of this region.
+func (t *Tracker) otherNodes() []gossip.Member {
+	return slices.DeleteFunc(slices.Clone(t.nodes.AliveByID()), func(m gossip.Member) bool { return m.Region != t.replica.Region || m.ID == t.replica.ID })
 }
 
 // forward passes an announce to another node. ok is false if that node does not answer.

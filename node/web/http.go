@@ -76,6 +76,12 @@ type Tagged struct {
 // will use it again within seconds.
 type Kept struct{ Value any }
 
+// Last is a response after which the connection is closed, because the caller will not need it for long.
+type Last struct{ Value any }
+
+// Terse is a response without any header that HTTP does not require, for a route on which each byte counts.
+type Terse []byte
+
 // IfMatch reads the version that a change is based on from the If-Match header. Without
 // one, version stays unchanged.
 func IfMatch(r *http.Request, version *uint64) error {
@@ -111,7 +117,6 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
 		ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
-		api.SetTraceparent(ctx, w.Header())
 		if limit > 0 {
 			r.Body = http.MaxBytesReader(w, r.Body, limit)
 			rc := http.NewResponseController(w)
@@ -133,9 +138,16 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 		}
 		srv.observe(r.Pattern, status, time.Since(start))
 		warned.addTo(w.Header())
-		if kept, ok := out.(Kept); ok {
+		switch wrapped := out.(type) {
+		case Kept:
 			w.Header().Del("Connection")
-			out = kept.Value
+			out = wrapped.Value
+		case Last:
+			w.Header().Set("Connection", "close")
+			out = wrapped.Value
+		}
+		if _, terse := out.(Terse); !terse {
+			api.SetTraceparent(ctx, w.Header())
 		}
 		if s, ok := out.(Stream); ok {
 			if err := s.send(w); err != nil {
@@ -180,6 +192,11 @@ func Bounded(h http.Handler) http.Handler {
 }
 
 func writeAnswer(w http.ResponseWriter, status int, out any) {
+	if terse, ok := out.(Terse); ok {
+		w.Header()["Date"], w.Header()["Content-Type"] = nil, nil
+		_, _ = w.Write(terse)
+		return
+	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	if raw, ok := out.(Raw); ok {

@@ -73,10 +73,24 @@ func (s *swarm) group(p location) *group {
 	return c
 }
 
-// update records an announce and returns the stored member.
+// record records an announce, and returns the stored member with its groups.
+func (s *swarm) record(m Member, now time.Time) (self *Member, region, site *group) {
+	self = s.update(m, now)
+	region, site = s.group(location{region: m.Region}), &group{}
+	if m.Site != "" {
+		site = s.group(location{m.Region, m.Site})
+	}
+	self.inSite = self.counts(site.size()-1, now)
+	return self, region, site
+}
+
+// update stores an announce and returns the stored member.
 func (s *swarm) update(m Member, now time.Time) *Member {
 	m.lastSeen, m.joined, m.lastProgress, m.lastNeighbour = now, now, now, now
 	o := s.byID[m.ID]
+	if o != nil && m.Standing == nil {
+		m.Standing = o.Standing
+	}
 	if o != nil && now.Sub(o.lastSeen) <= fetcherExpiry {
 		m.joined, m.inSite = o.joined, o.inSite
 		if m.Left >= o.Left {

@@ -60,6 +60,8 @@ type Member struct {
 	Exchange bool
 	// Lasting says that the member announces rarely, and is remembered for longer.
 	Lasting bool
+	// Standing keeps the member without announces. It is optional, and later announces keep it.
+	Standing *Standing
 
 	lastSeen      time.Time
 	lastProgress  time.Time // time of the last announce with fewer bytes missing
@@ -100,13 +102,7 @@ func (t *Tracker) swarm(infoHash string) *swarm {
 func (t *Tracker) Announce(infoHash string, m Member, now time.Time) api.AnnounceResponse {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.swarm(infoHash)
-	self := s.update(m, now)
-	region, site := s.group(location{region: m.Region}), &group{}
-	if m.Site != "" {
-		site = s.group(location{m.Region, m.Site})
-	}
-	self.inSite = self.counts(site.size()-1, now)
+	self, region, site := t.swarm(infoHash).record(m, now)
 	resp := api.AnnounceResponse{Interval: api.Duration(seedInterval), Size: 1, SiteOnly: self.inSite && !m.Exchange}
 	if m.Left > 0 {
 		resp.Interval = api.Duration(leechIntervalFor(len(region.leechers)))
@@ -135,12 +131,14 @@ func (t *Tracker) Announce(infoHash string, m Member, now time.Time) api.Announc
 	return resp
 }
 
+// present reports whether a member has given a recent sign of life.
+func (m *Member) present(now time.Time) bool {
+	return now.Sub(m.lastSeen) <= memberExpiry || m.Standing.Holds(now)
+}
+
 // expired reports whether a member has missed several announces.
 func (m *Member) expired(now time.Time) bool {
-	if m.Lasting {
-		return now.Sub(m.lastSeen) > 3*lastingInterval
-	}
-	return now.Sub(m.lastSeen) > memberExpiry
+	return !m.present(now) && (!m.Lasting || now.Sub(m.lastSeen) > 3*lastingInterval)
 }
 
 // counts reports whether a member can rely on its neighbours. If so, it gets each piece from the
@@ -206,7 +204,7 @@ func (t *Tracker) Members(infoHash, region string, now time.Time) (list []api.Sw
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.swarm(infoHash).group(location{region: region})
-	for _, m := range t.draw(c, func(m *Member) bool { return now.Sub(m.lastSeen) <= memberExpiry }) {
+	for _, m := range t.draw(c, func(m *Member) bool { return m.present(now) }) {
 		list = append(list, api.SwarmPeer{ID: m.ID, Node: m.Node, Addr: m.Addr})
 	}
 	return list
@@ -231,7 +229,7 @@ func (t *Tracker) WANFetcher(infoHash, region string, withNodes bool, wait time.
 	for i := range c.size() {
 		o := c.member(i)
 		silent := now.Sub(o.lastSeen)
-		if o.Left == 0 && silent <= memberExpiry { // a seed announces rarely
+		if o.Left == 0 && o.present(now) { // a seed announces rarely
 			delete(s.fetchers, region)
 			return ""
 		}

@@ -1,0 +1,143 @@
+package shortpoll
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"redflag/api"
+)
+
+// Client sends requests to one node, as api.Client does.
+type Client interface {
+	Server() string
+	Do(ctx context.Context, method, path string, in, out any) error
+	Exchange(ctx context.Context, path, contentType string, body []byte, limit int64) ([]byte, error)
+	Raw(ctx context.Context, path string, limit int64) ([]byte, error)
+}
+
+// Sender sends the polls of one agent, each in the shortest form that its node understands. The zero value is
+// ready. It is for one goroutine.
+type Sender struct {
+	server string // has answered last, and knows short polls; empty if the next poll must be plain JSON
+
+	answer api.PollResponse // the Lasting parts of the last answer
+	poll   digest           // of the poll that answer.Repeat names
+	swarms []digest         // of the reports about swarms that came with that poll
+	scan   []byte           // the Dictionary of the last scan that a node has accepted
+}
+
+type digest [sha256.Size]byte
+
+func digestOf(v any) digest {
+	b, _ := json.Marshal(v) // if that fails, so does the whole poll, and nothing is repeated
+	return sha256.Sum256(b)
+}
+
+// errUnknownPoll says that the node no longer remembers the poll.
+var errUnknownPoll = errors.New("the node needs the whole poll")
+
+// Poll sends req, and fills resp. path is the route of a whole poll.
+func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollRequest, resp *api.PollResponse) error {
+	same := Repeatable(req)
+	same.LastIndex, same.Readiness = 0, Gauges{}.In(req.Readiness) // the node knows the index that it has sent
+	poll, swarms := digestOf(same), make([]digest, len(req.Swarms))
+	for i := range req.Swarms {
+		swarms[i] = digestOf(&req.Swarms[i])
+	}
+	known, err := s.server == c.Server(), errUnknownPoll
+	if known && poll == s.poll && !s.hasNews(req, swarms) {
+		err = s.repeat(ctx, c, req, resp)
+	}
+	if known && errors.Is(err, errUnknownPoll) {
+		err = s.sendPacked(ctx, c, path, req, resp)
+	}
+	if code := api.CodeOf(err); !known || code == api.CodeInvalid || code == api.CodeNotFound { // a node may have been downgraded
+		*resp = api.PollResponse{}
+		err = c.Do(ctx, http.MethodPost, path, req, resp)
+	}
+	if err != nil {
+		if s.poll = (digest{}); api.CodeOf(err) == api.CodeBehind { // a restored node reads who it does not know from plain polls
+			s.server = ""
+		}
+		return err
+	}
+	s.server, s.answer, s.poll, s.swarms = "", Lasting(resp), poll, swarms
+	if validName(resp.Repeat) {
+		s.server = c.Server()
+	}
+	for _, r := range req.Reports {
+		if r.Inventory != nil && !r.Inventory.Unknown() && slices.Contains(resp.Accepted, r.ID) {
+			s.scan = Dictionary(r.Inventory)
+		}
+	}
+	return nil
+}
+
+// hasNews reports whether a poll has parts that Repeatable leaves out, and that the node does not have. A
+// download reports on its swarm even if it stands still.
+func (s *Sender) hasNews(req *api.PollRequest, swarms []digest) bool {
+	return len(req.Reports) > 0 || len(req.Incidents) > 0 || len(req.Trust.CSR) > 0 || req.Activity == api.ActivityDownloading ||
+		(req.Seeding != nil && req.Seeding.InfoHashes != nil) ||
+		slices.ContainsFunc(swarms, func(d digest) bool { return !slices.Contains(s.swarms, d) })
+}
+
+func (s *Sender) repeat(ctx context.Context, c Client, req *api.PollRequest, resp *api.PollResponse) error {
+	b, err := c.Raw(ctx, Path+"?"+query(s.answer.Repeat, gaugesOf(req.Readiness)), api.MaxBody)
+	switch {
+	case err != nil:
+		return err
+	case len(b) == 0:
+		return errUnknownPoll
+	case b[0] == '{':
+		return decode(b, resp)
+	}
+	*resp = s.answer
+	return parseUnchanged(b, resp)
+}
+
+func (s *Sender) sendPacked(ctx context.Context, c Client, path string, req *api.PollRequest, resp *api.PollResponse) error {
+	plain, err := json.Marshal(req)
+	if err != nil {
+		return err
+	}
+	body, contentType, to := plain, "application/json", path
+	var dictionary []byte
+	if len(plain) > packAbove {
+		if len(s.scan) > 0 && slices.ContainsFunc(req.Reports, func(r api.Report) bool { return r.Inventory != nil }) {
+			dictionary, to = s.scan, withQuery(path, QueryScan+"="+Digest(s.scan))
+		}
+		if body, err = pack(plain, dictionary); err != nil {
+			return err
+		}
+		contentType = Packed
+	}
+	b, err := c.Exchange(ctx, to, contentType, body, api.MaxBody)
+	if dictionary != nil && api.CodeOf(err) == api.CodeStale { // the node has another scan
+		s.scan = nil
+		return s.sendPacked(ctx, c, path, req, resp)
+	}
+	if err != nil {
+		return err
+	}
+	return decode(b, resp)
+}
+
+func withQuery(path, parameter string) string {
+	if strings.Contains(path, "?") {
+		return path + "&" + parameter
+	}
+	return path + "?" + parameter
+}
+
+func decode(b []byte, resp *api.PollResponse) error {
+	*resp = api.PollResponse{}
+	if err := json.Unmarshal(b, resp); err != nil {
+		return api.Errorf(api.CodeIndeterminate, "decode answer: %v", err)
+	}
+	return nil
+}
