@@ -23,8 +23,10 @@ type Cluster struct {
 	transport  transport
 	leadership *leadership
 	batcher    *batcher
+	contacts   contacts
 
 	peerClosed    chan struct{} // signals that a peer has closed a connection
+	tickWanted    chan struct{} // signals that a peer needs a Tick
 	leaderMovedAt atomic.Int64  // when this node last transferred leadership to the preferred region, in Unix nanoseconds
 
 	opened   chan struct{}   // closed once raft is set
@@ -50,7 +52,7 @@ func Open(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		cfg: cfg, storage: s, leadership: newLeadership(), peerClosed: make(chan struct{}, 1),
+		cfg: cfg, storage: s, leadership: newLeadership(), peerClosed: make(chan struct{}, 1), tickWanted: make(chan struct{}, 1),
 		opened: make(chan struct{}), done: make(chan struct{}), broken: make(chan error, 1), failed: make(chan error, 1),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -74,6 +76,7 @@ func Open(cfg Config) (*Cluster, error) {
 	c.stopRaft = sync.OnceValue(func() error {
 		defer stopped()
 		defer close(c.done)
+		defer c.transport.CloseStreams() // its idle connections
 		return c.raft.Shutdown().Error() // closes the transport too
 	})
 	c.workers.Go(func() { c.leadership.watch(notify, c.done) })
@@ -81,6 +84,8 @@ func Open(cfg Config) (*Cluster, error) {
 	c.workers.Go(c.tick)
 	c.workers.Go(c.announce)
 	c.workers.Go(c.watchLeader)
+	c.workers.Go(c.followQuietly)
+	c.workers.Go(c.knock)
 	c.workers.Go(func() { c.batcher.run(c.running) })
 	return c, nil
 }

@@ -85,7 +85,7 @@ func TestElectProposeForward(t *testing.T) {
 
 	require.Eventually(t, func() bool {
 		status := c.Node(c.Follower()).Status()
-		return status.LeaderID == fmt.Sprintf("n%d", c.Leader()) && len(status.Voters) == 3 && !status.LastContact.IsZero()
+		return status.LeaderID == fmt.Sprintf("n%d", c.Leader()) && len(status.Voters) == 3 && c.Node(c.Follower()).LeaderOverdue() < time.Minute
 	}, 10*time.Second, 10*time.Millisecond)
 	require.Less(t, c.Node(c.Follower()).Stale(), time.Minute)
 	require.ErrorIs(t, c.Node(0).Bootstrap(), consensus.ErrBootstrapped)

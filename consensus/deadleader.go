@@ -58,11 +58,12 @@ func (s *stream) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &watchedConn{Conn: conn, onClose: s.cluster.suspectLeader}, nil
+	return &watchedConn{Conn: conn, onClose: s.cluster.notePeerClosed}, nil
 }
 
-// suspectLeader makes watchLeader check the leader.
-func (c *Cluster) suspectLeader() {
+// notePeerClosed makes watchLeader check the leader. If this node leads, the peer may have knocked.
+func (c *Cluster) notePeerClosed() {
+	c.tickSoon()
 	select {
 	case c.peerClosed <- struct{}{}:
 	default: // a check is already pending

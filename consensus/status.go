@@ -26,7 +26,6 @@ type Status struct {
 	LastIndex    uint64        // of this node's log
 	CommitIndex  uint64        // highest index that this node knows to be committed
 	AppliedIndex uint64        // of the state; it does not count Raft's own entries
-	LastContact  time.Time     // with the leader; zero if there was none
 	SlowestApply time.Duration // longest time that applying one entry blocked readers, since Open
 	Voters       []Server
 	NonVoters    []Server // replicate the state but do not vote, or not yet
@@ -45,7 +44,6 @@ func (c *Cluster) Status() Status {
 		LastIndex:    c.raft.LastIndex(),
 		CommitIndex:  c.raft.CommitIndex(),
 		AppliedIndex: c.State().Applied(),
-		LastContact:  c.raft.LastContact(),
 		SlowestApply: c.fsm.slowestApply(),
 	}
 	f := c.raft.GetConfiguration()
@@ -68,19 +66,14 @@ func (c *Cluster) QueueDepth() int { return len(c.batcher.queue) }
 
 // reportEnded reports finished commands to Config.Ended if this node leads.
 func (c *Cluster) reportEnded(outcomes []state.Outcome) {
-	select {
-	case <-c.opened: // before that Raft replays entries that were counted earlier
-	default:
-		return
-	}
-	if c.IsLeader() {
+	if c.isOpen() && c.IsLeader() { // while it opens, Raft replays entries that were counted earlier
 		c.cfg.Ended(outcomes)
 	}
 }
 
 // Stale returns the time since this node last applied a leader's Tick. The leader
-// sends one every 2 s, so this is the age of the state to within 2 s. Before the
-// first Tick since Open it is the largest Duration.
+// sends one at least every IdleTick, so this is the age of the state to within that
+// time. Before the first Tick since Open it is the largest Duration.
 func (c *Cluster) Stale() time.Duration {
 	at := c.fsm.tickedAt()
 	if at.IsZero() {

@@ -181,10 +181,7 @@ func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]
 	var wg sync.WaitGroup
 	for id, s := range servers {
 		wg.Go(func() {
-			stats, err := p.cluster.Stats(), error(nil)
-			if string(id) != p.cluster.cfg.NodeID {
-				stats, err = p.Stats(ctx, s.Ext.(Member))
-			}
+			stats, err := p.statsOf(ctx, s.Ext.(Member))
 			if err != nil {
 				return
 			}
@@ -197,6 +194,18 @@ func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]
 	mu.Lock()
 	defer mu.Unlock()
 	return maps.Clone(out)
+}
+
+// statsOf returns the position of a node. It asks the node only if its answers to Raft do not tell.
+func (p *pilot) statsOf(ctx context.Context, m Member) (Stats, error) {
+	c := p.cluster
+	if m.ID == c.cfg.NodeID {
+		return c.Stats(), nil
+	}
+	if late, k := c.overdue(m.ID); late < c.cfg.Timeout && k.lastIndex > 0 {
+		return Stats{LastIndex: k.lastIndex, LastTerm: k.lastTerm, LastContact: late}, nil
+	}
+	return p.Stats(ctx, m)
 }
 
 // RemoveFailedServer implements autopilot.ApplicationIntegration.

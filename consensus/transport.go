@@ -110,7 +110,12 @@ func (a advertised) String() string { return string(a) }
 // election. Raft sends each of them once, and an idle connection may lead to a
 // process that has died; a lost vote then costs a whole timeout. Requesting the
 // same vote twice is harmless.
-type transport struct{ *raft.NetworkTransport }
+//
+// It also spares the peers needless messages; see pace.go.
+type transport struct {
+	*raft.NetworkTransport
+	cluster *Cluster
+}
 
 // RequestVote implements raft.Transport.
 func (t transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
@@ -146,5 +151,5 @@ func newTransport(c *Cluster) transport {
 		MaxPool:               pooled,
 		Timeout:               rpcTimeout,
 		Logger:                c.cfg.Logger.Named("raft-net"),
-	})}
+	}), c}
 }

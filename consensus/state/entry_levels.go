@@ -50,6 +50,10 @@ const (
 	// operators can accept the latter.
 	LevelCaveats = 10
 
+	// LevelQuiet is the level from which Ticks are rare while they have no work, a node that must not vote gets
+	// no heartbeats, and the leases of coordinators last as long as there is a leader that does not end them.
+	LevelQuiet = 10
+
 	// LevelNames is the level from which nodes serve the routes under their current names. Below it,
 	// nodes use the old names in their requests.
 	LevelNames = 9

@@ -23,3 +23,41 @@ func (Tick) apply(t *tx) []*api.Error {
 type tickRow struct {
 	At time.Time `cbor:"1,keyasint"`
 }
+
+// TickDue reports whether a Tick at now would expire or delete something.
+func (m *Machine) TickDue(now time.Time) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.closed {
+		return false
+	}
+	if next := m.index.settings.nextExpiry; !next.IsZero() && !now.Before(next) {
+		return true
+	}
+	if p, ok := m.firstPosition(keyDeadline); ok && p.order <= nanos(now) {
+		return true
+	}
+	p, ok := m.firstPosition(keyEnded)
+	if !ok {
+		return false
+	}
+	// A row that cannot be read counts as old. The Tick then meets the same error, and reports it.
+	var whole endedRow
+	var command executionRow
+	if p.whole {
+		_, _ = getRow(m.db, p.key(keyEnded), &whole)
+		return m.index.isOld(whole.At, now)
+	}
+	_, _ = getRow(m.db, executionKey(p.rollout, p.ordinal), &command)
+	return m.index.isOld(command.EndedAt, now)
+}
+
+// firstPosition returns the first position in the index of deadlines or of ends.
+func (m *Machine) firstPosition(kind byte) (first position, found bool) {
+	from, to := kindSpan(kind)
+	err := scanRows(m.db, from, to, func(key, _ []byte) (bool, error) {
+		first, found = parsePosition(key)
+		return !found, nil
+	})
+	return first, found && err == nil
+}

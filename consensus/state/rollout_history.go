@@ -112,8 +112,7 @@ func (t *tx) trim(budget int) {
 
 // trimPosition deletes what is at p if it is old enough, and reports whether it was.
 func (t *tx) trimPosition(p position) bool {
-	age := max(t.machine.index.clusterSettings().Duration(api.SettingHistoryAge), archiveGrace)
-	expired := func(end time.Time) bool { return t.now.Sub(end) > age }
+	expired := func(end time.Time) bool { return t.machine.index.isOld(end, t.now) }
 	if p.whole {
 		var row endedRow
 		t.get(p.key(keyEnded), &row)
@@ -130,6 +129,11 @@ func (t *tx) trimPosition(p position) bool {
 	t.trimExecution(p, &row)
 	t.putHistoryCount(p.ordinal, max(0, t.historyCount(p.ordinal)-1))
 	return t.err == nil
+}
+
+// isOld reports whether what has finished at end is due for deletion.
+func (x *index) isOld(end, now time.Time) bool {
+	return now.Sub(end) > max(x.clusterSettings().Duration(api.SettingHistoryAge), archiveGrace)
 }
 
 // endedRow is the value for a whole rollout in the index of ends.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -133,6 +134,27 @@ func TestExpiryIsBounded(t *testing.T) {
 	got, _ = r.Rollout("r1")
 	require.Equal(t, n, got.Counts[api.StateTimedOut])
 	require.Equal(t, api.RolloutDone, got.State)
+}
+
+// The leader commits no Tick between two idle ones unless TickDue says that it has work.
+func TestTickIsDueExactlyWhenItChangesSomething(t *testing.T) {
+	r := fleet(t)
+	r.must(planned(rollout("r2", api.Selector{All: true}), api.Plan{Timeout: api.Duration(time.Hour)}))
+	r.must(lease("a1", "r2:a1"), lease("a2", "r1:a2"), report("a2", says("p", "r1:a2", api.StateSucceeded)))
+	worked := 0
+	for step := time.Minute; step < 400*24*time.Hour; step += step / 4 {
+		r.now = r.now.Add(step)
+		due, before := r.TickDue(r.now.Add(time.Second)), r.rows()
+		r.must(Tick{})
+		after := r.rows()
+		delete(before, string(keyTick))
+		delete(after, string(keyTick))
+		require.Equal(t, !maps.Equal(before, after), due, "after %s", r.now.Sub(epoch))
+		if due {
+			worked++
+		}
+	}
+	require.GreaterOrEqual(t, worked, 3, "a command, the rollouts and their history")
 }
 
 func TestRetries(t *testing.T) {
