@@ -28,6 +28,9 @@ type Config struct {
 	Listener net.Listener
 	// Dial opens an authenticated stream to the node at a mesh address.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Vouches reports whether there is other evidence that a node lives, so that it needs no ping.
+	// It may be nil.
+	Vouches func(id string) bool
 	// Logger also gets the log lines of memberlist.
 	Logger hclog.Logger
 }
@@ -39,6 +42,7 @@ type Gossip struct {
 	members  *members
 	delegate *delegate
 	places   *positions
+	vouching *vouching
 
 	mu     sync.Mutex // serializes SetLoad, Leave and Close
 	me     Member
@@ -75,6 +79,7 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 	}
 	known := newMembers(conf.GossipToTheDeadTime, places)
 	t := newTransport(cfg, addrs[0], known.route)
+	t.vouching.patience = conf.ProbeTimeout * 9 / 10
 
 	conf.Name = cfg.Self.ID
 	conf.Transport = t
@@ -90,7 +95,7 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 	if err != nil {
 		return nil, errors.Join(err, t.Shutdown())
 	}
-	return &Gossip{self: cfg.Self.MeshAddr, list: list, members: known, delegate: self, places: places, me: cfg.Self}, nil
+	return &Gossip{self: cfg.Self.MeshAddr, list: list, members: known, delegate: self, places: places, vouching: &t.vouching, me: cfg.Self}, nil
 }
 
 // Join exchanges the membership with the nodes at addrs, and returns how many
@@ -152,6 +157,9 @@ func (g *Gossip) Distances(id string) map[string]time.Duration {
 	}
 	return g.places.distances(id)
 }
+
+// Doubt makes this node ping another one for a while, even if Config.Vouches speaks for it.
+func (g *Gossip) Doubt(id string) { g.vouching.doubt(id) }
 
 // loadStep is the least change of the load that is announced, in percent.
 const loadStep = 5

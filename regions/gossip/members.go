@@ -18,6 +18,9 @@ type Member struct {
 	Region   string
 	MeshAddr string // host:port
 	Version  string
+	// Started tells one run of a node from the next: it is the time of its start in Unix milliseconds.
+	// It is 0 for nodes of earlier versions.
+	Started int64
 	// API is the host:port of the node's API for operators; empty if other machines cannot
 	// reach it, or if the cluster's CA has not signed its certificate.
 	API string
@@ -67,7 +70,7 @@ func (m *members) NotifyJoin(n *memberlist.Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.byID[n.Name] = entry{Member: Member{
-		ID: n.Name, Region: d.Region, MeshAddr: d.MeshAddr, Version: d.Version, API: d.API, Load: d.Load, Alive: true,
+		ID: n.Name, Region: d.Region, MeshAddr: d.MeshAddr, Version: d.Version, API: d.API, Load: d.Load, Started: d.Started, Alive: true,
 	}}
 }
 

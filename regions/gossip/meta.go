@@ -20,6 +20,7 @@ type meta struct {
 	Version  string `cbor:"3,keyasint,omitempty"`
 	Load     int    `cbor:"4,keyasint,omitempty"`
 	API      string `cbor:"5,keyasint,omitempty"`
+	Started  int64  `cbor:"6,keyasint,omitempty"`
 }
 
 // maxLoad bounds the load that a node may announce, in percent.
@@ -43,7 +44,7 @@ var metaMode = func() cbor.DecMode {
 var errMeta = errors.New("malformed node description")
 
 func encodeMeta(m Member) ([]byte, error) {
-	b, err := cbor.Marshal(meta{Region: m.Region, MeshAddr: m.MeshAddr, Version: m.Version, Load: m.Load, API: m.API})
+	b, err := cbor.Marshal(meta{Region: m.Region, MeshAddr: m.MeshAddr, Version: m.Version, Load: m.Load, API: m.API, Started: m.Started})
 	if err != nil {
 		return nil, fmt.Errorf("encode node description: %w", err)
 	}

@@ -14,8 +14,7 @@ const (
 	writeTimeout = 5 * time.Second
 	// flushTimeout is how long Shutdown waits for queued packets.
 	flushTimeout = time.Second
-	// idleTimeout closes a stream without packets. In a cluster of up to thirty
-	// nodes every pair exchanges packets more often.
+	// idleTimeout closes a stream without packets.
 	idleTimeout = 2 * time.Minute
 	// After a failed dial the next one follows after minBackoff, and the delay
 	// doubles up to maxBackoff.

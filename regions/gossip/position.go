@@ -1,7 +1,7 @@
 package gossip
 
 import (
-	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,12 +12,14 @@ import (
 
 // positions estimates round trips between nodes by network coordinates: Vivaldi
 // (Dabek et al., SIGCOMM 2004). It uses the pings that memberlist sends anyway,
-// and each answer contains the other node's coordinate.
+// and each answer contains the other node's coordinate. Coordinates need many pings to
+// settle, so this node's own round trips are taken as measured.
 type positions struct {
 	here *coordinate.Client
 
-	mu   sync.Mutex
-	byID map[string]*coordinate.Coordinate // as last received
+	mu    sync.Mutex
+	byID  map[string]*coordinate.Coordinate // as last received
+	trips map[string][]time.Duration        // the last keptTrips measurements, by node ID
 }
 
 // position is an encoded coordinate. Its lengths are in seconds.
@@ -31,12 +33,15 @@ type position struct {
 // maxPosition bounds an encoded position, in bytes.
 const maxPosition = 256
 
+// keptTrips is the number of measurements of which the shortest counts. A ping takes longer if it has to open a stream.
+const keptTrips = 3
+
 func newPositions() (*positions, error) {
 	here, err := coordinate.NewClient(coordinate.DefaultConfig())
 	if err != nil {
 		return nil, err
 	}
-	return &positions{here: here, byID: map[string]*coordinate.Coordinate{}}, nil
+	return &positions{here: here, byID: map[string]*coordinate.Coordinate{}, trips: map[string][]time.Duration{}}, nil
 }
 
 // AckPayload implements memberlist.PingDelegate.
@@ -50,7 +55,7 @@ func (p *positions) AckPayload() []byte {
 }
 
 // NotifyPingComplete implements memberlist.PingDelegate. Older nodes send no
-// position.
+// position, and an answer that this node has made itself has none.
 func (p *positions) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payload []byte) {
 	c, err := decodePosition(payload)
 	if err != nil {
@@ -62,6 +67,8 @@ func (p *positions) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, pa
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.byID[n.Name] = c
+	trips := append(p.trips[n.Name], rtt)
+	p.trips[n.Name] = trips[max(0, len(trips)-keptTrips):]
 }
 
 func decodePosition(b []byte) (*coordinate.Coordinate, error) {
@@ -82,24 +89,19 @@ func (p *positions) forget(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.byID, id)
+	delete(p.trips, id)
 }
 
 // distances returns the estimated round trip from one node to each node with a
 // known position. from is a node ID, or empty for this node.
 func (p *positions) distances(from string) map[string]time.Duration {
 	p.mu.Lock()
-	byID := maps.Clone(p.byID)
-	p.mu.Unlock()
-	center := p.here.GetCoordinate()
-	if from != "" {
-		center = byID[from]
-	}
+	defer p.mu.Unlock()
 	out := map[string]time.Duration{}
-	if center == nil {
-		return out
-	}
-	for id, c := range byID {
-		if id != from {
+	for id, c := range p.byID {
+		if from == "" {
+			out[id] = max(slices.Min(p.trips[id]), time.Microsecond) // 0 would mean unknown
+		} else if center := p.byID[from]; center != nil && id != from {
 			out[id] = center.DistanceTo(c)
 		}
 	}

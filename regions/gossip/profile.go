@@ -24,5 +24,7 @@ func profile() *memberlist.Config {
 	// Messages have a few hundred bytes, and without compression the size of a
 	// stream on the wire bounds its content.
 	conf.EnableCompression = false
+	// The exchange of the whole membership only repairs lost broadcasts, and costs a handshake.
+	conf.PushPullInterval = time.Hour
 	return conf
 }

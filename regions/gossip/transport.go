@@ -50,6 +50,7 @@ type transport struct {
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
 	wg       sync.WaitGroup
+	vouching vouching
 
 	mu    sync.Mutex
 	peers map[string]*peer      // by address
@@ -67,6 +68,8 @@ func newTransport(cfg Config, self netip.AddrPort, route func(memberlist.Address
 		streams: make(chan net.Conn),
 		peers:   map[string]*peer{},
 		conns:   map[net.Conn]struct{}{},
+
+		vouching: vouching{vouches: cfg.Vouches, doubted: map[string]time.Time{}, measured: map[string]series{}},
 	}
 	t.wg.Go(t.accept)
 	return t
@@ -86,7 +89,9 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 // never returns an error: after an error other than net.OpError, memberlist would
 // end the probe without a result, and a dead node would stay alive.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	t.send(t.route(a), b)
+	if !t.answerHere(b, a.Name) {
+		t.send(t.route(a), b)
+	}
 	return time.Now(), nil
 }
 
@@ -224,6 +229,7 @@ func (t *transport) receive(conn net.Conn) {
 		if _, err := io.ReadFull(conn, buf); err != nil {
 			return
 		}
+		t.vouching.noteDoubts(split(buf))
 		select {
 		case t.packets <- &memberlist.Packet{Buf: buf, From: conn.RemoteAddr(), Timestamp: time.Now()}:
 		case <-t.ctx.Done():
