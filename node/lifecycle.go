@@ -160,6 +160,10 @@ func (n *Node) openCluster(ctx context.Context, b *identity.Bootstrap) (*consens
 	n.replica = &replica.Replica{Self: n.self, Cluster: cluster, Export: n.export}
 	// n.replica.State() must be called each time: restoring a snapshot replaces the state.
 	n.identity.Credentials().SetRevoked(func(keyID string) bool { return n.replica.State().Revoked(keyID) })
+	n.port.SpareLinks(func(id string) bool {
+		other, _ := n.replica.State().Node(id)
+		return other.NonVoter
+	})
 	n.port.Admit(members.Enrolled(n.replica))
 	if b == nil {
 		return cluster, nil
@@ -184,12 +188,12 @@ func (n *Node) aliveAt(id string) string {
 }
 
 func (n *Node) openGossip() (*gossip.Gossip, error) {
-	self := gossip.Member{ID: n.cfg.ID, Region: n.cfg.Region, MeshAddr: n.self.MeshAddr, Version: n.cfg.Version, Alive: true}
+	self := gossip.Member{ID: n.cfg.ID, Region: n.cfg.Region, MeshAddr: n.self.MeshAddr, Version: n.cfg.Version, Started: n.startedAt.UnixMilli(), Alive: true}
 	if n.cfg.apiHasOwnCA() {
 		self.API = strings.TrimPrefix(n.apiURL, "https://")
 	}
 	g, err := gossip.Start(gossip.Config{
-		Self:     self,
+		Self: self, Vouches: n.replica.Cluster.Vouches,
 		Listener: n.port.Listener(pki.ALPNGossip), Dial: n.port.Dialer(pki.ALPNGossip), Logger: n.log.Named("gossip"),
 	})
 	if err != nil {

@@ -3,13 +3,10 @@ package node
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
-	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
-	"redflag/node/nodes"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 	"redflag/node/patching/compliance"
@@ -17,9 +14,6 @@ import (
 	"redflag/node/patching/patches"
 	"redflag/node/patching/patchsets"
 )
-
-// copyTimeout bounds a request for records. A kernel's changelog needs a minute at 64 kbit/s.
-const copyTimeout = 2 * time.Minute
 
 // observations are the parts of a node whose data is outside the replicated log.
 type observations struct {
@@ -36,7 +30,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		return nil, err
 	}
 	fixes := advisories.New(n.replica, store)
-	n.copier = observed.NewCopier(store, n.otherNodes, n.log)
+	n.copier = observed.NewCopier(store, n.nodes.Follow)
 	n.inventory = inventory.New(n.replica, store, n.copier.Copied)
 	n.patches = patches.New(n.replica, fixes)
 	n.changelogs = &advisories.Reader{Advisories: fixes, Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Logger: n.log}
@@ -65,17 +59,6 @@ func (n *Node) hasObservations() bool {
 		}
 	}
 	return n.copier.CaughtUp() >= voters/2
-}
-
-func (n *Node) otherNodes() map[string]*api.Client {
-	others := map[string]*api.Client{}
-	patient := &http.Client{Transport: n.http.Transport, Timeout: copyTimeout}
-	for _, m := range n.nodes.AliveByID() {
-		if _, member := n.replica.State().Node(m.ID); member && m.ID != n.self.ID {
-			others[m.ID] = nodes.Client(patient, m.MeshAddr)
-		}
-	}
-	return others
 }
 
 // expireObservations deletes old records once a day until ctx ends.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/node/held"
 	"redflag/node/web"
 	"redflag/trust/pki"
 )
@@ -38,7 +39,7 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 	srv := &http.Server{
 		Handler: h, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: web.BodyTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog:    n.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
-		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
+		BaseContext: func(net.Listener) context.Context { return held.UntilDone(ctx) },
 		ConnContext: web.WithWire,
 		ConnState: func(c net.Conn, s http.ConnState) {
 			if s == http.StateNew {

@@ -45,6 +45,14 @@ type Observation struct {
 // MeshObservation returns the observation of this node to the leader.
 func (ev *Events) MeshObservation(*http.Request) (any, error) { return ev.observation(), nil }
 
+// fleetRound returns the time between two rounds in which the leader compares the observations with the events.
+func (ev *Events) fleetRound() time.Duration {
+	return ev.cfg.Replica.Pause(min(ev.cfg.Replica.State().Settings().Duration(api.SettingPollIdle)/3, maxFleetRound))
+}
+
+// lookPause returns how often a node looks whether its observation has changed.
+func (ev *Events) lookPause() time.Duration { return ev.fleetRound() / 2 }
+
 func (ev *Events) observation() Observation {
 	o := observe(ev.cfg.Replica.State(), ev.cfg.Presence.Here(), time.Now())
 	o.Own = ev.Own()
@@ -144,9 +152,9 @@ func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, retu
 type observations map[string]Observation
 
 // gather returns the observations of all nodes.
-func (ev *Events) gather(ctx context.Context) observations {
+func (ev *Events) gather(ctx context.Context, others *nodes.Watched[Observation]) observations {
 	all := observations{ev.cfg.Replica.ID: ev.observation()}
-	for _, a := range nodes.Ask[Observation](ctx, ev.cfg.Nodes, nodes.Request{Path: pathObservation}) {
+	for _, a := range others.Answers(ctx) {
 		all[a.ID] = a.Value
 	}
 	return all

@@ -13,13 +13,14 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
+	"redflag/node/nodes"
 	"redflag/node/replica"
 )
 
 const (
 	// round is the time between two checks of rollouts and nodes.
 	round = 2 * time.Second
-	// maxFleetRound is the longest time between two requests for the nodes' observations.
+	// maxFleetRound is the longest time between two checks of the nodes' observations.
 	maxFleetRound = 20 * time.Second
 	// scanPause, times the number of agents, is the time between checks for missing updates, which read the disk.
 	scanPause = 10 * time.Millisecond
@@ -38,14 +39,16 @@ func (ev *Events) Watch(ctx context.Context) {
 		lost                nodeWatch
 		nextFleet, nextScan time.Time
 	)
+	others := nodes.Watch[Observation](ctx, ev.cfg.Nodes, pathObservation, ev.lookPause)
+	defer others.Stop()
 	for backoff.Sleep(ctx, ev.cfg.Replica.Pause(round)) {
 		st, now := ev.cfg.Replica.State(), time.Now()
 		if !Recorded(st) {
 			continue
 		}
 		if now.After(nextFleet) {
-			nextFleet = now.Add(ev.cfg.Replica.Pause(min(st.Settings().Duration(api.SettingPollIdle)/3, maxFleetRound)))
-			seen := ev.gather(ctx)
+			nextFleet = now.Add(ev.fleetRound())
+			seen := ev.gather(ctx, others)
 			rollouts.noteActivity(st, seen, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))

@@ -29,8 +29,8 @@ import (
 const (
 	// healthRound is the time between two rounds of checks.
 	healthRound = time.Second
-	// probeRound is how often a node compares itself with the other nodes, and measures the
-	// duration of a synced write.
+	// probeRound is how often a node measures the duration of a synced write, and decides
+	// whether to compare itself with the other nodes.
 	probeRound = 5 * time.Second
 )
 
@@ -40,6 +40,7 @@ type healthView struct {
 	settings api.Settings
 	raft     consensus.Status
 	stale    time.Duration
+	overdue  time.Duration // of the leader's next message
 	cutOff   bool
 	nodes    []api.Node
 	probes   map[string]probe // by node ID; nodes that do not answer are missing
@@ -114,6 +115,7 @@ type Monitor struct {
 	logs     *logs.Logs
 	creds    *pki.Credentials
 	log      hclog.Logger
+	created  time.Time // has a reading of the monotonic clock
 
 	mu     sync.Mutex
 	checks []api.Check
@@ -165,7 +167,7 @@ type Config struct {
 func New(cfg Config) *Monitor {
 	return &Monitor{
 		cfg: cfg, replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, metadata: cfg.Metadata, payloads: cfg.Payloads, logs: cfg.Logs,
-		creds: cfg.Credentials, log: cfg.Logger,
+		creds: cfg.Credentials, log: cfg.Logger, created: time.Now(),
 	}
 }
 
@@ -179,11 +181,14 @@ func (mon *Monitor) Last() ([]api.Check, time.Duration) {
 // Run runs the checks until ctx ends.
 func (mon *Monitor) Run(ctx context.Context) error {
 	defer mon.cfg.SaveVotingTerms()
-	nextProbe := time.Time{}
+	var nextProbe time.Time
+	var plan probePlan
 	for {
 		if now := time.Now(); now.After(nextProbe) {
 			nextProbe = now.Add(mon.replica.Pause(probeRound))
-			mon.probeOthers(ctx)
+			if plan.due(mon.situation()) {
+				mon.probeOthers(ctx)
+			}
 			mon.timeDisk()
 			mon.cfg.SaveVotingTerms()
 		}
@@ -208,6 +213,7 @@ func (mon *Monitor) view() *healthView {
 	return &healthView{
 		now: mon.cfg.Clock(), settings: mon.replica.Settings(), raft: mon.replica.Cluster.Status(), stale: mon.replica.Cluster.Stale(),
 		nodes: mon.nodes.All(), probes: mon.probes, disk: disk, rollouts: rollouts, events: unresolved, cutOff: cutOff,
+		overdue: mon.replica.Cluster.LeaderOverdue(),
 	}
 }
 

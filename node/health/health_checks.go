@@ -11,8 +11,7 @@ import (
 	"redflag/node/replica"
 )
 
-// lastContactFactor is the number of Raft timeouts without contact to the leader that is still
-// normal for a follower.
+// lastContactFactor is the number of Raft timeouts by which a message of the leader may be late.
 const lastContactFactor = 3
 
 func checkRaft(mon *Monitor, v *healthView) Finding {
@@ -35,8 +34,8 @@ func checkRaft(mon *Monitor, v *healthView) Finding {
 			strings.Replace(adviceFor(StateNoMajority), "DIR", mon.replica.DataDir, 1))
 	case v.stale > replica.MaxStale:
 		return Critical(mon.replica.Silence(), "check the network between this node and "+v.raft.LeaderID)
-	case v.raft.LeaderID != mon.replica.ID && !v.raft.LastContact.IsZero() && time.Since(v.raft.LastContact) > lastContactFactor*mon.cfg.RaftTimeout:
-		return Warn(fmt.Sprintf("no contact with the leader for %s", time.Since(v.raft.LastContact).Round(time.Millisecond)),
+	case v.overdue > lastContactFactor*mon.cfg.RaftTimeout:
+		return Warn(fmt.Sprintf("no contact with the leader: its next message is %s late", v.overdue.Round(time.Millisecond)),
 			"check the network between this node and "+v.raft.LeaderID+", and its load")
 	case lag > most:
 		return Warn(fmt.Sprintf("%d log entries behind the leader", lag), "wait until it catches up; if it does not, check its disk and its network")

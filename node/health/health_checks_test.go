@@ -31,3 +31,57 @@ func TestSlowDisk(t *testing.T) {
 		require.Equal(t, c.want, checkDisk(nil, view).Status, "%v", c.writes)
 	}
 }
+
+func TestVoterBehindThinLink(t *testing.T) {
+	voter := func(id string, rtt time.Duration) api.Node {
+		return api.Node{ID: id, Voter: true, RTT: api.Duration(rtt)}
+	}
+	const ms = time.Millisecond
+	near := []api.Node{voter("self", 0), voter("a", 40*ms), voter("b", 40*ms)}
+	far := []api.Node{voter("self", 0), voter("a", 620*ms), voter("b", 700*ms), {ID: "ship", RTT: 1}}
+	for name, c := range map[string]struct {
+		nodes   []api.Node
+		timeout time.Duration
+		limits  map[string]api.Rate
+		want    string
+	}{
+		"near":                    {nodes: near},
+		"three continents":        {nodes: []api.Node{voter("self", 0), voter("a", 250*ms), voter("b", 280*ms)}},
+		"satellite":               {nodes: far, want: "the nearest other voter is 620ms away"},
+		"a timeout that suits it": {nodes: far, timeout: 10 * time.Second},
+		"another voter is far":    {nodes: []api.Node{voter("self", 0), voter("a", 5*ms), voter("b", 700*ms)}},
+		"the near one is silent":  {nodes: []api.Node{voter("self", 0), voter("a", 0), voter("b", 700*ms)}},
+		"without a vote":          {nodes: []api.Node{{ID: "self"}, voter("a", 700*ms)}},
+		"the only voter":          {nodes: near[:1], limits: map[string]api.Rate{"self": 1}},
+		"capped":                  {nodes: near, limits: map[string]api.Rate{"self": 1e6}, want: "its node.download_limit is 1mbit"},
+		"capped generously":       {nodes: near, limits: map[string]api.Rate{"self": 50e6}},
+		"capped like the others":  {nodes: near, limits: map[string]api.Rate{"self": 1e6, "a": 1e6, "b": 1e6}},
+	} {
+		require.Equal(t, c.want, thinLink("self", c.nodes, c.timeout, func(n api.Node) api.Rate { return c.limits[n.ID] }), name)
+	}
+}
+
+func TestProbesNeedAReason(t *testing.T) {
+	var plan probePlan
+	s := situation{circumstances: "n2 lives", tolerance: time.Second}
+	probes := func(d time.Duration) (n int) {
+		for range d / probeRound {
+			if plan.due(s) {
+				n++
+			}
+		}
+		return n
+	}
+	require.Equal(t, probesInARow, probes(5*time.Hour), "at the start")
+	require.Equal(t, probesInARow, probes(2*time.Hour), "for clocks that drift")
+	s.circumstances = "n2 has restarted"
+	require.Equal(t, probesInARow, probes(time.Hour))
+	s.clockSet = s.tolerance
+	require.Zero(t, probes(time.Hour))
+	s.clockSet = -time.Minute
+	require.Equal(t, probesInARow, probes(time.Hour))
+	s.troubled = true
+	require.Equal(t, 1, probes(probeRound))
+	probes(time.Hour)
+	require.InDelta(t, 6, probes(time.Hour), 1, "trouble that lasts")
+}

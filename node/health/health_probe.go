@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus"
 	"redflag/internal/durable"
 	"redflag/node/nodes"
 )
@@ -43,6 +44,72 @@ func (mon *Monitor) probeOthers(ctx context.Context) {
 	defer mon.mu.Unlock()
 	mon.probes = probes
 	mon.countUnreached(all, probes)
+}
+
+// Probes compare what rarely changes, so a node sends them only when it has a reason. All figures count rounds
+// of probeRound.
+const (
+	// probesInARow follow each reason. Another node needs roundsUnreached of them to notice a wrong address.
+	probesInARow = roundsUnreached + 2
+	// While something is wrong, the pause between two probes doubles up to longestTroubled.
+	longestTroubled = int(10 * time.Minute / probeRound)
+	// longestCalm is the pause without any reason. Only a clock that drifts needs these probes.
+	longestCalm = int(6 * time.Hour / probeRound)
+)
+
+// situation is what a node knows about the need for probes.
+type situation struct {
+	circumstances string
+	// clockSet is how far the clock has been set since the start, and tolerance how much of that matters.
+	clockSet, tolerance time.Duration
+	// troubled says that the last probes have found something, or that the node is behind the leader.
+	troubled bool
+}
+
+func (mon *Monitor) situation() situation {
+	now, tolerance := mon.cfg.Clock(), mon.replica.Settings().Duration(api.SettingHealthClock)
+	s := situation{
+		circumstances: mon.nodes.Circumstances(),
+		clockSet:      now.Round(0).Sub(mon.created.Round(0)) - time.Since(mon.created), tolerance: tolerance / 2,
+		troubled: now.Sub(mon.replica.State().LastTick()).Abs() > consensus.IdleTick+probeRound,
+	}
+	living := len(mon.nodes.AliveByID())
+	mon.mu.Lock()
+	defer mon.mu.Unlock()
+	s.troubled = s.troubled || len(mon.probes) < living-1
+	for _, p := range mon.probes {
+		s.troubled = s.troubled || p.skew.Abs() > tolerance || slices.Contains(p.Unreached, mon.replica.ID)
+	}
+	return s
+}
+
+// probePlan decides in which rounds a node probes the others.
+type probePlan struct {
+	reason situation // when the last row of probes began
+	left   int       // probes of that row
+	idle   int       // rounds since the last probe
+	pause  int       // rounds to leave out while something is wrong
+}
+
+// due is called once in each round.
+func (p *probePlan) due(s situation) bool {
+	if s.circumstances != p.reason.circumstances || (s.clockSet-p.reason.clockSet).Abs() > s.tolerance || p.idle >= longestCalm {
+		p.reason, p.left, p.pause = s, probesInARow, 0
+	}
+	if !s.troubled {
+		p.pause = 0
+	}
+	switch {
+	case p.left > 0:
+		p.left--
+	case s.troubled && p.idle >= p.pause:
+		p.pause = min(2*p.pause+1, longestTroubled)
+	default:
+		p.idle++
+		return false
+	}
+	p.idle = 0
+	return true
 }
 
 // writeTimes are the durations of the last three synced writes, the newest first.

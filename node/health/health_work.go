@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,7 +30,8 @@ func checkVersion(mon *Monitor, v *healthView) Finding {
 }
 
 // checkConfig compares the Raft timeouts of the nodes with each other and with the settings. A node
-// with another timeout than in the settings refuses to vote after its next start.
+// with another timeout than in the settings refuses to vote after its next start. It also warns about
+// a voter that should not be one.
 func checkConfig(mon *Monitor, v *healthView) Finding {
 	wanted := v.settings.Duration(api.SettingClusterRaftTimeout)
 	if wanted != 0 && wanted != mon.cfg.RaftTimeout {
@@ -46,7 +48,42 @@ func checkConfig(mon *Monitor, v *healthView) Finding {
 		return Warn(fmt.Sprintf("this node runs with --raft-timeout %s, %s", mon.cfg.RaftTimeout, strings.Join(others, ", ")),
 			"start all nodes with the same timeout; the setting cluster.raft_timeout enforces that")
 	}
+	if why := thinLink(mon.replica.ID, v.nodes, mon.cfg.RaftTimeout, mon.downloadLimit); why != "" {
+		return Warn("this node votes, but "+why+": a voter exchanges 2 to 5 GB a month while nothing happens, and changes may have to wait for it",
+			"if its link is slow or metered, as on a ship, restart it with --non-voter")
+	}
 	return OK("all nodes that answer have the same Raft timeout")
+}
+
+const (
+	// farVoter is the longest round trip for which --network wan is made.
+	farVoter = 300 * time.Millisecond
+	// thinLimit is the download limit up to which a link counts as thin: 2 Mbit/s.
+	thinLimit api.Rate = 2_000_000
+)
+
+func (mon *Monitor) downloadLimit(n api.Node) api.Rate {
+	return mon.replica.State().SettingsFor(api.SettingsTarget{Node: n.ID, Region: n.Region}).Rate(api.SettingNodeDownload)
+}
+
+// thinLink says why the voter self seems to be behind a link that is unfit for a voter, or returns "". Nothing tells
+// a node whether its link is metered, so it goes by what sets it apart from all other voters.
+func thinLink(self string, nodes []api.Node, timeout time.Duration, limit func(api.Node) api.Rate) string {
+	i := slices.IndexFunc(nodes, func(n api.Node) bool { return n.ID == self && n.Voter && !n.NonVoter })
+	others := slices.DeleteFunc(slices.Clone(nodes), func(n api.Node) bool { return n.ID == self || !n.Voter })
+	if i < 0 || len(others) == 0 {
+		return ""
+	}
+	// The round trip of a silent voter is 0, so the loss of a near one raises no alarm.
+	nearest := slices.MinFunc(others, func(a, b api.Node) int { return cmp.Compare(a.RTT, b.RTT) })
+	if rtt := time.Duration(nearest.RTT); rtt > max(farVoter, timeout/10) {
+		return fmt.Sprintf("the nearest other voter is %s away", rtt.Round(10*time.Millisecond))
+	}
+	thin := func(n api.Node) bool { return limit(n) != api.Unlimited && limit(n) <= thinLimit }
+	if thin(nodes[i]) && !slices.ContainsFunc(others, thin) {
+		return fmt.Sprintf("its %s is %s", api.SettingNodeDownload, limit(nodes[i]))
+	}
+	return ""
 }
 
 func checkSwarm(mon *Monitor, v *healthView) Finding {

@@ -37,15 +37,16 @@ type Port struct {
 	// Sockets is optional, and must be set before Dial is called.
 	Sockets sockets.Network
 
-	ln        net.Listener
-	creds     *pki.Credentials
-	log       hclog.Logger
-	limiter   *rate.Limiter // of all new connections
-	sources   web.Sources   // of those of each address
-	protocols map[string]*protoListener
-	live      liveConns
-	accepted  chan net.Conn // to idle handshake workers
-	wg        sync.WaitGroup
+	ln         net.Listener
+	creds      *pki.Credentials
+	log        hclog.Logger
+	limiter    *rate.Limiter // of all new connections
+	sources    web.Sources   // of those of each address
+	protocols  map[string]*protoListener
+	live       liveConns
+	keepAlives keepAlives
+	accepted   chan net.Conn // to idle handshake workers
+	wg         sync.WaitGroup
 
 	connections     atomic.Int64 // open HTTP connections
 	mostConnections atomic.Int64 // that can stay open between polls
@@ -194,10 +195,13 @@ func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config) {
 	if proto == "" {
 		proto = pki.ALPNHTTP
 	}
-	if proto != pki.ALPNHTTP {
-		// HTTP has its own timeouts, and most of its connections are closed after one
-		// poll. Keep-alive would take four system calls for each.
+	// HTTP has its own timeouts, and most of its connections are closed after one
+	// poll. Keep-alive would take four system calls for each.
+	switch proto {
+	case pki.ALPNSwarm:
 		sockets.KeepAlive(raw, net.KeepAliveConfig{Enable: true})
+	case pki.ALPNRaft, pki.ALPNGossip:
+		sockets.KeepAlive(raw, keepAliveAfter(acceptedKeepAlive))
 	}
 	m.protocols[proto].deliver(conn)
 }
@@ -260,17 +264,20 @@ func (m *Port) Dial(ctx context.Context, addr, proto string) (*tls.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	conf := m.creds.NodeClientTLS(proto)
-	if proto == pki.ALPNSwarm {
-		conf = m.creds.PeerClientTLS(proto)
-	}
 	tracked := m.live.track(raw)
-	conn := tls.Client(socket.Wrap(tracked), conf)
+	conf, wire := m.creds.NodeClientTLS(proto), net.Conn(&dialedConn{liveConn: tracked, of: &m.keepAlives, addr: addr, heard: time.Now()})
+	if proto == pki.ALPNSwarm {
+		conf, wire = m.creds.PeerClientTLS(proto), tracked
+	}
+	conn := tls.Client(socket.Wrap(wire), conf)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = tracked.Close()
 		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
 	}
 	tracked.belongsTo(conn)
+	if proto != pki.ALPNSwarm {
+		sockets.KeepAlive(raw, keepAliveAfter(m.keepAlives.choose(conn, addr, proto)))
+	}
 	return conn, nil
 }
 

@@ -24,19 +24,35 @@ const (
 	loadMargin = 25
 )
 
-// KeepCoordinators assigns a coordinator to each region by the region's policy, and
-// renews the leases of living coordinators, until ctx ends. Only the leader may run it.
-// When a lease expires, the region gets another coordinator.
+// KeepCoordinators assigns a coordinator to each region by the region's policy, until
+// ctx ends. Only the leader may run it. When a coordinator has been silent for too long,
+// the region gets another one. Below state.LevelQuiet, leases are renewed in the log.
 func (n *Nodes) KeepCoordinators(ctx context.Context) {
+	seen := lastSeen{}
 	for range backoff.Every(ctx, coordinateEvery) {
 		if n.replica.Cluster.Knows(state.TypeAssignCoordinators) {
-			n.assignCoordinators(ctx)
+			n.assignCoordinators(ctx, seen)
 		}
 	}
 }
 
-func (n *Nodes) assignCoordinators(ctx context.Context) {
-	e := state.AssignCoordinators{Leases: n.coordinatorLeases()}
+// lastSeen has the time at which this leader last saw the coordinator of each region alive, or first looked.
+type lastSeen map[string]time.Time
+
+// left returns how long a region keeps its coordinator. Gossip has taken its own time to declare
+// a node dead, so half of the lease counts as spent by then.
+func (s lastSeen) left(region string, alive bool, lease time.Duration) time.Duration {
+	if _, ok := s[region]; alive || !ok {
+		s[region] = time.Now()
+	}
+	if alive {
+		return lease
+	}
+	return lease/2 - time.Since(s[region])
+}
+
+func (n *Nodes) assignCoordinators(ctx context.Context, seen lastSeen) {
+	e := state.AssignCoordinators{Leases: n.coordinatorLeases(seen)}
 	if len(e.Leases) == 0 {
 		return
 	}
@@ -59,7 +75,7 @@ func (n *Nodes) assignCoordinators(ctx context.Context) {
 
 // coordinatorLeases returns the leases to propose now, nil if none is due. If one is due,
 // the leases of all regions are renewed in the same log entry.
-func (n *Nodes) coordinatorLeases() []state.CoordinatorLease {
+func (n *Nodes) coordinatorLeases(seen lastSeen) []state.CoordinatorLease {
 	members, enrolled := n.gossip.Members(), map[string]bool{}
 	for _, m := range n.replica.State().Nodes() {
 		enrolled[m.ID] = true
@@ -72,8 +88,12 @@ func (n *Nodes) coordinatorLeases() []state.CoordinatorLease {
 		held, _ := n.replica.State().Coordinator(region)
 		l := state.CoordinatorLease{Region: region, For: s.Duration(api.SettingCoordinatorLease)}
 		l.Node = chooseCoordinator(region, s.Get(api.SettingCoordinator), held.Node, members, n.farFrom(region, members))
-		l.HandOver = held.Node != l.Node && slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Alive && m.ID == held.Node })
+		alive := slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Alive && m.ID == held.Node })
+		l.HandOver = held.Node != l.Node && alive
 		left := held.Until.Sub(now)
+		if held.Node != "" && n.replica.State().Level() >= state.LevelQuiet {
+			left = max(left, seen.left(region, alive, l.For))
+		}
 		switch {
 		case l.Node == "", held.Node != l.Node && left > 0 && !l.HandOver:
 			continue // no node is alive, or the lease of the silent coordinator has not expired
@@ -154,7 +174,14 @@ func (n *Nodes) farFrom(region string, members []gossip.Member) map[string]time.
 func (n *Nodes) coordinator(region string) (c api.Coordinator, ok bool) {
 	c, ok = n.replica.State().Coordinator(region)
 	now := n.replica.LeaderTime()
-	return c, ok && !now.IsZero() && now.Before(c.Until)
+	if !ok || now.IsZero() {
+		return c, false
+	}
+	if n.replica.State().Level() >= state.LevelQuiet { // each message of the leader renews the lease
+		lease := n.replica.State().SettingsFor(api.SettingsTarget{Region: region}).Duration(api.SettingCoordinatorLease)
+		c.Until = now.Add(lease - n.replica.Cluster.LeaderOverdue())
+	}
+	return c, now.Before(c.Until)
 }
 
 // ActingCoordinator returns the ID of the node that fetches payloads for a region now:

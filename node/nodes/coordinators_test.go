@@ -2,12 +2,26 @@ package nodes
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/regions/gossip"
 )
+
+func TestSilentCoordinatorKeepsHalfOfItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lease = 16 * time.Second
+		seen := lastSeen{}
+		require.Equal(t, lease/2, seen.left("us", false, lease), "a new leader has not seen it yet")
+		require.Equal(t, lease, seen.left("eu", true, lease))
+		time.Sleep(time.Hour)
+		require.Equal(t, lease, seen.left("eu", true, lease))
+		time.Sleep(lease / 2)
+		require.Zero(t, seen.left("eu", false, lease))
+	})
+}
 
 func TestChooseCoordinator(t *testing.T) {
 	node := func(id, region string, load int) gossip.Member {

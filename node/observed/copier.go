@@ -8,40 +8,36 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/node/held"
 )
 
 const (
 	// gather is the pause after all changes of a node are fetched, so that changes travel in batches.
 	gather = 250 * time.Millisecond
-	// retryAfter is the pause after a failure.
-	retryAfter = 5 * time.Second
 	// maxAhead is how far Record.At may be in the future. The bound moves with the clock, so a later record
 	// can always be written.
 	maxAhead = 24 * time.Hour
 )
 
+// Follow runs f for each other living node until ctx ends, and again after f has failed.
+type Follow func(ctx context.Context, f func(ctx context.Context, node string, client *api.Client) error)
+
 // Copier fetches the records of all other nodes, and serves those of this node. Nodes pass on
 // what they have fetched, so a record outlives the node that wrote it.
 type Copier struct {
-	store   *Store
-	others  func() map[string]*api.Client
-	log     hclog.Logger
-	stopped chan struct{}
+	store  *Store
+	others Follow
 
 	mu      sync.Mutex
 	copied  int64           // position up to which another node has this node's changes
-	busy    map[string]bool // nodes from which a goroutine is fetching
 	current map[string]bool // nodes with which this node has caught up
 }
 
-// NewCopier returns a Copier; Run starts it. others returns the other live nodes by ID.
-func NewCopier(store *Store, others func() map[string]*api.Client, log hclog.Logger) *Copier {
-	return &Copier{store: store, others: others, log: log, stopped: make(chan struct{}), busy: map[string]bool{}, current: map[string]bool{}}
+// NewCopier returns a Copier; Run starts it.
+func NewCopier(store *Store, others Follow) *Copier {
+	return &Copier{store: store, others: others, current: map[string]bool{}}
 }
 
 // Copied reports whether another node has the record with this Seq.
@@ -67,33 +63,14 @@ func (c *Copier) CaughtUp() int {
 
 // Run follows every other live node until ctx ends.
 func (c *Copier) Run(ctx context.Context) error {
-	var followers sync.WaitGroup
-	defer followers.Wait()
-	defer close(c.stopped)
-	for wait := time.Duration(0); backoff.Sleep(ctx, wait); wait = time.Second {
-		for id, client := range c.others() {
-			if c.setBusy(id, true) {
-				continue
-			}
-			followers.Go(func() {
-				defer c.setBusy(id, false)
-				err := c.follow(ctx, id, client)
-				c.log.Debug("observations not fetched", "other", id, telemetry.KeyError, err)
-				if api.CodeOf(err) == api.CodeNotFound { // a node of an earlier version has no observations
-					c.noteCurrent(id)
-				}
-				backoff.Sleep(ctx, retryAfter)
-			})
+	c.others(ctx, func(ctx context.Context, node string, client *api.Client) error {
+		err := c.follow(ctx, node, client)
+		if api.CodeOf(err) == api.CodeNotFound { // a node of an earlier version has no observations
+			c.noteCurrent(node)
 		}
-	}
+		return err
+	})
 	return nil
-}
-
-func (c *Copier) setBusy(node string, busy bool) (before bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	before, c.busy[node] = c.busy[node], busy
-	return before
 }
 
 func (c *Copier) noteCurrent(node string) {
@@ -110,11 +87,8 @@ func (c *Copier) follow(ctx context.Context, node string, client *api.Client) er
 	}
 	for {
 		var page changes
-		if err := client.Do(ctx, http.MethodPost, pathChanges, at, &page); err != nil {
+		if err := post(ctx, client, held.Path(pathChanges), at, &page, at.Wait); err != nil {
 			return err
-		}
-		if c.others()[node] == nil {
-			return errors.New("the node has left the cluster")
 		}
 		if err := c.fetch(ctx, client, page.Records); err != nil {
 			return err
@@ -131,6 +105,17 @@ func (c *Copier) follow(ctx context.Context, node string, client *api.Client) er
 	}
 }
 
+// post sends a request. waits says that the other node may hold it.
+func post(ctx context.Context, client *api.Client, path string, in, out any, waits bool) error {
+	within := held.Transfer
+	if waits {
+		within += held.Longest
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	return client.Do(ctx, http.MethodPost, path, in, out)
+}
+
 // fetch downloads and stores the listed records that are newer than this node's copies.
 func (c *Copier) fetch(ctx context.Context, client *api.Client, listed []Record) error {
 	var keys []string
@@ -145,7 +130,7 @@ func (c *Copier) fetch(ctx context.Context, client *api.Client, listed []Record)
 	}
 	for len(keys) > 0 {
 		var records []Record
-		if err := client.Do(ctx, http.MethodPost, pathRecords, keys, &records); err != nil {
+		if err := post(ctx, client, pathRecords, keys, &records, false); err != nil {
 			return err
 		}
 		if len(records) == 0 || len(records) > len(keys) {

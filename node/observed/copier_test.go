@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/node/observed"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
@@ -31,11 +32,12 @@ func start(t *testing.T, dir string, other *node) *node {
 	t.Helper()
 	store, err := observed.Open(t.Context(), filepath.Join(dir, "db"), hclog.NewNullLogger())
 	require.NoError(t, err)
-	others, routes := map[string]*api.Client{}, map[string]web.Handler{}
-	if other != nil {
-		others["other"] = other.client
-	}
-	c := observed.NewCopier(store, func() map[string]*api.Client { return others }, hclog.NewNullLogger())
+	routes := map[string]web.Handler{}
+	c := observed.NewCopier(store, func(ctx context.Context, f func(context.Context, string, *api.Client) error) {
+		for other != nil && backoff.Sleep(ctx, 10*time.Millisecond) {
+			_ = f(ctx, "other", other.client)
+		}
+	})
 	for _, r := range c.Routes() {
 		routes[r.Pattern] = r.Handler
 	}

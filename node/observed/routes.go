@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"time"
 
+	"redflag/node/held"
 	"redflag/node/web"
 )
 
@@ -14,7 +15,7 @@ const (
 	// pageBytes. Both are small enough to cross a slow link before the request times out.
 	pageChanges = 500
 	pageBytes   = 64 << 10
-	// holdFor is how long a request waits for a change.
+	// holdFor is how long the request of a node of an earlier version waits for a change.
 	holdFor = 5 * time.Second
 )
 
@@ -47,11 +48,11 @@ func (c *Copier) listChanges(r *http.Request, after position) (any, error) {
 	}
 	c.noteCopied(after.Seq)
 	if after.Seq == head && after.Wait {
+		waiting, cancel := held.Hold(r, holdFor)
+		defer cancel()
 		select {
 		case <-changed:
-		case <-time.After(holdFor):
-		case <-c.stopped:
-		case <-r.Context().Done():
+		case <-waiting.Done():
 		}
 		head, _ = c.store.head()
 	}

@@ -21,12 +21,16 @@ const (
 	requestTTL = 10 * time.Minute
 	// useInterval is how often a node records which payloads were used.
 	useInterval = 10 * time.Second
-	// evictPause is the time until the next try after a node could not evict enough.
-	evictPause = 5 * time.Second
+	// evictPause is the time until the next try after a node could not evict enough. Each try asks
+	// the other nodes, so the pause grows with the time for which that has lasted, up to lastEvictPause.
+	evictPause     = 5 * time.Second
+	lastEvictPause = time.Hour
 )
 
 // cache records the use of this node's payloads. Store.mu guards it.
 type cache struct {
+	excess    int64                // bytes over the quota before the last eviction
+	stuck     time.Time            // since when excess has not changed
 	requested map[string]time.Time // last request, by info hash
 	uploaded  map[string]int64     // bytes sent to peers at the last check, by info hash
 	checked   time.Time            // last check of uploaded
@@ -128,13 +132,16 @@ func (p *Store) keepQuota(ctx context.Context, quota int64, needed map[string]bo
 			spare = append(spare, hash)
 		}
 	}
+	if over != p.cache.excess {
+		p.cache.excess, p.cache.stuck = over, now
+	}
 	p.cache.quota = quota
 	if quota == 0 || over <= 0 {
 		p.cache.over, p.cache.failed = 0, time.Time{}
 		p.mu.Unlock()
 		return
 	}
-	pause := now.Sub(p.cache.failed) < p.replica.Pause(evictPause)
+	pause := now.Sub(p.cache.failed) < min(max(p.replica.Pause(evictPause), p.cache.failed.Sub(p.cache.stuck)/2), lastEvictPause)
 	p.mu.Unlock()
 	if pause {
 		return

@@ -37,7 +37,7 @@ const (
 	// FetchPatience is how long a fetch may make no progress before the next
 	// payload gets its turn: the only seed may be offline.
 	FetchPatience = 30 * time.Second
-	// fetchPause is the time between a failed fetch and the next try.
+	// fetchPause is the time between two looks whether a payload fits on the disk.
 	fetchPause = 5 * time.Second
 )
 
@@ -59,6 +59,8 @@ type Store struct {
 
 	// Swarm stores the payloads and uploads them to peers.
 	Swarm Swarm
+
+	retries nodes.Retries
 
 	mu     sync.Mutex
 	known  map[string]api.Artifact // by info hash
@@ -195,6 +197,7 @@ func (p *Store) Run(ctx context.Context) error {
 			needed = p.neededNow(time.Now())
 		}
 		p.keepQuota(ctx, quota, needed, time.Now())
+		p.retries.Review(p.nodes)
 		for _, a := range p.missing(quota, needed) {
 			slots := usual
 			if restored := p.replica.State().LastRestore().At; !restored.IsZero() && (a.OriginNode == "" || a.PublishedAt.Before(restored)) {
@@ -233,7 +236,7 @@ func (p *Store) missing(quota int64, needed map[string]bool) []api.Artifact {
 	var later []string
 	p.needed = needed
 	for hash, a := range p.known {
-		if _, busy := p.active[hash]; busy || p.Swarm.Has(hash) {
+		if _, busy := p.active[hash]; busy || p.Swarm.Has(hash) || !p.retries.Due(p.attempt(a)) {
 			continue
 		}
 		if quota == 0 || needed[hash] {
@@ -256,12 +259,17 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	log.Info("payload fetch started", "length", a.Length)
 	start := time.Now()
 	spec := p2p.FetchSpec{InfoHash: a.InfoHash, Length: a.Length, PieceLength: a.PieceLength, Announce: p.announce}
-	err := p.checkDisk(a.Length - p.Swarm.Kept(spec))
+	kept := p.Swarm.Kept(spec)
+	err := p.checkDisk(a.Length - kept)
+	fits := err == nil
 	var transfer api.Transfer
-	if err == nil {
+	if fits {
 		work, cancel := context.WithCancelCause(ctx)
 		transfer, err = p.Swarm.Fetch(work, spec, watchProgress(cancel))
 		cancel(nil)
+	}
+	if err == nil || transfer.Done > kept {
+		p.retries.Forget(p.attempt(a))
 	}
 	switch {
 	case err == nil:
@@ -269,11 +277,18 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	case ctx.Err() != nil:
 	default: // Run tries again
 		log.Warn("payload fetch interrupted", telemetry.KeyError, err, "done", transfer.Done)
-		select {
-		case <-ctx.Done():
-		case <-time.After(p.replica.Pause(fetchPause)):
+		if fits {
+			p.retries.Failed(p.attempt(a))
+		} else {
+			backoff.Sleep(ctx, p.replica.Pause(fetchPause))
 		}
 	}
+}
+
+// attempt names an attempt to fetch a payload. It is another one once the payload is published again, or an
+// agent of the region has it.
+func (p *Store) attempt(a api.Artifact) string {
+	return fmt.Sprint(a.InfoHash, a.OriginNode, a.PublishedAt.Unix(), len(p.tracker.Members(a.InfoHash, p.replica.Region, time.Now())) > 0)
 }
 
 // checkDisk returns an error if another download of the given number of bytes, with

@@ -18,6 +18,11 @@ import (
 // offlineRound is how often the leader looks for agents that hold up a rollout.
 const offlineRound = 5 * time.Second
 
+const pathOnlineSet = "/v1/mesh/online"
+
+// lookPause returns how often a node looks whether its OnlineSet has changed, while the leader wants to know.
+func lookPause() time.Duration { return offlineRound / 2 }
+
 // OnlineSet has the agents of one node that are online, as rollouts see it.
 type OnlineSet struct {
 	Agents []byte `json:"agents"` // a bitmap of the replicated state
@@ -62,12 +67,24 @@ func (g *Registry) MeshOnlineSet(*http.Request) (any, error) { return g.onlineSe
 // wait for those that have not begun to change, and hold the places of the others. Only the leader may run it.
 func (g *Registry) TellOffline(ctx context.Context) {
 	steady := steadyNodes{since: time.Now()}
+	var others *nodes.Watched[OnlineSet] // nil while no rollout needs them
+	stop := func() {
+		if others != nil {
+			others.Stop()
+			others = nil
+		}
+	}
+	defer stop()
 	for range backoff.Every(ctx, offlineRound) {
 		st := g.replica.State()
 		if st.Level() < state.LevelOf(state.TypeSetOffline) || !st.HasRunning() {
+			stop()
 			continue
 		}
-		if err := g.tellOffline(ctx, &steady); err != nil && ctx.Err() == nil {
+		if others == nil {
+			others = nodes.Watch[OnlineSet](ctx, g.nodes, pathOnlineSet, lookPause)
+		}
+		if err := g.tellOffline(ctx, &steady, others.Answers(ctx)); err != nil && ctx.Err() == nil {
 			g.log.Warn("looking for offline agents failed", telemetry.KeyError, err)
 		}
 	}
@@ -87,13 +104,13 @@ func (s *steadyNodes) note(nodes string, now time.Time) time.Duration {
 	return now.Sub(s.since)
 }
 
-func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes) error {
+func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, others []nodes.Answer[OnlineSet]) error {
 	own, err := g.onlineSet()
 	if err != nil {
 		return err
 	}
 	sets, answered := [][]byte{own.Agents}, ""
-	for _, a := range nodes.Ask[OnlineSet](ctx, g.nodes, nodes.Request{Path: "/v1/mesh/online"}) {
+	for _, a := range others {
 		sets, answered = append(sets, a.Value.Agents), answered+fmt.Sprintf("%s %d ", a.ID, a.Value.StartedAt.UnixNano())
 	}
 	settings := g.replica.State().Settings()

@@ -1,6 +1,9 @@
 package presence
 
-import "redflag/node/web"
+import (
+	"redflag/node/held"
+	"redflag/node/web"
+)
 
 // Routes returns the routes of this package.
 func (g *Registry) Routes() []web.Route {
@@ -8,7 +11,7 @@ func (g *Registry) Routes() []web.Route {
 		web.On("POST /v1/mesh/presence", web.Nodes, web.WithBody(g.MeshFind)),
 		web.On("POST "+pathOnlineCounts, web.Nodes, web.WithBody(g.MeshOnline)),
 		web.On("POST "+pathOnlineCountsOld, web.Nodes, web.WithBody(g.MeshOnline)),
-		web.On("GET /v1/mesh/online", web.Nodes, g.MeshOnlineSet),
+		web.On("GET "+pathOnlineSet, web.Nodes, held.Changed(lookPause, g.MeshOnlineSet)),
 		web.On("GET /v1/mesh/online-ids", web.Nodes, g.MeshOnlineIDs),
 		web.On("POST /v1/mesh/holders", web.Nodes, web.WithBody(g.MeshHolders)),
 	}

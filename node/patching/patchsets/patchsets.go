@@ -91,11 +91,13 @@ func (p *PatchSets) Run(ctx context.Context) error {
 	var work sync.WaitGroup
 	defer work.Wait()
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
+	var retries nodes.Retries
 	for range backoff.NowAndEvery(ctx, p.Replica.Pause(lookInterval)) {
 		p.refresh()
+		retries.Review(p.Nodes)
 		for _, k := range p.sets() {
 			for _, c := range k.contents {
-				if p.Mirror.Complete(c) || !p.Mirror.Responsible(c) {
+				if p.Mirror.Complete(c) || !retries.Due(c.SHA256) || !p.Mirror.Responsible(c) {
 					continue
 				}
 				if _, busy := active.LoadOrStore(c.SHA256, true); busy {
@@ -109,8 +111,14 @@ func (p *PatchSets) Run(ctx context.Context) error {
 					case <-ctx.Done():
 						return
 					}
-					if err := p.Mirror.Keep(ctx, c); ctx.Err() == nil {
-						p.note(c, err)
+					err := p.Mirror.Keep(ctx, c)
+					if ctx.Err() != nil {
+						return
+					}
+					if p.note(c, err); err != nil {
+						retries.Failed(c.SHA256)
+					} else {
+						retries.Forget(c.SHA256)
 					}
 				})
 			}

@@ -63,7 +63,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 	f.StringSliceVar(&cfg.APINames, "api-name", nil, "name under which a reverse proxy serves an API that listens on loopback; may be repeated")
 	f.StringSliceVar(&cfg.Join, "join", nil, "mesh host:port of a running node; may be repeated")
 	f.StringVar(&cfg.JoinToken, "token", "", "registration token of kind node; required for the first start with --join")
-	f.BoolVar(&cfg.NonVoter, "non-voter", false, "replicate the state and answer polls, but do not vote: for regions far from the voters")
+	f.BoolVar(&cfg.NonVoter, "non-voter", false, "replicate the state and answer polls, but do not vote: for metered links, and regions far from the voters")
 	f.StringVar(&cfg.Network, "network", d.Network, "network between the nodes: lan (timeouts of 1s) or wan (3s, for round trips up to 300ms)")
 	f.DurationVar(&cfg.RaftTimeout, "raft-timeout", 0, "heartbeat and election timeout, overrides --network; use ten times the largest round trip between voters")
 	f.StringVar(&cfg.OTLPHeaders, "otlp-headers", "", "file with headers for the collector at otlp.endpoint, one per line; only its owner may have access")

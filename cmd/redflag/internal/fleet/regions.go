@@ -20,7 +20,7 @@ func newRegionsCommand() *cobra.Command {
 
 The coordinator of a region is the one node that fetches payloads from other regions;
 the other nodes of the region fetch from it. The leader chooses it according to the
-setting region.coordinator (nearest, least_loaded or pinned:NODE) and renews its lease
+setting region.coordinator (nearest, least_loaded or pinned:NODE) and keeps it
 while it responds. After region.coordinator_lease of silence another node of the region
 takes over. If the region has none, the nearest node of another region stands in until
 one is available again, and the region's agents poll that node.`,

@@ -1,0 +1,135 @@
+package node_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/consensus"
+	"redflag/internal/memnet"
+	"redflag/internal/tier"
+	"redflag/node"
+	"redflag/node/replica"
+)
+
+// use returns what crosses the link of each node in a period.
+func use(period time.Duration, nodes ...*simulatedNode) (used []memnet.Usage) {
+	for _, n := range nodes {
+		used = append(used, n.host.Usage())
+	}
+	time.Sleep(period)
+	for i, n := range nodes {
+		used[i] = n.host.Usage().Sub(used[i])
+	}
+	return used
+}
+
+// monthly returns MB in 30 days.
+func monthly(u memnet.Usage, period time.Duration) int {
+	return int(float64(u.Bytes) * float64(30*24*time.Hour) / float64(period) / 1e6)
+}
+
+// If this test fails, some part of a node talks to other nodes by a timer. Let it use nodes.Watch instead.
+// A simulated hour takes seconds, mostly for rounds of work within the nodes, so only a release gets the whole day.
+func TestIdleDayOfNodeWithoutVote(t *testing.T) {
+	period := time.Hour
+	if tier.Long() {
+		period = 24 * time.Hour
+	}
+	simulate(t, node.NetworkWAN, 1, func(t *testing.T, _ []*simulatedNode, ship *simulatedNode) {
+		used, hours := use(period, ship)[0], int64(period/time.Hour)
+		others := used.Messages - 2*int64(period/consensus.IdleTick)
+		t.Logf("%d MB a month; in %d hours %d connections, and %d messages besides ticks", monthly(used, period), hours, used.Connections, others)
+		// Each hour, three held requests are renewed twice, and each node exchanges the membership once.
+		require.LessOrEqual(t, others, 32*hours)
+		require.LessOrEqual(t, used.Connections, 3*hours)
+		require.LessOrEqual(t, monthly(used, period), 135)
+	})
+}
+
+func TestIdleCluster(t *testing.T) {
+	for network, most := range map[string]int{node.NetworkLAN: 4600, node.NetworkWAN: 2000} {
+		t.Run(network, func(t *testing.T) {
+			simulate(t, network, 3, func(t *testing.T, voters []*simulatedNode, ship *simulatedNode) {
+				const period = 5 * time.Minute
+				used := use(period, voters[1], voters[2], ship)
+				t.Log("MB a month:", monthly(used[0], period), monthly(used[1], period), monthly(used[2], period))
+				require.Equal(t, "n1", ship.health(t).Leader)
+				require.LessOrEqual(t, monthly(used[0], period), most)
+				require.LessOrEqual(t, monthly(used[1], period), most)
+				require.LessOrEqual(t, monthly(used[2], period), 250, "with an hourly exchange of the membership")
+				for _, n := range append(voters, ship) {
+					for _, check := range []string{"raft", "gossip", "clock", "config", "address"} {
+						require.Equal(t, api.StatusOK, n.check(t, check).Status, "%s: %+v", n.cfg.ID, n.check(t, check))
+					}
+				}
+			})
+		})
+	}
+}
+
+// The delays are those of docs/cluster.md.
+func TestQuietNodesStillNotice(t *testing.T) {
+	simulate(t, node.NetworkWAN, 3, func(t *testing.T, voters []*simulatedNode, ship *simulatedNode) {
+		leader, other := voters[0], voters[1]
+		serves := func() bool { return ship.check(t, "raft").Status != api.StatusCritical }
+		coordinator := func(of string) string {
+			var all []api.Region
+			other.do(t, http.MethodGet, "/v1/regions", nil, &all)
+			if c := all[slices.IndexFunc(all, func(r api.Region) bool { return r.Name == of })].Coordinator; c != nil {
+				return c.Node
+			}
+			return ""
+		}
+		changes := func() { // which returns once the ship has applied the change
+			began := time.Now()
+			ship.do(t, http.MethodPost, "/v1/tokens", api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 1, TTL: api.Duration(time.Hour)}, nil)
+			require.Less(t, time.Since(began), 200*time.Millisecond)
+		}
+		for range 4 {
+			time.Sleep(consensus.IdleTick / 3)
+			changes()
+		}
+		require.Equal(t, "n4", coordinator("r4"))
+
+		ship.stop()
+		ship.start(t)
+		time.Sleep(time.Second)
+		require.True(t, serves(), "a restarted node needs a tick")
+		time.Sleep(3 * time.Minute)
+
+		ship.host.cut.Store(true)
+		cut := time.Now()
+		within(t, replica.MaxStale+time.Second, "the ship misses its leader", func() bool { return ship.health(t).Leader == "" })
+		within(t, 40*time.Second-time.Since(cut), "the others miss the ship", func() bool { return !leader.sees(t, "n4") && !other.sees(t, "n4") })
+		t.Log("since the cut:", time.Since(cut))
+		within(t, 10*time.Second, "another node stands in", func() bool { return coordinator("r4") != "n4" })
+		within(t, 90*time.Second, "the ship knows that it is cut off", func() bool { return strings.HasPrefix(ship.check(t, "raft").Detail, "cut off") })
+		ship.host.cut.Store(false)
+		within(t, time.Minute, "the ship is back", func() bool { return serves() && other.sees(t, "n4") && coordinator("r4") == "n4" })
+		time.Sleep(3 * time.Minute)
+
+		leader.host.cut.Store(true)
+		cut = time.Now()
+		within(t, 15*time.Second, "the ship has a new leader", func() bool { return !slices.Contains([]string{"", "n1"}, ship.health(t).Leader) })
+		changes()
+		within(t, 30*time.Second, "the ship misses the old one", func() bool { return !ship.sees(t, "n1") })
+		t.Log("since the cut:", time.Since(cut))
+		require.True(t, other.sees(t, "n4"))
+		leader.host.cut.Store(false)
+
+		ship.stop()
+		ship.cfg.NonVoter = false
+		ship.start(t)
+		within(t, time.Minute, "the ship votes", func() bool { return other.health(t).Voters == 4 })
+		time.Sleep(10 * time.Second)
+		ship.host.cut.Store(true)
+		within(t, 10*time.Second, "as a voter it has the usual timeout", func() bool { return ship.health(t).Leader == "" })
+		ship.host.cut.Store(false)
+	})
+}
