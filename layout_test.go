@@ -61,6 +61,7 @@ var rooms = map[string][][]string{
 	},
 	"node": {
 		{"commandarchive", "dashboard", "web"},
+		{"held"},
 		{"mesh", "observed", "replica"},
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},

@@ -41,7 +41,9 @@ func TestIdleDayOfNodeWithoutVote(t *testing.T) {
 	if tier.Long() {
 		period = 24 * time.Hour
 	}
-	simulate(t, node.NetworkWAN, 1, func(t *testing.T, _ []*simulatedNode, ship *simulatedNode) {
+	simulate(t, node.NetworkWAN, 1, func(s *simulated) {
+		t := s.t
+		ship := s.nodes[1]
 		used, hours := use(period, ship)[0], int64(period/time.Hour)
 		others := used.Messages - 2*int64(period/consensus.IdleTick)
 		t.Logf("%d MB a month; in %d hours %d connections, and %d messages besides ticks", monthly(used, period), hours, used.Connections, others)
@@ -55,7 +57,9 @@ func TestIdleDayOfNodeWithoutVote(t *testing.T) {
 func TestIdleCluster(t *testing.T) {
 	for network, most := range map[string]int{node.NetworkLAN: 4600, node.NetworkWAN: 2000} {
 		t.Run(network, func(t *testing.T) {
-			simulate(t, network, 3, func(t *testing.T, voters []*simulatedNode, ship *simulatedNode) {
+			simulate(t, network, 3, func(s *simulated) {
+				t := s.t
+				voters, ship := s.nodes[:3], s.nodes[3]
 				const period = 5 * time.Minute
 				used := use(period, voters[1], voters[2], ship)
 				t.Log("MB a month:", monthly(used[0], period), monthly(used[1], period), monthly(used[2], period))
@@ -63,7 +67,7 @@ func TestIdleCluster(t *testing.T) {
 				require.LessOrEqual(t, monthly(used[0], period), most)
 				require.LessOrEqual(t, monthly(used[1], period), most)
 				require.LessOrEqual(t, monthly(used[2], period), 250, "with an hourly exchange of the membership")
-				for _, n := range append(voters, ship) {
+				for _, n := range s.nodes {
 					for _, check := range []string{"raft", "gossip", "clock", "config", "address"} {
 						require.Equal(t, api.StatusOK, n.check(t, check).Status, "%s: %+v", n.cfg.ID, n.check(t, check))
 					}
@@ -75,7 +79,9 @@ func TestIdleCluster(t *testing.T) {
 
 // The delays are those of docs/cluster.md.
 func TestQuietNodesStillNotice(t *testing.T) {
-	simulate(t, node.NetworkWAN, 3, func(t *testing.T, voters []*simulatedNode, ship *simulatedNode) {
+	simulate(t, node.NetworkWAN, 3, func(s *simulated) {
+		t := s.t
+		voters, ship := s.nodes[:3], s.nodes[3]
 		leader, other := voters[0], voters[1]
 		serves := func() bool { return ship.check(t, "raft").Status != api.StatusCritical }
 		coordinator := func(of string) string {

@@ -63,7 +63,7 @@ func (s *simulated) add(nonVoter bool) *simulatedNode {
 	require.NoError(s.t, err)
 	var cred identity.Credential
 	require.NoError(s.t, json.Unmarshal(b, &cred))
-	local := &http.Client{Transport: &http.Transport{DialContext: n.host.Host.DialContext, DisableKeepAlives: true}}
+	local := &http.Client{Transport: &http.Transport{DialContext: n.host.DialContext, DisableKeepAlives: true}}
 	n.operator = &api.Client{Servers: []string{"http://" + c.APIListen}, Key: cred.Key, HTTP: local}
 	return n
 }
@@ -107,8 +107,8 @@ func (n *simulatedNode) check(t *testing.T, name string) api.Check {
 	return own.Checks[slices.IndexFunc(own.Checks, func(c api.Check) bool { return c.Name == name })]
 }
 
-// simulate runs f with a cluster of voters and one node without a vote, which has come to rest.
-func simulate(t *testing.T, network string, voters int, f func(t *testing.T, voters []*simulatedNode, ship *simulatedNode)) {
+// simulate runs f with a cluster of voters and a last node without a vote, once it has come to rest.
+func simulate(t *testing.T, network string, voters int, f func(*simulated)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(identity.BuiltAfter())) // nodes distrust an earlier clock
@@ -122,9 +122,9 @@ func simulate(t *testing.T, network string, voters int, f func(t *testing.T, vot
 		for range voters {
 			s.add(false)
 		}
-		ship := s.add(true)
+		s.add(true)
 		time.Sleep(3 * time.Minute)
-		f(t, s.nodes[:voters], ship)
+		f(s)
 	})
 }
 

@@ -42,17 +42,17 @@ func UntilDone(ctx context.Context) context.Context {
 }
 
 // Hold returns a context that ends when a request must be answered although nothing has changed. For a caller
-// that has not asked to be held, that is after otherwise.
-func Hold(r *http.Request, otherwise time.Duration) (context.Context, context.CancelFunc) {
+// that has not asked to be held, that is after otherwise. ctx is the context of the request.
+func Hold(ctx context.Context, r *http.Request, otherwise time.Duration) (context.Context, context.CancelFunc) {
 	wait := otherwise
 	if r.URL.Query().Has(param) {
 		wait = Longest
 		// Both deadlines must move: after a read deadline, the server cancels every later request of the connection.
-		if wire, ok := web.Wire(r.Context()); ok {
+		if wire, ok := web.Wire(ctx); ok {
 			_ = wire.SetDeadline(time.Now().Add(Longest + Transfer)) // if the connection is closed, the request is cancelled
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), wait)
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	stopping, ok := ctx.Value(stoppingKey{}).(context.Context)
 	if !ok {
 		return ctx, cancel
@@ -65,7 +65,7 @@ func Hold(r *http.Request, otherwise time.Duration) (context.Context, context.Ca
 // caller of Next has.
 func Changed(pause func() time.Duration, h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
-		ctx, cancel := Hold(r, 0)
+		ctx, cancel := Hold(r.Context(), r, 0)
 		defer cancel()
 		for have := r.URL.Query().Get(param); ; {
 			value, err := h(r)

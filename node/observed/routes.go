@@ -48,7 +48,7 @@ func (c *Copier) listChanges(r *http.Request, after position) (any, error) {
 	}
 	c.noteCopied(after.Seq)
 	if after.Seq == head && after.Wait {
-		waiting, cancel := held.Hold(r, holdFor)
+		waiting, cancel := held.Hold(r.Context(), r, holdFor)
 		defer cancel()
 		select {
 		case <-changed:
