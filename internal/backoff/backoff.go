@@ -19,8 +19,8 @@ type Backoff struct {
 // Next returns the wait before the next attempt.
 func (b *Backoff) Next() time.Duration {
 	ceiling := b.Limit
-	if b.tries < 30 {
-		ceiling = min(b.Limit, b.Base<<b.tries)
+	if b.Base <= b.Limit>>b.tries { // shifting Base instead could overflow
+		ceiling = b.Base << b.tries
 	}
 	b.tries++
 	return rand.N(ceiling) + 1

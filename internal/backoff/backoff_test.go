@@ -40,3 +40,12 @@ func TestEvery(t *testing.T) {
 		require.Equal(t, time.Minute, time.Since(began))
 	})
 }
+
+func TestWaitsStayWithinTheLimit(t *testing.T) {
+	b := Backoff{Base: time.Minute, Limit: time.Hour}
+	for range 100 {
+		wait := b.Next()
+		require.Positive(t, wait)
+		require.LessOrEqual(t, wait, b.Limit)
+	}
+}
