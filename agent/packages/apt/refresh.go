@@ -2,16 +2,15 @@ package apt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
-	"redflag/api"
 	"redflag/internal/durable"
 )
 
@@ -33,9 +32,6 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 			return fmt.Errorf("make directory for apt: %w", err)
 		}
 	}
-	if err := removeListsWithoutIndex(filepath.Join(m.ListsDir, dirLists)); err != nil {
-		return err
-	}
 	own, err := m.readConfig(ctx)
 	if err != nil {
 		return err
@@ -50,27 +46,47 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	if err := durable.WriteFile(config, []byte(b.String()), 0o644); err != nil {
 		return err
 	}
-	_, err = process.Ask(ctx, process.Question{Argv: m.call("--config-file", config, "--quiet", "update"), Env: env, Timeout: patchset.FetchTime})
-	return err
+	output, problem := &process.Tail{Keep: maxOutput}, &process.Tail{}
+	err = process.Run(ctx, process.Command{
+		Argv: m.call("--config-file", config, "-o", "quiet=1", "update"), Env: env, Timeout: patchset.FetchTime, Out: output, Err: problem,
+	})
+	if err != nil {
+		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(problem.String()))
+	}
+	return errors.Join(err, m.markConfirmed(ctx, hits(output.String()), err == nil))
 }
 
-// expiring is the age at which a list is about to be too old for a scan.
-const expiring = api.EvidenceLife - 3*24*time.Hour
-
-// removeListsWithoutIndex makes apt fetch such lists again before they expire: it leaves no trace when their source
-// confirms them.
-func removeListsWithoutIndex(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		path := filepath.Join(dir, e.Name())
-		if _, index := findList(path); index == "" && strings.Contains(e.Name(), "_Packages") && time.Since(checked(path)) > expiring {
-			if err := os.Remove(path); err != nil {
-				return err
-			}
+// hits returns the files that their sources have called unchanged, as the output of an update describes them.
+func hits(output string) map[string]bool {
+	found := map[string]bool{}
+	for line := range strings.Lines(output) {
+		word, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		switch {
+		case strings.HasPrefix(word, "Hit:"):
+			found[file] = true
+		case strings.HasPrefix(word, "Err:"): // a wrong signature spoils its index
+			delete(found, strings.TrimSuffix(file, ".gpg"))
 		}
 	}
-	return nil
+	return found
+}
+
+// markConfirmed leaves the trace that checked reads on lists without an index, and on indexes called Release. apt
+// does not when their sources confirm them. An index counts only if the update has succeeded: it may have expired.
+func (m *Manager) markConfirmed(ctx context.Context, hit map[string]bool, succeeded bool) error {
+	const format = "$(DESCRIPTION)\t$(SITE) $(RELEASE) Release\t$(FILENAME)"
+	out, err := process.Ask(ctx, process.Question{Argv: m.call("indextargets", "--no-release-info", "--format", format, "Created-By: Packages")})
+	for line := range strings.Lines(out) {
+		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		if len(f) != 3 {
+			continue
+		}
+		switch list, index := findList(f[2]); {
+		case index == "" && list != "" && hit[f[0]]:
+			err = errors.Join(err, os.Chmod(list, 0o644))
+		case index != "" && succeeded && hit[f[1]]:
+			err = errors.Join(err, os.Chmod(index, 0o644))
+		}
+	}
+	return err
 }
