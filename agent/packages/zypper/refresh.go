@@ -1,8 +1,9 @@
 package zypper
 
 import (
+	"bytes"
 	"context"
-	"errors"
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,34 +18,62 @@ import (
 	"redflag/agent/packages/rpm"
 	"redflag/agent/process"
 	"redflag/agent/system"
+	"redflag/internal/durable"
 	"redflag/internal/sources/repomd"
 )
 
-// indexTime limits the request for a repository's index.
-const indexTime = time.Minute
+const (
+	// indexTime limits the request for a repository's index.
+	indexTime = time.Minute
+	// dirIndexes has the last index from each address, with the source's time of modification.
+	dirIndexes = "indexes"
+)
 
 // listKinds are the kinds of metadata that zypper fetches.
 var listKinds = []string{repomd.KindPrimary, repomd.KindUpdateinfo, "susedata", "suseinfo", "deltainfo"}
 
-// Refresh implements packages.Fetcher. zypper verifies each index as always, and takes the files that it names
-// from its cache if their hashes are right.
+// Refresh implements packages.Fetcher. zypper verifies each new index as always, and takes the files that it names
+// from its cache if their hashes are right. It fetches by itself what the agent could not get.
 func (m *Manager) Refresh(ctx context.Context, _, socket string) error {
 	agent := local.New(socket)
-	var problems []error
-	for _, r := range rpm.Repositories(ctx, m.System, folders) {
-		if len(r.Indexes) > 0 && system.PublicURL(r.Indexes[0]) == r.Indexes[0] {
-			if err := m.fillCache(ctx, agent, r); err != nil {
-				problems = append(problems, fmt.Errorf("zypper asks the source of %s itself: %w", r.ID, err))
-			}
+	all := rpm.Repositories(ctx, m.System, folders)
+	var open []string
+	for _, r := range all {
+		if !m.prepareRefresh(ctx, agent, r) {
+			open = append(open, r.ID)
 		}
 	}
-	_, err := process.Ask(ctx, process.Question{Argv: m.call("--quiet", "refresh"), Env: env, Timeout: patchset.FetchTime})
-	return errors.Join(append(problems, err)...)
+	args := []string{"--quiet", "refresh"}
+	if len(open) == 0 {
+		return nil
+	} else if len(open) < len(all) {
+		args = append(args, open...)
+	}
+	_, err := process.Ask(ctx, process.Question{Argv: m.call(args...), Env: env, Timeout: patchset.FetchTime})
+	return err
 }
 
-// fillCache has the agent fetch the files that the present index of a repository names.
-func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repository) error {
-	index, err := fetchIndex(ctx, r.Indexes[0])
+// prepareRefresh reports whether zypper has the present index of a repository, and then marks that as checked, as
+// zypper would after downloading it again. Otherwise it fills zypper's cache as far as it can.
+func (m *Manager) prepareRefresh(ctx context.Context, agent *local.Agent, r rpm.Repository) (current bool) {
+	if len(r.Indexes) == 0 || system.PublicURL(r.Indexes[0]) != r.Indexes[0] {
+		return false
+	}
+	index, err := fetchIndex(ctx, r.Indexes[0], m.cached(dirIndexes, fmt.Sprintf("%x", sha256.Sum256([]byte(r.Indexes[0])))))
+	if err != nil {
+		return false
+	}
+	path := m.cached("raw", r.ID, repomd.IndexPath)
+	if have, err := durable.ReadFile(path, repomd.MaxIndex); err == nil && bytes.Equal(have, index) && exists(m.cached("solv", r.ID, "solv")) {
+		return os.Chtimes(path, time.Now(), time.Now()) == nil
+	}
+	_ = m.fillCache(ctx, agent, r, index) // the agent logs what it could not fetch
+	return false
+}
+
+// fillCache has the agent fetch the files that an index of a repository names.
+func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repository, text []byte) error {
+	index, err := repomd.ParseIndex(text)
 	if err != nil {
 		return err
 	}
@@ -65,7 +94,8 @@ func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repos
 }
 
 // fetchIndex asks the source, or the proxy of the environment. It opens no tunnel, which proxies refuse for port 80.
-func fetchIndex(ctx context.Context, address string) (*repomd.Index, error) {
+// It keeps a copy in the file saved, and downloads the index only if the source has another.
+func fetchIndex(ctx context.Context, address, saved string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, indexTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
@@ -73,14 +103,38 @@ func fetchIndex(ctx context.Context, address string) (*repomd.Index, error) {
 		return nil, err
 	}
 	req.Close = true
+	if info, err := os.Stat(saved); err == nil {
+		req.Header.Set("If-Modified-Since", info.ModTime().UTC().Format(http.TimeFormat))
+	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotModified {
+		return durable.ReadFile(saved, repomd.MaxIndex)
+	}
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the source answers %s", resp.Status)
+	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, repomd.MaxIndex))
 	if err != nil {
 		return nil, err
 	}
-	return repomd.ParseIndex(b)
+	// A time in the future, or of this second, would hide the next change.
+	modified, err := http.ParseTime(resp.Header.Get("Last-Modified"))
+	if err != nil || time.Since(modified) < time.Minute {
+		return b, os.RemoveAll(saved)
+	}
+	return b, saveIndex(saved, b, modified)
+}
+
+func saveIndex(path string, index []byte, modified time.Time) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	if err := durable.WriteFile(path, index, 0o644); err != nil {
+		return err
+	}
+	return os.Chtimes(path, modified, modified)
 }
