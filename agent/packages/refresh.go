@@ -2,7 +2,7 @@ package packages
 
 import (
 	"context"
-	"math"
+	"errors"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -25,12 +25,10 @@ const (
 	RefreshPause = 20 * time.Hour
 	// refreshTime limits a refresh. The agent keeps what has arrived for the next one.
 	refreshTime = 30 * time.Minute
-	// never is the age of a stamp that is missing.
-	never time.Duration = math.MaxInt64
-	// fileRefreshed is written by each refresh. fileFailing is written by the first of the refreshes that
-	// have missed a source since one reached all.
+	// clockStep is how far the time of a file may lag behind the clock.
+	clockStep = time.Second
+	// fileRefreshed has the time at which the last refresh began.
 	fileRefreshed = "refreshed"
-	fileFailing   = "failing"
 )
 
 // KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
@@ -53,53 +51,41 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	sources, err := manager.Lists(ctx)
-	if err != nil {
-		return err
-	}
-	age := m.age(fileRefreshed)
+	sources, _ := manager.Lists(ctx) // the scan reports an error
+	last := m.lastRefresh()
 	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(freshLists, pause) }) {
-		if age > unusedLists {
+		if time.Since(last) > unusedLists {
 			return os.RemoveAll(m.ownDir)
 		}
 		return nil
 	}
-	if age < pauseAfter(m.age(fileFailing)-age, pause) || !m.mayChange() ||
+	if time.Since(last) < m.readMissed().pause(last, pause) || !m.mayChange() ||
 		!slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
 		return nil
 	}
-	return m.fetchLists(ctx, binary, socket)
+	return m.fetchLists(ctx, binary, socket, sources)
 }
 
-// pauseAfter returns the pause after refreshes have failed for a time. It doubles with each of them, so that
-// a source that stays dead does not cost a metered link a refresh a day.
-func pauseAfter(failing, longest time.Duration) time.Duration {
-	return min(max(failing, RefreshPause), longest)
-}
-
-// fetchLists refreshes the agent's own lists. That counts as failed until the lists show otherwise: package
-// managers only warn of a source that does not answer.
-func (m *Machine) fetchLists(ctx context.Context, binary, socket string) error {
+// fetchLists refreshes the agent's own lists. Each source counts as missed until its lists show that it has answered:
+// package managers only warn of a source that does not, and the agent may be stopped meanwhile.
+func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources []lists.Source) error {
 	if err := os.MkdirAll(m.ownDir, 0o700); err != nil {
 		return err
 	}
-	if m.age(fileFailing) == never {
-		if err := m.stamp(fileFailing); err != nil {
-			return err
+	began := time.Now()
+	open := m.readMissed().all(sources, began)
+	if err := errors.Join(m.writeMissed(open), m.setLastRefresh(began)); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, refreshTime)
+	defer cancel()
+	err := m.own.Manager().Refresh(limited, binary, socket)
+	for _, s := range m.ownLists(ctx) {
+		if s.Checked.After(began.Add(-clockStep)) {
+			delete(open, s.Name)
 		}
 	}
-	if err := m.stamp(fileRefreshed); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, refreshTime)
-	defer cancel()
-	if err := m.own.Manager().Refresh(ctx, binary, socket); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(m.ownLists(ctx), func(s lists.Source) bool { return time.Since(s.Checked) > RefreshPause }) {
-		return nil
-	}
-	return os.Remove(filepath.Join(m.ownDir, fileFailing))
+	return errors.Join(err, m.writeMissed(open))
 }
 
 // ownLists describes the agent's own lists, if it has any.
@@ -111,17 +97,21 @@ func (m *Machine) ownLists(ctx context.Context) []lists.Source {
 	return all
 }
 
-func (m *Machine) stamp(name string) error {
-	return durable.WriteFile(filepath.Join(m.ownDir, name), nil, 0o600)
+func (m *Machine) setLastRefresh(at time.Time) error {
+	path := filepath.Join(m.ownDir, fileRefreshed)
+	if err := durable.WriteFile(path, nil, 0o600); err != nil {
+		return err
+	}
+	return os.Chtimes(path, at, at)
 }
 
-// age returns the time since a stamp was written, or never.
-func (m *Machine) age(name string) time.Duration {
-	info, err := os.Stat(filepath.Join(m.ownDir, name))
+// lastRefresh returns when the last refresh began, or zero.
+func (m *Machine) lastRefresh() time.Time {
+	info, err := os.Stat(filepath.Join(m.ownDir, fileRefreshed))
 	if err != nil || info.ModTime().After(time.Now()) {
-		return never
+		return time.Time{}
 	}
-	return time.Since(info.ModTime())
+	return info.ModTime()
 }
 
 func (m *Machine) mayChange() bool { return patchset.Writable(m.Path("usr")) == nil }
