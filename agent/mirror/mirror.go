@@ -35,7 +35,7 @@ const (
 	silence = 8 * time.Second
 	// nodePause is how long a node that does not respond is not used.
 	nodePause = 30 * time.Second
-	// reportInterval is how often the agent reports its counts to a node.
+	// reportInterval is how often the agent reports new counts to a node.
 	reportInterval = 10 * time.Second
 )
 
@@ -156,8 +156,10 @@ func (m *Mirror) count(u api.MirrorUsage) {
 	m.usage.Add(u)
 }
 
-// report sends the counts to a node until ctx ends.
-func (m *Mirror) report(ctx context.Context) {
+// report calls send with new counts until ctx ends. Counts that could not be sent wait for the next new ones,
+// so that an idle agent sends nothing.
+func (m *Mirror) report(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
+	var unsent api.MirrorUsage
 	for range backoff.Every(ctx, reportInterval) {
 		m.mu.Lock()
 		u := m.usage
@@ -166,23 +168,27 @@ func (m *Mirror) report(ctx context.Context) {
 		if u == (api.MirrorUsage{}) {
 			continue
 		}
-		err := error(api.Errorf(api.CodeUnavailable, "no node of region %s is known", m.cfg.Region))
-		for _, n := range m.cfg.Nodes.Ranked() {
-			if n.Region != m.cfg.Region {
-				continue
-			}
-			call, cancel := context.WithTimeout(ctx, nodes.CallTimeout)
-			err = api.MemberClient(m.http, "https://"+n.Addr).Do(call, http.MethodPost, "/v1/mirror/usage", u, nil)
-			cancel()
-			break // after a lost answer another node would count it again
-		}
-		if err != nil {
+		u.Add(unsent)
+		unsent = api.MirrorUsage{}
+		if err := send(ctx, u); err != nil {
 			m.log.Debug("counts not reported", telemetry.KeyError, err)
 			if api.CodeOf(err) != api.CodeIndeterminate {
-				m.count(u)
+				unsent = u
 			}
 		}
 	}
+}
+
+// sendUsage tries only the best node of the region: after a lost answer, another node would count the usage again.
+func (m *Mirror) sendUsage(ctx context.Context, u api.MirrorUsage) error {
+	ctx, cancel := context.WithTimeout(ctx, nodes.CallTimeout)
+	defer cancel()
+	for _, n := range m.cfg.Nodes.Ranked() {
+		if n.Region == m.cfg.Region {
+			return api.MemberClient(m.http, "https://"+n.Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
+		}
+	}
+	return api.Errorf(api.CodeUnavailable, "no node of region %s is known", m.cfg.Region)
 }
 
 // pause stops the use of a node for nodePause.

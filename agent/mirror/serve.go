@@ -60,7 +60,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
-	go m.report(ctx)
+	go m.report(ctx, m.sendUsage)
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		m.log.Warn("package managers are no longer served", telemetry.KeyError, err)
 		<-ctx.Done()
