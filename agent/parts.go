@@ -185,7 +185,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Targets: targets,
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
-		Settings: limits.Settings, Holds: held, StopFetches: contents.StopUnwanted, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned,
+		Settings: limits.Settings, Holds: held, StopFetches: contents.StopUnwanted, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,
 	})
 
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}

@@ -101,6 +101,9 @@ func (t *task) announceWait(phase api.Phase) {
 
 // Answered takes what a node has answered about the changes, waits and soaks in a poll.
 func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
+	if e.onAnswer != nil {
+		e.onAnswer()
+	}
 	e.soaks.follow(resp.Soak)
 	e.mu.Lock()
 	defer e.mu.Unlock()

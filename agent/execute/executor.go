@@ -11,6 +11,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -78,6 +79,8 @@ type Executor struct {
 	soaks       soaks
 	onIncident  func(api.Incident)
 	onScan      func(context.Context, *api.Inventory)
+	onAnswer    func()
+	lastScan    atomic.Pointer[outcome] // of the last scan that was reported since the start
 	machine     func() (api.Machine, error)
 	system      *packages.Machine
 	allowReboot bool
@@ -136,6 +139,8 @@ type Config struct {
 	StopFetches func()
 	// OnScan is called with each scan before it is reported. It may be nil.
 	OnScan func(context.Context, *api.Inventory)
+	// OnAnswer is called after each poll that the cluster has answered. It must not block, and may be nil.
+	OnAnswer func()
 }
 
 // New returns an executor. Run starts it.
@@ -147,7 +152,7 @@ func New(cfg Config) *Executor {
 	}
 	return &Executor{
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
-		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan,
+		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},

@@ -3,6 +3,8 @@ package execute
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -48,7 +50,38 @@ func logScan(log hclog.Logger, inv *api.Inventory) {
 	log.Info("machine scanned", "manager", inv.Manager, "pending", inv.Pending, "security", inv.Security)
 }
 
+// inventory scans the machine for a report.
 func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Inventory {
+	inv := e.survey(ctx, log)
+	e.scanned(ctx, inv)
+	return inv
+}
+
+func (e *Executor) scanned(ctx context.Context, inv *api.Inventory) {
+	e.lastScan.Store(new(outcomeOf(inv)))
+	if e.onScan != nil {
+		e.onScan(ctx, inv)
+	}
+}
+
+// outcome is what operators learn from a scan, without its times.
+type outcome struct {
+	at      time.Time
+	unknown bool
+	digest  [sha256.Size]byte // of the rest; zero if unknown, because the text of one problem may vary
+}
+
+func outcomeOf(inv *api.Inventory) outcome {
+	if inv.Unknown() {
+		return outcome{at: time.Now(), unknown: true}
+	}
+	timeless := *inv
+	timeless.At, timeless.Refreshed = time.Time{}, time.Time{}
+	b, _ := json.Marshal(timeless) // it has no value that JSON lacks
+	return outcome{at: time.Now(), digest: sha256.Sum256(b)}
+}
+
+func (e *Executor) survey(ctx context.Context, log hclog.Logger) *api.Inventory {
 	inv := e.system.Scan(ctx)
 	installed, err := e.versions.Installed()
 	if err != nil {
@@ -57,9 +90,6 @@ func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Invento
 	inv.Artifacts, inv.Images = installed, system.WithComposeTags(inv.Images, e.bundlesWithImages(installed))
 	if why := e.engine.RefusedReboot(); why != "" {
 		inv.Reboot = cmp.Or(inv.Reboot, "a patch set needs it") + "; the machine has refused to restart: " + why
-	}
-	if e.onScan != nil {
-		e.onScan(ctx, inv)
 	}
 	return inv
 }

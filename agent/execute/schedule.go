@@ -75,19 +75,29 @@ func (e *Executor) refreshPause(ctx context.Context) time.Duration {
 	return packages.RefreshPause
 }
 
-// scheduledScan scans the machine and reports the result.
+// scheduledScan scans the machine and reports the result. Only news is logged and gets a poll of its own: an
+// unchanged result waits for the next poll, and a scan that keeps failing is reported once per interval.
 func (e *Executor) scheduledScan(ctx context.Context) {
 	if locked := e.system.PackageLocked(); locked != nil && *locked {
 		return // packages are partly installed right now, so the machine would look broken
 	}
-	inv := e.inventory(ctx, e.log)
+	inv := e.survey(ctx, e.log)
 	if ctx.Err() != nil {
 		return
 	}
-	logScan(e.log, inv)
+	last := e.lastScan.Load()
+	news := last == nil || last.digest != outcomeOf(inv).digest
+	if !news && last.unknown && time.Since(last.at) < e.settings().Duration(api.SettingAgentScan) {
+		return
+	}
+	e.scanned(ctx, inv)
 	if err := e.journal.ReportScan(inv); err != nil {
+		e.lastScan.Store(last)
 		e.log.Warn("scan not reported", telemetry.KeyError, err)
 		return
 	}
-	e.requestPoll()
+	if news {
+		logScan(e.log, inv)
+		e.requestPoll()
+	}
 }

@@ -2,11 +2,14 @@ package execute
 
 import (
 	"context"
+	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -59,5 +62,41 @@ func TestIdleAgentScansOncePerInterval(t *testing.T) {
 		stop()
 		require.NoError(t, running.Wait())
 		require.Equal(t, "bash", outbox(t, m.journal)[0].Inventory.Updates[0].Name)
+	})
+}
+
+func TestOnlyNewsOfAScanIsLoggedAndGetsAPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		m.system = fakeSystem(t)
+		m.settings = func() api.Settings { return api.Settings{} }
+		var (
+			log            strings.Builder
+			reports, polls int
+		)
+		m.log = hclog.New(&hclog.LoggerOptions{Output: &log})
+		m.onScan = func(context.Context, *api.Inventory) { reports++ }
+		m.requestPoll = func() { polls++ }
+		// scans returns the numbers of reports, polls and log lines.
+		scans := func(n int, pause time.Duration) []int {
+			reports, polls = 0, 0
+			log.Reset()
+			for range n {
+				time.Sleep(pause)
+				m.scheduledScan(t.Context())
+			}
+			return []int{reports, polls, strings.Count(log.String(), " [INFO] ") + strings.Count(log.String(), " [WARN] ")}
+		}
+		setApt := func(script string) {
+			require.NoError(t, os.WriteFile(m.system.Path("usr/bin/apt-get"), []byte("#!/bin/sh\n"+script), 0o755))
+		}
+		require.Equal(t, []int{1, 1, 1}, scans(1, 0))
+		require.Equal(t, []int{2, 0, 0}, scans(2, 24*time.Hour), "nothing has changed")
+		setApt("echo 'Inst bash [5.2-1] (5.2-3 Debian-Security:12 [amd64])'")
+		require.Equal(t, []int{1, 1, 1}, scans(1, 24*time.Hour), "a newer update")
+		setApt("echo broken $$ >&2; exit 100")
+		require.Equal(t, []int{2, 1, 1}, scans(30, scanRetry), "a broken package manager")
+		setApt("")
+		require.Equal(t, []int{1, 1, 1}, scans(1, scanRetry), "it was repaired")
 	})
 }

@@ -1,7 +1,8 @@
 // Package inventory tells the nodes which packages, images and payloads the machine has.
 //
 // It decides when a list is sent, and keeps a copy of the last list, so that only changes cross the link.
-// It must never add data to a poll, and never start a container engine: the images come from the last scan.
+// It must never add data to a poll, never repeat a report except after a poll, and never start a container engine:
+// the images come from the last scan.
 package inventory
 
 import (
@@ -26,7 +27,7 @@ const (
 	// lookEvery is how often the machine is checked for changes.
 	lookEvery = 30 * time.Second
 	// confirmEvery is the time after which the digest of an unchanged list is sent again, because
-	// the cluster may have been restored from a snapshot.
+	// the cluster may have been restored from a snapshot. It is also the longest pause between two attempts.
 	confirmEvery = 24 * time.Hour
 	maxSaved     = 16 << 20 // bytes
 )
@@ -43,20 +44,25 @@ type Config struct {
 
 // Reporter reports the packages of one machine. It is safe for concurrent use.
 type Reporter struct {
-	cfg  Config
-	file string // holds the last list that a node has stored
+	cfg    Config
+	file   string // holds the last list that a node has stored
+	polled chan struct{}
 
 	mu       sync.Mutex
 	images   []api.Package
 	payloads []api.Installed // at the last report
 	changed  time.Time       // modification time of the package database at the last report
-	due      time.Time       // time of the next report if nothing changes
+	stored   bool            // a node has accepted the last report
+	due      time.Time       // the first poll after this time is followed by a report, even if nothing changes
 	retry    backoff.Backoff
 }
 
 // New returns a Reporter. Call Run to start it.
 func New(cfg Config) *Reporter {
-	r := &Reporter{cfg: cfg, file: filepath.Join(cfg.DataDir, "inventory.txt"), retry: backoff.Backoff{Base: time.Minute, Limit: time.Hour}}
+	r := &Reporter{
+		cfg: cfg, file: filepath.Join(cfg.DataDir, "inventory.txt"), polled: make(chan struct{}, 1),
+		retry: backoff.Backoff{Base: time.Minute, Limit: confirmEvery},
+	}
 	for _, line := range r.saved() {
 		if p, _ := api.ParsePackage(strings.Clone(line)); p.Kind == api.PackageImage {
 			r.images = append(r.images, p)
@@ -67,46 +73,87 @@ func New(cfg Config) *Reporter {
 
 // Run reports changes until ctx ends.
 func (r *Reporter) Run(ctx context.Context) error {
-	for wait := lookEvery + rand.N(lookEvery); backoff.Sleep(ctx, wait); wait = lookEvery {
-		r.look(ctx, time.Now())
+	if !backoff.Sleep(ctx, lookEvery+rand.N(lookEvery)) {
+		return nil
 	}
-	return nil
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for polled := false; ; {
+		r.look(ctx, time.Now(), polled)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			polled = false
+		case <-r.polled:
+			polled = true
+		}
+	}
 }
 
-// Scanned sends a report immediately, with the images that a scan has found.
+// Polled says that a node has just answered a poll. A report that is due follows, while the connection is open.
+func (r *Reporter) Polled() {
+	select {
+	case r.polled <- struct{}{}:
+	default:
+	}
+}
+
+// Scanned takes the images that a scan has found, and sends changes immediately. An unchanged list is confirmed
+// after the next poll, which carries the scan.
 func (r *Reporter) Scanned(ctx context.Context, scan *api.Inventory) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.images, r.due = nil, time.Time{}
 	for _, image := range scan.Images {
 		r.images = append(r.images, api.Package{Kind: api.PackageImage, Name: image.Name, Version: image.Digest})
 	}
-	r.mu.Unlock()
-	r.look(ctx, time.Now())
+	r.readMachine()
+	r.send(ctx, time.Now(), false)
 }
 
-// look sends a report if something has changed or a report is due. A report stays due until a second node
-// has the list.
-func (r *Reporter) look(ctx context.Context, now time.Time) {
+// look sends a report if something has changed, or after a poll if a report is due.
+func (r *Reporter) look(ctx context.Context, now time.Time, polled bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	due := polled && !now.Before(r.due)
+	if r.readMachine() || due {
+		r.send(ctx, now, due)
+	}
+}
+
+// readMachine reports whether packages or payloads may have changed since its last call. The caller holds r.mu.
+func (r *Reporter) readMachine() bool {
 	changed := r.cfg.Machine.PackagesChanged()
 	payloads, err := r.cfg.Payloads()
 	if err != nil { // each poll logs this error
 		payloads = r.payloads
 	}
-	if now.Before(r.due) && changed.Equal(r.changed) && slices.Equal(payloads, r.payloads) {
-		return
-	}
-	r.changed, r.payloads, r.due = changed, payloads, now.Add(r.retry.Next())
+	same := changed.Equal(r.changed) && slices.Equal(payloads, r.payloads)
+	r.changed, r.payloads = changed, payloads
+	return !same
+}
+
+// send reports the list, unless a node has it and no report is due. The report is repeated at growing intervals
+// until a second node has the list. The caller holds r.mu.
+func (r *Reporter) send(ctx context.Context, now time.Time, due bool) {
 	lines, err := r.list(ctx)
 	if err != nil {
+		r.due = now.Add(r.retry.Next())
 		r.cfg.Logger.Warn("listing the installed packages failed", telemetry.KeyError, err)
 		return
+	}
+	if r.stored && !due {
+		if slices.Equal(lines, r.saved()) {
+			return
+		}
+		r.retry.Reset()
 	}
 	receipt, err := r.report(ctx, lines)
 	if err != nil { // no node answers, or the node runs an earlier version
 		r.cfg.Logger.Debug("reporting the installed packages failed", telemetry.KeyError, err)
 	}
+	r.stored, r.due = receipt.Stored, now.Add(r.retry.Next())
 	if receipt.Copied {
 		r.due = now.Add(confirmEvery)
 		r.retry.Reset()

@@ -6,12 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
 	"redflag/agent/system"
 	"redflag/api"
@@ -49,7 +52,7 @@ func TestOnlyChangesCrossTheLink(t *testing.T) {
 	r := New(cfg)
 	after := func(d time.Duration) []int {
 		sent, now = nil, now.Add(d)
-		r.look(t.Context(), now)
+		r.look(t.Context(), now, true)
 		return sent
 	}
 
@@ -84,4 +87,44 @@ func TestVersionsOfSourcesHaveLinesOfTheirOwn(t *testing.T) {
 	require.Equal(t, api.PackageLines{ // five fields each, as earlier nodes require
 		"libmapper 2:1.02.185-2 all volumes deb", "libmapper=2:1.02.185-2 2.03.16-2  volumes source", "volumes-doc 2.03.16-2 all volumes deb",
 	}, lines)
+}
+
+func TestUnchangedListIsSentOnlyAfterPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		var (
+			sent   atomic.Int32
+			copied atomic.Bool
+		)
+		r := New(Config{
+			DataDir: t.TempDir(), Machine: packages.With(&system.System{}), Logger: hclog.NewNullLogger(),
+			Payloads: func() ([]api.Installed, error) { return []api.Installed{{Name: "shop", Version: "1.0"}}, nil },
+			Send: func(context.Context, api.PackageReport) (api.PackageReceipt, error) {
+				sent.Add(1)
+				return api.PackageReceipt{Stored: true, Copied: copied.Load()}, nil
+			},
+		})
+		go func() { _ = r.Run(t.Context()) }()
+		polls := func(n int, pause time.Duration) int {
+			for range n {
+				time.Sleep(pause)
+				r.Polled()
+				synctest.Wait()
+			}
+			return int(sent.Swap(0))
+		}
+		time.Sleep(2 * day)
+		require.Equal(t, 1, polls(0, 0), "the first list, and no repeat without a poll")
+		polls(3*24, time.Hour)
+		require.Less(t, polls(10*24, time.Hour), 45, "no second node gets the list: about twice a day")
+
+		copied.Store(true)
+		require.Equal(t, 1, polls(1, day))
+		require.Equal(t, 2, polls(2*24, time.Hour), "a confirmation a day")
+		r.Scanned(t.Context(), &api.Inventory{})
+		require.Zero(t, polls(0, 0), "the scan has found nothing new")
+		require.Equal(t, 1, polls(3, time.Minute))
+		r.Scanned(t.Context(), &api.Inventory{Images: []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: "sha256:1"}}})
+		require.Equal(t, 1, polls(0, 0), "a new image")
+	})
 }
