@@ -52,9 +52,9 @@ func (l *link) idle() {
 	}
 	forgets := l.ends[0].host.forgets
 	if l.forgotten = forgets > 0 && silence > forgets && (every == 0 || every > forgets); !l.forgotten && every > 0 {
-		probes := silence / every
-		l.count(Usage{Bytes: int64(probes) * 2 * header})
-		l.lastPacket = l.lastPacket.Add(probes * every)
+		probes := int64(silence / every)
+		l.count(Usage{Bytes: probes * 2 * header})
+		l.lastPacket = l.lastPacket.Add(time.Duration(probes) * every)
 	}
 }
 

@@ -25,7 +25,7 @@ func echo(t *testing.T, keepAlive time.Duration) (*memnet.Host, net.Conn) {
 	require.NoError(t, err)
 	other, err := ln.Accept()
 	require.NoError(t, err)
-	go io.Copy(other, other) //nolint:errcheck // until it is closed
+	go io.Copy(other, other)
 	t.Cleanup(func() { _, _ = c.Close(), other.Close() })
 	return h, c
 }
