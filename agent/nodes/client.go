@@ -134,10 +134,16 @@ func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call f
 			WithHint("check that the node is running, and can be reached from this machine")
 	}
 	if err != nil && refused.Load() {
-		err = api.Errorf(api.CodeDenied, "node %s refuses this agent's certificate", n.ID).WithHint("if the agent was revoked, enrol it again with a new key")
+		err = RevokedError{api.Errorf(api.CodeDenied, "node %s refuses this agent's certificate", n.ID).WithHint("if the agent was revoked, enrol it again with a new key")}
 	}
 	return connected.Load(), err
 }
+
+// RevokedError says that a node refuses the agent's connections, as it does after a revocation.
+type RevokedError struct{ error }
+
+// Unwrap returns an error with api.CodeDenied.
+func (e RevokedError) Unwrap() error { return e.error }
 
 // Announce sends an announce to the tracker of the best node.
 func (m *Client) Announce(ctx context.Context, infoHash string, req api.AnnounceRequest) (resp api.AnnounceResponse, err error) {

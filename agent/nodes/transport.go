@@ -38,8 +38,8 @@ type transport struct {
 	conf   func(addr string) *tls.Config // for each new connection, because the credentials may have been renewed
 	log    hclog.Logger
 
-	intercepted sync.Map // addresses whose interception is in the log
-	forgotten   sync.Map // by address, the time.Time at which a silent connection was last found dead
+	intercepted sync.Map     // addresses whose interception is in the log
+	forgotten   atomic.Int64 // the Unix time at which a silent connection was last found dead
 }
 
 func newTransport(dialer *outbound.Dialer, conf func(addr string) *tls.Config, log hclog.Logger) *transport {
@@ -49,8 +49,7 @@ func newTransport(dialer *outbound.Dialer, conf func(addr string) *tls.Config, l
 }
 
 func (t *transport) dial(ctx context.Context, _, addr string) (net.Conn, error) {
-	at, forgets := t.forgotten.Load(addr)
-	probes := net.KeepAliveConfig{Enable: forgets && time.Since(at.(time.Time)) < keepAliveFor, Idle: keepAlive, Interval: keepAlive} //nolint:forcetypeassert // nothing else is stored
+	probes := net.KeepAliveConfig{Enable: time.Since(time.Unix(t.forgotten.Load(), 0)) < keepAliveFor, Idle: keepAlive, Interval: keepAlive}
 	c, err := pki.Resume(t.conf(addr), func(conf *tls.Config) (c *tls.Conn, err error) {
 		err = Secure(ctx, t.dialer, addr, func(ctx context.Context, raw net.Conn) error {
 			if sockets.KeepAlive(raw, probes); probes.Enable {
@@ -79,7 +78,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	var afterSilence atomic.Bool // the request is on a connection that had been silent
 	dead := func() {
 		if afterSilence.Swap(false) {
-			t.forgotten.Store(req.URL.Host, time.Now())
+			t.forgotten.Store(time.Now().Unix())
 		}
 	}
 	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{

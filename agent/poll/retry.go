@@ -1,6 +1,7 @@
 package poll
 
 import (
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -12,33 +13,36 @@ import (
 const (
 	pollRetryBase  = time.Second
 	pollRetryLimit = time.Minute
-	// An agent counts as refused after refusals denials that span refusedAfter. Each attempt costs a handshake
-	// with every node, so its waits then double from refusedBase to refusedLimit.
-	refusals     = 3
-	refusedAfter = 30 * time.Second
-	refusedBase  = time.Hour
-	refusedLimit = 12 * time.Hour
+	// Each attempt of a denied agent costs a handshake with every node. An operator may be about to admit it, so it
+	// waits for a deniedShare of the time since the first denial, up to deniedLimit.
+	deniedShare = 5
+	deniedLimit = 12 * time.Hour
+	// A revocation is final. Once nodes have said so for revokedAfter, the agent waits at least revokedWait.
+	revokedAfter = 30 * time.Second
+	revokedWait  = 6 * time.Hour
 )
 
 // retries chooses the waits after polls that have failed in a row. The zero value is ready.
 type retries struct {
-	wait         backoff.Backoff
-	denials      int
-	firstDenial  time.Time
-	refusedSleep time.Duration
+	wait   backoff.Backoff
+	denied time.Time // since when polls are denied
 }
 
 // next returns the wait after a failure. usual is the agent's poll interval, or 0 if it has work.
 func (r *retries) next(err error, usual time.Duration) time.Duration {
-	if api.CodeOf(err) == api.CodeDenied {
-		if r.denials++; r.denials == 1 {
-			r.firstDenial = time.Now()
-		}
-	}
-	if r.denials >= refusals && time.Since(r.firstDenial) >= refusedAfter { // whatever the later errors, until a poll succeeds
-		r.refusedSleep = min(max(2*r.refusedSleep, refusedBase), refusedLimit)
-		return r.refusedSleep*3/4 + rand.N(r.refusedSleep/2)
-	}
 	r.wait.Base, r.wait.Limit = pollRetryBase, max(pollRetryLimit, usual)
-	return max(r.wait.Next(), nodes.RetryAfter(err))
+	wait := max(r.wait.Next(), nodes.RetryAfter(err))
+	if api.CodeOf(err) != api.CodeDenied {
+		return wait
+	}
+	if r.denied.IsZero() {
+		r.denied = time.Now()
+	}
+	since := time.Since(r.denied)
+	least := since / deniedShare
+	if _, revoked := errors.AsType[nodes.RevokedError](err); revoked && since >= revokedAfter {
+		least = max(least, revokedWait)
+	}
+	least = min(least, deniedLimit)
+	return max(wait, least*3/4+rand.N(least/2+1))
 }

@@ -55,8 +55,10 @@ type discovery struct {
 	log  hclog.Logger
 	// identify connects to an address and returns the identity in the certificate.
 	identify func(ctx context.Context, addr string) (p2p.Peer, error)
-	conn     net.PacketConn
-	probes   chan struct{}
+	// asked is called for each question. It is optional, and must not block.
+	asked  func()
+	conn   net.PacketConn
+	probes chan struct{}
 
 	mu       sync.Mutex
 	found    map[string]*candidate // by host:port
@@ -102,6 +104,9 @@ func (d *discovery) run(ctx context.Context) {
 		}
 		if kind == question {
 			_, _ = d.conn.WriteTo(discoveryMessage(reply, d.port), from)
+			if d.asked != nil {
+				d.asked()
+			}
 		}
 		d.meet(ctx, net.JoinHostPort(sender.IP.String(), strconv.Itoa(port)), time.Now())
 	}

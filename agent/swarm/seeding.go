@@ -64,10 +64,13 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 				repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
 			}
 			s.seed(sw, now)
-			if s.cfg.Limits.needsLease(now) {
+			switch {
+			case s.cfg.Limits.needsLease(now):
 				s.search(ctx, siteRefresh, forever)
-			} else if s.mustAnnounce.Load() {
+			case s.mustAnnounce.Load():
 				s.search(ctx, siteInterval, siteInterval)
+			default: // once after the start, so that it knows its neighbours if the site's link fails
+				s.search(ctx, forever, forever)
 			}
 		}
 	}

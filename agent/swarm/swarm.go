@@ -225,6 +225,8 @@ func (s *Swarm) findNeighbours(dial func(context.Context, string) (net.Conn, err
 		s.cfg.Logger.Warn("agents of the local network are found by nodes only", telemetry.KeyError, err)
 		return
 	}
+	// A node that has restarted does not list this machine before its next poll, which may be a day away.
+	lan.asked = func() { s.search(ctx, siteInterval, forever) }
 	s.lan = lan
 	go lan.run(ctx)
 }

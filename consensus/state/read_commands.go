@@ -54,7 +54,8 @@ func (m *Machine) Correlation(rolloutID string) string {
 
 // Gate decides whether a command with a payload of this many bytes may be leased
 // now. It returns the reason why not, or "". It is called while the machine is
-// locked for reading, so it must not call the machine.
+// locked for reading, so it must not call the machine. It also sees the commands that wait for
+// another reason, so that it can note when their windows open.
 type Gate func(c *api.Command, plan *api.Plan, payload int64) string
 
 // Due returns the commands to lease to an agent at the time now, in the order of
@@ -78,8 +79,12 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 		if !ok {
 			continue
 		}
-		if reason == "" && gate != nil {
+		switch {
+		case gate == nil:
+		case reason == "":
 			reason = gate(&c, &r.row.Plan, m.payloadLocked(&c))
+		default:
+			gate(&c, &r.row.Plan, 0)
 		}
 		if reason == "" {
 			due = append(due, c)

@@ -61,8 +61,9 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 		err = c.Do(ctx, http.MethodPost, path, req, resp)
 	}
 	if err != nil {
-		if s.poll = (digest{}); api.CodeOf(err) == api.CodeBehind { // a restored node reads who it does not know from plain polls
-			s.server = ""
+		s.poll = digest{}
+		if code := api.CodeOf(err); code == api.CodeBehind || code == api.CodeDenied {
+			s.server = "" // a restored node reads from plain polls who it does not know
 		}
 		return err
 	}

@@ -54,18 +54,15 @@ func (t *tickets) serve(conf *tls.Config) {
 		if err != nil {
 			return nil, err
 		}
-		var issued time.Time
-		verify := live.VerifyConnection
 		live.WrapSession = t.wrap
-		live.UnwrapSession = func(ticket []byte, cs tls.ConnectionState) (session *tls.SessionState, err error) {
-			if session, issued = t.unwrap(ticket); session == nil {
+		live.UnwrapSession = func(ticket []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
+			session, issued := t.unwrap(ticket)
+			if session == nil {
 				return conf.DecryptTicket(ticket, cs)
 			}
+			// From here on, this only decides about the next ticket. If the session is refused after all, pki.Resume connects without it.
+			live.SessionTicketsDisabled = time.Since(issued) < ticketRenewal
 			return session, nil
-		}
-		live.VerifyConnection = func(cs tls.ConnectionState) error { // between the resumption and the next ticket
-			live.SessionTicketsDisabled = cs.DidResume && time.Since(issued) < ticketRenewal
-			return verify(cs)
 		}
 		return live, nil
 	}

@@ -8,21 +8,18 @@ import (
 	"redflag/consensus/state"
 )
 
-// openings has a function for each command that waits for a time of day, which reports whether the command
-// can be sent at a time.
-type openings []func(time.Time) bool
+// openings has a function for each command, by its ID, that cannot go ahead at this time of day. The function
+// reports whether it can at another time.
+type openings map[string]func(time.Time) bool
 
 // gate returns a function that tells why a command is not sent yet, or returns an empty string. A
 // command waits until the machine is ready and all its maintenance windows are open. The agent checks again
 // before it changes the machine, so one that follows the terms of its commands can fetch ahead.
-func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, now time.Time, timed *openings) state.Gate {
+func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, now time.Time, timed openings) state.Gate {
 	return func(c *api.Command, plan *api.Plan, payload int64) string {
 		own, ok := settings.Windows(api.SettingWindows)
 		if c.Windows = api.FormatWindows(plan.Windows); !followsTerms {
 			c.Windows = forEarlierAgent(plan.Windows, own)
-		}
-		if plan.FetchAhead && followsTerms && c.Kind.ChangesMachine() {
-			return api.Gates{DiskFree: plan.Gates.DiskFree}.Closed(unblocked(readiness, func(api.Blocked) bool { return true }), payload)
 		}
 		windows, kind, urgent := plan.Windows, c.Kind, plan.Urgent
 		closed := func(at time.Time) string {
@@ -34,12 +31,17 @@ func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, no
 			}
 			return settings.Frozen(kind, urgent, at)
 		}
-		if why := closed(now); why != "" {
-			*timed = append(*timed, func(at time.Time) bool { return closed(at) == "" })
-			return why
+		why := closed(now)
+		if why != "" {
+			timed[c.ID] = func(at time.Time) bool { return closed(at) == "" }
+		} else if followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
+			timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 		}
-		if followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
-			*timed = append(*timed, func(time.Time) bool { return false }) // the agent polls when its own window opens
+		if plan.FetchAhead && followsTerms && c.Kind.ChangesMachine() {
+			return api.Gates{DiskFree: plan.Gates.DiskFree}.Closed(unblocked(readiness, func(api.Blocked) bool { return true }), payload)
+		}
+		if why != "" {
+			return why
 		}
 		enforced := func(b api.Blocked) bool { return b.Gate == api.GateHold && (followsTerms || !c.Kind.ChangesMachine()) }
 		return plan.Gates.Closed(unblocked(readiness, enforced), payload)

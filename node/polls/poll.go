@@ -144,8 +144,8 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 		return nil, err
 	}
 	pl.converge(ctx, seen, true)
-	var timed openings
-	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll, &timed), maxCommands)
+	timed := openings{}
+	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll, timed), maxCommands)
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)
@@ -164,7 +164,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 		mine := api.NewAgentSettings(settings)
 		resp.Settings = &mine
 	}
-	pl.schedule(seen, settings, waits{heldBack: len(heldBack), untimed: turnSoon || len(waiting) > len(timed), timed: timed}, &resp)
+	pl.schedule(seen, settings, waits{heldBack: len(heldBack), waiting: waiting, timed: timed, turnSoon: turnSoon}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/shortpoll"
 	"redflag/node/access"
 	"redflag/node/web"
@@ -86,8 +87,10 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp.Repeat = shortpoll.Name(req.number, lastingHash(resp))
-	pl.repeatable.put(id, req, resp)
+	if pl.replica.State().Level() >= state.LevelQuiet { // until then, agents must announce: earlier nodes do not ask for seeders
+		resp.Repeat = shortpoll.Name(req.number, lastingHash(resp))
+		pl.repeatable.put(id, req, resp)
+	}
 	return pl.onConnection(resp, &req, resp), nil
 }
 

@@ -1,6 +1,7 @@
 package polls
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -58,16 +59,22 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 
 // waits says why the commands of an agent wait.
 type waits struct {
-	heldBack int      // how many wait only because the node is busy
-	timed    openings // those that wait for a time of day
-	untimed  bool     // one waits for something else, such as its wave, a gate or a machine of its site
+	heldBack int // how many wait only because the node is busy
+	waiting  []api.Waiting
+	timed    openings
+	turnSoon bool // one waits for a machine of its site to finish
+}
+
+// anyTime reports whether a wait can end at any time, as that for a wave or for a gate can while the windows are open.
+func (w waits) anyTime() bool {
+	return w.turnSoon || slices.ContainsFunc(w.waiting, func(c api.Waiting) bool { return w.timed[c.CommandID] == nil })
 }
 
 // schedule tells the agent when to poll next.
 func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w waits, resp *api.PollResponse) {
 	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
 	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
-	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, w.untimed, seen.LastPoll)
+	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, w.anyTime(), seen.LastPoll)
 	for _, open := range w.timed {
 		next := time.Duration(seen.NextPoll)
 		seen.NextPoll = api.Duration(min(next, backoff.Until(seen.LastPoll, next, open)+pl.pace.spread(settings, budget)))

@@ -81,7 +81,9 @@ func (t *Tracker) TakeSeeding(r *http.Request, id pki.Identity, s *api.Seeding, 
 	}
 	next.member.Standing = &tracker.Standing{}
 	next.member.Standing.Until(until)
+	listed := map[string]bool{}
 	for hash := range slices.Chunk(next.infoHashes, sha1.Size) {
+		listed[string(hash)] = true
 		t.members.Record(hex.EncodeToString(hash), next.member, now)
 	}
 	if inSite := next.member; inSite.Site != "" {
@@ -90,6 +92,11 @@ func (t *Tracker) TakeSeeding(r *http.Request, id pki.Identity, s *api.Seeding, 
 	}
 	if t.seeders.put(id.ID, &next); last != nil {
 		last.member.Standing.Until(time.Time{})
+		for hash := range slices.Chunk(last.infoHashes, sha1.Size) {
+			if !listed[string(hash)] { // at once, or an agent could fill the memory with invented ones
+				t.members.Withdraw(hex.EncodeToString(hash), id.ID)
+			}
+		}
 	}
 	return true
 }

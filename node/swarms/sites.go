@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"redflag/api"
@@ -43,25 +42,25 @@ func (t *Tracker) listSite(ctx context.Context, a forwardedAnnounce, now time.Ti
 		return api.AnnounceResponse{}
 	}
 	a.Left, a.Lasting = 1, true // complete members would not see each other
-	listed, others := t.members.Announce(api.SiteSwarm, a.member(), now), t.otherNodes()
+	own := t.members.Announce(api.SiteSwarm, a.member(), now)
 	a.ForSite = true
-	answers := make([]api.AnnounceResponse, len(others))
-	var wg sync.WaitGroup
-	for i, n := range others {
-		wg.Go(func() { answers[i], _ = t.forward(ctx, n, api.SiteSwarm, a) })
-	}
-	wg.Wait()
+	answers := t.forwardToEach(ctx, t.otherNodes(), api.SiteSwarm, a)
 	resp := api.AnnounceResponse{Labelled: t.siteLabel(a.ID) != "", Lease: t.lease(a.ID, a.Site, siteLease)}
-	for _, answer := range append(answers, listed) {
-		resp.Peers = withNeighbours(resp.Peers, answer.Peers)
+	for _, answer := range append(answers, own) {
+		resp.Peers = withPeers(resp.Peers, neighbours(answer.Peers))
 	}
 	return resp
 }
 
-// withNeighbours appends the peers of the caller's site that are not listed yet.
-func withNeighbours(listed, peers []api.SwarmPeer) []api.SwarmPeer {
+// neighbours returns the peers of the caller's site.
+func neighbours(peers []api.SwarmPeer) []api.SwarmPeer {
+	return slices.DeleteFunc(slices.Clone(peers), func(p api.SwarmPeer) bool { return !p.SameSite })
+}
+
+// withPeers appends the peers that are not listed yet.
+func withPeers(listed, peers []api.SwarmPeer) []api.SwarmPeer {
 	for _, p := range peers {
-		if p.SameSite && !slices.ContainsFunc(listed, func(l api.SwarmPeer) bool { return l.ID == p.ID }) {
+		if !slices.ContainsFunc(listed, func(l api.SwarmPeer) bool { return l.ID == p.ID }) {
 			listed = append(listed, p)
 		}
 	}

@@ -52,6 +52,7 @@ type forwardedAnnounce struct {
 	Neighbours int      `json:"neighbours,omitempty"`
 	Exchange   bool     `json:"exchange,omitempty"`
 	Lasting    bool     `json:"lasting,omitempty"`
+	Seeded     bool     `json:"seeded,omitempty"`
 	// ForSite asks for the members of the site only. The sender knows the payload, which may
 	// be content of a mirror, and completes the answer.
 	ForSite bool `json:"for_site,omitempty"`
@@ -112,14 +113,17 @@ func (t *Tracker) remoteSource(hash, region string) (first gossip.Member) {
 }
 
 // announce forwards an agent's announce to the home node. If the home node does not
-// answer, this node's tracker does. It also does once an agent that polls this node has the
-// payload: the region then needs no WAN fetcher, and only this node knows that agent.
+// answer, this node's tracker does.
 func (t *Tracker) announce(ctx context.Context, hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
 	if a.Region == t.replica.Region {
 		return t.complete(hash, a, t.announceSite(ctx, hash, a, now), now)
 	}
-	if home := t.homeNode(hash, a.Region); home.ID != t.replica.ID && !t.members.Seeded(hash, a.Region, now) {
+	if home := t.homeNode(hash, a.Region); home.ID != t.replica.ID {
+		a.Seeded = t.members.Seeded(hash, a.Region, now)
 		if resp, ok := t.forward(ctx, home, hash, a); ok {
+			if a.Exchange = true; a.Seeded { // only this node knows the seeders that poll it
+				resp.Peers = withPeers(resp.Peers, t.members.Announce(hash, a.member(), now).Peers)
+			}
 			return resp
 		}
 	}
@@ -134,26 +138,47 @@ func (t *Tracker) announceForeign(hash string, a forwardedAnnounce, now time.Tim
 }
 
 // announceSite announces an agent of this region. The machines of a site may use different
-// nodes of the region but have to find each other, so one node lists them all.
+// nodes of the region but have to find each other, so one node lists all that announce. Those that only seed
+// are listed at the node that they poll, so a newcomer without a neighbour is announced to all nodes.
 func (t *Tracker) announceSite(ctx context.Context, hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
 	// Always record the announcement here too: this node may have to elect the WAN fetcher.
-	resp := t.members.Announce(hash, a.member(), now)
-	if home := t.siteHome(a.Site); home.ID != "" {
-		a.ForSite = true
+	own := t.members.Announce(hash, a.member(), now)
+	if a.Site == "" {
+		return own
+	}
+	a.ForSite = true
+	resp, more, home := own, []api.AnnounceResponse{own}, t.siteHome(a.Site)
+	if home.ID != "" {
 		if all, ok := t.forward(ctx, home, hash, a); ok {
-			all.Peers = withNeighbours(all.Peers, resp.Peers) // seeders are listed only at the node that they poll
-			return all
+			resp = all
 		}
+	}
+	if a.Neighbours == 0 && t.members.Newcomer(hash, a.ID, now) {
+		more = append(more, t.forwardToEach(ctx, slices.DeleteFunc(t.otherNodes(), func(m gossip.Member) bool { return m.ID == home.ID }), hash, a)...)
+	}
+	for _, other := range more {
+		resp.Peers, resp.SiteOnly = withPeers(resp.Peers, neighbours(other.Peers)), resp.SiteOnly || other.SiteOnly
+	}
+	if resp.SiteOnly {
+		resp.Peers = neighbours(resp.Peers)
 	}
 	return resp
 }
 
-// siteHome returns the node of this region that lists the machines of a site. It returns the zero value if this
-// node lists them, or if there is no site.
-func (t *Tracker) siteHome(site string) (home gossip.Member) {
-	if site == "" {
-		return home
+// forwardToEach passes an announce to several nodes at once. The answer of a silent one is empty.
+func (t *Tracker) forwardToEach(ctx context.Context, to []gossip.Member, hash string, a forwardedAnnounce) []api.AnnounceResponse {
+	answers := make([]api.AnnounceResponse, len(to))
+	var wg sync.WaitGroup
+	for i, n := range to {
+		wg.Go(func() { answers[i], _ = t.forward(ctx, n, hash, a) })
 	}
+	wg.Wait()
+	return answers
+}
+
+// siteHome returns the node of this region that lists the machines of a site. It returns the zero value if this
+// node lists them.
+func (t *Tracker) siteHome(site string) gossip.Member {
 	nodes, ids := map[string]gossip.Member{}, []string{t.replica.ID}
 	for _, m := range t.otherNodes() {
 		nodes[m.ID], ids = m, append(ids, m.ID)
@@ -181,7 +206,7 @@ func (t *Tracker) forward(ctx context.Context, to gossip.Member, hash string, a 
 func (a *forwardedAnnounce) member() tracker.Member {
 	return tracker.Member{
 		ID: a.ID, Region: a.Region, Site: a.Site, Addr: a.Addr, Left: a.Left,
-		Local: a.Local, Divides: a.Divides, Neighbours: a.Neighbours, Exchange: a.Exchange, Lasting: a.Lasting,
+		Local: a.Local, Divides: a.Divides, Neighbours: a.Neighbours, Exchange: a.Exchange, Lasting: a.Lasting, Seeded: a.Seeded,
 	}
 }
 

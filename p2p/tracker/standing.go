@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -22,14 +23,30 @@ func (t *Tracker) Record(infoHash string, m Member, now time.Time) {
 	t.swarm(infoHash).record(m, now)
 }
 
+// Withdraw removes a member that has the complete payload.
+func (t *Tracker) Withdraw(infoHash, id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.swarm(infoHash)
+	if m := s.byID[id]; m != nil && m.Left == 0 {
+		s.remove(m)
+	}
+	if len(s.byID) == 0 {
+		delete(t.swarms, infoHash)
+	}
+}
+
 // Seeded reports whether a region has a complete copy whose owner does not announce it.
 func (t *Tracker) Seeded(infoHash, region string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, m := range t.swarm(infoHash).group(location{region: region}).seeds {
-		if m.Standing.Holds(now) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.swarm(infoHash).group(location{region: region}).seeds, func(m *Member) bool { return m.Standing.Holds(now) })
+}
+
+// Newcomer reports whether a member has only just begun to announce, and may not have met its neighbours yet.
+func (t *Tracker) Newcomer(infoHash, id string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m := t.swarm(infoHash).byID[id]
+	return m == nil || now.Sub(m.joined) < isolationTime
 }

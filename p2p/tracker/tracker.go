@@ -62,6 +62,8 @@ type Member struct {
 	Lasting bool
 	// Standing keeps the member without announces. It is optional, and later announces keep it.
 	Standing *Standing
+	// Seeded says that another tracker lists a complete copy in the member's region, by its Standing.
+	Seeded bool
 
 	lastSeen      time.Time
 	lastProgress  time.Time // time of the last announce with fewer bytes missing
@@ -218,22 +220,23 @@ func (t *Tracker) Members(infoHash, region string, now time.Time) (list []api.Sw
 // duration of wait, so that a restarted node can continue first. The fetcher
 // stays the only one until it is silent or has the complete payload, or until a
 // region without a living node has one again. A region with a complete copy needs
-// no fetcher.
+// no fetcher. But a copy that is not announced may be on a machine that was switched off hours ago, so it
+// only makes the wait longer.
 func (t *Tracker) WANFetcher(infoHash, region string, withNodes bool, wait time.Duration, now time.Time) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.swarm(infoHash)
 	cur, first, came, moved := s.fetchers[region], "", now, time.Time{}
-	stays := false
+	stays, seeded := false, false
 	c := s.group(location{region: region})
 	for i := range c.size() {
 		o := c.member(i)
 		silent := now.Sub(o.lastSeen)
-		if o.Left == 0 && o.present(now) { // a seed announces rarely
+		if o.Left == 0 && silent <= memberExpiry { // a seed announces rarely
 			delete(s.fetchers, region)
 			return ""
 		}
-		if silent > fetcherExpiry {
+		if seeded = seeded || o.Seeded || (o.Left == 0 && o.present(now)); silent > fetcherExpiry || o.Left == 0 {
 			continue
 		}
 		stays = stays || (o.ID == cur.id && (!cur.withoutNode || !withNodes))
@@ -251,7 +254,10 @@ func (t *Tracker) WANFetcher(infoHash, region string, withNodes bool, wait time.
 		return cur.id
 	}
 	delete(s.fetchers, region)
-	if moved.Before(came) || !withNodes {
+	if seeded {
+		wait = max(wait, memberExpiry)
+	}
+	if moved.Before(came) || (!withNodes && !seeded) {
 		moved = came // pieces that members of a region without nodes still exchange do not count
 	}
 	if first == "" || now.Sub(moved) < wait {
