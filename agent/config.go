@@ -8,6 +8,8 @@ import (
 
 	"redflag/agent/execute"
 	"redflag/agent/nodes"
+	"redflag/agent/packages"
+	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
@@ -75,8 +77,9 @@ type Config struct {
 	// LogOutput is the writer behind Logger, from which the log is also sent to the
 	// nodes. Without it the log stays on this machine.
 	LogOutput *telemetry.Output
-	// Sockets replaces the sockets of the operating system, for tests.
+	// Sockets and Machine replace the sockets and the packages of the operating system, for tests.
 	Sockets sockets.Network
+	Machine *packages.Machine
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
 }
@@ -90,6 +93,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.NetworkTimeout == 0 {
 		c.NetworkTimeout = execute.DefaultNetworkTimeout
+	}
+	if c.Machine == nil {
+		c.Machine = packages.Of(&system.System{Metered: c.Metered})
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

@@ -18,10 +18,8 @@ import (
 	"redflag/agent/loopback"
 	"redflag/agent/mirror"
 	"redflag/agent/nodes"
-	"redflag/agent/packages"
 	"redflag/agent/poll"
 	"redflag/agent/swarm"
-	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
@@ -107,7 +105,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 	id, commands, member, limits, client := creds.Identity(), pollCfg.Journal, pollCfg.Membership, pollCfg.Limits, pollCfg.Client
-	machine := packages.Of(&system.System{Metered: a.cfg.Metered})
+	machine := a.cfg.Machine
 	machine.KeepListsIn(filepath.Join(a.cfg.DataDir, "lists"))
 	if commands.ReadOnly() {
 		a.buildReadOnly(ctx, pollCfg, machine, p)
