@@ -66,7 +66,8 @@ func Open(cfg Config) (*Cluster, error) {
 	}
 	notify := make(chan bool, 1)
 	c.transport = newTransport(c)
-	c.raft, err = raft.NewRaft(cfg.raft(notify), c.fsm, s.log, s.log, s.snapshots, c.transport)
+	recent, _ := raft.NewLogCache(cachedEntries, s.log) // it fails only for a size of 0
+	c.raft, err = raft.NewRaft(cfg.raft(notify), c.fsm, recent, s.log, s.snapshots, c.transport)
 	if err != nil {
 		c.cancel()
 		stopped()

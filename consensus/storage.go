@@ -15,6 +15,9 @@ import (
 const (
 	keptSnapshots = 2
 	segmentSize   = 16 << 20 // of a log file, in bytes; allocated in advance
+	// cachedEntries is how many of the newest entries stay in memory. An idle leader reads the last one
+	// every 50 ms for each peer.
+	cachedEntries = 4
 )
 
 // logStore is the Raft log and the node's votes. The interface allows another

@@ -42,6 +42,10 @@ func (m *Machine) readLocked(key []byte, v any) bool {
 func readAll[T any](m *Machine, kind byte) []T {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	return readAllLocked[T](m, kind)
+}
+
+func readAllLocked[T any](m *Machine, kind byte) []T {
 	if m.closed {
 		return nil
 	}
@@ -122,13 +126,29 @@ func (m *Machine) Cluster() (Cluster, bool) {
 }
 
 // Nodes returns the enrolled nodes, sorted by id.
-func (m *Machine) Nodes() []api.Node { return readAll[api.Node](m, keyNode) }
+func (m *Machine) Nodes() []api.Node { return slices.Clone(m.sharedNodes()) }
+
+// sharedNodes is Nodes for callers that do not change the result.
+func (m *Machine) sharedNodes() []api.Node {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if known := m.nodes.Load(); known != nil {
+		return *known
+	}
+	all := readAllLocked[api.Node](m, keyNode)
+	m.nodes.Store(&all)
+	return all
+}
 
 // Node returns an enrolled node.
 func (m *Machine) Node(id string) (api.Node, bool) {
-	var n api.Node
-	ok := m.read(idKey(keyNode, id), &n)
-	return n, ok
+	all := m.sharedNodes()
+	for i := range all {
+		if all[i].ID == id {
+			return all[i], true
+		}
+	}
+	return api.Node{}, false
 }
 
 // Tokens returns the registration tokens, sorted by id.

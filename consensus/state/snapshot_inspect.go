@@ -126,7 +126,7 @@ const epochSize = 1 << 40
 // log, and the change is durable when it returns.
 func (m *Machine) BeginEpoch() (index uint64, err error) {
 	index = (m.Applied()/epochSize + 1) * epochSize
-	m.mu.Lock()
+	m.lock()
 	err = m.db.Set(keyApplied, binary.BigEndian.AppendUint64(nil, index), pebble.NoSync)
 	if err == nil {
 		m.applied.Store(index)

@@ -41,7 +41,7 @@ func (m *Machine) Restore(r io.Reader) error {
 
 // swap replaces all rows by the tables.
 func (m *Machine) swap(paths []string) error {
-	m.mu.Lock()
+	m.lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return ErrClosed

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redflag/api"
 )
 
 // Memory limits of the store, in bytes. The cache only grows with use.
@@ -38,6 +40,8 @@ type Machine struct {
 	applied atomic.Uint64
 	level   atomic.Int64 // entry level that the cluster uses
 	amends  bool         // Amend is running
+	// nodes has the decoded rows of all nodes, which many periodic tasks read; nil after a change.
+	nodes atomic.Pointer[[]api.Node]
 
 	// broken is the first disk error. stopped is closed when it is set, and nothing
 	// is applied after that.
@@ -157,7 +161,7 @@ func (m *Machine) apply(e Entry) (Result, error) {
 	if err != nil {
 		return result, err
 	}
-	m.mu.Lock()
+	m.lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return result, ErrClosed
@@ -240,7 +244,7 @@ func (m *Machine) flush() error {
 // Close closes the store without flushing it: the log still has what is missing. It
 // waits for reads and Snapshots in progress; later reads return nothing.
 func (m *Machine) Close() error {
-	m.mu.Lock()
+	m.lock()
 	again := m.closed
 	m.closed = true
 	m.mu.Unlock()
@@ -271,3 +275,9 @@ func (discardLogger) Errorf(string, ...any) {}
 // Fatalf must not return. The store calls it when its files are inconsistent, and
 // would damage them if it continued.
 func (discardLogger) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+
+// lock takes mu for a change of the rows.
+func (m *Machine) lock() {
+	m.mu.Lock()
+	m.nodes.Store(nil)
+}
