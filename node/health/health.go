@@ -32,6 +32,10 @@ const (
 	// probeRound is how often a node measures the duration of a synced write, and decides
 	// whether to compare itself with the other nodes.
 	probeRound = 5 * time.Second
+	// calmRound replaces healthRound, and probeRound for the synced write, while the node is calm.
+	calmRound = 30 * time.Second
+	// watchedFor is how long a node is not calm after somebody has asked for its health.
+	watchedFor = 5 * time.Minute
 )
 
 // healthView is the data for one round of checks.
@@ -121,6 +125,7 @@ type Monitor struct {
 	checks []api.Check
 	// began and ran are the start and the end of the round that produced checks.
 	began, ran time.Time
+	asked      time.Time // when somebody last asked for the results
 	probes     map[string]probe
 	// unreached counts the rounds in which other nodes did not answer, by node ID.
 	unreached map[string]int
@@ -175,28 +180,47 @@ func New(cfg Config) *Monitor {
 func (mon *Monitor) Last() ([]api.Check, time.Duration) {
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
+	mon.asked = time.Now()
 	return mon.checks, mon.fsyncs[0]
 }
 
 // Run runs the checks until ctx ends.
 func (mon *Monitor) Run(ctx context.Context) error {
 	defer mon.cfg.SaveVotingTerms()
-	var nextProbe time.Time
+	var nextProbe, checked, wrote time.Time
 	var plan probePlan
 	for {
-		if now := time.Now(); now.After(nextProbe) {
+		now, calm := time.Now(), mon.calm()
+		due := func(last time.Time) bool { return !calm || now.Sub(last) >= mon.replica.Pause(calmRound) }
+		if !now.Before(nextProbe) {
 			nextProbe = now.Add(mon.replica.Pause(probeRound))
 			if plan.due(mon.situation()) {
 				mon.probeOthers(ctx)
+				calm = false
 			}
-			mon.timeDisk()
+			if due(wrote) {
+				wrote = now
+				mon.timeDisk()
+			}
 			mon.cfg.SaveVotingTerms()
 		}
-		mon.runChecks()
+		if due(checked) {
+			checked = now
+			mon.runChecks()
+		}
 		if !backoff.Sleep(ctx, mon.replica.Pause(healthRound)) {
 			return nil
 		}
 	}
+}
+
+// calm reports whether the results matter only for the log and for events: nobody asks for them, the node has a
+// leader, and no check is critical.
+func (mon *Monitor) calm() bool {
+	mon.mu.Lock()
+	defer mon.mu.Unlock()
+	status, _ := verdict(mon.checks)
+	return time.Since(mon.asked) > watchedFor && status != api.StatusCritical && mon.replica.Cluster.HasLeader()
 }
 
 // view collects the data for a round of checks.
@@ -250,6 +274,9 @@ func (mon *Monitor) runChecks() []api.Check {
 
 // Report runs the checks and returns the health of this node with all details.
 func (mon *Monitor) Report() api.Health {
+	mon.mu.Lock()
+	mon.asked = time.Now()
+	mon.mu.Unlock()
 	checks := mon.runChecks()
 	st := mon.replica.Cluster.Status()
 	free, total, _ := durable.DiskSpace(mon.replica.DataDir)
@@ -283,11 +310,12 @@ func servingCheck(name string) bool {
 }
 
 // Public returns the health without details, for callers without a token. It uses the last results,
-// so that such callers cannot cause work. If the last round was long ago, for example because a disk
-// hangs, it runs the checks.
+// so that such callers cannot cause work. If the last round was long ago, because the node was calm or a
+// disk hangs, it runs the checks.
 func (mon *Monitor) Public(*http.Request) (any, error) {
 	mon.mu.Lock()
 	checks, ran := mon.checks, mon.ran
+	mon.asked = time.Now()
 	mon.mu.Unlock()
 	if time.Since(ran) > 5*healthRound {
 		checks = mon.runChecks()
