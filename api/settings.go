@@ -266,12 +266,19 @@ func withUnits(specs []SettingSpec) []SettingSpec {
 	return specs
 }
 
+// specIndex has the position of each setting in SettingSpecs.
+var specIndex = func() map[SettingKey]int {
+	index := make(map[SettingKey]int, len(SettingSpecs))
+	for i, s := range SettingSpecs {
+		index[s.Key] = i
+	}
+	return index
+}()
+
 // Spec returns the description of a setting.
 func Spec(key SettingKey) (SettingSpec, bool) {
-	for _, s := range SettingSpecs {
-		if s.Key == key {
-			return s, true
-		}
+	if i, ok := specIndex[key]; ok {
+		return SettingSpecs[i], true
 	}
 	return SettingSpec{}, false
 }

@@ -22,6 +22,7 @@ const maxHeadersFile = 64 << 10
 func (n *Node) openExport() error {
 	cfg := otlp.Config{
 		Target: n.exportTarget, Metrics: n.metrics.Gather, Logger: n.log.Named("otlp"),
+		Changed: func() <-chan struct{} { return n.replica.Cluster.Changed() }, // the replica is opened later
 		Service: replica.ServiceNode, Instance: n.cfg.ID,
 		Attributes: map[string]string{"service.version": n.cfg.Version, "redflag.region": n.cfg.Region},
 	}

@@ -46,6 +46,7 @@ type Archive struct {
 	mu     sync.Mutex // held by the writer
 	cursor string
 	old    *segments // files of earlier versions that are not imported yet
+	fits   int64     // the limit that the files are known to meet; 0 for none
 }
 
 // Open opens the archive in a directory, which is created if needed. It sets a damaged
@@ -114,6 +115,10 @@ func (a *Archive) Cursor() string {
 func (a *Archive) Append(ctx context.Context, records []Record, limit int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if len(records) == 0 && a.old.empty() && a.fits > 0 && a.fits <= limit {
+		return nil
+	}
+	a.fits = 0
 	if len(records) > 0 {
 		if err := a.insert(ctx, records); err != nil {
 			return fmt.Errorf("archive commands: %w", err)
@@ -124,6 +129,7 @@ func (a *Archive) Append(ctx context.Context, records []Record, limit int64) err
 	if err := a.shrink(ctx, limit); err != nil {
 		return fmt.Errorf("shrink archive: %w", err)
 	}
+	a.fits = limit
 	return nil
 }
 

@@ -23,6 +23,7 @@ const (
 	// maxFleetRound is the longest time between two checks of the nodes' observations.
 	maxFleetRound = 20 * time.Second
 	// scanPause, times the number of agents, is the time between checks for missing updates, which read the disk.
+	// Small fleets are checked as often as the observations.
 	scanPause = 10 * time.Millisecond
 	// flapping is how often an event may be resolved within the quiet time. After that, the event
 	// stays open instead.
@@ -54,7 +55,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
 		}
 		if now.After(nextScan) {
-			nextScan = now.Add(scanPause * time.Duration(st.Enrolled().GetCardinality()))
+			nextScan = now.Add(max(ev.fleetRound(), scanPause*time.Duration(st.Enrolled().GetCardinality())))
 			if lacking, err := ev.Lacking(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -27,6 +28,8 @@ const (
 	// logTrimRound is how often the store is trimmed to its age and size. A single
 	// agent can exceed the size by what it sends in this time.
 	logTrimRound = 10 * time.Second
+	// idleTrimRound replaces it while no line arrives and the settings stay the same.
+	idleTrimRound = 5 * time.Minute
 	// ownLogPause is how long the node collects its own lines before it stores them. A
 	// transaction costs as much as dozens of lines.
 	ownLogPause = 200 * time.Millisecond
@@ -43,6 +46,7 @@ type Storage struct {
 	store  *logstore.Store
 	spool  *telemetry.Spool // nil if the node does not store its own lines
 	output *telemetry.Output
+	grown  atomic.Bool // since the last trim
 }
 
 // Open opens the storage in the data directory of self. If output is not nil, its lines are stored
@@ -89,7 +93,10 @@ func (s *Storage) Close() error {
 }
 
 // Add stores a batch of lines. They are on disk when it returns.
-func (s *Storage) Add(ctx context.Context, b logstore.Batch) error { return s.store.Add(ctx, b) }
+func (s *Storage) Add(ctx context.Context, b logstore.Batch) error {
+	defer s.grown.Store(true)
+	return s.store.Add(ctx, b)
+}
 
 // Err returns the present error of the store, nil if it accepts lines.
 func (s *Storage) Err() error { return s.store.Err() }
@@ -157,8 +164,14 @@ func (l *Logs) KeepOwn(ctx context.Context) error {
 
 // Trim deletes lines that exceed the limits for age and size, until ctx ends.
 func (l *Logs) Trim(ctx context.Context) error {
+	var trimmed time.Time
+	var version uint64
 	for backoff.Sleep(ctx, l.replica.Pause(logTrimRound)) {
 		s := l.replica.Settings()
+		if !l.grown.Swap(false) && s.Version == version && time.Since(trimmed) < l.replica.Pause(idleTrimRound) {
+			continue
+		}
+		trimmed, version = time.Now(), s.Version
 		if l.spool != nil {
 			l.spool.SetLimit(s.Bytes(api.SettingLogSpool))
 		}

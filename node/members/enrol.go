@@ -40,6 +40,9 @@ type Members struct {
 	confirmed   confirmations
 	unknown     unknownAgents
 	savedIssuer []byte // the encrypted CA key that is on disk; only KeepIdentity uses it
+	// authorities is the parsed form of bundle. Only KeepIdentity uses them.
+	bundle      []byte
+	authorities []pki.AuthorityInfo
 }
 
 // Config is what Members needs. Every field is required.

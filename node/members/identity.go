@@ -47,10 +47,14 @@ func (m *Members) Revoked(keyID string) bool { return m.replica.State().Revoked(
 // followCA updates this node's CA bundle, and renews its certificate when it is due. The
 // cluster's bundle always changes first, so that it contains the new authority.
 func (m *Members) followCA(cluster state.Cluster) error {
-	infos, err := pki.Bundle(cluster.Authorities)
-	if err != nil {
-		return err
+	if m.authorities == nil || !bytes.Equal(m.bundle, cluster.Authorities) {
+		parsed, err := pki.Bundle(cluster.Authorities)
+		if err != nil {
+			return err
+		}
+		m.bundle, m.authorities = cluster.Authorities, parsed
 	}
+	infos := m.authorities
 	// A certificate that is not valid yet was made while this node's clock was ahead.
 	if now := time.Now(); m.creds.RenewalDue(infos[0].ID, now) || now.Before(m.creds.ValidFrom()) {
 		csr, err := m.creds.CSR()

@@ -189,8 +189,11 @@ func (p *Store) Run(ctx context.Context) error {
 	defer wg.Wait()
 	// After a restore, many payloads may be nowhere. Waiting for them must not hold up new ones.
 	usual, perhapsLost := make(chan struct{}, maxFetches), make(chan struct{}, maxFetches)
-	for {
-		p.refresh()
+	for refreshed := uint64(0); ; {
+		if applied := p.replica.State().Applied(); applied != refreshed {
+			refreshed = applied
+			p.refresh()
+		}
 		p.recordUploads(time.Now())
 		quota, needed := p.replica.Settings().Bytes(api.SettingNodeCacheQuota), map[string]bool(nil)
 		if quota > 0 {

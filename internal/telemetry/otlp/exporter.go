@@ -62,6 +62,8 @@ func (t Target) wants(s Signal) bool { return t.Endpoint != "" && slices.Contain
 type Config struct {
 	// Target is called repeatedly, so that the target can change.
 	Target func() Target
+	// Changed is optional. It returns a channel that is closed when Target may have another result.
+	Changed func() <-chan struct{}
 	// Headers are added to each request. They may contain credentials.
 	Headers http.Header
 	// CAs verify the collector; nil uses those of the operating system.
@@ -83,6 +85,8 @@ type Exporter struct {
 	lines   queue[line]
 	spans   queue[Span]
 	counts  map[Signal]*counts
+
+	metricsWanted chan struct{} // signals that the target takes metrics
 }
 
 // counts holds the numbers of exported and dropped items: lines, spans or metric
@@ -99,6 +103,7 @@ func New(cfg Config) *Exporter {
 		e.counts[s] = &counts{}
 	}
 	e.lines.added, e.spans.added = make(chan struct{}, 1), make(chan struct{}, 1)
+	e.metricsWanted = make(chan struct{}, 1)
 	e.target.Store(&Target{})
 	return e
 }
@@ -146,8 +151,24 @@ func (e *Exporter) Run(ctx context.Context) error {
 // follow updates the target.
 func (e *Exporter) follow(ctx context.Context) error {
 	for {
+		var changed <-chan struct{}
+		if e.cfg.Changed != nil {
+			changed = e.cfg.Changed()
+		}
 		t := e.cfg.Target()
 		e.target.Store(&t)
+		if t.wants(Metrics) {
+			select {
+			case e.metricsWanted <- struct{}{}:
+			default:
+			}
+		}
+		if changed != nil {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
 		if !backoff.Sleep(ctx, 200*time.Millisecond) {
 			return nil
 		}

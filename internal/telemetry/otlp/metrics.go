@@ -21,7 +21,14 @@ func (e *Exporter) sendMetrics(ctx context.Context) {
 	var last time.Time
 	for backoff.Sleep(ctx, 200*time.Millisecond) {
 		t := *e.target.Load()
-		if !t.wants(Metrics) || time.Since(last) < t.Interval {
+		if !t.wants(Metrics) {
+			select {
+			case <-e.metricsWanted:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if time.Since(last) < t.Interval {
 			continue
 		}
 		last = time.Now()
