@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/internal/durable"
 	"redflag/internal/memnet"
 	"redflag/internal/tier"
 	"redflag/node"
@@ -35,22 +37,28 @@ func monthly(u memnet.Usage, period time.Duration) int {
 }
 
 // If this test fails, some part of a node talks to other nodes by a timer. Let it use nodes.Watch instead.
-// A simulated hour takes seconds, mostly for rounds of work within the nodes, so only a release gets the whole day.
 func TestIdleDayOfNodeWithoutVote(t *testing.T) {
-	period := time.Hour
-	if tier.Long() {
-		period = 24 * time.Hour
+	tier.CI(t, "simulates a whole day")
+	if tier.Race {
+		t.Skip("a day takes minutes with the race detector")
+	}
+	// The day consists of millions of short wake-ups and thousands of synced writes. They are quicker on one
+	// thread, and in memory.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	if free, _, err := durable.DiskSpace("/dev/shm"); err == nil && free > 4<<30 {
+		t.Setenv("GOTMPDIR", "/dev/shm")
 	}
 	simulate(t, node.NetworkWAN, 1, func(s *simulated) {
 		t := s.t
-		ship := s.nodes[1]
-		used, hours := use(period, ship)[0], int64(period/time.Hour)
-		others := used.Messages - 2*int64(period/consensus.IdleTick)
-		t.Logf("%d MB a month; in %d hours %d connections, and %d messages besides ticks", monthly(used, period), hours, used.Connections, others)
-		// Each hour, three held requests are renewed twice, and each node exchanges the membership once.
-		require.LessOrEqual(t, others, 32*hours)
-		require.LessOrEqual(t, used.Connections, 3*hours)
-		require.LessOrEqual(t, monthly(used, period), 135)
+		const day = 24 * time.Hour
+		used := use(day, s.nodes[1])[0]
+		others := used.Messages - 2*int64(day/consensus.IdleTick)
+		t.Logf("%d MB a month; %d connections, and %d messages besides ticks", monthly(used, day), used.Connections, others)
+		// Each hour, three held requests are renewed twice, and each node exchanges the membership once. Probes and
+		// pings follow every six hours. An hourly request would add 24 connections, or at least 48 messages.
+		require.LessOrEqual(t, others, int64(730))
+		require.LessOrEqual(t, used.Connections, int64(70))
+		require.LessOrEqual(t, monthly(used, day), 124)
 	})
 }
 
