@@ -40,6 +40,14 @@ func (l *link) count(u Usage) {
 	}
 }
 
+// delay returns the time that a packet takes from one end to the other.
+func (l *link) delay() time.Duration {
+	if l.ends[0].host == l.ends[1].host {
+		return 0
+	}
+	return l.ends[0].host.delay + l.ends[1].host.delay
+}
+
 // idle catches up with the time since the last packet: keep-alives were sent, or the router has forgotten
 // the connection. The end that probes more often keeps the other from probing.
 func (l *link) idle() {
@@ -67,6 +75,7 @@ type conn struct {
 	changed   *sync.Cond
 
 	unread   bytes.Buffer
+	flying   int   // how many bytes at the end of unread have not arrived yet
 	ended    error // what Read returns after the unread bytes
 	closed   bool
 	deadline time.Time
@@ -95,9 +104,9 @@ func (c *conn) Read(p []byte) (int, error) {
 			return 0, net.ErrClosed
 		case !c.deadline.IsZero() && !time.Now().Before(c.deadline):
 			return 0, os.ErrDeadlineExceeded
-		case c.unread.Len() > 0:
-			return c.unread.Read(p)
-		case c.ended != nil:
+		case c.unread.Len() > c.flying:
+			return c.unread.Read(p[:min(len(p), c.unread.Len()-c.flying)])
+		case c.ended != nil && c.flying == 0:
 			return 0, c.ended
 		}
 		c.changed.Wait()
@@ -133,6 +142,15 @@ func (c *conn) Write(p []byte) (int, error) {
 	l.count(sent)
 	l.lastSender, l.lastWrite, l.lastPacket = c, now, now
 	peer.unread.Write(p)
+	if n, delay := len(p), l.delay(); delay > 0 {
+		peer.flying += n
+		time.AfterFunc(delay, func() {
+			c.changed.L.Lock()
+			defer c.changed.L.Unlock()
+			peer.flying -= n
+			peer.changed.Broadcast()
+		})
+	}
 	peer.changed.Broadcast()
 	return len(p), nil
 }

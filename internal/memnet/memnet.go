@@ -1,6 +1,6 @@
 // Package memnet is a network in memory, for tests on the simulated clock of testing/synctest. It counts
 // what a router would count on the link of each host: the bytes of IPv4 packets in both directions, with
-// TCP's handshakes, acknowledgements and keep-alives. It has no delay and no loss.
+// TCP's handshakes, acknowledgements and keep-alives. It has no loss, and no delay except by Host.Delay.
 //
 // It must never be imported outside of tests.
 package memnet
@@ -28,6 +28,7 @@ type Host struct {
 	ip      netip.Addr
 	usage   Usage
 	forgets time.Duration
+	delay   time.Duration
 }
 
 // Usage is what has crossed the link of a host.
@@ -64,6 +65,13 @@ func (h *Host) Forget(d time.Duration) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	h.forgets = d
+}
+
+// Delay makes each packet to or from the host take d. Opening a connection then takes a round trip.
+func (h *Host) Delay(d time.Duration) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.delay = d
 }
 
 // addr returns the address that the host means, with a free port for port 0. The caller holds mu.
@@ -108,6 +116,8 @@ func (h *Host) Listen(_ context.Context, lc *net.ListenConfig, network, addr str
 // Dial implements sockets.Network.
 func (h *Host) Dial(_ context.Context, d *net.Dialer, network, addr string) (net.Conn, error) {
 	n := h.net
+	var trip time.Duration
+	defer func() { time.Sleep(trip) }() // without the lock
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	from, err := h.addr("tcp", ":0")
@@ -124,7 +134,7 @@ func (h *Host) Dial(_ context.Context, d *net.Dialer, network, addr string) (net
 	l.ends[0] = &conn{link: l, host: h, addr: from, keepAlive: probeInterval(d.KeepAlive, d.KeepAliveConfig), changed: sync.NewCond(&n.mu)}
 	l.ends[1] = &conn{link: l, host: to.host, addr: to.addr, keepAlive: to.keepAlive, changed: sync.NewCond(&n.mu)}
 	l.count(Usage{Bytes: 2*synPacket + header, Connections: 1})
-	n.open[l] = true
+	n.open[l], trip = true, 2*l.delay()
 	to.backlog = append(to.backlog, l.ends[1])
 	to.changed.Broadcast()
 	return l.ends[0], nil
