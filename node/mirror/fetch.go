@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -141,7 +142,9 @@ func (m *Mirror) elsewhere(ctx context.Context, c api.Content) (gossip.Member, b
 	if len(holders) == 0 {
 		return gossip.Member{}, false
 	}
-	return slices.MinFunc(holders, func(a, b gossip.Member) int { return cmp.Compare(a.RTT, b.RTT) }), true
+	return slices.MinFunc(holders, func(a, b gossip.Member) int { // an unknown round trip may be the longest
+		return cmp.Compare(cmp.Or(a.RTT, math.MaxInt64), cmp.Or(b.RTT, math.MaxInt64))
+	}), true
 }
 
 // fromNode gets content from another node, which may have to fetch it first.

@@ -80,6 +80,7 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 	known := newMembers(conf.GossipToTheDeadTime, places)
 	t := newTransport(cfg, addrs[0], known.route)
 	t.vouching.patience = conf.ProbeTimeout * 9 / 10
+	known.joined = t.vouching.measureAgain
 
 	conf.Name = cfg.Self.ID
 	conf.Transport = t

@@ -38,6 +38,8 @@ type Member struct {
 type members struct {
 	forget time.Duration // how long dead members are kept
 	places *positions
+	// joined is optional. It is called for a node that is new, is back or has restarted.
+	joined func(id string)
 	mu     sync.Mutex
 	byID   map[string]entry
 }
@@ -69,6 +71,9 @@ func (m *members) NotifyJoin(n *memberlist.Node) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if before := m.byID[n.Name]; m.joined != nil && (!before.Alive || before.Started != d.Started) {
+		m.joined(n.Name)
+	}
 	m.byID[n.Name] = entry{Member: Member{
 		ID: n.Name, Region: d.Region, MeshAddr: d.MeshAddr, Version: d.Version, API: d.API, Load: d.Load, Started: d.Started, Alive: true,
 	}}

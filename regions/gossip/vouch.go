@@ -61,6 +61,13 @@ func (v *vouching) doubt(id string) {
 	}
 }
 
+// measureAgain lets the next pings of a node measure its round trip, which is forgotten or may have changed.
+func (v *vouching) measureAgain(id string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.measured, id)
+}
+
 // noteDoubts doubts each node that messages call suspect, or ask this node to ping for another.
 func (v *vouching) noteDoubts(messages [][]byte) {
 	for _, m := range messages {

@@ -49,6 +49,13 @@ func TestVouchingSavesPingsButHidesNoDeath(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		require.False(t, a.Members()[2].Alive)
 		require.False(t, b.Members()[2].Alive)
+
+		time.Sleep(10 * time.Minute)
+		require.Len(t, a.Members(), 2)
+		c, _ = start("c", "127.0.0.4")
+		defer c.Close()
+		time.Sleep(time.Minute)
+		require.NotZero(t, a.Members()[2].RTT, "of a node that was forgotten")
 	})
 }
 

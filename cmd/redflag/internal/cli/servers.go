@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -90,7 +91,9 @@ func reachable(answered string, nodes []api.Node, before []string) []string {
 			next = append(next, server)
 		}
 	}
-	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b api.Node) int { return cmp.Compare(a.RTT, b.RTT) })
+	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b api.Node) int { // an unknown round trip may be the longest
+		return cmp.Compare(cmp.Or(a.RTT, math.MaxInt64), cmp.Or(b.RTT, math.MaxInt64))
+	})
 	for _, n := range nodes {
 		add(n.API)
 	}

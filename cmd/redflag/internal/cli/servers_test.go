@@ -19,6 +19,8 @@ func TestReachable(t *testing.T) {
 		reachable("https://load-balancer", []api.Node{far, near, node("", 0, true)}, before), "a removed node is forgotten")
 	require.Equal(t, []string{"https://near:7421", "https://gone:7421", "https://load-balancer"},
 		reachable("https://near:7421", []api.Node{near, node("", 0, false)}, before), "a node that is down may come back")
+	require.Equal(t, []string{"https://near:7421", "https://far:7421", "https://ship:7421"},
+		reachable("https://near:7421", []api.Node{node("https://ship:7421", 0, true), far}, nil), "an unknown round trip")
 	require.Equal(t, []string{"https://near:7421"},
 		reachable("https://near:7421", []api.Node{node("http://plain:7421", 0, true), node("https://", 0, true)}, nil))
 }
