@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -102,13 +103,23 @@ func (c *Cluster) beat(id string) time.Duration {
 }
 
 // awaitBeat waits until a peer needs a heartbeat. Every message that it accepts serves as one.
+// While a voter is missing, the lease may depend on each of the others, so they get heartbeats at Raft's own
+// pace, which leaves time to repeat a lost packet.
 func (c *Cluster) awaitBeat(id raft.ServerID, term uint64) {
-	for c.leads(term) {
+	for c.leads(term) && (c.isQuiet(string(id)) || !c.missesVoter()) {
 		wait := time.Until(c.contacts.get(id, term).asked.Add(c.beat(string(id))))
 		if wait <= 0 || !backoff.Sleep(c.ctx, min(wait, c.cfg.Timeout/2)) { // the peer may get a vote meanwhile
 			return
 		}
 	}
+}
+
+// missesVoter reports whether the answer of a voter to this leader is late by more than a heartbeat.
+func (c *Cluster) missesVoter() bool {
+	return slices.ContainsFunc(c.Status().Voters, func(v Server) bool {
+		late, _ := c.overdue(v.ID)
+		return v.ID != c.cfg.NodeID && late > c.cfg.Timeout/beatShare
+	})
 }
 
 // AppendEntries implements raft.Transport. It delays heartbeats until they are needed.
