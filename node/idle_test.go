@@ -147,3 +147,36 @@ func TestQuietNodesStillNotice(t *testing.T) {
 		ship.host.cut.Store(false)
 	})
 }
+
+// Idle nodes keep no connection for requests, and over a geostationary link a new one takes longer than a second.
+func TestProbesReachADistantNode(t *testing.T) {
+	simulate(t, node.NetworkWAN, 1, func(s *simulated) {
+		t := s.t
+		shore, ship := s.nodes[0], s.nodes[1]
+		ship.stop()
+		ship.host.Delay(300 * time.Millisecond)
+		ship.cfg.Clock = func() time.Time { return time.Now().Add(10 * time.Second) }
+		ship.start(t)
+		time.Sleep(30 * time.Minute) // the pauses between probes have outgrown the idle timeout
+		clock := shore.check(t, "clock")
+		require.NotEqual(t, api.StatusOK, clock.Status)
+		require.Contains(t, clock.Detail, "differs by 10s ")
+
+		var all []api.Node
+		shore.do(t, http.MethodGet, "/v1/nodes", nil, &all)
+		require.Equal(t, api.Duration(600*time.Millisecond), all[1].RTT, "measured again after the restart")
+	})
+}
+
+func TestHeartbeatsQuickenWhileAVoterIsMissing(t *testing.T) {
+	simulate(t, node.NetworkLAN, 3, func(s *simulated) {
+		t := s.t
+		before := use(time.Minute, s.nodes[1])[0]
+		s.nodes[2].stop()
+		time.Sleep(time.Minute)
+		after := use(time.Minute, s.nodes[1], s.nodes[3])
+		t.Log(before, after)
+		require.Greater(t, after[0].Messages, int64(2*time.Minute/(200*time.Millisecond)), "Raft's pace, not one in 250 ms")
+		require.Less(t, after[1].Messages, int64(60), "a node without a vote still gets none")
+	})
+}

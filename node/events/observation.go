@@ -154,7 +154,8 @@ type observations map[string]Observation
 // gather returns the observations of all nodes.
 func (ev *Events) gather(ctx context.Context, others *nodes.Watched[Observation]) observations {
 	all := observations{ev.cfg.Replica.ID: ev.observation()}
-	for _, a := range others.Answers(ctx) {
+	answers, _ := others.Answers(ctx)
+	for _, a := range answers {
 		all[a.ID] = a.Value
 	}
 	return all

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync"
@@ -22,8 +23,8 @@ type Request struct {
 	Path string
 	// Body is sent as JSON with POST; nil sends GET.
 	Body any
-	// Within is the time in which a node must answer, CallTimeout by default. For an operator's
-	// request, a distant node also gets the time that its round trips take.
+	// Within is the time in which a node must answer, CallTimeout by default. A distant node also gets
+	// the time that its round trips take.
 	Within time.Duration
 	// Quiet leaves out the warning about missing answers, for callers that handle them in their own way.
 	Quiet bool
@@ -33,23 +34,31 @@ type Request struct {
 type Answer[T any] struct {
 	ID    string // of the node
 	Value T
-	// At is the middle between request and answer, by this node's clock.
+	// At is the middle between request and answer, by this node's clock. Connecting does not count.
 	At time.Time
 }
 
 const (
-	// roundTrips is how many round trips a request may need: TCP, TLS, the request, and two for a long answer.
-	roundTrips = 5
+	// coldTrips is how many round trips a request needs without an open connection, which idle nodes do not
+	// have: TCP, TLS and the request.
+	coldTrips = 3
+	// roundTrips adds two for a long answer.
+	roundTrips = coldTrips + 2
 	// maxRTT limits the estimate of a round trip, which rests on claims of other nodes. It also stands in
 	// for a missing estimate: gossip measures no round trip above one second.
 	maxRTT = 2 * time.Second
 )
 
+// travel returns the time that round trips to a node take. rtt is 0 if it is unknown.
+func travel(trips int, rtt time.Duration) time.Duration {
+	return time.Duration(trips) * min(cmp.Or(rtt, maxRTT), maxRTT)
+}
+
 // Ask sends a request to all other live nodes concurrently, and returns their answers, sorted by node ID.
 // If ctx belongs to a request, the response to that request warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
 	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID })
-	trips := 0 // periodic work must keep its pace, and copes with missing answers
+	trips := coldTrips // periodic work must keep its pace, and copes with missing answers
 	if access.OperatorOf(ctx).ID != "" {
 		trips = roundTrips
 	}
@@ -81,9 +90,10 @@ func askEach[T any](ctx context.Context, n *Nodes, members []gossip.Member, r Re
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+time.Duration(trips)*min(cmp.Or(m.RTT, maxRTT), maxRTT))
+			ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, CallTimeout)+travel(trips, m.RTT))
 			defer cancel()
 			a, began := &answers[i], time.Now()
+			ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { began = time.Now() }})
 			// Unlike n.Client, this one leaves out no field: a node that does not know a filter must not answer.
 			exact := api.Client{Servers: []string{"https://" + m.MeshAddr}, HTTP: n.http}
 			if err := exact.Do(ctx, method, r.Path, r.Body, &a.Value); err != nil {

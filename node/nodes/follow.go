@@ -14,6 +14,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/held"
+	"redflag/regions/gossip"
 )
 
 const (
@@ -31,15 +32,18 @@ type process struct {
 	started  int64
 }
 
-// processes returns the other nodes of the cluster that live, sorted by ID.
+// others returns the other nodes of the cluster that live, sorted by ID.
+func (n *Nodes) others() []gossip.Member {
+	return slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool {
+		_, enrolled := n.replica.State().Node(m.ID)
+		return m.ID == n.replica.ID || !enrolled
+	})
+}
+
+// processes returns the processes of others.
 func (n *Nodes) processes() (out []process) {
-	for _, m := range n.AliveByID() {
-		if m.ID == n.replica.ID {
-			continue
-		}
-		if _, enrolled := n.replica.State().Node(m.ID); enrolled {
-			out = append(out, process{m.ID, m.MeshAddr, m.Started})
-		}
+	for _, m := range n.others() {
+		out = append(out, process{m.ID, m.MeshAddr, m.Started})
 	}
 	return out
 }
@@ -102,7 +106,8 @@ type Watched[T any] struct {
 
 	mu      sync.Mutex
 	answers map[string]Answer[T] // by node ID
-	tried   map[string]bool      // the nodes that have had the time for a first answer
+	tried   map[string]bool      // the nodes that have answered or failed
+	awaited map[string]bool      // the nodes that have had the time for that
 }
 
 // Watch follows a route of all other nodes until Stop is called. pause is the least time between two requests to
@@ -110,7 +115,7 @@ type Watched[T any] struct {
 func Watch[T any](ctx context.Context, n *Nodes, route string, pause func() time.Duration) *Watched[T] {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	w := &Watched[T]{nodes: n, Stop: func() { cancel(); wg.Wait() }, answers: map[string]Answer[T]{}, tried: map[string]bool{}}
+	w := &Watched[T]{nodes: n, Stop: func() { cancel(); wg.Wait() }, answers: map[string]Answer[T]{}, tried: map[string]bool{}, awaited: map[string]bool{}}
 	wg.Go(func() {
 		n.Follow(ctx, func(ctx context.Context, id string, client *api.Client) (err error) {
 			defer w.set(id, nil)
@@ -139,21 +144,21 @@ func (w *Watched[T]) set(id string, value *T) {
 	}
 }
 
-// Answers returns the answers of the nodes that answer, sorted by node ID. It waits up to CallTimeout for nodes
-// that are new. The caller must not change the values.
-func (w *Watched[T]) Answers(ctx context.Context) []Answer[T] {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-	living := w.nodes.processes()
+// Answers returns the answers of the nodes that answer, sorted by node ID. It waits once for each node that is new,
+// as long as Ask would. complete is false while a living node has neither answered nor failed. The caller must not
+// change the values.
+func (w *Watched[T]) Answers(ctx context.Context) (answers []Answer[T], complete bool) {
+	began, living := time.Now(), w.nodes.others()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, p := range living {
-		for !w.tried[p.id] && ctx.Err() == nil {
+	complete = true
+	for _, m := range living {
+		for !w.tried[m.ID] && !w.awaited[m.ID] && ctx.Err() == nil && time.Since(began) < CallTimeout+travel(coldTrips, m.RTT) {
 			w.mu.Unlock()
 			backoff.Sleep(ctx, CallTimeout/50)
 			w.mu.Lock()
 		}
-		w.tried[p.id] = true
+		w.awaited[m.ID], complete = true, complete && w.tried[m.ID]
 	}
-	return slices.SortedFunc(maps.Values(w.answers), func(a, b Answer[T]) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.SortedFunc(maps.Values(w.answers), func(a, b Answer[T]) int { return cmp.Compare(a.ID, b.ID) }), complete
 }

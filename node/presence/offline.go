@@ -84,7 +84,11 @@ func (g *Registry) TellOffline(ctx context.Context) {
 		if others == nil {
 			others = nodes.Watch[OnlineSet](ctx, g.nodes, pathOnlineSet, lookPause)
 		}
-		if err := g.tellOffline(ctx, &steady, others.Answers(ctx)); err != nil && ctx.Err() == nil {
+		answers, complete := others.Answers(ctx)
+		if !complete {
+			continue // the agents of the missing node would look offline, and steady may date from an earlier rollout
+		}
+		if err := g.tellOffline(ctx, &steady, answers); err != nil && ctx.Err() == nil {
 			g.log.Warn("looking for offline agents failed", telemetry.KeyError, err)
 		}
 	}
