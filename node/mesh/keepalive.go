@@ -23,7 +23,8 @@ const (
 	// A connection is dead when keepAliveTries in a row, keepAlivePause apart, get no answer.
 	keepAliveTries = 4
 	keepAlivePause = 5 * time.Second
-	// forgetfulFor is how long new connections to an address get oftenKeepAlive.
+	// forgetfulFor is how long new connections to an address get oftenKeepAlive. After that they still get it
+	// while one of them is open: keep-alives hide whether the router still forgets.
 	forgetfulFor = 24 * time.Hour
 )
 
@@ -37,6 +38,7 @@ type keepAlives struct {
 
 	mu        sync.Mutex
 	forgetful map[string]time.Time // until when, by address
+	guarded   map[*dialedConn]bool // the open connections that got oftenKeepAlive for that reason
 }
 
 // SpareLinks says which nodes must not vote. Raft's connections between the others
@@ -44,7 +46,7 @@ type keepAlives struct {
 func (m *Port) SpareLinks(nonVoter func(id string) bool) { m.keepAlives.nonVoter.Store(&nonVoter) }
 
 // choose returns the silence after which a new connection to a node sends a keep-alive.
-func (k *keepAlives) choose(conn *tls.Conn, addr, proto string) time.Duration {
+func (k *keepAlives) choose(conn *tls.Conn, wire *dialedConn, proto string) time.Duration {
 	if proto == pki.ALPNRaft {
 		there, _ := pki.IdentityOf(conn.ConnectionState())
 		if nonVoter := k.nonVoter.Load(); nonVoter == nil || !(*nonVoter)(there.ID) {
@@ -53,10 +55,18 @@ func (k *keepAlives) choose(conn *tls.Conn, addr, proto string) time.Duration {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if time.Now().Before(k.forgetful[addr]) {
-		return oftenKeepAlive
+	forgets := time.Now().Before(k.forgetful[wire.addr])
+	for other := range k.guarded {
+		forgets = forgets || other.addr == wire.addr
 	}
-	return rareKeepAlive
+	if !forgets {
+		return rareKeepAlive
+	}
+	if k.guarded == nil {
+		k.guarded = map[*dialedConn]bool{}
+	}
+	k.guarded[wire] = true
+	return oftenKeepAlive
 }
 
 // broke notes that a connection has ended after a silence. A router that forgets ends it no later than at
@@ -92,4 +102,12 @@ func (c *dialedConn) Read(p []byte) (int, error) {
 		c.heard = time.Now()
 	}
 	return n, err
+}
+
+// Close implements net.Conn.
+func (c *dialedConn) Close() error {
+	c.of.mu.Lock()
+	delete(c.of.guarded, c)
+	c.of.mu.Unlock()
+	return c.liveConn.Close()
 }

@@ -29,10 +29,19 @@ func TestKeepAlivesAreFrequentOnlyThroughRoutersThatForget(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var k keepAlives
 			k.broke("ship:7420", c.silence, &net.OpError{Op: "read", Err: c.err})
-			require.Equal(t, c.want, k.choose(nil, "ship:7420", pki.ALPNHTTP), name)
-			require.Equal(t, rareKeepAlive, k.choose(nil, "eu1:7420", pki.ALPNHTTP), name)
+			var live liveConns
+			dial := func(addr string, want time.Duration) net.Conn {
+				raw, _ := net.Pipe()
+				wire := &dialedConn{liveConn: live.track(raw), of: &k, addr: addr}
+				require.Equal(t, want, k.choose(nil, wire, pki.ALPNHTTP), name)
+				return wire
+			}
+			held := dial("ship:7420", c.want)
 			time.Sleep(forgetfulFor)
-			require.Equal(t, rareKeepAlive, k.choose(nil, "ship:7420", pki.ALPNHTTP), name)
+			dial("eu1:7420", rareKeepAlive)
+			require.NoError(t, dial("ship:7420", c.want).Close())
+			require.NoError(t, held.Close())
+			dial("ship:7420", rareKeepAlive)
 		})
 	}
 }

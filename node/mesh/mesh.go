@@ -270,7 +270,8 @@ func (m *Port) Dial(ctx context.Context, addr, proto string) (*tls.Conn, error) 
 		return nil, err
 	}
 	tracked := m.live.track(raw)
-	conf, wire := m.creds.NodeClientTLS(proto), net.Conn(&dialedConn{liveConn: tracked, of: &m.keepAlives, addr: addr, heard: time.Now()})
+	dialed := &dialedConn{liveConn: tracked, of: &m.keepAlives, addr: addr, heard: time.Now()}
+	conf, wire := m.creds.NodeClientTLS(proto), net.Conn(dialed)
 	if proto == pki.ALPNSwarm {
 		conf, wire = m.creds.PeerClientTLS(proto), tracked
 	}
@@ -281,7 +282,7 @@ func (m *Port) Dial(ctx context.Context, addr, proto string) (*tls.Conn, error) 
 	}
 	tracked.belongsTo(conn)
 	if proto != pki.ALPNSwarm {
-		sockets.KeepAlive(raw, keepAliveAfter(m.keepAlives.choose(conn, addr, proto)))
+		sockets.KeepAlive(raw, keepAliveAfter(m.keepAlives.choose(conn, dialed, proto)))
 	}
 	return conn, nil
 }
