@@ -2,6 +2,7 @@ package payloads
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -29,7 +30,7 @@ const (
 
 // cache records the use of this node's payloads. Store.mu guards it.
 type cache struct {
-	excess    int64                // bytes over the quota before the last eviction
+	excess    string               // the bytes over the quota, and all that decides which payloads can be evicted
 	stuck     time.Time            // since when excess has not changed
 	requested map[string]time.Time // last request, by info hash
 	uploaded  map[string]int64     // bytes sent to peers at the last check, by info hash
@@ -132,14 +133,15 @@ func (p *Store) keepQuota(ctx context.Context, quota int64, needed map[string]bo
 			spare = append(spare, hash)
 		}
 	}
-	if over != p.cache.excess {
-		p.cache.excess, p.cache.stuck = over, now
-	}
 	p.cache.quota = quota
 	if quota == 0 || over <= 0 {
-		p.cache.over, p.cache.failed = 0, time.Time{}
+		p.cache.over, p.cache.failed, p.cache.excess = 0, time.Time{}, ""
 		p.mu.Unlock()
 		return
+	}
+	slices.Sort(spare)
+	if excess := fmt.Sprint(over, spare, p.nodes.Circumstances()); excess != p.cache.excess {
+		p.cache.excess, p.cache.stuck = excess, now
 	}
 	pause := now.Sub(p.cache.failed) < min(max(p.replica.Pause(evictPause), p.cache.failed.Sub(p.cache.stuck)/2), lastEvictPause)
 	p.mu.Unlock()
