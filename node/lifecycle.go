@@ -232,7 +232,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Dial:   func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
 		Upload: n.upload, Download: n.download, Logger: n.log,
 	})
-	n.images = images.New(images.Config{Replica: n.replica, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
+	n.images = images.New(images.Config{Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
 	n.mirror.Pin(n.images.Pinned)
 	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{

@@ -19,6 +19,7 @@ import (
 	"redflag/internal/telemetry"
 	"redflag/node/metadata"
 	"redflag/node/mirror"
+	"redflag/node/nodes"
 	"redflag/node/replica"
 )
 
@@ -26,7 +27,8 @@ const (
 	// lookInterval is the time between two checks for new versions and missing parts.
 	lookInterval = 2 * time.Second
 	// A part that could not be fetched is tried again after retryInterval, or after
-	// refusedInterval if its registry does not serve it publicly.
+	// refusedInterval if its registry does not serve it publicly. An attempt asks the registry and the other
+	// nodes, so nodes.Retries lengthens the first pause while failures go on.
 	retryInterval   = time.Minute
 	refusedInterval = 30 * time.Minute
 	publicFile      = "public-images.json"
@@ -36,6 +38,7 @@ const (
 // Config configures a Keeper. Every field is required.
 type Config struct {
 	Replica  *replica.Replica
+	Nodes    *nodes.Nodes
 	Metadata *metadata.Metadata
 	Mirror   *mirror.Mirror
 	Logger   hclog.Logger
@@ -43,7 +46,8 @@ type Config struct {
 
 // Keeper is the part of a node that keeps images. It is safe for concurrent use.
 type Keeper struct {
-	cfg Config
+	cfg     Config
+	retries nodes.Retries // by URL
 
 	mu   sync.Mutex
 	plan plan // replaced as a whole, never modified
@@ -111,16 +115,19 @@ func (k *Keeper) Run(ctx context.Context) error {
 // that has failed.
 func (k *Keeper) fetchAll(ctx context.Context, p plan, retry map[api.ImageObject]time.Time) {
 	maps.DeleteFunc(retry, func(_ api.ImageObject, at time.Time) bool { return time.Now().After(at) })
+	k.retries.Review(k.cfg.Nodes)
 	for o, part := range p.parts {
-		if _, waits := retry[o]; waits || ctx.Err() != nil {
+		if _, waits := retry[o]; waits || !k.retries.Due(o.URL()) || ctx.Err() != nil {
 			continue
 		}
 		switch err := k.fetch(ctx, part); {
 		case err == nil, ctx.Err() != nil:
+			k.retries.Forget(o.URL())
 		case api.CodeOf(err) == api.CodeNotFound:
 			retry[o] = time.Now().Add(refusedInterval)
 		default:
 			retry[o] = time.Now().Add(retryInterval)
+			k.retries.Failed(o.URL())
 			k.cfg.Logger.Warn("part of a published image not fetched", "object", o.URL(), telemetry.KeyError, err)
 		}
 	}
