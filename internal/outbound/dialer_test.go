@@ -114,6 +114,24 @@ func TestThroughAProxy(t *testing.T) {
 	require.Equal(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("shop:geheim")), p.last.Load().Header.Get("Proxy-Authorization"))
 }
 
+func TestThroughASOCKSProxy(t *testing.T) {
+	t.Parallel()
+	at := listen(t, func(c net.Conn) {
+		readAll(c, make([]byte, 3)) // the methods of authentication
+		_, _ = c.Write([]byte{5, 0})
+		readAll(c, make([]byte, 10)) // a request for an IPv4 address
+		_, _ = c.Write([]byte{5, 0, 0, 1, 0, 0, 0, 0, 0, 0})
+		_, _ = io.WriteString(c, "hello\n")
+	})
+	d := (&fakeProxy{URL: &url.URL{Scheme: "socks5", Host: at}}).dialer()
+	addr := listen(t, func(net.Conn) {})
+	requireLine(t, d, addr)
+	c, err := d.DialContext(t.Context(), "tcp", addr)
+	require.NoError(t, err)
+	defer c.Close()
+	require.IsType(t, &net.TCPConn{}, c, "callers set its keep-alives")
+}
+
 func readAll(c net.Conn, b []byte) bool {
 	_, err := io.ReadFull(c, b)
 	return err == nil

@@ -95,25 +95,31 @@ func (d *Dialer) socks(ctx context.Context, via *url.URL, at, addr string) (net.
 		password, _ := via.User.Password()
 		auth = &proxy.Auth{User: via.User.Username(), Password: password}
 	}
-	s, err := proxy.SOCKS5("tcp", at, auth, toProxy{d, addr})
+	to := &toProxy{d: d, addr: addr}
+	s, err := proxy.SOCKS5("tcp", at, auth, to)
 	if err != nil {
 		return nil, err
 	}
-	return s.(proxy.ContextDialer).DialContext(ctx, "tcp", addr)
+	if _, err := s.(proxy.ContextDialer).DialContext(ctx, "tcp", addr); err != nil {
+		return nil, err
+	}
+	return to.conn, nil // the library's wrapper would only hide the socket from sockets.KeepAlive
 }
 
 // toProxy connects to a proxy on the way to addr.
 type toProxy struct {
 	d    *Dialer
 	addr string
+	conn net.Conn // once it is open
 }
 
 // Dial implements proxy.Dialer.
-func (p toProxy) Dial(network, via string) (net.Conn, error) {
+func (p *toProxy) Dial(network, via string) (net.Conn, error) {
 	return p.DialContext(context.Background(), network, via)
 }
 
 // DialContext implements proxy.ContextDialer.
-func (p toProxy) DialContext(ctx context.Context, network, via string) (net.Conn, error) {
-	return p.d.connect(ctx, network, via, p.addr)
+func (p *toProxy) DialContext(ctx context.Context, network, via string) (_ net.Conn, err error) {
+	p.conn, err = p.d.connect(ctx, network, via, p.addr)
+	return p.conn, err
 }

@@ -31,8 +31,12 @@ func Listen(ctx context.Context, n Network, lc *net.ListenConfig, network, addr 
 	return n.Listen(ctx, lc, network, addr)
 }
 
-// KeepAlive sets the keep-alives of a TCP connection. It does nothing to other connections.
+// KeepAlive sets the keep-alives of a TCP connection, also beneath TLS to a proxy. It does nothing to other
+// connections.
 func KeepAlive(c net.Conn, cfg net.KeepAliveConfig) {
+	if layer, ok := c.(interface{ NetConn() net.Conn }); ok {
+		c = layer.NetConn()
+	}
 	if tcp, ok := c.(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error
 	}); ok {
