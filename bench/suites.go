@@ -91,6 +91,20 @@ var suites = []suite{
 		rows:    []string{"lowest share of the cap", "highest share of the cap"},
 	},
 	{
+		id: "idle-bill", title: "Traffic of idle machines and nodes in a month",
+		about: "Real processes run in network namespaces: three voters with --network lan and a shop for each\n" +
+			"machine, and three voters with --network wan, a node without a vote and one more shop. After 200 s\n" +
+			"without work, the IP bytes of both directions are counted for 780 s at each shop's router and on\n" +
+			"each node's link, and scaled to 30 days; of two followers, the one with more traffic counts.\n" +
+			"All settings have their defaults, except that the daily scan is off: so short a count would\n" +
+			"either miss it or multiply it.",
+		command: `go test -count=1 -v -timeout 30m -run '^TestIdleBill$' ./e2e/network`,
+		rows: []string{
+			"an idle machine", "with one payload", "with five payloads", "behind a NAT that forgets after 30 s",
+			"while a command waits for its window", "a follower, --network lan", "a follower, --network wan", "a node without a vote",
+		},
+	},
+	{
 		id: "polls", title: "Cost of a poll",
 		about: "10,000 light agents (examples/fleet) send 1,667 polls per second to a node on the same\n" +
 			"machine, as many as 100,000 agents with an interval of one minute.",

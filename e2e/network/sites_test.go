@@ -32,7 +32,8 @@ type siteMesh struct {
 	flags    []string // flags for agents that start from now on
 }
 
-func newSiteMesh(t *testing.T) *siteMesh {
+// newEmptySiteMesh returns a mesh that has only its internet, without nodes or sites.
+func newEmptySiteMesh(t *testing.T) *siteMesh {
 	t.Helper()
 	lab := harness.NewLab(t)
 	m := &siteMesh{
@@ -41,6 +42,12 @@ func newSiteMesh(t *testing.T) *siteMesh {
 	var err error
 	m.internet, err = lab.Switch(nil, netlab.Link{})
 	require.NoError(t, err)
+	return m
+}
+
+func newSiteMesh(t *testing.T) *siteMesh {
+	t.Helper()
+	m := newEmptySiteMesh(t)
 	host, err := m.internet.Host(netlab.Link{})
 	require.NoError(t, err)
 	m.Host, m.Operator = host, host
