@@ -36,21 +36,28 @@ func monthly(u memnet.Usage, period time.Duration) int {
 	return int(float64(u.Bytes) * float64(30*24*time.Hour) / float64(period) / 1e6)
 }
 
-// If this test fails, some part of a node talks to other nodes by a timer. Let it use nodes.Watch instead.
-func TestIdleDayOfNodeWithoutVote(t *testing.T) {
+const day = 24 * time.Hour
+
+// forAWholeDay prepares a test that simulates a day. That is millions of short wake-ups and thousands of synced
+// writes, which are quicker on one thread, and in memory.
+func forAWholeDay(t *testing.T) {
+	t.Helper()
 	tier.CI(t, "simulates a whole day")
 	if tier.Race {
 		t.Skip("a day takes minutes with the race detector")
 	}
-	// The day consists of millions of short wake-ups and thousands of synced writes. They are quicker on one
-	// thread, and in memory.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	threads := runtime.GOMAXPROCS(1)
+	t.Cleanup(func() { runtime.GOMAXPROCS(threads) })
 	if free, _, err := durable.DiskSpace("/dev/shm"); err == nil && free > 4<<30 {
 		t.Setenv("GOTMPDIR", "/dev/shm")
 	}
+}
+
+// If this test fails, some part of a node talks to other nodes by a timer. Let it use nodes.Watch instead.
+func TestIdleDayOfNodeWithoutVote(t *testing.T) {
+	forAWholeDay(t)
 	simulate(t, node.NetworkWAN, 1, func(s *simulated) {
 		t := s.t
-		const day = 24 * time.Hour
 		used := use(day, s.nodes[1])[0]
 		others := used.Messages - 2*int64(day/consensus.IdleTick)
 		t.Logf("%d MB a month; %d connections, and %d messages besides ticks", monthly(used, day), used.Connections, others)

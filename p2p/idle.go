@@ -6,7 +6,6 @@ import (
 
 	"github.com/anacrolix/torrent"
 
-	"redflag/internal/backoff"
 	"redflag/p2p/workaround"
 )
 
@@ -25,7 +24,7 @@ const (
 func (s *Swarm) watchIdle(ctx context.Context) {
 	woken := make(map[*torrent.PeerConn]int) // consecutive wakes per connection
 	tick := 0
-	for range backoff.Every(ctx, idleInterval) {
+	for range s.whileFetching(ctx, idleInterval, nil) {
 		tick++
 		regular, idle := tick%idleTicks == 0, make(map[*torrent.PeerConn]int)
 		for _, sh := range s.all() {

@@ -82,6 +82,8 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 	p.Watcher = sh
 	s.mu.Lock()
 	s.shares[h] = sh // callbacks of the library look here
+	close(s.opened)
+	s.opened = make(chan struct{})
 	s.mu.Unlock()
 
 	sh.addTorrent()

@@ -89,15 +89,7 @@ func (e *entrance) all() []*conn {
 
 // divide releases pieces of all payloads that are being fetched, until ctx ends.
 func (s *Swarm) divide(ctx context.Context) {
-	ticker := time.NewTicker(divisionInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		case <-s.arrived:
-		}
+	for range s.whileFetching(ctx, divisionInterval, s.arrived) {
 		for _, sh := range s.all() {
 			if !sh.payload.IsComplete() && sh.entrance.division.Active() {
 				sh.release()

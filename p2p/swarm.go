@@ -100,6 +100,7 @@ type Swarm struct {
 
 	mu       sync.Mutex // a leaf
 	shares   map[metainfo.Hash]*share
+	opened   chan struct{}              // closed and replaced when a share is added
 	rechecks map[metainfo.Hash]*recheck // that have not ended
 }
 
@@ -112,6 +113,7 @@ func New(cfg Config) (*Swarm, error) {
 		log:      cfg.Logger.Named("p2p"),
 		registry: peers.NewRegistry(),
 		shares:   make(map[metainfo.Hash]*share),
+		opened:   make(chan struct{}),
 		rechecks: make(map[metainfo.Hash]*recheck),
 		arrived:  make(chan struct{}, 1),
 		badRead:  make(chan struct{}, 1),

@@ -2,6 +2,7 @@ package p2p
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/anacrolix/torrent"
@@ -9,6 +10,35 @@ import (
 	"redflag/internal/backoff"
 	"redflag/p2p/requests"
 )
+
+// whileFetching yields after each period, and for each value of early, until ctx ends. While all payloads are
+// complete it sleeps, and looks only every restInterval whether one has lost a piece.
+func (s *Swarm) whileFetching(ctx context.Context, period time.Duration, early <-chan struct{}) func(yield func() bool) {
+	return func(yield func() bool) {
+		ticker := time.NewTicker(period)
+		defer ticker.Stop()
+		for {
+			s.mu.Lock()
+			opened := s.opened
+			s.mu.Unlock()
+			next := ticker.C
+			if !slices.ContainsFunc(s.all(), func(sh *share) bool { return !sh.payload.IsComplete() }) {
+				next = time.After(restInterval)
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-opened:
+				continue
+			case <-next:
+			case <-early:
+			}
+			if !yield() {
+				return
+			}
+		}
+	}
+}
 
 // watchStalls disconnects peers that accept requests and deliver nothing, and
 // reports banned peers, until ctx ends.

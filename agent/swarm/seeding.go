@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
@@ -13,8 +14,10 @@ import (
 )
 
 const (
-	// seedingTick is how often the seeding policy is applied.
+	// seedingTick is how often the seeding policy is applied while bytes move, or after it has changed. Otherwise
+	// that is done every seedingRest.
 	seedingTick = time.Second
+	seedingRest = 15 * time.Second
 	// quotaGrace is how long a payload stays after its last use, whatever the quota: peers
 	// of the same rollout need it now, and a repeated install may.
 	quotaGrace = 10 * time.Minute
@@ -54,6 +57,9 @@ func (p seedPolicy) audience(given, length int64, age time.Duration, metered boo
 func (s *Swarm) RunSeeding(ctx context.Context) error {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
+	var seeded time.Time
+	var policy seedPolicy
+	var moved yield.Bytes
 	for now := range backoff.Every(ctx, seedingTick) {
 		s.mu.Lock()
 		sw := s.opened
@@ -63,7 +69,10 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 			for _, d := range damaged {
 				repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
 			}
-			s.seed(sw, now)
+			if p, m := s.cfg.Limits.seedPolicy(), s.cfg.Limits.transferred(); p != policy || m != moved || now.Sub(seeded) >= seedingRest {
+				policy, moved, seeded = p, m, now
+				s.seed(sw, now)
+			}
 			switch {
 			case s.cfg.Limits.needsLease(now):
 				s.search(ctx, siteRefresh, forever)

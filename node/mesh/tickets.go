@@ -86,7 +86,7 @@ func (t *tickets) wrap(_ tls.ConnectionState, session *tls.SessionState) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	issued := binary.BigEndian.AppendUint32(nil, uint32(time.Now().Unix())) //nolint:gosec // it fits until 2106
+	issued := binary.BigEndian.AppendUint32(nil, uint32(time.Now().Unix())) // it fits until 2106
 	return t.seal.Seal(nil, nil, encode.EncodeAll(state, issued), bundle), nil
 }
 

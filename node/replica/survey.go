@@ -12,6 +12,8 @@ const (
 	surveyRest     = 100
 	minSurveyPause = time.Second
 	maxSurveyPause = 5 * time.Minute
+	// idleSurveyPause is the shortest pause while the state stays the same.
+	idleSurveyPause = 15 * time.Second
 )
 
 // Survey calls read and then act, repeatedly until ctx ends. read may go through the whole
@@ -19,11 +21,13 @@ const (
 // and within minutes in large fleets.
 func (rp *Replica) Survey(ctx context.Context, read, act func()) {
 	var before time.Duration
+	var began time.Time
+	var applied uint64
 	for pause := minSurveyPause; backoff.Sleep(ctx, pause); {
-		if rp.behind() {
+		if rp.behind() || (rp.State().Applied() == applied && time.Since(began) < idleSurveyPause) {
 			continue
 		}
-		began := time.Now()
+		began, applied = time.Now(), rp.State().Applied()
 		read()
 		took := time.Since(began)
 		act()

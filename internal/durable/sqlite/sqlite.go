@@ -45,7 +45,7 @@ const MaxLog = 4 << 20
 // settings apply to each connection. Committed transactions survive a loss of power,
 // and readers do not block the writer.
 var settings = []string{
-	"journal_mode(WAL)", "synchronous(FULL)", "busy_timeout(5000)", "cache_size(-4096)", "auto_vacuum(INCREMENTAL)",
+	"journal_mode(WAL)", "synchronous(FULL)", "busy_timeout(5000)", "cache_size(-4096)",
 	fmt.Sprintf("journal_size_limit(%d)", MaxLog),
 }
 
@@ -81,25 +81,41 @@ func checkFormat(path string) error {
 // on a file that has it already. It returns an ErrDamaged error if opening the file
 // again cannot help.
 func Open(ctx context.Context, path, schema string) (*sql.DB, error) {
-	// A writer takes the lock when its transaction begins. If it read first, and
-	// another writer committed in the meantime, the transaction would fail
-	// regardless of the timeout.
 	if err := checkFormat(path); err != nil {
 		return nil, err
 	}
-	q := url.Values{"_txlock": {"immediate"}, "_pragma": settings}
-	db, err := sql.Open("sqlite", "file:"+path+"?"+q.Encode())
+	// This setting stays in the file. It takes the lock for writing, so the connections that come later leave it out.
+	first, err := connect(path, append([]string{"auto_vacuum(INCREMENTAL)"}, settings...))
 	if err != nil {
 		return nil, err
 	}
-	db.SetMaxOpenConns(4)
-	if _, err := db.ExecContext(ctx, schema+fmt.Sprintf(";PRAGMA user_version = %d", format)); err != nil {
-		if code := codeOf(err); code == sqlite3.SQLITE_CORRUPT || code == sqlite3.SQLITE_NOTADB {
-			err = fmt.Errorf("%w: %w", ErrDamaged, err)
-		}
+	_, err = first.ExecContext(ctx, schema+fmt.Sprintf(";PRAGMA user_version = %d", format))
+	if code := codeOf(err); code == sqlite3.SQLITE_CORRUPT || code == sqlite3.SQLITE_NOTADB {
+		err = fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if err := errors.Join(err, first.Close()); err != nil {
+		return nil, err
+	}
+	db, err := connect(path, settings)
+	if err != nil {
+		return nil, err
+	}
+	if err := db.PingContext(ctx); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
+}
+
+func connect(path string, pragmas []string) (*sql.DB, error) {
+	// A writer takes the lock when its transaction begins. If it read first, and
+	// another writer committed in the meantime, the transaction would fail
+	// regardless of the timeout.
+	q := url.Values{"_txlock": {"immediate"}, "_pragma": pragmas}
+	db, err := sql.Open("sqlite", "file:"+path+"?"+q.Encode())
+	if err == nil {
+		db.SetMaxOpenConns(4)
+	}
+	return db, err
 }
 
 // SetAside renames a damaged file, so that a new one can take its place, and returns
