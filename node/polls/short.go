@@ -182,5 +182,5 @@ func lastingHash(resp *api.PollResponse) uint32 {
 		b, _ := json.Marshal([]any{resp.Waiting, resp.Soak}) // they have only strings
 		sum += maphash.Bytes(hashSeed, b)
 	}
-	return uint32(sum) //nolint:gosec // any 32 bits of a hash will do
+	return uint32(sum) // any 32 bits of a hash will do
 }

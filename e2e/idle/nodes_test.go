@@ -1,4 +1,4 @@
-package node_test
+package idle
 
 import (
 	"net/http"

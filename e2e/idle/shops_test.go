@@ -1,4 +1,4 @@
-package node_test
+package idle
 
 import (
 	"context"
@@ -149,7 +149,7 @@ func (*aging) Lists(context.Context) ([]lists.Source, error) {
 
 func (*aging) Packages(context.Context) (all []api.Package, _ error) {
 	for i := range 600 {
-		sum := sha256.Sum256([]byte(fmt.Sprint(i)))
+		sum := sha256.Sum256(fmt.Append(nil, i))
 		all = append(all, api.Package{Kind: api.PackageDeb, Name: fmt.Sprintf("lib%x", sum[:5]), Version: fmt.Sprintf("%d.%d-%d", sum[5], sum[6], sum[7]), Arch: "amd64"})
 	}
 	return all, nil
