@@ -230,7 +230,7 @@ type PollResponse struct {
 	// has no commands and answers no report, announcement or soak, and Index is the agent's own.
 	CutOff bool `json:"cut_off,omitempty"`
 	// Repeat names the poll and this answer. While the poll stays the same, the agent can send only that name
-	// to this node.
+	// to this node. It may end with a secret for doing so, and must not be logged.
 	Repeat string `json:"repeat,omitempty"`
 	// WantsSeeding says that the node does not have the list that Seeding.Digest names.
 	WantsSeeding bool `json:"wants_seeding,omitempty"`

@@ -111,7 +111,7 @@ var suites = []suite{
 		command: `REDFLAG_FLEET=polls make fleet`,
 		rows: []string{
 			"processor time of the node, connection kept", "agents per core at 60 s, connection kept",
-			"processor time of the node, TLS session resumed", "agents per core at 60 s, TLS session resumed",
+			"processor time of the node, a connection for each poll", "agents per core at 60 s, a connection for each poll",
 		},
 	},
 	{

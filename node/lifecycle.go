@@ -241,8 +241,9 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.agents = agents.New(agents.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Logger: n.log})
 	n.polls = polls.New(polls.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Members: n.members, Metadata: n.metadata, Payloads: n.payloads, Swarms: n.swarms,
-		Spare: n.port.Spare, Logger: n.log,
+		Gate: n.gate, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
 	})
+	n.port.AnswerSealed(n.polls.Sealed)
 	n.rollouts = rollouts.New(rollouts.Config{
 		Replica: n.replica, Nodes: n.nodes, Gate: n.gate, Presence: n.presence, Archive: history, Logger: n.log,
 	})

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/outbound"
+	"redflag/internal/shortpoll"
 	"redflag/internal/telemetry"
 )
 
@@ -61,6 +63,29 @@ func (m *Client) client(n api.NodeAddr) *api.Client {
 	c := api.MemberClient(m.http, "https://"+n.Addr)
 	c.Instance = m.instance
 	return c
+}
+
+// ForPolls returns c, a client that Try has passed for n, for a shortpoll.Sender.
+func (m *Client) ForPolls(n api.NodeAddr, c *api.Client) shortpoll.Client {
+	return polled{c, m.dialer, n.Addr}
+}
+
+type polled struct {
+	*api.Client
+	dialer *outbound.Dialer
+	addr   string
+}
+
+// Plain implements shortpoll.Client.
+func (p polled) Plain(ctx context.Context) (net.Conn, error) {
+	conn, err := p.dialer.DialContext(ctx, "tcp", p.addr)
+	if err != nil {
+		return nil, api.Errorf(api.CodeUnavailable, "cannot reach %s: %v", p.addr, err)
+	}
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.GotConn != nil { // for attempt and Measure
+		trace.GotConn(httptrace.GotConnInfo{Conn: conn})
+	}
+	return conn, nil
 }
 
 // Try calls the nodes in order of preference until one call succeeds. It tries the next

@@ -327,7 +327,7 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 		p.from = n
 		request := func(ctx context.Context) error {
 			*resp = api.PollResponse{}
-			if err := p.sender.Poll(ctx, c, "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
+			if err := p.sender.Poll(ctx, p.client.ForPolls(n, c), "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
 				if api.CodeOf(err) == api.CodeBehind {
 					behind = err
 				}

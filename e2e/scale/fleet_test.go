@@ -67,8 +67,7 @@ func TestFleet(t *testing.T) {
 	f := startFleet(m, run, n1)
 	enrolled := f.enrolled()
 	t.Logf("%d agents enrolled in %.1f s", run.agents, enrolled)
-	// The first polls bring confirmations, which a fleet that runs does not.
-	f.windows(run.interval)
+	f.settle(run)
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
 	require.Empty(t, idle.Errors)
@@ -102,7 +101,7 @@ func TestFleet(t *testing.T) {
 }
 
 // TestPollCost measures what a poll costs a node, over a connection that is
-// kept, and over one that resumes its TLS session.
+// kept, and as a sealed poll.
 func TestPollCost(t *testing.T) {
 	if os.Getenv("REDFLAG_FLEET") != pollCost {
 		t.Skip("make bench measures it")
@@ -113,16 +112,16 @@ func TestPollCost(t *testing.T) {
 	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.budget=5000", "enrol.budget=5000")
 	for _, way := range []struct{ name, prefix, connections string }{
 		{"connection kept", "kept", "1000000"},
-		{"TLS session resumed", "resumed", "0"},
+		{"a connection for each poll", "sealed", "0"},
 	} {
 		m.Run("settings", "set", "poll.connections="+way.connections)
 		f := startFleet(m, run, n1, "--prefix", way.prefix)
 		f.enrolled()
-		f.windows(2 * run.interval)
+		f.settle(run)
 		w := f.windows(run.steady)
 		w.log(t, way.name)
 		require.Empty(t, w.Errors)
-		require.Equal(t, way.connections == "0", w.Resumed > w.Polls/2)
+		require.Less(t, w.Handshook, w.Polls/100)
 		harness.LeaveRow(t, "processor time of the node, "+way.name, w.NodeCPU, "µs", "")
 		harness.LeaveRow(t, "agents per core at 60 s, "+way.name, time.Minute.Seconds()*1e6/w.NodeCPU, "", "")
 		f.stop()
@@ -210,6 +209,13 @@ func (f *fleet) enrolled() float64 {
 	for ; w.Enrolled == 0; w = f.line() {
 	}
 	return w.Seconds
+}
+
+// settle waits until each agent has polled twice. The first poll fetches settings and trust, and the second
+// confirms them, which a fleet that runs does not.
+func (f *fleet) settle(run fleetRun) {
+	f.t.Helper()
+	f.windows(run.interval + run.interval*3/2)
 }
 
 // line waits for the next figures.

@@ -87,6 +87,23 @@ func (l *link) Raw(ctx context.Context, path string, _ int64) ([]byte, error) {
 	return l.send(ctx, []byte("GET "+path+" HTTP/1.1\r\nHost: n\r\n\r\n"))
 }
 
+// Plain implements shortpoll.Client.
+func (l *link) Plain(ctx context.Context) (net.Conn, error) {
+	if l.p.away(time.Now()) {
+		return nil, errOutage
+	}
+	time.Sleep(l.p.latency)
+	return l.dialer().DialContext(ctx, "tcp", l.p.node)
+}
+
+func (l *link) dialer() *net.Dialer {
+	d := &net.Dialer{KeepAlive: -1, Timeout: exchangeTimeout}
+	if l.p.loopback {
+		d.LocalAddr = localAddr(l.of)
+	}
+	return d
+}
+
 // send sends a request, over a new connection if the kept one was closed
 // meanwhile.
 func (l *link) send(ctx context.Context, request []byte) ([]byte, error) {
@@ -113,11 +130,7 @@ func (l *link) once(ctx context.Context, request []byte) (answer []byte, err err
 	}()
 	if l.conn == nil {
 		l.seen.dialled = true
-		d := net.Dialer{KeepAlive: -1}
-		if l.p.loopback {
-			d.LocalAddr = localAddr(l.of)
-		}
-		if l.conn, err = pki.DialResuming(ctx, &d, l.p.node, l.conf()); err != nil {
+		if l.conn, err = pki.DialResuming(ctx, l.dialer(), l.p.node, l.conf()); err != nil {
 			return nil, err
 		}
 		l.seen.resumed = l.conn.ConnectionState().DidResume

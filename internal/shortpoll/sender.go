@@ -5,19 +5,23 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/api"
 )
 
-// Client sends requests to one node, as api.Client does.
+// Client sends requests to one node. All methods but Plain are those of api.Client.
 type Client interface {
 	Server() string
 	Do(ctx context.Context, method, path string, in, out any) error
 	Exchange(ctx context.Context, path, contentType string, body []byte, limit int64) ([]byte, error)
 	Raw(ctx context.Context, path string, limit int64) ([]byte, error)
+	// Plain opens a connection to the node without TLS.
+	Plain(ctx context.Context) (net.Conn, error)
 }
 
 // Sender sends the polls of one agent, each in the shortest form that its node understands. The zero value is
@@ -29,7 +33,20 @@ type Sender struct {
 	poll   digest           // of the poll that answer.Repeat names
 	swarms []digest         // of the reports about swarms that came with that poll
 	scan   []byte           // the Dictionary of the last scan that a node has accepted
+
+	pass     *Pass  // came with the last answer through TLS; may be nil
+	sealed   uint32 // the number of the last sealed poll
+	cutOff   int    // sealed polls in a row that got no answer
+	sealFrom time.Time
 }
+
+const (
+	// sealedPatience is how long a sealed poll waits for its answer, beyond twice the time for connecting.
+	sealedPatience = 5 * time.Second
+	// A firewall may let only TLS through. After maxCutOff sealed polls without an answer, none is sent for sealPause.
+	maxCutOff = 2
+	sealPause = time.Hour
+)
 
 type digest [sha256.Size]byte
 
@@ -51,7 +68,11 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 	}
 	known, err := s.server == c.Server(), errUnknownPoll
 	if known && poll == s.poll && !s.hasNews(req, swarms) {
-		err = s.repeat(ctx, c, req, resp)
+		short := query(s.answer.Repeat, gaugesOf(req.Readiness))
+		if answered, err := s.repeatSealed(ctx, c, short, resp); answered || err != nil {
+			return err
+		}
+		err = s.repeat(ctx, c, short, resp)
 	}
 	if known && errors.Is(err, errUnknownPoll) {
 		err = s.sendPacked(ctx, c, path, req, resp)
@@ -61,12 +82,13 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 		err = c.Do(ctx, http.MethodPost, path, req, resp)
 	}
 	if err != nil {
-		s.poll = digest{}
+		s.poll, s.pass = digest{}, nil
 		if code := api.CodeOf(err); code == api.CodeBehind || code == api.CodeDenied {
 			s.server = "" // a restored node reads from plain polls who it does not know
 		}
 		return err
 	}
+	resp.Repeat, s.pass = cutPass(resp.Repeat)
 	s.server, s.answer, s.poll, s.swarms = "", Lasting(resp), poll, swarms
 	if validName(resp.Repeat) {
 		s.server = c.Server()
@@ -87,8 +109,40 @@ func (s *Sender) hasNews(req *api.PollRequest, swarms []digest) bool {
 		slices.ContainsFunc(swarms, func(d digest) bool { return !slices.Contains(s.swarms, d) })
 }
 
-func (s *Sender) repeat(ctx context.Context, c Client, req *api.PollRequest, resp *api.PollResponse) error {
-	b, err := c.Raw(ctx, Path+"?"+query(s.answer.Repeat, gaugesOf(req.Readiness)), api.MaxBody)
+// repeatSealed sends a sealed poll if there is a pass. An error says that the node cannot be reached.
+func (s *Sender) repeatSealed(ctx context.Context, c Client, query string, resp *api.PollResponse) (answered bool, _ error) {
+	began := time.Now()
+	if s.pass == nil || began.Before(s.sealFrom) {
+		return false, nil
+	}
+	conn, err := c.Plain(ctx)
+	if err != nil {
+		s.pass = nil // TLS explains the next failure better
+		return false, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	_ = conn.SetDeadline(time.Now().Add(sealedPatience + 2*time.Since(began)))
+	s.sealed++
+	poll := s.pass.sealPoll(s.sealed, query)
+	var answer []byte
+	if err = WriteFrame(conn, poll); err == nil {
+		answer, err = ReadFrame(conn)
+	}
+	if err != nil {
+		if s.cutOff++; s.cutOff >= maxCutOff {
+			s.sealFrom = time.Now().Add(sealPause)
+		}
+		return false, nil
+	}
+	s.cutOff = 0
+	unchanged, err := s.pass.aead().Open(nil, nil, answer, poll) // a refusal fails too
+	*resp = s.answer
+	return err == nil && parseUnchanged(string(unchanged), resp) == nil, nil
+}
+
+func (s *Sender) repeat(ctx context.Context, c Client, query string, resp *api.PollResponse) error {
+	b, err := c.Raw(ctx, Path+"?"+query, api.MaxBody)
 	switch {
 	case err != nil:
 		return err
@@ -98,7 +152,11 @@ func (s *Sender) repeat(ctx context.Context, c Client, req *api.PollRequest, res
 		return decode(b, resp)
 	}
 	*resp = s.answer
-	return parseUnchanged(b, resp)
+	unchanged, pass := cutPass(string(b))
+	if pass != nil {
+		resp.Repeat += pass.Suffix() // as in a whole answer
+	}
+	return parseUnchanged(unchanged, resp)
 }
 
 func (s *Sender) sendPacked(ctx context.Context, c Client, path string, req *api.PollRequest, resp *api.PollResponse) error {

@@ -3,7 +3,7 @@
 // A node remembers the last poll of each agent, and names it in PollResponse.Repeat. While nothing has
 // changed, the agent sends that name instead of the poll, and the node answers the remembered poll again.
 // If the answer is the same too, it sends only the time of the next poll. Large polls travel compressed,
-// and a scan as its difference from the last one.
+// and a scan as its difference from the last one. Without an open connection, a short poll is sealed with a Pass.
 //
 // It must never change what a poll or an answer means: both ends see whole ones.
 package shortpoll
@@ -134,12 +134,12 @@ func Unchanged(resp *api.PollResponse) []byte {
 	return strconv.AppendInt(append(b, ' '), resp.Now.Unix(), 10)
 }
 
-func parseUnchanged(b []byte, resp *api.PollResponse) error {
-	next, now, _ := strings.Cut(string(b), " ")
+func parseUnchanged(s string, resp *api.PollResponse) error {
+	next, now, _ := strings.Cut(s, " ")
 	ms, errNext := strconv.ParseInt(next, 10, 40)
 	seconds, errNow := strconv.ParseInt(now, 10, 40)
 	if errNext != nil || errNow != nil {
-		return api.Errorf(api.CodeInvalid, "%.100q is not the answer to a short poll", b)
+		return api.Errorf(api.CodeInvalid, "%.100q is not the answer to a short poll", s)
 	}
 	resp.NextPoll, resp.Now = api.Duration(time.Duration(ms)*time.Millisecond), time.Unix(seconds, 0).UTC()
 	return nil

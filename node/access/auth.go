@@ -74,19 +74,27 @@ func (g *Gate) AsMember(h web.Handler, roles ...pki.Role) web.Handler {
 			if id.Role != role {
 				continue
 			}
-			if err := g.checkMember(r, id); err != nil {
+			ctx, err := g.AsHolder(r.Context(), id, pki.CertificateKeyID(r.TLS.PeerCertificates[0]))
+			if err != nil {
 				return nil, err
 			}
-			return h(r.WithContext(context.WithValue(r.Context(), identityKey{}, id)))
+			return h(r.WithContext(ctx))
 		}
 		return nil, api.Errorf(api.CodeDenied, "%s %s may not do this", id.Role, id.ID)
 	}
 }
 
+// AsHolder returns a context with the Identity of a caller that has proved to hold a certificate for this key.
+func (g *Gate) AsHolder(ctx context.Context, id pki.Identity, keyID string) (context.Context, error) {
+	if err := g.checkMember(id, keyID); err != nil {
+		return nil, err
+	}
+	return context.WithValue(ctx, identityKey{}, id), nil
+}
+
 // checkMember refuses a certificate whose key is not the one that the member enrolled
 // with, and those of revoked agents.
-func (g *Gate) checkMember(r *http.Request, id pki.Identity) error {
-	keyID := pki.CertificateKeyID(r.TLS.PeerCertificates[0])
+func (g *Gate) checkMember(id pki.Identity, keyID string) error {
 	var enrolled string
 	if id.Role == pki.RoleAgent {
 		if a, ok := g.replica.State().Agent(id.ID); ok {

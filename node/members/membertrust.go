@@ -22,8 +22,8 @@ const (
 )
 
 // TellTrust compares what an agent believes with what it should, and renews its
-// certificate where it asks for that. The caller has proved its key.
-func (m *Members) TellTrust(r *http.Request, agent *api.Agent, confirmed state.Confirmation, req *api.PollRequest, resp *api.PollResponse) error {
+// certificate where it asks for that. The caller has proved its key, with a certificate of this pki.Issuer.
+func (m *Members) TellTrust(r *http.Request, agent *api.Agent, confirmed state.Confirmation, issuer string, req *api.PollRequest, resp *api.PollResponse) error {
 	cluster, err := m.replica.Founded()
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (m *Members) TellTrust(r *http.Request, agent *api.Agent, confirmed state.C
 		resp.Trust = &news
 	}
 	if req.Trust.Authorities == cluster.CAVersion { // anything else confirms nothing, and would fill the log
-		m.confirm(confirmed, state.Confirmation{ID: agent.ID, Version: cluster.CAVersion, Issuer: pki.Issuer(r.TLS.PeerCertificates[0])})
+		m.confirm(confirmed, state.Confirmation{ID: agent.ID, Version: cluster.CAVersion, Issuer: issuer})
 	}
 	for _, i := range req.Incidents {
 		m.audit.Event(r, "agent "+agent.ID, "refused: "+i.Class, i.Command, i.Detail+" (from "+i.Node+")")

@@ -27,11 +27,14 @@ func (m *Port) Connections() (open, kept int64) {
 	return m.connections.Load(), m.mostConnections.Load()
 }
 
+// Crowded reports whether more connections are open than can stay open between polls.
+func (m *Port) Crowded() bool { return m.connections.Load() > m.mostConnections.Load() }
+
 // Uncrowded closes connections after the response while too many are open. An open
 // connection needs memory between polls, a new one needs CPU time for a handshake.
 func (m *Port) Uncrowded(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if m.connections.Load() > m.mostConnections.Load() {
+		if m.Crowded() {
 			w.Header().Set("Connection", "close")
 		}
 		h.ServeHTTP(w, r)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/internal/rootoffer"
+	"redflag/internal/shortpoll"
 	"redflag/internal/sockets"
 	"redflag/node/web"
 	"redflag/p2p/socket"
@@ -27,6 +29,8 @@ const (
 	// closed at once.
 	handshakesPerSecond = 1000
 	handshakeBurst      = 2000
+	// firstRead is enough bytes for a sealed poll, or for the hello of a resumed session.
+	firstRead = 1 << 10
 	// idleHandshaker is the idle timeout of a handshake worker.
 	idleHandshaker = 5 * time.Second
 )
@@ -54,6 +58,7 @@ type Port struct {
 
 	enrolled Enrolled
 	ready    chan struct{} // closed once enrolled is set
+	sealed   atomic.Pointer[Sealed]
 	roots    atomic.Pointer[func(file string) ([]byte, bool)]
 }
 
@@ -162,8 +167,9 @@ func (m *Port) mayConnect(from net.Addr) bool {
 func (m *Port) handshakes(ctx context.Context, raw net.Conn, conf *tls.Config) {
 	idle := time.NewTimer(idleHandshaker)
 	defer idle.Stop()
+	first := make([]byte, firstRead)
 	for {
-		m.admit(ctx, raw, conf)
+		m.admit(ctx, raw, conf, first)
 		idle.Reset(idleHandshaker)
 		select {
 		case raw = <-m.accepted:
@@ -175,13 +181,22 @@ func (m *Port) handshakes(ctx context.Context, raw net.Conn, conf *tls.Config) {
 	}
 }
 
-func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config) {
+// admit passes a connection to the listener of its protocol, or answers its sealed poll. first is a buffer.
+func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config, first []byte) {
 	tracked := m.live.track(raw)
-	conn := tls.Server(socket.Wrap(tracked), conf)
 	// A deadline is cheaper than a context with a timeout, which needs a goroutine and a
 	// timer for each handshake.
-	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
+	_ = tracked.SetDeadline(time.Now().Add(handshakeTimeout))
 	stop := context.AfterFunc(ctx, func() { _ = tracked.Close() })
+	n, _ := raw.Read(first) // the handshake meets the same error
+	if n > 0 && first[0] == shortpoll.SealedMark {
+		m.serveSealed(ctx, tracked, first[:n])
+		stop()
+		_ = tracked.Close()
+		return
+	}
+	tracked.unread = slices.Clone(first[:n])
+	conn := tls.Server(socket.Wrap(tracked), conf)
 	err := conn.HandshakeContext(context.WithoutCancel(ctx))
 	stop()
 	if err != nil {

@@ -23,6 +23,8 @@ type liveConn struct {
 	net.Conn
 	of *liveConns
 
+	unread []byte // what Read returns first
+
 	last atomic.Bool
 	held []byte // a response that is not sent yet; TLS never calls Write concurrently
 }
@@ -56,6 +58,18 @@ func (c *liveConn) SyscallConn() (syscall.RawConn, error) {
 		return nil, errors.ErrUnsupported
 	}
 	return s.SyscallConn()
+}
+
+// Read implements net.Conn.
+func (c *liveConn) Read(p []byte) (int, error) {
+	if len(c.unread) == 0 {
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.unread)
+	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+		c.unread = nil
+	}
+	return n, nil
 }
 
 // LastAnswer announces that the connection is closed after the next response. That is

@@ -52,7 +52,9 @@ type Polls struct {
 	metadata *metadata.Metadata
 	payloads *payloads.Store
 	swarms   *swarms.Tracker
-	spare    func() bool
+	gate     *access.Gate
+	port     Port
+	observe  func(pattern string, status int, took time.Duration)
 	log      hclog.Logger
 	pace     *pace
 	gauge    gauge
@@ -70,16 +72,27 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Payloads *payloads.Store
 	Swarms   *swarms.Tracker
-	// Spare reports whether the connection of a working agent can stay open.
-	Spare  func() bool
-	Logger hclog.Logger
+	Gate     *access.Gate
+	Port     Port
+	// Observe counts a sealed poll, as web.Server counts the others.
+	Observe func(pattern string, status int, took time.Duration)
+	Logger  hclog.Logger
+}
+
+// Port says which connections can stay open between polls.
+type Port interface {
+	// Crowded reports whether that of an idle agent must be closed.
+	Crowded() bool
+	// Spare reports whether that of a working agent can stay open.
+	Spare() bool
 }
 
 // New returns Polls.
 func New(cfg Config) *Polls {
 	return &Polls{
 		replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, members: cfg.Members, metadata: cfg.Metadata,
-		payloads: cfg.Payloads, swarms: cfg.Swarms, spare: cfg.Spare, log: cfg.Logger, pace: newPace(),
+		payloads: cfg.Payloads, swarms: cfg.Swarms, gate: cfg.Gate, port: cfg.Port, observe: cfg.Observe,
+		log: cfg.Logger, pace: newPace(),
 	}
 }
 
@@ -115,7 +128,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 	}
 	resp := api.PollResponse{Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
 	self, confirmed, _ := pl.replica.State().Member(id.ID)
-	if err := pl.members.TellTrust(r, &self, confirmed, &req.PollRequest, &resp); err != nil {
+	if err := pl.members.TellTrust(r, &self, confirmed, req.issuer.Value(), &req.PollRequest, &resp); err != nil {
 		return nil, err // before presence.Put: a clone of the agent must not replace its presence
 	}
 	pl.presence.NoteProcess(req.instance, r.RemoteAddr, seen)
@@ -146,6 +159,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 	pl.converge(ctx, seen, true)
 	timed := openings{}
 	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll, timed), maxCommands)
+	if req.sealed && len(due) > 0 {
+		return nil, errNeedsTLS
+	}
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)

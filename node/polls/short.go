@@ -5,17 +5,17 @@ import (
 	"encoding/json"
 	"hash/maphash"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"net/http"
-	"sync"
 	"time"
+	"unique"
 
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/shortpoll"
 	"redflag/node/access"
 	"redflag/node/web"
+	"redflag/trust/pki"
 )
 
 const (
@@ -32,36 +32,9 @@ type request struct {
 	announces bool   // see api.QueryAnnounces
 	instance  string // see api.HeaderInstance
 	number    uint32 // tells it from other polls of its agent
-}
 
-// repeatable has the last whole poll of each agent. The zero value is ready, and safe for concurrent use.
-type repeatable struct {
-	mu sync.Mutex
-	by map[string]*request // the values must not be changed, only replaced
-}
-
-func (r *repeatable) get(agentID string) *request {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.by[agentID]
-}
-
-// put remembers a poll whose agent now gets the answer resp.
-func (r *repeatable) put(agentID string, req request, resp *api.PollResponse) {
-	req.PollRequest = shortpoll.Repeatable(&req.PollRequest)
-	req.LastIndex = resp.Index
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.by == nil {
-		r.by = map[string]*request{}
-	}
-	r.by[agentID] = &req
-}
-
-func (r *repeatable) sweep(polls func(agentID string) bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.by, func(id string, _ *request) bool { return !polls(id) })
+	issuer unique.Handle[string] // of the agent's certificate
+	sealed bool                  // the answer cannot carry news
 }
 
 // Poll answers a whole poll.
@@ -73,7 +46,9 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err := pl.admit(id); err != nil {
 		return nil, err
 	}
-	req := request{announces: r.URL.Query().Has(api.QueryAnnounces), instance: r.Header.Get(api.HeaderInstance), number: rand.Uint32()}
+	req := request{
+		announces: r.URL.Query().Has(api.QueryAnnounces), instance: r.Header.Get(api.HeaderInstance), number: rand.Uint32(), issuer: issuerOf(r),
+	}
 	if err := pl.unpack(r, id); err != nil {
 		return nil, err
 	}
@@ -91,7 +66,7 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 		resp.Repeat = shortpoll.Name(req.number, lastingHash(resp))
 		pl.repeatable.put(id, req, resp)
 	}
-	return pl.onConnection(resp, &req, resp), nil
+	return pl.onConnection(r, &req, resp, false), nil
 }
 
 // Repeat answers a short poll.
@@ -105,23 +80,37 @@ func (pl *Polls) Repeat(r *http.Request) (any, error) {
 	if last == nil || !shortpoll.Names(name, last.number) {
 		return web.Kept{Value: web.Terse(nil)}, nil // the whole poll follows at once
 	}
-	if err := pl.admit(id); err != nil {
-		return nil, err
-	}
 	req := *last
-	req.Readiness = gauges.In(req.Readiness)
-	resp, err := pl.answer(r, &req)
+	req.issuer = issuerOf(r)
+	resp, unchanged, err := pl.answerAgain(r, &req, name, gauges)
 	if err != nil {
 		return nil, err
+	}
+	if !unchanged {
+		pl.repeatable.put(id, req, resp)
+	}
+	return pl.onConnection(r, &req, resp, unchanged), nil
+}
+
+// answerAgain answers a copy of the poll that an agent has named, and reports whether the agent has that answer.
+func (pl *Polls) answerAgain(r *http.Request, req *request, name string, gauges shortpoll.Gauges) (_ *api.PollResponse, unchanged bool, _ error) {
+	if err := pl.admit(access.Identity(r.Context()).ID); err != nil {
+		return nil, false, err
+	}
+	req.Readiness = gauges.In(req.Readiness)
+	resp, err := pl.answer(r, req)
+	if err != nil {
+		return nil, false, err
 	}
 	if resp.Settings != nil && resp.Settings.Version == req.SettingsVersion {
 		resp.Settings = nil // version 0, which came with the last answer
 	}
-	if resp.Repeat = shortpoll.Name(req.number, lastingHash(resp)); resp.Repeat == name && !shortpoll.HasNews(resp) {
-		return pl.onConnection(web.Terse(shortpoll.Unchanged(resp)), &req, resp), nil
-	}
-	pl.repeatable.put(id, req, resp)
-	return pl.onConnection(resp, &req, resp), nil
+	resp.Repeat = shortpoll.Name(req.number, lastingHash(resp))
+	return resp, resp.Repeat == name && !shortpoll.HasNews(resp), nil
+}
+
+func issuerOf(r *http.Request) unique.Handle[string] {
+	return unique.Make(pki.Issuer(r.TLS.PeerCertificates[0]))
 }
 
 func (pl *Polls) admit(agentID string) error {
@@ -153,16 +142,27 @@ func (pl *Polls) unpack(r *http.Request, agentID string) error {
 	return err
 }
 
-// onConnection says with the response out what becomes of its connection.
-func (pl *Polls) onConnection(out any, req *request, resp *api.PollResponse) any {
-	working := len(resp.Commands) > 0 || len(req.Held) > 0
-	switch {
-	case time.Duration(resp.NextPoll) > keepWithin && !resp.WantsSeeding:
-		return web.Last{Value: out}
-	case (working || resp.WantsSeeding) && pl.spare():
-		return web.Kept{Value: out}
+// onConnection returns the response with an answer, and says what becomes of its connection. An idle agent
+// that loses it gets a pass.
+func (pl *Polls) onConnection(r *http.Request, req *request, resp *api.PollResponse, unchanged bool) any {
+	body := func(suffix string) any {
+		if unchanged {
+			return web.Terse(append(shortpoll.Unchanged(resp), suffix...))
+		}
+		resp.Repeat += suffix
+		return resp
 	}
-	return out
+	busy := len(resp.Commands) > 0 || len(req.Held) > 0 || resp.WantsSeeding
+	late := time.Duration(resp.NextPoll) > keepWithin && !resp.WantsSeeding
+	switch {
+	case !busy && (late || pl.port.Crowded()):
+		return web.Last{Value: body(pl.handOver(r, resp))}
+	case late:
+		return web.Last{Value: body("")}
+	case busy && pl.port.Spare():
+		return web.Kept{Value: body("")}
+	}
+	return body("")
 }
 
 var hashSeed = maphash.MakeSeed()

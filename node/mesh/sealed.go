@@ -1,0 +1,32 @@
+package mesh
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"time"
+
+	"redflag/internal/shortpoll"
+)
+
+// Sealed returns the answer to a sealed poll from an address, or nil to refuse it; see package shortpoll.
+type Sealed func(ctx context.Context, from string, poll shortpoll.SealedPoll) []byte
+
+// AnswerSealed passes sealed polls to answer. Until then they are refused.
+func (m *Port) AnswerSealed(answer Sealed) { m.sealed.Store(&answer) }
+
+// serveSealed answers the poll that begins with the bytes first.
+func (m *Port) serveSealed(ctx context.Context, conn *liveConn, first []byte) {
+	poll, err := shortpoll.ReadFrame(io.MultiReader(bytes.NewReader(first), conn))
+	if err != nil {
+		return
+	}
+	var answer []byte
+	if sealed := m.sealed.Load(); sealed != nil {
+		answer = (*sealed)(ctx, conn.RemoteAddr().String(), poll)
+	}
+	if answer != nil {
+		m.limiter.AllowN(time.Now(), -1) // the limit is for handshakes, and this connection has needed none
+	}
+	_ = shortpoll.WriteFrame(conn, answer) // without an answer the agent uses TLS
+}

@@ -1,0 +1,84 @@
+package polls
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/shortpoll"
+	"redflag/node/access"
+	"redflag/trust/pki"
+)
+
+// passLife is how long an agent can poll without showing its certificate again.
+const passLife = 24 * time.Hour
+
+// errNeedsTLS ends a sealed poll before it leases a command that its answer cannot carry.
+var errNeedsTLS = errors.New("a command is due")
+
+// pass stands for the certificate of the connection on which it was handed over.
+type pass struct {
+	shortpoll.Pass
+	holder  pki.Identity
+	keyID   string
+	expires time.Time
+	used    atomic.Uint32 // the number of the last poll
+}
+
+func newPass(r *http.Request) *pass {
+	cert := r.TLS.PeerCertificates[0]
+	now := time.Now()
+	return &pass{
+		Pass: shortpoll.NewPass(), holder: access.Identity(r.Context()), keyID: pki.CertificateKeyID(cert),
+		expires: now.Add(min(passLife, cert.NotAfter.Sub(now))),
+	}
+}
+
+// open returns the query of a poll, unless that is forged, replayed or too late.
+func (p *pass) open(poll shortpoll.SealedPoll) (string, bool) {
+	number, query, ok := p.Open(poll)
+	used := p.used.Load()
+	return query, ok && time.Now().Before(p.expires) && number > used && p.used.CompareAndSwap(used, number)
+}
+
+// Sealed answers a sealed poll from an address. It returns nil if the agent must poll through TLS: for
+// news, and for the reason of any refusal.
+func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedPoll) []byte {
+	began := time.Now()
+	p, last := pl.repeatable.ofPass(poll.Pass())
+	if p == nil {
+		return nil
+	}
+	query, ok := p.open(poll)
+	if !ok {
+		return nil
+	}
+	name, gauges, err := shortpoll.ParseQuery(query)
+	if err != nil || !shortpoll.Names(name, last.number) {
+		return nil
+	}
+	if ctx, err = pl.gate.AsHolder(ctx, p.holder, p.keyID); err != nil {
+		return nil
+	}
+	req := *last
+	req.sealed = true
+	resp, unchanged, err := pl.answerAgain((&http.Request{RemoteAddr: from}).WithContext(ctx), &req, name, gauges)
+	if err != nil || !unchanged {
+		return nil
+	}
+	pl.observe(routeShort, http.StatusOK, time.Since(began))
+	return p.Answer(poll, shortpoll.Unchanged(resp))
+}
+
+// handOver returns a new pass for the agent of r, as a suffix of its answer, or "" if it would be of no use.
+func (pl *Polls) handOver(r *http.Request, resp *api.PollResponse) string {
+	if resp.Repeat == "" || time.Duration(resp.NextPoll) >= passLife {
+		return ""
+	}
+	p := newPass(r)
+	pl.repeatable.grant(p)
+	return p.Suffix()
+}
