@@ -159,15 +159,18 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 	pl.converge(ctx, seen, true)
 	timed := openings{}
 	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll, timed), maxCommands)
-	if req.sealed && len(due) > 0 {
-		return nil, errNeedsTLS
-	}
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)
 		waiting = append(waiting, noTurn...)
 	}
-	due, heldBack := pl.holdBack(due, seen.LastPoll)
+	var heldBack []api.Waiting
+	if !req.admitted {
+		due, heldBack = pl.holdBack(due, seen.LastPoll)
+	}
+	if req.sealed && len(due) > 0 {
+		return nil, errNeedsTLS
+	}
 	seen.Waiting = slices.Concat(waiting, heldBack)
 	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site}, due, &resp); err != nil {
 		return nil, err

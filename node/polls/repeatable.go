@@ -20,16 +20,17 @@ type remembered struct {
 	pass *pass    // may be nil
 }
 
-func (r *repeatable) get(agentID string) *request {
+func (r *repeatable) get(agentID string) (*request, *pass) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.by[agentID].poll
+	have := r.by[agentID]
+	return have.poll, have.pass
 }
 
 // put remembers a poll whose agent now gets the answer resp.
 func (r *repeatable) put(agentID string, req request, resp *api.PollResponse) {
 	req.PollRequest = shortpoll.Repeatable(&req.PollRequest)
-	req.LastIndex = resp.Index
+	req.LastIndex, req.admitted = resp.Index, false
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.by == nil {

@@ -22,10 +22,11 @@ var errNeedsTLS = errors.New("a command is due")
 // pass stands for the certificate of the connection on which it was handed over.
 type pass struct {
 	shortpoll.Pass
-	holder  pki.Identity
-	keyID   string
-	expires time.Time
-	used    atomic.Uint32 // the number of the last poll
+	holder   pki.Identity
+	keyID    string
+	expires  time.Time
+	used     atomic.Uint32 // the number of the last poll
+	admitted atomic.Bool   // that poll has ended with errNeedsTLS
 }
 
 func newPass(r *http.Request) *pass {
@@ -66,7 +67,7 @@ func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedP
 	req := *last
 	req.sealed = true
 	resp, unchanged, err := pl.answerAgain((&http.Request{RemoteAddr: from}).WithContext(ctx), &req, name, gauges)
-	if err != nil || !unchanged {
+	if p.admitted.Store(errors.Is(err, errNeedsTLS)); err != nil || !unchanged {
 		return nil
 	}
 	pl.observe(routeShort, http.StatusOK, time.Since(began))

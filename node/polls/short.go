@@ -33,8 +33,9 @@ type request struct {
 	instance  string // see api.HeaderInstance
 	number    uint32 // tells it from other polls of its agent
 
-	issuer unique.Handle[string] // of the agent's certificate
-	sealed bool                  // the answer cannot carry news
+	issuer   unique.Handle[string] // of the agent's certificate
+	admitted bool                  // a sealed poll has just passed holdBack
+	sealed   bool                  // the answer cannot carry news
 }
 
 // Poll answers a whole poll.
@@ -76,12 +77,12 @@ func (pl *Polls) Repeat(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	last := pl.repeatable.get(id)
+	last, p := pl.repeatable.get(id)
 	if last == nil || !shortpoll.Names(name, last.number) {
 		return web.Kept{Value: web.Terse(nil)}, nil // the whole poll follows at once
 	}
 	req := *last
-	req.issuer = issuerOf(r)
+	req.issuer, req.admitted = issuerOf(r), p != nil && p.admitted.Swap(false)
 	resp, unchanged, err := pl.answerAgain(r, &req, name, gauges)
 	if err != nil {
 		return nil, err

@@ -50,6 +50,19 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 	return out
 }
 
+// where returns the last polls that match, without a copy of all the others.
+func (p *lastPolls) where(match func(*api.Presence) bool) map[string]*api.Presence {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	out := map[string]*api.Presence{}
+	for id, v := range p.byID {
+		if match(v) {
+			out[id] = v
+		}
+	}
+	return out
+}
+
 func (p *lastPolls) sweep(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -57,17 +57,12 @@ func (g *Registry) find(q Query) map[string]*api.Presence {
 	if q.Rollout == "" {
 		return g.last.get(append([]string{}, q.Agents...)) // nil would mean all agents
 	}
-	all := g.last.get(nil)
-	for id, p := range all {
-		busy := slices.ContainsFunc(p.Progress, func(pr api.Progress) bool {
+	return g.last.where(func(p *api.Presence) bool {
+		return slices.ContainsFunc(p.Progress, func(pr api.Progress) bool {
 			rollout, _, _ := api.SplitCommandID(pr.CommandID)
 			return rollout == q.Rollout
 		})
-		if !busy {
-			delete(all, id)
-		}
-	}
-	return all
+	})
 }
 
 // MeshFind returns the result of find to another node.
