@@ -124,7 +124,7 @@ var suites = []suite{
 	},
 	{
 		id: "large-fleet", title: "A rollout to 100,000 agents on one node", long: true,
-		about: "The same with more agents. Their idle polls alone take most of two cores, half of that for the\n" +
+		about: "The same with more agents. The rollout takes all of two cores, nearly half of that for the\n" +
 			"simulated agents.",
 		command: `REDFLAG_FLEET=100000 make fleet`,
 		rows:    fleetRows,

@@ -26,9 +26,9 @@ func TestIdleDayOfAgents(t *testing.T) {
 	forAWholeDay(t)
 	simulateShops(t, func(s *shops) {
 		s.bill(day, func() { s.node.do(s.t, http.MethodPost, "/v1/agents/revoked/revoke", struct{}{}, nil) },
-			idleRow{id: "quarter", idle: "15m", mb: 10, messages: 4 * 112},
-			idleRow{id: "daily", idle: "24h", mb: 3, messages: 22},
-			idleRow{id: "revoked", idle: "1m", mb: 3, messages: 14},
+			idleRow{id: "quarter", idle: "15m", mb: 10, messages: 2 * 120},
+			idleRow{id: "daily", idle: "24h", mb: 3, messages: 36},
+			idleRow{id: "revoked", idle: "1m", mb: 3, messages: 28},
 		)
 	})
 }
@@ -51,7 +51,7 @@ func TestIdleHourOfAgents(t *testing.T) {
 func (s *shops) bill(period time.Duration, prepare func(), rows ...idleRow) {
 	t := s.t
 	for _, row := range rows {
-		s.addAgent(row.id, row.id).host.Forget(row.forgets)
+		s.addAgent(row.id, row.id).link.Forget(row.forgets)
 	}
 	s.install(api.Selector{All: true}, "1")
 	for _, row := range rows {
@@ -61,11 +61,11 @@ func (s *shops) bill(period time.Duration, prepare func(), rows ...idleRow) {
 	time.Sleep(30 * time.Minute)
 	var before []memnet.Usage
 	for _, a := range s.agents {
-		before = append(before, a.host.Usage())
+		before = append(before, a.link.Usage())
 	}
 	time.Sleep(period)
 	for i, row := range rows {
-		used := s.agents[i].host.Usage().Sub(before[i])
+		used := s.agents[i].link.Usage().Sub(before[i])
 		mb := float64(used.Bytes) * 30 / 1e6 * float64(day/period)
 		t.Logf("%s: %.1f MB a month, %+v", row.id, mb, used)
 		require.Positive(t, used.Messages, row.id)

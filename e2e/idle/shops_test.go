@@ -20,7 +20,6 @@ import (
 	"redflag/agent/packages/lists"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/memnet"
 	"redflag/node"
 	"redflag/node/identity"
 	"redflag/publish"
@@ -38,7 +37,7 @@ type shops struct {
 }
 
 type simulatedAgent struct {
-	host *memnet.Host
+	link *firewall
 	cfg  agent.Config
 	stop func()
 }
@@ -82,9 +81,9 @@ func (s *shops) addAgent(id, site string) *simulatedAgent {
 	token, _, err := publish.Token(t.Context(), s.node.operator, request, s.publisher.Dir)
 	require.NoError(t, err)
 	ip := fmt.Sprint("127.72.1.", len(s.agents)+1)
-	a := &simulatedAgent{host: s.net.Host(ip)}
+	a := &simulatedAgent{link: &firewall{Host: s.net.Host(ip)}}
 	a.cfg = agent.Config{
-		ID: id, Region: s.node.cfg.Region, Nodes: []string{s.node.cfg.MeshListen}, Token: token, DataDir: t.TempDir(), SwarmAddr: ip + ":0", Sockets: a.host,
+		ID: id, Region: s.node.cfg.Region, Nodes: []string{s.node.cfg.MeshListen}, Token: token, DataDir: t.TempDir(), SwarmAddr: ip + ":0", Sockets: a.link,
 		Machine: packages.With(&system.System{Root: t.TempDir(), Metered: new(false)}, &aging{since: time.Now()}),
 	}
 	running, err := agent.New(a.cfg)

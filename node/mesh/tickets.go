@@ -18,7 +18,7 @@ import (
 // ticketRenewal is the age from which a resumed session gets a new ticket. crypto/tls accepts one for a week.
 const ticketRenewal = 24 * time.Hour
 
-// tickets makes TLS session tickets of a quarter of the usual size, and renews them once a day instead of with
+// tickets makes TLS session tickets of half the usual size, and renews them once a day instead of with
 // each connection. Tickets are most of the bytes of a poll on a new connection. A ticket holds the agent's
 // certificate and that of its CA, so it is compressed with the cluster's CAs as the dictionary. A node
 // needs no memory for it, also after a restart.
