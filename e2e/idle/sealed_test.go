@@ -106,6 +106,20 @@ func TestSealedPollCountsOnceAndUntilRevocation(t *testing.T) {
 	})
 }
 
+func TestRotationOfTheCAReachesSealingAgents(t *testing.T) {
+	simulateCrowd(t, func(s *shops) {
+		link := s.addAgent("till", "shop").link
+		time.Sleep(5 * time.Minute)
+		require.Positive(s.t, link.sealed.Load())
+		s.node.do(s.t, http.MethodPost, "/v1/ca/rotate", nil, nil)
+		within(s.t, 30*time.Minute, "the old CA is gone", func() bool {
+			var status api.CAStatus
+			s.node.do(s.t, http.MethodGet, "/v1/ca", nil, &status)
+			return len(status.Authorities) == 1 && len(status.Waiting) == 0
+		})
+	})
+}
+
 func TestFirewallThatAllowsOnlyTLS(t *testing.T) {
 	simulateCrowd(t, func(s *shops) {
 		link := s.addAgent("till", "shop").link

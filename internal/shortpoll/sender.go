@@ -83,6 +83,7 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 	}
 	if err != nil {
 		s.poll, s.pass = digest{}, nil
+		s.cutOff, s.sealFrom = 0, time.Time{} // TLS fails too, so no firewall tells them apart
 		if code := api.CodeOf(err); code == api.CodeBehind || code == api.CodeDenied {
 			s.server = "" // a restored node reads from plain polls who it does not know
 		}

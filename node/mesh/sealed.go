@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"runtime/debug"
 	"time"
 
 	"redflag/internal/shortpoll"
@@ -17,6 +18,11 @@ func (m *Port) AnswerSealed(answer Sealed) { m.sealed.Store(&answer) }
 
 // serveSealed answers the poll that begins with the bytes first.
 func (m *Port) serveSealed(ctx context.Context, conn *liveConn, first []byte) {
+	defer func() { // as net/http does for the same poll through TLS
+		if p := recover(); p != nil {
+			m.log.Error("sealed poll failed", "remote", conn.RemoteAddr().String(), "panic", p, "stack", string(debug.Stack()))
+		}
+	}()
 	poll, err := shortpoll.ReadFrame(io.MultiReader(bytes.NewReader(first), conn))
 	if err != nil {
 		return

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+	"unique"
 
 	"redflag/api"
 	"redflag/internal/shortpoll"
@@ -24,6 +25,7 @@ type pass struct {
 	shortpoll.Pass
 	holder   pki.Identity
 	keyID    string
+	issuer   unique.Handle[string]
 	expires  time.Time
 	used     atomic.Uint32 // the number of the last poll
 	admitted atomic.Bool   // that poll has ended with errNeedsTLS
@@ -34,7 +36,7 @@ func newPass(r *http.Request) *pass {
 	now := time.Now()
 	return &pass{
 		Pass: shortpoll.NewPass(), holder: access.Identity(r.Context()), keyID: pki.CertificateKeyID(cert),
-		expires: now.Add(min(passLife, cert.NotAfter.Sub(now))),
+		issuer: issuerOf(r), expires: now.Add(min(passLife, cert.NotAfter.Sub(now))),
 	}
 }
 
@@ -65,7 +67,7 @@ func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedP
 		return nil
 	}
 	req := *last
-	req.sealed = true
+	req.sealed, req.issuer = true, p.issuer
 	resp, unchanged, err := pl.answerAgain((&http.Request{RemoteAddr: from}).WithContext(ctx), &req, name, gauges)
 	if p.admitted.Store(errors.Is(err, errNeedsTLS)); err != nil || !unchanged {
 		return nil
@@ -75,8 +77,9 @@ func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedP
 }
 
 // handOver returns a new pass for the agent of r, as a suffix of its answer, or "" if it would be of no use.
+// After news about trust the agent must come through TLS, to show the certificate that it has then.
 func (pl *Polls) handOver(r *http.Request, resp *api.PollResponse) string {
-	if resp.Repeat == "" || time.Duration(resp.NextPoll) >= passLife {
+	if resp.Repeat == "" || resp.Trust != nil || time.Duration(resp.NextPoll) >= passLife {
 		return ""
 	}
 	p := newPass(r)

@@ -34,7 +34,7 @@ type request struct {
 	number    uint32 // tells it from other polls of its agent
 
 	issuer   unique.Handle[string] // of the agent's certificate
-	admitted bool                  // a sealed poll has just passed holdBack
+	admitted bool                  // a sealed poll has just passed admit and holdBack
 	sealed   bool                  // the answer cannot carry news
 }
 
@@ -95,8 +95,10 @@ func (pl *Polls) Repeat(r *http.Request) (any, error) {
 
 // answerAgain answers a copy of the poll that an agent has named, and reports whether the agent has that answer.
 func (pl *Polls) answerAgain(r *http.Request, req *request, name string, gauges shortpoll.Gauges) (_ *api.PollResponse, unchanged bool, _ error) {
-	if err := pl.admit(access.Identity(r.Context()).ID); err != nil {
-		return nil, false, err
+	if !req.admitted {
+		if err := pl.admit(access.Identity(r.Context()).ID); err != nil {
+			return nil, false, err
+		}
 	}
 	req.Readiness = gauges.In(req.Readiness)
 	resp, err := pl.answer(r, req)

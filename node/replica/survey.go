@@ -18,7 +18,7 @@ const (
 
 // Survey calls read and then act, repeatedly until ctx ends. read may go through the whole
 // fleet: the pauses limit it to 1% of a core, so changes are noticed within a second in small fleets,
-// and within minutes in large fleets.
+// and within minutes in large fleets. What changes only with time can wait for idleSurveyPause.
 func (rp *Replica) Survey(ctx context.Context, read, act func()) {
 	var before time.Duration
 	var began time.Time
