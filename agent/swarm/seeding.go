@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// seedingTick is how often the seeding policy is applied while bytes move, or after it has changed. Otherwise
-	// that is done every seedingRest.
+	// seedingTick is how often the seeding policy is applied while bytes move or the disk is nearly full, and after
+	// it has changed. Otherwise that is done every seedingRest.
 	seedingTick = time.Second
 	seedingRest = 15 * time.Second
 	// quotaGrace is how long a payload stays after its last use, whatever the quota: peers
@@ -69,7 +69,8 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 			for _, d := range damaged {
 				repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
 			}
-			if p, m := s.cfg.Limits.seedPolicy(), s.cfg.Limits.transferred(); p != policy || m != moved || now.Sub(seeded) >= seedingRest {
+			p, m := s.cfg.Limits.seedPolicy(), s.cfg.Limits.transferred()
+			if p != policy || m != moved || now.Sub(seeded) >= seedingRest || !s.diskHas(roomMargin) {
 				policy, moved, seeded = p, m, now
 				s.seed(sw, now)
 			}

@@ -34,11 +34,15 @@ type Sender struct {
 	swarms []digest         // of the reports about swarms that came with that poll
 	scan   []byte           // the Dictionary of the last scan that a node has accepted
 
-	pass     *Pass  // came with the last answer through TLS; may be nil
+	pass     *Pass // came with the last answer through TLS; may be nil
+	passEnds time.Time
 	sealed   uint32 // the number of the last sealed poll
 	cutOff   int    // sealed polls in a row that got no answer
 	sealFrom time.Time
 }
+
+// PassLife is how long an agent and a node trust a pass, without showing their certificates again.
+const PassLife = 24 * time.Hour
 
 const (
 	// sealedPatience is how long a sealed poll waits for its answer, beyond twice the time for connecting.
@@ -90,6 +94,7 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 		return err
 	}
 	resp.Repeat, s.pass = cutPass(resp.Repeat)
+	s.passEnds = time.Now().Add(PassLife)
 	s.server, s.answer, s.poll, s.swarms = "", Lasting(resp), poll, swarms
 	if validName(resp.Repeat) {
 		s.server = c.Server()
@@ -113,7 +118,7 @@ func (s *Sender) hasNews(req *api.PollRequest, swarms []digest) bool {
 // repeatSealed sends a sealed poll if there is a pass. An error says that the node cannot be reached.
 func (s *Sender) repeatSealed(ctx context.Context, c Client, query string, resp *api.PollResponse) (answered bool, _ error) {
 	began := time.Now()
-	if s.pass == nil || began.Before(s.sealFrom) {
+	if s.pass == nil || began.After(s.passEnds) || began.Before(s.sealFrom) {
 		return false, nil
 	}
 	conn, err := c.Plain(ctx)
@@ -123,7 +128,11 @@ func (s *Sender) repeatSealed(ctx context.Context, c Client, query string, resp 
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	_ = conn.SetDeadline(time.Now().Add(sealedPatience + 2*time.Since(began)))
+	patience := sealedPatience + 2*time.Since(began)
+	if end, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(end)/3) // TLS needs two round trips more
+	}
+	_ = conn.SetDeadline(time.Now().Add(patience))
 	s.sealed++
 	poll := s.pass.sealPoll(s.sealed, query)
 	var answer []byte

@@ -10,8 +10,9 @@ import (
 	"redflag/internal/shortpoll"
 )
 
-// Sealed returns the answer to a sealed poll from an address, or nil to refuse it; see package shortpoll.
-type Sealed func(ctx context.Context, from string, poll shortpoll.SealedPoll) []byte
+// Sealed returns the answer to a sealed poll from an address, or nil if the agent must use TLS; see package
+// shortpoll. served says that the poll came from a member, within its rate.
+type Sealed func(ctx context.Context, from string, poll shortpoll.SealedPoll) (answer []byte, served bool)
 
 // AnswerSealed passes sealed polls to answer. Until then they are refused.
 func (m *Port) AnswerSealed(answer Sealed) { m.sealed.Store(&answer) }
@@ -29,10 +30,10 @@ func (m *Port) serveSealed(ctx context.Context, conn *liveConn, first []byte) {
 	}
 	var answer []byte
 	if sealed := m.sealed.Load(); sealed != nil {
-		answer = (*sealed)(ctx, conn.RemoteAddr().String(), poll)
-	}
-	if answer != nil {
-		m.limiter.AllowN(time.Now(), -1) // the limit is for handshakes, and this connection has needed none
+		var served bool
+		if answer, served = (*sealed)(ctx, conn.RemoteAddr().String(), poll); served {
+			m.limiter.AllowN(time.Now(), -1) // the limit is for handshakes, and this connection has needed none
+		}
 	}
 	_ = shortpoll.WriteFrame(conn, answer) // without an answer the agent uses TLS
 }

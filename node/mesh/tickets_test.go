@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/memnet"
 	"redflag/trust/pki"
 )
 
@@ -50,17 +51,21 @@ func TestTicketsAreSmallAndLastADay(t *testing.T) {
 		client := agent.PollingTLS("n1", pki.ALPNHTTP)
 		sessions := &countedSessions{ClientSessionCache: client.ClientSessionCache}
 		client.ClientSessionCache = sessions
+		var network memnet.Net
+		ln, err := network.Host("127.0.0.2").Listen(t.Context(), &net.ListenConfig{KeepAlive: -1}, "tcp", ":7")
+		require.NoError(t, err)
 		resumes := func() bool { // each time with a node that has just started
 			server := node.ServerTLS(pki.ALPNHTTP)
 			small, err := newTickets(node.TicketKey(), node.Authorities)
 			require.NoError(t, err)
 			small.serve(server)
-			here, there := net.Pipe()
+			here, err := network.Host("127.0.0.3").Dial(t.Context(), &net.Dialer{KeepAlive: -1}, "tcp", ln.Addr().String())
+			require.NoError(t, err)
 			defer here.Close()
-			go func() {
-				defer there.Close()
-				_, _ = tls.Server(there, server).Write([]byte("!"))
-			}()
+			there, err := ln.Accept()
+			require.NoError(t, err)
+			defer there.Close()
+			go func() { _, _ = tls.Server(there, server).Write([]byte("!")) }()
 			conn := tls.Client(here, client)
 			_, err = io.ReadFull(conn, make([]byte, 1))
 			require.NoError(t, err)

@@ -2,6 +2,7 @@ package polls
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -111,7 +112,7 @@ func (pl *Polls) budget() int { return pl.gauge.budget(pl.replica.PollBudget()) 
 // answer answers a poll: it takes the agent's reports, and returns its commands, settings and
 // trust metadata, and the time of the next poll. Reports are acknowledged and commands sent
 // only after that is committed.
-func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error) {
+func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err error) {
 	ctx, id := r.Context(), access.Identity(r.Context())
 	stale := pl.replica.Cluster.Stale() > replica.MaxStale
 	if !stale {
@@ -132,9 +133,13 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 		return nil, err // before presence.Put: a clone of the agent must not replace its presence
 	}
 	pl.presence.NoteProcess(req.instance, r.RemoteAddr, seen)
-	defer func() { pl.presence.Put(seen) }()
 	settings := pl.replica.State().SettingsFor(self.Target())
-	defer pl.takeSwarms(r, req, settings, &resp)
+	defer func() {
+		if !errors.Is(err, errNeedsTLS) { // the same poll follows at once
+			pl.takeSwarms(r, req, settings, &resp)
+			pl.presence.Put(seen)
+		}
+	}()
 	if stale {
 		return &resp, pl.withoutLeader(ctx, seen, &self, req, &resp)
 	}
@@ -147,7 +152,6 @@ func (pl *Polls) answer(r *http.Request, req *request) (*api.PollResponse, error
 	announces := req.announces && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := siteOf(&self, r.RemoteAddr), false
 	if announces {
-		var err error
 		if turnSoon, err = pl.takeChanges(ctx, id.ID, site, req.Progress, &resp); err != nil {
 			return nil, err
 		}

@@ -14,9 +14,6 @@ import (
 	"redflag/trust/pki"
 )
 
-// passLife is how long an agent can poll without showing its certificate again.
-const passLife = 24 * time.Hour
-
 // errNeedsTLS ends a sealed poll before it leases a command that its answer cannot carry.
 var errNeedsTLS = errors.New("a command is due")
 
@@ -36,7 +33,7 @@ func newPass(r *http.Request) *pass {
 	now := time.Now()
 	return &pass{
 		Pass: shortpoll.NewPass(), holder: access.Identity(r.Context()), keyID: pki.CertificateKeyID(cert),
-		issuer: issuerOf(r), expires: now.Add(min(passLife, cert.NotAfter.Sub(now))),
+		issuer: issuerOf(r), expires: now.Add(min(shortpoll.PassLife, cert.NotAfter.Sub(now))),
 	}
 }
 
@@ -47,39 +44,40 @@ func (p *pass) open(poll shortpoll.SealedPoll) (string, bool) {
 	return query, ok && time.Now().Before(p.expires) && number > used && p.used.CompareAndSwap(used, number)
 }
 
-// Sealed answers a sealed poll from an address. It returns nil if the agent must poll through TLS: for
-// news, and for the reason of any refusal.
-func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedPoll) []byte {
+// Sealed answers a sealed poll from an address. The answer is nil if the agent must poll through TLS: for
+// news, and for the reason of any refusal. served is false for a refusal.
+func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedPoll) (answer []byte, served bool) {
 	began := time.Now()
 	p, last := pl.repeatable.ofPass(poll.Pass())
 	if p == nil {
-		return nil
+		return nil, false
 	}
 	query, ok := p.open(poll)
 	if !ok {
-		return nil
+		return nil, false
 	}
 	name, gauges, err := shortpoll.ParseQuery(query)
 	if err != nil || !shortpoll.Names(name, last.number) {
-		return nil
+		return nil, false
 	}
 	if ctx, err = pl.gate.AsHolder(ctx, p.holder, p.keyID); err != nil {
-		return nil
+		return nil, false
 	}
 	req := *last
 	req.sealed, req.issuer = true, p.issuer
 	resp, unchanged, err := pl.answerAgain((&http.Request{RemoteAddr: from}).WithContext(ctx), &req, name, gauges)
-	if p.admitted.Store(errors.Is(err, errNeedsTLS)); err != nil || !unchanged {
-		return nil
+	due := errors.Is(err, errNeedsTLS)
+	if p.admitted.Store(due); err != nil || !unchanged {
+		return nil, err == nil || due
 	}
 	pl.observe(routeShort, http.StatusOK, time.Since(began))
-	return p.Answer(poll, shortpoll.Unchanged(resp))
+	return p.Answer(poll, shortpoll.Unchanged(resp)), true
 }
 
 // handOver returns a new pass for the agent of r, as a suffix of its answer, or "" if it would be of no use.
 // After news about trust the agent must come through TLS, to show the certificate that it has then.
 func (pl *Polls) handOver(r *http.Request, resp *api.PollResponse) string {
-	if resp.Repeat == "" || resp.Trust != nil || time.Duration(resp.NextPoll) >= passLife {
+	if resp.Repeat == "" || resp.Trust != nil || time.Duration(resp.NextPoll) >= shortpoll.PassLife {
 		return ""
 	}
 	p := newPass(r)
