@@ -14,8 +14,11 @@ const (
 	// leastStarts is the number of agents per second that get their commands no matter how busy the node
 	// is. Small fleets therefore never wait, and every rollout finishes.
 	leastStarts = 100
-	// urgentPressure is the highest pressure at which urgent commands start. For other commands it is 1.
+	// urgentPressure is the highest pressure at which urgent commands start. For other commands it is 1, and
+	// startPressure for the processors: most of the work for a command comes seconds after its start, and a
+	// garbage collection can come on top.
 	urgentPressure = 4
+	startPressure  = 0.3
 	// smallRollout is the largest number of agents for which a rollout counts as urgent.
 	smallRollout = 1000
 	// startCost is the cost of starting a command, including its reports, measured in polls with a handshake.
@@ -39,7 +42,7 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 		return nil, nil
 	}
 	pressure := pl.pressure()
-	if pl.starts.admit(pressure >= 1, now) {
+	if pl.starts.admit(pressure >= 1 || pl.gauge.pressure() >= startPressure, now) {
 		return due, nil
 	}
 	// An urgent command overtakes those of other agents. This agent's earlier commands are sent with it, because
@@ -119,6 +122,7 @@ type starts struct {
 	mu       sync.Mutex
 	second   time.Time // start of the second that admitted covers
 	admitted int
+	rate     float64 // moving average of admitted
 
 	// A rush is a period in which more than leastStarts agents per second have commands due.
 	rushBegan, rushSeen time.Time
@@ -129,7 +133,8 @@ type starts struct {
 func (s *starts) admit(busy bool, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now.Sub(s.second) >= time.Second {
+	if span := now.Sub(s.second); span >= time.Second {
+		s.rate += (float64(s.admitted)/span.Seconds() - s.rate) / sampleWeight
 		s.second, s.admitted = now, 0
 	}
 	if s.admitted >= leastStarts {
@@ -146,11 +151,11 @@ func (s *starts) admit(busy bool, now time.Time) bool {
 
 // turn returns when an agent that was not admitted should poll again, or false if the line is too long. For
 // one poll interval after a rush begins, the node is busy with agents that poll anyway. Turns start
-// after that interval, at a rate of perSecond.
+// after that interval, at a rate of perSecond, or at that of the last starts if it is higher.
 func (s *starts) turn(interval time.Duration, perSecond float64, now time.Time) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	gap := time.Second / time.Duration(max(perSecond, leastStarts))
+	gap := time.Second / time.Duration(max(perSecond, s.rate, leastStarts))
 	wait := max(time.Second, s.rushBegan.Add(interval).Sub(now), s.lastTurn.Add(gap).Sub(now))
 	if wait > longestLine*interval {
 		return 0, false
