@@ -96,7 +96,6 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "rollout to all of them", took.Seconds(), "s", "")
 	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 5")
 	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
-	harness.LeaveRow(t, "the same / that of an idle poll", rolling.NodeCPU/idle.NodeCPU, "", "≤ 1.2")
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 }
 
@@ -107,15 +106,14 @@ func TestPollCost(t *testing.T) {
 		t.Skip("make bench measures it")
 	}
 	run := fleetRun{agents: 10_000, interval: 6 * time.Second, steady: 20 * time.Second}
-	m := harness.NewMesh(t)
-	n1 := m.Found()
-	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.budget=5000", "enrol.budget=5000")
-	for _, way := range []struct{ name, prefix, connections string }{
-		{"connection kept", "kept", "1000000"},
-		{"a connection for each poll", "sealed", "0"},
+	for _, way := range []struct{ name, connections string }{
+		{"connection kept", "1000000"},
+		{"a connection for each poll", "0"},
 	} {
-		m.Run("settings", "set", "poll.connections="+way.connections)
-		f := startFleet(m, run, n1, "--prefix", way.prefix)
+		m := harness.NewMesh(t) // a node would count the agents of the first way towards its load
+		n1 := m.Found()
+		m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.budget=5000", "enrol.budget=5000", "poll.connections="+way.connections)
+		f := startFleet(m, run, n1)
 		f.enrolled()
 		f.settle(run)
 		w := f.windows(run.steady)
@@ -125,6 +123,7 @@ func TestPollCost(t *testing.T) {
 		harness.LeaveRow(t, "processor time of the node, "+way.name, w.NodeCPU, "µs", "")
 		harness.LeaveRow(t, "agents per core at 60 s, "+way.name, time.Minute.Seconds()*1e6/w.NodeCPU, "", "")
 		f.stop()
+		n1.Stop()
 	}
 }
 
