@@ -196,7 +196,7 @@ func siteRows(sites, machines int) []string {
 var fleetRows = []string{
 	"enrolments per second", "idle polls in a minute, none with an error", "polls that took over 250 ms",
 	"poll, worst second, p99", "processor time of an idle poll", "rollout to all of them", "polls during the rollout that took over 250 ms",
-	"processor time of a poll during the rollout", "the same / that of an idle poll", "node, most memory",
+	"processor time of a poll during the rollout", "node, most memory",
 }
 
 // herdRows returns the rows that make fleet writes for one herd.
