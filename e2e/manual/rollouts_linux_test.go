@@ -50,6 +50,7 @@ func rollsOutAndBack(you, kiosk *machine) {
 for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --watch; done
 redflag artifacts show app 1.4.0`)
 	p := you.open("rollouts.md")
+	p.with("sat,sun", "sun-sat") // later pages give the kiosk the label of the tills, on any day of the week
 	tonight := rolloutIn(p.with("mon-fri", closedDay()).through("--window", you))
 	p.with("2026-12-15..2027-01-06", "2020-12-15..2021-01-06").through("maintenance.freeze", you)
 	you.run("redflag publish app.bin --name charts --version 7")
