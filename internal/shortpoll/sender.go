@@ -94,7 +94,7 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 		return err
 	}
 	resp.Repeat, s.pass = cutPass(resp.Repeat)
-	s.passEnds = time.Now().Add(PassLife)
+	s.passEnds = time.Now().Add(PassLife).Round(0) // by the wall clock, which runs on while a laptop sleeps
 	s.server, s.answer, s.poll, s.swarms = "", Lasting(resp), poll, swarms
 	if validName(resp.Repeat) {
 		s.server = c.Server()

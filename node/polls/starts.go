@@ -135,7 +135,9 @@ func (s *starts) admit(busy bool, now time.Time) bool {
 	defer s.mu.Unlock()
 	if span := now.Sub(s.second); span >= time.Second {
 		s.rate += (float64(s.admitted)/span.Seconds() - s.rate) / sampleWeight
-		s.second, s.admitted = now, 0
+		if s.second, s.admitted = now, 0; span > rushGap {
+			s.rate = 0
+		}
 	}
 	if s.admitted >= leastStarts {
 		if now.Sub(s.rushSeen) > rushGap {
