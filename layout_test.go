@@ -21,12 +21,12 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"api", "internal/backoff", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
+	{"api", "internal/backoff", "internal/gziptokens", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "internal/shortpoll", "ratelimit"},
 	{"internal/telemetry"},
 	{"trust"},
 	{"payload"},
-	{"consensus/state"},
+	{"consensus/state", "internal/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
 	{"internal/compose"},
 	{"agent", "node"},

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"redflag/api"
-	"redflag/payload/delta"
+	"redflag/internal/rebuild"
 	"redflag/payload/pack"
 	"redflag/trust"
 )
@@ -18,7 +19,14 @@ import (
 // deltas creates the deltas to the file at path that are small enough compared with a
 // download of length bytes.
 func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Target, length int64) ([]part, error) {
-	from, err := p.origins(ctx, to)
+	if p.Deltas == 0 && len(p.DeltaFrom) == 0 {
+		return nil, nil
+	}
+	signed, err := p.signedTargets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	from, err := p.origins(earlierThan(to, signed), to)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +39,9 @@ func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Targ
 		if err != nil {
 			return nil, fmt.Errorf("delta from %s: %w", old.Custom.Version, err)
 		}
-		if d.path != "" {
+		// Another version of this program, or another level, may have made other bytes for the same pair.
+		replaces := func(t trust.Target) bool { return t.Path == d.target.Path && t.SHA256 != d.target.SHA256 }
+		if d.path != "" && !slices.ContainsFunc(signed, replaces) {
 			made = append(made, d)
 		}
 	}
@@ -40,14 +50,7 @@ func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Targ
 
 // origins returns the published versions to make deltas from: those in DeltaFrom, and the
 // newest earlier ones.
-func (p *Publisher) origins(ctx context.Context, to trust.Target) ([]trust.Target, error) {
-	if p.Deltas == 0 && len(p.DeltaFrom) == 0 {
-		return nil, nil
-	}
-	earlier, err := p.earlier(ctx, to)
-	if err != nil {
-		return nil, err
-	}
+func (p *Publisher) origins(earlier []trust.Target, to trust.Target) ([]trust.Target, error) {
 	var from []trust.Target
 	for _, version := range p.DeltaFrom {
 		i := slices.IndexFunc(earlier, func(t trust.Target) bool { return t.Custom.Version == version })
@@ -65,8 +68,8 @@ func (p *Publisher) origins(ctx context.Context, to trust.Target) ([]trust.Targe
 	return from, nil
 }
 
-// earlier returns the signed versions before this one, newest first.
-func (p *Publisher) earlier(ctx context.Context, to trust.Target) ([]trust.Target, error) {
+// signedTargets returns what the publisher's role has signed.
+func (p *Publisher) signedTargets(ctx context.Context) ([]trust.Target, error) {
 	current, err := currentFile(ctx, p.Client, p.role())
 	if err != nil || current == nil {
 		return nil, err
@@ -78,9 +81,13 @@ func (p *Publisher) earlier(ctx context.Context, to trust.Target) ([]trust.Targe
 	if err != nil {
 		return nil, err
 	}
-	var out []trust.Target
+	return slices.Collect(maps.Values(signed.Targets)), nil
+}
+
+// earlierThan returns the signed versions before to, newest first.
+func earlierThan(to trust.Target, signed []trust.Target) (out []trust.Target) {
 	_, sum := to.Content()
-	for _, t := range signed.Targets {
+	for _, t := range signed {
 		order, err := trust.CompareVersions(t.Custom.Version, to.Custom.Version)
 		_, its := t.Content()
 		if err == nil && order < 0 && t.Custom.Name == to.Custom.Name && t.Path == api.TargetPath(t.Custom.Name, t.Custom.Version) && its != sum && t.Validate() == nil {
@@ -91,7 +98,7 @@ func (p *Publisher) earlier(ctx context.Context, to trust.Target) ([]trust.Targe
 		order, _ := trust.CompareVersions(b.Custom.Version, a.Custom.Version)
 		return order
 	})
-	return out, nil
+	return out
 }
 
 // delta creates one delta. The path of the result is empty if the delta is too large.
@@ -102,8 +109,7 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 0, 1)
 	made := work + ".delta"
-	err := p.make(made, func(w io.Writer) error { return delta.MakeFiles(w, before, path, max(p.Level, 1)) })
-	if err != nil {
+	if err := rebuild.Make(ctx, made, before, path, max(p.Level, 1)); err != nil {
 		return part{}, err
 	}
 	p.progress(StepDelta, 1, 1)

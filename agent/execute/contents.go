@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,11 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
-	"redflag/payload/delta"
+	"redflag/internal/rebuild"
 	"redflag/payload/pack"
 	"redflag/trust"
 )
@@ -99,15 +101,17 @@ func (c *contentStore) openBase(r *versions.Record) (f *os.File, done func(), er
 
 // applyDelta applies a delta to an installed payload. It keeps the result only if it has
 // the signed hash.
-func (c *contentStore) applyDelta(base io.ReaderAt, patch io.Reader, how *api.Coding) error {
+func (c *contentStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding) error {
 	path := c.path(how.SHA256)
 	err := c.write(path+suffixPartial, func(w io.Writer) error {
 		made, pipe := io.Pipe()
-		go func() {
-			pipe.CloseWithError(delta.Apply(pipe, base, how.From.Length, how.Length, patch))
-		}()
+		var applying sync.WaitGroup
+		defer applying.Wait() // until then its scratch file takes up space
+		applying.Go(func() {
+			pipe.CloseWithError(rebuild.Apply(ctx, pipe, io.NewSectionReader(base, 0, how.From.Length), how.Length, patch, path+".tokens"+suffixPartial))
+		})
 		err := trust.CopyVerified(w, made, how.Length, how.SHA256)
-		_ = made.Close() // unblocks delta.Apply if the copy has failed
+		_ = made.Close() // unblocks rebuild.Apply if the copy has failed
 		return err
 	})
 	if err != nil {

@@ -57,7 +57,7 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 		return err
 	}
 	defer patch.Close()
-	if err := e.contents.applyDelta(base, &ctxReader{ctx, patch}, d.Custom.Coding); err != nil {
+	if err := e.contents.applyDelta(ctx, base, &ctxReader{ctx, patch}, d.Custom.Coding); err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}
 	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", d.Custom.Coding.Length)

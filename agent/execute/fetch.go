@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"redflag/agent/install"
@@ -153,6 +154,9 @@ func spaceFor(target trust.Target) int64 {
 	space := target.Length + length
 	if c := target.Custom.Coding; c != nil && c.Method == api.CodingDelta {
 		space += length // the payload is rebuilt before the installer copies it
+		if strings.HasSuffix(target.Custom.FileName, "gz") {
+			space += length // until then, the token form of its base takes the room of two copies
+		}
 	}
 	if how := target.Custom.Install; how != nil {
 		space += how.UnpackedSize

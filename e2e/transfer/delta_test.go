@@ -3,8 +3,11 @@ package transfer
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -84,6 +87,39 @@ func TestDeltaOfArchives(t *testing.T) {
 	}
 	require.NotEqual(t, sums[0], sums[1])
 	require.NotContains(t, strings.Join(sums, " "), ".half")
+}
+
+// Each delta applies to a file that the one before has rebuilt.
+func TestDeltaOfGzipArchives(t *testing.T) {
+	t.Parallel()
+	m := harness.NewMesh(t)
+	m.Agent("a1", "eu", m.Found())
+	self, err := os.ReadFile(m.Bin)
+	require.NoError(t, err)
+	file, program := m.Path("site.tar.gz"), self[len(self)/4:][:2<<20]
+	for i, version := range []string{"1.0", "2.0", "3.0"} {
+		program = slices.Concat(program[:1000], []byte(version), program[1000:])
+		var packed bytes.Buffer
+		z := gzip.NewWriter(&packed)
+		_, err := z.Write(tarOf(t, program))
+		require.NoError(t, errors.Join(err, z.Close(), os.WriteFile(file, packed.Bytes(), 0o600)))
+		a, x := m.Update("site", version, file, "--type", "archive")
+		got, err := os.ReadFile(m.Path("a1", "artifacts", "site", "current", "bin", "program"))
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(program, got))
+		if i > 0 {
+			require.Less(t, x.Fetched(), a.Length/10)
+			kept, err := os.ReadDir(m.Path("a1", "contents"))
+			require.NoError(t, err)
+			require.Len(t, kept, 1)
+		}
+	}
+
+	// Another level makes another delta. The signed one stays, and those from other versions are added.
+	var a harness.Artifact
+	m.Run("publish", file, "--name", "site", "--version", "3.0", "--type", "archive", "--zstd", "1", "--delta-from", "1.0")
+	m.RunJSON(&a, "artifacts", "show", "site", "3.0")
+	require.Len(t, a.Deltas, 2)
 }
 
 func tarOf(t *testing.T, program []byte) []byte {

@@ -78,8 +78,8 @@ Archives lose their owners, setuid bits and extended attributes, unless you publ
 with --preserve. In any case only the owner of an installed file can write to it.
 
 If it makes downloads smaller, the payload is compressed with zstd, and deltas from the
-newest earlier versions are published with it. Publish uncompressed files, such as a tar
-rather than a tar.gz: deltas between compressed files save little.
+newest earlier versions are published with it. They are smallest between uncompressed
+files, small between .tar.gz files, and save little with other compression.
 
 With --role you sign as a delegated role (redflag keys delegate), with the keys of that
 role in --keys. Nodes and agents reject payloads outside the role's patterns.
