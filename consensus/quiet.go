@@ -67,15 +67,15 @@ func (c *Cluster) overdue(id string) (time.Duration, contact) {
 }
 
 // Vouches reports whether Raft's messages make it needless for this node to ask whether another one lives.
-// The leader and each peer hear from each other. Where a quiet node is involved, the others leave the
-// question to the leader as long as they have one.
+// The leader and each peer hear from each other. The others leave the question to the leader as long
+// as they have one.
 func (c *Cluster) Vouches(id string) bool {
 	if c.IsLeader() {
 		late, _ := c.overdue(id)
 		return late < c.cfg.Timeout
 	}
 	_, leader := c.raft.LeaderWithID()
-	return leader != "" && c.LeaderOverdue() < c.cfg.Timeout && (id == string(leader) || c.isQuiet(id) || c.isQuiet(c.cfg.NodeID))
+	return leader != "" && c.LeaderOverdue() < c.cfg.Timeout
 }
 
 // followQuietly suspends Raft's timeout while this node is quiet. Raft would forget the leader between

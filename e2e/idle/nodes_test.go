@@ -69,8 +69,9 @@ func TestIdleDayOfNodeWithoutVote(t *testing.T) {
 	})
 }
 
+// A router counts about a seventh more: the headers of Ethernet.
 func TestIdleCluster(t *testing.T) {
-	for network, most := range map[string]int{node.NetworkLAN: 4600, node.NetworkWAN: 2000} {
+	for network, most := range map[string]int{node.NetworkLAN: 4200, node.NetworkWAN: 1600} {
 		t.Run(network, func(t *testing.T) {
 			simulate(t, network, 3, func(s *simulated) {
 				t := s.t
@@ -152,6 +153,18 @@ func TestQuietNodesStillNotice(t *testing.T) {
 		ship.host.cut.Store(true)
 		within(t, 10*time.Second, "as a voter it has the usual timeout", func() bool { return ship.health(t).Leader == "" })
 		ship.host.cut.Store(false)
+	})
+}
+
+// Followers do not ping each other, so the leader must tell them.
+func TestFollowersLearnThatOneHasFailed(t *testing.T) {
+	simulate(t, node.NetworkLAN, 3, func(s *simulated) {
+		t := s.t
+		s.nodes[2].host.cut.Store(true)
+		cut := time.Now()
+		within(t, 25*time.Second, "the others miss it", func() bool { return !s.nodes[1].sees(t, "n3") && !s.nodes[3].sees(t, "n3") })
+		t.Log("since the cut:", time.Since(cut))
+		s.nodes[2].host.cut.Store(false)
 	})
 }
 
