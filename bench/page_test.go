@@ -24,14 +24,10 @@ func TestPage(t *testing.T) {
 	}
 	for _, s := range suites {
 		m, ok := r.Suites[s.id]
-		if !ok && s.id == "idle-bill" { // awaits its first run; the page says so
-			continue
-		}
 		require.True(t, ok, s.id)
 		require.NoError(t, s.complete(m.Rows), s.id)
 		require.NotEmpty(t, m.Machine, s.id)
 		require.NotEmpty(t, m.Version, s.id)
-		delete(r.Suites, s.id)
 	}
-	require.Empty(t, r.Suites, "a suite that is no more is still in the results")
+	require.Len(t, r.Suites, len(suites), "a suite that is no more is still in the results")
 }
