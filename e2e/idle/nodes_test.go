@@ -69,7 +69,6 @@ func TestIdleDayOfNodeWithoutVote(t *testing.T) {
 	})
 }
 
-// A router counts about a seventh more: the headers of Ethernet.
 func TestIdleCluster(t *testing.T) {
 	for network, most := range map[string]int{node.NetworkLAN: 4200, node.NetworkWAN: 1600} {
 		t.Run(network, func(t *testing.T) {

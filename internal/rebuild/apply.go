@@ -48,7 +48,7 @@ func Apply(ctx context.Context, dst io.Writer, base *io.SectionReader, length in
 	)
 }
 
-// readLength reads the length of the token form of a gzip file with the length of.
+// readLength reads the length of a token form. of is the length of its gzip file.
 func readLength(r io.ByteReader, of int64) (int64, error) {
 	n, err := binary.ReadUvarint(r)
 	if err != nil {

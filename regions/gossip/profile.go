@@ -11,7 +11,7 @@ import (
 // The WAN profile declares a node dead after 35 to 40 s, which is too long to
 // show agents and operators a wrong state. The LAN profile needs about 6 s but
 // allows 500 ms for a ping, less than one lost segment costs on a path of 300 ms.
-// With a timeout of 1 s every 2 s, a dead node is detected in 10 to 15 s. A slow
+// With a timeout of 1 s every 2 s, a dead node is detected in 10 to 25 s. A slow
 // stream setup, with two handshakes each way, does not count as dead, because
 // memberlist then tries a direct stream, which needs three round trips.
 func profile() *memberlist.Config {
