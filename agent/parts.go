@@ -118,6 +118,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
 	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, pollCfg.Clock.Now)
 	var poller *poll.Poller // nil while the swarm resumes: the first poll follows that anyway
+	metered := func() bool { m := machine.LinkMetered(ctx); return m != nil && *m }
 	peers := swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
@@ -133,7 +134,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 				poller.RequestPoll()
 			}
 		},
-		Metered: func() bool { m := machine.LinkMetered(ctx); return m != nil && *m },
+		Metered: metered,
 	})
 	p.onClose(func() { _ = peers.Close() })
 	targets.Neighbours = peers.MetadataSources
@@ -141,8 +142,10 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 
+	rebuilt := execute.NewRebuilt(store)
 	contents, err := mirror.Open(ctx, mirror.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Sockets: a.cfg.Sockets, Logger: a.log,
+		Memory: machine.FreeMemory, Metered: metered, Payloads: rebuilt,
 		Free: func() int64 {
 			free, total, err := durable.DiskSpace(a.cfg.DataDir)
 			if err != nil {
@@ -183,11 +186,12 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn("/"),
 		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
 	})
+	contents.KeepBases(engines.IsBase)
 	installed := inventory.New(inventory.Config{DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log})
 	// The two need each other: installers test a new binary with a poll, and a poll
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{
-		Journal: commands, Versions: store, Payloads: peers, Images: engines, Logger: a.log,
+		Journal: commands, Versions: store, Payloads: peers, Images: engines, Mirror: contents, Rebuilt: rebuilt, Logger: a.log,
 		Targets: targets,
 		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,

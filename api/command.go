@@ -227,8 +227,10 @@ type Transfer struct {
 	// FromNodes.
 	FromFallback int64 `json:"from_fallback,omitempty" cbor:"7,keyasint,omitempty"`
 	// Saved is how many bytes compression and deltas saved: the length of the
-	// payload less that of the target which was fetched.
+	// payload, packages and layers less that of what was fetched for them.
 	Saved int64 `json:"saved,omitempty" cbor:"8,keyasint,omitempty"`
+	// NoDelta says why no more was saved. Nodes of entry level 10 and higher keep it.
+	NoDelta NoDelta `json:"no_delta,omitzero" cbor:"9,keyasint,omitzero"`
 }
 
 // Add adds each count of other to t.
@@ -246,6 +248,7 @@ func (t *Transfer) add(other Transfer, sign int64) {
 	t.FromOtherRegions += sign * other.FromOtherRegions
 	t.FromFallback += sign * other.FromFallback
 	t.Saved += sign * other.Saved
+	t.NoDelta.add(other.NoDelta, sign)
 }
 
 // Command is one agent's part of a rollout, as both agents and operators see it.

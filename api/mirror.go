@@ -36,6 +36,11 @@ type MirrorUsage struct {
 	FromNodes int64 `json:"from_nodes"`
 	// Refused counts the files that package managers had to fetch themselves.
 	Refused int64 `json:"refused"`
+	// Rebuilt counts the files that agents have rebuilt from deltas, and Saved the bytes by which
+	// the deltas were shorter.
+	Rebuilt int64   `json:"rebuilt,omitempty"`
+	Saved   int64   `json:"saved,omitempty"`
+	NoDelta NoDelta `json:"no_delta,omitzero"`
 }
 
 // Add adds other to u.
@@ -44,6 +49,9 @@ func (u *MirrorUsage) Add(other MirrorUsage) {
 	u.FromPeers += other.FromPeers
 	u.FromNodes += other.FromNodes
 	u.Refused += other.Refused
+	u.Rebuilt += other.Rebuilt
+	u.Saved += other.Saved
+	u.NoDelta.add(other.NoDelta, 1)
 }
 
 // MirrorContent is content in a mirror.

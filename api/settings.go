@@ -82,6 +82,7 @@ const (
 	SettingAgentPackages   SettingKey = "agent.packages"
 	SettingAgentScan       SettingKey = "agent.scan_interval"
 	SettingAgentTags       SettingKey = "agent.remembered_tags"
+	SettingAgentDeltas     SettingKey = "agent.deltas"
 )
 
 // SettingScope says to what a setting applies, and therefore on which layers it can
@@ -231,6 +232,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingAgentPackages, Type: SettingText, Unit: "on or off", Check: checkPackages, Scope: ScopeAgent, Description: "whether apt and dnf on a machine fetch packages through the mesh, where the agent runs with --os-updates; empty to leave the machine as it is"},
 	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},
 	{Key: SettingAgentTags, Type: SettingBool, Default: "true", Scope: ScopeAgent, Description: "whether a machine pulls the image that a tag last pointed to when the registry cannot be reached"},
+	{Key: SettingAgentDeltas, Type: SettingText, Default: DeltasAuto, Unit: "auto, always or never", Check: checkDeltas, Scope: ScopeAgent, Description: "when a machine rebuilds packages and layers from deltas; auto if that is quicker than its link, or the link is metered"},
 	{Key: SettingAgentMirror, Type: SettingBytes, Default: "1GiB", Min: "0B", Max: "1024TiB", Scope: ScopeAgent, Description: "disk for packages that an agent keeps for its neighbours; beyond it the least recently used are deleted"},
 }, slices.Concat(healthSpecs(), eventSpecs, poolSpecs, regionSpecs, otlpSpecs)...))
 

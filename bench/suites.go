@@ -84,6 +84,23 @@ var suites = []suite{
 		},
 	},
 	{
+		id: "patch-day", title: "A patch day",
+		about: "apt downloads real updates of Debian 12 behind a link of 1 Mbit/s: those of 21 packages of a server\n" +
+			"that apt offers in two versions, and the newest kernel. The machines have the files of the versions\n" +
+			"before. Traffic is all bytes of both directions at the site's router, as a share of the size of the\n" +
+			"new files. The time includes the node's making of the deltas, and node and machines share two cores.\n" +
+			"The settings have their defaults; for whole files, agent.deltas is never. zstd gets the package files.",
+		command: `go test -count=1 -v -timeout 60m -run '^TestAPatchDay$' ./e2e/network`,
+		rows:    slices.Concat(updateRows("packages"), updateRows("kernel")),
+	},
+	{
+		id: "image-update", title: "An image update",
+		about: "The same for skopeo and an image with two gzip layers, both changed: the required packages of\n" +
+			"Debian 12 after their updates, and redflag after a change of three lines.",
+		command: `go test -count=1 -v -timeout 60m -run '^TestAnImageUpdate$' ./e2e/network`,
+		rows:    updateRows("layers"),
+	},
+	{
 		id: "caps", title: "Caps on the wire",
 		about: "Bytes at the interface, headers included, over any 5 s: the lowest and the highest result\n" +
 			"with caps of 1, 8 and 50 Mbit/s, for download and upload.",
@@ -191,6 +208,17 @@ func siteRows(sites, machines int) []string {
 		fmt.Sprintf("time / bound, %d × %d machines", sites, machines), "copies down the link of a site", "copies up",
 		"one HTTP server instead: time / bound", "one HTTP server instead: copies down",
 	}
+}
+
+// updateRows returns the rows for the deltas of one kind of files.
+func updateRows(files string) []string {
+	rows := []string{files + ": size"}
+	for _, site := range []string{"four machines", "one machine"} {
+		for _, name := range []string{"traffic with deltas", "traffic with whole files", "time with whole files", "time with deltas / whole files"} {
+			rows = append(rows, files+", "+site+": "+name)
+		}
+	}
+	return append(rows, files+": zstd -19 --patch-from")
 }
 
 var fleetRows = []string{

@@ -318,7 +318,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	g.Go(func() error { return n.serveAPI(ctx, apiLn) })
 	for _, part := range []func(context.Context) error{
 		n.followSettings, n.sweep,
-		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run,
+		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run, n.deltas.Run,
 		n.copier.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
 		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },

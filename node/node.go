@@ -20,6 +20,7 @@ import (
 	"redflag/internal/telemetry/otlp"
 	"redflag/node/access"
 	"redflag/node/agents"
+	"redflag/node/deltas"
 	"redflag/node/events"
 	"redflag/node/health"
 	"redflag/node/identity"
@@ -77,6 +78,7 @@ type Node struct {
 	metadata  *metadata.Metadata
 	payloads  *payloads.Store
 	mirror    *mirror.Mirror
+	deltas    *deltas.Deltas
 	images    *images.Keeper
 	patches   *patches.Patches
 	patchsets *patchsets.PatchSets

@@ -7,6 +7,7 @@ import (
 
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
+	"redflag/node/deltas"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 	"redflag/node/patching/compliance"
@@ -39,9 +40,14 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Current: n.hasObservations,
 	}
 	n.events.Lacking = n.compliance.Lacking
+	n.deltas = deltas.New(deltas.Config{
+		Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Installed: n.inventory.Each, Metered: n.cfg.NonVoter, Logger: n.log,
+	})
+	n.mirror.KeepBases(n.deltas.IsBase)
+	n.images.OnLayers(n.deltas.PrepareLayer)
 	n.patchsets = patchsets.New(patchsets.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Advisories: fixes,
-		Installed: n.inventory.Newest, Logger: n.log,
+		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
 	if err := n.inventory.Load(ctx); err != nil {
@@ -65,6 +71,7 @@ func (n *Node) hasObservations() bool {
 func (n *Node) expireObservations(ctx context.Context) error {
 	for wait := time.Hour; backoff.Sleep(ctx, wait); wait = 24 * time.Hour {
 		now := n.replica.State().LastTick() // so that a node that is cut off, or whose clock jumps, deletes nothing more
+		n.deltas.Expire()
 		err := errors.Join(n.inventory.Expire(ctx, now), n.changelogs.Advisories.Expire(ctx, now), n.compliance.Expire(ctx, now))
 		if err != nil && ctx.Err() == nil {
 			n.log.Warn("old observations not deleted", telemetry.KeyError, err)

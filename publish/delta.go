@@ -35,6 +35,9 @@ func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Targ
 		if length < worthADelta || len(made) == api.MaxDeltas {
 			break
 		}
+		if slices.ContainsFunc(from[:i], func(t trust.Target) bool { return sameContent(t, old) }) {
+			continue // a delta is named by the content of its base
+		}
 		d, err := p.delta(ctx, filepath.Join(work, fmt.Sprint(i)), path, old, to, length)
 		if err != nil {
 			return nil, fmt.Errorf("delta from %s: %w", old.Custom.Version, err)
@@ -46,6 +49,12 @@ func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Targ
 		}
 	}
 	return made, nil
+}
+
+func sameContent(a, b trust.Target) bool {
+	_, sumA := a.Content()
+	_, sumB := b.Content()
+	return sumA == sumB
 }
 
 // origins returns the published versions to make deltas from: those in DeltaFrom, and the
@@ -109,7 +118,7 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 0, 1)
 	made := work + ".delta"
-	if err := rebuild.Make(ctx, made, before, path, max(p.Level, 1)); err != nil {
+	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1)); err != nil {
 		return part{}, err
 	}
 	p.progress(StepDelta, 1, 1)

@@ -2,6 +2,8 @@ package execute
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"redflag/agent/versions"
 	"redflag/api"
@@ -70,15 +71,23 @@ type unpackedReader struct {
 // Close implements io.Closer.
 func (u *unpackedReader) Close() error { return errors.Join(u.Reader.Close(), u.src.Close()) }
 
+// openInstalled verifies and opens the payload of a version that was installed as one file.
+func (c *contentStore) openInstalled(r *versions.Record) (*os.File, error) {
+	f, err := os.Open(c.versions.Files(r, r.FileName))
+	if err != nil {
+		return nil, err
+	}
+	if err := trust.CopyVerified(io.Discard, f, r.Length, r.SHA256); err != nil {
+		return nil, errors.Join(fmt.Errorf("verify the installed file: %w", err), f.Close())
+	}
+	return f, nil
+}
+
 // openBase verifies the payload of an installed version and opens it for random access.
 // The caller calls done to close it.
 func (c *contentStore) openBase(r *versions.Record) (f *os.File, done func(), err error) {
-	if f, err = os.Open(c.versions.Files(r, r.FileName)); err == nil {
-		if err = trust.CopyVerified(io.Discard, f, r.Length, r.SHA256); err == nil {
-			return f, func() { _ = f.Close() }, nil
-		}
-		_ = f.Close()
-		return nil, nil, fmt.Errorf("verify the installed file: %w", err)
+	if f, err = c.openInstalled(r); err == nil {
+		return f, func() { _ = f.Close() }, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
@@ -104,15 +113,14 @@ func (c *contentStore) openBase(r *versions.Record) (f *os.File, done func(), er
 func (c *contentStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding) error {
 	path := c.path(how.SHA256)
 	err := c.write(path+suffixPartial, func(w io.Writer) error {
-		made, pipe := io.Pipe()
-		var applying sync.WaitGroup
-		defer applying.Wait() // until then its scratch file takes up space
-		applying.Go(func() {
-			pipe.CloseWithError(rebuild.Apply(ctx, pipe, io.NewSectionReader(base, 0, how.From.Length), how.Length, patch, path+".tokens"+suffixPartial))
-		})
-		err := trust.CopyVerified(w, made, how.Length, how.SHA256)
-		_ = made.Close() // unblocks rebuild.Apply if the copy has failed
-		return err
+		sum, from := sha256.New(), io.NewSectionReader(base, 0, how.From.Length)
+		if err := rebuild.ApplyFile(ctx, io.MultiWriter(w, sum), from, how.Length, patch, path+".flat"+suffixPartial); err != nil {
+			return err
+		}
+		if hex.EncodeToString(sum.Sum(nil)) != how.SHA256 {
+			return api.Failf(api.ErrorVerify, "the rebuilt payload does not have the signed SHA-256")
+		}
+		return nil
 	})
 	if err != nil {
 		return err

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 )
@@ -20,8 +23,8 @@ func (e *Executor) findDelta(ctx context.Context, log hclog.Logger, target trust
 	if cur == nil {
 		return trust.Target{}, false
 	}
-	path := api.DeltaPath(target.Custom.Name, target.Custom.Version, cur.SHA256)
-	d, err := e.targets.Target(ctx, path)
+	name := api.DeltaPath(target.Custom.Name, target.Custom.Version, cur.SHA256)
+	d, err := e.targets.Target(ctx, name)
 	if errors.Is(err, trust.ErrUnknownTarget) {
 		return d, false
 	}
@@ -30,7 +33,7 @@ func (e *Executor) findDelta(ctx context.Context, log hclog.Logger, target trust
 		return d, false
 	}
 	if !d.DeltaOf(&target, cur.SHA256) || d.Custom.Coding.From.Length != cur.Length || d.Length >= target.Length {
-		log.Warn("delta not used: it does not match the installed version", "path", path)
+		log.Warn("delta not used: it does not match the installed version", "path", name)
 		return d, false
 	}
 	return d, true
@@ -39,9 +42,17 @@ func (e *Executor) findDelta(ctx context.Context, log hclog.Logger, target trust
 // downloadDelta downloads a delta and applies it to the installed version. After any
 // error the whole payload can still be downloaded.
 func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, cur *versions.Record) error {
-	if err := e.keep(t, cur.SHA256, d.Custom.Coding.SHA256); err != nil {
+	how := d.Custom.Coding
+	if needsProgram(d.Custom.FileName) {
+		if err := e.mirror.Pays(how.Length, how.Length-d.Length, true); err != nil {
+			return err
+		}
+	}
+	if err := e.keep(t, cur.SHA256, how.SHA256); err != nil {
 		return err
 	}
+	e.rebuilt.coming.Store(how.SHA256, true)
+	defer e.rebuilt.coming.Delete(how.SHA256)
 	// Verify the installed payload before downloading anything: it may have been changed.
 	base, done, err := e.contents.openBase(cur)
 	if err != nil {
@@ -57,23 +68,30 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 		return err
 	}
 	defer patch.Close()
-	if err := e.contents.applyDelta(ctx, base, &ctxReader{ctx, patch}, d.Custom.Coding); err != nil {
+	if err := e.makeScratchRoom(t, d, patch); err != nil {
+		return err
+	}
+	if err := e.mirror.Alone(ctx, func() error { return e.contents.applyDelta(ctx, base, patch, how) }); err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}
-	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", d.Custom.Coding.Length)
+	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)
 	return nil
 }
 
-// ctxReader is a reader that fails once ctx has ended.
-type ctxReader struct {
-	ctx context.Context
-	r   io.Reader
+// needsProgram reports whether the delta of a payload with this file name is probably compressed again by xz or zstd.
+func needsProgram(file string) bool {
+	return slices.Contains([]string{".deb", ".rpm", ".xz", ".txz", ".zst", ".tzst"}, path.Ext(file))
 }
 
-// Read implements io.Reader.
-func (u *ctxReader) Read(p []byte) (int, error) {
-	if u.ctx.Err() != nil {
-		return 0, context.Cause(u.ctx)
+// makeScratchRoom makes room for what a delta needs while it is applied.
+func (e *Executor) makeScratchRoom(t *task, d trust.Target, patch io.ReadSeeker) error {
+	needs, err := rebuild.ReadNeeds(patch, d.Custom.Coding.Length)
+	if err == nil && needs.Scratch > 0 {
+		err = e.makeRoom(t, d, needs.Scratch)
 	}
-	return u.r.Read(p)
+	if err != nil {
+		return err
+	}
+	_, err = patch.Seek(0, io.SeekStart)
+	return err
 }

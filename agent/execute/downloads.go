@@ -16,8 +16,8 @@ func (e *Executor) keep(t *task, hashes ...string) error {
 	return e.journal.KeepDownload(&t.cmd, hashes...)
 }
 
-// makeRoom keeps the payload of target, and makes room for it without removing what other commands need.
-func (e *Executor) makeRoom(t *task, target trust.Target) error {
+// makeRoom keeps the payload of target, and makes room for it and more bytes without removing what other commands need.
+func (e *Executor) makeRoom(t *task, target trust.Target, more int64) error {
 	if err := e.keep(t, target.Custom.InfoHash); err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (e *Executor) makeRoom(t *task, target trust.Target) error {
 	defer e.keeping.Unlock()
 	needed, _, err := e.journal.Downloads()
 	if err == nil {
-		err = e.payloads.MakeRoom(spaceFor(target), needed...)
+		err = e.payloads.MakeRoom(spaceFor(target)+more, needed...)
 	}
 	if err != nil {
 		t.log.Warn("removing payloads of other versions failed", telemetry.KeyError, err)

@@ -6,6 +6,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -72,6 +73,8 @@ type Executor struct {
 	payloads    Payloads
 	contents    *contentStore
 	images      Images
+	mirror      Mirror
+	rebuilt     *Rebuilt
 	holds       *holds.Watch
 	log         hclog.Logger
 	requestPoll func()
@@ -111,7 +114,10 @@ type Config struct {
 	Targets  Targets
 	Payloads Payloads
 	Images   Images
-	Logger   hclog.Logger
+	// Mirror and Rebuilt may be nil.
+	Mirror  Mirror
+	Rebuilt *Rebuilt
+	Logger  hclog.Logger
 	// Host describes this machine to the installers.
 	Host install.Host
 	// Machine returns the facts that signed constraints are checked against.
@@ -150,7 +156,11 @@ func New(cfg Config) *Executor {
 			return api.Settings{Values: map[api.SettingKey]string{api.SettingAgentScan: "0s"}}
 		}
 	}
+	if cfg.Mirror == nil {
+		cfg.Mirror = noMirror{}
+	}
 	return &Executor{
+		mirror: cfg.Mirror, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/mirror"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -42,10 +42,15 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 		if ctx.Err() != nil {
 			return record, context.Cause(ctx)
 		}
+		t.Transfer.Saved = 0
+		t.Transfer.Add(api.Transfer{NoDelta: mirror.NoDelta(err)})
 		t.log.Warn("delta not used, downloading the whole payload", "from_version", cur.Version, telemetry.KeyError, err)
 		if err := e.payloads.Remove(d.Custom.InfoHash); err != nil {
 			t.log.Warn("removing the delta failed", telemetry.KeyError, err)
 		}
+	}
+	if borrowed, ok := e.borrow(ctx, t, target); ok {
+		return borrowed, nil
 	}
 	return record, e.download(ctx, t, target)
 }
@@ -121,7 +126,7 @@ func (e *Executor) download(ctx context.Context, t *task, target trust.Target) e
 		return err
 	}
 	defer done()
-	if err := e.makeRoom(t, target); err != nil {
+	if err := e.makeRoom(t, target, 0); err != nil {
 		return err
 	}
 	before := t.Transfer // by earlier attempts
@@ -154,9 +159,6 @@ func spaceFor(target trust.Target) int64 {
 	space := target.Length + length
 	if c := target.Custom.Coding; c != nil && c.Method == api.CodingDelta {
 		space += length // the payload is rebuilt before the installer copies it
-		if strings.HasSuffix(target.Custom.FileName, "gz") {
-			space += length // until then, the token form of its base takes the room of two copies
-		}
 	}
 	if how := target.Custom.Install; how != nil {
 		space += how.UnpackedSize

@@ -46,7 +46,7 @@ func (e *Executor) fetchGate(t *task) *wait {
 }
 
 // useLink lets a task download until it calls done, which it may do more than once. If the gate is closed, or
-// closes meanwhile, the attempt ends with errLater.
+// closes meanwhile, the attempt ends with errLater. What the mirror saves meanwhile counts for the task.
 func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err error) {
 	if e.fetchGate(t) != nil {
 		return nil, e.later(t, needsLink)
@@ -68,7 +68,12 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 			sleep(ctx, news, until)
 		}
 	}()
+	before := e.mirror.Savings()
 	return func() {
+		now := e.mirror.Savings()
+		t.Transfer.Add(now)
+		t.Transfer.Sub(before)
+		before = now
 		if attempt.Err() != nil && e.stopFetches != nil { // the mirror would finish what apt or an engine has asked for
 			time.AfterFunc(hangUpTime, e.stopFetches)
 		}

@@ -198,13 +198,13 @@ func (h *Handler) promise(o api.ImageObject) {
 	if len(h.promises) >= maxPromises {
 		clear(h.promises)
 	}
-	h.promises[o.Registry+"/"+o.Repository] = time.Now()
+	h.promises[repositoryOf(o)] = time.Now()
 }
 
 func (h *Handler) promised(o api.ImageObject) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return time.Since(h.promises[o.Registry+"/"+o.Repository]) < promiseTTL
+	return time.Since(h.promises[repositoryOf(o)]) < promiseTTL
 }
 
 // withPort is a registry with a port in the path of a request, where a colon is not allowed.

@@ -47,6 +47,7 @@ func (h *Handler) manifest(ctx context.Context, o api.ImageObject) (*manifest, e
 	for _, p := range m.Parts {
 		h.memory.putPart(p.Object.URL(), part{Size: p.Size})
 	}
+	h.memory.putImage(o, registry.Layers(m.Parts))
 	return m, nil
 }
 

@@ -35,6 +35,8 @@ type memory struct {
 type memoryState struct {
 	Tags  map[string]seenTag `json:"tags"`  // by URL
 	Parts map[string]part    `json:"parts"` // by URL, which includes the digest
+	// Images has the layers of the last images, by repository.
+	Images map[string][][]layer `json:"images,omitempty"`
 }
 
 // seenTag is the last known resolution of a tag.
@@ -61,6 +63,9 @@ func openMemory(dataDir string, log hclog.Logger) *memory {
 	if m.state.Parts == nil {
 		m.state.Parts = map[string]part{}
 	}
+	if m.state.Images == nil {
+		m.state.Images = map[string][][]layer{}
+	}
 	return m
 }
 
@@ -81,7 +86,7 @@ func (m *memory) part(url string) (part, bool) {
 func (m *memory) putTag(url string, d api.ImageDescriptor, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	put(m.state.Tags, url, seenTag{d, time.Now().UTC(), took})
+	put(m.state.Tags, url, seenTag{d, time.Now().UTC(), took}, maxRemembered)
 	m.save()
 }
 
@@ -103,14 +108,14 @@ func (m *memory) putPart(url string, p part) {
 	if ok && old == p {
 		return
 	}
-	put(m.state.Parts, url, p)
+	put(m.state.Parts, url, p, maxRemembered)
 	m.save()
 }
 
-func put[T any](in map[string]T, key string, value T) {
+func put[T any](in map[string]T, key string, value T, most int) {
 	delete(in, key)
 	for k := range in {
-		if len(in) < maxRemembered {
+		if len(in) < most {
 			break
 		}
 		delete(in, k) // evict an arbitrary entry; it can be looked up again

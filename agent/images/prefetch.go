@@ -87,7 +87,7 @@ func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 	if _, err := h.describe(ctx, b.Object); err != nil {
 		return err
 	}
-	file, err := h.cfg.Mirror.Open(ctx, b.Content())
+	file, err := h.cfg.Mirror.Open(h.withBase(ctx, b.Object), b.Content())
 	if err == nil {
 		h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
 		return file.Close()

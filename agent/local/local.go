@@ -21,12 +21,15 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/debbase"
 	"redflag/p2p/contentstore"
 )
 
 const (
 	// PathLimit is the local route of the machine's download limit, an api.Rate.
 	PathLimit = "/v1/limit"
+	// PathDeltas is the local route that says whether the machine would rebuild a package from a delta, a bool.
+	PathDeltas = "/v1/deltas"
 	// patience is how long the agent may not respond. Normally it responds every second.
 	patience = 10 * time.Second
 	// firstAnswer is how long the agent may take to tell its limit. An agent that hangs
@@ -92,11 +95,34 @@ func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
 	return nil
 }
 
+// Request is content that a package manager needs.
+type Request struct {
+	api.Content
+	// Installed is the version of the package that the content replaces, if any.
+	Installed *debbase.Installed `json:"installed,omitempty"`
+	// InstalledFile is the file of that version, if a source still offers it.
+	InstalledFile api.Content `json:"installed_file,omitzero"`
+}
+
+// UsesDeltas reports whether Request.InstalledFile is worth looking up.
+func (a *Agent) UsesDeltas(ctx context.Context) (uses bool) {
+	ctx, cancel := context.WithTimeout(ctx, firstAnswer)
+	defer cancel()
+	err := a.client.Do(ctx, http.MethodGet, PathDeltas, nil, &uses)
+	return err == nil && uses
+}
+
 // Get copies content to a world-readable file. While it waits, it calls progress with the number
 // of bytes that have reached this machine. The file at path does not change until the content is
 // complete, and then gets the modification time of the file at the origin.
 func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress func(done int64)) error {
-	state, err := contentstore.Await(ctx, a.client, c, patience, func(done int64) {
+	return a.GetUpdate(ctx, Request{Content: c}, path, progress)
+}
+
+// GetUpdate is Get for a package that the agent may rebuild from a delta.
+func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress func(done int64)) error {
+	c := r.Content
+	state, err := contentstore.Await(ctx, a.client, r, patience, func(done int64) {
 		if done > 0 {
 			progress(min(done, c.Size-1))
 		}

@@ -24,12 +24,18 @@ func (m *Mirror) Add(ctx context.Context, c api.Content, from io.Reader) error {
 		return err
 	}
 	defer release()
+	return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(w, io.LimitReader(from, c.Size+1)); return err })
+}
+
+// add stores what fill writes if that is c, for which the caller has reserved room.
+func (m *Mirror) add(ctx context.Context, c api.Content, fill func(io.Writer) error) error {
 	file, err := m.store.CreatePartial(c.SHA256)
 	if err != nil {
 		return fmt.Errorf("create content: %w", err)
 	}
 	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(file, sum), io.LimitReader(from, c.Size+1))
+	err = fill(io.MultiWriter(file, sum))
+	n, _ := file.Seek(0, io.SeekCurrent) // 0 is no size of content
 	if err == nil && (n != c.Size || hex.EncodeToString(sum.Sum(nil)) != c.SHA256) {
 		err = fmt.Errorf("%w: %s", contentstore.ErrCorrupt, c.SHA256)
 	}

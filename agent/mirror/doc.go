@@ -2,6 +2,8 @@
 // machine: from its own cache, from peers, or from a node of the region. It serves them on
 // a local socket, at the same routes as a node.
 //
-// It must never know a package manager, and never make one wait without progress: the
+// Where it pays, one machine of a site fetches a delta instead, and rebuilds the file for all.
+//
+// It must never run a package manager, and never make one wait without progress: the
 // package manager can fetch everything by itself.
 package mirror

@@ -19,7 +19,7 @@ const imageWait = silence + 200*time.Millisecond
 func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 	ctx, cancel := context.WithTimeout(ctx, imageWait)
 	defer cancel()
-	err = api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
+	err = m.errNoNode()
 	for _, n := range m.cfg.Nodes.Ranked() {
 		if n.Region != m.cfg.Region || m.paused(n.Addr) {
 			continue

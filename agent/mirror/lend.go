@@ -2,7 +2,9 @@ package mirror
 
 import (
 	"context"
+	"crypto/subtle"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"sync"
@@ -10,12 +12,16 @@ import (
 
 	"redflag/api"
 	"redflag/p2p/contentstore"
+	"redflag/p2p/infodict"
 )
 
 // publicTime is how long an agent remembers whether an object of a registry is public.
 const publicTime = time.Minute
 
-// lending serves small content to neighbours. It is safe for concurrent use.
+// paramProof is the parameter with the info hash of a large layer.
+const paramProof = "info_hash"
+
+// lending serves content that is in no swarm to neighbours. It is safe for concurrent use.
 type lending struct {
 	*Mirror
 	// describe asks a node for an object of a registry.
@@ -43,13 +49,69 @@ func (l *lending) handler() http.Handler {
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
 		item, ok := l.store.Get(r.PathValue("sha256"))
 		c := api.Content{SHA256: item.SHA256, Size: item.Size, Origins: r.URL.Query()["origin"]}
-		if !ok || !l.lendable(r.Context(), c) {
+		switch {
+		case !ok:
+			l.payload(w, r.PathValue("sha256"))
+		case l.lendable(r.Context(), c), inNoSwarm(item) && (!item.Restricted || l.proves(r.URL.Query().Get(paramProof), item)):
+			l.data(w, r)
+		default:
 			answer(w, nil, errNotHere())
-			return
 		}
-		l.data(w, r)
 	})
 	return mux
+}
+
+// inNoSwarm reports whether a file is large, and did not come from a swarm.
+func inNoSwarm(item contentstore.Item) bool {
+	return item.Size > api.SmallContent && item.InfoHash == ""
+}
+
+// proves reports whether a neighbour knows the info hash of a file, with which it could get it from any swarm too.
+func (l *lending) proves(infoHash string, item contentstore.Item) bool {
+	if _, err := infodict.ParseHash(infoHash); err != nil {
+		return false
+	}
+	f, err := l.store.Peek(item)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	torrent, err := infodict.Make(f, item.Size)
+	return err == nil && subtle.ConstantTimeCompare([]byte(torrent.InfoHash), []byte(infoHash)) == 1
+}
+
+// payload sends a payload that this machine has rebuilt. Every agent may have every payload.
+func (l *lending) payload(w http.ResponseWriter, sha256 string) {
+	f, err := l.cfg.Payloads.OpenRebuilt(sha256)
+	if err != nil {
+		answer(w, nil, errNotHere())
+		return
+	}
+	defer f.Close()
+	w.Header().Set("Content-Type", "application/octet-stream")
+	_, _ = io.Copy(w, f) // the neighbour verifies it
+}
+
+// holds says whether this machine has content, or is going to.
+func (l *lending) holds(c api.Content) (holding, error) {
+	// A role ends after its file has arrived, so this order misses neither.
+	if r, ok := l.roles.Load(c.SHA256); ok {
+		return holding{r.(role)}, nil //nolint:forcetypeassert // roles has no other
+	}
+	if l.cfg.Payloads.Rebuilds(c.SHA256) {
+		return holding{roleRebuilds}, nil
+	}
+	_, coming := l.fromNodes.Load(c.SHA256)
+	if item, _ := l.store.Get(c.SHA256); inNoSwarm(item) && l.Has(c) {
+		return holding{roleLends}, nil
+	}
+	if coming || l.Has(c) {
+		return holding{}, nil
+	}
+	if f, err := l.cfg.Payloads.OpenRebuilt(c.SHA256); err == nil {
+		return holding{roleLends}, f.Close()
+	}
+	return holding{}, errNotHere()
 }
 
 func errNotHere() error {
@@ -57,25 +119,23 @@ func errNotHere() error {
 }
 
 // lend makes content available to a neighbour. With the parameter "have", it only reports whether the
-// content is here, or on its way from a node.
-func (l *lending) lend(r *http.Request) (state api.ContentState, err error) {
+// content is here, or on its way.
+func (l *lending) lend(r *http.Request) (_ any, err error) {
 	var c api.Content
 	if err = json.NewDecoder(r.Body).Decode(&c); err == nil {
 		err = c.Validate()
 	}
 	if err != nil {
-		return state, api.Errorf(api.CodeInvalid, "%v", err)
+		return nil, api.Errorf(api.CodeInvalid, "%v", err)
 	}
 	if r.URL.Query().Has("have") {
-		if _, coming := l.fromNodes.Load(c.SHA256); coming || l.Has(c) {
-			return state, nil
-		}
-		return state, errNotHere()
+		return l.holds(c)
 	}
 	if !l.lendable(r.Context(), c) {
-		return state, errNotHere()
+		return nil, errNotHere()
 	}
-	if state, err = l.fetches.Obtain(r.Context(), c, answerWait); err == nil && !state.Ready {
+	state, err := l.fetches.Obtain(r.Context(), c, answerWait)
+	if err == nil && !state.Ready {
 		state.Progress = time.Now().UnixNano() // a stalled fetch ends by itself
 	}
 	return state, err

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -28,7 +29,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 		Dir: t.TempDir(), Quota: func() int64 { return 1 << 20 }, Free: func() int64 { return 1 << 30 }, Logger: log,
 	})
 	require.NoError(t, err)
-	m := &Mirror{store: store, log: log}
+	m := &Mirror{cfg: Config{Payloads: noPayloads{}}, store: store, log: log}
 	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Logger: log, Fetch: func(context.Context, api.Content, *contentstore.Progress) (string, error) {
 		return "n1", errors.New("the node is away")
 	}})
@@ -90,3 +91,8 @@ func TestWhatNeighboursGet(t *testing.T) {
 		require.Equal(t, want, code, origin)
 	}
 }
+
+type noPayloads struct{}
+
+func (noPayloads) Rebuilds(string) bool                      { return false }
+func (noPayloads) OpenRebuilt(string) (io.ReadCloser, error) { return nil, os.ErrNotExist }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -49,9 +51,15 @@ type Config struct {
 	Limits  *swarm.Limits
 	Nodes   *nodes.List
 	// Free returns how many bytes the mirror may still write to the disk.
-	Free    func() int64
-	Logger  hclog.Logger
-	Sockets sockets.Network // optional
+	Free func() int64
+	// Memory returns the free memory in bytes, and false if it is not known.
+	Memory func() (int64, bool)
+	// Metered reports whether traffic on the machine's link costs money.
+	Metered func() bool
+	// Payloads has the payloads that this machine has rebuilt from deltas.
+	Payloads Payloads
+	Logger   hclog.Logger
+	Sockets  sockets.Network // optional
 }
 
 // Mirror gets contents and keeps them for the peers of this machine. It is safe for
@@ -63,6 +71,10 @@ type Mirror struct {
 
 	neighbours *http.Client
 	fromNodes  sync.Map // SHA-256 of each file that is being fetched from a node
+	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
+
+	rebuilding chan struct{} // held while a file is rebuilt
+	isBase     atomic.Pointer[func(sha256 string) bool]
 
 	store   *contentstore.Store
 	fetches *contentstore.Fetches
@@ -70,12 +82,13 @@ type Mirror struct {
 	mu     sync.Mutex
 	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address
 	usage  api.MirrorUsage      // since the last report
+	total  api.MirrorUsage      // since the start
 }
 
 // Open opens the contents on the disk, and seeds the large ones. The caller must call Close
 // before it closes the swarm.
 func Open(ctx context.Context, cfg Config) (*Mirror, error) {
-	m := &Mirror{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}}
+	m := &Mirror{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
 	m.neighbours = cfg.Swarm.NeighbourClient()
 	m.http = cfg.Swarm.HTTPClient(maxConns)
 	m.http.Transport = watched{m.http.Transport, m.pause}
@@ -83,10 +96,12 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m.store, err = contentstore.Open(contentstore.Config{
 		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: shared{cfg.Swarm}, Quota: func() int64 { return cfg.Limits.Settings().Bytes(api.SettingAgentMirror) },
 		Free: cfg.Free, Logger: m.log,
+		IsBase: func(sha256 string) bool { is := m.isBase.Load(); return is != nil && (*is)(sha256) },
 	})
 	if err != nil {
 		return nil, err
 	}
+	_ = os.Remove(m.scratch()) // left by a crash, if at all
 	var kept []string
 	for _, item := range m.store.Items() {
 		kept = append(kept, item.SHA256)
@@ -108,20 +123,27 @@ func (m *Mirror) Close() {
 	m.neighbours.CloseIdleConnections()
 }
 
-// fetch gets content from a node of the region, or with its help from the swarm.
+// fetch gets content: from a neighbour, as a delta, or whole with the help of a node.
 func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
 	release, err := m.store.Reserve(c.SHA256, c.Size)
 	if err != nil {
 		return "", err
 	}
 	defer release()
-	if neighbour, ok := m.fromNeighbour(ctx, c, p); ok {
-		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-		return neighbour, nil
+	if from, ok := m.inSite(ctx, c, p); ok {
+		return from, nil
 	}
 	m.fromNodes.Store(c.SHA256, true)
 	defer m.fromNodes.Delete(c.SHA256)
-	err = api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
+	if from, err = m.fromNode(ctx, c, p); err == nil {
+		m.count(api.MirrorUsage{Contents: 1})
+	}
+	return from, err
+}
+
+// fromNode gets content from a node of the region, or with its help from the swarm.
+func (m *Mirror) fromNode(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
+	err = m.errNoNode()
 	for _, n := range m.cfg.Nodes.Ranked() {
 		if n.Region != m.cfg.Region || m.paused(n.Addr) {
 			continue
@@ -131,7 +153,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 			Client: api.MemberClient(m.http, "https://"+n.Addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
 		}, c, p)
 		if err == nil {
-			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			m.count(api.MirrorUsage{FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return n.ID, nil
 		}
 		// Another node may keep an image that its registry has deleted.
@@ -140,6 +162,10 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		}
 	}
 	return "", err
+}
+
+func (m *Mirror) errNoNode() error {
+	return api.Errorf(api.CodeUnavailable, "no node of region %s responds", m.cfg.Region)
 }
 
 // patience returns how long a source may make no progress. A single piece is slow under a low cap,
@@ -156,6 +182,14 @@ func (m *Mirror) count(u api.MirrorUsage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.usage.Add(u)
+	m.total.Add(u)
+}
+
+// Savings returns what deltas have saved since the start, and why they have not saved more.
+func (m *Mirror) Savings() api.Transfer {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return api.Transfer{Saved: m.total.Saved, NoDelta: m.total.NoDelta}
 }
 
 // report calls send with new counts until ctx ends. Counts that could not be sent wait for the next new ones,

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -28,63 +29,86 @@ const (
 	maxNeighbours = 16
 )
 
-// fromNeighbour gets small content from a neighbour. ok is false if this machine has to fetch it.
-func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, p *contentstore.Progress) (id string, ok bool) {
-	neighbours := m.cfg.Swarm.Neighbours(ctx)
-	if c.Size > api.SmallContent {
-		return "", false
-	}
-	maps.DeleteFunc(neighbours, func(_, addr string) bool { return m.paused(addr) })
-	if id = m.lender(ctx, neighbours, c); id == m.cfg.ID {
+// holding is the answer of a machine that has content, or is going to. Without a role it gets the whole file.
+type holding struct {
+	Role role `json:"role,omitempty"`
+}
+
+// survey is what the neighbours have said about content.
+type survey struct {
+	addrs map[string]string // by ID
+	// holder is the first neighbour that has the content or is getting it; "" for none. The fields below
+	// are then incomplete.
+	holder string
+	role   role // of holder
+	// offering are the neighbours with the role roleOffers, and answering all that have answered.
+	offering, answering []string
+}
+
+// fromNeighbour gets small content from the neighbour that has it, or else from its keeper. ok is false if this
+// machine has to fetch it.
+func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, s survey, p *contentstore.Progress) (id string, ok bool) {
+	id = cmp.Or(s.holder, plan.Keeper(c.SHA256, append(s.answering, m.cfg.ID)))
+	if c.Size > api.SmallContent || id == m.cfg.ID {
 		return "", false
 	}
 	ctx, cancel := context.WithTimeout(ctx, lendTime)
 	defer cancel()
-	_, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(neighbours[id]), Patience: patience}, c, p)
-	return id, err == nil
+	if _, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(s.addrs[id]), Patience: patience}, c, p); err != nil {
+		return "", false
+	}
+	m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+	return id, true
 }
 
 func (m *Mirror) neighbour(addr string) *api.Client {
 	return api.MemberClient(m.neighbours, "https://"+addr)
 }
 
-// lender returns the first neighbour that says it has the content. Otherwise it returns the keeper, chosen
-// among this machine and the neighbours that answer.
-func (m *Mirror) lender(ctx context.Context, neighbours map[string]string, c api.Content) string {
+// survey asks the neighbours about content, except for those in skip.
+func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) survey {
 	type answer struct {
-		id  string
+		id string
+		holding
 		err error
 	}
-	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(neighbours)))
+	s := survey{addrs: m.cfg.Swarm.Neighbours(ctx)}
+	maps.DeleteFunc(s.addrs, func(id, addr string) bool { return m.paused(addr) || slices.Contains(skip, id) })
+	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(s.addrs)))
 	ids = ids[:min(len(ids), maxNeighbours)]
 	answers := make(chan answer, len(ids))
 	for _, id := range ids {
-		go func() { answers <- answer{id, m.ask(ctx, neighbours[id], c)} }()
+		go func() {
+			h, err := m.ask(ctx, s.addrs[id], c)
+			answers <- answer{id, h, err}
+		}()
 	}
-	candidates := []string{m.cfg.ID}
 	for range ids {
 		switch a := <-answers; {
+		case a.err == nil && a.Role == roleOffers:
+			s.offering, s.answering = append(s.offering, a.id), append(s.answering, a.id)
 		case a.err == nil:
-			return a.id
+			s.holder, s.role = a.id, a.Role
+			return s
 		case api.CodeOf(a.err) == api.CodeNotFound:
-			candidates = append(candidates, a.id)
+			s.answering = append(s.answering, a.id)
 		}
 	}
-	return plan.Keeper(c.SHA256, candidates)
+	return s
 }
 
-// ask returns nil if a neighbour has the content. A machine that is switched off must not delay every
+// ask returns no error if a neighbour has the content. A machine that is switched off must not delay every
 // package, so the request outlives the fetch, and a neighbour that is too slow is skipped for a while.
-func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) error {
+func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) (h holding, err error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err := m.neighbour(addr).Do(ctx, http.MethodPost, contentstore.PathContents+"?have=true", c, nil)
+	err = m.neighbour(addr).Do(ctx, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound && time.Since(began) > neighbourWait/2 {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		maps.DeleteFunc(m.silent, func(_ string, until time.Time) bool { return began.After(until) })
 		m.silent[addr] = time.Now().Add(neighbourPause)
 	}
-	return err
+	return h, err
 }

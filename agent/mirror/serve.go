@@ -54,6 +54,9 @@ func (m *Mirror) Run(ctx context.Context) error {
 	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
+	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, m.Pays(1<<20, expectedSaving(1<<20), true) == nil, nil)
+	})
 	mux.HandleFunc("POST "+local.PathLimit, m.slow)
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
@@ -71,7 +74,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 
 // request makes content available to a local package manager.
 func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
-	var c api.Content
+	var c local.Request
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&c)
 	if err == nil {
 		err = c.Validate()
@@ -81,7 +84,10 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
-	state, err := m.fetches.Obtain(ctx, c, answerWait)
+	if c.Installed != nil {
+		ctx = context.WithValue(ctx, baseKey{}, &base{file: c.InstalledFile, installed: c.Installed})
+	}
+	state, err := m.fetches.Obtain(ctx, c.Content, answerWait)
 	if err == nil && !state.Ready {
 		// The agent watches the progress itself, and ends a fetch that makes none.
 		state.Progress = time.Now().UnixNano()

@@ -37,6 +37,7 @@ type Limits struct {
 	otherTraffic yield.Caps
 	// slowed has the download limits of the package managers that are running.
 	slowed []api.Rate
+	speed  speed
 }
 
 // scheduleTick is how often the schedule is checked.
@@ -193,6 +194,9 @@ func (l *Limits) setLease(share api.Lease, asked time.Time) {
 func (l *Limits) Run(ctx context.Context) error {
 	for range backoff.Every(ctx, scheduleTick) {
 		l.refresh(l.now())
+		l.mu.Lock()
+		l.speed.observe(reading{l.now(), l.download.Passed()})
+		l.mu.Unlock()
 	}
 	return nil
 }

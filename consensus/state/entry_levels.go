@@ -37,7 +37,7 @@ const (
 	levelCodes        = 9 // the state stores codes instead of sentences for why something halted or timed out
 	levelDerived      = 9 // every field of a change is derived from the operator's request; see requests
 
-	levelTotals      = 10 // transfer totals include the bytes received over HTTPS and the bytes saved
+	levelTotals      = 10 // transfer totals include the bytes received over HTTPS, the bytes saved, and why no more
 	levelLongReasons = 10 // earlier tries and scans keep whole reasons
 	levelLate        = 10 // a result that comes after its command has timed out is stored beside that state
 	levelRestores    = 10 // a restored cluster catches up with what signers and agents have seen

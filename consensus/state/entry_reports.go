@@ -213,7 +213,7 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		row.EndedAt = t.now
 	}
 	if r.Transfer != nil {
-		row.Transfer = r.Transfer
+		row.Transfer = t.keptTransfer(*r.Transfer)
 	}
 	if r.Failure != nil {
 		row.Failure = &api.Failure{
@@ -222,6 +222,17 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		}
 	}
 	return row
+}
+
+// keptTransfer returns a reported transfer as all nodes keep it.
+func (t *tx) keptTransfer(x api.Transfer) *api.Transfer {
+	const maxFiles = 1 << 20
+	for _, n := range x.NoDelta.Counts() {
+		if *n = min(max(*n, 0), maxFiles); !t.uses(levelTotals) {
+			*n = 0
+		}
+	}
+	return &x
 }
 
 // truncate truncates s to limit bytes and removes invalid UTF-8, such as a partial

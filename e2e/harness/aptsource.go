@@ -107,6 +107,21 @@ func (s *AptSource) Publish(version string, sizes map[string]int) (bytes int64) 
 	return bytes
 }
 
+// Replace publishes a package as Debian does: with xz, and in place of its earlier version. It returns the size of
+// the file. files has the contents by path.
+func (s *AptSource) Replace(name, version string, files map[string][]byte) int64 {
+	s.t.Helper()
+	dir, files := s.t.TempDir(), maps.Clone(files)
+	files["DEBIAN/control"] = fmt.Appendf(nil, "Package: %s\nVersion: %s\nArchitecture: all\nMaintainer: nobody <nobody@example.invalid>\nDescription: a test\n", name, version)
+	for path, content := range files {
+		require.NoError(s.t, os.MkdirAll(filepath.Dir(filepath.Join(dir, path)), 0o755))
+		require.NoError(s.t, os.WriteFile(filepath.Join(dir, path), content, 0o644))
+	}
+	s.Sh("rm -f www/pool/" + name + "_*; dpkg-deb -Zxz --root-owner-group --build " + dir + " " + s.Pool(name, version))
+	s.Index()
+	return Must(os.Stat(s.Pool(name, version))).Size()
+}
+
 // Index signs new indexes of the packages in the pool.
 func (s *AptSource) Index() {
 	s.t.Helper()
@@ -195,8 +210,10 @@ Acquire::Languages "none";
 #clear APT::Update::Post-Invoke;
 `, "ROOT", a.Dir)
 	if method != "" {
-		// The transport asks apt-get for the sources, and does not pass APT_CONFIG on.
-		write("bin/apt-get", "#!/bin/sh\nAPT_CONFIG="+a.Dir+"/apt.conf exec /usr/bin/apt-get \"$@\"\n")
+		// The transport asks apt about the sources, and does not pass APT_CONFIG on.
+		for _, program := range []string{"apt-get", "apt-cache"} {
+			write("bin/"+program, "#!/bin/sh\nAPT_CONFIG="+a.Dir+"/apt.conf exec /usr/bin/"+program+" \"$@\"\n")
+		}
 		write("method", "#!/bin/sh\nPATH="+a.Dir+"/bin:$PATH exec "+method+"\n")
 		conf += fmt.Sprintf("Dir::Bin::Methods::http %q;\n", filepath.Join(a.Dir, "method"))
 	}
@@ -207,6 +224,7 @@ Acquire::Languages "none";
 // Apt runs apt-get on the machine.
 func (a AptRoot) Apt(ctx context.Context, args ...string) error {
 	cmd := CommandOn(ctx, a.on, "apt-get", append([]string{"-qy"}, args...)...)
+	cmd.Dir = a.Dir // for apt-get download
 	cmd.Env = append(os.Environ(), "APT_CONFIG="+filepath.Join(a.Dir, "apt.conf"), "DEBIAN_FRONTEND=noninteractive")
 	out, err := cmd.CombinedOutput()
 	if err != nil {

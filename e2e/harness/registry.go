@@ -8,6 +8,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
 
@@ -109,6 +111,21 @@ func (r *ImageRegistry) Push(ref string, sizes ...int) (img v1.Image, layers []s
 	}
 	r.Write(ref, img)
 	return img, layers
+}
+
+// PushLayers uploads an image with layers that are compressed with gzip, and returns its digest.
+func (r *ImageRegistry) PushLayers(ref string, layers ...[]byte) string {
+	r.T.Helper()
+	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers"}})
+	require.NoError(r.T, err)
+	for _, b := range layers {
+		layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b)), nil })
+		require.NoError(r.T, err)
+		img, err = mutate.AppendLayers(img, layer)
+		require.NoError(r.T, err)
+	}
+	r.Write(ref, img)
+	return Must(img.Digest()).String()
 }
 
 // Write uploads an image.

@@ -1,13 +1,9 @@
 package transfer
 
 import (
-	"archive/tar"
 	"bytes"
-	"compress/gzip"
-	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -71,7 +67,7 @@ func TestDeltaOfArchives(t *testing.T) {
 	file := m.Path("site.tar")
 	var sums []string
 	for i, version := range []string{"1.0", "2.0", "3.0"} {
-		require.NoError(t, os.WriteFile(file, tarOf(t, harness.Program(byte(i))), 0o600))
+		require.NoError(t, os.WriteFile(file, harness.Tar(t, harness.Program(byte(i))), 0o600))
 		a, x := m.Update("site", version, file, "--type", "archive")
 		got, err := os.ReadFile(m.Path("a1", "artifacts", "site", "current", "bin", "program"))
 		require.NoError(t, err)
@@ -94,15 +90,10 @@ func TestDeltaOfGzipArchives(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	m.Agent("a1", "eu", m.Found())
-	self, err := os.ReadFile(m.Bin)
-	require.NoError(t, err)
-	file, program := m.Path("site.tar.gz"), self[len(self)/4:][:2<<20]
-	for i, version := range []string{"1.0", "2.0", "3.0"} {
-		program = slices.Concat(program[:1000], []byte(version), program[1000:])
-		var packed bytes.Buffer
-		z := gzip.NewWriter(&packed)
-		_, err := z.Write(tarOf(t, program))
-		require.NoError(t, errors.Join(err, z.Close(), os.WriteFile(file, packed.Bytes(), 0o600)))
+	file := m.Path("site.tar.gz")
+	for i, version := range []string{"1.0", "2.0.1", "3.0"} {
+		program := harness.Edition(t, version, 2<<20)
+		require.NoError(t, os.WriteFile(file, harness.Gzip(t, harness.Tar(t, program)), 0o600))
 		a, x := m.Update("site", version, file, "--type", "archive")
 		got, err := os.ReadFile(m.Path("a1", "artifacts", "site", "current", "bin", "program"))
 		require.NoError(t, err)
@@ -120,15 +111,4 @@ func TestDeltaOfGzipArchives(t *testing.T) {
 	m.Run("publish", file, "--name", "site", "--version", "3.0", "--type", "archive", "--zstd", "1", "--delta-from", "1.0")
 	m.RunJSON(&a, "artifacts", "show", "site", "3.0")
 	require.Len(t, a.Deltas, 2)
-}
-
-func tarOf(t *testing.T, program []byte) []byte {
-	t.Helper()
-	var b bytes.Buffer
-	w := tar.NewWriter(&b)
-	require.NoError(t, w.WriteHeader(&tar.Header{Name: "bin/program", Mode: 0o755, Size: int64(len(program))}))
-	_, err := w.Write(program)
-	require.NoError(t, err)
-	require.NoError(t, w.Close())
-	return b.Bytes()
 }

@@ -2,74 +2,92 @@ package rebuild
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"time"
 
 	"redflag/internal/gziptokens"
 	"redflag/payload/delta"
 )
 
-// Apply applies the delta src to base, and writes the result to dst: at most length bytes. For a gzip file it
-// needs a file at scratch while it works, of about twice the length of base.
-func Apply(ctx context.Context, dst io.Writer, base *io.SectionReader, length int64, src io.Reader, scratch string) error {
+// ApplyFile applies a delta of MakeFiles. See Apply.
+func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, length int64, src io.Reader, scratch string) error {
 	patch := bufio.NewReader(src)
-	if magic, _ := patch.Peek(len(magicTokens)); string(magic) != magicTokens {
-		return delta.Apply(dst, base, base.Size(), length, patch)
+	if hasRecipe(patch) {
+		return Apply(ctx, dst, File(base), length, patch, scratch)
 	}
-	_, _ = patch.Discard(len(magicTokens))
-	from, err := readLength(patch, base.Size())
-	if err != nil {
-		return err
-	}
-	to, err := readLength(patch, length)
+	return delta.Apply(&bounded{ctx: ctx, w: dst, left: length}, base, base.Size(), length, patch)
+}
+
+// Apply applies the delta src to base at low priority, and writes the result to dst: at most length bytes. It needs
+// a file at scratch while it works.
+func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute+mostTime*time.Duration(length>>20))
+	defer cancel()
+	patch := bufio.NewReader(src)
+	r, err := readRecipe(patch, length)
 	if err != nil {
 		return err
 	}
 	defer discard(scratch)
-	spooled, err := create(scratch, func(w io.Writer) error { return gziptokens.Encode(&bounded{ctx: ctx, w: w, left: from}, base) })
-	if errors.Is(err, errTooLong) || err == nil && spooled != from {
-		err = delta.ErrVersions
+	err = <-background(func() error {
+		flattened, err := flatten(ctx, scratch, r.base, base)
+		if errors.Is(err, errTooLong) || err == nil && flattened != r.base {
+			err = delta.ErrVersions
+		}
+		if err != nil {
+			return fmt.Errorf("read the base: %w", err)
+		}
+		out := &bounded{ctx: ctx, w: dst, left: length}
+		err = withFile(scratch, func(from *io.SectionReader) error {
+			return pipe(
+				func(w io.Writer) error { return delta.Apply(w, from, r.base, r.result, patch) },
+				func(in io.Reader) error { return r.follow(ctx, out, in) },
+			)
+		})
+		return cmp.Or(out.err, err) // a program whose output is refused only reports a broken pipe
+	})
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	if err != nil {
-		return fmt.Errorf("convert the base: %w", err)
-	}
-	tokens, err := os.Open(scratch)
-	if err != nil {
+	return err
+}
+
+// follow compresses the flat result.
+func (r *recipe) follow(ctx context.Context, dst io.Writer, src io.Reader) error {
+	if err := compress(ctx, dst, src, r.parts, 0, r.result); err != nil {
 		return err
 	}
-	defer tokens.Close()
-	return pipe(
-		func(w io.Writer) error { return delta.Apply(w, tokens, from, to, patch) },
-		func(r io.Reader) error { return gziptokens.Decode(&bounded{ctx: ctx, w: dst, left: length}, r) },
-	)
-}
-
-// readLength reads the length of a token form. of is the length of its gzip file.
-func readLength(r io.ByteReader, of int64) (int64, error) {
-	n, err := binary.ReadUvarint(r)
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", delta.ErrFormat, err)
-	}
-	if n > uint64(mostGrowth*of) {
-		return 0, fmt.Errorf("%w: it has %d bytes of tokens for a file of %d", delta.ErrFormat, n, of)
-	}
-	return int64(n), nil
-}
-
-// pipe passes what write writes to read, which must read to the end or fail. It returns when both have.
-func pipe(write func(io.Writer) error, read func(io.Reader) error) error {
-	r, w := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		w.CloseWithError(write(w))
-	}()
-	err := read(r)
-	_ = r.Close()
-	<-done
+	_, err := io.Copy(io.Discard, src) // no more bytes, but the patch may have an error at its end
 	return err
+}
+
+// compress copies the bytes between two offsets of the flat result, and compresses the parts among them.
+func compress(ctx context.Context, dst io.Writer, src io.Reader, parts []part, at, end int64) error {
+	for _, p := range parts {
+		_, err := io.CopyN(dst, src, p.at-at)
+		if err != nil {
+			return err
+		}
+		at = p.at + p.length
+		if c := &coders[p.coder]; c.command == "" {
+			err = gziptokens.Decode(dst, io.LimitReader(src, p.length))
+		} else {
+			err = c.run(ctx, dst, func(w io.Writer) error { return compress(ctx, w, src, p.parts, p.at, at) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err := io.CopyN(dst, src, end-at)
+	return err
+}
+
+// Wrong reports whether an error of Apply means that the delta does not give its result, as opposed to trouble
+// on this machine.
+func Wrong(err error) bool {
+	return errors.Is(err, delta.ErrFormat) || errors.Is(err, delta.ErrVersions) || errors.Is(err, gziptokens.ErrFormat) || errors.Is(err, errTooLong)
 }

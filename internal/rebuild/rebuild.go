@@ -1,16 +1,27 @@
 // Package rebuild makes and applies deltas between files that may be compressed. Package payload/delta finds
 // the differences; this one chooses the form in which two files have few.
 //
-// The caller verifies the base before, and the result after.
+// That form is flat: the file with its compressed parts replaced by their contents. A recipe says where these parts
+// are, and which of a fixed list of coders compresses them again. A delta can name no path and no option of a
+// program. The caller verifies the result, because another version of a program may write other bytes.
 //
 // # Format
 //
-// A delta is either a patch of payload/delta between the files as they are, or
+// Stored deltas depend on this format, on the numbers of the coders, and on the flat form of every file. A delta
+// is either a patch of payload/delta between the files as they are, or
 //
-//	"RFG1"
-//	uvarint  length of the token form of the base; see package gziptokens
-//	uvarint  length of the token form of the result
+//	"RFR1"
+//	uvarint  length of the flat base
+//	uvarint  length of the flat result
+//	parts    of the flat result
 //	a patch of payload/delta between these two
+//
+// where parts are their number, and for each
+//
+//	uvarint  bytes since the end of the last part, which stay as they are
+//	uvarint  number of its coder
+//	uvarint  its length
+//	parts    within it
 package rebuild
 
 import (
@@ -18,15 +29,39 @@ import (
 	"errors"
 	"io"
 	"os"
+	"time"
 )
 
 const (
-	magicTokens = "RFG1"
-	// mostGrowth is how many times as long as a gzip file its token form may be. It is less than 2 for most files.
-	mostGrowth = 8
+	magic = "RFR1"
+	// mostGrowth is how many times as long as a file its flat form may be, plus slack bytes for the padding of
+	// small archives. A kernel package grows 6 times.
+	mostGrowth = 20
+	slack      = 64 << 10
+	// maxParts bounds the parts of a recipe, and maxDepth their nesting: files within members of a package.
+	maxParts = 1 << 16
+	maxDepth = 2
 )
 
+// What a rebuild costs, for each MB of its result.
+const (
+	// TimeWithProgram is the processor time with xz or zstd, and TimeWithTokens that for gzip.
+	TimeWithProgram = 3 * time.Second
+	TimeWithTokens  = 150 * time.Millisecond
+	// mostTime is the time after which a rebuild is given up, in addition to a minute.
+	mostTime = 30 * time.Second
+)
+
+// ProgramMemory is the most memory in bytes that the program of a coder takes.
+const ProgramMemory = 300 << 20
+
+// ErrProgram means that the program of a coder is missing or has failed.
+var ErrProgram = errors.New("cannot compress")
+
 var errTooLong = errors.New("the output is longer than it may be")
+
+// mostFlat returns how long the flat form of a file may be.
+func mostFlat(length int64) int64 { return mostGrowth*length + slack }
 
 // create creates a file, fills it, and returns its length.
 func create(path string, fill func(io.Writer) error) (int64, error) {
@@ -50,17 +85,20 @@ type bounded struct {
 	ctx  context.Context
 	w    io.Writer
 	left int64
+	err  error // the first
 }
 
 // Write implements io.Writer.
-func (b *bounded) Write(p []byte) (int, error) {
-	if b.ctx.Err() != nil {
-		return 0, context.Cause(b.ctx)
+func (b *bounded) Write(p []byte) (n int, err error) {
+	switch {
+	case b.err != nil:
+	case b.ctx.Err() != nil:
+		b.err = context.Cause(b.ctx)
+	case int64(len(p)) > b.left:
+		b.err = errTooLong
+	default:
+		n, b.err = b.w.Write(p)
+		b.left -= int64(n)
 	}
-	if int64(len(p)) > b.left {
-		return 0, errTooLong
-	}
-	n, err := b.w.Write(p)
-	b.left -= int64(n)
-	return n, err
+	return n, b.err
 }

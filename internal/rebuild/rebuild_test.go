@@ -44,7 +44,7 @@ func made(tb testing.TB, base, result []byte) []byte {
 	from, to, path := filepath.Join(dir, "base"), filepath.Join(dir, "result"), filepath.Join(dir, "delta")
 	require.NoError(tb, os.WriteFile(from, base, 0o600))
 	require.NoError(tb, os.WriteFile(to, result, 0o600))
-	require.NoError(tb, rebuild.Make(tb.Context(), path, from, to, 3))
+	require.NoError(tb, rebuild.MakeFiles(tb.Context(), path, from, to, 3))
 	left, err := os.ReadDir(dir)
 	require.NoError(tb, err)
 	require.Len(tb, left, 3)
@@ -56,7 +56,7 @@ func made(tb testing.TB, base, result []byte) []byte {
 func applied(ctx context.Context, tb testing.TB, scratch string, base []byte, length int, d []byte) ([]byte, error) {
 	tb.Helper()
 	var out bytes.Buffer
-	err := rebuild.Apply(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch)
+	err := rebuild.ApplyFile(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch)
 	require.NoFileExists(tb, scratch)
 	require.LessOrEqual(tb, out.Len(), length)
 	return out.Bytes(), err
@@ -74,13 +74,12 @@ func TestGzipFilesGetSmallDeltas(t *testing.T) {
 
 func TestOtherDeltasAreThoseThatEveryAgentKnows(t *testing.T) {
 	old, fresh := versions(t, 100_000)
-	zeros := make([]byte, 1<<20)
 	for name, pair := range map[string][2][]byte{
 		"plain files":            {old, fresh},
 		"only one is compressed": {old, gzipped(t, fresh)},
 		"a damaged file":         {gzipped(t, old)[:9000], gzipped(t, fresh)},
 		"nothing in common":      {gzipped(t, old[:50_000]), gzipped(t, old[50_000:])},
-		"too many tokens":        {gzipped(t, zeros), gzipped(t, slices.Concat(old[:99], zeros))},
+		"an unknown xz":          {piped(t, old, "xz", "-6e"), piped(t, fresh, "xz", "-6e")},
 	} {
 		base, result := pair[0], pair[1]
 		d := made(t, base, result)
@@ -101,7 +100,7 @@ func TestWhatDoesNotFitIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, delta.ErrVersions)
 	_, err = applied(ctx, t, scratch, base, len(result), d[:len(d)/2])
 	require.ErrorIs(t, err, delta.ErrFormat)
-	_, err = applied(ctx, t, scratch, base, len(result), binary.AppendUvarint([]byte("RFG1"), 1<<40))
+	_, err = applied(ctx, t, scratch, base, len(result), binary.AppendUvarint([]byte("RFR1\x00"), 1<<40))
 	require.ErrorIs(t, err, delta.ErrFormat)
 	_, err = applied(ctx, t, scratch, base, len(result)-1, d)
 	require.ErrorContains(t, err, "longer")
@@ -118,8 +117,9 @@ func FuzzApply(f *testing.F) {
 	old, fresh := versions(f, 30_000)
 	base, result, scratch := gzipped(f, old), gzipped(f, fresh), filepath.Join(f.TempDir(), "scratch")
 	d := made(f, base, result)
-	require.Equal(f, "RFG1", string(d[:4]))
+	require.Equal(f, "RFR1", string(d[:4]))
 	f.Add(d)
+	f.Setenv("PATH", "") // programs would take most of the time
 	f.Fuzz(func(t *testing.T, d []byte) {
 		_, _ = applied(t.Context(), t, scratch, base, len(result), d) // it checks the limits
 	})

@@ -16,6 +16,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 	"redflag/node/metadata"
 	"redflag/node/mirror"
@@ -48,6 +49,7 @@ type Config struct {
 type Keeper struct {
 	cfg     Config
 	retries nodes.Retries // by URL
+	prepare func(ctx context.Context, base, result api.Content)
 
 	mu   sync.Mutex
 	plan plan // replaced as a whole, never modified
@@ -64,6 +66,11 @@ func New(cfg Config) *Keeper {
 		k.public = map[string]api.Content{} // the registries will be asked again
 	}
 	return k
+}
+
+// OnLayers sets the function that makes the delta between two layers. Call it before Run.
+func (k *Keeper) OnLayers(prepare func(ctx context.Context, base, result api.Content)) {
+	k.prepare = prepare
 }
 
 // Pinned reports whether a published version needs the file with this SHA-256.
@@ -91,9 +98,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 	planned := make(chan plan, 1)
 	defer close(planned)
 	work.Go(func() { // a layer can take hours, and new versions must be pinned meanwhile
-		retry := map[api.ImageObject]time.Time{}
+		retry, prepared := map[api.ImageObject]time.Time{}, map[[2]string]bool{}
 		for p := range planned {
 			k.fetchAll(ctx, p, retry)
+			prepared = k.prepareAll(ctx, p, prepared)
 		}
 	})
 	planner := planner{cfg: k.cfg}
@@ -131,6 +139,35 @@ func (k *Keeper) fetchAll(ctx context.Context, p plan, retry map[api.ImageObject
 			k.cfg.Logger.Warn("part of a published image not fetched", "object", o.URL(), telemetry.KeyError, err)
 		}
 	}
+}
+
+// prepareAll makes deltas between the public layers of a plan: from the images that machines run to the next ones.
+// It leaves out the pairs that were prepared before, and returns those that are now.
+func (k *Keeper) prepareAll(ctx context.Context, p plan, before map[[2]string]bool) map[[2]string]bool {
+	prepared := map[[2]string]bool{}
+	for _, images := range p.layers {
+		if len(images) < 2 {
+			continue
+		}
+		for i, layer := range images[1] {
+			base, ok := registry.BaseOf(images[1], i, images[0])
+			if !ok || !k.isPublic(base) || !k.isPublic(layer) || !k.cfg.Mirror.Responsible(layer) || !k.cfg.Mirror.Complete(layer) {
+				continue
+			}
+			pair := [2]string{base.SHA256, layer.SHA256}
+			if prepared[pair] = true; !before[pair] {
+				k.prepare(ctx, base, layer)
+			}
+		}
+	}
+	return prepared
+}
+
+func (k *Keeper) isPublic(c api.Content) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_, ok := k.public[c.Origins[0]]
+	return ok
 }
 
 // fetch finds out whether a part is public, and downloads it if this node is responsible for it.

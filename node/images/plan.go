@@ -22,6 +22,8 @@ const (
 type plan struct {
 	parts  map[api.ImageObject]part
 	pinned map[string]bool // by SHA-256
+	// layers has those of each image, the most important first, by its repository and platform.
+	layers map[string][][]api.Content
 }
 
 // part is a manifest or a blob. The size of an image's first manifest is 0 until this node has it.
@@ -48,15 +50,26 @@ type manifest struct {
 
 // next returns the current plan. The plan grows as manifests arrive, because they name further parts.
 func (p *planner) next() plan {
-	out := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}}
+	out := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}, layers: map[string][][]api.Content{}}
 	room := p.cfg.Replica.Settings().Bytes(api.SettingNodeMirror) / quotaShare
 	read, leftOut := map[api.ImageObject]manifest{}, 0
 	for _, image := range p.images() {
 		if !p.cfg.Mirror.Allows(image.Registry) {
 			continue
 		}
-		if !out.add(p.partsOf(image, read), &room) {
+		parts := p.partsOf(image, read)
+		if !out.add(parts, &room) {
 			leftOut++
+			continue
+		}
+		for _, one := range parts {
+			if layers := registry.Layers(read[one.Object].parts); len(layers) > 0 {
+				key := image.Registry + "/" + image.Repository
+				if one.Platform != nil {
+					key += " " + one.Platform.String()
+				}
+				out.layers[key] = append(out.layers[key], layers)
+			}
 		}
 	}
 	if leftOut > p.leftOut {

@@ -44,24 +44,49 @@ func (m *Mirror) Request(r *http.Request, c api.Content) (any, error) {
 		m.counters.hits.Add(1)
 		return state, nil
 	}
+	if err := m.mayFetch(caller, c); err != nil {
+		return nil, err
+	}
+	return m.obtain(ctx, c) //nolint:contextcheck // derived from the request's context
+}
+
+// mayFetch returns an error unless a caller may make this node fetch content, and charges the caller for it.
+func (m *Mirror) mayFetch(caller pki.Identity, c api.Content) error {
 	if caller.Region != m.replica.Region {
-		return nil, api.Errorf(api.CodeUnavailable, "node %s fetches content for its own region %s only", m.replica.ID, m.replica.Region).
+		return api.Errorf(api.CodeUnavailable, "node %s fetches content for its own region %s only", m.replica.ID, m.replica.Region).
 			WithHint("fetch it from its origin")
 	}
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
-		return nil, api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
+		return api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
 	}
 	if err := m.checkOrigins(c); err != nil {
-		return nil, err
+		return err
 	}
 	if caller.Role != pki.RoleNode && !m.fetches.Runs(c.SHA256) {
 		share := int(m.replica.Settings().Bytes(api.SettingNodeMirror) / shareOfQuota)
 		if !m.volumes.AllowN(caller.ID, time.Now(), int(c.Size), share/minutesPerDay, share) {
-			return nil, api.Errorf(api.CodeRateLimited, "%s has caused node %s to fetch its share of %s for today", caller.ID, m.replica.ID, api.Bytes(share)).
+			return api.Errorf(api.CodeRateLimited, "%s has caused node %s to fetch its share of %s for today", caller.ID, m.replica.ID, api.Bytes(share)).
 				WithHint("the machine fetches it by itself; to raise the share, raise the setting %s", api.SettingNodeMirror)
 		}
 	}
-	return m.obtain(ctx, c) //nolint:contextcheck // derived from the request's context
+	return nil
+}
+
+// KeepFor is Keep on behalf of the caller of a request, within the limits of Request. ctx has the caller's
+// identity and authorization. The caller must check Granted before it discloses anything of the content.
+func (m *Mirror) KeepFor(ctx context.Context, c api.Content) error {
+	if m.Complete(c) {
+		return nil
+	}
+	if err := m.mayFetch(access.Identity(ctx), c); err != nil {
+		return err
+	}
+	return m.Keep(ctx, c)
+}
+
+// Granted returns an error if content is part of an image that the caller of a request may not have.
+func (m *Mirror) Granted(ctx context.Context, c api.Content) error {
+	return m.checkGrant(ctx, c.SHA256, c.Origins)
 }
 
 // obtain fetches content for a caller, who may join another caller's fetch. The store knows only
@@ -112,7 +137,11 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 
 // Report takes the counts of an agent since its last report.
 func (m *Mirror) Report(_ *http.Request, u api.MirrorUsage) (any, error) {
-	for _, n := range []int64{u.Contents, u.FromPeers, u.FromNodes, u.Refused} {
+	counts := []int64{u.Contents, u.FromPeers, u.FromNodes, u.Refused, u.Rebuilt, u.Saved}
+	for _, n := range u.NoDelta.Counts() {
+		counts = append(counts, *n)
+	}
+	for _, n := range counts {
 		if n < 0 || n > maxReported {
 			return nil, api.Errorf(api.CodeInvalid, "the count %d is out of range", n)
 		}

@@ -5,12 +5,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/p2p/contentstore"
 )
 
 // keepTick is the time between two looks at content that is being fetched.
@@ -61,8 +63,17 @@ func (m *Mirror) Keep(ctx context.Context, c api.Content) error {
 
 // Put adds a file that has no origin. Other nodes find it on this node.
 func (m *Mirror) Put(b []byte) (api.Content, error) {
-	sum := sha256.Sum256(b)
-	c := api.Content{SHA256: hex.EncodeToString(sum[:]), Size: int64(len(b)), Origins: []string{}}
+	return m.PutFile(io.NewSectionReader(bytes.NewReader(b), 0, int64(len(b))))
+}
+
+// PutFile is Put for a file on the disk, which it copies.
+func (m *Mirror) PutFile(src *io.SectionReader) (c api.Content, err error) {
+	sum := sha256.New()
+	torrent, err := receive(io.TeeReader(io.NewSectionReader(src, 0, src.Size()), sum), src.Size())
+	if err != nil {
+		return c, err
+	}
+	c = api.Content{SHA256: hex.EncodeToString(sum.Sum(nil)), Size: src.Size(), Origins: []string{}}
 	if m.Complete(c) {
 		m.store.Use(c.SHA256)
 		return c, nil
@@ -72,16 +83,19 @@ func (m *Mirror) Put(b []byte) (api.Content, error) {
 		return c, err
 	}
 	defer release()
-	path := m.store.Partial(c.SHA256)
-	if err := durable.WriteFile(path, b, 0o600); err != nil {
-		return c, fmt.Errorf("write content: %w", err)
-	}
-	torrent, err := receive(bytes.NewReader(b), c.Size)
+	file, err := m.store.CreatePartial(c.SHA256)
 	if err != nil {
-		return c, err
+		return c, fmt.Errorf("create content: %w", err)
 	}
-	return c, m.keep(c, path, torrent)
+	_, err = io.Copy(file, io.NewSectionReader(src, 0, src.Size()))
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return c, errors.Join(fmt.Errorf("write content: %w", err), os.Remove(file.Name()))
+	}
+	return c, m.keep(c, file.Name(), torrent)
 }
+
+// Store returns the contents of this node, for reading. Call it after Open.
+func (m *Mirror) Store() *contentstore.Store { return m.store }
 
 // CheckURLs returns an error unless nodes may fetch from at least one of the URLs.
 func (m *Mirror) CheckURLs(urls []string) error { return m.checkOrigins(api.Content{Origins: urls}) }

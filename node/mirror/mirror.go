@@ -36,6 +36,7 @@ type Mirror struct {
 	upload     *ratelimit.Bucket
 	download   *ratelimit.Bucket
 	pins       []func(sha256 string) bool
+	isBase     func(sha256 string) bool
 	published  func(api.ImageObject) (PublishedPart, bool)
 	log        hclog.Logger
 
@@ -92,7 +93,7 @@ func (m *Mirror) Open() error {
 	store, err := contentstore.Open(contentstore.Config{
 		Dir: m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
 		Quota: func() int64 { return m.replica.Settings().Bytes(api.SettingNodeMirror) },
-		Free:  m.freeDisk, Pinned: m.pinned,
+		Free:  m.FreeDisk, Pinned: m.pinned, IsBase: m.isBase,
 	})
 	if err != nil {
 		return err
@@ -127,6 +128,9 @@ func originsOf(s api.Settings) api.Origins {
 // Pin protects the content for which pinned returns true from eviction. Call it before Open.
 func (m *Mirror) Pin(pinned func(sha256 string) bool) { m.pins = append(m.pins, pinned) }
 
+// KeepBases sets contentstore.Config.IsBase. Call it before Open.
+func (m *Mirror) KeepBases(isBase func(sha256 string) bool) { m.isBase = isBase }
+
 func (m *Mirror) pinned(sha256 string) bool {
 	return slices.ContainsFunc(m.pins, func(pinned func(string) bool) bool { return pinned(sha256) })
 }
@@ -135,9 +139,9 @@ func (m *Mirror) pinned(sha256 string) bool {
 // versions. It must be called before Open.
 func (m *Mirror) ServePublished(find func(api.ImageObject) (PublishedPart, bool)) { m.published = find }
 
-// freeDisk returns how much may be written without taking the space that the Raft log and
+// FreeDisk returns how much may be written without taking the space that the Raft log and
 // the state need.
-func (m *Mirror) freeDisk() int64 {
+func (m *Mirror) FreeDisk() int64 {
 	free, _, err := durable.DiskSpace(m.replica.DataDir)
 	if err != nil { // if the free space is unknown, the node tries
 		return 1 << 62

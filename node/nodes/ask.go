@@ -26,6 +26,8 @@ type Request struct {
 	// Within is the time in which a node must answer, CallTimeout by default. A distant node also gets
 	// the time that its round trips take.
 	Within time.Duration
+	// Region limits the request to the nodes of one region, and needs Quiet; "" for all.
+	Region string
 	// Quiet leaves out the warning about missing answers, for callers that handle them in their own way.
 	Quiet bool
 }
@@ -57,7 +59,7 @@ func travel(trips int, rtt time.Duration) time.Duration {
 // Ask sends a request to all other live nodes concurrently, and returns their answers, sorted by node ID.
 // If ctx belongs to a request, the response to that request warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
-	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID })
+	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID || r.Region != "" && m.Region != r.Region })
 	trips := coldTrips // periodic work must keep its pace, and copes with missing answers
 	if access.OperatorOf(ctx).ID != "" {
 		trips = roundTrips

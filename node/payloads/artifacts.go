@@ -188,7 +188,9 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 		if err := t.Validate(); err != nil {
 			return nil, api.Errorf(api.CodeInvalid, "node %s refuses %v", p.replica.ID, err)
 		}
-		if err := p.seedUpload(t); err != nil {
+		// A publisher cannot always make a lost delta again, and machines do without it.
+		lost := func(d api.Delta) bool { return t.Path == api.DeltaPath(req.Name, req.Version, d.FromSHA256) }
+		if err := p.seedUpload(t); err != nil && (api.CodeOf(err) != api.CodeNotFound || !slices.ContainsFunc(known.Deltas, lost)) {
 			return nil, err
 		}
 	}

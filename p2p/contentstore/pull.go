@@ -27,15 +27,15 @@ const PathImages = "/v1/images"
 var ErrStalled = errors.New("no progress with the content")
 
 // Await repeats a request for content until that is ready. It returns ErrStalled if the
-// other member makes no progress for patience.
-func Await(ctx context.Context, member *api.Client, c api.Content, patience time.Duration, progress func(done int64)) (api.ContentState, error) {
+// other member makes no progress for patience. The request is an api.Content, or embeds one.
+func Await(ctx context.Context, member *api.Client, request any, patience time.Duration, progress func(done int64)) (api.ContentState, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(patience, func() { cancel(ErrStalled) })
 	defer watch.Stop()
 	for last := int64(-1); ; {
 		var state api.ContentState
-		if err := member.Do(ctx, http.MethodPost, PathContents, c, &state); err != nil {
+		if err := member.Do(ctx, http.MethodPost, PathContents, request, &state); err != nil {
 			if cause := context.Cause(ctx); cause != nil {
 				return state, cause
 			}

@@ -157,9 +157,7 @@ func (s *Store) makeRoom(size int64) error {
 	if s.dropPartial(missing); missing() <= 0 {
 		return nil
 	}
-	items := s.Items()
-	slices.SortFunc(items, func(a, b Item) int { return a.LastUse.Compare(b.LastUse) })
-	for _, item := range items {
+	for _, item := range s.byValue() {
 		if s.isReserved(item.SHA256) || (s.cfg.Pinned != nil && s.cfg.Pinned(item.SHA256)) {
 			continue
 		}
@@ -176,4 +174,26 @@ func (s *Store) makeRoom(size int64) error {
 		}
 	}
 	return fmt.Errorf("%w: %s more are needed", ErrNoRoom, api.Bytes(missing()))
+}
+
+// baseAge is the most time since the last use that counts against the base of a future delta. Bases are not pinned,
+// because they must not keep out the update itself.
+const baseAge = 24 * time.Hour
+
+// byValue returns all items in the order of their eviction.
+func (s *Store) byValue() []Item {
+	items := s.Items()
+	slices.SortFunc(items, func(a, b Item) int { return a.LastUse.Compare(b.LastUse) })
+	if s.cfg.IsBase == nil {
+		return items
+	}
+	var idle, others []Item
+	for _, item := range items {
+		if time.Since(item.LastUse) > baseAge && !s.cfg.IsBase(item.SHA256) {
+			idle = append(idle, item)
+		} else {
+			others = append(others, item)
+		}
+	}
+	return append(idle, others...)
 }

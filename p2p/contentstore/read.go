@@ -59,6 +59,24 @@ func (s *Store) Open(sum string) (io.ReadSeekCloser, error) {
 	return s.open(item)
 }
 
+// Section is like Open for callers that need an io.ReaderAt. It calls use with the content.
+func (s *Store) Section(sum string, use func(*io.SectionReader) error) error {
+	f, err := s.Open(sum)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	at, ok := f.(io.ReaderAt)
+	size, err := f.Seek(0, io.SeekEnd)
+	if !ok || err != nil {
+		return errors.Join(fmt.Errorf("content %s is not a file", sum), err)
+	}
+	return use(io.NewSectionReader(at, 0, size))
+}
+
+// Peek opens content without verifying it, and does not count that as a use. The caller closes it.
+func (s *Store) Peek(item Item) (io.ReadCloser, error) { return s.open(item) }
+
 // verifiedTTL is how long Open relies on a verification. Clients that read an image lazily
 // request many small parts of it.
 const verifiedTTL = 10 * time.Minute

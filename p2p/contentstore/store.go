@@ -45,7 +45,7 @@ type Swarm interface {
 	Remove(infoHash string) error
 }
 
-// Config configures a Store. Every field is required, except Pinned.
+// Config configures a Store. Every field is required, except Pinned and IsBase.
 type Config struct {
 	// Dir is the directory of the store, on the file system of the swarm's payloads.
 	Dir   string
@@ -57,6 +57,9 @@ type Config struct {
 	Free func() int64
 	// Pinned reports whether content is needed and must not be evicted; nil for none.
 	Pinned func(sha256 string) bool
+	// IsBase reports whether content is the base of a future delta. It is evicted after all other content that
+	// was not used for a day; nil for none.
+	IsBase func(sha256 string) bool
 	Logger hclog.Logger
 }
 

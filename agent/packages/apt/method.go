@@ -43,6 +43,7 @@ type method struct {
 	// apt's configuration sets these two fields. disabled says that an administrator forbids the scheme.
 	// direct says that the agent does not apply apt's download limit.
 	disabled, direct bool
+	bases            *bases // nil until apt has sent its configuration
 
 	current sync.Mutex // held from the start of a file to its end, see transfer
 	outMu   sync.Mutex

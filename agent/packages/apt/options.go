@@ -29,11 +29,25 @@ func (m Message) option(key string) string {
 	return ""
 }
 
+// path returns a path of apt's configuration. Each option is absolute, or relative to the one before.
+func (m Message) path(keys ...string) string {
+	path := "/"
+	for _, key := range keys {
+		if part := m.option(key); filepath.IsAbs(part) {
+			path = part
+		} else {
+			path = filepath.Join(path, part)
+		}
+	}
+	return path
+}
+
 // configure applies apt's configuration, and returns it for apt's own transport. If apt has a download
 // limit, the agent adopts it. Otherwise apt's own transport gets the agent's limit, divided among the
 // schemes that the sources use.
 func (m *method) configure(ctx context.Context, msg Message) Message {
 	m.disabled = disabled(ctx, msg, m.cfg.Scheme)
+	m.bases = newBases(ctx, msg, m.agent)
 	limit, key := m.limit(), "Acquire::"+m.cfg.Scheme+"::Dl-Limit"
 	if own, _ := strconv.ParseInt(cmp.Or(msg.option(key), msg.option("Acquire::http::Dl-Limit")), 10, 32); own > 0 {
 		m.direct = m.agent.Silent() || m.agent.Slow(ctx, api.Rate(own*kibibyte*8)) != nil
@@ -52,14 +66,7 @@ var configName = regexp.MustCompile(`^([\w:-]+|[\w:.-]+\.conf)$`)
 // disabled reports whether an administrator has switched a scheme off. The same option also starts this
 // transport, so apt-config reads the administrators' files again, after ours.
 func disabled(ctx context.Context, config Message, scheme string) bool {
-	dir := "/"
-	for _, key := range []string{"Dir", "Dir::Etc", "Dir::Etc::parts"} {
-		if part := config.option(key); filepath.IsAbs(part) {
-			dir = part
-		} else {
-			dir = filepath.Join(dir, part)
-		}
-	}
+	dir := config.path("Dir", "Dir::Etc", "Dir::Etc::parts")
 	files, _ := filepath.Glob(filepath.Join(dir, "*")) // a malformed pattern matches nothing
 	argv := []string{"apt-config"}
 	for _, file := range append(files, filepath.Join(filepath.Dir(dir), fileConfig)) {

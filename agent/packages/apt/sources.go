@@ -44,20 +44,30 @@ func parseFiles(r io.Reader) (map[aptVersion]aptFile, error) {
 		if !ok || len(fields) != 3 {
 			return
 		}
-		parts := strings.Split(strings.TrimSuffix(fields[0], ".deb"), "_")
+		version, ok := versionOf(fields[0])
 		size, err := strconv.ParseInt(fields[1], 10, 64)
-		if err != nil || size < 0 || len(parts) != 3 {
+		if err != nil || size < 0 || !ok {
 			return
 		}
-		for i, p := range parts {
-			if parts[i], err = url.PathUnescape(p); err != nil {
-				return
-			}
-		}
 		sum, _ := strings.CutPrefix(fields[2], "SHA256:")
-		files[aptVersion{name: parts[0], version: parts[1], arch: parts[2]}] = aptFile{URL: system.PublicURL(resolve(address)), SHA256: sum, Size: size}
+		files[version] = aptFile{URL: system.PublicURL(resolve(address)), SHA256: sum, Size: size}
 	})
 	return files, err
+}
+
+// versionOf reads the name under which apt saves a package.
+func versionOf(file string) (v aptVersion, ok bool) {
+	parts := strings.Split(strings.TrimSuffix(file, ".deb"), "_")
+	if len(parts) != 3 {
+		return v, false
+	}
+	for i, p := range parts {
+		var err error
+		if parts[i], err = url.PathUnescape(p); err != nil {
+			return v, false
+		}
+	}
+	return aptVersion{name: parts[0], version: parts[1], arch: parts[2]}, true
 }
 
 // Indexes returns the signed indexes of the machine's sources that name lists of packages.

@@ -29,6 +29,8 @@ const (
 type Package struct {
 	// Control holds the first line of each field of the control file.
 	Control map[string]string
+	// ControlFiles holds all files of the control archive by name, after OpenWithFiles.
+	ControlFiles map[string]string
 
 	in   *bufio.Reader
 	rest io.LimitedReader // unread part of the current member of the ar archive
@@ -36,8 +38,13 @@ type Package struct {
 }
 
 // Open reads a package up to its control file.
-func Open(r io.Reader) (*Package, error) {
-	p := &Package{in: bufio.NewReader(r), Control: map[string]string{}}
+func Open(r io.Reader) (*Package, error) { return open(r, nil) }
+
+// OpenWithFiles reads a package up to the end of its control archive.
+func OpenWithFiles(r io.Reader) (*Package, error) { return open(r, map[string]string{}) }
+
+func open(r io.Reader, files map[string]string) (*Package, error) {
+	p := &Package{in: bufio.NewReader(r), Control: map[string]string{}, ControlFiles: files}
 	magic := make([]byte, 8)
 	if _, err := io.ReadFull(p.in, magic); err != nil || string(magic) != "!<arch>\n" {
 		return nil, errors.New("it does not begin as one")
@@ -55,7 +62,12 @@ func Open(r io.Reader) (*Package, error) {
 
 func (p *Package) readControl(h *tar.Header, content io.Reader) (done bool, err error) {
 	if h.Name != "/control" {
-		return false, nil
+		if p.ControlFiles != nil && h.Typeflag == tar.TypeReg {
+			var text []byte
+			text, err = io.ReadAll(io.LimitReader(content, maxControlArchive))
+			p.ControlFiles[h.Name[1:]] = string(text)
+		}
+		return false, err
 	}
 	text, err := io.ReadAll(io.LimitReader(content, maxControlFile))
 	for line := range strings.Lines(string(text)) {
@@ -63,7 +75,7 @@ func (p *Package) readControl(h *tar.Header, content io.Reader) (done bool, err 
 			p.Control[key] = strings.TrimSpace(value)
 		}
 	}
-	return true, err
+	return p.ControlFiles == nil, err
 }
 
 // Visit is called with a file of a package. The name in h is absolute and clean.

@@ -156,3 +156,20 @@ func (inv *Inventory) usedDictionaries() map[string]bool {
 	}
 	return used
 }
+
+// Each calls each with the packages of the selected machines. It reads equal lists once.
+func (inv *Inventory) Each(selected func(agent string) bool, each func(*api.Package)) {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	read := map[string]bool{}
+	for agent, l := range inv.lists {
+		if read[l.Digest] || !selected(agent) {
+			continue
+		}
+		read[l.Digest] = true
+		dictionary := inv.dictionaries[l.Dictionary]
+		for i := range l.Packages.below(len(dictionary)) {
+			each(&dictionary[i])
+		}
+	}
+}

@@ -63,7 +63,9 @@ type Config struct {
 	Advisories *advisories.Advisories
 	// Installed returns the newest version of a package that an agent has, or "".
 	Installed func(agent, name, arch string) string
-	Logger    hclog.Logger
+	// OnApproval is called with the newest approved set, once.
+	OnApproval func(*api.PatchSet)
+	Logger     hclog.Logger
 }
 
 // keptSet is an approved set whose files this node helps to keep.
@@ -169,6 +171,9 @@ func (p *PatchSets) refresh() {
 				continue
 			}
 			p.Logger.Info("keeping the files of a patch set", "version", a.Version, "files", len(k.contents))
+			if i == 0 {
+				p.OnApproval(k.set)
+			}
 		}
 		kept = append(kept, k)
 	}

@@ -24,7 +24,8 @@ func newMirrorCommand() *cobra.Command {
 The nodes of a region fetch each package once, from the hosts in the setting
 mirror.origins, and keep it for all machines of the region. The figures start
 when a node starts. SAVED is what the machines would have fetched over the WAN
-without the mirror.`,
+without the mirror. Below the table is what deltas have saved on the links of
+the sites, and why machines have fetched files whole.`,
 		Example: "  redflag mirror\n  redflag mirror origins\n  redflag mirror --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,7 +44,9 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 	var rows [][]string
 	var largest []api.MirrorContent
 	size := func(n int64) string { return api.Bytes(n).String() }
+	var all api.MirrorUsage
 	for _, n := range nodes {
+		all.Add(n.Agents)
 		received := n.Agents.FromPeers + n.Agents.FromNodes
 		rows = append(rows, []string{
 			n.Region, n.Node, strconv.Itoa(n.Contents), size(n.Bytes) + " of " + size(n.Quota), cli.Percent(n.Hits, n.Requests),
@@ -59,6 +62,12 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 		"REGION", "NODE", "CONTENTS", "DISK", "HITS", "FROM WAN", "AGENTS FROM NODE", "AGENTS FROM PEERS", "SAVED",
 	}, rows); err != nil || len(largest) == 0 {
 		return err
+	}
+	if all.Rebuilt > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "\ndeltas saved %s on %s\n", size(all.Saved), cli.Counted(int(all.Rebuilt), "file"))
+	}
+	if why := all.NoDelta.String(); why != "" {
+		fmt.Fprintf(cmd.OutOrStdout(), "\nfetched without a delta: %s\n", why)
 	}
 	slices.SortFunc(largest, func(a, b api.MirrorContent) int { return int(b.Bytes - a.Bytes) })
 	fmt.Fprintln(cmd.OutOrStdout(), "\nlargest contents:")

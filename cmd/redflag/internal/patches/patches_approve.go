@@ -201,11 +201,21 @@ func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview
 		return nil, err
 	}
 	p := &preview{Draft: draft}
-	if a.within > 0 && len(draft.Set.Packages) > 0 {
-		p.Rehearsal, err = of.Rehearse(ctx, draft)
+	if len(draft.Set.Packages) == 0 {
+		return p, nil
 	}
-	return p, err
+	p.Deltas = of.Forecast(ctx, draft, 0) // the nodes make them while the machines rehearse
+	if a.within > 0 {
+		if p.Rehearsal, err = of.Rehearse(ctx, draft); err != nil {
+			return p, err
+		}
+		p.Deltas = of.Forecast(ctx, draft, min(a.within, forecastTime))
+	}
+	return p, nil
 }
+
+// forecastTime is how long a preview waits for deltas after the rehearsal.
+const forecastTime = time.Minute
 
 // waitForRegions waits until the nodes have the files of a set, and warns about files that
 // they cannot get.

@@ -21,6 +21,7 @@ type preview struct {
 	*ceremony.Draft
 
 	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
+	Deltas    []api.DeltaForecast `json:"deltas,omitempty"`
 }
 
 func (p *preview) print(cmd *cobra.Command) error {
@@ -39,6 +40,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	}
 	if len(p.Set.Packages) > 0 {
 		p.printRemovals(cmd.ErrOrStderr())
+		p.printDeltas(cmd.ErrOrStderr())
 	}
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
@@ -70,6 +72,28 @@ func (p *preview) printRemovals(out io.Writer) {
 	}
 	if p.Set.RemoveUnused {
 		fmt.Fprintln(out, "old kernels and packages that only the replaced versions needed will be removed; --keep-unused keeps them")
+	}
+}
+
+// printDeltas shows what a site on a slow or metered link fetches.
+func (p *preview) printDeltas(out io.Writer) {
+	size := int64(0)
+	for _, x := range p.Set.Packages {
+		size += x.Size
+	}
+	for _, f := range p.Deltas {
+		if f == (api.DeltaForecast{Region: f.Region}) {
+			continue
+		}
+		line := fmt.Sprintf("a site in region %s fetches about %s of %s with deltas, for %d of %s",
+			f.Region, api.Bytes(size-f.Saved), api.Bytes(size), f.Deltas, cli.Counted(len(p.Set.Packages), "package"))
+		if f.Pending > 0 {
+			line += fmt.Sprintf("; %d more may follow, whose deltas are not made yet", f.Pending)
+		}
+		if why := f.NoDelta.String(); why != "" {
+			line += "; no delta: " + why
+		}
+		fmt.Fprintln(out, cli.Plain(line))
 	}
 }
 

@@ -247,6 +247,12 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	}
 	fmt.Fprintf(out, "correlation %s\n", r.CorrelationID)
 	fmt.Fprintf(out, "from peers %s, from nodes %s\n", api.Bytes(r.Transfer.FromPeers), cli.FromNodes(r.Transfer))
+	if r.Transfer.Saved > 0 {
+		fmt.Fprintf(out, "deltas and compression saved %s\n", api.Bytes(r.Transfer.Saved))
+	}
+	if why := r.Transfer.NoDelta.String(); why != "" {
+		fmt.Fprintf(out, "files fetched without a delta: %s\n", why)
+	}
 	printPlan(cmd, r)
 	if r.Remaining != nil {
 		fmt.Fprintln(out, remainingText(r))

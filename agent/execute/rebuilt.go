@@ -1,0 +1,113 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"sync"
+
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/internal/telemetry"
+	"redflag/trust"
+)
+
+// Mirror rebuilds packages and layers, and exchanges rebuilt files with the machines of this site.
+type Mirror interface {
+	// Pays returns nil if the machine should rebuild a file in order to save bytes.
+	Pays(size, saving int64, program bool) error
+	// Alone runs a rebuild when no other one runs.
+	Alone(ctx context.Context, rebuild func() error) error
+	// Borrow passes a payload that a neighbour has rebuilt to take.
+	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
+	// Savings returns what deltas have saved since the start.
+	Savings() api.Transfer
+}
+
+// noMirror is the Mirror of a machine that has none.
+type noMirror struct{}
+
+func (noMirror) Pays(int64, int64, bool) error                 { return nil }
+func (noMirror) Alone(_ context.Context, f func() error) error { return f() }
+func (noMirror) Savings() api.Transfer                         { return api.Transfer{} }
+func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
+	return errors.ErrUnsupported
+}
+
+// Rebuilt has the payloads that this machine has rebuilt, for its neighbours. It is safe for concurrent use.
+type Rebuilt struct {
+	contents contentStore
+	coming   sync.Map // by SHA-256
+}
+
+// NewRebuilt returns the rebuilt payloads of the versions in a store.
+func NewRebuilt(store *versions.Store) *Rebuilt {
+	return &Rebuilt{contents: contentStore{versions: store}}
+}
+
+// Rebuilds reports whether the machine is getting a payload as a delta.
+func (r *Rebuilt) Rebuilds(sha256 string) bool {
+	_, ok := r.coming.Load(sha256)
+	return ok
+}
+
+// OpenRebuilt opens a payload that the machine has, but not in the swarm.
+func (r *Rebuilt) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
+	if !api.ValidSHA256(sha256) {
+		return nil, fs.ErrNotExist
+	}
+	if f, err := os.Open(r.contents.path(sha256)); err == nil {
+		return f, nil
+	}
+	store := r.contents.versions
+	installed, _ := store.Installed()
+	for _, in := range installed {
+		cur, _ := store.Current(in.Name)
+		if cur == nil || cur.SHA256 != sha256 || cur.Coding == nil || cur.Coding.Method != api.CodingDelta {
+			continue
+		}
+		// The application may have changed its file, and what it has written is not for the neighbours.
+		f, err := r.contents.openInstalled(cur)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+		return f, nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+// borrow gets the payload of target from a neighbour that has only had a delta, and so is in no swarm for it.
+func (e *Executor) borrow(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool) {
+	r = recordOf(target)
+	if target.Length <= api.SmallContent || e.keep(t, r.SHA256) != nil {
+		return r, false
+	}
+	e.setPhase(t, api.PhaseDownloading)
+	path := e.contents.path(r.SHA256)
+	err := e.withLink(ctx, t, func() error {
+		return e.mirror.Borrow(ctx, api.Content{SHA256: r.SHA256, Size: r.Length}, func(from io.Reader) error {
+			if err := e.makeRoom(t, target, 0); err != nil {
+				return err
+			}
+			return e.contents.write(path+suffixPartial, func(w io.Writer) error { return trust.CopyVerified(w, from, r.Length, r.SHA256) })
+		})
+	})
+	if err == nil {
+		err = durable.Rename(path+suffixPartial, path)
+	}
+	if err != nil {
+		t.log.Debug("payload not copied from a neighbour", telemetry.KeyError, err)
+		return r, false
+	}
+	t.Transfer.Add(api.Transfer{FromPeers: r.Length})
+	t.Transfer.Total, t.Transfer.Done = r.Length, r.Length
+	t.log.Info("payload copied from a neighbour that has rebuilt it", "length", r.Length)
+	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256} // it is stored like a rebuilt one
+	return r, true
+}

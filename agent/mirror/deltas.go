@@ -1,0 +1,262 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/debbase"
+	"redflag/internal/deltaproto"
+	"redflag/internal/rebuild"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
+	"redflag/p2p/plan"
+)
+
+const (
+	// A node may take makeTime, and makeTimePerMB for each MB of a file, to make a delta. Others may be ahead of it.
+	makeTime      = 10 * time.Minute
+	makeTimePerMB = 10 * time.Second
+	// holdTime is how long a node may hold a request for a delta.
+	holdTime = 5 * time.Second
+)
+
+// Why a file is fetched whole.
+var (
+	errOff      = fmt.Errorf("%s is %s", api.SettingAgentDeltas, api.DeltasNever)
+	errFastLink = errors.New("the link is quicker than a rebuild")
+	errNoBase   = errors.New("the nodes lack the earlier version")
+	errNoGain   = errors.New("the delta is too large")
+	errUnable   = errors.New("this machine cannot rebuild the file")
+)
+
+// NoDelta returns the count for a file that is fetched whole because of err.
+func NoDelta(err error) api.NoDelta {
+	switch {
+	case errors.Is(err, errOff):
+		return api.NoDelta{Off: 1}
+	case errors.Is(err, errFastLink):
+		return api.NoDelta{FastLink: 1}
+	case errors.Is(err, errNoBase), errors.Is(err, debbase.ErrChanged):
+		return api.NoDelta{NoBase: 1}
+	case errors.Is(err, errNoGain):
+		return api.NoDelta{NoGain: 1}
+	case errors.Is(err, errUnable):
+		return api.NoDelta{Unable: 1}
+	}
+	return api.NoDelta{Failed: 1}
+}
+
+// base is what this machine has of an earlier version of a file.
+type base struct {
+	// file is a file of the store. With installed it is the package that was installed, and may be zero.
+	file      api.Content
+	installed *debbase.Installed
+}
+
+type baseKey struct{}
+
+// WithBase returns a context in which Open may rebuild content from a delta to an earlier layer that is here.
+func WithBase(ctx context.Context, layer api.Content) context.Context {
+	return context.WithValue(ctx, baseKey{}, &base{file: layer})
+}
+
+// KeepBases makes the mirror keep the files for which isBase returns true longer than others.
+func (m *Mirror) KeepBases(isBase func(sha256 string) bool) { m.isBase.Store(&isBase) }
+
+// expectedSaving returns the bytes that a delta to a file usually saves.
+func expectedSaving(size int64) int64 { return size * 85 / 100 }
+
+// Pays returns nil if this machine should rebuild a file in order to save bytes. program says that the rebuild needs xz or zstd.
+func (m *Mirror) Pays(size, saving int64, program bool) error {
+	perMB := rebuild.TimeWithTokens
+	if program {
+		perMB = rebuild.TimeWithProgram
+	}
+	mode := m.cfg.Limits.Settings().Get(api.SettingAgentDeltas)
+	switch {
+	case mode == api.DeltasNever:
+		return errOff
+	case mode != api.DeltasAlways && !m.cfg.Metered() && float64(saving) < float64(m.cfg.Limits.Speed())/8*perMB.Seconds()*float64(size)/1e6:
+		return errFastLink
+	case !program:
+		return nil
+	}
+	if free, ok := m.cfg.Memory(); ok && free < rebuild.ProgramMemory {
+		return fmt.Errorf("%w: it has %s of memory free", errUnable, api.Bytes(free))
+	}
+	if hasPrograms("xz") != nil && hasPrograms("zstd") != nil {
+		return fmt.Errorf("%w: it has neither xz nor zstd", errUnable)
+	}
+	return nil
+}
+
+func hasPrograms(names ...string) error {
+	for _, name := range names {
+		if _, err := exec.LookPath(name); name != "xz" && name != "zstd" || err != nil {
+			return fmt.Errorf("%w: it lacks the program %.20q", errUnable, name)
+		}
+	}
+	return nil
+}
+
+// Alone runs a rebuild when no other one runs.
+func (m *Mirror) Alone(ctx context.Context, f func() error) error {
+	select {
+	case m.rebuilding <- struct{}{}:
+		defer func() { <-m.rebuilding }()
+		return f()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// scratch returns the path of the file that a rebuild uses.
+func (m *Mirror) scratch() string { return filepath.Join(m.cfg.DataDir, "mirror", "scratch") }
+
+// rebuild gets content as a delta to b. The caller has reserved room for the content.
+func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (err error) {
+	req := deltaproto.Request{Result: c, Base: b.file}
+	if b.installed != nil {
+		if req.Installed, err = b.installed.Check(ctx); err != nil {
+			return err
+		}
+	}
+	node, a, err := m.askForDelta(ctx, &req)
+	if err != nil {
+		return err
+	}
+	if err := m.canApply(c, a, c.Size-a.Delta.Size); err != nil {
+		return err
+	}
+	if !m.Has(a.Delta) { // unless a crash has left it
+		release, err := m.store.Reserve(a.Delta.SHA256, a.Delta.Size)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errUnable, err)
+		}
+		defer release()
+		if _, err := m.fromNode(ctx, a.Delta, p); err != nil {
+			return fmt.Errorf("get the delta: %w", err)
+		}
+	}
+	err = m.Alone(ctx, func() error { return m.apply(ctx, &req, b, a, p) })
+	if ctx.Err() != nil {
+		return err // the next fetch finds the delta
+	}
+	_ = m.store.Remove(a.Delta.SHA256) // or else it is evicted later
+	if rebuild.Wrong(err) || errors.Is(err, contentstore.ErrCorrupt) {
+		req.Failed = true
+		_, _ = m.postDelta(ctx, node, &req) // if this is lost, the next machine reports it
+	}
+	if err == nil {
+		m.count(api.MirrorUsage{Contents: 1, Rebuilt: 1, Saved: c.Size - a.Delta.Size})
+		telemetry.For(ctx, m.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", a.Delta.Size)
+	}
+	return err
+}
+
+// canApply returns an error unless this machine has what a delta needs, and a rebuild is worth a saving.
+func (m *Mirror) canApply(c api.Content, a deltaproto.Answer, saving int64) error {
+	if free := m.cfg.Free(); a.Needs.Scratch > free-c.Size-a.Delta.Size {
+		return fmt.Errorf("%w: the disk has %s free", errUnable, api.Bytes(max(free, 0)))
+	}
+	return cmp.Or(m.Pays(c.Size, saving, len(a.Needs.Programs) > 0), hasPrograms(a.Needs.Programs...))
+}
+
+// apply adds the result of a delta that is here to the store.
+func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, a deltaproto.Answer, p *contentstore.Progress) error {
+	c := req.Result
+	return m.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) (err error) {
+		// The delta has waited for its turn, its download may have shown a fast link, and it may need more than the node said.
+		if a.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size); err != nil {
+			return err
+		}
+		if err := m.canApply(c, a, c.Size); err != nil {
+			return err
+		}
+		from := func(base rebuild.Base) error {
+			return m.add(ctx, c, func(w io.Writer) error { return rebuild.Apply(ctx, counted{w, p}, base, c.Size, patch, m.scratch()) })
+		}
+		if b.installed != nil {
+			err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
+		} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); opening != nil {
+			return fmt.Errorf("%w: %s", debbase.ErrChanged, opening.Error()) // a damaged base says nothing about the delta
+		}
+		if err != nil && !rebuild.Wrong(err) && !errors.Is(err, contentstore.ErrCorrupt) {
+			return fmt.Errorf("%w: %w", errUnable, err)
+		}
+		return err
+	})
+}
+
+// counted is a writer that counts as progress.
+type counted struct {
+	w io.Writer
+	p *contentstore.Progress
+}
+
+// Write implements io.Writer.
+func (c counted) Write(b []byte) (int, error) {
+	c.p.Add(int64(len(b)))
+	return c.w.Write(b)
+}
+
+// askForDelta waits until a node has a delta, and returns the address of that node with its answer. All machines of
+// a region ask the same node about a file, so that each delta is made once.
+func (m *Mirror) askForDelta(ctx context.Context, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, makeTime+makeTimePerMB*time.Duration(req.Result.Size>>20))
+	defer cancel()
+	addrs := map[string]string{}
+	for _, n := range m.cfg.Nodes.Ranked() {
+		if n.Region == m.cfg.Region && !m.paused(n.Addr) {
+			addrs[n.ID] = n.Addr
+		}
+	}
+	err = m.errNoNode()
+	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
+		addr = addrs[id]
+		a, err = m.awaitDelta(ctx, addr, req)
+		if err == nil || ctx.Err() != nil || !m.paused(addr) {
+			break
+		}
+	}
+	a.Delta.Origins = nil
+	switch {
+	case api.CodeOf(err) == api.CodeNotFound || err == nil && a.Outcome == deltaproto.NoBase: // also from a node of an earlier version
+		err = errNoBase
+	case err != nil:
+	case a.Outcome == deltaproto.NoGain:
+		err = errNoGain
+	case a.Outcome != deltaproto.Ready || a.Delta.Validate() != nil || a.Delta.Size >= req.Result.Size:
+		err = errors.New("the node has no usable delta")
+	}
+	return addr, a, err
+}
+
+func (m *Mirror) awaitDelta(ctx context.Context, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
+	for {
+		next := time.Now().Add(time.Second) // a node that does not hold requests must not fill the link with them
+		a, err := m.postDelta(ctx, addr, req)
+		if err != nil || a.Outcome != deltaproto.Pending {
+			return a, err
+		}
+		backoff.Sleep(ctx, time.Until(next))
+	}
+}
+
+func (m *Mirror) postDelta(ctx context.Context, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, holdTime+m.patience())
+	defer cancel()
+	err = api.MemberClient(m.http, "https://"+addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
+	return a, err
+}

@@ -1,0 +1,194 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/url"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/deltaproto"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
+	"redflag/p2p/plan"
+)
+
+// One machine of a site rebuilds a file, and the others copy it from there. A machine that has a base offers to
+// rebuild before it asks its neighbours, so of two that ask at once, at least one sees the other. It withdraws the
+// offer if a neighbour with a higher rank offers too, and begins only when no other offer is open.
+
+// role is the part of a machine in the rebuild of a file.
+type role string
+
+const (
+	roleOffers   role = "offers"
+	roleRebuilds role = "rebuilds"
+	roleLends    role = "lends" // it has a large file that is in no swarm
+)
+
+const (
+	// offerPause is the time between two surveys while offers are open, and offerTime how long they may be.
+	offerPause = 100 * time.Millisecond
+	offerTime  = 4 * neighbourWait
+	// rebuildPause is the time between two questions to a neighbour that rebuilds a file.
+	rebuildPause = 500 * time.Millisecond
+	// A neighbour may take rebuildTime, and rebuildTimePerMB for each MB, to rebuild a file after those before it.
+	rebuildTime      = 30 * time.Minute
+	rebuildTimePerMB = 30 * time.Second
+)
+
+// inSite gets content without a download of the whole file by this machine: from a neighbour, or as a delta.
+func (m *Mirror) inSite(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, ok bool) {
+	b, _ := ctx.Value(baseKey{}).(*base)
+	var whyWhole error
+	if c.Size < deltaproto.LeastSize {
+		b = nil
+	} else if b != nil {
+		whyWhole = m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil)
+	}
+	able := b != nil && whyWhole == nil
+	s := m.elect(ctx, c, able, func(addr string) error {
+		return m.add(ctx, c, func(w io.Writer) error {
+			return m.copyFrom(ctx, addr, c, func(r io.Reader) error { _, err := io.Copy(counted{w, p}, r); return err })
+		})
+	})
+	if s.role == roleLends {
+		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+		return s.holder, true
+	}
+	if s.holder != "" {
+		if from, ok = m.fromNeighbour(ctx, c, s, p); ok || c.Size > api.SmallContent {
+			return from, ok // the swarm has large content
+		}
+	}
+	if able {
+		whyWhole = m.rebuild(ctx, c, b, p)
+		if m.roles.Delete(c.SHA256); whyWhole == nil {
+			return "delta", true
+		}
+	}
+	if whyWhole != nil && ctx.Err() == nil {
+		telemetry.For(ctx, m.log).Info("fetching the whole file", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, whyWhole)
+		m.count(api.MirrorUsage{NoDelta: NoDelta(whyWhole)})
+	}
+	if s.holder != "" {
+		return "", false
+	}
+	return m.fromNeighbour(ctx, c, s, p)
+}
+
+// elect waits while a neighbour rebuilds content, and calls take with the address of one that lends it. It returns
+// the last survey, which has the role roleLends only if take has succeeded. If that has no holder and this machine
+// is able, it has the role roleRebuilds, which the caller must delete.
+func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(addr string) error) (s survey) {
+	var skip []string
+	offers, offersEnd := able, time.Now().Add(offerTime)
+	waitEnds := time.Now().Add(rebuildTime + rebuildTimePerMB*time.Duration(c.Size>>20))
+	for ctx.Err() == nil {
+		if offers {
+			m.roles.Store(c.SHA256, roleOffers)
+		}
+		s = m.survey(ctx, c, skip)
+		settled := s.holder == "" && (len(s.offering) == 0 || time.Now().After(offersEnd))
+		if settled && offers {
+			m.roles.Store(c.SHA256, roleRebuilds)
+			return s
+		}
+		if offers = able && s.holder == "" && (settled || plan.Keeper(c.SHA256, append(s.offering, m.cfg.ID)) == m.cfg.ID); !offers {
+			m.roles.Delete(c.SHA256)
+		}
+		switch {
+		case settled && !able, s.holder != "" && s.role == "":
+			return s
+		case s.holder == "":
+			backoff.Sleep(ctx, offerPause)
+		case s.role == roleRebuilds && time.Now().Before(waitEnds):
+			m.awaitRebuild(ctx, s.addrs[s.holder], c, waitEnds)
+			offersEnd = time.Now().Add(offerTime)
+		case s.role == roleLends && take(s.addrs[s.holder]) == nil:
+			return s
+		default:
+			skip = append(skip, s.holder)
+		}
+	}
+	m.roles.Delete(c.SHA256)
+	return survey{}
+}
+
+// awaitRebuild returns when a neighbour no longer rebuilds content, or at a time.
+func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, until time.Time) {
+	for ctx.Err() == nil && time.Now().Before(until) {
+		backoff.Sleep(ctx, rebuildPause)
+		if h, err := m.ask(ctx, addr, c); err != nil || h.Role != roleRebuilds {
+			return
+		}
+	}
+}
+
+// copyFrom passes a large file that a neighbour lends to take, which must verify it.
+func (m *Mirror) copyFrom(ctx context.Context, addr string, c api.Content, take func(io.Reader) error) error {
+	path := contentstore.PathContents + "/" + c.SHA256
+	if c.Restricted() {
+		proof, err := m.proofFor(ctx, c)
+		if err != nil {
+			return err
+		}
+		path += "?" + url.Values{paramProof: {proof}}.Encode()
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
+	defer watch.Stop()
+	return m.neighbour(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+		return take(io.TeeReader(io.LimitReader(body, c.Size+1), resets{watch}))
+	})
+}
+
+// lendPatience is how long a neighbour may send nothing of a large file, which it may have to read first.
+const lendPatience = time.Minute
+
+// resets is a writer that keeps a timer from firing.
+type resets struct{ timer *time.Timer }
+
+// Write implements io.Writer.
+func (r resets) Write(b []byte) (int, error) {
+	r.timer.Reset(lendPatience)
+	return len(b), nil
+}
+
+// proofFor returns the info hash of a layer, which a node tells only those who may have the layer.
+func (m *Mirror) proofFor(ctx context.Context, c api.Content) (string, error) {
+	err := m.errNoNode()
+	for _, n := range m.cfg.Nodes.Ranked() {
+		if n.Region != m.cfg.Region || m.paused(n.Addr) {
+			continue
+		}
+		var state api.ContentState
+		if state, err = contentstore.Await(ctx, api.MemberClient(m.http, "https://"+n.Addr), c, m.patience(), func(int64) {}); err == nil {
+			return state.InfoHash, nil
+		}
+	}
+	return "", err
+}
+
+// Payloads has the payloads that a machine has rebuilt from deltas. No swarm has these, because a swarm
+// carries the compressed payload.
+type Payloads interface {
+	// Rebuilds reports whether the machine is getting a payload as a delta.
+	Rebuilds(sha256 string) bool
+	// OpenRebuilt opens a payload. The caller closes it.
+	OpenRebuilt(sha256 string) (io.ReadCloser, error)
+}
+
+var errNotLent = errors.New("no neighbour has rebuilt the payload")
+
+// Borrow passes a payload that a neighbour has rebuilt to take, which must verify it. It waits for a
+// neighbour that is rebuilding it.
+func (m *Mirror) Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error {
+	if m.elect(ctx, payload, false, func(addr string) error { return m.copyFrom(ctx, addr, payload, take) }).role != roleLends {
+		return errNotLent
+	}
+	return nil
+}

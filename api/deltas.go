@@ -1,0 +1,81 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+)
+
+// The values of SettingAgentDeltas.
+const (
+	DeltasAuto   = "auto"
+	DeltasAlways = "always"
+	DeltasNever  = "never"
+)
+
+func checkDeltas(value string) error {
+	if value != DeltasAuto && value != DeltasAlways && value != DeltasNever {
+		return Errorf(CodeInvalid, "%.20q is not auto, always or never", value)
+	}
+	return nil
+}
+
+// NoDelta counts the packages and layers that machines fetched whole although they had an earlier version, by reason.
+type NoDelta struct {
+	// Off counts those of machines where SettingAgentDeltas is DeltasNever.
+	Off int64 `json:"off,omitempty" cbor:"1,keyasint,omitempty"`
+	// FastLink counts those that were quicker to download than to rebuild.
+	FastLink int64 `json:"fast_link,omitempty" cbor:"2,keyasint,omitempty"`
+	// NoBase counts those whose earlier version the nodes lack, or that has changed on the machine.
+	NoBase int64 `json:"no_base,omitempty" cbor:"3,keyasint,omitempty"`
+	// NoGain counts those whose delta is too large.
+	NoGain int64 `json:"no_gain,omitempty" cbor:"4,keyasint,omitempty"`
+	// Unable counts those for which the machine lacked a program, memory, disk space or time.
+	Unable int64 `json:"unable,omitempty" cbor:"5,keyasint,omitempty"`
+	// Failed counts those whose delta did not arrive, or has not given the file on some machine.
+	Failed int64 `json:"failed,omitempty" cbor:"6,keyasint,omitempty"`
+}
+
+// Counts returns the addresses of the counts, in the order of the fields.
+func (n *NoDelta) Counts() [6]*int64 {
+	return [...]*int64{&n.Off, &n.FastLink, &n.NoBase, &n.NoGain, &n.Unable, &n.Failed}
+}
+
+func (n *NoDelta) add(other NoDelta, sign int64) {
+	for i, count := range other.Counts() {
+		*n.Counts()[i] += sign * *count
+	}
+}
+
+// String lists the reasons with their counts; "" for none.
+func (n NoDelta) String() string {
+	reasons := [...]string{
+		"agent.deltas is never", "the link is quicker", "the earlier version is missing or changed", "too much has changed",
+		"the machine lacks xz, zstd, memory or disk space", "a delta failed",
+	}
+	var list []string
+	for i, count := range n.Counts() {
+		if *count != 0 {
+			list = append(list, fmt.Sprintf("%s (%d)", reasons[i], *count))
+		}
+	}
+	return strings.Join(list, "; ")
+}
+
+// DeltaForecast says what a machine of a region fetches for the packages of a patch set, if it needs all of them
+// and uses deltas. Where machines have different earlier versions, the largest delta counts.
+type DeltaForecast struct {
+	Region string `json:"region"`
+	// Deltas counts the packages that have a delta, and Saved the bytes by which the deltas are shorter.
+	Deltas int   `json:"deltas"`
+	Saved  int64 `json:"saved"`
+	// Pending counts the packages whose deltas are not made yet.
+	Pending int `json:"pending"`
+	// NoDelta counts the other packages of which machines have an earlier version.
+	NoDelta NoDelta `json:"no_delta,omitzero"`
+}
+
+// Add adds the counts of other to f.
+func (f *DeltaForecast) Add(other DeltaForecast) {
+	f.Deltas, f.Saved, f.Pending = f.Deltas+other.Deltas, f.Saved+other.Saved, f.Pending+other.Pending
+	f.NoDelta.add(other.NoDelta, 1)
+}

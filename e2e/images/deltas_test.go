@@ -1,0 +1,108 @@
+//go:build linux
+
+package images
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/images"
+	"redflag/agent/local"
+	"redflag/agent/mirror"
+	"redflag/api"
+	"redflag/e2e/harness"
+	"redflag/internal/deltaproto"
+	"redflag/trust/pki"
+)
+
+const rebuilt = "content rebuilt from a delta"
+
+func layerOf(t *testing.T, version string) []byte {
+	t.Helper()
+	return harness.Gzip(t, harness.Tar(t, harness.Edition(t, version, 4<<20)))
+}
+
+func TestPodmanPullsARebuiltLayer(t *testing.T) {
+	t.Parallel()
+	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	m := harness.NewMesh(t)
+	m.Found()
+	m.Run("settings", "set", "agent.deltas=always", "mirror.origins="+r.Host)
+	m.Agent("a1", "eu", m.First)
+	addr := harness.FreeAddr(t)
+	c := harness.NewImageClient(t, nil, m.Path("a1"), addr, r.Host)
+	m.AwaitEngineAddress(nil, addr)
+	for _, version := range []string{"1", "2.0"} {
+		digest := r.PushLayers("app:"+version, layerOf(t, version))
+		require.Equal(t, digest, pullWithPodman(t, c.Conf, r.Host+"/app@"+digest))
+	}
+	require.Contains(t, m.Log("a1"), rebuilt)
+
+	// A prefetch, whose rollout says what it has saved.
+	digest := r.PushLayers("app:3", layerOf(t, "3.0.0"))
+	m.Run("images", "prefetch", r.Host+"/app@"+digest, "--to", "all")
+	var made []harness.Rollout
+	m.RunJSON(&made, "rollout", "list")
+	m.AwaitRollout(made[0].ID)
+	require.Contains(t, m.Run("rollout", "show", made[0].ID), "deltas and compression saved 1.")
+}
+
+// One machine rebuilds a private layer. A neighbour gets it from there if it has credentials too.
+func TestRebuiltLayersStayPrivate(t *testing.T) {
+	t.Parallel()
+	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	registry := tokenGuarded(t, r)
+	m := harness.NewMesh(t)
+	m.Found()
+	m.Run("settings", "set", "agent.deltas=always", "mirror.origins="+registry)
+	login := m.Path("auth.json")
+	require.NoError(t, os.WriteFile(login, []byte(`{"auths":{"`+registry+`":{"auth":"b3duZXI6c2VjcmV0"}}}`), 0o600)) // owner:secret
+	machine := func(id string) harness.ImageClient {
+		m.Agent(id, "eu", m.First)
+		m.Run("agents", "label", id, "site=shop")
+		addr := harness.FreeAddr(t)
+		c := harness.NewImageClient(t, nil, m.Path(id), addr, registry)
+		require.NoError(t, os.WriteFile(images.CredentialsFile(m.Path(id)), []byte(login), 0o600))
+		m.AwaitEngineAddress(nil, addr)
+		return c
+	}
+	a1, a2 := machine("a1"), machine("a2")
+	r.Push("other:1", 1000)
+	require.NoError(t, a2.Pull(t.Context(), registry+"/other:1"), "from now on it listens for neighbours")
+	var layers []api.Content
+	for _, version := range []string{"1", "2.0"} {
+		layer := layerOf(t, version)
+		r.PushLayers("app:"+version, layer)
+		require.NoError(t, a1.Pull(t.Context(), registry+"/app:"+version))
+		sum := fmt.Sprintf("%x", sha256.Sum256(layer))
+		o := api.ImageObject{Registry: registry, Repository: "app", Kind: api.ImageBlobs, Reference: "sha256:" + sum}
+		layers = append(layers, api.Content{SHA256: sum, Size: int64(len(layer)), Origins: []string{o.URL()}})
+	}
+	require.Contains(t, m.Log("a1"), rebuilt)
+
+	// A machine that knows both digests, but has no credentials.
+	m.Agent("a3", "eu", m.First)
+	m.Run("agents", "label", "a3", "site=shop")
+	stranger := local.New(mirror.Socket(m.Path("a3")))
+	m.Eventually("the agent listens", func() bool { _, err := stranger.Limit(t.Context()); return err == nil })
+	creds := harness.Must(pki.LoadCredentials(m.Path("a3", "identity")))
+	node := api.MemberClient(&http.Client{Transport: &http.Transport{TLSClientConfig: creds.NodeClientTLS(pki.ALPNHTTP)}}, "https://"+m.First.Runtime.Mesh)
+	for _, origins := range [][]string{layers[1].Origins, nil} {
+		req := deltaproto.Request{Base: layers[0], Result: layers[1]}
+		req.Result.Origins = origins
+		require.Error(t, stranger.Get(t.Context(), req.Result, m.Path("stolen"), func(int64) {}))
+		require.Equal(t, api.CodeNotFound, api.CodeOf(node.Do(t.Context(), http.MethodPost, deltaproto.Path, req, nil)))
+	}
+
+	require.NoError(t, a2.Pull(t.Context(), registry+"/app:2.0"))
+	require.True(t, slices.ContainsFunc(strings.Split(m.Log("a2"), "\n"), func(line string) bool {
+		return strings.Contains(line, layers[1].SHA256) && strings.Contains(line, `"from":"a1"`)
+	}), m.Log("a2"))
+}

@@ -1,0 +1,133 @@
+package rebuild
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/ulikunitz/xz"
+
+	"redflag/internal/gziptokens"
+)
+
+// coder is a way in which a part of a file was compressed.
+type coder struct {
+	// matches recognises the coder by the first bytes of its output. For a program that is a guess: xz -6e, for
+	// example, begins like xz -6.
+	matches func(head []byte) bool
+	flatten func(dst io.Writer, src io.Reader) error
+	// command compresses the flat form; "" for the token form of gzip.
+	command string
+	// inArchives says that files within an archive are flattened too. Most of those come from unknown programs,
+	// and one wrong guess spoils the whole delta.
+	inArchives bool
+}
+
+// headLength is how many bytes identify a coder.
+const headLength = 40
+
+// Values in the headers of xz and zstd.
+const (
+	xzCRC32, xzCRC64   = 0x01, 0x04
+	xzDict1M, xzDict8M = 0x10, 0x16
+
+	zstdChecked, zstdUnchecked = 0x04, 0x00
+	zstdWindow2M, zstdWindow8M = 0x58, 0x68
+)
+
+// coders are numbered by their position, so new ones are appended.
+var coders = []coder{
+	{func(head []byte) bool { return bytes.HasPrefix(head, []byte("\x1f\x8b\x08")) }, gziptokens.Encode, "", true},
+	// dpkg-deb. With several threads, however many, xz divides its output into blocks.
+	{xzWith(xzCRC64, xzDict8M, true), unxz, "xz -6 -T2", false},
+	{xzWith(xzCRC64, xzDict8M, false), unxz, "xz -6 -T1", false},
+	// Modules of Linux.
+	{xzWith(xzCRC32, xzDict1M, true), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T2", true},
+	{xzWith(xzCRC32, xzDict1M, false), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T1", true},
+	// dpkg-deb -Zzstd.
+	{zstdWith(zstdChecked, zstdWindow8M), unzstd, "zstd -19 -T1", false},
+	{zstdWith(zstdChecked, zstdWindow2M), unzstd, "zstd -3 -T1", false},
+	// rpmbuild.
+	{zstdWith(zstdUnchecked, zstdWindow8M), unzstd, "zstd -19 --single-thread --no-check", false},
+	{zstdWith(zstdUnchecked, zstdWindow2M), unzstd, "zstd -3 --single-thread --no-check", false},
+}
+
+// xzWith recognises xz with a check and a dictionary, and only the filter LZMA2. The header of a block has the
+// sizes of the block if xz ran with threads.
+func xzWith(check, dict byte, threads bool) func([]byte) bool {
+	const blockFlags, withSizes = 13, 0xc0
+	return func(head []byte) bool {
+		if len(head) < headLength || !bytes.HasPrefix(head, []byte{0xfd, '7', 'z', 'X', 'Z', 0, 0, check}) {
+			return false
+		}
+		flags, rest := byte(0), head[blockFlags+1:]
+		if threads {
+			flags = withSizes
+			for range 2 {
+				_, n := binary.Uvarint(rest)
+				rest = rest[max(n, 0):]
+			}
+		}
+		return head[blockFlags] == flags && bytes.HasPrefix(rest, []byte{0x21, 1, dict})
+	}
+}
+
+func zstdWith(flags, window byte) func([]byte) bool {
+	return func(head []byte) bool { return bytes.HasPrefix(head, []byte{0x28, 0xb5, 0x2f, 0xfd, flags, window}) }
+}
+
+func unxz(dst io.Writer, src io.Reader) error {
+	r, err := xz.ReaderConfig{DictCap: 8 << 20, SingleStream: true}.NewReader(src)
+	if err == nil {
+		_, err = io.Copy(dst, r)
+	}
+	return err
+}
+
+func unzstd(dst io.Writer, src io.Reader) error {
+	r, err := zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(8<<20))
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	_, err = io.Copy(dst, r)
+	return err
+}
+
+// program returns the name of the coder's program, or "".
+func (c *coder) program() string {
+	name, _, _ := strings.Cut(c.command, " ")
+	return name
+}
+
+// run compresses what fill writes with the coder's program.
+func (c *coder) run(ctx context.Context, dst io.Writer, fill func(io.Writer) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	argv := strings.Fields(c.command)
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // from the list above
+	cmd.Env, cmd.Stdout = []string{}, dst                 // XZ_OPT and the like would change the output
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	if err := start(cmd); err != nil {
+		return fmt.Errorf("%w: %w", ErrProgram, err)
+	}
+	input := &bounded{ctx: ctx, w: in, left: 1 << 62}
+	if err := fill(input); err != nil && input.err == nil {
+		cancel()
+		_ = cmd.Wait()
+		return err
+	}
+	if err := errors.Join(input.err, in.Close(), cmd.Wait()); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrProgram, argv[0], err)
+	}
+	return nil
+}

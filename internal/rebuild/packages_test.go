@@ -1,0 +1,138 @@
+package rebuild_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/internal/rebuild"
+	"redflag/internal/tier"
+	"redflag/payload/delta"
+)
+
+func piped(tb testing.TB, in []byte, argv ...string) []byte {
+	tb.Helper()
+	tier.Programs(tb, argv[0])
+	cmd := exec.CommandContext(tb.Context(), argv[0], argv[1:]...)
+	cmd.Stdin = bytes.NewReader(in)
+	out, err := cmd.Output()
+	require.NoError(tb, err)
+	return out
+}
+
+func section(b []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(b), 0, int64(len(b)))
+}
+
+// packed runs a script in a directory with the files of a package below root, and returns the file out.
+func packed(tb testing.TB, program []byte, script string) []byte {
+	tb.Helper()
+	dir := tb.TempDir()
+	for name, content := range map[string][]byte{
+		"root/DEBIAN/control":     []byte("Package: p\nVersion: 1\nArchitecture: all\nMaintainer: nobody <nobody@example.invalid>\nDescription: a test\n"),
+		"root/usr/program":        program[:len(program)/2],
+		"root/usr/changelog.gz":   gzipped(tb, program[:len(program)/4]),
+		"root/usr/cut.gz":         gzipped(tb, program[:9000])[:999],
+		"root/usr/module.ko.xz":   piped(tb, program[1000:], "xz", "--check=crc32", "--lzma2=dict=1MiB", "-T1"),
+		"root/usr/threaded.ko.xz": piped(tb, program[:len(program)/8], "xz", "--check=crc32", "--lzma2=dict=1MiB", "-T4"),
+		"root/usr/by-somebody.xz": piped(tb, program[:999], "xz", "-6e"),
+		"p.spec":                  []byte("Name: p\nVersion: 1\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\n%description\n%install\ncp " + dir + "/root/usr/program %{buildroot}\n%files\n/program\n"),
+	} {
+		require.NoError(tb, errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), content, 0o644)))
+	}
+	cmd := exec.CommandContext(tb.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(tb, err, "%s", out)
+	b, err := os.ReadFile(filepath.Join(dir, "out"))
+	require.NoError(tb, err)
+	return b
+}
+
+const dpkgDeb = "dpkg-deb --root-owner-group %s --build root out"
+
+func TestPackagesGetSmallDeltas(t *testing.T) {
+	const rpmbuild = `rpmbuild --quiet -bb -D "_topdir $PWD" -D "_binary_payload %s" -D "__os_install_post %%{nil}" p.spec; mv RPMS/*/*.rpm out`
+	old, fresh := versions(t, 600_000)
+	for name, tc := range map[string]struct{ script, programs string }{
+		"deb, xz":      {fmt.Sprintf(dpkgDeb, "-Zxz"), "xz"},
+		"deb, zstd":    {fmt.Sprintf(dpkgDeb, "-Zzstd"), "zstd xz"},
+		"deb, zstd 19": {fmt.Sprintf(dpkgDeb, "-Zzstd -z19"), "zstd xz"},
+		"rpm, zstd 19": {fmt.Sprintf(rpmbuild, "w19.zstdio"), "zstd"},
+		"rpm, zstd 3":  {fmt.Sprintf(rpmbuild, "w3.zstdio"), "zstd"},
+		"rpm, gzip":    {fmt.Sprintf(rpmbuild, "w9.gzdio"), ""},
+		"tar, xz":      {"tar -c root | xz -T1 >out", "xz"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			tier.Programs(t, append(strings.Fields(tc.programs), strings.Fields(tc.script)[0])...)
+			base, result := packed(t, old, tc.script), packed(t, fresh, tc.script)
+			d := made(t, base, result) // it has applied the delta too
+			require.Less(t, len(d), len(result)/8)
+			needs, err := rebuild.ReadNeeds(bytes.NewReader(d), int64(len(result)))
+			require.NoError(t, err)
+			require.ElementsMatch(t, strings.Fields(tc.programs), needs.Programs)
+			got, err := applied(t.Context(), t, filepath.Join(t.TempDir(), "scratch"), base, len(result), d)
+			require.NoError(t, err)
+			require.True(t, bytes.Equal(result, got))
+		})
+	}
+}
+
+// A missing program is trouble of the machine. A recipe beyond the limits is a wrong delta.
+func TestRecipesAreLimited(t *testing.T) {
+	old, fresh := versions(t, 100_000)
+	base, result, scratch := piped(t, old, "xz", "-T2"), piped(t, fresh, "xz", "-T2"), filepath.Join(t.TempDir(), "scratch")
+	d := made(t, base, result)
+
+	_, err := applied(t.Context(), t, scratch, base, len(result)/2, d)
+	require.True(t, rebuild.Wrong(err), "%v", err)
+	for name, recipe := range map[string]string{
+		"an unknown coder":        "\x00\x09\x01\x00\x63\x09\x00",
+		"a part beyond the end":   "\x00\x09\x01\x01\x01\x09\x00",
+		"three programs in a row": "\x00\x09\x01\x00\x01\x09\x01\x00\x01\x09\x01\x00\x01\x09\x00",
+		"too many parts":          "\x00\x09\x81\x80\x04",
+	} {
+		_, err = rebuild.ReadNeeds(strings.NewReader("RFR1"+recipe), 100)
+		require.ErrorIs(t, err, delta.ErrFormat, name)
+		require.ErrorContains(t, err, "limit", name)
+	}
+
+	t.Setenv("PATH", "")
+	_, err = applied(t.Context(), t, scratch, base, len(result), d)
+	require.ErrorIs(t, err, rebuild.ErrProgram)
+	require.False(t, rebuild.Wrong(err))
+}
+
+// FuzzMake checks that any file can be flattened, and that it comes back unless a program would have to run.
+func FuzzMake(f *testing.F) {
+	old, _ := versions(f, 3000)
+	member := gzipped(f, old)
+	f.Add(member)
+	f.Add(slices.Concat(fmt.Appendf(nil, "!<arch>\n%-48s%-10d`\n", "data.tar.gz", len(member)), member))
+	f.Add(slices.Concat([]byte("\xed\xab\xee\xdb"), make([]byte, 92+32), member))
+	f.Setenv("PATH", "")
+	dir := f.TempDir()
+	f.Fuzz(func(t *testing.T, file []byte) {
+		path, base := filepath.Join(dir, "delta"), rebuild.File(section(member))
+		needs, err := rebuild.Make(t.Context(), path, base, section(file), 1)
+		require.NoError(t, err)
+		if len(needs.Programs) > 0 {
+			return
+		}
+		d, err := os.ReadFile(path)
+		require.NoError(t, err)
+		var got bytes.Buffer
+		require.NoError(t, rebuild.Apply(t.Context(), &got, base, int64(len(file)), bytes.NewReader(d), filepath.Join(dir, "scratch")))
+		require.True(t, bytes.Equal(file, got.Bytes()))
+	})
+}

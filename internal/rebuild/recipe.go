@@ -1,0 +1,137 @@
+package rebuild
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+
+	"redflag/payload/delta"
+)
+
+// recipe is what a delta says before its patch.
+type recipe struct {
+	base, result int64 // lengths of the flat forms
+	parts        []part
+}
+
+// part is a compressed part of a file.
+type part struct {
+	at, length int64 // in the flat file
+	coder      int
+	parts      []part
+}
+
+// Needs is what a machine must have to apply a delta.
+type Needs struct {
+	// Programs must be in its PATH, and take up to ProgramMemory.
+	Programs []string `json:"programs,omitempty"`
+	// Scratch is the disk space in bytes, in addition to the delta and its result.
+	Scratch int64 `json:"scratch,omitempty"`
+}
+
+// ReadNeeds reads the beginning of a delta whose result has this length.
+func ReadNeeds(src io.Reader, length int64) (Needs, error) {
+	patch := bufio.NewReader(src)
+	if !hasRecipe(patch) {
+		return Needs{}, nil
+	}
+	r, err := readRecipe(patch, length)
+	return r.needs(), err
+}
+
+func (r *recipe) needs() Needs { return Needs{Programs: programsOf(nil, r.parts), Scratch: r.base} }
+
+func programsOf(names []string, parts []part) []string {
+	for _, p := range parts {
+		if name := coders[p.coder].program(); name != "" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+		names = programsOf(names, p.parts)
+	}
+	return names
+}
+
+func (r *recipe) encode() []byte {
+	return appendParts(appendNumbers([]byte(magic), r.base, r.result), r.parts, 0)
+}
+
+func appendParts(b []byte, parts []part, at int64) []byte {
+	b = appendNumbers(b, int64(len(parts)))
+	for _, p := range parts {
+		b = appendParts(appendNumbers(b, p.at-at, int64(p.coder), p.length), p.parts, p.at)
+		at = p.at + p.length
+	}
+	return b
+}
+
+func appendNumbers(b []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+func hasRecipe(patch *bufio.Reader) bool {
+	head, _ := patch.Peek(len(magic)) // a shorter file has none
+	return string(head) == magic
+}
+
+// readRecipe reads the recipe for a file of this length.
+func readRecipe(src *bufio.Reader, length int64) (recipe, error) {
+	if !hasRecipe(src) {
+		return recipe{}, delta.ErrFormat
+	}
+	_, _ = src.Discard(len(magic))
+	in := &recipeReader{src: src, partsLeft: maxParts}
+	r := recipe{base: in.number(1 << 50), result: in.number(mostFlat(length))}
+	r.parts = in.parts(0, r.result, maxDepth)
+	if in.err != nil {
+		return recipe{}, fmt.Errorf("%w: %w", delta.ErrFormat, in.err)
+	}
+	return r, nil
+}
+
+// recipeReader keeps its first error, and reads zeros after it.
+type recipeReader struct {
+	src       io.ByteReader
+	partsLeft int64
+	err       error
+}
+
+func (in *recipeReader) number(most int64) int64 {
+	if in.err != nil {
+		return 0
+	}
+	n, err := binary.ReadUvarint(in.src)
+	if err == nil && n > uint64(most) {
+		err = fmt.Errorf("its recipe has %d where the limit is %d", n, most)
+	}
+	if in.err = err; err != nil {
+		return 0
+	}
+	return int64(n)
+}
+
+// parts reads the parts between two offsets, which may be nested depth deep.
+func (in *recipeReader) parts(at, end int64, depth int) (parts []part) {
+	most := in.partsLeft
+	if depth == 0 {
+		most = 0
+	}
+	count := in.number(most)
+	in.partsLeft -= count
+	for range count {
+		p := part{at: at + in.number(end-at), coder: int(in.number(int64(len(coders) - 1)))}
+		p.length = in.number(end - p.at)
+		at = p.at + p.length
+		within := depth - 1
+		if coders[p.coder].command == "" {
+			within = 0 // tokens are no archive
+		}
+		p.parts = in.parts(p.at, at, within)
+		parts = append(parts, p)
+	}
+	return parts
+}

@@ -1,0 +1,235 @@
+package deltas
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/debbase"
+	"redflag/internal/deltaproto"
+	"redflag/internal/sources"
+	"redflag/internal/sources/pkgversion"
+	"redflag/internal/telemetry"
+	"redflag/node/nodes"
+)
+
+const (
+	pathForecast = "/v1/mesh/deltas/forecast"
+	// maxEarlier is the number of earlier versions of a package from which deltas are made ahead, the newest first.
+	maxEarlier = 3
+	// aheadLife is how long the outcomes of work ahead are remembered.
+	aheadLife = time.Hour
+)
+
+// ahead is the work on patch sets that no machine has requested yet.
+type ahead struct {
+	running sync.Mutex // held while a set is worked on
+
+	mu    sync.Mutex
+	pairs map[pair]outcome
+}
+
+// pair is a package of a patch set, by its SHA-256, and an earlier version that machines have.
+type pair struct {
+	result string
+	base   debbase.Package
+}
+
+type outcome struct {
+	deltaproto.Answer
+	at time.Time
+}
+
+// Prepare starts to make the deltas for an approved patch set.
+func (d *Deltas) Prepare(set *api.PatchSet) { d.forecast(set, true) }
+
+// Forecast starts to make the deltas for a patch set in all regions, and says how far they are.
+func (d *Deltas) Forecast(r *http.Request, set api.PatchSet) (any, error) {
+	if err := set.Validate(); err != nil {
+		return nil, err
+	}
+	all := []api.DeltaForecast{d.forecast(&set, false)}
+	for _, a := range nodes.Ask[api.DeltaForecast](r.Context(), d.cfg.Nodes, nodes.Request{Path: pathForecast, Body: set, Within: requestWait}) {
+		if i := slices.IndexFunc(all, func(f api.DeltaForecast) bool { return f.Region == a.Value.Region }); i >= 0 {
+			all[i].Add(a.Value)
+		} else {
+			all = append(all, a.Value)
+		}
+	}
+	slices.SortFunc(all, func(a, b api.DeltaForecast) int { return cmp.Compare(a.Region, b.Region) })
+	return all, nil
+}
+
+// MeshForecast is Forecast for the packages for which this node is responsible.
+func (d *Deltas) MeshForecast(_ *http.Request, set api.PatchSet) (any, error) {
+	if err := set.Validate(); err != nil {
+		return nil, err
+	}
+	return d.forecast(&set, false), nil
+}
+
+// forecast sums up this node's deltas for a set, and starts to make the missing ones. For a set that is not approved,
+// that needs leave to fetch packages which machines may never want.
+func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
+	start := approved || !d.thrifty() && d.cfg.Replica.Settings().Bool(api.SettingChangelogs)
+	out, earlier := api.DeltaForecast{Region: d.cfg.Replica.Region}, d.earlierVersions()
+	var missing []pair
+	d.ahead.mu.Lock()
+	defer d.ahead.mu.Unlock()
+	maps.DeleteFunc(d.ahead.pairs, func(_ pair, o outcome) bool { return o.Outcome != deltaproto.Pending && time.Since(o.at) > aheadLife })
+	for _, p := range set.Packages {
+		if p.Size < deltaproto.LeastSize || !d.cfg.Mirror.Responsible(p.Content) {
+			continue
+		}
+		var answers []deltaproto.Answer
+		for _, base := range earlier(p) {
+			o, ok := d.ahead.pairs[pair{p.SHA256, base}]
+			if !ok {
+				if o.Outcome = deltaproto.Pending; start {
+					d.ahead.pairs[pair{p.SHA256, base}], missing = o, append(missing, pair{p.SHA256, base})
+				}
+			}
+			answers = append(answers, o.Answer)
+		}
+		count(&out, p.Size, answers)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(missing) > 0 && d.ctx.Err() == nil {
+		d.work.Go(func() { d.makeAhead(d.ctx, set, missing) })
+	}
+	return out
+}
+
+// count adds a package with the answers for its earlier versions to a forecast.
+func count(f *api.DeltaForecast, size int64, answers []deltaproto.Answer) {
+	has := func(o deltaproto.Outcome) bool {
+		return slices.ContainsFunc(answers, func(a deltaproto.Answer) bool { return a.Outcome == o })
+	}
+	switch {
+	case has(deltaproto.Pending):
+		f.Pending++
+	case has(deltaproto.Ready):
+		f.Deltas++
+		f.Saved += size - slices.MaxFunc(answers, func(a, b deltaproto.Answer) int { return cmp.Compare(a.Delta.Size, b.Delta.Size) }).Delta.Size
+	case has(deltaproto.NoGain):
+		f.NoDelta.NoGain++
+	case has(deltaproto.Failed):
+		f.NoDelta.Failed++
+	case has(deltaproto.NoBase):
+		f.NoDelta.NoBase++
+	}
+}
+
+// earlierVersions returns a function that lists the installed versions from which machines would get to a package.
+func (d *Deltas) earlierVersions() func(api.PatchPackage) []debbase.Package {
+	families := map[[2]string][]debbase.Package{}
+	for p := range d.installed() {
+		key := [2]string{debbase.Family(p.Name), p.Arch}
+		families[key] = append(families[key], p)
+	}
+	return func(p api.PatchPackage) []debbase.Package {
+		all := slices.DeleteFunc(slices.Clone(families[[2]string{debbase.Family(p.Name), p.Arch}]), func(old debbase.Package) bool {
+			return !pkgversion.Debian(old.Version, p.Version)
+		})
+		slices.SortFunc(all, debbase.NewestFirst)
+		return all[:min(len(all), maxEarlier)]
+	}
+}
+
+// makeAhead makes deltas one after the other, so that those which machines request get their turn in between.
+func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair) {
+	d.ahead.running.Lock()
+	defer d.ahead.running.Unlock()
+	offered := sync.OnceValue(func() map[debbase.Package]api.Content { return d.offered(ctx, set, pairs) })
+	for _, p := range pairs {
+		result := set.Packages[slices.IndexFunc(set.Packages, func(x api.PatchPackage) bool { return x.SHA256 == p.result })].Content
+		base, ok := d.find(ctx, p.base)
+		if !ok && !d.thrifty() {
+			base = offered()[p.base]
+		}
+		a := d.makePackage(ctx, result, p.base, base)
+		d.ahead.mu.Lock()
+		d.ahead.pairs[p] = outcome{a, time.Now()}
+		d.ahead.mu.Unlock()
+	}
+}
+
+// offered returns the files of the earlier versions that the sources of a set still have.
+func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) map[debbase.Package]api.Content {
+	files := map[debbase.Package]api.Content{}
+	for _, p := range pairs {
+		files[p.base] = api.Content{}
+	}
+	open := func(c api.Content) (io.ReadCloser, error) {
+		if err := d.cfg.Mirror.Keep(ctx, c); err != nil {
+			return nil, err
+		}
+		return d.cfg.Mirror.Content(c)
+	}
+	for i := range set.Indexes {
+		err := sources.Offers(&set.Indexes[i], open, func(o sources.Offer) {
+			p := debbase.Package{Name: o.Name, Version: o.Version, Arch: o.Arch}
+			if _, wanted := files[p]; wanted && o.File.Validate() == nil {
+				files[p] = o.File
+			}
+		})
+		if err != nil {
+			d.log.Debug("earlier versions not looked up", "index", set.Indexes[i].Origins[0], telemetry.KeyError, err)
+		}
+	}
+	return files
+}
+
+// makePackage makes the delta for machines that have all files of a package. If there are machines without
+// documentation, it makes theirs too.
+func (d *Deltas) makePackage(ctx context.Context, result api.Content, installed debbase.Package, file api.Content) deltaproto.Answer {
+	if file.SHA256 == "" || d.cfg.Mirror.Keep(ctx, file) != nil {
+		return deltaproto.Answer{Outcome: deltaproto.NoBase}
+	}
+	name := debbase.Name{Package: installed}
+	err := d.cfg.Mirror.Store().Section(file.SHA256, func(src *io.SectionReader) (err error) {
+		name.List, err = debbase.ListOf(ctx, src)
+		return err
+	})
+	if err != nil {
+		return deltaproto.Answer{Outcome: deltaproto.NoBase}
+	}
+	a := d.await(ctx, &deltaproto.Request{Result: result, Base: file, Installed: &name})
+	d.mu.Lock()
+	slim := name
+	slim.Slim = d.slim
+	d.mu.Unlock()
+	if slim.Slim {
+		d.await(ctx, &deltaproto.Request{Result: result, Base: file, Installed: &slim})
+	}
+	return a
+}
+
+// PrepareLayer makes the delta between two public layers, if it is worth it, and returns when that is done.
+func (d *Deltas) PrepareLayer(ctx context.Context, base, result api.Content) {
+	if result.Size >= deltaproto.LeastSize {
+		d.await(ctx, &deltaproto.Request{Result: result, Base: base})
+	}
+}
+
+// await returns the outcome for a pair. It makes the delta on the node's own behalf if necessary.
+func (d *Deltas) await(ctx context.Context, req *deltaproto.Request) deltaproto.Answer {
+	if a, ok := d.known(req); ok {
+		return a
+	}
+	if j, err := d.start(ctx, req, func() bool { return true }, d.cfg.Mirror.Keep); err == nil {
+		select {
+		case <-j.done:
+			return j.answer
+		case <-ctx.Done():
+		}
+	}
+	return deltaproto.Answer{Outcome: deltaproto.Failed}
+}

@@ -1,0 +1,123 @@
+package deltas
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/debbase"
+	"redflag/internal/sources/deb"
+	"redflag/node/nodes"
+	"redflag/p2p/contentstore"
+)
+
+// Archives drop a version soon after the next one appears, so the base of a delta is often found only in the
+// mirrors of the nodes. The catalog says which package each file there is. It is read from the files when needed.
+
+const pathFind = "/v1/mesh/deltas/base"
+
+// packages returns the packages in this node's mirror, by SHA-256.
+func (d *Deltas) packages() map[string]debbase.Package {
+	d.catalogMu.Lock()
+	defer d.catalogMu.Unlock()
+	store, all := d.cfg.Mirror.Store(), map[string]debbase.Package{}
+	for _, item := range store.Items() {
+		if p, ok := d.catalog[item.SHA256]; ok {
+			all[item.SHA256] = p
+		} else if store.Ready(item) && !item.Restricted {
+			all[item.SHA256] = identify(store, item)
+		}
+	}
+	d.catalog = maps.Clone(all)
+	maps.DeleteFunc(all, func(_ string, p debbase.Package) bool { return p.Name == "" })
+	return all
+}
+
+// identify returns the package that a file is, or zero.
+func identify(store *contentstore.Store, item contentstore.Item) debbase.Package {
+	f, err := store.Peek(item)
+	if err != nil {
+		return debbase.Package{}
+	}
+	defer f.Close()
+	p, err := deb.Open(f)
+	if err != nil {
+		return debbase.Package{}
+	}
+	return debbase.Package{Name: p.Control["Package"], Version: p.Control["Version"], Arch: p.Control["Architecture"]}
+}
+
+// here returns the file of a package in this node's mirror, without origins; zero if there is none.
+func (d *Deltas) here(wanted debbase.Package) api.Content {
+	for sum, p := range d.packages() {
+		if item, ok := d.cfg.Mirror.Store().Get(sum); ok && p == wanted {
+			return api.Content{SHA256: sum, Size: item.Size}
+		}
+	}
+	return api.Content{}
+}
+
+// find returns the file of a package that a node of this region has.
+func (d *Deltas) find(ctx context.Context, wanted debbase.Package) (api.Content, bool) {
+	if c := d.here(wanted); c.SHA256 != "" {
+		return c, true
+	}
+	request := nodes.Request{Path: pathFind, Body: wanted, Region: d.cfg.Replica.Region, Within: requestWait, Quiet: true}
+	for _, a := range nodes.Ask[api.Content](ctx, d.cfg.Nodes, request) {
+		if a.Value.Origins = nil; a.Value.Validate() == nil {
+			return a.Value, true
+		}
+	}
+	return api.Content{}, false
+}
+
+// MeshFind tells another node which file of this node is a package.
+func (d *Deltas) MeshFind(_ *http.Request, wanted debbase.Package) (any, error) {
+	return d.here(wanted), nil
+}
+
+// IsBase reports whether a machine of this region has a file of the mirror installed.
+func (d *Deltas) IsBase(sha256 string) bool {
+	d.bases.mu.Lock()
+	defer d.bases.mu.Unlock()
+	if time.Since(d.bases.at) > basesLife {
+		installed, packages := d.installed(), d.packages()
+		maps.DeleteFunc(packages, func(_ string, p debbase.Package) bool { return !installed[p] })
+		d.bases.files, d.bases.at = packages, time.Now()
+	}
+	_, ok := d.bases.files[sha256]
+	return ok
+}
+
+// basesLife is how long the set of bases is remembered: a full mirror evicts for every file.
+const basesLife = 10 * time.Minute
+
+// bases is the set of the mirror's files that machines have installed.
+type bases struct {
+	mu    sync.Mutex
+	files map[string]debbase.Package // by SHA-256
+	at    time.Time
+}
+
+// installed returns the Debian packages of the machines of this region that may use deltas.
+func (d *Deltas) installed() map[debbase.Package]bool {
+	state, agents := d.cfg.Replica.State(), []api.Agent{}
+	state.EachAgent(func(a *api.Agent) {
+		if a.Region == d.cfg.Replica.Region && a.RevokedAt.IsZero() {
+			agents = append(agents, *a)
+		}
+	})
+	selected, all := map[string]bool{}, map[debbase.Package]bool{}
+	for _, a := range agents {
+		selected[a.ID] = state.SettingsFor(a.Target()).Get(api.SettingAgentDeltas) != api.DeltasNever
+	}
+	d.cfg.Installed(func(agent string) bool { return selected[agent] }, func(p *api.Package) {
+		if p.Kind == api.PackageDeb {
+			all[debbase.Package{Name: p.Name, Version: p.Version, Arch: p.Arch}] = true
+		}
+	})
+	return all
+}

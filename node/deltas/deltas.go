@@ -1,0 +1,213 @@
+// Package deltas makes the deltas with which machines rebuild packages and layers. Of the nodes of a region, the
+// one that is responsible for a file makes all deltas to it, and remembers which are of no use.
+//
+// It must never tell a caller about a delta unless the caller may have both of its versions.
+package deltas
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/internal/debbase"
+	"redflag/internal/deltaproto"
+	"redflag/internal/registry"
+	"redflag/internal/telemetry"
+	"redflag/node/access"
+	"redflag/node/mirror"
+	"redflag/node/nodes"
+	"redflag/node/replica"
+	"redflag/node/web"
+)
+
+const (
+	// requestWait is how long a node holds a request for a delta that it is making.
+	requestWait = 5 * time.Second
+	// maxJobs bounds the deltas that are being made or wait for it, and jobTime the time for one.
+	maxJobs = 1024
+	jobTime = 2 * time.Hour
+	// retryAfter is how long an outcome counts that may change, such as a missing base.
+	retryAfter = 15 * time.Second
+	// An agent may cause deltas to files of bytesPerDay to be made, each MB of which takes about a second.
+	bytesPerDay   = 2<<30 - 1
+	minutesPerDay = 24 * 60
+)
+
+// Config configures Deltas. Every field is required.
+type Config struct {
+	Replica *replica.Replica
+	Nodes   *nodes.Nodes
+	Mirror  *mirror.Mirror
+	// Installed calls each with the packages of the selected machines, each at least once.
+	Installed func(selected func(agent string) bool, each func(*api.Package))
+	// Metered says that the node's own link may cost money.
+	Metered bool
+	Logger  hclog.Logger
+}
+
+// Deltas is the part of a node that makes deltas. It is safe for concurrent use.
+type Deltas struct {
+	cfg     Config
+	log     hclog.Logger
+	records records
+	volumes web.Sources   // by bytes of results
+	making  chan struct{} // held while a delta is made
+
+	ctx  context.Context //nolint:containedctx // of the jobs, which outlive their requests
+	stop context.CancelFunc
+	work sync.WaitGroup
+
+	mu   sync.Mutex
+	jobs map[string]*job // by key
+	// slim says that a machine without documentation has requested a delta.
+	slim bool
+
+	catalogMu sync.Mutex
+	catalog   map[string]debbase.Package // what each file of the mirror is, by SHA-256; zero for no package
+
+	bases bases
+	ahead ahead
+}
+
+// job is a delta that is being made.
+type job struct {
+	done   chan struct{}
+	answer deltaproto.Answer // valid once done is closed
+}
+
+// New returns Deltas. The caller must call Run.
+func New(cfg Config) *Deltas {
+	d := &Deltas{
+		cfg: cfg, log: cfg.Logger.Named("deltas"), records: records{cfg.Replica.Path("deltas")},
+		making: make(chan struct{}, 1), jobs: map[string]*job{}, ahead: ahead{pairs: map[pair]outcome{}},
+	}
+	d.ctx, d.stop = context.WithCancel(context.Background())
+	_ = os.RemoveAll(d.scratch()) // left by a crash; make fails if it is in the way
+	return d
+}
+
+// Run returns when ctx has ended, and with it all work.
+func (d *Deltas) Run(ctx context.Context) error {
+	<-ctx.Done()
+	d.mu.Lock()
+	d.stop()
+	d.mu.Unlock()
+	d.work.Wait()
+	return nil
+}
+
+// Routes returns the routes of this package.
+func (d *Deltas) Routes() []web.Route {
+	return []web.Route{
+		web.On("POST "+deltaproto.Path, web.Agents, web.WithBody(d.Request)),
+		web.On("POST "+pathFind, web.Nodes, web.WithBody(d.MeshFind)),
+		{Pattern: "POST " + pathForecast, Caller: web.Nodes, Handler: web.WithBody(d.MeshForecast), MaxBody: api.MaxPatchSet},
+		{Pattern: "POST /v1/deltas/forecast", Caller: web.Runners, Handler: web.WithBody(d.Forecast), MaxBody: api.MaxPatchSet, Doc: web.Doc{
+			ID: "forecastDeltas", Summary: "Make deltas for the packages of a patch set ahead, and say what machines of each region would fetch",
+			In: api.PatchSet{}, Out: []api.DeltaForecast{},
+		}},
+	}
+}
+
+// Request answers an agent of this region when its delta is made, or after requestWait.
+func (d *Deltas) Request(r *http.Request, req deltaproto.Request) (any, error) {
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	caller := access.Identity(r.Context())
+	if caller.Region != d.cfg.Replica.Region {
+		return nil, api.Errorf(api.CodeUnavailable, "node %s makes deltas for its own region %s only", d.cfg.Replica.ID, d.cfg.Replica.Region)
+	}
+	ctx := registry.Authorized(r)
+	if err := d.granted(ctx, &req); err != nil {
+		return nil, err
+	}
+	if req.Failed {
+		return deltaproto.Answer{Outcome: deltaproto.Failed}, d.fail(ctx, &req)
+	}
+	if a, ok := d.known(&req); ok {
+		return a, nil
+	}
+	j, err := d.start(ctx, &req, func() bool {
+		return d.volumes.AllowN(caller.ID, time.Now(), int(min(req.Result.Size+req.Base.Size, bytesPerDay)), bytesPerDay/minutesPerDay, bytesPerDay)
+	}, d.cfg.Mirror.KeepFor)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-j.done:
+		return j.answer, d.granted(ctx, &req) // the mirror knows only now whether it has fetched them for an image
+	case <-time.After(requestWait):
+	case <-ctx.Done():
+	}
+	return deltaproto.Answer{Outcome: deltaproto.Pending}, nil
+}
+
+func (d *Deltas) granted(ctx context.Context, req *deltaproto.Request) error {
+	if err := d.cfg.Mirror.Granted(ctx, req.Result); err != nil {
+		return err
+	}
+	return d.cfg.Mirror.Granted(ctx, req.Base)
+}
+
+// known returns the recorded answer for a pair, unless its delta has been evicted.
+func (d *Deltas) known(req *deltaproto.Request) (deltaproto.Answer, bool) {
+	r, ok := d.records.get(req.Key())
+	// The mirror forgets that a file is private when it evicts the file.
+	if !ok || r.Restricted && !req.Result.Restricted() || r.RestrictedBase && !req.Base.Restricted() {
+		return deltaproto.Answer{}, false
+	}
+	return r.Answer, r.Outcome != deltaproto.Ready || d.cfg.Mirror.Complete(r.Delta)
+}
+
+// fail takes a delta back that has not given its result on a machine. The report is a claim, but costs only bytes.
+func (d *Deltas) fail(ctx context.Context, req *deltaproto.Request) error {
+	r, ok := d.records.get(req.Key())
+	if !ok || r.Outcome != deltaproto.Ready {
+		return nil
+	}
+	telemetry.For(ctx, d.log).Warn("delta no longer offered: a machine could not rebuild the file", "result", req.Result.SHA256, telemetry.KeyAgent, access.Identity(ctx).ID)
+	r.Answer = deltaproto.Answer{Outcome: deltaproto.Failed}
+	return d.records.put(req.Key(), r)
+}
+
+// keeper fetches a file to this node.
+type keeper func(context.Context, api.Content) error
+
+// start returns the job for a pair. It starts one if allowed says so.
+func (d *Deltas) start(ctx context.Context, req *deltaproto.Request, allowed func() bool, keep keeper) (*job, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	key := req.Key()
+	if j := d.jobs[key]; j != nil {
+		return j, nil
+	}
+	if len(d.jobs) >= maxJobs || d.ctx.Err() != nil || !allowed() {
+		return nil, api.Errorf(api.CodeRateLimited, "too many deltas are requested")
+	}
+	j := &job{done: make(chan struct{})}
+	d.jobs[key], d.slim = j, d.slim || req.Installed != nil && req.Installed.Slim
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobTime) // it keeps the caller
+	stop := context.AfterFunc(d.ctx, cancel)                                //nolint:contextcheck // the work outlives the request, not the node
+	d.work.Go(func() {
+		defer cancel()
+		defer stop()
+		j.answer = d.make(ctx, req, keep)
+		close(j.done)
+		if j.answer.Outcome != deltaproto.Ready {
+			select {
+			case <-time.After(retryAfter):
+			case <-ctx.Done():
+			}
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.jobs, key)
+	})
+	return j, nil
+}

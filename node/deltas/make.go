@@ -1,0 +1,158 @@
+package deltas
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/debbase"
+	"redflag/internal/deltaproto"
+	"redflag/internal/rebuild"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
+)
+
+const (
+	// level is the level of zstd for deltas. Higher ones take several times as long, and gain a few percent.
+	level = 11
+	// mostPercent is the largest size of a delta that is offered, in percent of its result.
+	mostPercent = 70
+	// diskInterval is how often the free disk space is checked while a delta is made.
+	diskInterval = 200 * time.Millisecond
+)
+
+var (
+	errNoBase = errors.New("the earlier version is not available")
+	errDisk   = errors.New("the disk is nearly full")
+)
+
+func (d *Deltas) scratch() string { return filepath.Join(d.records.dir, "scratch") }
+
+// make makes a delta, and records the outcome unless another attempt may have a better one.
+func (d *Deltas) make(ctx context.Context, req *deltaproto.Request, keep keeper) deltaproto.Answer {
+	log := telemetry.For(ctx, d.log).With("name", contentstore.ItemOf(req.Result).Name, "bytes", req.Result.Size)
+	base, err := d.fetch(ctx, req, keep)
+	var r record
+	if err == nil {
+		err = d.alone(ctx, func(ctx context.Context) (err error) {
+			began := time.Now()
+			if r, err = d.write(ctx, req, base); err == nil {
+				log.Info("delta made", "outcome", string(r.Outcome), "delta_bytes", r.Delta.Size, "ms", time.Since(began).Milliseconds())
+				err = d.records.put(req.Key(), r)
+			}
+			return err
+		})
+	}
+	switch {
+	case errors.Is(err, errNoBase), errors.Is(err, debbase.ErrChanged):
+		log.Info("delta not made", telemetry.KeyError, err)
+		return deltaproto.Answer{Outcome: deltaproto.NoBase}
+	case err != nil:
+		log.Warn("delta not made", telemetry.KeyError, err)
+		return deltaproto.Answer{Outcome: deltaproto.Failed}
+	}
+	return r.Answer
+}
+
+// fetch gets both files to this node, and returns the earlier one.
+func (d *Deltas) fetch(ctx context.Context, req *deltaproto.Request, keep keeper) (api.Content, error) {
+	base := req.Base
+	if req.Installed != nil && !d.cfg.Mirror.Complete(base) {
+		if found, ok := d.find(ctx, req.Installed.Package); ok && (base.SHA256 == "" || base.SHA256 == found.SHA256) {
+			base = found
+		}
+	}
+	if base.SHA256 == "" {
+		return base, errNoBase
+	}
+	if d.thrifty() && !d.cfg.Mirror.Complete(base) && len(base.Origins) > 0 {
+		return base, fmt.Errorf("%w: a node with a download limit or without a vote does not fetch it", errNoBase)
+	}
+	if err := keep(ctx, base); err != nil {
+		return base, fmt.Errorf("%w: %w", errNoBase, err)
+	}
+	return base, keep(ctx, req.Result)
+}
+
+// thrifty reports whether this node's own link is too thin to fetch files that only deltas need.
+func (d *Deltas) thrifty() bool {
+	return d.cfg.Metered || d.cfg.Replica.Settings().Rate(api.SettingNodeDownload) != api.Unlimited
+}
+
+// alone runs f while no other delta is made, with an empty scratch directory. It ends the context of f
+// before the scratch files take the disk space that the Raft log needs.
+func (d *Deltas) alone(ctx context.Context, f func(context.Context) error) error {
+	select {
+	case d.making <- struct{}{}:
+		defer func() { <-d.making }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if err := os.MkdirAll(d.scratch(), 0o700); err != nil {
+		return err
+	}
+	defer os.RemoveAll(d.scratch()) //nolint:errcheck // the next start tries again
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for range backoff.NowAndEvery(ctx, diskInterval) {
+			if d.cfg.Mirror.FreeDisk() < 0 {
+				cancel(errDisk)
+			}
+		}
+	}()
+	return f(ctx)
+}
+
+// write makes a delta from two files of the mirror, and adds it to the mirror if it is worth it.
+func (d *Deltas) write(ctx context.Context, req *deltaproto.Request, base api.Content) (r record, err error) {
+	store, path := d.cfg.Mirror.Store(), filepath.Join(d.scratch(), "delta")
+	from, _ := store.Get(base.SHA256)
+	to, _ := store.Get(req.Result.SHA256)
+	r.Restricted, r.RestrictedBase = to.Restricted, from.Restricted
+	if req.Installed != nil && from.Restricted { // the key of the pair does not name this file
+		return r, errNoBase
+	}
+	err = d.withBase(ctx, req.Installed, base, func(base rebuild.Base) error {
+		return store.Section(req.Result.SHA256, func(result *io.SectionReader) (err error) {
+			r.Needs, err = rebuild.Make(ctx, path, base, result, level)
+			return err
+		})
+	})
+	if err != nil {
+		return r, err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return r, err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if r.Outcome = deltaproto.NoGain; err != nil || size > to.Size*mostPercent/100 {
+		return r, err
+	}
+	r.Outcome = deltaproto.Ready
+	r.Delta, err = d.cfg.Mirror.PutFile(io.NewSectionReader(f, 0, size))
+	return r, err
+}
+
+// withBase calls use with a file of the mirror or, if installed is not nil, with what a machine has of it.
+func (d *Deltas) withBase(ctx context.Context, installed *debbase.Name, file api.Content, use func(rebuild.Base) error) error {
+	return d.cfg.Mirror.Store().Section(file.SHA256, func(src *io.SectionReader) error {
+		if installed == nil {
+			return use(rebuild.File(src))
+		}
+		archive, err := debbase.Unpack(ctx, src, filepath.Join(d.scratch(), "unpacked"))
+		if err != nil {
+			return fmt.Errorf("%w: %w", errNoBase, err)
+		}
+		defer archive.Close() //nolint:errcheck // the scratch directory is removed anyway
+		return use(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return archive.Each(installed, add) }))
+	})
+}

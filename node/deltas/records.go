@@ -1,0 +1,50 @@
+package deltas
+
+import (
+	"os"
+	"path/filepath"
+	"time"
+
+	"redflag/internal/deltaproto"
+	"redflag/internal/durable"
+)
+
+const (
+	// recordLife is how long the outcome for a pair is kept.
+	recordLife = 180 * 24 * time.Hour
+	maxRecord  = 4 << 10 // bytes
+)
+
+// record is the outcome for a pair of versions.
+type record struct {
+	deltaproto.Answer
+	// Restricted and RestrictedBase say that a registry decides who may have the result, and the base.
+	Restricted     bool `json:"restricted,omitempty"`
+	RestrictedBase bool `json:"restricted_base,omitempty"`
+}
+
+// records keeps each record in a file that is named by the key of its pair.
+type records struct{ dir string }
+
+func (rs records) path(key string) string { return filepath.Join(rs.dir, key+".json") }
+
+// get returns a record. An unreadable one counts as missing, so its delta is made again.
+func (rs records) get(key string) (r record, ok bool) {
+	err := durable.ReadJSON(rs.path(key), maxRecord, &r)
+	return r, err == nil
+}
+
+func (rs records) put(key string, r record) error { return durable.WriteJSON(rs.path(key), r) }
+
+// expire removes old records.
+func (rs records) expire() {
+	files, _ := os.ReadDir(rs.dir) // the next call tries again
+	for _, f := range files {
+		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > recordLife {
+			_ = os.Remove(filepath.Join(rs.dir, f.Name()))
+		}
+	}
+}
+
+// Expire removes the outcomes for pairs that are long past.
+func (d *Deltas) Expire() { d.records.expire() }

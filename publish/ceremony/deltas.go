@@ -1,0 +1,33 @@
+package ceremony
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/backoff"
+)
+
+// forecastPause is the time between two looks at the deltas that nodes are making.
+const forecastPause = 500 * time.Millisecond
+
+// Forecast makes the nodes prepare deltas for a draft, and returns how far they are when all are made, or after wait.
+// The figures are claims that only inform, so it returns none after an error.
+func (a *Approval) Forecast(ctx context.Context, draft *Draft, wait time.Duration) []api.DeltaForecast {
+	for until, pause := time.Now().Add(wait), forecastPause; ; pause = min(2*pause, 16*forecastPause) {
+		var all []api.DeltaForecast
+		if a.Client.Do(ctx, http.MethodPost, "/v1/deltas/forecast", &draft.Set, &all) != nil {
+			return nil
+		}
+		var sum api.DeltaForecast
+		for _, f := range all {
+			sum.Add(f)
+		}
+		if sum.Pending == 0 || time.Now().After(until) {
+			return all
+		}
+		a.Progress("making deltas", int64(sum.Deltas), int64(sum.Deltas+sum.Pending))
+		backoff.Sleep(ctx, pause)
+	}
+}
