@@ -19,6 +19,12 @@ const (
 	// garbage collection can come on top.
 	urgentPressure = 4
 	startPressure  = 0.3
+	// Once a node has been busy, it spaces the starts evenly until the rush ends: by the time that it notices too
+	// many, their work is in the queue. While it is not busy, it starts startGrowth times as many as lately, and at
+	// least pacedStarts per second. Starts may be startBurst ahead of that pace.
+	startGrowth = 1.5
+	pacedStarts = 3 * leastStarts
+	startBurst  = 50 * time.Millisecond
 	// smallRollout is the largest number of agents for which a rollout counts as urgent.
 	smallRollout = 1000
 	// startCost is the cost of starting a command, including its reports, measured in polls with a handshake.
@@ -127,6 +133,8 @@ type starts struct {
 	// A rush is a period in which more than leastStarts agents per second have commands due.
 	rushBegan, rushSeen time.Time
 	lastTurn            time.Time
+	paced               bool      // the node has been busy in this rush
+	nextStart           time.Time // at the even pace
 }
 
 // admit reports whether an agent gets its commands now.
@@ -139,15 +147,38 @@ func (s *starts) admit(busy bool, now time.Time) bool {
 			s.rate = 0
 		}
 	}
-	if s.admitted >= leastStarts {
-		if now.Sub(s.rushSeen) > rushGap {
+	rushes := now.Sub(s.rushSeen) <= rushGap
+	s.paced = s.paced && rushes
+	refused := s.paced && !s.inPaceLocked(busy, now) || !s.paced && busy && s.admitted >= leastStarts
+	if refused || s.admitted >= leastStarts {
+		if !rushes {
 			s.rushBegan = now
 		}
-		if s.rushSeen = now; busy {
-			return false
-		}
+		s.rushSeen = now
+	}
+	if refused && !s.paced {
+		s.paced, s.nextStart = true, s.second.Add(time.Second) // this second has had its leastStarts
+	}
+	if refused {
+		return false
 	}
 	s.admitted++
+	return true
+}
+
+// inPaceLocked reports whether a start keeps to the even pace, and counts it if it does.
+func (s *starts) inPaceLocked(busy bool, now time.Time) bool {
+	if s.nextStart.Sub(now) > startBurst {
+		return false
+	}
+	perSecond := max(pacedStarts, startGrowth*s.rate)
+	if busy {
+		perSecond = leastStarts
+	}
+	if s.nextStart.Before(now) {
+		s.nextStart = now
+	}
+	s.nextStart = s.nextStart.Add(time.Second / time.Duration(perSecond))
 	return true
 }
 

@@ -45,6 +45,29 @@ func TestHeldBackAgentsGetTurns(t *testing.T) {
 	require.False(t, ok, "an agent with a short interval does not stay away for so long")
 }
 
+// 2,000 agents per second have commands due.
+func TestStartsAreEvenOnceTheNodeWasBusy(t *testing.T) {
+	var s starts
+	now := time.Now()
+	run := func(d time.Duration, busy bool) (admitted int) {
+		for range d / (time.Second / 2000) {
+			if now = now.Add(time.Second / 2000); s.admit(busy, now) {
+				admitted++
+			}
+		}
+		return admitted
+	}
+	require.Equal(t, 2000, run(time.Second, false), "a node that keeps up holds nobody back")
+	require.InDelta(t, 20*leastStarts, run(20*time.Second, true), leastStarts)
+	require.InDelta(t, pacedStarts/4, run(time.Second/4, false), 20, "no burst follows the pause")
+	run(time.Minute, false)
+	require.Equal(t, 2000, run(time.Second, false), "the pace grows while the node keeps up")
+
+	run(20*time.Second, true)
+	now = now.Add(2 * rushGap)
+	require.Equal(t, 2000, run(time.Second, false), "the next rush begins anew")
+}
+
 func TestCapacityIsMeasured(t *testing.T) {
 	var g gauge
 	now := time.Now()
