@@ -40,7 +40,9 @@ export interface Health {
 
 export interface Transfer {
   from_peers: number; from_nodes: number; to_peers: number; total: number; done: number; from_other_regions: number; from_fallback?: number;
+  saved?: number; no_delta?: NoDelta;
 }
+export type NoDelta = Partial<Record<'off' | 'fast_link' | 'no_base' | 'no_gain' | 'unable' | 'failed', number>>;
 
 export interface Installed { name: string; version: string; sha256: string; previous?: string }
 export interface Progress { command_id: string; phase: string; transfer: Transfer }
@@ -152,7 +154,7 @@ export interface MirrorContent { sha256: string; name?: string; bytes: number; l
 export interface MirrorNode {
   node: string; region: string; contents: number; bytes: number; quota: number; evicted: number; requests: number; hits: number;
   from_origins: number; from_regions: number; from_nodes: number; largest: MirrorContent[];
-  agents: { contents: number; from_peers: number; from_nodes: number; refused: number };
+  agents: { contents: number; from_peers: number; from_nodes: number; refused: number; rebuilt?: number; saved?: number; no_delta?: NoDelta };
 }
 export interface OriginUse { host: string; agents: number; regions: string[]; allowed: boolean }
 

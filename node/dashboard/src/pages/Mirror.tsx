@@ -11,6 +11,7 @@ import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
 import { bytes, count, percent, plural } from '../ui/format';
 import { Page } from '../ui/Page';
+import { Savings } from '../ui/Savings';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
@@ -47,6 +48,7 @@ function Figures({ nodes }: { nodes: MirrorNode[] }) {
         <Stat label="Saved on the WAN" value={bytes(Math.max(0, sum(nodes, received) - sum(nodes, wan)))} note="since the nodes started" />
         <Stat label="Fetched without the mesh" value={plural(sum(nodes, (n) => n.agents.refused), 'file')} note="by the machines themselves" />
       </SimpleGrid>
+      <Savings by="Deltas" of={nodes.map((n) => n.agents)} />
       <Card title="Regions" flush>
         <Table
           label="Mirrors" rows={nodes} rowKey={(n) => n.node}

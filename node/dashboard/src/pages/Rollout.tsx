@@ -20,6 +20,7 @@ import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
 import { changed, failedCommands, failures, finished, goesOn, judged, outcome, rolloutName } from '../ui/RolloutTable';
+import { Savings } from '../ui/Savings';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
@@ -96,6 +97,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
         <Stat label="Downloaded" value={bytes(got)} note={`${percent(t.from_peers, got)} from peers`} />
         <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />
       </SimpleGrid>
+      <Savings by="Deltas and compression" of={[t]} />
       {r.waves > 1 && <Card title={`Wave ${r.wave} of ${r.waves}`} flush actions={<Text size="xs" c="dimmed">{count(r.released)} of {plural(r.agents, 'agent')} released</Text>}><WaveTable rollout={r} /></Card>}
       <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
         <Card title="Regions" flush>
