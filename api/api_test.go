@@ -168,10 +168,18 @@ func FuzzUnits(f *testing.F) {
 // Every count in Transfer, including any that is added later, must be included in sums.
 func TestTransferAddsEveryField(t *testing.T) {
 	var one, two Transfer
-	for i := range reflect.TypeFor[Transfer]().NumField() {
-		reflect.ValueOf(&one).Elem().Field(i).SetInt(int64(i + 1))
-		reflect.ValueOf(&two).Elem().Field(i).SetInt(int64(2 * (i + 1)))
+	var fill func(v reflect.Value, factor int64)
+	fill = func(v reflect.Value, factor int64) {
+		for i := range v.NumField() {
+			if field := v.Field(i); field.CanInt() {
+				field.SetInt(factor * int64(i+1))
+			} else {
+				fill(field, factor)
+			}
+		}
 	}
+	fill(reflect.ValueOf(&one).Elem(), 1)
+	fill(reflect.ValueOf(&two).Elem(), 2)
 	sum := one
 	sum.Add(one)
 	require.Equal(t, two, sum)

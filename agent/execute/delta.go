@@ -68,10 +68,11 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 		return err
 	}
 	defer patch.Close()
-	if err := e.makeScratchRoom(t, d, patch); err != nil {
+	needs, err := e.makeScratchRoom(t, d, patch)
+	if err != nil {
 		return err
 	}
-	if err := e.mirror.Alone(ctx, func() error { return e.contents.applyDelta(ctx, base, patch, how) }); err != nil {
+	if err := e.mirror.Alone(ctx, needs, func() error { return e.contents.applyDelta(ctx, base, patch, how) }); err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}
 	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)
@@ -84,14 +85,13 @@ func needsProgram(file string) bool {
 }
 
 // makeScratchRoom makes room for what a delta needs while it is applied.
-func (e *Executor) makeScratchRoom(t *task, d trust.Target, patch io.ReadSeeker) error {
+func (e *Executor) makeScratchRoom(t *task, d trust.Target, patch io.ReadSeeker) (rebuild.Needs, error) {
 	needs, err := rebuild.ReadNeeds(patch, d.Custom.Coding.Length)
 	if err == nil && needs.Scratch > 0 {
 		err = e.makeRoom(t, d, needs.Scratch)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = patch.Seek(0, io.SeekStart)
 	}
-	_, err = patch.Seek(0, io.SeekStart)
-	return err
+	return needs, err
 }

@@ -75,6 +75,7 @@ type Executor struct {
 	images      Images
 	mirror      Mirror
 	rebuilt     *Rebuilt
+	savings     savings
 	holds       *holds.Watch
 	log         hclog.Logger
 	requestPoll func()

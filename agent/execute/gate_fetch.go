@@ -68,12 +68,9 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 			sleep(ctx, news, until)
 		}
 	}()
-	before := e.mirror.Savings()
+	counted := e.savings.count(e.mirror, t)
 	return func() {
-		now := e.mirror.Savings()
-		t.Transfer.Add(now)
-		t.Transfer.Sub(before)
-		before = now
+		counted()
 		if attempt.Err() != nil && e.stopFetches != nil { // the mirror would finish what apt or an engine has asked for
 			time.AfterFunc(hangUpTime, e.stopFetches)
 		}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"sync"
 
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 )
@@ -20,7 +20,7 @@ type Mirror interface {
 	// Pays returns nil if the machine should rebuild a file in order to save bytes.
 	Pays(size, saving int64, program bool) error
 	// Alone runs a rebuild when no other one runs.
-	Alone(ctx context.Context, rebuild func() error) error
+	Alone(ctx context.Context, needs rebuild.Needs, f func() error) error
 	// Borrow passes a payload that a neighbour has rebuilt to take.
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
 	// Savings returns what deltas have saved since the start.
@@ -30,9 +30,9 @@ type Mirror interface {
 // noMirror is the Mirror of a machine that has none.
 type noMirror struct{}
 
-func (noMirror) Pays(int64, int64, bool) error                 { return nil }
-func (noMirror) Alone(_ context.Context, f func() error) error { return f() }
-func (noMirror) Savings() api.Transfer                         { return api.Transfer{} }
+func (noMirror) Pays(int64, int64, bool) error                                  { return nil }
+func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error { return f() }
+func (noMirror) Savings() api.Transfer                                          { return api.Transfer{} }
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported
 }
@@ -54,38 +54,78 @@ func (r *Rebuilt) Rebuilds(sha256 string) bool {
 	return ok
 }
 
-// OpenRebuilt opens a payload that the machine has, but not in the swarm.
-func (r *Rebuilt) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
-	if !api.ValidSHA256(sha256) {
-		return nil, fs.ErrNotExist
-	}
-	if f, err := os.Open(r.contents.path(sha256)); err == nil {
-		return f, nil
-	}
-	store := r.contents.versions
-	installed, _ := store.Installed()
-	for _, in := range installed {
-		cur, _ := store.Current(in.Name)
-		if cur == nil || cur.SHA256 != sha256 || cur.Coding == nil || cur.Coding.Method != api.CodingDelta {
-			continue
-		}
-		// The application may have changed its file, and what it has written is not for the neighbours.
-		f, err := r.contents.openInstalled(cur)
-		if err != nil {
-			return nil, err
-		}
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return nil, errors.Join(err, f.Close())
-		}
-		return f, nil
-	}
-	return nil, fs.ErrNotExist
+// HasRebuilt reports whether the machine has a payload, but not in the swarm.
+func (r *Rebuilt) HasRebuilt(sha256 string) bool {
+	path, _ := r.find(sha256)
+	_, err := os.Stat(path)
+	return err == nil
 }
 
-// borrow gets the payload of target from a neighbour that has only had a delta, and so is in no swarm for it.
+// OpenRebuilt opens such a payload.
+func (r *Rebuilt) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
+	path, installed := r.find(sha256)
+	if installed == nil {
+		return os.Open(path)
+	}
+	// The application may have changed its file, and what it has written is not for the neighbours.
+	f, err := r.contents.openInstalled(installed)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// find returns the path of a rebuilt payload, or "". If that is the file of an installed version, it returns its record too.
+func (r *Rebuilt) find(sha256 string) (path string, installed *versions.Record) {
+	if !api.ValidSHA256(sha256) {
+		return "", nil
+	}
+	if _, err := os.Stat(r.contents.path(sha256)); err == nil {
+		return r.contents.path(sha256), nil
+	}
+	store := r.contents.versions
+	all, _ := store.Installed()
+	for _, in := range all {
+		if cur, _ := store.Current(in.Name); cur != nil && cur.SHA256 == sha256 && cur.Coding != nil && cur.Coding.Method == api.CodingDelta {
+			return store.Files(cur, cur.FileName), cur
+		}
+	}
+	return "", nil
+}
+
+// savings gives each byte that the mirror saves while tasks use the link to one of them.
+type savings struct {
+	mu    sync.Mutex
+	users int
+	given api.Transfer
+}
+
+// count begins to count for a task. The function that it returns ends that, and may be called more than once.
+func (s *savings) count(m Mirror, t *task) (end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.users++; s.users == 1 {
+		s.given = m.Savings() // what was saved meanwhile belongs to no command
+	}
+	return sync.OnceFunc(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		now := m.Savings()
+		t.Transfer.Add(now)
+		t.Transfer.Sub(s.given)
+		s.given = now
+		s.users--
+	})
+}
+
+// borrow gets the payload of target from a neighbour that has only had a delta, and so is in no swarm for it. An urgent
+// command does not wait for that.
 func (e *Executor) borrow(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool) {
 	r = recordOf(target)
-	if target.Length <= api.SmallContent || e.keep(t, r.SHA256) != nil {
+	if target.Length <= api.SmallContent || t.hurries() || e.keep(t, r.SHA256) != nil {
 		return r, false
 	}
 	e.setPhase(t, api.PhaseDownloading)

@@ -64,11 +64,17 @@ type base struct {
 	installed *debbase.Installed
 }
 
-type baseKey struct{}
+// hint is what the caller of a fetch knows besides the content. It travels in the context, which a fetch keeps.
+type hint struct {
+	base   *base // nil for none
+	secret bool  // neighbours must not be asked
+}
+
+type hintKey struct{}
 
 // WithBase returns a context in which Open may rebuild content from a delta to an earlier layer that is here.
 func WithBase(ctx context.Context, layer api.Content) context.Context {
-	return context.WithValue(ctx, baseKey{}, &base{file: layer})
+	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: layer}})
 }
 
 // KeepBases makes the mirror keep the files for which isBase returns true longer than others.
@@ -92,11 +98,18 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 	case !program:
 		return nil
 	}
-	if free, ok := m.cfg.Memory(); ok && free < rebuild.ProgramMemory {
-		return fmt.Errorf("%w: it has %s of memory free", errUnable, api.Bytes(free))
-	}
 	if hasPrograms("xz") != nil && hasPrograms("zstd") != nil {
 		return fmt.Errorf("%w: it has neither xz nor zstd", errUnable)
+	}
+	if len(m.rebuilding) > 0 { // the memory is free again when that rebuild ends, and Alone checks it then
+		return nil
+	}
+	return m.hasMemory()
+}
+
+func (m *Mirror) hasMemory() error {
+	if free, ok := m.cfg.Memory(); ok && free < rebuild.ProgramMemory {
+		return fmt.Errorf("%w: it has %s of memory free", errUnable, api.Bytes(free))
 	}
 	return nil
 }
@@ -110,15 +123,23 @@ func hasPrograms(names ...string) error {
 	return nil
 }
 
-// Alone runs a rebuild when no other one runs.
-func (m *Mirror) Alone(ctx context.Context, f func() error) error {
+// Alone runs a rebuild with these needs when no other one runs.
+func (m *Mirror) Alone(ctx context.Context, needs rebuild.Needs, f func() error) error {
+	if needs.Scratch == 0 { // a plain patch takes a moment, and must not wait for a kernel
+		return f()
+	}
 	select {
 	case m.rebuilding <- struct{}{}:
 		defer func() { <-m.rebuilding }()
-		return f()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	if len(needs.Programs) > 0 {
+		if err := cmp.Or(hasPrograms(needs.Programs...), m.hasMemory()); err != nil {
+			return err
+		}
+	}
+	return f()
 }
 
 // scratch returns the path of the file that a rebuild uses.
@@ -131,6 +152,8 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 		if req.Installed, err = b.installed.Check(ctx); err != nil {
 			return err
 		}
+	} else if !m.Has(b.file) {
+		return fmt.Errorf("%w: %s does not hold both layers", errUnable, api.SettingAgentMirror)
 	}
 	node, a, err := m.askForDelta(ctx, &req)
 	if err != nil {
@@ -139,17 +162,22 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 	if err := m.canApply(c, a, c.Size-a.Delta.Size); err != nil {
 		return err
 	}
-	if !m.Has(a.Delta) { // unless a crash has left it
-		release, err := m.store.Reserve(a.Delta.SHA256, a.Delta.Size)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errUnable, err)
-		}
-		defer release()
-		if _, err := m.fromNode(ctx, a.Delta, p); err != nil {
-			return fmt.Errorf("get the delta: %w", err)
-		}
+	if err := m.fetchDelta(ctx, a.Delta, c.Restricted()); err != nil {
+		return fmt.Errorf("get the delta: %w", err)
 	}
-	err = m.Alone(ctx, func() error { return m.apply(ctx, &req, b, a, p) })
+	err = m.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) (err error) {
+		// It may need more than the node has said.
+		if a.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size); err != nil {
+			return err
+		}
+		return m.Alone(ctx, a.Needs, func() error {
+			// The delta has waited for its turn, and its download may have shown a fast link.
+			if err := m.canApply(c, a, c.Size); err != nil {
+				return err
+			}
+			return m.apply(ctx, &req, b, patch, p)
+		})
+	})
 	if ctx.Err() != nil {
 		return err // the next fetch finds the delta
 	}
@@ -159,7 +187,7 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 		_, _ = m.postDelta(ctx, node, &req) // if this is lost, the next machine reports it
 	}
 	if err == nil {
-		m.count(api.MirrorUsage{Contents: 1, Rebuilt: 1, Saved: c.Size - a.Delta.Size})
+		m.count(api.MirrorUsage{Rebuilt: 1, Saved: c.Size - a.Delta.Size})
 		telemetry.For(ctx, m.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", a.Delta.Size)
 	}
 	return err
@@ -173,30 +201,49 @@ func (m *Mirror) canApply(c api.Content, a deltaproto.Answer, saving int64) erro
 	return cmp.Or(m.Pays(c.Size, saving, len(a.Needs.Programs) > 0), hasPrograms(a.Needs.Programs...))
 }
 
-// apply adds the result of a delta that is here to the store.
-func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, a deltaproto.Answer, p *contentstore.Progress) error {
-	c := req.Result
-	return m.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) (err error) {
-		// The delta has waited for its turn, its download may have shown a fast link, and it may need more than the node said.
-		if a.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size); err != nil {
+// fetchDelta gets a delta like any content: in a large site, several machines may rebuild a file. Neighbours must
+// not hear of a delta to a layer.
+func (m *Mirror) fetchDelta(ctx context.Context, delta api.Content, secret bool) error {
+	for {
+		state, err := m.fetches.Obtain(context.WithValue(ctx, hintKey{}, hint{secret: secret}), delta, time.Minute)
+		if ctx.Err() != nil {
+			m.fetches.StopUnwanted()
+		}
+		if err != nil || state.Ready {
 			return err
 		}
-		if err := m.canApply(c, a, c.Size); err != nil {
-			return err
+	}
+}
+
+// apply adds the result of a delta to the store.
+func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress) (err error) {
+	from := func(base rebuild.Base) error {
+		return m.add(ctx, req.Result, func(w io.Writer) error {
+			return rebuild.Apply(ctx, counted{w, p}, base, req.Result.Size, patch, m.scratch())
+		})
+	}
+	if b.installed != nil {
+		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
+	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); opening != nil {
+		return fmt.Errorf("%w: %s", debbase.ErrChanged, opening.Error()) // a damaged base says nothing about the delta
+	}
+	if err != nil && !rebuild.Wrong(err) && !errors.Is(err, contentstore.ErrCorrupt) {
+		return fmt.Errorf("%w: %w", errUnable, err)
+	}
+	return err
+}
+
+// reserve makes room for content, and keeps the layer that it replaces if there is room for both.
+func (m *Mirror) reserve(c api.Content, b *base) (release func(), err error) {
+	if b != nil && b.installed == nil {
+		if letGo, err := m.store.Reserve(b.file.SHA256, 1); err == nil {
+			if release, err := m.store.Reserve(c.SHA256, c.Size); err == nil {
+				return func() { release(); letGo() }, nil
+			}
+			letGo()
 		}
-		from := func(base rebuild.Base) error {
-			return m.add(ctx, c, func(w io.Writer) error { return rebuild.Apply(ctx, counted{w, p}, base, c.Size, patch, m.scratch()) })
-		}
-		if b.installed != nil {
-			err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
-		} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); opening != nil {
-			return fmt.Errorf("%w: %s", debbase.ErrChanged, opening.Error()) // a damaged base says nothing about the delta
-		}
-		if err != nil && !rebuild.Wrong(err) && !errors.Is(err, contentstore.ErrCorrupt) {
-			return fmt.Errorf("%w: %w", errUnable, err)
-		}
-		return err
-	})
+	}
+	return m.store.Reserve(c.SHA256, c.Size)
 }
 
 // counted is a writer that counts as progress.

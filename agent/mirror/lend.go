@@ -2,7 +2,9 @@ package mirror
 
 import (
 	"context"
-	"crypto/subtle"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"io"
 	"maps"
@@ -18,8 +20,16 @@ import (
 // publicTime is how long an agent remembers whether an object of a registry is public.
 const publicTime = time.Minute
 
-// paramProof is the parameter with the info hash of a large layer.
-const paramProof = "info_hash"
+// paramProof is the parameter with the result of proofFor.
+const paramProof = "proof"
+
+// proofFor shows one lender that the caller knows the info hash of a layer, with which it could get the layer from
+// any swarm too. A machine that only claims to lend the layer learns nothing from it.
+func proofFor(lender, infoHash string) string {
+	mac := hmac.New(sha256.New, []byte(infoHash))
+	mac.Write([]byte(lender))
+	return hex.EncodeToString(mac.Sum(nil))
+}
 
 // lending serves content that is in no swarm to neighbours. It is safe for concurrent use.
 type lending struct {
@@ -66,23 +76,20 @@ func inNoSwarm(item contentstore.Item) bool {
 	return item.Size > api.SmallContent && item.InfoHash == ""
 }
 
-// proves reports whether a neighbour knows the info hash of a file, with which it could get it from any swarm too.
-func (l *lending) proves(infoHash string, item contentstore.Item) bool {
-	if _, err := infodict.ParseHash(infoHash); err != nil {
-		return false
-	}
+// proves reports whether a neighbour knows the info hash of a file.
+func (l *lending) proves(proof string, item contentstore.Item) bool {
 	f, err := l.store.Peek(item)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
 	torrent, err := infodict.Make(f, item.Size)
-	return err == nil && subtle.ConstantTimeCompare([]byte(torrent.InfoHash), []byte(infoHash)) == 1
+	return err == nil && hmac.Equal([]byte(proof), []byte(proofFor(l.cfg.ID, torrent.InfoHash)))
 }
 
 // payload sends a payload that this machine has rebuilt. Every agent may have every payload.
-func (l *lending) payload(w http.ResponseWriter, sha256 string) {
-	f, err := l.cfg.Payloads.OpenRebuilt(sha256)
+func (l *lending) payload(w http.ResponseWriter, sum string) {
+	f, err := l.cfg.Payloads.OpenRebuilt(sum)
 	if err != nil {
 		answer(w, nil, errNotHere())
 		return
@@ -108,8 +115,8 @@ func (l *lending) holds(c api.Content) (holding, error) {
 	if coming || l.Has(c) {
 		return holding{}, nil
 	}
-	if f, err := l.cfg.Payloads.OpenRebuilt(c.SHA256); err == nil {
-		return holding{roleLends}, f.Close()
+	if l.cfg.Payloads.HasRebuilt(c.SHA256) {
+		return holding{roleLends}, nil
 	}
 	return holding{}, errNotHere()
 }

@@ -19,6 +19,7 @@ import (
 
 	"redflag/api"
 	"redflag/p2p/contentstore"
+	"redflag/p2p/infodict"
 )
 
 // Neighbours get small content that this machine has or can get, but no parts of private
@@ -92,7 +93,34 @@ func TestWhatNeighboursGet(t *testing.T) {
 	}
 }
 
+func TestLargeLayersNeedAProof(t *testing.T) {
+	log := hclog.NewNullLogger()
+	store, err := contentstore.Open(contentstore.Config{Dir: t.TempDir(), Logger: log})
+	require.NoError(t, err)
+	layer := bytes.Repeat([]byte("private"), api.SmallContent/6)
+	sum := sha256.Sum256(layer)
+	item := contentstore.Item{SHA256: hex.EncodeToString(sum[:]), Size: int64(len(layer)), Restricted: true}
+	require.NoError(t, os.WriteFile(store.Partial(item.SHA256), layer, 0o600))
+	require.NoError(t, store.AddFile(store.Partial(item.SHA256), item))
+	torrent, err := infodict.Make(bytes.NewReader(layer), item.Size)
+	require.NoError(t, err)
+
+	handler := (&lending{Mirror: &Mirror{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
+	for proof, want := range map[string]int{
+		proofFor("a1", torrent.InfoHash): http.StatusOK,
+		proofFor("a2", torrent.InfoHash): http.StatusNotFound, // a2 has claimed to lend it
+		proofFor("a1", item.SHA256):      http.StatusNotFound,
+		"":                               http.StatusNotFound,
+	} {
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, contentstore.PathContents+"/"+item.SHA256+"?proof="+proof, nil))
+		require.Equal(t, want, w.Code)
+		require.Equal(t, want == http.StatusOK, bytes.Equal(layer, w.Body.Bytes()))
+	}
+}
+
 type noPayloads struct{}
 
+func (noPayloads) HasRebuilt(string) bool                    { return false }
 func (noPayloads) Rebuilds(string) bool                      { return false }
 func (noPayloads) OpenRebuilt(string) (io.ReadCloser, error) { return nil, os.ErrNotExist }

@@ -125,20 +125,20 @@ func (m *Mirror) Close() {
 
 // fetch gets content: from a neighbour, as a delta, or whole with the help of a node.
 func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
-	release, err := m.store.Reserve(c.SHA256, c.Size)
+	h, _ := ctx.Value(hintKey{}).(hint)
+	release, err := m.reserve(c, h.base)
 	if err != nil {
 		return "", err
 	}
 	defer release()
-	if from, ok := m.inSite(ctx, c, p); ok {
-		return from, nil
+	if !h.secret {
+		if from, ok := m.inSite(ctx, c, h.base, p); ok {
+			return from, nil
+		}
 	}
 	m.fromNodes.Store(c.SHA256, true)
 	defer m.fromNodes.Delete(c.SHA256)
-	if from, err = m.fromNode(ctx, c, p); err == nil {
-		m.count(api.MirrorUsage{Contents: 1})
-	}
-	return from, err
+	return m.fromNode(ctx, c, p)
 }
 
 // fromNode gets content from a node of the region, or with its help from the swarm.
@@ -153,7 +153,7 @@ func (m *Mirror) fromNode(ctx context.Context, c api.Content, p *contentstore.Pr
 			Client: api.MemberClient(m.http, "https://"+n.Addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
 		}, c, p)
 		if err == nil {
-			m.count(api.MirrorUsage{FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return n.ID, nil
 		}
 		// Another node may keep an image that its registry has deleted.

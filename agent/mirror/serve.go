@@ -85,7 +85,7 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
 	if c.Installed != nil {
-		ctx = context.WithValue(ctx, baseKey{}, &base{file: c.InstalledFile, installed: c.Installed})
+		ctx = context.WithValue(ctx, hintKey{}, hint{base: &base{file: c.InstalledFile, installed: c.Installed}})
 	}
 	state, err := m.fetches.Obtain(ctx, c.Content, answerWait)
 	if err == nil && !state.Ready {

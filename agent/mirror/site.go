@@ -34,14 +34,14 @@ const (
 	offerTime  = 4 * neighbourWait
 	// rebuildPause is the time between two questions to a neighbour that rebuilds a file.
 	rebuildPause = 500 * time.Millisecond
-	// A neighbour may take rebuildTime, and rebuildTimePerMB for each MB, to rebuild a file after those before it.
-	rebuildTime      = 30 * time.Minute
-	rebuildTimePerMB = 30 * time.Second
+	// The neighbours may take siteTime, and siteTimePerMB for each MB, to rebuild and send a file: about as
+	// long as the whole file takes over a thin link. That bounds what one of them can cost with false answers.
+	siteTime      = 10 * time.Minute
+	siteTimePerMB = 10 * time.Second
 )
 
 // inSite gets content without a download of the whole file by this machine: from a neighbour, or as a delta.
-func (m *Mirror) inSite(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, ok bool) {
-	b, _ := ctx.Value(baseKey{}).(*base)
+func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (from string, ok bool) {
 	var whyWhole error
 	if c.Size < deltaproto.LeastSize {
 		b = nil
@@ -49,10 +49,8 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, p *contentstore.Prog
 		whyWhole = m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil)
 	}
 	able := b != nil && whyWhole == nil
-	s := m.elect(ctx, c, able, func(addr string) error {
-		return m.add(ctx, c, func(w io.Writer) error {
-			return m.copyFrom(ctx, addr, c, func(r io.Reader) error { _, err := io.Copy(counted{w, p}, r); return err })
-		})
+	s := m.elect(ctx, c, able, func(r io.Reader) error {
+		return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
 	})
 	if s.role == roleLends {
 		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
@@ -79,13 +77,13 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, p *contentstore.Prog
 	return m.fromNeighbour(ctx, c, s, p)
 }
 
-// elect waits while a neighbour rebuilds content, and calls take with the address of one that lends it. It returns
+// elect waits while a neighbour rebuilds content, and passes what one lends to take, which must verify it. It returns
 // the last survey, which has the role roleLends only if take has succeeded. If that has no holder and this machine
 // is able, it has the role roleRebuilds, which the caller must delete.
-func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(addr string) error) (s survey) {
+func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers, offersEnd := able, time.Now().Add(offerTime)
-	waitEnds := time.Now().Add(rebuildTime + rebuildTimePerMB*time.Duration(c.Size>>20))
+	waitEnds := time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20))
 	for ctx.Err() == nil {
 		if offers {
 			m.roles.Store(c.SHA256, roleOffers)
@@ -107,7 +105,7 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 		case s.role == roleRebuilds && time.Now().Before(waitEnds):
 			m.awaitRebuild(ctx, s.addrs[s.holder], c, waitEnds)
 			offersEnd = time.Now().Add(offerTime)
-		case s.role == roleLends && take(s.addrs[s.holder]) == nil:
+		case s.role == roleLends && m.copyFrom(ctx, s, c, waitEnds, take) == nil:
 			return s
 		default:
 			skip = append(skip, s.holder)
@@ -127,21 +125,23 @@ func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, u
 	}
 }
 
-// copyFrom passes a large file that a neighbour lends to take, which must verify it.
-func (m *Mirror) copyFrom(ctx context.Context, addr string, c api.Content, take func(io.Reader) error) error {
+// copyFrom passes the file that the holder of a survey lends to take, and gives up at a time.
+func (m *Mirror) copyFrom(ctx context.Context, s survey, c api.Content, until time.Time, take func(io.Reader) error) error {
+	ctx, end := context.WithDeadline(ctx, until)
+	defer end()
 	path := contentstore.PathContents + "/" + c.SHA256
 	if c.Restricted() {
-		proof, err := m.proofFor(ctx, c)
+		infoHash, err := m.infoHashOf(ctx, c)
 		if err != nil {
 			return err
 		}
-		path += "?" + url.Values{paramProof: {proof}}.Encode()
+		path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
 	defer watch.Stop()
-	return m.neighbour(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+	return m.neighbour(s.addrs[s.holder]).Download(ctx, path, func(body io.Reader, _ int64) error {
 		return take(io.TeeReader(io.LimitReader(body, c.Size+1), resets{watch}))
 	})
 }
@@ -158,8 +158,8 @@ func (r resets) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// proofFor returns the info hash of a layer, which a node tells only those who may have the layer.
-func (m *Mirror) proofFor(ctx context.Context, c api.Content) (string, error) {
+// infoHashOf returns the info hash of a layer, which a node tells only those who may have the layer.
+func (m *Mirror) infoHashOf(ctx context.Context, c api.Content) (string, error) {
 	err := m.errNoNode()
 	for _, n := range m.cfg.Nodes.Ranked() {
 		if n.Region != m.cfg.Region || m.paused(n.Addr) {
@@ -178,6 +178,8 @@ func (m *Mirror) proofFor(ctx context.Context, c api.Content) (string, error) {
 type Payloads interface {
 	// Rebuilds reports whether the machine is getting a payload as a delta.
 	Rebuilds(sha256 string) bool
+	// HasRebuilt reports whether it has one, without reading it.
+	HasRebuilt(sha256 string) bool
 	// OpenRebuilt opens a payload. The caller closes it.
 	OpenRebuilt(sha256 string) (io.ReadCloser, error)
 }
@@ -187,7 +189,7 @@ var errNotLent = errors.New("no neighbour has rebuilt the payload")
 // Borrow passes a payload that a neighbour has rebuilt to take, which must verify it. It waits for a
 // neighbour that is rebuilding it.
 func (m *Mirror) Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error {
-	if m.elect(ctx, payload, false, func(addr string) error { return m.copyFrom(ctx, addr, payload, take) }).role != roleLends {
+	if m.elect(ctx, payload, false, take).role != roleLends {
 		return errNotLent
 	}
 	return nil

@@ -78,6 +78,7 @@ var requests = []request{
 	operators("POST /v1/mirror/check"),
 	operators("POST /v1/patchsets/draft"),
 	operators("PUT /v1/patchsets/proposal"),
+	operators("POST /v1/deltas/forecast"),
 	operators("POST /v1/artifacts", derive(func(r requested[api.PublishRequest], got PublishArtifact) (PublishArtifact, bool) {
 		want, err := NewPublication(r.body, r.by.ID, r.node, got.Artifact.PublishedAt)
 		if got.Artifact.PublishedBy == "" { // a node may omit the publisher, but cannot name someone else

@@ -36,7 +36,8 @@ func TestTotalsHaveEveryCount(t *testing.T) {
 	require.EqualValues(t, 130, fromNodes, "the update metrics count HTTPS as bytes from nodes")
 
 	r.must(lease("a2", "r1:a2"))
-	got := r.transferred("a2", api.StateSucceeded, api.Transfer{FromFallback: math.MaxInt64, Saved: -5})
+	got := r.transferred("a2", api.StateSucceeded, api.Transfer{FromFallback: math.MaxInt64, Saved: -5, NoDelta: api.NoDelta{NoBase: 3, Off: -1, Failed: math.MaxInt64}})
+	require.Equal(t, api.NoDelta{NoBase: 3, Failed: 1 << 20}, got.NoDelta)
 	require.Equal(t, []int64{130 + maxTransfer, 14}, []int64{got.FromFallback, got.Saved}, "no agent can make a sum overflow")
 }
 
@@ -45,7 +46,7 @@ func TestTotalsDuringAnUpgrade(t *testing.T) {
 	r := fleet(t)
 	r.must(firstNode, announce("n1", levelTotals-1), lease("a1", "r1:a1"), lease("a4", "r1:a4"))
 	r.transferred("a1", api.StateSucceeded, api.Transfer{Done: 100, FromFallback: 100})
-	require.Equal(t, api.Transfer{Done: 140}, r.transferred("a4", api.StateRunning, api.Transfer{Done: 40, FromFallback: 40}))
+	require.Equal(t, api.Transfer{Done: 140}, r.transferred("a4", api.StateRunning, api.Transfer{Done: 40, FromFallback: 40, NoDelta: api.NoDelta{NoBase: 3}}))
 
 	before, _ := r.Rollout("r1")
 	r.must(announce("n1", Level))

@@ -45,13 +45,19 @@ func TestPodmanPullsARebuiltLayer(t *testing.T) {
 	}
 	require.Contains(t, m.Log("a1"), rebuilt)
 
-	// A prefetch, whose rollout says what it has saved.
+	// The node makes the delta when the next version of a project is published. Then a prefetch says what it has saved.
 	digest := r.PushLayers("app:3", layerOf(t, "3.0.0"))
-	m.Run("images", "prefetch", r.Host+"/app@"+digest, "--to", "all")
-	var made []harness.Rollout
-	m.RunJSON(&made, "rollout", "list")
-	m.AwaitRollout(made[0].ID)
-	require.Contains(t, m.Run("rollout", "show", made[0].ID), "deltas and compression saved 1.")
+	publish := func(version string) {
+		require.NoError(t, os.WriteFile(m.Path("compose.yaml"), []byte("services: {app: {image: '"+r.Host+"/app:"+version+"'}}"), 0o600))
+		m.Run("publish", m.Path("compose.yaml"), "--name", "shop", "--version", version, "--type", "compose")
+	}
+	publish("2.0")
+	m.Agent("away", "eu", m.First).Kill()
+	m.Run("rollout", "create", "shop", "--version", "2.0", "--to", "agent:away")
+	publish("3")
+	m.Eventually("the delta is made ahead", func() bool { return strings.Count(m.Log("n1"), `"delta made"`) == 2 })
+	done := m.Finish("images", "prefetch", r.Host+"/app@"+digest, "--to", "agent:a1")
+	require.Contains(t, m.Run("rollout", "show", done.ID), "deltas and compression saved 1.")
 }
 
 // One machine rebuilds a private layer. A neighbour gets it from there if it has credentials too.

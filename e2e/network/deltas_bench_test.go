@@ -115,7 +115,7 @@ type cost struct {
 func (m *deltaMesh) measure(ctx context.Context, site string, u *update) (cost, error) {
 	traffic := func() int64 {
 		down, up, err := m.sites[site].Counters()
-		return harness.Must(int64(down+up), err)
+		return harness.Must(down+up, err)
 	}
 	var machines errgroup.Group
 	before, began := traffic(), time.Now()
@@ -238,7 +238,7 @@ func TestAnImageUpdate(t *testing.T) {
 	}
 	dir, layers := t.TempDir(), &update{name: "layers", mostBytes: 10, mostTime: 0.5}
 	var debs [2][]string
-	for _, name := range strings.Fields(shell(t, "/", `apt-cache show --no-all-versions '?priority(required)' libc6 libssl3 libstdc++6 libsystemd0 | sed -n 's/^Package: //p' | sort -u`)) {
+	for name := range strings.FieldsSeq(shell(t, "/", `apt-cache show --no-all-versions '?priority(required)' libc6 libssl3 libstdc++6 libsystemd0 | sed -n 's/^Package: //p' | sort -u`)) {
 		versions := offers(t, name)
 		debs[0], debs[1] = append(debs[0], download(t, versions[min(1, len(versions)-1)])), append(debs[1], download(t, versions[0]))
 	}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,10 +24,14 @@ func (m *siteMesh) aptRoot(s *harness.AptSource, id string) harness.AptRoot {
 }
 
 // TestOneMachineOfASiteRebuilds has three machines upgrade two packages whose earlier versions the source has
-// dropped, and a fourth install them later.
+// dropped, and a fourth install them later. The files are spread over three nodes.
 func TestOneMachineOfASiteRebuilds(t *testing.T) {
 	t.Parallel()
 	m := newSiteMesh(t)
+	for _, id := range []string{"n2", "n3"} {
+		m.Node(id, "eu", "--mesh-listen", strings.TrimSuffix(m.First.Runtime.Mesh, "0")+id[1:], "--join", m.First.Runtime.Mesh, "--token", m.Run("token", "create", "--kind", "node"))
+	}
+	m.Eventually("all nodes vote", func() bool { return m.Voters(m.First) == 3 })
 	m.Run("settings", "set", "agent.deltas=always", "poll.idle=5s")
 	origin := harness.Must(m.internet.Host(netlab.Link{}))
 	s := harness.NewAptSource(t, harness.Listen(t, origin, origin.IP+":8080"))
@@ -59,6 +64,12 @@ func TestOneMachineOfASiteRebuilds(t *testing.T) {
 		rebuilds += bytes.Count([]byte(m.Log(id)), []byte("content rebuilt from a delta"))
 	}
 	require.Equal(t, 2, rebuilds, "one for each package")
+
+	// A delta that is large enough for a swarm.
+	more := make([]byte, 2*api.SmallContent+100_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(more) // it begins with the pictures
+	s.Replace("large", "2", map[string][]byte{"usr/bin/large": harness.Edition(t, "2", 600_000), "usr/lib/pictures": more})
+	require.Less(t, m.together(int64(len(more)), m.of("shop"), install), 0.7)
 }
 
 // A new machine gets a payload from a neighbour that has only had the delta.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 func TestDelta(t *testing.T) {
@@ -111,4 +112,28 @@ func TestDeltaOfGzipArchives(t *testing.T) {
 	m.Run("publish", file, "--name", "site", "--version", "3.0", "--type", "archive", "--zstd", "1", "--delta-from", "1.0")
 	m.RunJSON(&a, "artifacts", "show", "site", "3.0")
 	require.Len(t, a.Deltas, 2)
+}
+
+// A package is compressed again by the machine's xz, unless the operator has said that this does not pay.
+func TestDeltaOfAPackageFile(t *testing.T) {
+	t.Parallel()
+	tier.Programs(t, "dpkg-deb", "xz")
+	m := harness.NewMesh(t)
+	m.Agent("a1", "eu", m.Found())
+	require.NoError(t, os.MkdirAll(m.Path("p", "DEBIAN"), 0o755))
+	update := func(version, mode string) (fetched, whole int64) {
+		m.Run("settings", "set", "agent.deltas="+mode)
+		control := "Package: app\nVersion: " + version + "\nArchitecture: all\nMaintainer: nobody <nobody@example.invalid>\nDescription: a test\n"
+		require.NoError(t, os.WriteFile(m.Path("p", "DEBIAN", "control"), []byte(control), 0o644))
+		require.NoError(t, os.WriteFile(m.Path("p", "program"), harness.Edition(t, version, 1<<20), 0o644))
+		m.Sh("dpkg-deb -Zxz --root-owner-group --build " + m.Path("p") + " " + m.Path("app.deb"))
+		a, x := m.Update("app", version, m.Path("app.deb"), "--type", "file")
+		require.FileExists(t, m.Path("a1", "artifacts", "app", "versions", version, "app.deb"))
+		return x.Fetched(), a.Length
+	}
+	update("1.0", "always")
+	fetched, whole := update("2.0.1", "always")
+	require.Less(t, fetched, whole/10)
+	fetched, whole = update("3.0", "never")
+	require.Equal(t, whole, fetched)
 }

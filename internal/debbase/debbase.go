@@ -8,6 +8,7 @@
 package debbase
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -116,11 +117,11 @@ func (l list) each(n *Name, control map[string]string, add adder, file func(name
 	if l.sum() != n.List {
 		return ErrChanged
 	}
-	text := l.text()
+	text := []byte(l.text())
 	for _, name := range controlFiles {
-		text += control[name]
+		text = append(text, control[name]...)
 	}
-	if err := add(io.NewSectionReader(strings.NewReader(text), 0, int64(len(text)))); err != nil {
+	if err := add(io.NewSectionReader(bytes.NewReader(text), 0, int64(len(text)))); err != nil {
 		return err
 	}
 	for i, name := range l.files() {

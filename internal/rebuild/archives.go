@@ -94,7 +94,7 @@ func (f *flat) tarFiles(in *bufio.Reader) (parts []part, err error) {
 		}
 		var file bytes.Buffer
 		to.Writer = &file
-		if _, err := io.Copy(io.Discard, files); err != nil {
+		if _, err := io.CopyN(io.Discard, files, h.Size); err != nil {
 			return nil, err
 		}
 		to.Writer = f

@@ -111,8 +111,8 @@ func (c *coder) run(ctx context.Context, dst io.Writer, fill func(io.Writer) err
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	argv := strings.Fields(c.command)
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // from the list above
-	cmd.Env, cmd.Stdout = []string{}, dst                 // XZ_OPT and the like would change the output
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Env, cmd.Stdout = []string{}, dst // XZ_OPT and the like would change the output
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func mayBeCompressed(src *io.SectionReader) bool {
 	return coderOf(head, false) >= 0 || len(head) == headLength && (string(head[:len(magicAr)]) == magicAr || string(head[:len(magicRPM)]) == magicRPM)
 }
 
-// gives reports whether the delta at path has at most most bytes, and gives result.
+// gives reports whether the delta at path is no longer than most, and gives result.
 func gives(ctx context.Context, path string, most int64, base, result *io.SectionReader) (ok bool, err error) {
 	err = withFile(path, func(d *io.SectionReader) error {
 		if d.Size() > most {

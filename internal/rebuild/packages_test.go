@@ -97,10 +97,11 @@ func TestRecipesAreLimited(t *testing.T) {
 	_, err := applied(t.Context(), t, scratch, base, len(result)/2, d)
 	require.True(t, rebuild.Wrong(err), "%v", err)
 	for name, recipe := range map[string]string{
-		"an unknown coder":        "\x00\x09\x01\x00\x63\x09\x00",
-		"a part beyond the end":   "\x00\x09\x01\x01\x01\x09\x00",
-		"three programs in a row": "\x00\x09\x01\x00\x01\x09\x01\x00\x01\x09\x01\x00\x01\x09\x00",
-		"too many parts":          "\x00\x09\x81\x80\x04",
+		"an unknown coder":        "\x00\x08\x01\x00\x63\x08\x00",
+		"a part beyond the end":   "\x00\x08\x01\x01\x01\x08\x00",
+		"three programs in a row": "\x00\x08\x01\x00\x01\x08\x01\x00\x04\x08\x01\x00\x04\x08\x00",
+		"two large programs":      "\x00\x08\x01\x00\x01\x08\x01\x00\x01\x08\x00",
+		"too many parts":          "\x00\x08\x81\x80\x04",
 	} {
 		_, err = rebuild.ReadNeeds(strings.NewReader("RFR1"+recipe), 100)
 		require.ErrorIs(t, err, delta.ErrFormat, name)

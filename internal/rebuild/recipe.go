@@ -124,6 +124,9 @@ func (in *recipeReader) parts(at, end int64, depth int) (parts []part) {
 	in.partsLeft -= count
 	for range count {
 		p := part{at: at + in.number(end-at), coder: int(in.number(int64(len(coders) - 1)))}
+		if in.err == nil && depth < maxDepth && !coders[p.coder].inArchives { // two such programs would take twice the memory
+			in.err = fmt.Errorf("coder %d is beyond the limit for files in an archive", p.coder)
+		}
 		p.length = in.number(end - p.at)
 		at = p.at + p.length
 		within := depth - 1

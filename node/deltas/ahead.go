@@ -224,7 +224,7 @@ func (d *Deltas) await(ctx context.Context, req *deltaproto.Request) deltaproto.
 	if a, ok := d.known(req); ok {
 		return a
 	}
-	if j, err := d.start(ctx, req, func() bool { return true }, d.cfg.Mirror.Keep); err == nil {
+	if j, err := d.start(ctx, req, ""); err == nil {
 		select {
 		case <-j.done:
 			return j.answer

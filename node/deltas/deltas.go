@@ -31,11 +31,15 @@ const (
 	// maxJobs bounds the deltas that are being made or wait for it, and jobTime the time for one.
 	maxJobs = 1024
 	jobTime = 2 * time.Hour
+	// jobsPerAgent bounds those of one agent. Its further requests wait.
+	jobsPerAgent = 32
 	// retryAfter is how long an outcome counts that may change, such as a missing base.
 	retryAfter = 15 * time.Second
 	// An agent may cause deltas to files of bytesPerDay to be made, each MB of which takes about a second.
 	bytesPerDay   = 2<<30 - 1
 	minutesPerDay = 24 * 60
+	// leastCharge is what a delta between small files counts as.
+	leastCharge = 512 << 10
 )
 
 // Config configures Deltas. Every field is required.
@@ -76,6 +80,7 @@ type Deltas struct {
 
 // job is a delta that is being made.
 type job struct {
+	agent  string // that has caused it; "" for none
 	done   chan struct{}
 	answer deltaproto.Answer // valid once done is closed
 }
@@ -116,14 +121,17 @@ func (d *Deltas) Routes() []web.Route {
 
 // Request answers an agent of this region when its delta is made, or after requestWait.
 func (d *Deltas) Request(r *http.Request, req deltaproto.Request) (any, error) {
+	return d.answer(registry.Authorized(r), req) //nolint:contextcheck // derived from the request's context
+}
+
+func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
-	caller := access.Identity(r.Context())
+	caller := access.Identity(ctx)
 	if caller.Region != d.cfg.Replica.Region {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s makes deltas for its own region %s only", d.cfg.Replica.ID, d.cfg.Replica.Region)
 	}
-	ctx := registry.Authorized(r)
 	if err := d.granted(ctx, &req); err != nil {
 		return nil, err
 	}
@@ -133,9 +141,7 @@ func (d *Deltas) Request(r *http.Request, req deltaproto.Request) (any, error) {
 	if a, ok := d.known(&req); ok {
 		return a, nil
 	}
-	j, err := d.start(ctx, &req, func() bool {
-		return d.volumes.AllowN(caller.ID, time.Now(), int(min(req.Result.Size+req.Base.Size, bytesPerDay)), bytesPerDay/minutesPerDay, bytesPerDay)
-	}, d.cfg.Mirror.KeepFor)
+	j, err := d.start(ctx, &req, caller.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -179,18 +185,25 @@ func (d *Deltas) fail(ctx context.Context, req *deltaproto.Request) error {
 // keeper fetches a file to this node.
 type keeper func(context.Context, api.Content) error
 
-// start returns the job for a pair. It starts one if allowed says so.
-func (d *Deltas) start(ctx context.Context, req *deltaproto.Request, allowed func() bool, keep keeper) (*job, error) {
+// start returns the job for a pair, and starts it on behalf of an agent, or for "" of this node. While the agent has too
+// many, it returns a job that never ends.
+func (d *Deltas) start(ctx context.Context, req *deltaproto.Request, agent string) (*job, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	key := req.Key()
+	key, keep := req.Key(), d.cfg.Mirror.Keep
 	if j := d.jobs[key]; j != nil {
 		return j, nil
 	}
-	if len(d.jobs) >= maxJobs || d.ctx.Err() != nil || !allowed() {
+	if agent != "" && d.jobsOfLocked(agent) >= jobsPerAgent {
+		return &job{}, nil
+	}
+	if len(d.jobs) >= maxJobs || d.ctx.Err() != nil || agent != "" && !d.charge(agent, req) {
 		return nil, api.Errorf(api.CodeRateLimited, "too many deltas are requested")
 	}
-	j := &job{done: make(chan struct{})}
+	if agent != "" {
+		keep = d.cfg.Mirror.KeepFor
+	}
+	j := &job{agent: agent, done: make(chan struct{})}
 	d.jobs[key], d.slim = j, d.slim || req.Installed != nil && req.Installed.Slim
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobTime) // it keeps the caller
 	stop := context.AfterFunc(d.ctx, cancel)                                //nolint:contextcheck // the work outlives the request, not the node
@@ -210,4 +223,29 @@ func (d *Deltas) start(ctx context.Context, req *deltaproto.Request, allowed fun
 		delete(d.jobs, key)
 	})
 	return j, nil
+}
+
+// jobsOfLocked counts the unfinished jobs of an agent.
+func (d *Deltas) jobsOfLocked(agent string) (n int) {
+	for _, j := range d.jobs {
+		select {
+		case <-j.done:
+		default:
+			if j.agent == agent {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// charge counts a delta against the day's volume of an agent, and reports whether that allows it. The sizes in a
+// request are claims, which only a fetch checks.
+func (d *Deltas) charge(agent string, req *deltaproto.Request) bool {
+	size := int64(leastCharge)
+	for _, c := range []api.Content{req.Result, req.Base} {
+		item, _ := d.cfg.Mirror.Store().Get(c.SHA256)
+		size = max(size, c.Size, item.Size)
+	}
+	return d.volumes.AllowN(agent, time.Now(), int(min(size, bytesPerDay)), bytesPerDay/minutesPerDay, bytesPerDay)
 }

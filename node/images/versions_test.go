@@ -30,7 +30,7 @@ func TestImagesAreKeptWholeWithinTheirShare(t *testing.T) {
 	layer := func(digit string, size int64) part {
 		return part{registry.Part{Object: api.ImageObject{Reference: "sha256:" + strings.Repeat(digit, 64)}, Size: size}, true}
 	}
-	p, room := plan{map[api.ImageObject]part{}, map[string]bool{}}, int64(100)
+	p, room := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}}, int64(100)
 	require.True(t, p.add([]part{layer("0", 60), layer("1", 10)}, &room))
 	require.False(t, p.add([]part{layer("2", 20), layer("3", 20)}, &room))
 	require.True(t, p.add([]part{layer("0", 60), layer("4", 30)}, &room), "a shared layer counts once")

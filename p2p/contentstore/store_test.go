@@ -71,6 +71,20 @@ func TestQuotaEvictsTheLeastRecentlyUsed(t *testing.T) {
 }
 
 // Large content is in the store while it is being fetched. It counts once, and stays.
+// A base outlasts other old content, but gives way to the files of today's update.
+func TestBasesAreEvictedLate(t *testing.T) {
+	s := open(t, t.TempDir(), 12, nil)
+	base, old, today := small(t, s, "base"), small(t, s, "old."), small(t, s, "new.")
+	s.cfg.IsBase = func(sum string) bool { return sum == base }
+	age(s, base, 90*24*time.Hour)
+	age(s, old, 2*24*time.Hour)
+	has := func(sum string) bool { _, ok := s.Get(sum); return ok }
+	small(t, s, "more")
+	require.Equal(t, []bool{true, false, true}, []bool{has(base), has(old), has(today)})
+	small(t, s, "most")
+	require.Equal(t, []bool{false, true}, []bool{has(base), has(today)})
+}
+
 func TestContentIsNotEvictedWhileItIsFetched(t *testing.T) {
 	s := open(t, t.TempDir(), 100, nil)
 	old := small(t, s, strings.Repeat("o", 20))
