@@ -170,7 +170,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	var heldBack []api.Waiting
 	if !req.admitted {
-		due, heldBack = pl.holdBack(due, seen.LastPoll)
+		due, heldBack = pl.holdBack(due, time.Now()) // the monotonic clock
 	}
 	if req.sealed && len(due) > 0 {
 		return nil, errNeedsTLS

@@ -126,7 +126,8 @@ func (pl *Polls) urgent(c *api.Command) bool {
 // value is ready, and safe for concurrent use.
 type starts struct {
 	mu       sync.Mutex
-	second   time.Time // start of the second that admitted covers
+	second   time.Time // start of the second that asked and admitted cover
+	asked    int
 	admitted int
 	rate     float64 // moving average of admitted
 
@@ -143,14 +144,14 @@ func (s *starts) admit(busy bool, now time.Time) bool {
 	defer s.mu.Unlock()
 	if span := now.Sub(s.second); span >= time.Second {
 		s.rate += (float64(s.admitted)/span.Seconds() - s.rate) / sampleWeight
-		if s.second, s.admitted = now, 0; span > rushGap {
+		if s.second, s.asked, s.admitted = now, 0, 0; span > rushGap {
 			s.rate = 0
 		}
 	}
 	rushes := now.Sub(s.rushSeen) <= rushGap
 	s.paced = s.paced && rushes
 	refused := s.paced && !s.inPaceLocked(busy, now) || !s.paced && busy && s.admitted >= leastStarts
-	if refused || s.admitted >= leastStarts {
+	if s.asked++; s.asked > leastStarts {
 		if !rushes {
 			s.rushBegan = now
 		}

@@ -64,8 +64,17 @@ func TestStartsAreEvenOnceTheNodeWasBusy(t *testing.T) {
 	require.Equal(t, 2000, run(time.Second, false), "the pace grows while the node keeps up")
 
 	run(20*time.Second, true)
-	now = now.Add(2 * rushGap)
-	require.Equal(t, 2000, run(time.Second, false), "the next rush begins anew")
+	refused := 0
+	for i := range 30 { // fewer than leastStarts, but all at once
+		now = now.Add(time.Second)
+		for range leastStarts / 2 {
+			if !s.admit(true, now) && time.Duration(i)*time.Second > rushGap {
+				refused++
+			}
+		}
+	}
+	require.Zero(t, refused, "the pace ends with the rush")
+	require.Equal(t, 2000, run(time.Second, false))
 }
 
 func TestCapacityIsMeasured(t *testing.T) {
