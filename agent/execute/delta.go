@@ -72,7 +72,13 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 	if err != nil {
 		return err
 	}
-	if err := e.mirror.Alone(ctx, needs, func() error { return e.contents.applyDelta(ctx, base, patch, how) }); err != nil {
+	apply := func() error { return e.contents.applyDelta(ctx, base, patch, how) }
+	if needs.Scratch == 0 { // a plain patch takes a moment, and must not wait for a kernel
+		err = apply()
+	} else {
+		err = e.mirror.Alone(ctx, needs, apply)
+	}
+	if err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}
 	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)

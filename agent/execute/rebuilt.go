@@ -96,7 +96,7 @@ func (r *Rebuilt) find(sha256 string) (path string, installed *versions.Record) 
 	return "", nil
 }
 
-// savings gives each byte that the mirror saves while tasks use the link to one of them.
+// savings gives each byte that the mirror saves while tasks get packages or images to one of them.
 type savings struct {
 	mu    sync.Mutex
 	users int
@@ -105,6 +105,9 @@ type savings struct {
 
 // count begins to count for a task. The function that it returns ends that, and may be called more than once.
 func (s *savings) count(m Mirror, t *task) (end func()) {
+	if !t.lacksParts && t.cmd.Kind != api.KindPrefetchPatches && t.cmd.Kind != api.KindPrefetchImage {
+		return func() {} // it gets nothing from the mirror
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.users++; s.users == 1 {

@@ -76,6 +76,7 @@ func (h *Handler) IsBase(sha256 string) bool {
 
 // withBase returns a context in which the mirror may rebuild a layer from the one that it replaces.
 func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Context {
+	var missing *api.Content
 	images := h.memory.images(o)
 	for _, image := range images {
 		i := slices.IndexFunc(image, func(c api.Content) bool { return c.SHA256 == o.SHA256() })
@@ -85,8 +86,13 @@ func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Conte
 		for _, earlier := range images {
 			if base, ok := registry.BaseOf(image, i, earlier); ok && h.cfg.Mirror.Has(base) {
 				return mirror.WithBase(ctx, base)
+			} else if ok {
+				missing = &base
 			}
 		}
+	}
+	if missing != nil { // the mirror counts why it fetches the whole layer
+		return mirror.WithBase(ctx, *missing)
 	}
 	return ctx
 }

@@ -36,6 +36,7 @@ var (
 	errOff      = fmt.Errorf("%s is %s", api.SettingAgentDeltas, api.DeltasNever)
 	errFastLink = errors.New("the link is quicker than a rebuild")
 	errNoBase   = errors.New("the nodes lack the earlier version")
+	errEvicted  = fmt.Errorf("the earlier layer is not here; %s may be too small", api.SettingAgentMirror)
 	errNoGain   = errors.New("the delta is too large")
 	errUnable   = errors.New("this machine cannot rebuild the file")
 )
@@ -47,11 +48,11 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{Off: 1}
 	case errors.Is(err, errFastLink):
 		return api.NoDelta{FastLink: 1}
-	case errors.Is(err, errNoBase), errors.Is(err, debbase.ErrChanged):
+	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, debbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
-	case errors.Is(err, errUnable):
+	case errors.Is(err, errUnable), errors.Is(err, contentstore.ErrNoRoom):
 		return api.NoDelta{Unable: 1}
 	}
 	return api.NoDelta{Failed: 1}
@@ -67,12 +68,12 @@ type base struct {
 // hint is what the caller of a fetch knows besides the content. It travels in the context, which a fetch keeps.
 type hint struct {
 	base   *base // nil for none
-	secret bool  // neighbours must not be asked
+	secret bool  // neither neighbours nor other regions must be asked
 }
 
 type hintKey struct{}
 
-// WithBase returns a context in which Open may rebuild content from a delta to an earlier layer that is here.
+// WithBase returns a context in which Open may rebuild content from a delta to an earlier layer.
 func WithBase(ctx context.Context, layer api.Content) context.Context {
 	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: layer}})
 }
@@ -125,9 +126,6 @@ func hasPrograms(names ...string) error {
 
 // Alone runs a rebuild with these needs when no other one runs.
 func (m *Mirror) Alone(ctx context.Context, needs rebuild.Needs, f func() error) error {
-	if needs.Scratch == 0 { // a plain patch takes a moment, and must not wait for a kernel
-		return f()
-	}
 	select {
 	case m.rebuilding <- struct{}{}:
 		defer func() { <-m.rebuilding }()
@@ -152,8 +150,6 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 		if req.Installed, err = b.installed.Check(ctx); err != nil {
 			return err
 		}
-	} else if !m.Has(b.file) {
-		return fmt.Errorf("%w: %s does not hold both layers", errUnable, api.SettingAgentMirror)
 	}
 	node, a, err := m.askForDelta(ctx, &req)
 	if err != nil {

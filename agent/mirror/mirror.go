@@ -138,11 +138,11 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	}
 	m.fromNodes.Store(c.SHA256, true)
 	defer m.fromNodes.Delete(c.SHA256)
-	return m.fromNode(ctx, c, p)
+	return m.fromNode(ctx, c, h.secret, p)
 }
 
 // fromNode gets content from a node of the region, or with its help from the swarm.
-func (m *Mirror) fromNode(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
+func (m *Mirror) fromNode(ctx context.Context, c api.Content, inRegion bool, p *contentstore.Progress) (from string, err error) {
 	err = m.errNoNode()
 	for _, n := range m.cfg.Nodes.Ranked() {
 		if n.Region != m.cfg.Region || m.paused(n.Addr) {
@@ -150,7 +150,7 @@ func (m *Mirror) fromNode(ctx context.Context, c api.Content, p *contentstore.Pr
 		}
 		var got api.Transfer
 		got, err = m.store.Pull(ctx, contentstore.Source{
-			Client: api.MemberClient(m.http, "https://"+n.Addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits,
+			Client: api.MemberClient(m.http, "https://"+n.Addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits, InRegion: inRegion,
 		}, c, p)
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})

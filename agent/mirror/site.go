@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/url"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -30,12 +31,13 @@ const (
 
 const (
 	// offerPause is the time between two surveys while offers are open, and offerTime how long they may be.
-	offerPause = 100 * time.Millisecond
+	offerPause = 20 * time.Millisecond
 	offerTime  = 4 * neighbourWait
-	// rebuildPause is the time between two questions to a neighbour that rebuilds a file.
+	// rebuildPause is the longest time between two questions to a neighbour that rebuilds a file. The first come
+	// sooner: if there is no delta, machines that join the swarm together divide its pieces best.
 	rebuildPause = 500 * time.Millisecond
-	// The neighbours may take siteTime, and siteTimePerMB for each MB, to rebuild and send a file: about as
-	// long as the whole file takes over a thin link. That bounds what one of them can cost with false answers.
+	// The neighbours may take siteTime, and siteTimePerMB for each MB, to rebuild a file, and again to send it:
+	// about as long as the whole file takes over a thin link. That bounds what one of them can cost with false answers.
 	siteTime      = 10 * time.Minute
 	siteTimePerMB = 10 * time.Second
 )
@@ -47,6 +49,9 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		b = nil
 	} else if b != nil {
 		whyWhole = m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil)
+	}
+	if b != nil && whyWhole == nil && b.installed == nil && !m.Has(b.file) {
+		whyWhole = errEvicted
 	}
 	able := b != nil && whyWhole == nil
 	s := m.elect(ctx, c, able, func(r io.Reader) error {
@@ -83,7 +88,8 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers, offersEnd := able, time.Now().Add(offerTime)
-	waitEnds := time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20))
+	within := func() time.Time { return time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20)) }
+	waitEnds, copyEnds := within(), sync.OnceValue(within)
 	for ctx.Err() == nil {
 		if offers {
 			m.roles.Store(c.SHA256, roleOffers)
@@ -105,7 +111,7 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 		case s.role == roleRebuilds && time.Now().Before(waitEnds):
 			m.awaitRebuild(ctx, s.addrs[s.holder], c, waitEnds)
 			offersEnd = time.Now().Add(offerTime)
-		case s.role == roleLends && m.copyFrom(ctx, s, c, waitEnds, take) == nil:
+		case s.role == roleLends && m.copyFrom(ctx, s, c, copyEnds(), take) == nil:
 			return s
 		default:
 			skip = append(skip, s.holder)
@@ -117,8 +123,8 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 
 // awaitRebuild returns when a neighbour no longer rebuilds content, or at a time.
 func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, until time.Time) {
-	for ctx.Err() == nil && time.Now().Before(until) {
-		backoff.Sleep(ctx, rebuildPause)
+	for began := time.Now(); ctx.Err() == nil && time.Now().Before(until); {
+		backoff.Sleep(ctx, min(offerPause+time.Since(began)/10, rebuildPause))
 		if h, err := m.ask(ctx, addr, c); err != nil || h.Role != roleRebuilds {
 			return
 		}

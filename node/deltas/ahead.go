@@ -90,10 +90,9 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 		var answers []deltaproto.Answer
 		for _, base := range earlier(p) {
 			o, ok := d.ahead.pairs[pair{p.SHA256, base}]
-			if !ok {
-				if o.Outcome = deltaproto.Pending; start {
-					d.ahead.pairs[pair{p.SHA256, base}], missing = o, append(missing, pair{p.SHA256, base})
-				}
+			if !ok && start {
+				o.Outcome = deltaproto.Pending
+				d.ahead.pairs[pair{p.SHA256, base}], missing = o, append(missing, pair{p.SHA256, base})
 			}
 			answers = append(answers, o.Answer)
 		}

@@ -63,15 +63,13 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		return "", err
 	}
 	defer release()
-	if len(c.Origins) == 0 {
-		// It was put on a single node. Other regions are asked only if that is not in this one, because the SHA-256 of a
-		// delta is a secret.
-		switch holder, ok, silent := m.nearestWith(ctx, c, m.replica.Region); {
-		case ok:
+	if len(c.Origins) == 0 { // it was put on a single node, which may be in this region
+		if holder, ok := m.nearestWith(ctx, c, m.replica.Region); ok {
 			return holder.ID, m.fromNode(ctx, holder, c, p, &m.counters.fromNodes)
-		case silent:
-			return "", api.Errorf(api.CodeUnavailable, "a node of region %s that may have content %s does not answer", m.replica.Region, c.SHA256)
 		}
+	}
+	if inRegion(ctx) {
+		return "", api.Errorf(api.CodeNotFound, "no node of region %s has content %s", m.replica.Region, c.SHA256)
 	}
 	if holder := m.responsible(c.SHA256); holder.ID != m.replica.ID {
 		err := m.fromNode(ctx, holder, c, p, &m.counters.fromNodes)
@@ -103,7 +101,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 
 // fromOtherRegion gets content from the nearest node of another region that has it.
 func (m *Mirror) fromOtherRegion(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, ok bool) {
-	holder, ok, _ := m.nearestWith(ctx, c, "")
+	holder, ok := m.nearestWith(ctx, c, "")
 	if !ok {
 		return "", false
 	}
@@ -141,30 +139,27 @@ func (m *Mirror) responsible(sha256 string) gossip.Member {
 	return gossip.Member{ID: m.replica.ID}
 }
 
-// nearestWith returns the nearest node of a region that has content, or for "" of the other regions. silent says that
-// one of them has not answered.
-func (m *Mirror) nearestWith(ctx context.Context, c api.Content, region string) (holder gossip.Member, ok, silent bool) {
+func inRegion(ctx context.Context) bool { return ctx.Value(inRegionKey{}) == true }
+
+// nearestWith returns the nearest node of a region that has content, or for "" of the other regions.
+func (m *Mirror) nearestWith(ctx context.Context, c api.Content, region string) (gossip.Member, bool) {
 	has := map[string]bool{}
 	for _, a := range nodes.Ask[api.ContentState](ctx, m.nodes, nodes.Request{Path: "/v1/mesh/contents/" + c.SHA256, Region: region, Quiet: region != ""}) {
 		has[a.ID] = a.Value.Ready
 	}
-	asked := slices.DeleteFunc(m.nodes.AliveByID(), func(n gossip.Member) bool {
-		return n.ID == m.replica.ID || (n.Region == m.replica.Region) != (region != "")
-	})
-	silent = slices.ContainsFunc(asked, func(n gossip.Member) bool { _, answered := has[n.ID]; return !answered })
-	holders := slices.DeleteFunc(asked, func(n gossip.Member) bool { return !has[n.ID] })
+	holders := slices.DeleteFunc(m.nodes.AliveByID(), func(n gossip.Member) bool { return !has[n.ID] || region == "" && n.Region == m.replica.Region })
 	if len(holders) == 0 {
-		return holder, false, silent
+		return gossip.Member{}, false
 	}
 	return slices.MinFunc(holders, func(a, b gossip.Member) int { // an unknown round trip may be the longest
 		return cmp.Compare(cmp.Or(a.RTT, math.MaxInt64), cmp.Or(b.RTT, math.MaxInt64))
-	}), true, silent
+	}), true
 }
 
 // fromNode gets content from another node, which may have to fetch it first.
 func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Content, p *contentstore.Progress, count *counter) error {
 	got, err := m.store.Pull(ctx, contentstore.Source{
-		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience,
+		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience, InRegion: inRegion(ctx),
 	}, c, p)
 	count.Add(got.FromNodes + got.FromFallback)
 	return err

@@ -11,6 +11,7 @@ import (
 	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/web"
+	"redflag/p2p/contentstore"
 	"redflag/trust/pki"
 )
 
@@ -30,7 +31,8 @@ const (
 
 // Request makes content available to an agent of this region or to another node. It answers
 // when the content is ready, or after requestWait with the progress.
-func (m *Mirror) Request(r *http.Request, c api.Content) (any, error) {
+func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error) {
+	c := req.Content
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
@@ -47,8 +49,11 @@ func (m *Mirror) Request(r *http.Request, c api.Content) (any, error) {
 	if err := m.mayFetch(caller, c); err != nil {
 		return nil, err
 	}
-	return m.obtain(ctx, c) //nolint:contextcheck // derived from the request's context
+	return m.obtain(context.WithValue(ctx, inRegionKey{}, req.InRegion), c) //nolint:contextcheck // derived from the request's context
 }
+
+// inRegionKey is the context key for contentstore.Request.InRegion.
+type inRegionKey struct{}
 
 // mayFetch returns an error unless a caller may make this node fetch content, and charges the caller for it.
 func (m *Mirror) mayFetch(caller pki.Identity, c api.Content) error {

@@ -52,6 +52,13 @@ func Await(ctx context.Context, member *api.Client, request any, patience time.D
 	}
 }
 
+// Request is the body of a request for content.
+type Request struct {
+	api.Content
+	// InRegion forbids a node to ask other regions for the content, because its SHA-256 is a secret.
+	InRegion bool `json:"in_region,omitempty"`
+}
+
 // Source is another member that has content or can get it.
 type Source struct {
 	Client *api.Client
@@ -64,12 +71,14 @@ type Source struct {
 	// Awaits reports whether a piece of large content is on its way, which counts as progress. It is
 	// optional.
 	Awaits func(infoHash string) bool
+	// InRegion is Request.InRegion.
+	InRegion bool
 }
 
 // Pull gets content from another member. Small content comes from the member itself, large
 // content from the swarm. The result counts the bytes by sender.
 func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progress) (api.Transfer, error) {
-	state, err := Await(ctx, from.Client, c, from.Patience, func(done int64) {
+	state, err := Await(ctx, from.Client, Request{c, from.InRegion}, from.Patience, func(done int64) {
 		p.all.moved.Add(1)
 		p.done.Store(done / 2) // the other member's own download counts as the first half
 	})
