@@ -26,13 +26,15 @@ const (
 type retries struct {
 	wait   backoff.Backoff
 	denied time.Time // since when polls are denied
+	// revoked stays set after other failures: a node that refuses a connection may also just close it.
+	revoked bool
 }
 
 // next returns the wait after a failure. usual is the agent's poll interval, or 0 if it has work.
 func (r *retries) next(err error, usual time.Duration) time.Duration {
 	r.wait.Base, r.wait.Limit = pollRetryBase, max(pollRetryLimit, usual)
 	wait := max(r.wait.Next(), nodes.RetryAfter(err))
-	if api.CodeOf(err) != api.CodeDenied {
+	if api.CodeOf(err) != api.CodeDenied && !r.revoked {
 		return wait
 	}
 	if r.denied.IsZero() {
@@ -40,7 +42,8 @@ func (r *retries) next(err error, usual time.Duration) time.Duration {
 	}
 	since := time.Since(r.denied)
 	least := since / deniedShare
-	if _, revoked := errors.AsType[nodes.RevokedError](err); revoked && since >= revokedAfter {
+	if _, revoked := errors.AsType[nodes.RevokedError](err); r.revoked || revoked && since >= revokedAfter {
+		r.revoked = true
 		least = max(least, revokedWait)
 	}
 	least = min(least, deniedLimit)

@@ -26,3 +26,8 @@ func TestOnlyADeniedAgentWaitsForHours(t *testing.T) {
 		require.InDelta(t, deniedLimit.Hours(), after(week, api.CodeDenied).Hours(), deniedLimit.Hours()/4)
 	})
 }
+
+func TestRevokedAgentKeepsWaitingAfterOtherFailures(t *testing.T) {
+	r := retries{denied: time.Now().Add(-time.Minute), revoked: true}
+	require.Greater(t, r.next(api.Errorf(api.CodeUnavailable, "the connection was closed"), time.Minute), revokedWait/2)
+}
