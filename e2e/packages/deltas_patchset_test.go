@@ -1,6 +1,6 @@
 //go:build linux
 
-package patching
+package packages
 
 import (
 	"os"
