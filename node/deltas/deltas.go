@@ -121,7 +121,7 @@ func (d *Deltas) Routes() []web.Route {
 
 // Request answers an agent of this region when its delta is made, or after requestWait.
 func (d *Deltas) Request(r *http.Request, req deltaproto.Request) (any, error) {
-	return d.answer(registry.Authorized(r), req) //nolint:contextcheck // derived from the request's context
+	return d.answer(registry.Authorized(r), req)
 }
 
 func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error) {
