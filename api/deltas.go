@@ -62,7 +62,8 @@ func (n NoDelta) String() string {
 }
 
 // DeltaForecast says what a machine of a region fetches for the packages of a patch set, if it needs all of them
-// and uses deltas. Where machines have different earlier versions, the largest delta counts.
+// and uses deltas. Where machines have different earlier versions, the largest delta counts; an earlier
+// version without a delta does not.
 type DeltaForecast struct {
 	Region string `json:"region"`
 	// Deltas counts the packages that have a delta, and Saved the bytes by which the deltas are shorter.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/mirror"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/rebuild"
@@ -56,7 +57,7 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 	// Verify the installed payload before downloading anything: it may have been changed.
 	base, done, err := e.contents.openBase(cur)
 	if err != nil {
-		return fmt.Errorf("read version %s: %w", cur.Version, err)
+		return fmt.Errorf("%w: read version %s: %w", mirror.ErrBaseChanged, cur.Version, err)
 	}
 	defer done()
 	if err := e.download(ctx, t, d); err != nil {

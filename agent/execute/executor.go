@@ -108,17 +108,16 @@ type Executor struct {
 	unreachable bool          // the last poll has failed
 }
 
-// Config holds what an executor needs. Only Host and Settings are optional.
+// Config holds what an executor needs. Only Mirror, Rebuilt, Host and Settings are optional.
 type Config struct {
 	Journal  *journal.Journal
 	Versions *versions.Store
 	Targets  Targets
 	Payloads Payloads
 	Images   Images
-	// Mirror and Rebuilt may be nil.
-	Mirror  Mirror
-	Rebuilt *Rebuilt
-	Logger  hclog.Logger
+	Mirror   Mirror
+	Rebuilt  *Rebuilt
+	Logger   hclog.Logger
 	// Host describes this machine to the installers.
 	Host install.Host
 	// Machine returns the facts that signed constraints are checked against.

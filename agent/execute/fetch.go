@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/agent/mirror"
@@ -43,8 +45,12 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 			return record, context.Cause(ctx)
 		}
 		t.Transfer.Saved = 0
-		t.Transfer.Add(api.Transfer{NoDelta: mirror.NoDelta(err)})
-		t.log.Warn("delta not used, downloading the whole payload", "from_version", cur.Version, telemetry.KeyError, err)
+		why, level := mirror.NoDelta(err), hclog.Warn
+		if why.Off+why.FastLink > 0 { // as intended
+			level = hclog.Info
+		}
+		t.Transfer.Add(api.Transfer{NoDelta: why})
+		t.log.Log(level, "delta not used, downloading the whole payload", "from_version", cur.Version, telemetry.KeyError, err)
 		if err := e.payloads.Remove(d.Custom.InfoHash); err != nil {
 			t.log.Warn("removing the delta failed", telemetry.KeyError, err)
 		}

@@ -10,32 +10,9 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
-	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 )
-
-// Mirror rebuilds packages and layers, and exchanges rebuilt files with the machines of this site.
-type Mirror interface {
-	// Pays returns nil if the machine should rebuild a file in order to save bytes.
-	Pays(size, saving int64, program bool) error
-	// Alone runs a rebuild when no other one runs.
-	Alone(ctx context.Context, needs rebuild.Needs, f func() error) error
-	// Borrow passes a payload that a neighbour has rebuilt to take.
-	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
-	// Savings returns what deltas have saved since the start.
-	Savings() api.Transfer
-}
-
-// noMirror is the Mirror of a machine that has none.
-type noMirror struct{}
-
-func (noMirror) Pays(int64, int64, bool) error                                  { return nil }
-func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error { return f() }
-func (noMirror) Savings() api.Transfer                                          { return api.Transfer{} }
-func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
-	return errors.ErrUnsupported
-}
 
 // Rebuilt has the payloads that this machine has rebuilt, for its neighbours. It is safe for concurrent use.
 type Rebuilt struct {
@@ -94,34 +71,6 @@ func (r *Rebuilt) find(sha256 string) (path string, installed *versions.Record) 
 		}
 	}
 	return "", nil
-}
-
-// savings gives each byte that the mirror saves while tasks get packages or images to one of them.
-type savings struct {
-	mu    sync.Mutex
-	users int
-	given api.Transfer
-}
-
-// count begins to count for a task. The function that it returns ends that, and may be called more than once.
-func (s *savings) count(m Mirror, t *task) (end func()) {
-	if !t.lacksParts && t.cmd.Kind != api.KindPrefetchPatches && t.cmd.Kind != api.KindPrefetchImage {
-		return func() {} // it gets nothing from the mirror
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.users++; s.users == 1 {
-		s.given = m.Savings() // what was saved meanwhile belongs to no command
-	}
-	return sync.OnceFunc(func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		now := m.Savings()
-		t.Transfer.Add(now)
-		t.Transfer.Sub(s.given)
-		s.given = now
-		s.users--
-	})
 }
 
 // borrow gets the payload of target from a neighbour that has only had a delta, and so is in no swarm for it. An urgent

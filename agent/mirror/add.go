@@ -35,7 +35,8 @@ func (m *Mirror) add(ctx context.Context, c api.Content, fill func(io.Writer) er
 	}
 	sum := sha256.New()
 	err = fill(io.MultiWriter(file, sum))
-	n, _ := file.Seek(0, io.SeekCurrent) // 0 is no size of content
+	n, seeking := file.Seek(0, io.SeekCurrent)
+	err = errors.Join(err, seeking)
 	if err == nil && (n != c.Size || hex.EncodeToString(sum.Sum(nil)) != c.SHA256) {
 		err = fmt.Errorf("%w: %s", contentstore.ErrCorrupt, c.SHA256)
 	}

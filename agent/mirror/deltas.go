@@ -27,8 +27,6 @@ const (
 	// A node may take makeTime, and makeTimePerMB for each MB of a file, to make a delta. Others may be ahead of it.
 	makeTime      = 10 * time.Minute
 	makeTimePerMB = 10 * time.Second
-	// holdTime is how long a node may hold a request for a delta.
-	holdTime = 5 * time.Second
 )
 
 // Why a file is fetched whole.
@@ -41,6 +39,9 @@ var (
 	errUnable   = errors.New("this machine cannot rebuild the file")
 )
 
+// ErrBaseChanged means that the machine no longer has the earlier version as it was.
+var ErrBaseChanged = errors.New("the earlier version is missing or changed")
+
 // NoDelta returns the count for a file that is fetched whole because of err.
 func NoDelta(err error) api.NoDelta {
 	switch {
@@ -48,7 +49,7 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{Off: 1}
 	case errors.Is(err, errFastLink):
 		return api.NoDelta{FastLink: 1}
-	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, debbase.ErrChanged):
+	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, ErrBaseChanged), errors.Is(err, debbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
@@ -161,7 +162,9 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 	if err := m.fetchDelta(ctx, a.Delta, c.Restricted()); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
+	opened := false // a delta that this machine's disk has damaged may be good for the others
 	err = m.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) (err error) {
+		opened = true
 		// It may need more than the node has said.
 		if a.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size); err != nil {
 			return err
@@ -178,7 +181,7 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 		return err // the next fetch finds the delta
 	}
 	_ = m.store.Remove(a.Delta.SHA256) // or else it is evicted later
-	if rebuild.Wrong(err) || errors.Is(err, contentstore.ErrCorrupt) {
+	if opened && isWrong(err) {
 		req.Failed = true
 		_, _ = m.postDelta(ctx, node, &req) // if this is lost, the next machine reports it
 	}
@@ -188,6 +191,9 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 	}
 	return err
 }
+
+// isWrong reports whether a rebuild has failed because of its delta.
+func isWrong(err error) bool { return rebuild.Wrong(err) || errors.Is(err, contentstore.ErrCorrupt) }
 
 // canApply returns an error unless this machine has what a delta needs, and a rebuild is worth a saving.
 func (m *Mirror) canApply(c api.Content, a deltaproto.Answer, saving int64) error {
@@ -221,9 +227,9 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
 	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); opening != nil {
-		return fmt.Errorf("%w: %s", debbase.ErrChanged, opening.Error()) // a damaged base says nothing about the delta
+		return fmt.Errorf("%w: %s", ErrBaseChanged, opening.Error()) // a damaged base says nothing about the delta
 	}
-	if err != nil && !rebuild.Wrong(err) && !errors.Is(err, contentstore.ErrCorrupt) {
+	if err != nil && !isWrong(err) {
 		return fmt.Errorf("%w: %w", errUnable, err)
 	}
 	return err
@@ -259,12 +265,7 @@ func (c counted) Write(b []byte) (int, error) {
 func (m *Mirror) askForDelta(ctx context.Context, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, makeTime+makeTimePerMB*time.Duration(req.Result.Size>>20))
 	defer cancel()
-	addrs := map[string]string{}
-	for _, n := range m.cfg.Nodes.Ranked() {
-		if n.Region == m.cfg.Region && !m.paused(n.Addr) {
-			addrs[n.ID] = n.Addr
-		}
-	}
+	addrs := maps.Collect(m.usableNodes())
 	err = m.errNoNode()
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
@@ -298,7 +299,7 @@ func (m *Mirror) awaitDelta(ctx context.Context, addr string, req *deltaproto.Re
 }
 
 func (m *Mirror) postDelta(ctx context.Context, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, holdTime+m.patience())
+	ctx, cancel := context.WithTimeout(ctx, deltaproto.HoldTime+m.patience())
 	defer cancel()
 	err = api.MemberClient(m.http, "https://"+addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
 	return a, err

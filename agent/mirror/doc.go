@@ -4,6 +4,7 @@
 //
 // Where it pays, one machine of a site fetches a delta instead, and rebuilds the file for all.
 //
-// It must never run a package manager, and never make one wait without progress: the
-// package manager can fetch everything by itself.
+// It must never know a package manager, and never make one wait without progress: the
+// package manager can fetch everything by itself. Deltas are the exception to both: the mirror passes
+// an installed package on to debbase, and waits a limited time for a node or a neighbour that is at work.
 package mirror

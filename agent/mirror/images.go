@@ -20,11 +20,8 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 	ctx, cancel := context.WithTimeout(ctx, imageWait)
 	defer cancel()
 	err = m.errNoNode()
-	for _, n := range m.cfg.Nodes.Ranked() {
-		if n.Region != m.cfg.Region || m.paused(n.Addr) {
-			continue
-		}
-		client := api.MemberClient(m.http, "https://"+n.Addr)
+	for _, addr := range m.usableNodes() {
+		client := api.MemberClient(m.http, "https://"+addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help

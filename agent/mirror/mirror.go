@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"io"
+	"iter"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -144,17 +145,14 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 // fromNode gets content from a node of the region, or with its help from the swarm.
 func (m *Mirror) fromNode(ctx context.Context, c api.Content, inRegion bool, p *contentstore.Progress) (from string, err error) {
 	err = m.errNoNode()
-	for _, n := range m.cfg.Nodes.Ranked() {
-		if n.Region != m.cfg.Region || m.paused(n.Addr) {
-			continue
-		}
+	for id, addr := range m.usableNodes() {
 		var got api.Transfer
 		got, err = m.store.Pull(ctx, contentstore.Source{
-			Client: api.MemberClient(m.http, "https://"+n.Addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits, InRegion: inRegion,
+			Client: api.MemberClient(m.http, "https://"+addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits, InRegion: inRegion,
 		}, c, p)
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
-			return n.ID, nil
+			return id, nil
 		}
 		// Another node may keep an image that its registry has deleted.
 		if code := api.CodeOf(err); ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound && !c.Restricted() || code == api.CodeTooLarge {
@@ -235,6 +233,17 @@ func (m *Mirror) pause(addr string) {
 		m.log.Warn("node does not respond: packages come from their origins for a while", "addr", addr)
 	}
 	m.silent[addr] = time.Now().Add(nodePause)
+}
+
+// usableNodes returns the IDs and addresses of the nodes of the region that are not paused, the best first.
+func (m *Mirror) usableNodes() iter.Seq2[string, string] {
+	return func(yield func(id, addr string) bool) {
+		for _, n := range m.cfg.Nodes.Ranked() {
+			if n.Region == m.cfg.Region && !m.paused(n.Addr) && !yield(n.ID, n.Addr) {
+				return
+			}
+		}
+	}
 }
 
 func (m *Mirror) paused(addr string) bool {

@@ -37,8 +37,8 @@ type holding struct {
 // survey is what the neighbours have said about content.
 type survey struct {
 	addrs map[string]string // by ID
-	// holder is the first neighbour that has the content or is getting it; "" for none. The fields below
-	// are then incomplete.
+	// holder is the first neighbour that has the content or is getting it; "" for none. A survey ends at
+	// a holder, so offering and answering are complete only without one.
 	holder string
 	role   role // of holder
 	// offering are the neighbours with the role roleOffers, and answering all that have answered.

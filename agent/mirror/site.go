@@ -167,12 +167,9 @@ func (r resets) Write(b []byte) (int, error) {
 // infoHashOf returns the info hash of a layer, which a node tells only those who may have the layer.
 func (m *Mirror) infoHashOf(ctx context.Context, c api.Content) (string, error) {
 	err := m.errNoNode()
-	for _, n := range m.cfg.Nodes.Ranked() {
-		if n.Region != m.cfg.Region || m.paused(n.Addr) {
-			continue
-		}
+	for _, addr := range m.usableNodes() {
 		var state api.ContentState
-		if state, err = contentstore.Await(ctx, api.MemberClient(m.http, "https://"+n.Addr), c, m.patience(), func(int64) {}); err == nil {
+		if state, err = contentstore.Await(ctx, api.MemberClient(m.http, "https://"+addr), c, m.patience(), func(int64) {}); err == nil {
 			return state.InfoHash, nil
 		}
 	}

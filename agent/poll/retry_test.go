@@ -1,12 +1,14 @@
 package poll
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/nodes"
 	"redflag/api"
 )
 
@@ -28,6 +30,7 @@ func TestOnlyADeniedAgentWaitsForHours(t *testing.T) {
 }
 
 func TestRevokedAgentKeepsWaitingAfterOtherFailures(t *testing.T) {
-	r := retries{denied: time.Now().Add(-time.Minute), revoked: true}
+	r := retries{denied: time.Now().Add(-time.Minute)}
+	r.next(errors.Join(api.Errorf(api.CodeDenied, "no"), nodes.RevokedError{}), time.Minute)
 	require.Greater(t, r.next(api.Errorf(api.CodeUnavailable, "the connection was closed"), time.Minute), revokedWait/2)
 }

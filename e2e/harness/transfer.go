@@ -18,10 +18,11 @@ type Artifact struct {
 // Transfer tells where the bytes of a command came from.
 type Transfer struct {
 	Transfer struct {
-		FromPeers    int64 `json:"from_peers"`
-		FromNodes    int64 `json:"from_nodes"`
-		FromFallback int64 `json:"from_fallback"`
-		Saved        int64 `json:"saved"`
+		FromPeers    int64          `json:"from_peers"`
+		FromNodes    int64          `json:"from_nodes"`
+		FromFallback int64          `json:"from_fallback"`
+		Saved        int64          `json:"saved"`
+		NoDelta      map[string]int `json:"no_delta"`
 	} `json:"transfer"`
 }
 

@@ -172,7 +172,7 @@ func compare(t *testing.T, meshes []*deltaMesh, ready func() error, updates ...*
 		}
 		patches := 0
 		for i := range u.fresh {
-			patches += harness.Must(strconv.Atoi(shell(t, "/", `zstd -q -19 -T2 --patch-from "$1" "$2" -c | wc -c`, u.old[i], u.fresh[i])))
+			patches += harness.Must(strconv.Atoi(shell(t, t.TempDir(), `zstd -q -19 -T2 --patch-from "$1" "$2" -o patch; wc -c <patch`, u.old[i], u.fresh[i])))
 		}
 		leave(u.name+": zstd -19 --patch-from", 100*float64(patches)/float64(u.size()), "%", "")
 	}

@@ -51,6 +51,7 @@ func TestDelta(t *testing.T) {
 	require.Len(t, third.Deltas, 1)
 	require.Equal(t, third.Length, x.Fetched(), "the whole payload")
 	require.Equal(t, string(harness.Program(3)), m.Installed("a1"))
+	require.Equal(t, map[string]int{"no_base": 1}, x.Transfer.NoDelta)
 	m.AwaitLog("a1", "delta not used")
 
 	// The same again, with a delta from an older version, changes nothing else.

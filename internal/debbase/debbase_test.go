@@ -102,3 +102,31 @@ func TestKernelsAreOneFamily(t *testing.T) {
 	require.NotEqual(t, debbase.Family("linux-image-6.1.0-9-amd64"), debbase.Family("linux-image-6.1.0-9-rt-amd64"))
 	require.NotEqual(t, debbase.Family("postgresql-15"), debbase.Family("postgresql-16"))
 }
+
+// FuzzUnpack starts from a package that is not compressed, so that changes reach its lists and files.
+func FuzzUnpack(f *testing.F) {
+	tier.Programs(f, "dpkg-deb")
+	dir := f.TempDir()
+	cmd := exec.CommandContext(f.Context(), "sh", "-ec", "umask 022; arch=amd64"+install+"dpkg-deb -Znone --build p p.deb")
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(f, err, "%s", out)
+	seed, err := os.ReadFile(filepath.Join(dir, "p.deb"))
+	require.NoError(f, err)
+	f.Add(seed)
+	f.Fuzz(func(t *testing.T, file []byte) {
+		deb := func() *io.SectionReader { return io.NewSectionReader(bytes.NewReader(file), 0, int64(len(file))) }
+		archive, err := debbase.Unpack(t.Context(), deb(), filepath.Join(t.TempDir(), "scratch"))
+		if err != nil {
+			require.NotEqual(t, seed, file)
+			return
+		}
+		defer archive.Close()
+		list, err := debbase.ListOf(t.Context(), deb())
+		require.NoError(t, err)
+		err = archive.Each(&debbase.Name{List: list}, func(r *io.SectionReader) error { _, err := io.CopyN(io.Discard, r, r.Size()); return err })
+		if err != nil {
+			require.ErrorIs(t, err, debbase.ErrChanged)
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/debbase"
@@ -16,6 +17,9 @@ import (
 
 // Path is the route to which an agent posts a Request, until the Answer is no longer Pending.
 const Path = "/v1/deltas"
+
+// HoldTime is how long a node holds a Request for a delta that it is making.
+const HoldTime = 5 * time.Second
 
 // LeastSize is the size in bytes below which a file is not worth a request.
 const LeastSize = 32 << 10

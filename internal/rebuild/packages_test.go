@@ -137,3 +137,20 @@ func FuzzMake(f *testing.F) {
 		require.True(t, bytes.Equal(file, got.Bytes()))
 	})
 }
+
+// Publishers and nodes keep deltas. These files must never be made again.
+func TestStoredDeltasApply(t *testing.T) {
+	tier.Programs(t, "xz")
+	read := func(name string) []byte {
+		b, err := os.ReadFile(filepath.Join("testdata", name))
+		require.NoError(t, err)
+		return b
+	}
+	for _, kind := range []string{"gz", "deb"} {
+		stored, want := read(kind+".delta"), read("new."+kind)
+		require.Equal(t, "RFR1", string(stored[:4]))
+		got, err := applied(t.Context(), t, filepath.Join(t.TempDir(), "scratch"), read("old."+kind), len(want), stored)
+		require.NoError(t, err, kind)
+		require.True(t, bytes.Equal(want, got), kind)
+	}
+}

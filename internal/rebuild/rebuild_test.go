@@ -74,11 +74,13 @@ func TestGzipFilesGetSmallDeltas(t *testing.T) {
 
 func TestOtherDeltasAreThoseThatEveryAgentKnows(t *testing.T) {
 	old, fresh := versions(t, 100_000)
+	zeros := make([]byte, 1<<20)
 	for name, pair := range map[string][2][]byte{
 		"plain files":            {old, fresh},
 		"only one is compressed": {old, gzipped(t, fresh)},
 		"a damaged file":         {gzipped(t, old)[:9000], gzipped(t, fresh)},
 		"nothing in common":      {gzipped(t, old[:50_000]), gzipped(t, old[50_000:])},
+		"too many tokens":        {gzipped(t, zeros), gzipped(t, slices.Concat(old[:99], zeros))},
 		"an unknown xz":          {piped(t, old, "xz", "-6e"), piped(t, fresh, "xz", "-6e")},
 	} {
 		base, result := pair[0], pair[1]

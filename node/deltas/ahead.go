@@ -74,8 +74,8 @@ func (d *Deltas) MeshForecast(_ *http.Request, set api.PatchSet) (any, error) {
 	return d.forecast(&set, false), nil
 }
 
-// forecast sums up this node's deltas for a set, and starts to make the missing ones. For a set that is not approved,
-// that needs leave to fetch packages which machines may never want.
+// forecast sums up this node's deltas for a set, and starts to make the missing ones. Machines may never want a set that
+// is not approved, so it starts for one only if the node may fetch packages ahead.
 func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 	start := approved || !d.thrifty() && d.cfg.Replica.Settings().Bool(api.SettingChangelogs)
 	out, earlier := api.DeltaForecast{Region: d.cfg.Replica.Region}, d.earlierVersions()
@@ -189,15 +189,19 @@ func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) m
 // makePackage makes the delta for machines that have all files of a package. If there are machines without
 // documentation, it makes theirs too.
 func (d *Deltas) makePackage(ctx context.Context, result api.Content, installed debbase.Package, file api.Content) deltaproto.Answer {
-	if file.SHA256 == "" || d.cfg.Mirror.Keep(ctx, file) != nil {
+	if file.SHA256 == "" {
 		return deltaproto.Answer{Outcome: deltaproto.NoBase}
 	}
 	name := debbase.Name{Package: installed}
-	err := d.cfg.Mirror.Store().Section(file.SHA256, func(src *io.SectionReader) (err error) {
-		name.List, err = debbase.ListOf(ctx, src)
-		return err
-	})
+	err := d.cfg.Mirror.Keep(ctx, file)
+	if err == nil {
+		err = d.cfg.Mirror.Store().Section(file.SHA256, func(src *io.SectionReader) (err error) {
+			name.List, err = debbase.ListOf(ctx, src)
+			return err
+		})
+	}
 	if err != nil {
+		d.log.Info("no delta: the earlier version is not available", "package", installed.Name, "version", installed.Version, telemetry.KeyError, err)
 		return deltaproto.Answer{Outcome: deltaproto.NoBase}
 	}
 	a := d.await(ctx, &deltaproto.Request{Result: result, Base: file, Installed: &name})

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// requestWait is how long a node holds a request for a delta that it is making.
+	// requestWait is how long another node may take to answer.
 	requestWait = 5 * time.Second
 	// maxJobs bounds the deltas that are being made or wait for it, and jobTime the time for one.
 	maxJobs = 1024
@@ -119,7 +119,7 @@ func (d *Deltas) Routes() []web.Route {
 	}
 }
 
-// Request answers an agent of this region when its delta is made, or after requestWait.
+// Request answers an agent of this region when its delta is made, or after deltaproto.HoldTime.
 func (d *Deltas) Request(r *http.Request, req deltaproto.Request) (any, error) {
 	return d.answer(registry.Authorized(r), req)
 }
@@ -148,7 +148,7 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 	select {
 	case <-j.done:
 		return j.answer, d.granted(ctx, &req) // the mirror knows only now whether it has fetched them for an image
-	case <-time.After(requestWait):
+	case <-time.After(deltaproto.HoldTime):
 	case <-ctx.Done():
 	}
 	return deltaproto.Answer{Outcome: deltaproto.Pending}, nil

@@ -82,7 +82,9 @@ func (d *Deltas) fetch(ctx context.Context, req *deltaproto.Request, keep keeper
 
 // thrifty reports whether this node's own link is too thin to fetch files that only deltas need.
 func (d *Deltas) thrifty() bool {
-	return d.cfg.Metered || d.cfg.Replica.Settings().Rate(api.SettingNodeDownload) != api.Unlimited
+	s := d.cfg.Replica.Settings()
+	scheduled, _ := s.Schedule(api.SettingNodeSchedule).At(time.Now())
+	return d.cfg.Metered || s.Rate(api.SettingNodeDownload).Lower(scheduled) != api.Unlimited
 }
 
 // alone runs f while no other delta is made, with an empty scratch directory. It ends the context of f

@@ -70,7 +70,6 @@ func TestQuotaEvictsTheLeastRecentlyUsed(t *testing.T) {
 	require.False(t, ok)
 }
 
-// Large content is in the store while it is being fetched. It counts once, and stays.
 // A base outlasts other old content, but gives way to the files of today's update.
 func TestBasesAreEvictedLate(t *testing.T) {
 	s := open(t, t.TempDir(), 12, nil)
@@ -85,6 +84,7 @@ func TestBasesAreEvictedLate(t *testing.T) {
 	require.Equal(t, []bool{false, true}, []bool{has(base), has(today)})
 }
 
+// Large content is in the store while it is being fetched. It counts once, and stays.
 func TestContentIsNotEvictedWhileItIsFetched(t *testing.T) {
 	s := open(t, t.TempDir(), 100, nil)
 	old := small(t, s, strings.Repeat("o", 20))

@@ -13,19 +13,23 @@ import (
 const forecastPause = 500 * time.Millisecond
 
 // Forecast makes the nodes prepare deltas for a draft, and returns how far they are when all are made, or after wait.
-// The figures are claims that only inform, so it returns none after an error.
-func (a *Approval) Forecast(ctx context.Context, draft *Draft, wait time.Duration) []api.DeltaForecast {
+// The figures are claims of the nodes, and decide nothing.
+func (a *Approval) Forecast(ctx context.Context, draft *Draft, wait time.Duration) ([]api.DeltaForecast, error) {
 	for until, pause := time.Now().Add(wait), forecastPause; ; pause = min(2*pause, 16*forecastPause) {
 		var all []api.DeltaForecast
-		if a.Client.Do(ctx, http.MethodPost, "/v1/deltas/forecast", &draft.Set, &all) != nil {
-			return nil
+		err := a.Client.Do(ctx, http.MethodPost, "/v1/deltas/forecast", &draft.Set, &all)
+		if api.CodeOf(err) == api.CodeNotFound {
+			return nil, nil // a node of an earlier version makes no deltas
+		}
+		if err != nil {
+			return nil, err
 		}
 		var sum api.DeltaForecast
 		for _, f := range all {
 			sum.Add(f)
 		}
 		if sum.Pending == 0 || time.Now().After(until) {
-			return all
+			return all, nil
 		}
 		a.Progress("making deltas", int64(sum.Deltas), int64(sum.Deltas+sum.Pending))
 		backoff.Sleep(ctx, pause)

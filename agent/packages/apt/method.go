@@ -40,7 +40,7 @@ type method struct {
 
 	limit func() api.Rate // this machine's download limit; 0 for none
 
-	// apt's configuration sets these two fields. disabled says that an administrator forbids the scheme.
+	// apt's configuration sets these fields. disabled says that an administrator forbids the scheme.
 	// direct says that the agent does not apply apt's download limit.
 	disabled, direct bool
 	bases            *bases // nil until apt has sent its configuration

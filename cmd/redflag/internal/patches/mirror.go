@@ -60,7 +60,7 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 	}
 	if err := cli.PrintTable(cmd.OutOrStdout(), "No node answers.", []string{
 		"REGION", "NODE", "CONTENTS", "DISK", "HITS", "FROM WAN", "AGENTS FROM NODE", "AGENTS FROM PEERS", "SAVED",
-	}, rows); err != nil || len(largest) == 0 {
+	}, rows); err != nil {
 		return err
 	}
 	if all.Rebuilt > 0 {
@@ -68,6 +68,9 @@ func printMirror(cmd *cobra.Command, nodes []api.MirrorNode) error {
 	}
 	if why := all.NoDelta.String(); why != "" {
 		fmt.Fprintf(cmd.OutOrStdout(), "\nfetched without a delta: %s\n", why)
+	}
+	if len(largest) == 0 {
+		return nil
 	}
 	slices.SortFunc(largest, func(a, b api.MirrorContent) int { return int(b.Bytes - a.Bytes) })
 	fmt.Fprintln(cmd.OutOrStdout(), "\nlargest contents:")

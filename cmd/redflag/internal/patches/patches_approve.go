@@ -204,12 +204,12 @@ func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview
 	if len(draft.Set.Packages) == 0 {
 		return p, nil
 	}
-	p.Deltas = of.Forecast(ctx, draft, 0) // the nodes make them while the machines rehearse
+	p.Deltas, p.noForecast = of.Forecast(ctx, draft, 0) // the nodes make them while the machines rehearse
 	if a.within > 0 {
 		if p.Rehearsal, err = of.Rehearse(ctx, draft); err != nil {
 			return p, err
 		}
-		p.Deltas = of.Forecast(ctx, draft, min(a.within, forecastTime))
+		p.Deltas, p.noForecast = of.Forecast(ctx, draft, min(a.within, forecastTime))
 	}
 	return p, nil
 }

@@ -22,6 +22,8 @@ type preview struct {
 
 	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
 	Deltas    []api.DeltaForecast `json:"deltas,omitempty"`
+
+	noForecast error // why Deltas is empty
 }
 
 func (p *preview) print(cmd *cobra.Command) error {
@@ -41,6 +43,9 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if len(p.Set.Packages) > 0 {
 		p.printRemovals(cmd.ErrOrStderr())
 		p.printDeltas(cmd.ErrOrStderr())
+	}
+	if p.noForecast != nil {
+		cli.Warn(cmd, "what deltas save is not known: "+p.noForecast.Error(), "you can approve without it; redflag rollout show says what they have saved")
 	}
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
