@@ -146,14 +146,10 @@ func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error)
 	})
 }
 
-// pipe passes what write writes to read, which must read to the end or fail. It returns when both have.
+// pipe passes what write writes, at low priority, to read, which must read to the end or fail. It returns when both have.
 func pipe(write func(io.Writer) error, read func(io.Reader) error) error {
 	r, w := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		w.CloseWithError(write(w))
-	}()
+	done := background(func() error { return w.CloseWithError(write(w)) })
 	err := read(r)
 	_ = r.Close()
 	<-done

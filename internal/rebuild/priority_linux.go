@@ -8,14 +8,12 @@ import (
 	"syscall"
 )
 
-// Niceness of programs, and of the threads of this process. These stay above the lowest priority, because the
-// garbage collector stops all threads until the slowest has had its turn.
-const (
-	programNice = 19
-	threadNice  = 10
-)
+// niceness gives a rebuild a third of the processor time of a busy process, so that it ends within mostTime beside two
+// of them for each core. At 10 it would not beside one, and the machine would pay for the whole file.
+const niceness = 5
 
-// background runs f at low priority on a thread of its own, which ends with f.
+// background runs f at low priority on a thread of its own, which ends with f. Programs that f starts inherit
+// the priority.
 func background(f func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() {
@@ -25,20 +23,18 @@ func background(f func() error) <-chan error {
 			done <- <-background(f)
 			return
 		}
-		_ = syscall.Setpriority(syscall.PRIO_PROCESS, syscall.Gettid(), threadNice) // refused if it is lower already
+		_ = syscall.Setpriority(syscall.PRIO_PROCESS, syscall.Gettid(), niceness) // refused if it is lower already
 		done <- f()
 	}()
 	return done
 }
 
-// start starts a program that yields processors and memory to all others, and ends with the calling thread.
+// start starts a program that is the first to be killed for lack of memory, and ends with the calling thread.
 func start(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	// The program has no input yet, and so no threads that would keep their priority.
-	_ = syscall.Setpriority(syscall.PRIO_PROCESS, cmd.Process.Pid, programNice)
 	_ = os.WriteFile("/proc/"+strconv.Itoa(cmd.Process.Pid)+"/oom_score_adj", []byte("1000"), 0)
 	return nil
 }
