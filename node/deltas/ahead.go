@@ -46,7 +46,12 @@ type outcome struct {
 	at time.Time
 }
 
-// Prepare starts to make the deltas for an approved patch set.
+// mayChange reports whether another attempt may do better: a node may have been slow, or short of disk space.
+func (o outcome) mayChange() bool {
+	return o.Outcome == deltaproto.NoBase || o.Outcome == deltaproto.Failed
+}
+
+// Prepare starts to make the deltas for an approved patch set, also those that its preview could not make.
 func (d *Deltas) Prepare(set *api.PatchSet) { d.forecast(set, true) }
 
 // Forecast starts to make the deltas for a patch set in all regions, and says how far they are.
@@ -90,8 +95,8 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 		var answers []deltaproto.Answer
 		for _, base := range earlier(p) {
 			o, ok := d.ahead.pairs[pair{p.SHA256, base}]
-			if !ok && start {
-				o.Outcome = deltaproto.Pending
+			if !ok && start || approved && o.mayChange() {
+				o = outcome{Answer: deltaproto.Answer{Outcome: deltaproto.Pending}}
 				d.ahead.pairs[pair{p.SHA256, base}], missing = o, append(missing, pair{p.SHA256, base})
 			}
 			answers = append(answers, o.Answer)
