@@ -53,7 +53,7 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
-	case errors.Is(err, errUnable), errors.Is(err, contentstore.ErrNoRoom):
+	case errors.Is(err, errUnable), errors.Is(err, contentstore.ErrNoRoom), errors.Is(err, rebuild.ErrProgram), errors.Is(err, rebuild.ErrTooSlow):
 		return api.NoDelta{Unable: 1}
 	}
 	return api.NoDelta{Failed: 1}

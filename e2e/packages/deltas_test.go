@@ -4,10 +4,12 @@ package packages
 
 import (
 	"bytes"
+	"encoding/json"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +19,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/e2e/harness"
+	"redflag/internal/deltaproto"
 	"redflag/internal/tier"
 )
 
@@ -103,36 +106,55 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	require.NotContains(t, log, rebuilt, "the node has sent the delta of another pair")
 	require.Contains(t, log, "fetching the whole file")
 
-	xzAfter("kill -9 $PPID")
-	release()
-	apt("download", "app")
-	<-agent.Done
+	// crash kills the agent in the middle of a rebuild, and returns the delta that it has left.
+	crash := func() (delta string) {
+		xzAfter("kill -9 $PPID")
+		release()
+		apt("download", "app")
+		<-agent.Done
+		xzAfter("")
+		records := deltaRecords(m)
+		var a deltaproto.Answer
+		require.NoError(t, json.Unmarshal(harness.Must(os.ReadFile(records[len(records)-1])), &a))
+		return filepath.Join(disk, a.Delta.SHA256)
+	}
+	crash()
 	require.FileExists(t, filepath.Join(disk, "scratch"))
-	xzAfter("")
 	forget()
 	require.NoFileExists(t, filepath.Join(disk, "scratch"))
 	require.Contains(t, install(), rebuilt, "after kill -9")
+
+	delta := crash()
+	damaged := harness.Must(os.ReadFile(delta))
+	damaged[len(damaged)/2]++
+	require.NoError(t, os.WriteFile(delta, damaged, 0o600))
+	forget()
+	require.Contains(t, apt("download", "app"), "fetching the whole file")
+	forget()
+	require.Contains(t, install(), rebuilt, "a delta that one disk has damaged is still offered")
 
 	xzAfter("cat /dev/zero >>" + filepath.Join(disk, "filler"))
 	require.Contains(t, upgrade(), "no space left on device")
 
 	m.Eventually("the operator sees what was saved, and why not more", func() bool {
 		out := m.Run("mirror")
-		return strings.Contains(out, "deltas saved") && strings.Contains(out, "the machine lacks xz, zstd, memory or disk space")
+		return strings.Contains(out, "deltas saved") && strings.Contains(out, "the machine lacks xz, zstd, memory, disk space or time")
 	})
+}
+
+// deltaRecords returns the files in which the node has the outcomes for pairs, the oldest first.
+func deltaRecords(m *harness.Mesh) []string {
+	records := harness.Must(filepath.Glob(m.Path("n1", "deltas", "*.json")))
+	made := func(path string) time.Time { return harness.Must(os.Stat(path)).ModTime() }
+	slices.SortFunc(records, func(a, b string) int { return made(a).Compare(made(b)) })
+	return records
 }
 
 // swapDeltas makes the node offer its first delta for all pairs.
 func swapDeltas(t *testing.T, m *harness.Mesh) {
 	t.Helper()
-	var first []byte
-	var at time.Time
-	records := harness.Must(filepath.Glob(m.Path("n1", "deltas", "*.json")))
-	for _, path := range records {
-		if made := harness.Must(os.Stat(path)).ModTime(); first == nil || made.Before(at) {
-			first, at = harness.Must(os.ReadFile(path)), made
-		}
-	}
+	records := deltaRecords(m)
+	first := harness.Must(os.ReadFile(records[0]))
 	for _, path := range records {
 		require.NoError(t, os.WriteFile(path, first, 0o600))
 	}

@@ -25,7 +25,7 @@ func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, lengt
 // Apply applies the delta src to base at low priority, and writes the result to dst: at most length bytes. It needs
 // a file at scratch while it works.
 func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute+mostTime*time.Duration(length>>20))
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute+mostTime*time.Duration(length>>20), ErrTooSlow)
 	defer cancel()
 	patch := bufio.NewReader(src)
 	r, err := readRecipe(patch, length)

@@ -78,7 +78,7 @@ func gives(ctx context.Context, path string, most int64, base, result *io.Sectio
 		want := &comparing{with: whole(result)}
 		err := Apply(ctx, want, File(base), result.Size(), d, path+".base")
 		ok = err == nil && want.length == result.Size()
-		if errors.Is(err, ErrProgram) || errors.Is(err, errTooLong) || errors.Is(err, errDiffers) {
+		if errors.Is(err, ErrProgram) || errors.Is(err, ErrTooSlow) || errors.Is(err, errTooLong) || errors.Is(err, errDiffers) {
 			return nil
 		}
 		return err

@@ -58,6 +58,9 @@ const ProgramMemory = 300 << 20
 // ErrProgram means that the program of a coder is missing or has failed.
 var ErrProgram = errors.New("cannot compress")
 
+// ErrTooSlow means that a rebuild has reached its time limit.
+var ErrTooSlow = errors.New("the rebuild takes too long: the machine is slow or busy")
+
 var errTooLong = errors.New("the output is longer than it may be")
 
 // mostFlat returns how long the flat form of a file may be.

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -113,6 +115,25 @@ func TestWhatDoesNotFitIsRefused(t *testing.T) {
 	cancel()
 	_, err = applied(ctx, t, scratch, base, len(result), d)
 	require.ErrorIs(t, err, context.Canceled)
+}
+
+// slowDisk takes a minute for each write.
+type slowDisk struct{}
+
+func (slowDisk) Write(p []byte) (int, error) {
+	time.Sleep(time.Minute)
+	return len(p), nil
+}
+
+func TestSlowMachineDoesNotBlameTheDelta(t *testing.T) {
+	old, fresh := versions(t, 1<<20)
+	base, result := gzipped(t, old), gzipped(t, fresh)
+	d := made(t, base, result)
+	synctest.Test(t, func(t *testing.T) {
+		err := rebuild.ApplyFile(t.Context(), slowDisk{}, section(base), int64(len(result)), bytes.NewReader(d), filepath.Join(t.TempDir(), "scratch"))
+		require.ErrorIs(t, err, rebuild.ErrTooSlow)
+		require.False(t, rebuild.Wrong(err))
+	})
 }
 
 func FuzzApply(f *testing.F) {
