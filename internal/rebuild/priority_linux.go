@@ -23,10 +23,18 @@ func background(f func() error) <-chan error {
 			done <- <-background(f)
 			return
 		}
-		_ = syscall.Setpriority(syscall.PRIO_PROCESS, syscall.Gettid(), niceness) // refused if it is lower already
+		lowerPriority(niceness)
 		done <- f()
 	}()
 	return done
+}
+
+// lowerPriority makes the calling thread at least this nice. Root could also raise a priority that the operator has lowered.
+func lowerPriority(nice int) {
+	// The system call returns 20 less the niceness.
+	if priority, err := syscall.Getpriority(syscall.PRIO_PROCESS, syscall.Gettid()); err == nil && 20-priority < nice {
+		_ = syscall.Setpriority(syscall.PRIO_PROCESS, syscall.Gettid(), nice)
+	}
 }
 
 // start starts a program that is the first to be killed for lack of memory, and ends with the calling thread.

@@ -24,4 +24,12 @@ func TestProgramsRunAtLowPriority(t *testing.T) {
 	require.NoError(t, niceOfProgram(&after))
 	require.Equal(t, "5\n", within.String())
 	require.Equal(t, "0\n", after.String(), "other work keeps its priority")
+
+	var lowest strings.Builder
+	require.NoError(t, <-background(func() error {
+		lowerPriority(19)
+		lowerPriority(niceness)
+		return niceOfProgram(&lowest)
+	}))
+	require.Equal(t, "19\n", lowest.String(), "a lower priority stays, also for root")
 }
