@@ -1,10 +1,12 @@
 package deltas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -109,7 +111,10 @@ func (d *Deltas) alone(ctx context.Context, f func(context.Context) error) error
 			}
 		}
 	}()
-	return f(ctx)
+	if err := f(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
 }
 
 // write makes a delta from two files of the mirror, and adds it to the mirror if it is worth it.
@@ -151,7 +156,9 @@ func (d *Deltas) withBase(ctx context.Context, installed *debbase.Name, file api
 			return use(rebuild.File(src))
 		}
 		archive, err := debbase.Unpack(ctx, src, filepath.Join(d.scratch(), "unpacked"))
-		if err != nil {
+		if _, disk := errors.AsType[*fs.PathError](err); disk {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("%w: %w", errNoBase, err)
 		}
 		defer archive.Close() //nolint:errcheck // the scratch directory is removed anyway
