@@ -12,9 +12,10 @@ import (
 	"redflag/e2e/harness"
 )
 
-// TestPatchSetAsDeltas approves an update of a package that the machine got without the mesh, and a new kernel.
-func TestPatchSetAsDeltas(t *testing.T) {
-	t.Parallel()
+// outdatedMachine returns a machine that lacks a new kernel and an update of a package that it got without the mesh,
+// and the path at which the source still has the installed version of that package.
+func outdatedMachine(t *testing.T) (*harness.Mesh, *harness.PrivateRoot, string) {
+	t.Helper()
 	harness.NeedPrivateRoots(t)
 	m := harness.NewMesh(t)
 	m.Found()
@@ -36,7 +37,12 @@ func TestPatchSetAsDeltas(t *testing.T) {
 	r.Must("apt-get -q update")
 	m.Finish("rollout", "create", "--kind", "scan", "--to", "all")
 	m.Eventually("the node knows the installed packages", func() bool { return strings.Contains(m.Run("packages"), "shop") })
+	return m, r, s.Pool("shop", "1")
+}
 
+func TestPatchSetAsDeltas(t *testing.T) {
+	t.Parallel()
+	m, r, _ := outdatedMachine(t)
 	require.Regexp(t, `a site in region eu fetches about [0-9.]+ ?KiB of 2[0-9.]+ ?KiB with deltas, for 2 of 3 packages`, r.Approve("2026-12"))
 	require.Equal(t, 2, strings.Count(m.Log("n1"), `"delta made"`))
 	done := m.Finish("rollout", "create", "2026-12", "--to", "all")
@@ -44,4 +50,15 @@ func TestPatchSetAsDeltas(t *testing.T) {
 	require.Equal(t, 2, strings.Count(r.Read("/var/log/agent.log"), "content rebuilt from a delta"))
 	require.Equal(t, 2, strings.Count(m.Log("n1"), `"delta made"`), "the deltas that were made ahead are those that the machine needs")
 	require.Contains(t, m.Run("rollout", "show", done.ID), "deltas and compression saved 2")
+}
+
+func TestApprovalMakesWhatItsPreviewCouldNot(t *testing.T) {
+	t.Parallel()
+	m, r, earlier := outdatedMachine(t)
+	require.NoError(t, os.Rename(earlier, earlier+".away"))
+	require.Contains(t, r.Approve("2026-12", "--dry-run"), "with deltas, for 1 of 3 packages")
+	require.NoError(t, os.Rename(earlier+".away", earlier))
+
+	r.Approve("2026-12")
+	m.Eventually("both deltas are made before a machine asks", func() bool { return strings.Count(m.Log("n1"), `"delta made"`) == 2 })
 }

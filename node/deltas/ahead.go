@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
 	"redflag/internal/sources"
@@ -46,9 +47,9 @@ type outcome struct {
 	at time.Time
 }
 
-// mayChange reports whether another attempt may do better: a node may have been slow, or short of disk space.
-func (o outcome) mayChange() bool {
-	return o.Outcome == deltaproto.NoBase || o.Outcome == deltaproto.Failed
+// settled reports whether another attempt cannot do better. After a failure it may: a node was slow, or short of disk space.
+func (o outcome) settled() bool {
+	return o.Outcome == deltaproto.Ready || o.Outcome == deltaproto.NoGain
 }
 
 // Prepare starts to make the deltas for an approved patch set, also those that its preview could not make.
@@ -95,7 +96,7 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 		var answers []deltaproto.Answer
 		for _, base := range earlier(p) {
 			o, ok := d.ahead.pairs[pair{p.SHA256, base}]
-			if !ok && start || approved && o.mayChange() {
+			if !ok && start || approved && !o.settled() {
 				o = outcome{Answer: deltaproto.Answer{Outcome: deltaproto.Pending}}
 				d.ahead.pairs[pair{p.SHA256, base}], missing = o, append(missing, pair{p.SHA256, base})
 			}
@@ -106,7 +107,12 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(missing) > 0 && d.ctx.Err() == nil {
-		d.work.Go(func() { d.makeAhead(d.ctx, set, missing) })
+		d.work.Go(func() {
+			// The first attempt may only have met a failure of the preview that was still remembered.
+			if left := d.makeAhead(d.ctx, set, missing); approved && len(left) > 0 && backoff.Sleep(d.ctx, retryAfter+time.Second) {
+				d.makeAhead(d.ctx, set, left)
+			}
+		})
 	}
 	return out
 }
@@ -148,7 +154,8 @@ func (d *Deltas) earlierVersions() func(api.PatchPackage) []debbase.Package {
 }
 
 // makeAhead makes deltas one after the other, so that those which machines request get their turn in between.
-func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair) {
+// It returns the pairs that are not settled.
+func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair) (left []pair) {
 	d.ahead.running.Lock()
 	defer d.ahead.running.Unlock()
 	offered := sync.OnceValue(func() map[debbase.Package]api.Content { return d.offered(ctx, set, pairs) })
@@ -158,11 +165,15 @@ func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair)
 		if !ok && !d.thrifty() {
 			base = offered()[p.base]
 		}
-		a := d.makePackage(ctx, result, p.base, base)
+		o := outcome{d.makePackage(ctx, result, p.base, base), time.Now()}
 		d.ahead.mu.Lock()
-		d.ahead.pairs[p] = outcome{a, time.Now()}
+		d.ahead.pairs[p] = o
 		d.ahead.mu.Unlock()
+		if !o.settled() {
+			left = append(left, p)
+		}
 	}
+	return left
 }
 
 // offered returns the files of the earlier versions that the sources of a set still have.
