@@ -29,7 +29,7 @@ func background(f func() error) <-chan error {
 	return done
 }
 
-// lowerPriority makes the calling thread at least this nice. Root could also raise a priority that the operator has lowered.
+// lowerPriority raises the niceness of the calling thread to nice. It keeps a higher niceness, which root could undo.
 func lowerPriority(nice int) {
 	// The system call returns 20 less the niceness.
 	if priority, err := syscall.Getpriority(syscall.PRIO_PROCESS, syscall.Gettid()); err == nil && 20-priority < nice {

@@ -108,7 +108,7 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 	defer d.mu.Unlock()
 	if len(missing) > 0 && d.ctx.Err() == nil {
 		d.work.Go(func() {
-			// The first attempt may only have met a failure of the preview that was still remembered.
+			// Jobs and the mirror's fetches remember a failure of the preview for retryAfter, so an approval tries twice.
 			if left := d.makeAhead(d.ctx, set, missing); approved && len(left) > 0 && backoff.Sleep(d.ctx, retryAfter+time.Second) {
 				d.makeAhead(d.ctx, set, left)
 			}
@@ -154,7 +154,7 @@ func (d *Deltas) earlierVersions() func(api.PatchPackage) []debbase.Package {
 }
 
 // makeAhead makes deltas one after the other, so that those which machines request get their turn in between.
-// It returns the pairs that are not settled.
+// It returns the pairs that failed although the file of their earlier version is known.
 func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair) (left []pair) {
 	d.ahead.running.Lock()
 	defer d.ahead.running.Unlock()
@@ -169,7 +169,7 @@ func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair)
 		d.ahead.mu.Lock()
 		d.ahead.pairs[p] = o
 		d.ahead.mu.Unlock()
-		if !o.settled() {
+		if !o.settled() && base.SHA256 != "" {
 			left = append(left, p)
 		}
 	}
@@ -217,8 +217,7 @@ func (d *Deltas) makePackage(ctx context.Context, result api.Content, installed 
 		})
 	}
 	if err != nil {
-		d.log.Info("no delta: the earlier version is not available", "package", installed.Name, "version", installed.Version, telemetry.KeyError, err)
-		return deltaproto.Answer{Outcome: deltaproto.NoBase}
+		return notMade(d.log.With("package", installed.Name, "version", installed.Version), baseError(err))
 	}
 	a := d.await(ctx, &deltaproto.Request{Result: result, Base: file, Installed: &name})
 	d.mu.Lock()

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/debbase"
@@ -51,15 +53,28 @@ func (d *Deltas) make(ctx context.Context, req *deltaproto.Request, keep keeper)
 			return err
 		})
 	}
-	switch {
-	case errors.Is(err, errNoBase), errors.Is(err, debbase.ErrChanged):
-		log.Info("delta not made", telemetry.KeyError, err)
-		return deltaproto.Answer{Outcome: deltaproto.NoBase}
-	case err != nil:
-		log.Warn("delta not made", telemetry.KeyError, err)
-		return deltaproto.Answer{Outcome: deltaproto.Failed}
+	if err != nil {
+		return notMade(log, err)
 	}
 	return r.Answer
+}
+
+// notMade logs why there is no delta, and returns the answer for that reason.
+func notMade(log hclog.Logger, err error) deltaproto.Answer {
+	if errors.Is(err, errNoBase) || errors.Is(err, debbase.ErrChanged) {
+		log.Info("delta not made", telemetry.KeyError, err)
+		return deltaproto.Answer{Outcome: deltaproto.NoBase}
+	}
+	log.Warn("delta not made", telemetry.KeyError, err)
+	return deltaproto.Answer{Outcome: deltaproto.Failed}
+}
+
+// baseError marks an error in fetching or reading the earlier version as errNoBase, unless this node's disk caused it.
+func baseError(err error) error {
+	if _, disk := errors.AsType[*fs.PathError](err); disk || errors.Is(err, contentstore.ErrNoRoom) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errNoBase, err)
 }
 
 // fetch gets both files to this node, and returns the earlier one.
@@ -77,7 +92,7 @@ func (d *Deltas) fetch(ctx context.Context, req *deltaproto.Request, keep keeper
 		return base, fmt.Errorf("%w: a node with a download limit or without a vote does not fetch it", errNoBase)
 	}
 	if err := keep(ctx, base); err != nil {
-		return base, fmt.Errorf("%w: %w", errNoBase, err)
+		return base, baseError(err)
 	}
 	return base, keep(ctx, req.Result)
 }
@@ -156,10 +171,8 @@ func (d *Deltas) withBase(ctx context.Context, installed *debbase.Name, file api
 			return use(rebuild.File(src))
 		}
 		archive, err := debbase.Unpack(ctx, src, filepath.Join(d.scratch(), "unpacked"))
-		if _, disk := errors.AsType[*fs.PathError](err); disk {
-			return err
-		} else if err != nil {
-			return fmt.Errorf("%w: %w", errNoBase, err)
+		if err != nil {
+			return baseError(err)
 		}
 		defer archive.Close() //nolint:errcheck // the scratch directory is removed anyway
 		return use(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return archive.Each(installed, add) }))

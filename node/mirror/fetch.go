@@ -120,10 +120,16 @@ func (m *Mirror) reserve(sha256 string, size int64) (release func(), err error) 
 	}
 	release, err = m.store.Reserve(sha256, size)
 	if errors.Is(err, contentstore.ErrNoRoom) {
-		return nil, api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)
+		return nil, noRoomError{api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)}
 	}
 	return release, err
 }
+
+// noRoomError is an answer for the wire in which callers on this node still find contentstore.ErrNoRoom.
+type noRoomError struct{ answer *api.Error }
+
+func (e noRoomError) Error() string   { return e.answer.Error() }
+func (e noRoomError) Unwrap() []error { return []error{e.answer, contentstore.ErrNoRoom} }
 
 // responsible returns the node of this region that fetches a file for the others.
 func (m *Mirror) responsible(sha256 string) gossip.Member {

@@ -1,0 +1,24 @@
+package execute
+
+import (
+	"fmt"
+	"io/fs"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"redflag/agent/mirror"
+	"redflag/api"
+)
+
+func TestFailingDiskIsNoChangedBase(t *testing.T) {
+	for cause, want := range map[syscall.Errno]api.NoDelta{
+		syscall.ENOENT: {NoBase: 1},
+		syscall.ENOSPC: {Unable: 1},
+		syscall.EIO:    {Unable: 1},
+	} {
+		err := fmt.Errorf("%w: %w", mirror.ErrBaseChanged, &fs.PathError{Op: "copy", Path: "app-1", Err: cause})
+		assert.Equal(t, want, whyWhole(err), cause)
+	}
+}

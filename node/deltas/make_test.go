@@ -1,0 +1,26 @@
+package deltas
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+
+	"redflag/internal/deltaproto"
+	"redflag/p2p/contentstore"
+)
+
+func TestDiskOfTheNodeIsNoMissingBase(t *testing.T) {
+	for cause, want := range map[error]deltaproto.Outcome{
+		io.ErrUnexpectedEOF:    deltaproto.NoBase,
+		contentstore.ErrNoRoom: deltaproto.Failed,
+		&fs.PathError{Op: "write", Path: "unpacked", Err: syscall.ENOSPC}: deltaproto.Failed,
+	} {
+		err := baseError(fmt.Errorf("receive content: %w", cause))
+		assert.Equal(t, want, notMade(hclog.NewNullLogger(), err).Outcome, cause)
+	}
+}
