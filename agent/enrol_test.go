@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testport"
 	"redflag/trust"
 	"redflag/trust/pki"
 )
@@ -133,10 +133,8 @@ func TestForwardedAddressIsRemembered(t *testing.T) {
 	c := newCluster(t)
 	n := c.node("n1", "eu")
 	cfg := c.config()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, closed.Close())
-	c.set(func() { n.addr.Addr = closed.Addr().String() })
+	closed := testport.Addr(t)
+	c.set(func() { n.addr.Addr = closed })
 	a, err := New(cfg)
 	require.NoError(t, err)
 	_, _, err = a.Enrol(t.Context())

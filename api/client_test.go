@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testport"
 )
 
 // TestClientTellsUnsentFromUnknown: a change that no server can have received
@@ -23,9 +25,7 @@ func TestClientTellsUnsentFromUnknown(t *testing.T) {
 	defer good.Close()
 	lost := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer lost.Close()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, closed.Close())
+	closed := testport.Addr(t)
 	frozen, err := net.Listen("tcp", "127.0.0.1:0") // accepts and says nothing
 	require.NoError(t, err)
 	defer frozen.Close()
@@ -34,7 +34,7 @@ func TestClientTellsUnsentFromUnknown(t *testing.T) {
 		c := &Client{Servers: servers, HTTP: &http.Client{Transport: &http.Transport{TLSHandshakeTimeout: 200 * time.Millisecond}}}
 		return CodeOf(c.Do(context.Background(), method, "/x", nil, nil))
 	}
-	gone, silent := "http://"+closed.Addr().String(), "https://"+frozen.Addr().String()
+	gone, silent := "http://"+closed, "https://"+frozen.Addr().String()
 	require.Empty(t, do(http.MethodPost, gone, good.URL), "nothing was sent: ask the next")
 	require.Empty(t, do(http.MethodPost, silent, good.URL), "no handshake: nothing was sent")
 	require.Equal(t, 2, calls)

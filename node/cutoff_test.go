@@ -8,16 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 	"redflag/node/commandarchive"
 	"redflag/node/web"
 )
 
-// again starts a stopped node at its old addresses.
+// again starts a stopped node. It has its old address if that was one of testport.
 func (r *running) again() *running {
 	r.t.Helper()
 	cfg := r.node.cfg
-	cfg.MeshListen, cfg.JoinToken = r.mesh, ""
+	cfg.JoinToken = ""
 	next := run(r.t, cfg)
 	next.operator = &api.Client{Servers: []string{next.api}, Key: r.operator.Key, HTTP: http.DefaultClient}
 	return next
@@ -29,10 +30,10 @@ func TestThreeDaysCutOff(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "a node that starts without a leader holds polls for ten seconds")
 	clock := &skewedClock{}
-	shore := startWith(t, func(c *Config) { c.leaderClock, c.Region = clock.now, "shore" })
+	shore := startWith(t, func(c *Config) { c.leaderClock, c.Region, c.MeshListen = clock.now, "shore", testport.Addr(t) })
 	// The agents poll only when the test does it for them. node/events tests that a cut hides their silence.
 	shore.set(map[api.SettingKey]string{api.SettingPollIdle: "1s", api.SettingNodeLostAfter: "5s", api.SettingSilentAfter: "1000h"})
-	ship := shore.join("n2", nonVoter)
+	ship := shore.join("n2", func(c *Config) { nonVoter(c); c.MeshListen = testport.Addr(t) })
 	paths := map[string]string{"a1": "/v1/agents/a1/poll?" + api.QueryAnnounces, "a2": "/v1/agents/a2/poll"}
 	agents := []*member{ship.member("a1"), ship.member("a2")}
 	poll := func(m *member, req api.PollRequest) (resp api.PollResponse) {

@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 	"redflag/node/replica"
 )
@@ -227,8 +228,9 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	tier.CI(t, "waits for three nodes to lose their leader and elect another")
 	n1 := startWith(t, patient)
 	clock := &skewedClock{}
-	n2 := n1.join("n2", func(c *Config) { c.Clock, c.RaftTimeout = clock.now, 6*time.Second })
-	n3 := n1.join("n3", func(c *Config) { patient(c); c.Version = "v2" })
+	// Both return at their addresses: without a leader a node cannot announce a new one.
+	n2 := n1.join("n2", func(c *Config) { c.Clock, c.RaftTimeout, c.MeshListen = clock.now, 6*time.Second, testport.Addr(t) })
+	n3 := n1.join("n3", func(c *Config) { patient(c); c.Version, c.MeshListen = "v2", testport.Addr(t) })
 
 	for _, n := range []*running{n1, n2, n3} {
 		n.becomes("clock", api.StatusOK)
@@ -265,8 +267,7 @@ func TestHealthSeesTheOthers(t *testing.T) {
 
 	// Both start again with the right configuration and version.
 	upgraded := n3.node.cfg
-	upgraded.Version, upgraded.MeshListen = n1.node.cfg.Version, n3.mesh
-	corrected.MeshListen = n2.mesh // without a leader the node cannot announce a new address
+	upgraded.Version = n1.node.cfg.Version
 	run(t, corrected)
 	n3 = run(t, upgraded)
 	n3.operator = &api.Client{Servers: []string{n3.api}, Key: n1.operator.Key, HTTP: http.DefaultClient}

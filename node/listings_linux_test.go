@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testport"
 	"redflag/regions/gossip"
 )
 
@@ -59,7 +60,7 @@ func (l *slowLink) forward(from net.Conn) {
 func TestListingsNameASlowNode(t *testing.T) {
 	t.Parallel()
 	r := startWith(t, patient)
-	front, err := net.Listen("tcp", "127.0.0.1:0")
+	front, err := net.Listen("tcp", testport.Addr(t))
 	require.NoError(t, err)
 	defer front.Close()
 	link := &slowLink{Listener: front, to: strings.Replace(front.Addr().String(), "127.0.0.1", "127.0.0.2", 1)}

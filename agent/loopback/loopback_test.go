@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testport"
 )
 
 func TestListenerFollowsItsFile(t *testing.T) {
@@ -22,7 +24,7 @@ func TestListenerFollowsItsFile(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- l.Run(ctx) }()
 
-	free, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
+	free, err := (&net.ListenConfig{}).Listen(ctx, "tcp", testport.Addr(t))
 	require.NoError(t, err)
 	addr := free.Addr().String()
 	require.NoError(t, Enable(file, addr)) // while the port is in use

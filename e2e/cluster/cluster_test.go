@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
 
@@ -50,7 +51,7 @@ func TestAllNodesMove(t *testing.T) {
 	addrs := map[string]string{}
 	for id, p := range procs {
 		p.Kill()
-		addrs[id] = harness.FreeAddr(t)
+		addrs[id] = testport.Addr(t)
 		join = append(join, "--join", addrs[id])
 	}
 	for id, p := range procs {

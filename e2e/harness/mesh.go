@@ -3,6 +3,8 @@ package harness
 import (
 	"path/filepath"
 	"testing"
+
+	"redflag/internal/testport"
 )
 
 // Mesh is a cluster of processes under one directory.
@@ -50,7 +52,7 @@ func (m *Mesh) Node(id, region string, extra ...string) *Proc {
 	m.T.Helper()
 	args := append([]string{
 		"node", "--id", id, "--region", region, "--data-dir", m.Path(id),
-		"--mesh-listen", FreeAddr(m.T), "--api-listen", FreeAddr(m.T),
+		"--mesh-listen", testport.Addr(m.T), "--api-listen", testport.Addr(m.T),
 	}, extra...)
 	p := m.Start(id, args...)
 	m.Eventually("node "+id+" starts", func() bool { return ReadJSON(m.Path(id, "runtime.json"), &p.Runtime) == nil })

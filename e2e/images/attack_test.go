@@ -23,6 +23,7 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 )
 
 // stolenMesh is a mesh whose nodes belong to an attacker. They claim that every tag names the image
@@ -86,7 +87,7 @@ func (m *stolenMesh) Quota() int64 { return 1 << 30 }
 // are stolen.
 func TestStolenNodeCannotChangeWhatATagNames(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	good, _ := r.Push("app:1", 1<<20)
 	evil, _ := r.Push("evil:1", 1<<20)
 	want := harness.Must(good.Digest()).String()

@@ -22,6 +22,7 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/internal/compose/composetest"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
 
@@ -58,9 +59,9 @@ func pushServer(r *harness.ImageRegistry, ref, busybox, addr, text string) {
 func TestComposeReturnsToThePreviousImages(t *testing.T) {
 	tier.Programs(t, "busybox")
 	busybox := harness.Must(exec.LookPath("busybox"))
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	m := harness.NewMesh(t)
-	addr := harness.FreeAddr(t)
+	addr := testport.Addr(t)
 	pushServer(r, "web:latest", busybox, addr, "one")
 	composetest.Start(t, harness.PlainHTTP(t, r.Host)) // the agent's scripts use this engine's docker
 	m.Found()
@@ -96,7 +97,7 @@ func TestComposeReturnsToThePreviousImages(t *testing.T) {
 // crashes every three seconds.
 func TestContainerThatKeepsCrashingFailsTheSoak(t *testing.T) {
 	tier.Programs(t, "busybox")
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	m := harness.NewMesh(t)
 	pushServer(r, "web:latest", harness.Must(exec.LookPath("busybox")), "", "")
 	composetest.Start(t, harness.PlainHTTP(t, r.Host))

@@ -19,6 +19,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/deltaproto"
+	"redflag/internal/testport"
 	"redflag/trust/pki"
 )
 
@@ -31,12 +32,12 @@ func layerOf(t *testing.T, version string) []byte {
 
 func TestPodmanPullsARebuiltLayer(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	m := harness.NewMesh(t)
 	m.Found()
 	m.Run("settings", "set", "agent.deltas=always", "mirror.origins="+r.Host)
 	m.Agent("a1", "eu", m.First)
-	addr := harness.FreeAddr(t)
+	addr := testport.Addr(t)
 	c := harness.NewImageClient(t, nil, m.Path("a1"), addr, r.Host)
 	m.AwaitEngineAddress(nil, addr)
 	for _, version := range []string{"1", "2.0"} {
@@ -63,7 +64,7 @@ func TestPodmanPullsARebuiltLayer(t *testing.T) {
 // One machine rebuilds a private layer. A neighbour gets it from there if it has credentials too.
 func TestRebuiltLayersStayPrivate(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	registry := tokenGuarded(t, r)
 	m := harness.NewMesh(t)
 	m.Found()
@@ -73,7 +74,7 @@ func TestRebuiltLayersStayPrivate(t *testing.T) {
 	machine := func(id string) harness.ImageClient {
 		m.Agent(id, "eu", m.First)
 		m.Run("agents", "label", id, "site=shop")
-		addr := harness.FreeAddr(t)
+		addr := testport.Addr(t)
 		c := harness.NewImageClient(t, nil, m.Path(id), addr, registry)
 		require.NoError(t, os.WriteFile(images.CredentialsFile(m.Path(id)), []byte(login), 0o600))
 		m.AwaitEngineAddress(nil, addr)

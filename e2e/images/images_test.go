@@ -25,6 +25,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 	"redflag/p2p/contentstore"
 )
@@ -55,13 +56,13 @@ func guarded(t *testing.T, r *harness.ImageRegistry) string {
 // parts of layers, and stops the node and the agent.
 func TestImagesOfOneMachine(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	registry := guarded(t, r)
 	m := harness.NewMesh(t)
 	m.Found()
 	a1, a2 := m.Agent("a1", "eu", m.First), m.Agent("a2", "eu", m.First)
 	m.Run("mirror", "origins", "--allow", registry)
-	addr := harness.FreeAddr(t)
+	addr := testport.Addr(t)
 	c := harness.NewImageClient(t, nil, m.Path("a1"), addr, registry)
 	get := func(path string, header ...string) (status int, body []byte) {
 		t.Helper()
@@ -173,12 +174,12 @@ func TestImagesOfOneMachine(t *testing.T) {
 // TestEachEngine pulls an image with podman and containerd.
 func TestEachEngine(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	m := harness.NewMesh(t)
 	m.Found()
 	m.Agent("a1", "eu", m.First)
 	m.Run("mirror", "origins", "--allow", r.Host)
-	addr := harness.FreeAddr(t)
+	addr := testport.Addr(t)
 	c := harness.NewImageClient(t, nil, m.Path("a1"), addr, r.Host)
 	m.AwaitEngineAddress(nil, addr)
 	delivered := func(t *testing.T, layers []string) {

@@ -18,6 +18,7 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 )
 
 // deleteFrom removes manifests or blobs from a repository.
@@ -35,7 +36,7 @@ func deleteFrom(r *harness.ImageRegistry, repository, kind string, digests ...st
 // Then other images fill the node's mirror, the registry deletes both, and the node restarts.
 func TestPublishedImagesOutliveTheirRegistry(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	guard := tokenGuarded(t, r)
 	web, webLayers := r.Push("web:here", 1200_000)
 	foreign, foreignLayers := r.Push("web:elsewhere", 1000)
@@ -50,7 +51,7 @@ func TestPublishedImagesOutliveTheirRegistry(t *testing.T) {
 	m := harness.NewMesh(t)
 	m.Found()
 	m.Run("settings", "set", "mirror.origins="+r.Host+","+guard, "node.mirror_quota=4MiB")
-	addrs := map[string]string{"a1": harness.FreeAddr(t), "a2": harness.FreeAddr(t)}
+	addrs := map[string]string{"a1": testport.Addr(t), "a2": testport.Addr(t)}
 	pull := func(agent, image string) error {
 		host, _, _ := strings.Cut(image, "/")
 		c := harness.NewImageClient(t, nil, m.Path(agent), addrs[agent], host)

@@ -16,6 +16,7 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 )
 
 // tokenGuarded serves a registry at another port, where each request needs a token that only owner:secret
@@ -50,7 +51,7 @@ func tokenGuarded(t *testing.T, r *harness.ImageRegistry) string {
 // without.
 func TestPrivateImagesComeFromTheMesh(t *testing.T) {
 	t.Parallel()
-	r := harness.NewImageRegistry(t, nil, harness.FreeAddr(t), "")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
 	registry := tokenGuarded(t, r)
 	m := harness.NewMesh(t)
 	m.Found()
@@ -60,7 +61,7 @@ func TestPrivateImagesComeFromTheMesh(t *testing.T) {
 	_, layers := r.Push("app:1", 3<<20, 50_000)
 	for _, id := range []string{"a1", "a2", "a3"} {
 		m.Agent(id, "eu", m.First)
-		addr := harness.FreeAddr(t)
+		addr := testport.Addr(t)
 		c := harness.NewImageClient(t, nil, m.Path(id), addr, registry)
 		if id != "a3" {
 			require.NoError(t, os.WriteFile(images.CredentialsFile(m.Path(id)), []byte(login), 0o600))

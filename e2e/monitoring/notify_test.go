@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
 
@@ -57,7 +58,7 @@ func TestNotify(t *testing.T) {
 	m := harness.NewMesh(t)
 	write := func(name, text string) { require.NoError(t, os.WriteFile(m.Path(name), []byte(text), 0o600)) }
 	read := func(name string) string { b, _ := os.ReadFile(m.Path(name)); return string(b) }
-	alerts, smtp := harness.FreeAddr(t), harness.FreeAddr(t)
+	alerts, smtp := testport.Addr(t), testport.Addr(t)
 	_, port, _ := net.SplitHostPort(smtp)
 	// An alert that relies on resolve_timeout would end while redflag notify is stopped.
 	write("am.yml", "global: {resolve_timeout: 1s}\nroute: {receiver: none}\nreceivers: [{name: none}]\n")

@@ -13,6 +13,7 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
+	"redflag/internal/testport"
 )
 
 // TestHerds: after a restart of the node, and after a restart of all agents, every agent polls again
@@ -28,7 +29,7 @@ func TestHerds(t *testing.T) {
 		t.Skip("something else is measured")
 	}
 	m := harness.NewMesh(t)
-	n1 := m.FoundBy(m.Node("n1", "eu", "--mesh-listen", harness.FreeAddr(t)))
+	n1 := m.FoundBy(m.Node("n1", "eu", "--mesh-listen", testport.Addr(t)))
 	m.Run("settings", "set", "poll.idle="+run.interval.String(), "enrol.budget=5000")
 	f := startFleet(m, run, n1, "--enrol-rate", "1000")
 	f.enrolled()

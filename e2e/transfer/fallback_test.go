@@ -18,6 +18,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
 
@@ -118,7 +119,7 @@ func TestFallbackBehindAFirewall(t *testing.T) {
 	tier.CI(t, "sends large payloads under a cap")
 	m := harness.NewMesh(t)
 	wall := newFirewall(t)
-	behind := harness.FreeAddr(t)
+	behind := testport.Addr(t)
 	wall.to.Store(behind)
 	m.First = m.Node("n1", "eu", "--mesh-listen", behind, "--mesh-advertise", wall.Addr().String())
 	m.Retry("the first node founds a cluster", "keys", "init")

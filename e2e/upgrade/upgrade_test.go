@@ -15,6 +15,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
 
@@ -30,7 +31,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			r := newReleased(t, version)                                            // old binaries open recorded data only on the recording machine, until it expires
 			r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
 			for i := range r.nodes {
-				r.nodes[i].mesh, r.nodes[i].api = harness.FreeAddr(t), harness.FreeAddr(t)
+				r.nodes[i].mesh, r.nodes[i].api = testport.Addr(t), testport.Addr(t)
 			}
 			today := r.Bin
 			r.Bin = old

@@ -11,7 +11,6 @@ import (
 	"encoding/hex"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -28,6 +27,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/compose/composetest"
+	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
 
@@ -42,18 +42,9 @@ func TestScripts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(&machine{T: t, Engine: e.For(t), dir: t.TempDir(), name: "shop", image: image, listen: free(t)})
+			test(&machine{T: t, Engine: e.For(t), dir: t.TempDir(), name: "shop", image: image, listen: testport.Addr(t)})
 		})
 	}
-}
-
-// free returns an unused address on this machine.
-func free(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, ln.Close())
-	return ln.Addr().String()
 }
 
 // machine has an agent's directory of its own, and shares the engine.

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testport"
 )
 
 // server accepts connections and answers each with a line.
@@ -147,10 +149,7 @@ func TestWithoutAProxyThatFails(t *testing.T) {
 	require.EqualValues(t, 1, p.asked.Load(), "the dialer remembers which way worked")
 
 	p.User = url.UserPassword("shop", "geheim")
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, ln.Close())
-	nobody := ln.Addr().String()
+	nobody := testport.Addr(t)
 	for status, reason := range map[int32]string{
 		http.StatusForbidden:         "it refuses a connection to " + nobody + ": 403",
 		http.StatusProxyAuthRequired: "it needs a user and a password",

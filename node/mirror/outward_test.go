@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testport"
 	"redflag/ratelimit"
 )
 
@@ -74,19 +75,16 @@ func TestNoPrivateHostsThroughAProxy(t *testing.T) {
 
 func TestUnreachableOriginIsRemembered(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	addr := ln.Addr().String()
-	require.NoError(t, ln.Close())
+	addr := testport.Addr(t)
 	o := newTestOutward(t, "127.0.0.1")
 	m := &Mirror{reach: o.reach}
-	_, err = get(t, o, "http://"+addr+"/a")
+	_, err := get(t, o, "http://"+addr+"/a")
 	require.ErrorContains(t, err, "refused")
 	_, err = get(t, o, "http://"+addr+"/b")
 	require.ErrorContains(t, err, "this node cannot reach "+addr)
 	require.Len(t, m.Unreachable(), 1)
 
-	ln, err = net.Listen("tcp", addr)
+	ln, err := net.Listen("tcp", addr)
 	require.NoError(t, err)
 	origin := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.NotFoundHandler()}
 	go func() { _ = origin.Serve(ln) }()

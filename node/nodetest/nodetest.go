@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testport"
 	"redflag/node"
 	"redflag/node/identity"
 	"redflag/trust/pki"
@@ -79,7 +80,7 @@ func run(tb testing.TB, id, region string, change func(*node.Config)) *Node {
 	tb.Helper()
 	cfg := node.Defaults()
 	cfg.ID, cfg.Region, cfg.DataDir = id, region, tb.TempDir()
-	cfg.MeshListen, cfg.APIListen = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.MeshListen, cfg.APIListen = testport.Addr(tb), "127.0.0.1:0" // a test may take the place of a stopped node
 	cfg.RaftTimeout, cfg.Speedup, cfg.Logger = raftTimeout, speedup, hclog.NewNullLogger()
 	change(&cfg)
 	n, err := node.New(cfg)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testport"
 	"redflag/trust/pki"
 )
 
@@ -92,7 +93,7 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	const free = "127.0.0.1:0"
-	n1, n2, n3 := c.start("n1", free), c.start("n2", free), c.start("n3", free)
+	n1, n2, n3 := c.start("n1", free), c.start("n2", free), c.start("n3", testport.Addr(t))
 
 	joined, err := n2.Join([]string{n2.self, n1.self})
 	require.NoError(t, err)
@@ -124,7 +125,7 @@ func TestMembersSeeEachOtherDieAndReturn(t *testing.T) {
 	requireAlive(t, n1, "n1", "n2")
 	requireAlive(t, n2, "n1", "n2")
 
-	n3 = c.start("n3", free) // another port
+	n3 = c.start("n3", testport.Addr(t)) // another port
 	_, err = n3.Join([]string{n1.self})
 	require.NoError(t, err)
 	for _, g := range []*Gossip{n1, n2, n3} {

@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testport"
 )
 
 type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
@@ -102,7 +104,7 @@ func TestPacketsSurviveAHangingStream(t *testing.T) {
 
 func TestPacketsFindAPeerThatRestarted(t *testing.T) {
 	a := runTransport(t, listen(t, "127.0.0.1:0"), dialTCP)
-	b := runTransport(t, listen(t, "127.0.0.1:0"), dialTCP)
+	b := runTransport(t, listen(t, testport.Addr(t)), dialTCP)
 	requireArrives(t, a, b, "before")
 	require.NoError(t, b.Shutdown())
 	for range 10 {
