@@ -62,13 +62,29 @@ func (f *Fetches) Close() {
 // Progress is the state of one fetch.
 type Progress struct {
 	all   *Fetches
-	ready chan struct{}
-	once  sync.Once
 	done  atomic.Int64 // bytes of this content
-	err   error        // valid once ready is closed; nil if the content can be used
+	ready *verdict     // the content can be used, or the fetch has failed
+	ended *verdict     // the fetch has returned
 
 	cancel  context.CancelFunc
 	callers atomic.Int32 // that wait for it now
+}
+
+// verdict is an outcome that callers wait for.
+type verdict struct {
+	once  sync.Once
+	known chan struct{}
+	err   error // valid once known is closed
+}
+
+func newVerdict() *verdict { return &verdict{known: make(chan struct{})} }
+
+// give sets the outcome. Only the first call has an effect.
+func (v *verdict) give(err error) {
+	v.once.Do(func() {
+		v.err = err
+		close(v.known)
+	})
 }
 
 // Add records that work was done: n bytes have arrived, for example.
@@ -79,12 +95,7 @@ func (p *Progress) Add(n int64) {
 
 // Settle ends the wait of all callers: with an error, or because the content can be used.
 // Only the first call has an effect.
-func (p *Progress) Settle(err error) {
-	p.once.Do(func() {
-		p.err = err
-		close(p.ready)
-	})
-}
+func (p *Progress) Settle(err error) { p.ready.give(err) }
 
 // State returns the state of content, and whether it is ready.
 func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
@@ -120,24 +131,27 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 	defer p.callers.Add(-1)
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	select {
-	case <-p.ready:
-		if errors.Is(p.err, context.Canceled) && f.ctx.Err() == nil { // by StopUnwanted; the next call starts it again
+	// Content that was ready early is removed again if its swarm fails. Then the rest of the fetch decides.
+	for _, v := range []*verdict{p.ready, p.ended} {
+		select {
+		case <-v.known:
+		case <-timer.C:
+			// While this content waits for its turn, the others show that work is done.
+			return api.ContentState{Progress: f.moved.Load(), Done: min(p.done.Load(), c.Size)}, nil
+		case <-ctx.Done():
+			return api.ContentState{}, ctx.Err()
+		}
+		if errors.Is(v.err, context.Canceled) && f.ctx.Err() == nil { // by StopUnwanted; the next call starts it again
 			return api.ContentState{Progress: f.moved.Load()}, nil
 		}
-		if p.err != nil {
-			return api.ContentState{}, p.err
+		if v.err != nil {
+			return api.ContentState{}, v.err
 		}
 		if state, ok := f.State(c); ok {
 			return state, nil
 		}
-		return api.ContentState{}, api.Errorf(api.CodeUnavailable, "content %s was evicted", c.SHA256)
-	case <-timer.C:
-		// While this content waits for its turn, the others show that work is done.
-		return api.ContentState{Progress: f.moved.Load(), Done: min(p.done.Load(), c.Size)}, nil
-	case <-ctx.Done():
-		return api.ContentState{}, ctx.Err()
 	}
+	return api.ContentState{}, api.Errorf(api.CodeUnavailable, "content %s was evicted", c.SHA256)
 }
 
 // StopUnwanted ends the fetches that no caller waits for. The next fetch continues with their partial files.
@@ -163,7 +177,7 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 	}
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it keeps the correlation ID
 	stop := context.AfterFunc(f.ctx, cancel)                       //nolint:contextcheck // the work outlives the request, not the mirror
-	p := &Progress{all: f, ready: make(chan struct{}), cancel: cancel}
+	p := &Progress{all: f, ready: newVerdict(), ended: newVerdict(), cancel: cancel}
 	f.running[c.SHA256] = p
 	f.work.Go(func() {
 		defer cancel()
@@ -181,6 +195,7 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 		log.Info("content fetched", "from", from, "ms", time.Since(began).Milliseconds())
 	}
 	p.Settle(err)
+	p.ended.give(err)
 	if err != nil && ctx.Err() == nil {
 		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
 		select {

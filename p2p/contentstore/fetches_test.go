@@ -11,7 +11,28 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/p2p"
 )
+
+func TestCallerLearnsWhyEarlyContentWasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := NewFetches(FetchesConfig{
+			Store: open(t, t.TempDir(), 1<<20, func(string) bool { return false }), Early: true, Logger: hclog.NewNullLogger(),
+			Fetch: func(_ context.Context, _ api.Content, p *Progress) (string, error) {
+				p.Settle(nil)
+				time.Sleep(time.Minute)
+				return "", p2p.ErrDisk
+			},
+		})
+		defer f.Close()
+		c := api.Content{SHA256: strings.Repeat("a", 64), Size: 1}
+		state, err := f.Obtain(t.Context(), c, time.Second)
+		require.NoError(t, err, "the fetch may still try another source")
+		require.False(t, state.Ready)
+		_, err = f.Obtain(t.Context(), c, time.Hour)
+		require.ErrorIs(t, err, p2p.ErrDisk)
+	})
+}
 
 func TestOnlyUnwantedFetchesStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -10,8 +10,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -32,6 +34,12 @@ var (
 	// ErrNoRoom means that content does not fit into the quota or on the disk.
 	ErrNoRoom = errors.New("no room for content in the mirror")
 )
+
+// DiskFailed reports whether the cause of err is this member's quota, or its full, read-only or broken disk.
+func DiskFailed(err error) bool {
+	causes := []error{ErrNoRoom, p2p.ErrDisk, syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
 
 // Swarm shares the large contents with peers.
 type Swarm interface {
