@@ -7,7 +7,6 @@ import (
 	"io"
 	"path"
 	"slices"
-	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -90,7 +89,7 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 
 // whyWhole returns the count for a payload that is downloaded whole after an error of downloadDelta.
 func whyWhole(err error) api.NoDelta {
-	if install.IsDiskFailure(err) || errors.Is(err, syscall.EIO) { // also while it copied the earlier version
+	if install.IsDiskFailure(err) { // also while it copied the earlier version
 		return api.NoDelta{Unable: 1}
 	}
 	return mirror.NoDelta(err)

@@ -49,11 +49,13 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{Off: 1}
 	case errors.Is(err, errFastLink):
 		return api.NoDelta{FastLink: 1}
+	case contentstore.DiskFailed(err): // also while it read the earlier version
+		return api.NoDelta{Unable: 1}
 	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, ErrBaseChanged), errors.Is(err, debbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
-	case errors.Is(err, errUnable), errors.Is(err, contentstore.ErrNoRoom), errors.Is(err, rebuild.ErrProgram), errors.Is(err, rebuild.ErrTooSlow):
+	case errors.Is(err, errUnable), errors.Is(err, rebuild.ErrProgram), errors.Is(err, rebuild.ErrTooSlow):
 		return api.NoDelta{Unable: 1}
 	}
 	return api.NoDelta{Failed: 1}
@@ -226,7 +228,9 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 	}
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
-	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); opening != nil {
+	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); contentstore.DiskFailed(opening) {
+		return opening
+	} else if opening != nil {
 		return fmt.Errorf("%w: %s", ErrBaseChanged, opening.Error()) // a damaged base says nothing about the delta
 	}
 	if err != nil && !isWrong(err) {

@@ -3,6 +3,8 @@ package deltas
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -10,13 +12,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
 	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"
-	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 )
 
@@ -154,31 +157,44 @@ func (d *Deltas) earlierVersions() func(api.PatchPackage) []debbase.Package {
 }
 
 // makeAhead makes deltas one after the other, so that those which machines request get their turn in between.
-// It returns the pairs that failed although the file of their earlier version is known.
+// It returns the pairs that failed, except those whose earlier version no source has.
 func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair) (left []pair) {
 	d.ahead.running.Lock()
 	defer d.ahead.running.Unlock()
-	offered := sync.OnceValue(func() map[debbase.Package]api.Content { return d.offered(ctx, set, pairs) })
+	offered := sync.OnceValues(func() (map[debbase.Package]api.Content, error) { return d.offered(ctx, set, pairs) })
 	for _, p := range pairs {
 		result := set.Packages[slices.IndexFunc(set.Packages, func(x api.PatchPackage) bool { return x.SHA256 == p.result })].Content
 		base, ok := d.find(ctx, p.base)
+		var unread error
 		if !ok && !d.thrifty() {
-			base = offered()[p.base]
+			var files map[debbase.Package]api.Content
+			files, unread = offered()
+			base = files[p.base]
 		}
-		o := outcome{d.makePackage(ctx, result, p.base, base), time.Now()}
+		a, again := deltaproto.Answer{Outcome: deltaproto.NoBase}, true
+		switch log := d.log.With("package", p.base.Name, "version", p.base.Version); {
+		case base.SHA256 != "":
+			a = d.makePackage(ctx, log, result, p.base, base)
+		case unread != nil:
+			a = notMade(log, baseError(unread))
+		default:
+			again = false
+		}
+		o := outcome{a, time.Now()}
 		d.ahead.mu.Lock()
 		d.ahead.pairs[p] = o
 		d.ahead.mu.Unlock()
-		if !o.settled() && base.SHA256 != "" {
+		if again && !o.settled() {
 			left = append(left, p)
 		}
 	}
 	return left
 }
 
-// offered returns the files of the earlier versions that the sources of a set still have.
-func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) map[debbase.Package]api.Content {
-	files := map[debbase.Package]api.Content{}
+// offered returns the files of the earlier versions that the sources of a set still have. An error means that
+// some of their lists were not read; the files of the others are valid.
+func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) (files map[debbase.Package]api.Content, unread error) {
+	files = map[debbase.Package]api.Content{}
 	for _, p := range pairs {
 		files[p.base] = api.Content{}
 	}
@@ -196,18 +212,15 @@ func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) m
 			}
 		})
 		if err != nil {
-			d.log.Debug("earlier versions not looked up", "index", set.Indexes[i].Origins[0], telemetry.KeyError, err)
+			unread = errors.Join(unread, fmt.Errorf("read the lists of %s: %w", set.Indexes[i].Origins[0], err))
 		}
 	}
-	return files
+	return files, unread
 }
 
 // makePackage makes the delta for machines that have all files of a package. If there are machines without
 // documentation, it makes theirs too.
-func (d *Deltas) makePackage(ctx context.Context, result api.Content, installed debbase.Package, file api.Content) deltaproto.Answer {
-	if file.SHA256 == "" {
-		return deltaproto.Answer{Outcome: deltaproto.NoBase}
-	}
+func (d *Deltas) makePackage(ctx context.Context, log hclog.Logger, result api.Content, installed debbase.Package, file api.Content) deltaproto.Answer {
 	name := debbase.Name{Package: installed}
 	err := d.cfg.Mirror.Keep(ctx, file)
 	if err == nil {
@@ -217,7 +230,7 @@ func (d *Deltas) makePackage(ctx context.Context, result api.Content, installed 
 		})
 	}
 	if err != nil {
-		return notMade(d.log.With("package", installed.Name, "version", installed.Version), baseError(err))
+		return notMade(log, baseError(err))
 	}
 	a := d.await(ctx, &deltaproto.Request{Result: result, Base: file, Installed: &name})
 	d.mu.Lock()

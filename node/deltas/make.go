@@ -71,7 +71,7 @@ func notMade(log hclog.Logger, err error) deltaproto.Answer {
 
 // baseError marks an error in fetching or reading the earlier version as errNoBase, unless this node's disk caused it.
 func baseError(err error) error {
-	if _, disk := errors.AsType[*fs.PathError](err); disk || errors.Is(err, contentstore.ErrNoRoom) {
+	if _, disk := errors.AsType[*fs.PathError](err); disk || contentstore.DiskFailed(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errNoBase, err)

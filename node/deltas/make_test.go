@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"syscall"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"redflag/internal/deltaproto"
+	"redflag/p2p"
 	"redflag/p2p/contentstore"
 )
 
@@ -18,6 +20,8 @@ func TestDiskOfTheNodeIsNoMissingBase(t *testing.T) {
 	for cause, want := range map[error]deltaproto.Outcome{
 		io.ErrUnexpectedEOF:    deltaproto.NoBase,
 		contentstore.ErrNoRoom: deltaproto.Failed,
+		p2p.ErrDisk:            deltaproto.Failed,
+		&os.LinkError{Op: "rename", Err: syscall.EROFS}:                   deltaproto.Failed,
 		&fs.PathError{Op: "write", Path: "unpacked", Err: syscall.ENOSPC}: deltaproto.Failed,
 	} {
 		err := baseError(fmt.Errorf("receive content: %w", cause))
