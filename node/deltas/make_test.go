@@ -1,6 +1,7 @@
 package deltas
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -18,10 +19,11 @@ import (
 
 func TestDiskOfTheNodeIsNoMissingBase(t *testing.T) {
 	for cause, want := range map[error]deltaproto.Outcome{
-		io.ErrUnexpectedEOF:    deltaproto.NoBase,
-		contentstore.ErrNoRoom: deltaproto.Failed,
-		p2p.ErrDisk:            deltaproto.Failed,
-		&os.LinkError{Op: "rename", Err: syscall.EROFS}:                   deltaproto.Failed,
+		io.ErrUnexpectedEOF:                             deltaproto.NoBase,
+		contentstore.ErrNoRoom:                          deltaproto.Failed,
+		p2p.ErrDisk:                                     deltaproto.Failed,
+		errors.Join(p2p.ErrDisk, fs.ErrNotExist):        deltaproto.NoBase,
+		&os.LinkError{Op: "rename", Err: syscall.EROFS}: deltaproto.Failed,
 		&fs.PathError{Op: "write", Path: "unpacked", Err: syscall.ENOSPC}: deltaproto.Failed,
 	} {
 		err := baseError(fmt.Errorf("receive content: %w", cause))

@@ -3,6 +3,7 @@ package contentstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -143,6 +144,9 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 		}
 		if errors.Is(v.err, context.Canceled) && f.ctx.Err() == nil { // by StopUnwanted; the next call starts it again
 			return api.ContentState{Progress: f.moved.Load()}, nil
+		}
+		if v.err != nil && v == p.ended { // the content exists, so the caller should try another member
+			return api.ContentState{}, fmt.Errorf("%w: %w", api.Errorf(api.CodeUnavailable, "the transfer of content %s failed", c.SHA256), v.err)
 		}
 		if v.err != nil {
 			return api.ContentState{}, v.err

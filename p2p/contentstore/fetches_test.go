@@ -2,6 +2,7 @@ package contentstore
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -21,7 +22,7 @@ func TestCallerLearnsWhyEarlyContentWasLost(t *testing.T) {
 			Fetch: func(_ context.Context, _ api.Content, p *Progress) (string, error) {
 				p.Settle(nil)
 				time.Sleep(time.Minute)
-				return "", p2p.ErrDisk
+				return "", errors.Join(p2p.ErrDisk, api.Errorf(api.CodeNotFound, "the origin has replaced it"))
 			},
 		})
 		defer f.Close()
@@ -31,6 +32,7 @@ func TestCallerLearnsWhyEarlyContentWasLost(t *testing.T) {
 		require.False(t, state.Ready)
 		_, err = f.Obtain(t.Context(), c, time.Hour)
 		require.ErrorIs(t, err, p2p.ErrDisk)
+		require.Equal(t, api.CodeUnavailable, api.CodeOf(err))
 	})
 }
 

@@ -37,6 +37,9 @@ var (
 
 // DiskFailed reports whether the cause of err is this member's quota, or its full, read-only or broken disk.
 func DiskFailed(err error) bool {
+	if errors.Is(err, fs.ErrNotExist) { // the piece store reports a deleted file as ErrDisk too
+		return false
+	}
 	causes := []error{ErrNoRoom, p2p.ErrDisk, syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
