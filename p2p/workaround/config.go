@@ -18,6 +18,9 @@ func Configure(c *torrent.ClientConfig) {
 	// With a budget of unverified bytes the library considers the rarest pieces
 	// only. Of a payload beyond the budget, those are pieces that no peer has yet.
 	c.MaxUnverifiedBytes = 0
+	// A torrent that has its info dictionary, but no priorities yet, refuses connections. A neighbour dials again
+	// only after its next announce, and until then both fetch the same pieces over their site's link.
+	c.AlwaysWantConns = true
 }
 
 // IgnoreWriteErrors keeps a failed write, as on a full disk, from ending the process. The library

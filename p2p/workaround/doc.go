@@ -16,6 +16,7 @@
 //	verifying a piece of a closed torrent blocks for ever              VerifyPiece
 //	a connection's writer misses a wake-up               #1070, #1078  Configure
 //	pieces that no peer has use up the request budget    #897, #922    Configure
+//	peers are refused until pieces are wanted                          Configure
 //	a have message closes the window of requests                       Inbound
 //	after a reject a connection gets no more requests                  Wake
 //	an info dictionary is not checked against its hash                 piecestore: Store.OpenTorrent

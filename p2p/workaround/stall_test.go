@@ -60,6 +60,20 @@ func TestLibraryWaitsForPiecesThatNoPeerHas(t *testing.T) {
 	})
 }
 
+// TestLibraryRefusesPeersUntilPiecesAreWanted connects in the moment between the arrival of the info dictionary
+// and the choice of pieces. Configure answers this.
+func TestLibraryRefusesPeersUntilPiecesAreWanted(t *testing.T) {
+	connect := func(change func(*torrent.ClientConfig)) error {
+		p, l := newPayload(t, 4), newLibrary(t, change)
+		defer l.close()
+		l.add(p.hash, p.info, l.storage(p, false))
+		_, err := l.connect(1000, p.hash)
+		return err
+	}
+	require.Error(t, connect(nil), "the library accepts the peer: leave AlwaysWantConns as it is")
+	require.NoError(t, connect(Configure))
+}
+
 // TestHaveMessageClosesTheRequestWindow lets the library's window of requests grow,
 // and then sends have messages in the middle of one. Inbound answers this.
 func TestHaveMessageClosesTheRequestWindow(t *testing.T) {
