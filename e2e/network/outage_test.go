@@ -43,7 +43,9 @@ func TestRegionOutage(t *testing.T) {
 	t.Parallel()
 	m := harness.NewWideMesh(t, 3, nil)
 
-	const interval = 12 * time.Second
+	// The next poll is due after 1.5 intervals at most. It may then take 5 s to find its connection dead, and 5 s
+	// to fail on a new one. So two intervals suffice only if one is longer than 20 s.
+	const interval = 24 * time.Second
 	m.Run("settings", "set", "poll.idle="+interval.String())
 	m.Eventually("all agents poll at the long interval", func() bool {
 		for _, a := range lastPolls(m) {
