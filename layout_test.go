@@ -21,6 +21,7 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
+	{"internal/secreturl"},
 	{"api", "internal/backoff", "internal/gziptokens", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "internal/shortpoll", "ratelimit"},
 	{"internal/telemetry"},
