@@ -174,6 +174,8 @@ type PollRequest struct {
 	Soaks []SoakReport `json:"soaks,omitempty"`
 	// Seeding is nil unless the agent listens for swarm peers.
 	Seeding *Seeding `json:"seeding,omitempty"`
+	// Link is nil for agents that do not count their traffic.
+	Link *Link `json:"link,omitempty"`
 }
 
 // Seeding takes the place of announces for complete payloads and for SiteSwarm.
@@ -234,6 +236,8 @@ type PollResponse struct {
 	Repeat string `json:"repeat,omitempty"`
 	// WantsSeeding says that the node does not have the list that Seeding.Digest names.
 	WantsSeeding bool `json:"wants_seeding,omitempty"`
+	// Allowance is nil unless the agent's site has one.
+	Allowance *Allowance `json:"allowance,omitempty"`
 }
 
 // AgentSettings are the effective settings of one agent.

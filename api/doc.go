@@ -24,6 +24,7 @@
 //   - Payloads: [Artifact], [Install], [HealthCheck], [TrustUpdate]
 //   - Rollouts: [Rollout], [Plan], [Command], [ExecutionLog], [Assignment], [PoolTask]
 //   - Transfers: [Swarm], [Transfer], [Content], [MirrorNode], [ImageObject]
+//   - Sites: [Site], [Bill], [Link], [Allowance]
 //   - Patching: [Inventory], [Package], [Patch], [PatchSet], [PatchResult], [Fixes], [Compliance]
 //   - Settings: [Settings], [SettingSpec], [SettingsLayer]
 //   - Monitoring: [FleetEvent], [LogLine], [UpdateMetrics]

@@ -23,6 +23,7 @@ type FleetEvent struct {
 	Rollout string `json:"rollout,omitempty"`
 	Region  string `json:"region,omitempty"`
 	Node    string `json:"node,omitempty"`
+	Site    string `json:"site,omitempty"`
 	// Count is the number of affected agents. In listings, Agents holds only the first few.
 	Count  int      `json:"count,omitempty"`
 	Agents []string `json:"agents,omitempty"`
@@ -121,6 +122,9 @@ const (
 	EventSecurityOverdue  EventKind = "security_overdue"
 	EventSecurityUnknown  EventKind = "security_unknown"
 
+	EventAllowanceLow     EventKind = "allowance_low"
+	EventAllowanceWaiting EventKind = "allowance_waiting"
+
 	EventNodeLost      EventKind = "node_lost"
 	EventNodeUnhealthy EventKind = "node_unhealthy"
 	EventExpiryNear    EventKind = "expiry_near"
@@ -134,7 +138,7 @@ var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
-	EventClusterRestored, EventSecurityUnknown,
+	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting,
 }
 
 // The settings for events.

@@ -46,6 +46,11 @@ var cutOffWords = wording{
 	"check the region's link and its power; if its nodes run, it goes on by itself, and reports when the link is back",
 }
 
+var siteWords = map[api.EventKind]wording{
+	api.EventAllowanceLow:     {"site {site} has used 80 % of its allowance; the next period begins on {day}", "see what for: redflag sites show {site}"},
+	api.EventAllowanceWaiting: {"a download waits for the allowance of site {site}, on {share}{names}", "it goes on by itself on {day} if it fits then, or when you raise site.monthly_limit: redflag sites show {site}"},
+}
+
 var nodeWords = map[api.EventKind]wording{
 	api.EventNodeLost:      {"node {subject} does not answer", "start it again, or remove it: redflag nodes remove {subject}"},
 	api.EventNodeUnhealthy: {"the health check {name} is critical on node {subject}", "see why: redflag health"},
@@ -97,6 +102,10 @@ func wordsFor(e *api.FleetEvent) wording {
 		}
 		return words
 	}
+	if words, ok := siteWords[e.Kind]; ok {
+		e.Site = e.Subject
+		return words
+	}
 	if words, ok := nodeWords[e.Kind]; ok {
 		e.Node = subject
 		return words
@@ -126,7 +135,7 @@ func placeholders(f *state.Finding, agents []string) *strings.Replacer {
 	what := strings.TrimSpace(string(f.Action) + " " + f.Artifact + " " + f.Version)
 	return strings.NewReplacer(
 		"{kind}", string(f.Kind), "{cause}", api.CaveatCause(name).Words(), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
-		"{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
+		"{site}", f.Subject, "{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
 		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(f.Part, subject), "{wave}", strconv.Itoa(f.Wave),
 		"{day}", f.Time.UTC().Format(time.DateOnly), "{time}", f.Time.UTC().Format("2006-01-02 15:04 MST"),
 	)

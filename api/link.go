@@ -1,0 +1,56 @@
+package api
+
+import "time"
+
+// Link is what a poll says about the link of the machine's site.
+type Link struct {
+	// Router names the machine's default gateway, in the same way on all machines behind it. It is empty if unknown.
+	Router string `json:"router,omitempty"`
+	// Addrs has at most MaxLocal of the machine's own IP addresses.
+	Addrs []string `json:"addrs,omitempty"`
+	// Downloads need or use the allowance of the site.
+	Downloads []LinkDownload `json:"downloads,omitempty"`
+	Meter     LinkMeter      `json:"meter"`
+}
+
+// LinkMeter counts what a machine has sent over its link. The counts only grow, so that a reading
+// may be lost or repeated.
+type LinkMeter struct {
+	// Epoch is random, and changes when the counts begin at zero again.
+	Epoch uint32 `json:"epoch"`
+	// Bytes has a count down and a count up for each field of Traffic, in that order.
+	Bytes [5][2]int64 `json:"bytes"`
+	// Files is the size of the files that the machine has got, in whichever way.
+	Files int64 `json:"files"`
+	// Rate is how fast downloads have reached the site, in bits per second; 0 if unknown.
+	Rate int64 `json:"rate"`
+}
+
+// LinkDownload is a download over a link with an allowance.
+type LinkDownload struct {
+	// Key is the same on all machines that fetch the same thing. Their site pays for it once.
+	Key string `json:"key"`
+	// Bytes is the size of what is still missing.
+	Bytes int64 `json:"bytes"`
+	// Begun says that the download runs. Otherwise it waits for Allowance.Granted.
+	Begun bool `json:"begun,omitempty"`
+	// Prefetch says that it must leave room for other downloads.
+	Prefetch bool `json:"prefetch,omitempty"`
+}
+
+// Allowance is what a node tells the machines of a site with SettingSiteMonthlyLimit.
+type Allowance struct {
+	Site  string    `json:"site"`
+	Limit int64     `json:"limit"` // bytes
+	Until time.Time `json:"until"` // the end of the period
+	// Left is how many bytes the site's downloads may still use, running ones included. Share is how many this
+	// machine may use for new ones while it hears from no node.
+	Left  int64 `json:"left"`
+	Share int64 `json:"share"`
+	// Low says that logs and prefetches must wait.
+	Low bool `json:"low,omitempty"`
+	// NodeInside says that a node fetches for the site, so that deltas save nothing.
+	NodeInside bool `json:"node_inside,omitempty"`
+	// Granted has the keys of the downloads that may begin.
+	Granted []string `json:"granted,omitempty"`
+}
