@@ -23,8 +23,9 @@ import (
 var layers = [][]string{
 	{"internal/secreturl"},
 	{"api", "internal/backoff", "internal/gziptokens", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/durable", "internal/netlab", "internal/outbound", "internal/shortpoll", "ratelimit"},
-	{"internal/telemetry"},
+	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
+	{"internal/meter", "internal/telemetry"},
+	{"internal/shortpoll"},
 	{"trust"},
 	{"payload"},
 	{"consensus/state", "internal/rebuild"},

@@ -1,0 +1,57 @@
+package meter
+
+import "redflag/api"
+
+// Purpose is what a connection is used for. It is an index of api.LinkMeter.Bytes, and is stored.
+type Purpose uint8
+
+// The purposes, as in api.Traffic.
+const (
+	Payloads Purpose = iota
+	Packages
+	Images
+	Polls
+	Cluster
+)
+
+// IsDownload reports whether p stands for files, and not for what keeps the mesh together.
+func (p Purpose) IsDownload() bool { return p < Polls }
+
+// OfContent returns the purpose of a file of the mirror.
+func OfContent(image bool) Purpose {
+	if image {
+		return Images
+	}
+	return Packages
+}
+
+// The directions, as seen from inside a site.
+const (
+	Down = iota
+	Up
+)
+
+// Counts has bytes by purpose and direction.
+type Counts [Cluster + 1][2]int64
+
+// Of returns the bytes for one purpose, in both directions.
+func (c Counts) Of(p Purpose) int64 { return c[p][Down] + c[p][Up] }
+
+// Downloads returns the bytes for files, in both directions.
+func (c Counts) Downloads() int64 { return c.Of(Payloads) + c.Of(Packages) + c.Of(Images) }
+
+// Total returns all bytes.
+func (c Counts) Total() int64 { return c.Downloads() + c.Of(Polls) + c.Of(Cluster) }
+
+// Traffic returns the counts as operators see them.
+func (c Counts) Traffic() api.Traffic {
+	flow := func(p Purpose) api.Flow { return api.Flow{Down: c[p][Down], Up: c[p][Up]} }
+	return api.Traffic{Payloads: flow(Payloads), Packages: flow(Packages), Images: flow(Images), Polls: flow(Polls), Cluster: flow(Cluster)}
+}
+
+// Price returns the bytes that the download of a file costs a link. Headers, requests and acknowledgements
+// add about 8 %.
+func Price(size int64) int64 { return size + size/12 }
+
+// MaxDownloads is the largest length of api.Link.Downloads.
+const MaxDownloads = 256

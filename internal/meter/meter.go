@@ -1,0 +1,102 @@
+// Package meter counts the bytes that a process sends over the link of its site, as the site's router would:
+// whole IP packets in both directions, and none that stay inside the site.
+//
+// It must never change, delay or refuse the bytes of a connection.
+package meter
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/http/httptrace"
+	"sync"
+	"sync/atomic"
+
+	"redflag/api"
+	"redflag/internal/sockets"
+)
+
+// Meter counts the traffic of the connections that its Networks open. It is safe for concurrent use. A nil
+// Meter counts nothing.
+type Meter struct {
+	base   sockets.Network
+	inside func(remote net.Addr) bool
+
+	untilSave atomic.Int64  // bytes that may still pass before the counts are saved
+	saveNow   chan struct{} // signalled when they have
+
+	mu      sync.Mutex
+	open    map[ends]*conn
+	reading api.LinkMeter
+}
+
+// New returns a Meter for the sockets of base, which may be nil. inside reports whether a host is reached
+// without the site's link.
+func New(base sockets.Network, inside func(remote net.Addr) bool) *Meter {
+	return &Meter{base: base, inside: inside, saveNow: make(chan struct{}, 1), open: map[ends]*conn{}, reading: api.LinkMeter{Epoch: rand.Uint32()}}
+}
+
+// Read returns the counts up to now.
+func (m *Meter) Read() api.LinkMeter {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range m.open {
+		m.collect(c)
+	}
+	return m.reading
+}
+
+// collect books what a connection has carried since the last call. The caller holds mu.
+func (m *Meter) collect(c *conn) {
+	for way, bytes := range c.carried() {
+		if !c.inside {
+			m.reading.Bytes[c.purpose][way] += max(0, bytes-c.booked[way])
+		}
+		c.booked[way] = max(bytes, c.booked[way])
+	}
+}
+
+func (m *Meter) change(f func()) {
+	if m != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		f()
+	}
+}
+
+// Got counts a file that the machine has got, from wherever.
+func (m *Meter) Got(size int64) {
+	m.change(func() { m.reading.Files += size; m.passed(size) })
+}
+
+// SetRate records how fast downloads reach the site.
+func (m *Meter) SetRate(r api.Rate) { m.change(func() { m.reading.Rate = int64(r) }) }
+
+// Assign gives a new connection its purpose, once its handshake has shown that. inside says whether the
+// other end is in this site. of may be any layer of the connection.
+func (m *Meter) Assign(of net.Conn, p Purpose, inside bool) {
+	m.change(func() {
+		if c := m.open[endsOf(of)]; c != nil {
+			c.purpose, c.inside = p, inside
+		}
+	})
+}
+
+// WithPurpose returns a context whose HTTP requests count for p, if they use a connection for downloads.
+func (m *Meter) WithPurpose(ctx context.Context, p Purpose) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+		m.change(func() {
+			c := m.open[endsOf(got.Conn)]
+			if c == nil || !c.purpose.IsDownload() {
+				return
+			}
+			if got.Reused {
+				m.collect(c)
+			}
+			c.purpose = p
+		})
+	}})
+}
+
+// Inside reports whether a host is reached without the site's link.
+func (m *Meter) Inside(remote net.Addr) bool { return m != nil && m.inside(remote) }

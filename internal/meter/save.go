@@ -1,0 +1,77 @@
+package meter
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/durable"
+)
+
+// A crash loses what was counted since the last save: at most leastStep bytes, or a stepShare of what has crossed
+// the link since the last pause, and never more than savePause of it.
+const (
+	leastStep = 128 << 10
+	stepShare = 50
+	savePause = 15 * time.Minute
+	// saveGap is the least time between two saves, for a fast network.
+	saveGap = 100 * time.Millisecond
+	maxFile = 4 << 10
+)
+
+// Load continues with the counts in a file, if there is one. Call it before the first connection.
+func (m *Meter) Load(path string) error {
+	var saved api.LinkMeter
+	err := durable.ReadJSON(path, maxFile, &saved)
+	if err == nil {
+		m.change(func() { m.reading = saved })
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Keep saves the counts to a file until ctx ends, and once more then. It passes each failure to failed,
+// unless the save before has failed too.
+func (m *Meter) Keep(ctx context.Context, path string, failed func(error)) {
+	var last error
+	saved := m.Read()
+	calm := Counts(saved.Bytes).Total()
+	pause := time.NewTicker(savePause)
+	defer pause.Stop()
+	for running := true; running; backoff.Sleep(ctx, saveGap) {
+		total := Counts(saved.Bytes).Total()
+		step := max(leastStep, (total-calm)/stepShare)
+		m.untilSave.Store(step)
+		select {
+		case <-m.saveNow:
+		case <-pause.C:
+			calm, step = total, 0
+		case <-ctx.Done():
+			running, step = false, 0
+		}
+		now := m.Read()
+		if Counts(now.Bytes).Total()-total+now.Files-saved.Files <= step/2 { // the bytes have stayed in the site
+			continue
+		}
+		err := durable.WriteJSON(path, now)
+		if err != nil && last == nil {
+			failed(err)
+		}
+		saved, last = now, err
+	}
+}
+
+// passed wakes Keep once enough bytes have passed.
+func (m *Meter) passed(bytes int64) {
+	if m.untilSave.Add(-bytes) < 0 {
+		select {
+		case m.saveNow <- struct{}{}:
+		default:
+		}
+	}
+}
