@@ -93,7 +93,7 @@ func RunSuccessor(dataDir string) error {
 		return err
 	}
 	may, err := countStart(dataDir)
-	if err != nil && !install.IsDiskFailure(err) {
+	if err != nil && !durable.DiskFailed(err) {
 		return err
 	}
 	if err != nil { // with a full disk the agent can still report the problem

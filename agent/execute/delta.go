@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/install"
 	"redflag/agent/mirror"
 	"redflag/agent/versions"
 	"redflag/api"
@@ -85,14 +84,6 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 	}
 	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)
 	return nil
-}
-
-// whyWhole returns the count for a payload that is downloaded whole after an error of downloadDelta.
-func whyWhole(err error) api.NoDelta {
-	if install.IsDiskFailure(err) { // also while it copied the earlier version
-		return api.NoDelta{Unable: 1}
-	}
-	return mirror.NoDelta(err)
 }
 
 // needsProgram reports whether the delta of a payload with this file name is probably compressed again by xz or zstd.

@@ -19,6 +19,6 @@ func TestFailingDiskIsNoChangedBase(t *testing.T) {
 		syscall.EIO:    {Unable: 1},
 	} {
 		err := fmt.Errorf("%w: %w", mirror.ErrBaseChanged, &fs.PathError{Op: "copy", Path: "app-1", Err: cause})
-		assert.Equal(t, want, whyWhole(err), cause)
+		assert.Equal(t, want, mirror.NoDelta(err), cause)
 	}
 }

@@ -247,7 +247,7 @@ func TestFailureClasses(t *testing.T) {
 		"no peers":         {func(s *shelf) { s.onFetch = failing(errors.New("peers went away")) }, api.ErrorNetwork},
 		"other info":       {func(s *shelf) { s.onFetch = failing(p2p.ErrInfoMismatch) }, api.ErrorVerify},
 		"full disk":        {func(s *shelf) { s.readError = full }, api.ErrorDisk},
-		"unreadable store": {func(s *shelf) { s.readError = syscall.EIO }, api.ErrorInstall},
+		"unreadable store": {func(s *shelf) { s.readError = syscall.EIO }, api.ErrorDisk},
 		"wrong bytes":      {func(s *shelf) { s.content["info of 2.0"] = []byte("payload 2.1") }, api.ErrorVerify},
 		"longer":           {func(s *shelf) { s.content["info of 2.0"] = []byte("payload 2.0 and more") }, api.ErrorVerify},
 		"target of another version": {func(s *shelf) {

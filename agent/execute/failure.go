@@ -3,7 +3,6 @@ package execute
 import (
 	"errors"
 	"io/fs"
-	"syscall"
 
 	"redflag/agent/install"
 	"redflag/api"
@@ -19,7 +18,7 @@ const maxMessage = 1024
 func diskHint(commandID string, err error) string {
 	retry := ", then: redflag commands retry " + commandID
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case durable.IsFull(err):
 		return "; free disk on the machine" + retry + " (the download is kept)"
 	case durable.IsReadOnly(err):
 		return "; the disk is mounted read-only: mount it writable" + retry + " (the download is kept)"

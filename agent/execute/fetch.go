@@ -10,6 +10,7 @@ import (
 
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/mirror"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -44,7 +45,7 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 			return record, context.Cause(ctx)
 		}
 		t.Transfer.Saved = 0
-		why, level := whyWhole(err), hclog.Warn
+		why, level := mirror.NoDelta(err), hclog.Warn
 		if why.Off+why.FastLink > 0 { // as intended
 			level = hclog.Info
 		}

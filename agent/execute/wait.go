@@ -39,7 +39,7 @@ func isDiskWait(reason string) bool { return reason == waitsForRoom || reason ==
 // systems than the agent's to become writable: those may be read-only by design.
 func (e *Executor) waitsForDisk(err error) bool {
 	if !durable.IsReadOnly(err) {
-		return install.IsDiskFull(err)
+		return durable.IsFull(err)
 	}
 	return errors.Is(err, p2p.ErrDisk) || durable.ReadOnly(filepath.Dir(e.versions.Dir))
 }

@@ -2,7 +2,6 @@ package install
 
 import (
 	"errors"
-	"slices"
 
 	"redflag/api"
 	"redflag/internal/durable"
@@ -16,7 +15,7 @@ import (
 // ClassOf returns the class of an error. A full disk comes first, whichever step hit it.
 // An error without another explanation belongs to the install.
 func ClassOf(err error) api.ErrorClass {
-	if IsDiskFailure(err) {
+	if durable.DiskFailed(err) || errors.Is(err, p2p.ErrDisk) { // also for files that the piece store has lost
 		return api.ErrorDisk
 	}
 	if class := api.ClassOf(err); class != "" {
@@ -37,17 +36,6 @@ func ClassOf(err error) api.ErrorClass {
 	return api.ErrorInstall
 }
 
-// IsDiskFull reports whether err was caused by a full disk. This condition can clear without help
-// from the agent's administrator.
-func IsDiskFull(err error) bool {
-	return slices.ContainsFunc(diskFull, func(full error) bool { return errors.Is(err, full) })
-}
-
 // IsUnwritable reports whether err was caused by a full or read-only disk. The agent keeps polling
 // through both, and continues when the disk takes writes again.
-func IsUnwritable(err error) bool { return IsDiskFull(err) || durable.IsReadOnly(err) }
-
-// IsDiskFailure reports whether err comes from a full, read-only or broken disk.
-func IsDiskFailure(err error) bool {
-	return IsUnwritable(err) || errors.Is(err, p2p.ErrDisk)
-}
+func IsUnwritable(err error) bool { return durable.IsFull(err) || durable.IsReadOnly(err) }

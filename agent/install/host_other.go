@@ -4,11 +4,7 @@ package install
 
 import (
 	"os/exec"
-	"syscall"
 )
-
-// diskFull lists the errors of a full disk.
-var diskFull = []error{syscall.ENOSPC, syscall.EDQUOT}
 
 func systemBootID() (string, error) { return readBootID("/proc/sys/kernel/random/boot_id") }
 

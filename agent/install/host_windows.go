@@ -12,9 +12,6 @@ import (
 	"redflag/agent/system"
 )
 
-// diskFull lists the errors of a full disk.
-var diskFull = []error{windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
-
 // systemBootID returns a random ID that lasts until Windows restarts. The boot time is not
 // suitable: it changes when the clock is set.
 func systemBootID() (string, error) {

@@ -17,6 +17,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
+	"redflag/internal/durable"
 	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
@@ -49,7 +50,7 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{Off: 1}
 	case errors.Is(err, errFastLink):
 		return api.NoDelta{FastLink: 1}
-	case contentstore.DiskFailed(err): // also while it read the earlier version
+	case durable.DiskFailed(err): // also while it read the earlier version
 		return api.NoDelta{Unable: 1}
 	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, ErrBaseChanged), errors.Is(err, debbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
@@ -228,7 +229,7 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 	}
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
-	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); contentstore.DiskFailed(opening) {
+	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); durable.DiskFailed(opening) {
 		return opening
 	} else if opening != nil {
 		return fmt.Errorf("%w: %s", ErrBaseChanged, opening.Error()) // a damaged base says nothing about the delta

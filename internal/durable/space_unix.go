@@ -7,6 +7,12 @@ import "golang.org/x/sys/unix"
 // ErrReadOnly is the error of a write to a read-only file system.
 const ErrReadOnly = unix.EROFS
 
+// The errors of a full disk, and of a broken one.
+var (
+	diskFull   = []error{unix.ENOSPC, unix.EDQUOT}
+	diskBroken = []error{unix.EIO}
+)
+
 // DiskSpace returns the space of dir's file system that is free for unprivileged processes,
 // and the size of the file system, in bytes.
 func DiskSpace(dir string) (free, total int64, err error) {

@@ -5,6 +5,12 @@ import "golang.org/x/sys/windows"
 // ErrReadOnly is the error of a write to a read-only volume.
 const ErrReadOnly = windows.ERROR_WRITE_PROTECT
 
+// The errors of a full disk, and of a broken one.
+var (
+	diskFull   = []error{windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
+	diskBroken = []error{windows.ERROR_CRC, windows.ERROR_IO_DEVICE, windows.ERROR_DISK_CORRUPT}
+)
+
 // DiskSpace returns the space of dir's volume that is free for this process, and the size of
 // the volume, in bytes.
 func DiskSpace(dir string) (free, total int64, err error) {

@@ -17,6 +17,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
+	"redflag/internal/durable"
 	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
@@ -71,7 +72,7 @@ func notMade(log hclog.Logger, err error) deltaproto.Answer {
 
 // baseError marks an error in fetching or reading the earlier version as errNoBase, unless this node's disk caused it.
 func baseError(err error) error {
-	if _, disk := errors.AsType[*fs.PathError](err); disk || contentstore.DiskFailed(err) {
+	if _, disk := errors.AsType[*fs.PathError](err); disk || durable.DiskFailed(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errNoBase, err)

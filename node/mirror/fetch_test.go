@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/node/replica/replicatest"
 	"redflag/p2p/contentstore"
 )
@@ -21,6 +22,6 @@ func TestFullMirrorSaysSoToNodeAndCaller(t *testing.T) {
 	require.NoError(t, err)
 	m := &Mirror{replica: replicatest.New(t).Replica, store: store}
 	_, err = m.reserve(strings.Repeat("a", 64), 2000)
-	require.True(t, contentstore.DiskFailed(err), "%v", err)
+	require.True(t, durable.DiskFailed(err), "%v", err)
 	require.Equal(t, api.CodeUnavailable, api.CodeOf(err))
 }

@@ -10,10 +10,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -32,17 +30,8 @@ var (
 	// ErrCorrupt means that bytes do not have the SHA-256 that names them.
 	ErrCorrupt = errors.New("content does not have its SHA-256")
 	// ErrNoRoom means that content does not fit into the quota or on the disk.
-	ErrNoRoom = errors.New("no room for content in the mirror")
+	ErrNoRoom error = durable.DiskError("no room for content in the mirror")
 )
-
-// DiskFailed reports whether the cause of err is this member's quota, or its full, read-only or broken disk.
-func DiskFailed(err error) bool {
-	if errors.Is(err, fs.ErrNotExist) { // the piece store reports a deleted file as ErrDisk too
-		return false
-	}
-	causes := []error{ErrNoRoom, p2p.ErrDisk, syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
-	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
-}
 
 // Swarm shares the large contents with peers.
 type Swarm interface {

@@ -1,11 +1,15 @@
 package piecestore
 
-import "errors"
+import (
+	"errors"
+
+	"redflag/internal/durable"
+)
 
 var (
 	// ErrDisk means that the store could not be read or written. The cause, such as
 	// ENOSPC, is wrapped beside it.
-	ErrDisk = errors.New("piece store failed")
+	ErrDisk error = durable.DiskError("piece store failed")
 	// ErrNotComplete means that the payload is not, or not wholly, in the store.
 	ErrNotComplete = errors.New("payload is not complete")
 
