@@ -88,6 +88,7 @@ type Install struct {
 	SuccessCodes []int64 `json:"success_codes,omitempty"`
 	// Product and ProductVersion are what Windows lists among its installed apps after an
 	// InstallEXE. A * in Product matches any text. The version defaults to the artifact's.
+	// For InstallMSI they are optional, and replace the package's product code and version.
 	Product        string `json:"product,omitempty"`
 	ProductVersion string `json:"product_version,omitempty"`
 	// Slots describes the two slots of an InstallSWUpdate. Each key is the selection that writes a

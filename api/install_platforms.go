@@ -25,8 +25,8 @@ func (i *Install) validatePlatform() error {
 		used, allowed bool
 	}{
 		{"--args", "msi, exe and swupdate", i.Args != "", kind.IsSetup() || kind == InstallSWUpdate},
-		{"--product", "exe", i.Product != "", kind == InstallEXE},
-		{"--product-version", "exe", i.ProductVersion != "", kind == InstallEXE},
+		{"--product", "msi and exe", i.Product != "", kind.IsSetup()},
+		{"--product-version", "msi and exe", i.ProductVersion != "", kind.IsSetup()},
 		{"--success-code", "exe", len(i.SuccessCodes) > 0, kind == InstallEXE},
 		{"--slot", "swupdate", len(i.Slots) > 0, kind == InstallSWUpdate},
 		{"--param", "exec and module; installers take --args", len(i.Params) > 0, !kind.IsSetup() && !kind.UsesSlots()},
@@ -40,8 +40,8 @@ func (i *Install) validatePlatform() error {
 		return Errorf(CodeInvalid, "the arguments and the product are longer than %d bytes, or contain a control character", maxParam)
 	case len(i.SuccessCodes) > maxSuccessCodes:
 		return Errorf(CodeInvalid, "an install has at most %d success codes", maxSuccessCodes)
-	case kind == InstallEXE && strings.Trim(i.Product, "* ") == "":
-		return Errorf(CodeInvalid, "a setup program needs the name of its product, so that agents can check whether it is installed").
+	case (kind == InstallEXE || i.Product+i.ProductVersion != "") && strings.Trim(i.Product, "* ") == "":
+		return Errorf(CodeInvalid, "the installer needs the name of its product, so that agents can check whether it is installed").
 			WithHint(`pass the name that Windows shows under Installed apps, such as --product "7-Zip *"`)
 	case len(i.Slots) > 0 && !validSlots(i.Slots):
 		return Errorf(CodeInvalid, "an image needs two slots, each with a selection and a kernel argument of its own").

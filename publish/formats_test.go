@@ -23,6 +23,7 @@ func TestPlatformPayloads(t *testing.T) {
 		{"setup", "MZ", exe, "", "ends in .exe"},
 		{"a.msi", "<html>Not found", api.Install{Type: api.InstallMSI}, "", "not a Windows Installer package"},
 		{"a.exe", "MZ", api.Install{Type: api.InstallEXE, Product: "*"}, "", "name of its product"},
+		{"a.msi", "", api.Install{Type: api.InstallMSI, ProductVersion: "1"}, "", "name of its product"},
 		{"a.raucb", "hsqs", api.Install{Type: api.InstallRAUC, Args: "-d"}, "", "takes no --args"},
 		{"a.swu", "070702", api.Install{Type: api.InstallSWUpdate, Slots: map[string]string{"s,a": "root=1"}}, "", "two slots"},
 		{"a.swu", "070702", api.Install{Type: api.InstallSWUpdate, Slots: map[string]string{"s,a": "root=1", "s,b": "root=1"}}, "", "two slots"},

@@ -28,20 +28,27 @@ func lastWithout(kind api.InstallType) string {
 	return "1fa3513"
 }
 
+// formOf names what a CLI must know to read an install, and returns the last released version that does not.
+func formOf(how *api.Install) (form, last string) {
+	if how.Kind() == api.InstallMSI && how.Product != "" {
+		return "msi with --product", "1fa3513"
+	}
+	return string(how.Kind()), lastWithout(how.Kind())
+}
+
 // warnOfType warns if t is the first target of a type that a released CLI cannot read. current is the role's
 // metadata without t, or nil.
 func (p *Publisher) warnOfType(current []byte, t trust.Target) {
-	kind := t.Custom.Install.Kind()
-	last := lastWithout(kind)
+	form, last := formOf(t.Custom.Install)
 	if last == "" {
 		return
 	}
 	signed, _ := p.Keys.Check(p.role(), current, time.Time{}) // metadata that is missing or invalid has no targets
 	for _, other := range signed.Targets {
-		if other.Custom.Install.Kind() == kind {
+		if known, _ := formOf(other.Custom.Install); known == form {
 			return
 		}
 	}
-	p.warn(fmt.Sprintf("this is the first payload of type %s: from now on a CLI of %s or earlier cannot publish, renew keys or export bundles", kind, last),
+	p.warn(fmt.Sprintf("this is the first payload of type %s: from now on a CLI of %s or earlier cannot publish, renew keys or export bundles", form, last),
 		"upgrade redflag wherever operators or CI jobs sign")
 }

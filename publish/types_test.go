@@ -15,14 +15,17 @@ func TestFirstPayloadOfANewTypeWarns(t *testing.T) {
 	repo := trusttest.NewRepository(t)
 	var warnings []string
 	p := &Publisher{Keys: repo.Keys(), Warn: func(message, _ string) { warnings = append(warnings, message) }}
-	for i, kind := range []api.InstallType{api.InstallDeb, api.InstallRAUC, api.InstallRAUC} {
+	for i, how := range []api.Install{
+		{Type: api.InstallDeb}, {Type: api.InstallRAUC}, {Type: api.InstallRAUC}, {Type: api.InstallMSI}, {Type: api.InstallMSI, Product: "Browser"},
+	} {
 		target := trusttest.Target("app", strings.Repeat("1", i+1), "app", []byte("payload"), "0123456789abcdef0123456789abcdef01234567", 1<<18)
-		target.Custom.Install = &api.Install{Type: kind}
+		target.Custom.Install = &how
 		p.warnOfType(repo.Targets(), target)
 		repo.PublishTarget(target)
 	}
-	require.Len(t, warnings, 1)
+	require.Len(t, warnings, 3)
 	require.Contains(t, warnings[0], "type rauc: from now on a CLI of 993e4e2 or earlier")
+	require.Contains(t, warnings[2], "type msi with --product: from now on a CLI of 1fa3513 or earlier")
 }
 
 // The warning and the manual name each type that a released CLI does not know.

@@ -67,6 +67,8 @@ type Progress struct {
 	Origin *slots.Origin `json:"origin,omitempty"`
 	// Found is the state of a Windows installer's product before the install.
 	Found setup.State `json:"found,omitempty"`
+	// Unlisted says that such an installer has succeeded, and that Windows does not list its product.
+	Unlisted bool `json:"unlisted,omitempty"`
 }
 
 // Begun reports whether the running version may have been touched, so that the

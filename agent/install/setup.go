@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 // setupInstaller runs .msi packages and setup programs. It asks Windows what is installed, so it skips a
 // product that is already present, and does not trust an exit code alone as proof of success.
 type setupInstaller struct{ fileInstaller }
+
+var errUnlisted = fmt.Errorf("%w: the installer has reported success, and its changes stay; "+
+	"publish it with the --product and --product-version that Windows shows under Installed apps", errNoRollback)
 
 func (s *setupInstaller) program(job *Job, r *versions.Record) *setup.Program {
 	return &setup.Program{
@@ -83,13 +87,21 @@ func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versio
 	return restart || again, err
 }
 
-func (s *setupInstaller) verify(ctx context.Context, job *Job) error { return s.holds(ctx, job) }
+func (s *setupInstaller) verify(ctx context.Context, job *Job) error {
+	err := s.holds(ctx, job)
+	job.Unlisted = err != nil
+	return err
+}
 
 func (s *setupInstaller) holds(_ context.Context, job *Job) error {
 	return s.program(job, &job.New).Verify()
 }
 
 func (s *setupInstaller) revert(ctx context.Context, job *Job) error {
+	if old := job.oldSetup(); job.Unlisted && (old == nil || s.program(job, old).Verify() == nil) {
+		// There is nothing to remove and nothing to install again, whatever the installer has changed.
+		return cmp.Or(s.fileInstaller.revert(ctx, job), errUnlisted)
+	}
 	needed, err := s.undo(ctx, job)
 	if errors.Is(err, setup.ErrNoUninstall) {
 		return fmt.Errorf("%w: %w", errNoRollback, err)

@@ -17,10 +17,20 @@ import (
 const keyApps = `SOFTWARE\Microsoft\Windows\CurrentVersion\Uninstall`
 
 func (p *Program) find() (product, error) {
-	if p.How.Kind() == api.InstallMSI {
-		return p.findPackage()
+	if p.How.Kind() != api.InstallMSI {
+		return p.findApp()
 	}
-	return p.findApp()
+	pkg, err := p.findPackage()
+	if err != nil || p.How.Product == "" {
+		return pkg, err
+	}
+	// The package wraps a setup program, and Windows Installer may know nothing of the result.
+	app, err := p.findApp()
+	app.install = pkg.install
+	if len(pkg.remove.Argv) > 0 {
+		app.remove = pkg.remove
+	}
+	return app, err
 }
 
 // findApp looks for the product of a setup program among the 64-bit and 32-bit apps.

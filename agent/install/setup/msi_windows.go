@@ -30,7 +30,11 @@ func (p *Program) findPackage() (product, error) {
 	}
 	code, args := props["ProductCode"], p.How.Args
 	found := product{name: props["ProductName"], version: props["ProductVersion"]}
-	switch version := installedVersion(code); {
+	version := installedVersion(code)
+	if version != "" {
+		found.remove = p.msiexec("/x", code, "remove", "")
+	}
+	switch {
 	case version == "":
 		found.others = relatedVersions(props["UpgradeCode"])
 	case sameVersion(version, found.version):
@@ -39,7 +43,7 @@ func (p *Program) findPackage() (product, error) {
 		found.others, args = []string{version}, "REINSTALL=ALL REINSTALLMODE=vomus "+args
 	}
 	// Without ALLUSERS, many packages install for the agent's own account only.
-	found.install, found.remove = p.msiexec("/i", p.File, "install", "ALLUSERS=1 "+args), p.msiexec("/x", code, "remove", "")
+	found.install = p.msiexec("/i", p.File, "install", "ALLUSERS=1 "+args)
 	return found, durable.MkdirAll(p.LogDir, 0o700) // logs contain the properties
 }
 
