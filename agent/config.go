@@ -63,6 +63,8 @@ type Config struct {
 	OSUpdates bool
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
+	// NoMarkGood leaves it to another program to confirm the slot of a RAUC device after an ordinary boot.
+	NoMarkGood bool
 	// RebootCommand restarts the machine, for commands and for installs that need it. The
 	// default is the system's own. BootIDFile contains an ID that changes with each boot.
 	// The default is the kernel's.

@@ -107,6 +107,9 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	id, commands, member, limits, client := creds.Identity(), pollCfg.Journal, pollCfg.Membership, pollCfg.Limits, pollCfg.Client
 	machine := a.cfg.Machine
 	machine.KeepListsIn(filepath.Join(a.cfg.DataDir, "lists"))
+	if err := a.addMarkGood(commands, p); err != nil {
+		return err
+	}
 	if commands.ReadOnly() {
 		a.buildReadOnly(ctx, pollCfg, machine, p)
 		return nil

@@ -101,7 +101,35 @@ func TestPlatformRAUC(t *testing.T) {
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		tier.Missing(t, "RAUC needs loop devices")
 	}
-	newSlotDevice(t, "rauc", ".raucb").updatesAndFallsBack()
+	d := newSlotDevice(t, "rauc", ".raucb")
+	d.staysThroughReboots("A", "factory")
+	d.updatesAndFallsBack()
+
+	t.Log("a watchdog restarts a new system during its checks")
+	id := d.reboots(d.ship(d.pack("hangs"), "6", "--check", "command:echo round >>/run/checks; grep -q ^one /device/running"))
+	for range bootAttempts {
+		d.Eventually("the checks are repeated", func() bool { return strings.Count(d.read("/run/checks"), "round") > 1 })
+		d.powerCycle()
+	}
+	require.Contains(t, d.endsAs(api.StateRolledBack, id), "the bootloader has fallen back")
+
+	d.First.Kill()
+	d.staysThroughReboots("B", "one")
+}
+
+// bootAttempts is how often the bootloader starts a slot that nobody marks as good.
+const bootAttempts = 3
+
+// staysThroughReboots restarts a RAUC device more often than its slot has attempts.
+func (d *slotDevice) staysThroughReboots(slot, system string) {
+	d.T.Helper()
+	confirmed := func() bool { _, err := d.attempt("sh", "/device.sh", "confirmed"); return err == nil }
+	d.Eventually("the slot has all its attempts", confirmed)
+	for range bootAttempts + 1 {
+		d.powerCycle()
+		d.Eventually("the slot has its attempt back", confirmed)
+	}
+	d.runs(slot, system)
 }
 
 var swupdateSlots = []string{"--slot", "stable,copyA:root=PARTLABEL=A", "--slot", "stable,copyB:root=PARTLABEL=B"}

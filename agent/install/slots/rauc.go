@@ -23,6 +23,9 @@ type RAUC struct {
 	Out     io.Writer
 }
 
+// HasRAUC reports whether the machine has RAUC.
+func HasRAUC() bool { return need("rauc") == nil }
+
 // Origin returns the running slot.
 func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
 	if err := need("rauc"); err != nil {
@@ -34,6 +37,10 @@ func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
 
 // Install writes a bundle to the other slot, which RAUC activates.
 func (r *RAUC) Install(ctx context.Context, bundle string, from *Origin) error {
+	// The running slot needs attempts left for a fallback. A rescue system cannot be marked, and may still install.
+	if err := r.Confirm(ctx); err != nil {
+		fmt.Fprintln(r.Out, err)
+	}
 	if err := r.run(ctx, "install", bundle); err != nil {
 		return err
 	}
@@ -45,7 +52,10 @@ func (r *RAUC) Install(ctx context.Context, bundle string, from *Origin) error {
 }
 
 // Confirm marks the running slot as good.
-func (r *RAUC) Confirm(ctx context.Context) error { return r.run(ctx, "status", "mark-good", "booted") }
+func (r *RAUC) Confirm(ctx context.Context) error {
+	_, err := process.Ask(ctx, process.Question{Argv: []string{"rauc", "status", "mark-good", "booted"}, Timeout: r.Timeout})
+	return err
+}
 
 // Restore activates the old slot. Only then does it mark the new one as bad, so that the device
 // always has a slot to boot.

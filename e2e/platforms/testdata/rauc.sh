@@ -3,7 +3,7 @@
 
 case $1 in
 setup)
-	setup_device "BOOT_ORDER=A B" BOOT_A_LEFT=3 BOOT_B_LEFT=0
+	setup_device "BOOT_ORDER=A B" BOOT_A_LEFT=3 BOOT_B_LEFT=3
 	mkdir -p /etc/rauc
 	cat >/etc/rauc/system.conf <<-EOF
 		[system]
@@ -30,7 +30,7 @@ pack)
 	printf '[update]\ncompatible=gateway\n[bundle]\nformat=plain\n[image.rootfs]\nfilename=system.img\n' >manifest.raucm
 	rauc bundle --cert /device/cert.pem --key /device/key.pem . "$3"
 	;;
-boot)
+boot) # As in RAUC's contrib/uboot.sh, every boot uses up an attempt.
 	for slot in $(fw_printenv -n BOOT_ORDER); do
 		while left=$(fw_printenv -n "BOOT_${slot}_LEFT") && [ "$left" -gt 0 ]; do
 			fw_setenv "BOOT_${slot}_LEFT" $((left - 1))

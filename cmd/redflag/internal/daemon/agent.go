@@ -100,6 +100,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages through the mesh")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow redflag agents reboot and patch sets to restart this machine")
+	f.BoolVar(&cfg.NoMarkGood, "no-mark-good", false, "do not mark the booted RAUC slot as good at the start, because another updater manages the slots")
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
