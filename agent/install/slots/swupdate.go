@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -89,8 +90,8 @@ func (s *SWUpdate) Install(ctx context.Context, image string, from *Origin) erro
 // command returns the command that installs an image. Without Slots and Args it hands the image to
 // the device's daemon, if one is running. The daemon has its own selection and keys.
 func (s *SWUpdate) command(image, booted string) process.Command {
-	if len(s.Slots) == 0 && s.Args == "" && daemonListens() {
-		return process.Command{Argv: []string{"swupdate-client", "-v", image}}
+	if env, running := findDaemon(); len(s.Slots) == 0 && s.Args == "" && running {
+		return process.Command{Argv: []string{"swupdate-client", "-v", image}, Env: env}
 	}
 	argv := []string{"swupdate", "-i", image}
 	if _, err := os.Stat(swupdateConfig); err == nil && !slices.Contains(strings.Fields(s.Args), "-f") {
@@ -104,10 +105,20 @@ func (s *SWUpdate) command(image, booted string) process.Command {
 	return process.Command{Argv: argv, RawArgs: s.Args, Env: []string{"TMPDIR=" + s.TempDir}}
 }
 
-// daemonListens reports whether the control socket of SWUpdate is open.
-func daemonListens() bool {
+// controlSocket matches SWUpdate's control socket in /proc/net/unix.
+var controlSocket = regexp.MustCompile(`(?m) (\S*)/sockinstctrl$`)
+
+// findDaemon reports whether SWUpdate's daemon is running, and returns the environment for its client, which
+// looks for the socket in TMPDIR. Any user can open a socket of that name, so env never leads to another user's.
+func findDaemon() (env []string, running bool) {
 	sockets, _ := os.ReadFile("/proc/net/unix")
-	return strings.Contains(string(sockets), "/sockinstctrl\n")
+	matches := controlSocket.FindAllStringSubmatch(string(sockets), -1)
+	for _, match := range matches {
+		if isOwnSocket(match[1] + "/sockinstctrl") {
+			return []string{"TMPDIR=" + match[1]}, true
+		}
+	}
+	return nil, len(matches) > 0
 }
 
 // Confirm ends the trial of the running slot.

@@ -34,9 +34,9 @@ boot)
 		slot=$(fw_printenv -n slot)
 		start_kernel "$slot" "root=PARTLABEL=$slot" || continue
 		if [ -e daemon ]; then
-			rm -f /tmp/sockinstctrl
-			swupdate -f /etc/swupdate.cfg -e "stable,copy$(other)" &
-			until [ -S /tmp/sockinstctrl ]; do sleep 0.1; done
+			mkdir /run/update # not the TMPDIR of the agent
+			TMPDIR=/run/update swupdate -f /etc/swupdate.cfg -e "stable,copy$(other)" &
+			until [ -S /run/update/sockinstctrl ]; do sleep 0.1; done
 		fi
 		exit
 	done

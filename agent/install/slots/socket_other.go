@@ -1,0 +1,5 @@
+//go:build !unix
+
+package slots
+
+func isOwnSocket(string) bool { return false }
