@@ -59,11 +59,13 @@ func (g *guest) restartsAndStops(flags ...string) {
 func TestPlatformOpenRC(t *testing.T) {
 	platformTest(t)
 	g := newGuest(t)
+	g.shell("sed -i /_logger/d $(find /usr/lib* -name supervise-daemon.sh)") // as before OpenRC 0.51
 	g.shell("mkdir /run/openrc; echo default >/run/openrc/softlevel; rc-status; busybox syslogd -O /run/messages")
 	g.installService()
 	require.Contains(t, g.shell("rc-update show default"), "redflag-agent")
 	g.Eventually("the agent logs to syslog", func() bool { return strings.Contains(g.read("/run/messages"), "agent started") })
 	g.restartsAndStops("--check", "unit:redflag-agent")
+	require.Equal(t, "2", g.shell("grep -c 'agent started' /run/messages"), "the restarted agent logs too")
 }
 
 // TestPlatformReadOnlyRoot boots a system like Buildroot's, with BusyBox's shell and without a service
