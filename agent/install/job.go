@@ -115,6 +115,7 @@ type Job struct {
 	resumed bool   // the stage was entered by an earlier run of this process
 	ahead   bool   // the job only fetches
 	intact  bool   // this process has found the new version's files as they were signed
+	refusal error  // of the last reboot command
 	out     output // of scripts and tools
 }
 

@@ -200,6 +200,19 @@ func TestSystemReboot(t *testing.T) {
 	require.True(t, strings.HasSuffix(b.calls(t), "NeedsArtifactReboot ArtifactVerifyReboot ArtifactCommit Cleanup"))
 }
 
+func TestRefusedRebootNamesItsCause(t *testing.T) {
+	b, r, payload := streamed(t)
+	b.set(t, "needs-reboot", "Automatic")
+	b.set(t, "boot_id", "first")
+	e := b.engine(t)
+	e.Host.RebootCommand, e.Host.DownWithin = []string{"sh", "-c", "echo Operation inhibited by editor >&2; exit 1"}, 1
+	err := e.Run(t.Context(), &Job{
+		Progress: Progress{New: r}, Save: b.save, Log: hclog.NewNullLogger(),
+		Fill: func(w io.Writer) error { _, err := w.Write(payload); return err },
+	})
+	require.ErrorContains(t, err, "did not reboot in 3 tries: Operation inhibited by editor")
+}
+
 func TestModuleMustReadWhatItAsksFor(t *testing.T) {
 	for name, download := range map[string]string{
 		"half a stream": "cat stream-next > /dev/null; head -c 1 streams/* > /dev/null",

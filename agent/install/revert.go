@@ -141,7 +141,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.rebooted(job, next)
 	}
 	if job.Tries >= maxTries {
-		return e.stayedUp(how, job, next, fmt.Errorf("the machine did not reboot in %d tries", job.Tries))
+		return e.stayedUp(how, job, next, job.notRebooted())
 	}
 	if job.BootID != boot && !returning { // so that a restart by somebody else counts, if this one has to wait
 		job.BootID = boot
@@ -165,7 +165,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if err != nil {
 		job.Log.Warn("reboot failed", telemetry.KeyError, err)
 	}
-	job.resumed = true
+	job.resumed, job.refusal = true, err
 	wait := e.Host.GoesDownWithin()
 	_, usable := how.(postponer)
 	exit, ended := errors.AsType[*exec.ExitError](err)
@@ -183,6 +183,14 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.stayedUp(how, job, next, err)
 	}
 	return nil // tried again, or given up
+}
+
+// notRebooted returns the error of a job whose reboot commands have had no effect.
+func (j *Job) notRebooted() error {
+	if j.refusal != nil {
+		return fmt.Errorf("the machine did not reboot in %d tries: %w", j.Tries, j.refusal)
+	}
+	return fmt.Errorf("the machine did not reboot in %d tries", j.Tries)
 }
 
 func (j *Job) beforeRestart(ctx context.Context) error {
@@ -215,6 +223,6 @@ func (e *Engine) stayedUp(how installer, job *Job, next Stage, err error) error 
 	if next == StageVerifying {
 		return e.back(job, err)
 	}
-	job.Stuck = err.Error()
+	job.Stuck = clip(err.Error())
 	return e.to(job, StageFailing)
 }
