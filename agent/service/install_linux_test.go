@@ -14,6 +14,7 @@ import (
 // TestFiles validates each kind of file with the program that reads it. The tests of make test-platforms
 // run the scripts.
 func TestFiles(t *testing.T) {
+	runFrom(t, "/bin/true")
 	for manager, check := range map[string][]string{"systemd": {"systemd-analyze", "verify", "--man=no"}, "openrc": {"sh", "-n"}, "script": {"sh", "-n"}} {
 		t.Run(manager, func(t *testing.T) {
 			dir := t.TempDir()
@@ -41,5 +42,27 @@ func TestRefusedOptions(t *testing.T) {
 		_, err := Install(t.Context(), o)
 		require.Error(t, err)
 		require.NoFileExists(t, filepath.Join(o.Dir, Name))
+	}
+}
+
+func runFrom(t *testing.T, binary string) {
+	t.Helper()
+	executable = func() (string, error) { return binary, nil }
+	t.Cleanup(func() { executable = os.Executable })
+}
+
+func TestPathsThatTheUnitHides(t *testing.T) {
+	for binary, data := range map[string]string{
+		"/tmp/redflag": "", "/var/tmp/redflag": "", "/root/redflag": "", "/home/ops/bin/redflag": "", "/usr/bin/redflag": "/home/redflag",
+	} {
+		runFrom(t, binary)
+		o := Options{Init: "systemd", Dir: t.TempDir(), DataDir: data, NoStart: true}
+		_, err := Install(t.Context(), o)
+		require.ErrorContains(t, err, "its sandbox hides", binary)
+		require.NoFileExists(t, filepath.Join(o.Dir, Name+".service"))
+		for _, o.System = range []bool{true, false} { // the drop-in stays
+			_, err = Install(t.Context(), o)
+			require.NoError(t, err, binary)
+		}
 	}
 }

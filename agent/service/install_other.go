@@ -40,6 +40,12 @@ type plan struct {
 // plainPath matches the paths that need no quoting in a unit or a script.
 var plainPath = regexp.MustCompile(`^/[\pL\pN_./+@:,=~-]+$`)
 
+// hiddenPath matches the paths that PrivateTmp and ProtectHome hide from the unit.
+var hiddenPath = regexp.MustCompile(`^/(tmp|var/tmp|root|home|run/user)(/|$)`)
+
+// executable returns the path of this binary. Tests replace it, because theirs is in a hidden directory.
+var executable = os.Executable
+
 // Install makes this binary a service, and starts it.
 func Install(ctx context.Context, o Options) (Result, error) {
 	if runtime.GOOS != "linux" {
@@ -111,7 +117,7 @@ func planFor(init, dir string) (plan, error) {
 
 // write writes the unit or the script for this binary.
 func (p plan) write(ctx context.Context, o Options) error {
-	binary, err := os.Executable()
+	binary, err := executable()
 	if err != nil {
 		return fmt.Errorf("find own binary: %w", err)
 	}
@@ -123,9 +129,11 @@ func (p plan) write(ctx context.Context, o Options) error {
 	files := map[string]string{p.path: p.source}
 	if o.KeepUnit && run(ctx, []string{"systemctl", "cat", Name}) == nil {
 		delete(files, p.path)
+	} else if err := p.checkVisible(binary, o); err != nil {
+		return err
 	}
 	if o.System && p.source == packaging.AgentUnit {
-		files[filepath.Join(p.path+".d", "system.conf")] = packaging.AgentSystem
+		files[p.dropIn()] = packaging.AgentSystem
 	}
 	for path, source := range files {
 		text, err := packaging.Unit(source, binary)
@@ -140,6 +148,25 @@ func (p plan) write(ctx context.Context, o Options) error {
 		}
 	}
 	return nil
+}
+
+// dropIn returns the path of the file that lifts the sandbox of a unit.
+func (p plan) dropIn() string { return filepath.Join(p.path+".d", "system.conf") }
+
+// checkVisible refuses a binary or a data directory that the unit's sandbox would hide.
+func (p plan) checkVisible(binary string, o Options) error {
+	switch {
+	case p.source != packaging.AgentUnit || o.System || exists(p.dropIn()):
+		return nil
+	case hiddenPath.MatchString(binary):
+		return api.Errorf(api.CodeInvalid, "the service could not start: its sandbox hides %s", binary).
+			WithHint("copy the binary, and run this command with the copy: install %s /usr/local/bin/redflag", binary)
+	case hiddenPath.MatchString(filepath.Clean(o.DataDir)):
+		return api.Errorf(api.CodeInvalid, "the service could not keep its data: its sandbox hides %s", o.DataDir).
+			WithHint("choose a --data-dir outside of home and temporary directories, or add --system")
+	default:
+		return nil
+	}
 }
 
 // withDataDir changes the data directory in a unit or a script. systemd's StateDirectory is always
