@@ -121,6 +121,8 @@ func disableContainerd(root string) (Plan, error) {
 // k3sFile is the file from which k3s writes the configuration of its own containerd.
 const k3sFile = "etc/rancher/k3s/registries.yaml"
 
+const restartK3s = "restart k3s, which reads /" + k3sFile + " when it starts"
+
 func enableK3s(root, addr string, registries []string) (Plan, error) {
 	path := filepath.Join(root, k3sFile)
 	if old, _ := read(path); !isOurs(old) && strings.Contains(string(old), "http://"+addr) { // write, below, reports a read error
@@ -132,7 +134,15 @@ func enableK3s(root, addr string, registries []string) (Plan, error) {
 	}
 	p, err := write(path, string(text))
 	if len(p.Changes) > 0 {
-		p.Notes, p.Incomplete = append(p.Notes, "restart k3s, which reads /"+k3sFile+" when it starts"), true
+		p.Notes, p.Incomplete = append(p.Notes, restartK3s), true
+	}
+	return p, err
+}
+
+func disableK3s(root string) (Plan, error) {
+	p, err := remove(filepath.Join(root, k3sFile))
+	if len(p.Changes) > 0 {
+		p.Notes = append(p.Notes, restartK3s)
 	}
 	return p, err
 }

@@ -6,9 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"syscall"
 
 	"redflag/api"
 )
@@ -20,7 +18,7 @@ const mirrorsKey = "registry-mirrors"
 // for other registries too. The older image store ignores the files for those registries.
 func enableDocker(root, addr string, registries []string) (Plan, error) {
 	path := filepath.Join(root, dockerFile)
-	if docker := runningDocker(); docker != nil && slices.ContainsFunc(docker.args, func(a string) bool { return strings.HasPrefix(a, "--registry-mirror") }) {
+	if docker := runningDocker(root); docker != nil && slices.ContainsFunc(docker.args, func(a string) bool { return strings.HasPrefix(a, "--registry-mirror") }) {
 		return Plan{}, api.Errorf(api.CodeConflict, "Docker is started with --registry-mirror, and would not start with an entry in %s", path).
 			WithHint("remove that flag, or add --registry-mirror=http://%s to it", addr)
 	}
@@ -33,8 +31,30 @@ func enableDocker(root, addr string, registries []string) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	others := slices.DeleteFunc(slices.Clone(registries), func(r string) bool { return r == api.DockerHub })
-	err = p.add(perRegistry([]string{filepath.Join(root, dockerCerts)}, addr, others))
+	err = p.add(dockerHosts(root, addr, registries))
+	return p, err
+}
+
+// dockerHosts writes the files for registries other than Docker Hub. Docker no longer applies
+// insecure-registries to a registry with a mirror, so those get no file, and lose that of an earlier run.
+func dockerHosts(root, addr string, registries []string) (p Plan, err error) {
+	certs, insecure := filepath.Join(root, dockerCerts), insecureRegistries(root)
+	earlier, err := removeHosts(certs)
+	if err != nil {
+		return p, err
+	}
+	p.Changes = slices.DeleteFunc(earlier.Changes, func(c Change) bool { return !isInsecure(insecure, filepath.Base(filepath.Dir(c.Path))) })
+	var others []string
+	for _, r := range registries {
+		switch {
+		case r == api.DockerHub:
+		case isInsecure(insecure, r):
+			p.leave(r, "Docker would no longer treat it as an insecure registry")
+		default:
+			others = append(others, r)
+		}
+	}
+	err = p.add(perRegistry([]string{certs}, addr, others))
 	return p, err
 }
 
@@ -78,18 +98,22 @@ func changeDocker(path string, change func([]string) []string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+	var p Plan
 	switch {
 	case len(next) == 0:
+		members[at].value = value
+		p.emptied = []Change{{Path: path, Text: formatObject(members)}}
 		members = slices.Delete(members, at, at+1)
 	case at >= 0:
 		members[at].value = value
 	default:
 		members = append(members, member{mirrorsKey, value})
 	}
+	p.Changes = []Change{{Path: path, Text: formatObject(members)}}
 	if target, _ := os.Readlink(path); len(members) == 0 && target == "" { // a symlinked file is not deleted
-		return Plan{Changes: []Change{{Path: path}}}, nil
+		p.Changes[0].Text = nil
 	}
-	return Plan{Changes: []Change{{Path: path, Text: formatObject(members)}}}, nil
+	return p, nil
 }
 
 // parseObject returns the members of a JSON object; none for an empty file.
@@ -137,45 +161,3 @@ func formatObject(members []member) []byte {
 	out.WriteString("}\n")
 	return out.Bytes()
 }
-
-// process is a running Docker daemon.
-type process struct {
-	pid  int
-	args []string
-}
-
-// runningDocker returns the Docker daemon of this machine; nil if none runs.
-func runningDocker() *process {
-	for _, file := range []string{"/run/docker.pid", "/var/run/docker.pid"} {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			continue
-		}
-		pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
-		if err != nil || pid <= 1 {
-			continue
-		}
-		args, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
-		if err == nil && bytes.Contains(args, []byte("dockerd")) {
-			return &process{pid, strings.Split(string(args), "\x00")}
-		}
-	}
-	return nil
-}
-
-// ReloadDocker makes a running Docker daemon read its configuration, which interrupts no
-// container. It reports whether one runs.
-func ReloadDocker() (bool, error) {
-	docker := runningDocker()
-	if docker == nil {
-		return false, nil
-	}
-	p, err := os.FindProcess(docker.pid)
-	if err != nil {
-		return false, err
-	}
-	return true, p.Signal(syscall.Signal(hangUp))
-}
-
-// hangUp is SIGHUP, which package syscall does not have on every system.
-const hangUp = 1

@@ -55,6 +55,10 @@ type Plan struct {
 	Notes   []string
 	// Incomplete says that the engine uses the agent only after the owner has followed the notes.
 	Incomplete bool
+
+	// emptied is set if the first change removes Docker's last mirror. It is daemon.json with an empty list
+	// instead of none: a reload keeps the mirrors unless the file has their key.
+	emptied []Change
 }
 
 // Installed returns the engines of the machine below root.
@@ -104,11 +108,11 @@ func Disable(root string, engine Engine, addr string) (Plan, error) {
 	case Docker:
 		return disableDocker(root, addr)
 	case Podman:
-		return remove(filepath.Join(root, podmanFile))
+		return disablePodman(root)
 	case Containerd:
 		return disableContainerd(root)
 	case K3s:
-		return remove(filepath.Join(root, k3sFile))
+		return disableK3s(root)
 	}
 	return Plan{}, api.Errorf(api.CodeInvalid, "unknown engine %.20q", engine)
 }

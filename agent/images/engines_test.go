@@ -233,3 +233,16 @@ func TestLinkOfTheOwnerStays(t *testing.T) {
 	apply(t, p, err)
 	require.FileExists(t, filepath.Join(root, "srv/daemon.json"))
 }
+
+func TestEnginesThatDoNotWatchTheirFiles(t *testing.T) {
+	root := machine(t, map[string]string{"etc/crio/crio.conf.d/10-crio.conf": ""})
+	for engine, note := range map[Engine]string{Podman: "systemctl reload crio", K3s: "restart k3s"} {
+		p, err := Enable(root, engine, addr, []string{"quay.io"})
+		apply(t, p, err)
+		require.True(t, p.Incomplete)
+		require.Contains(t, strings.Join(p.Notes, "\n"), note)
+		p, err = Disable(root, engine, addr)
+		apply(t, p, err)
+		require.Contains(t, strings.Join(p.Notes, "\n"), note)
+	}
+}

@@ -3,6 +3,7 @@ package images
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,7 +40,21 @@ func enablePodman(root, addr string, registries []string) (p Plan, err error) {
 	}
 	p.Incomplete = len(p.Notes) == len(registries)
 	err = p.add(write(path, text.String()))
+	p.noteCRIO(root)
 	return p, err
+}
+
+func disablePodman(root string) (Plan, error) {
+	p, err := remove(filepath.Join(root, podmanFile))
+	p.noteCRIO(root)
+	return p, err
+}
+
+// noteCRIO asks for a reload if the machine has CRI-O, which by default does not watch Podman's files.
+func (p *Plan) noteCRIO(root string) {
+	if _, err := os.Stat(filepath.Join(root, "etc/crio")); err == nil && len(p.Changes) > 0 {
+		p.Notes, p.Incomplete = append(p.Notes, "CRI-O sees the change only after: systemctl reload crio"), true
+	}
 }
 
 func mirrorTable(location string) string {

@@ -28,7 +28,7 @@ func Probe(ctx context.Context, addr string) error {
 // from unusual files. The check passes if the engine cannot tell or is not running.
 func Confirm(ctx context.Context, engine Engine, addr string) error {
 	format := map[Engine]string{Docker: "{{json .RegistryConfig.Mirrors}}", Podman: "{{json .Registries}}"}[engine]
-	if format == "" || engine == Docker && runningDocker() == nil {
+	if format == "" || engine == Docker && runningDocker("/") == nil {
 		return nil
 	}
 	ask, cancel := context.WithTimeout(ctx, engineWait)

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -120,11 +121,9 @@ func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr s
 	out, configured := cmd.OutOrStdout(), false
 	err := eachEngine(engines, func(engine images.Engine) error {
 		p, err := images.Enable("/", engine, addr, registries)
-		for _, note := range p.Notes {
-			fmt.Fprintln(out, "note:", note)
-		}
+		printNotes(out, p)
 		if err == nil {
-			err = f.apply(out, engine, p)
+			err = f.apply(cmd.Context(), out, engine, p)
 		}
 		if err != nil || f.dryRun {
 			return err
@@ -177,7 +176,8 @@ func newAgentImagesDisable() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return f.apply(cmd.OutOrStdout(), engine, p)
+				printNotes(cmd.OutOrStdout(), p)
+				return f.apply(cmd.Context(), cmd.OutOrStdout(), engine, p)
 			})
 			if err != nil || f.dryRun {
 				return err
@@ -195,7 +195,7 @@ func newAgentImagesDisable() *cobra.Command {
 }
 
 // apply makes the changes for an engine, or prints them.
-func (f *imagesFlags) apply(out io.Writer, engine images.Engine, p images.Plan) error {
+func (f *imagesFlags) apply(ctx context.Context, out io.Writer, engine images.Engine, p images.Plan) error {
 	if f.dryRun {
 		for _, c := range p.Changes {
 			if c.Text == nil {
@@ -206,11 +206,16 @@ func (f *imagesFlags) apply(out io.Writer, engine images.Engine, p images.Plan) 
 		}
 		return nil
 	}
-	err := p.Apply()
-	if err == nil && engine == images.Docker && len(p.Changes) > 0 {
-		_, err = images.ReloadDocker()
+	if engine == images.Docker {
+		return p.ApplyToDocker(ctx, "/")
 	}
-	return err
+	return p.Apply()
+}
+
+func printNotes(out io.Writer, p images.Plan) {
+	for _, note := range p.Notes {
+		fmt.Fprintln(out, "note:", note)
+	}
 }
 
 func joined(engines []images.Engine) string {
