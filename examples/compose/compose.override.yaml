@@ -1,6 +1,6 @@
 # docker compose reads this after compose.yaml.
 services:
   orders:
-    restart: unless-stopped
+    restart: always
     environment:
       SITE: ${REDFLAG_LABEL_site:-none} # the label of each machine

@@ -58,6 +58,8 @@ type machine struct {
 	listen string
 	// oldAgent runs the scripts of earlier bundles as they are.
 	oldAgent bool
+	// last is the latest install.
+	last *install.Job
 }
 
 // project writes a project of the publisher with one service.
@@ -138,14 +140,15 @@ func (m *machine) apply(version, dir string, params map[string]string) error {
 	}
 	old, err := store.Current(m.name)
 	require.NoError(m, err)
-	return e.Run(m.Context(), &install.Job{
+	m.last = &install.Job{
 		Progress: install.Progress{Old: old, New: versions.Record{
 			Name: m.name, Version: version, FileName: "compose.tar", Length: int64(payload.Len()), SHA256: hex.EncodeToString(sum[:]), InfoHash: version,
 			Install: &api.Install{Type: api.InstallExec, UnpackedSize: 1 << 20, UnpackedFiles: 100, Params: with},
 		}},
 		Fill: func(w io.Writer) error { _, err := w.Write(payload.Bytes()); return err },
 		Save: func(*install.Progress) error { return nil }, Log: hclog.NewNullLogger(),
-	})
+	}
+	return e.Run(m.Context(), m.last)
 }
 
 func (m *machine) rolledBack(err error, why string) {
@@ -366,20 +369,36 @@ func servicesComeAndGo(m *machine) {
 // TestPodmanCompose installs with podman-compose, which neither replaces containers nor reports
 // failures.
 func TestPodmanCompose(t *testing.T) {
-	tier.Programs(t, "podman-compose")
+	tier.Programs(t, "podman-compose", "systemctl")
 	e := composetest.Start(t, "")
 	e.WithoutDocker()
 	m := &machine{T: t, Engine: e, dir: t.TempDir(), name: "shop", image: e.Image("tool")}
-	version := func(command string) string {
-		return m.services("services: {db: {<<: *tool, network_mode: host, volumes: ['./data:/data'], command: [sh, -c, '" + command + "']}, debug: {<<: *tool, network_mode: host, profiles: [debug]}}")
+	version := func(restart, command string) string {
+		return m.services("services: {db: {<<: *tool, restart: '" + restart + "', network_mode: host, volumes: ['./data:/data'], command: [sh, -c, '" + command + "']}, debug: {<<: *tool, network_mode: host, profiles: [debug]}}")
 	}
-	require.NoError(t, m.install("1", version("trap exit TERM; echo start >>/data/log; sleep 1000000 & wait"), nil))
+	units := podmanUnits(t)
+	require.NoError(t, m.install("1", version("unless-stopped", "trap exit TERM; echo start >>/data/log; sleep 1000000 & wait"), nil))
+	require.FileExists(t, filepath.Join(units, "default.target.wants/podman-restart.service"))
+	require.Contains(t, m.last.Output(), "service db stays down after a reboot")
 	later := t.TempDir() // somebody installs Docker, which has neither the containers nor their volumes
 	require.NoError(t, os.WriteFile(filepath.Join(later, "docker"), []byte("#!/bin/sh\n"), 0o700))
 	t.Setenv("PATH", later+":"+os.Getenv("PATH"))
-	err := m.install("2", version("PASSWORD=secret; exit 3"), nil)
+	err := m.install("2", version("no", "PASSWORD=secret; exit 3"), nil)
 	m.rolledBack(err, "service db: exited with code 3")
 	require.NotContains(t, err.Error(), "secret")
 	require.Equal(t, "shop_db_1", m.running("shop"))
 	require.Equal(t, "start\nstart", m.Podman("exec", "shop_db_1", "cat", "/data/log")) //nolint:dupword // a line for each start
+}
+
+// podmanUnits makes systemctl work on a root directory with Podman's unit, and returns the directory of units.
+func podmanUnits(t *testing.T) string {
+	t.Helper()
+	systemctl, err := exec.LookPath("systemctl")
+	require.NoError(t, err)
+	root := write(t, map[string]string{
+		"etc/systemd/system/podman-restart.service": "[Service]\nExecStart=podman start --all --filter restart-policy=always\n[Install]\nWantedBy=default.target\n",
+	})
+	require.NoError(t, os.WriteFile(filepath.Join(root, "systemctl"), []byte("#!/bin/sh\nexec "+systemctl+" --root "+root+` "$@"`), 0o700))
+	t.Setenv("PATH", root+":"+os.Getenv("PATH"))
+	return filepath.Join(root, "etc/systemd/system")
 }
