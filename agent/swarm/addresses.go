@@ -3,7 +3,7 @@ package swarm
 import (
 	"context"
 	"net"
-	"os"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -64,7 +64,7 @@ func ownAddresses(ctx context.Context, node string) (list []string) {
 func lanAddresses() (list []*net.IPNet) {
 	all, _ := net.Interfaces()
 	for _, i := range all {
-		if i.Flags&net.FlagUp == 0 || i.Flags&(net.FlagPointToPoint|net.FlagLoopback) != 0 || isTap(i.Name) {
+		if i.Flags&net.FlagUp == 0 || i.Flags&(net.FlagPointToPoint|net.FlagLoopback) != 0 || isVPN(i) {
 			continue
 		}
 		addrs, _ := i.Addrs()
@@ -77,11 +77,15 @@ func lanAddresses() (list []*net.IPNet) {
 	return list
 }
 
-// isTap reports whether a Linux interface belongs to a VPN that looks like Ethernet, such as
-// ZeroTier: its broadcasts reach other sites.
-func isTap(name string) bool {
-	_, err := os.Stat("/sys/class/net/" + name + "/tun_flags")
-	return err == nil
+// lanAdapter matches the descriptions of Windows' software adapters that lead to a real link: virtual
+// switches, teams, bridges and VLANs.
+var lanAdapter = regexp.MustCompile(`(?i)hyper-v|multiplex|\bteam\b|\bvlan\b`)
+
+// isVPNAdapter reports whether an adapter of Windows belongs to a VPN. kind is its IANA interface type.
+// Many VPNs claim to be Ethernet, so any unknown adapter without hardware counts as one.
+func isVPNAdapter(kind uint32, hardware bool, description string) bool {
+	const propVirtual = 53
+	return kind == propVirtual || !hardware && !lanAdapter.MatchString(description)
 }
 
 // withoutOwn removes this machine's own addresses from the addresses of peers: every
