@@ -28,6 +28,13 @@ const fetch = `cd "$(mktemp -d)"; ` +
 	`curl -fsSO --cacert ca --capath . --connect-to ::$n https://` + pki.NodeServerName + `/v1/enrol/install.sh; ` +
 	`sh install.sh $n "$@"`
 
+// withToken runs a script with the token in its environment. The token passes through the shell's built-in echo and a
+// pipe, because ps and the system log show the arguments of sudo. A sudo in front of the line applies only to the
+// first test for root, so the two tests differ exactly if the script needs sudo too. A here-string would be
+// shorter, but dash and BusyBox have none.
+const withToken = `test -O / && ! test -O / && via=sudo || via=; ` + //nolint:gosec // no credential
+	`echo REDFLAG_TOKEN=%s | $via sh -ec 'export "$(cat)"; %s' sh %s`
+
 var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
 
 // Lines returns the commands that enrol an agent with a token.
@@ -42,8 +49,8 @@ func Lines(token string, at api.EnrolContact) (api.EnrolLines, error) {
 	flags := fmt.Sprintf("--node %s --region %s", nodes, at.Region)
 	script := fmt.Sprintf(fetch, strings.Join(at.Nodes, " "), sha256.Sum256([]byte(at.Certificate)))
 	return api.EnrolLines{
-		Package: fmt.Sprintf("REDFLAG_TOKEN=%s redflag agent enrol %s", token, flags),
-		Curl:    fmt.Sprintf("REDFLAG_TOKEN=%s sh -ec '%s' sh %s", token, script, flags),
+		Package: fmt.Sprintf(withToken, token, `"$@"`, "redflag agent enrol "+flags),
+		Curl:    fmt.Sprintf(withToken, token, script, flags),
 	}, nil
 }
 
