@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/telemetry/otlp"
+	"redflag/internal/textfile"
 	"redflag/node/replica"
 )
 
@@ -33,7 +34,7 @@ func (n *Node) openExport() error {
 		}
 	}
 	if n.cfg.OTLPCA != "" {
-		pem, err := os.ReadFile(n.cfg.OTLPCA)
+		pem, err := textfile.Read(n.cfg.OTLPCA, textfile.MaxSize)
 		if err != nil {
 			return fmt.Errorf("read --otlp-ca: %w", err)
 		}
@@ -57,10 +58,7 @@ func readHeaders(path string) (http.Header, error) {
 	if runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0 {
 		return nil, api.Errorf(api.CodeInvalid, "other users may read %s, which contains secrets", path).WithHint("chmod 600 %s", path)
 	}
-	if info.Size() > maxHeadersFile {
-		return nil, api.Errorf(api.CodeTooLarge, "%s is larger than %d bytes", path, maxHeadersFile)
-	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.Read(path, maxHeadersFile)
 	if err != nil {
 		return nil, fmt.Errorf("read --otlp-headers: %w", err)
 	}

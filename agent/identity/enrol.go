@@ -23,9 +23,9 @@ import (
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/durable"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
+	"redflag/internal/textfile"
 	"redflag/trust"
 	"redflag/trust/pki"
 )
@@ -178,7 +178,7 @@ func (c *Config) rootPin(token pki.RegistrationToken) (pin string, root []byte, 
 		}
 		return token.RootHash, nil, nil
 	}
-	root, err = durable.ReadFile(c.RootFile, trust.MaxRootLength)
+	root, err = textfile.Read(c.RootFile, trust.MaxRootLength)
 	if err != nil {
 		return "", nil, api.Errorf(api.CodeInvalid, "read root file: %v", err).WithHint("--root names a TUF root.json")
 	}

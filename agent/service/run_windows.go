@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/windows"
@@ -15,6 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/configfile"
 	"redflag/internal/durable"
 )
 
@@ -91,10 +93,16 @@ func runAgent(ctx context.Context, log *events) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, binary, "agent", "--config", ConfigFile())
-	cmd.Dir, cmd.Env = filepath.Dir(ConfigFile()), append(os.Environ(), envSupervised+"=1")
+	cmd.Dir = filepath.Dir(ConfigFile())
 	if err := durable.MkdirAll(cmd.Dir, configDirMode); err != nil { // refuses a directory that another user owns
 		return err
 	}
+	// An upgrade of the MSI deletes the service with its Environment value, but keeps this file.
+	env, err := configfile.Env(filepath.Join(cmd.Dir, "agent.env"))
+	if err != nil {
+		return err
+	}
+	cmd.Env = slices.Concat(os.Environ(), env, []string{envSupervised + "=1"})
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		return err

@@ -5,14 +5,10 @@
 package service
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
 	"path/filepath"
 
-	"go.yaml.in/yaml/v4"
-
+	"redflag/internal/configfile"
 	"redflag/internal/durable"
 )
 
@@ -21,9 +17,6 @@ const Name = "redflag-agent"
 
 // DefaultDataDir is the data directory of the service on Linux.
 const DefaultDataDir = "/var/lib/redflag-agent"
-
-// maxConfig limits the size of the configuration file, in bytes.
-const maxConfig = 1 << 20
 
 // Options describe the service. Empty fields have defaults.
 type Options struct {
@@ -53,19 +46,9 @@ func configure(flags map[string]any) error {
 	if err := durable.MkdirAll(filepath.Dir(path), configDirMode); err != nil {
 		return err
 	}
-	var found map[string]any
-	text, err := durable.ReadFile(path, maxConfig)
-	if len(text) > 0 {
-		err = yaml.Unmarshal(text, &found)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	text, err := configfile.With(path, flags)
+	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
-	}
-	all := map[string]any{}
-	maps.Copy(all, found)
-	maps.Copy(all, flags)
-	if text, err = yaml.Marshal(all); err != nil {
-		return err
 	}
 	return durable.WriteFile(path, text, configMode)
 }

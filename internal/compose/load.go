@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	composeloader "github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -107,35 +107,35 @@ func (l *loader) load(ctx context.Context) (*types.Project, error) {
 
 // addDotEnv adds the variables of the file .env in dir to env, unless env already has them.
 func (l *loader) addDotEnv(env map[string]string, dir string) error {
-	file := filepath.Join(dir, ".env")
-	if info, err := os.Stat(file); err != nil || info.IsDir() {
-		return nil //nolint:nilerr // there is none
-	}
-	more, err := dotenv.GetEnvFromFile(env, []string{file})
-	if err != nil {
+	if err := addEnvFiles(env, filepath.Join(dir, ".env")); err != nil {
 		return l.explain(err)
-	}
-	for k, v := range more {
-		if _, set := env[k]; !set {
-			env[k] = v
-		}
 	}
 	return nil
 }
 
 // read reads the project with the variables in env, and adds each variable that the project references to used.
 func (l *loader) read(ctx context.Context, env map[string]string, used map[string]bool, more ...cli.ProjectOptionsFn) (*types.Project, error) {
+	var expanded expansion
 	options := []cli.ProjectOptionsFn{
 		cli.WithEnv(pairs(env)), l.defaultFiles, cli.WithDefaultProfiles(), cli.WithResolvedPaths(true),
 		cli.WithoutEnvironmentResolution, cli.WithoutLabelsResolution, // env and label files may exist only on the machines
 		cli.WithLoadOptions(func(o *composeloader.Options) {
 			if o.Interpolate != nil {
-				o.Interpolate.Substitute = func(text string, env template.Mapping) (string, error) { return l.substitute(text, env, used) }
+				o.Interpolate.Substitute = func(text string, env template.Mapping) (string, error) {
+					if err := checkDefaults(text); err != nil {
+						return "", err
+					}
+					out, err := l.substitute(text, expanded.limit(env), used)
+					return out, cmp.Or(expanded.err, err)
+				}
 			}
 		}),
 	}
 	o, err := cli.NewProjectOptions(l.chosen(env), append(options, more...)...)
 	if err != nil {
+		return nil, l.explain(err)
+	}
+	if err := new(survey).check(o.ConfigPaths, filepath.Dir(o.ConfigPaths[0]), env); err != nil {
 		return nil, l.explain(err)
 	}
 	if env[consts.ComposeProjectName] == "" && !namesProject(o.ConfigPaths) {

@@ -35,9 +35,11 @@ func demanding(t *testing.T, challenge, authorization string) api.ImageObject {
 }
 
 // issuing starts a registry whose token server listens on another port of a private address.
-func issuing(t *testing.T, token string) api.ImageObject {
+func issuing(t *testing.T, token string, fields ...string) api.ImageObject {
 	t.Helper()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"token":%q}`, token) }))
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{%s"token":%q}`, strings.Join(fields, ""), token)
+	}))
 	t.Cleanup(srv.Close)
 	return demanding(t, `Bearer realm="`+srv.URL+`/token",service="shop"`, "Bearer "+token)
 }
@@ -58,7 +60,10 @@ func TestNodesGetPasswordsOnlyByChoice(t *testing.T) {
 	encode := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	for name, o := range map[string]api.ImageObject{
 		"no tokens":             demanding(t, `Basic realm="shop"`, "Basic "+encode("owner:secret")),
-		"the password as token": issuing(t, encode("secret")),
+		"the password as token": issuing(t, encode("secret"), `"expires_in":300,`),
+		"the API key of Nexus":  issuing(t, "DockerToken.0b5e1c52-7d0a-3f41-9c1e-6a2f8d7b4e90"),
+		"a token for a year":    issuing(t, "opaque", `"expires_in":31536000,`),
+		"a JWT without an end":  issuing(t, jwt(`{"iat":1000}`)),
 	} {
 		agent, node := New(&http.Transport{}, nil), New(&http.Transport{}, nil)
 		agent.Credentials = func(string, string) Login { return Login{Username: "owner", Password: "secret"} }
@@ -69,6 +74,17 @@ func TestNodesGetPasswordsOnlyByChoice(t *testing.T) {
 		_, err := node.Head(WithToken(t.Context(), token), o)
 		require.NoError(t, err, name)
 	}
+}
+
+func jwt(claims string) string {
+	return "e30." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".c2ln"
+}
+
+func TestNodesGetTokensThatExpire(t *testing.T) {
+	agent := New(&http.Transport{}, nil)
+	agent.Credentials = func(string, string) Login { return Login{Username: "owner", Password: "secret"} }
+	require.NotEmpty(t, agent.Token(t.Context(), issuing(t, "opaque", `"expires_in":300,`)))
+	require.NotEmpty(t, agent.Token(t.Context(), issuing(t, jwt(`{"iat":1000,"exp":5500}`))))
 }
 
 func TestNewPasswordIsUsedAtOnce(t *testing.T) {
@@ -83,7 +99,7 @@ func TestNewPasswordIsUsedAtOnce(t *testing.T) {
 }
 
 func TestLoginsAsEnginesWriteThem(t *testing.T) {
-	logins, err := ReadLogins(writeFile(t, filepath.Join(t.TempDir(), "config.json"), `{"credsStore": "pass", "auths": {
+	logins, err := ReadLogins(writeFile(t, filepath.Join(t.TempDir(), "config.json"), "\ufeff"+`{"credsStore": "pass", "auths": {
 		"https://index.docker.io/v1/": {"auth": "aHViOng="}, "https://example.org:5000": {"username": "all", "password": "x"},
 		"example.org:5000/shop": {"username": "shop", "password": "x"}, "ghcr.io": {}}}`))
 	require.NoError(t, err)

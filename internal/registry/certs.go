@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/textfile"
 )
 
 // certsFolders contain one subdirectory for each registry that has a private CA (*.crt) or needs client
@@ -81,7 +81,7 @@ func loadTLS(authorities, clients []string) (*tls.Config, error) {
 	}
 	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	for _, file := range authorities {
-		b, err := durable.ReadFile(file, maxConfig)
+		b, err := textfile.Read(file, maxConfig)
 		if err != nil {
 			return nil, err
 		}

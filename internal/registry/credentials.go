@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"path"
 	"strings"
@@ -11,7 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/textfile"
 )
 
 // Login is a user with a password, or a token. The zero value is anonymous.
@@ -29,7 +30,10 @@ func ReadLogins(file string) (Logins, error) {
 	var config struct {
 		Auths map[string]Login `json:"auths"`
 	}
-	err := durable.ReadJSON(file, maxConfig, &config)
+	b, err := textfile.Read(file, maxConfig)
+	if err == nil {
+		err = json.Unmarshal(b, &config)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read credentials: %w", err)
 	}

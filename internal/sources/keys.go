@@ -8,6 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/textfile"
 )
 
 // Keys are the contents of files with the public keys of package sources.
@@ -38,7 +39,7 @@ func ReadKeys(files []string) (all Keys, err error) {
 		}
 	}
 	for _, file := range files {
-		b, err := durable.ReadFile(file, maxKeyFile)
+		b, err := textfile.Read(file, maxKeyFile)
 		if err != nil {
 			return nil, api.Errorf(api.CodeInvalid, "read the keyring: %v", err)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/textfile"
 )
 
 // A backup is a tar archive, encrypted with age and a passphrase. It holds the snapshot, and files of the
@@ -64,7 +65,7 @@ func listFiles(dir fs.FS, names ...string) (files []packed, err error) {
 
 // pack writes an encrypted archive of files.
 func pack(w io.Writer, passphrase string, files []packed, count *counter) error {
-	to, err := age.NewScryptRecipient(passphrase)
+	to, err := age.NewScryptRecipient(textfile.Passphrase(passphrase))
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "the passphrase is empty")
 	}
@@ -131,12 +132,16 @@ func unpack(file, passphrase, dir string, count *counter) error {
 	if err != nil {
 		return err
 	}
-	key, err := age.NewScryptIdentity(passphrase)
-	if err != nil {
+	var keys []age.Identity
+	for _, form := range textfile.Passphrases(passphrase) {
+		key, _ := age.NewScryptIdentity(form) // only an empty one fails
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 {
 		return api.Errorf(api.CodeInvalid, "the passphrase is empty")
 	}
 	count.total = info.Size()
-	plain, err := age.Decrypt(io.TeeReader(f, count), key)
+	plain, err := age.Decrypt(io.TeeReader(f, count), keys...)
 	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
 		return api.Errorf(api.CodeInvalid, "the passphrase does not open %s", file).WithHint("nothing was changed; use the one that the backup was made with")
 	}

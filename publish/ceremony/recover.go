@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/textfile"
 	"redflag/trust/signing"
 )
 
@@ -18,7 +19,7 @@ const maxRecovery = 64 << 10
 // SignRecovery adds the signatures of this machine's root keys to the request in a file, and sends
 // it to the cluster.
 func SignRecovery(ctx context.Context, client *api.Client, repo *signing.Repository, file string) (api.Operator, error) {
-	b, err := durable.ReadFile(file, maxRecovery)
+	b, err := textfile.Read(file, maxRecovery)
 	if err != nil {
 		return api.Operator{}, api.Errorf(api.CodeInvalid, "cannot read the request: %v", err)
 	}

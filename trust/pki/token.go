@@ -45,7 +45,7 @@ func (t RegistrationToken) Format(s fmt.State, _ rune) {
 // ParseRegistrationToken parses the result of Encode and ignores surrounding white
 // space. It returns CodeInvalid errors that do not contain any part of the token.
 func ParseRegistrationToken(s string) (RegistrationToken, error) {
-	s = strings.TrimSpace(s)
+	s = strings.TrimSpace(strings.TrimPrefix(s, "\ufeff")) // $(cat FILE) keeps a byte order mark
 	if len(s) > maxToken {
 		return RegistrationToken{}, badToken("is longer than %d bytes", maxToken)
 	}

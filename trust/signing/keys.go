@@ -21,6 +21,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/textfile"
 	"redflag/trust/internal/tufsign"
 )
 
@@ -50,7 +51,8 @@ const (
 // Options configures how keys are created and opened.
 type Options struct {
 	// Passphrase is called once, when the passphrase is first needed. If it is nil,
-	// new keys are not encrypted, and encrypted keys cannot be used.
+	// new keys are not encrypted, and encrypted keys cannot be used. A byte order
+	// mark is not part of a passphrase, and UTF-16 is converted.
 	Passphrase func() (string, error)
 	// Signers are keys outside of the directory, such as a hardware token (PKCS
 	// #11) or a key service. They sign for the roles that the root metadata gives
@@ -144,7 +146,7 @@ func (k *keyring) seal(plain []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	to, err := age.NewScryptRecipient(phrase)
+	to, err := age.NewScryptRecipient(textfile.Passphrase(phrase))
 	if err != nil {
 		return nil, err
 	}
@@ -173,15 +175,16 @@ func (k *keyring) open(sealed []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, err := age.NewScryptIdentity(phrase)
-	if err != nil {
-		return nil, err
+	for _, form := range textfile.Passphrases(phrase) {
+		id, err := age.NewScryptIdentity(form)
+		if err != nil {
+			return nil, err
+		}
+		if r, err := age.Decrypt(armor.NewReader(bytes.NewReader(sealed)), id); err == nil {
+			return io.ReadAll(io.LimitReader(r, maxKeyFile))
+		}
 	}
-	r, err := age.Decrypt(armor.NewReader(bytes.NewReader(sealed)), id)
-	if err != nil {
-		return nil, ErrPassphrase // age's own error could contain parts of the key
-	}
-	return io.ReadAll(io.LimitReader(r, maxKeyFile))
+	return nil, ErrPassphrase // age's own error could contain parts of the key
 }
 
 // createFile writes a secret durably to a new file.
@@ -232,7 +235,7 @@ func (k *keyring) list() ([]Key, error) {
 }
 
 func (k *keyring) public(name, ext string) (crypto.PublicKey, error) {
-	text, err := os.ReadFile(k.path(name, publicExt))
+	text, err := textfile.Read(k.path(name, publicExt), maxKeyFile)
 	if err == nil {
 		return ParsePublicKey(text)
 	}
@@ -253,7 +256,7 @@ func (k *keyring) load(key Key) (crypto.Signer, error) {
 		ext = sealedExt
 	}
 	path := k.path(key.Name, ext)
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, maxKeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("read key: %w", err)
 	}

@@ -12,7 +12,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/compose"
-	"redflag/internal/durable"
+	"redflag/internal/textfile"
 )
 
 // maxMetaData is the maximum size of the file of --meta-data, in bytes. The limit for
@@ -80,7 +80,7 @@ func (i *InstallFlags) Install() (*api.Install, error) {
 	}
 	i.platform.addTo(how)
 	if i.metaData != "" {
-		b, err := durable.ReadFile(i.metaData, maxMetaData)
+		b, err := textfile.Read(i.metaData, maxMetaData)
 		if err != nil {
 			return nil, cli.Usagef("--meta-data: %w", err)
 		}

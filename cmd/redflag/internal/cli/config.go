@@ -4,16 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"redflag/internal/configfile"
 )
 
 // ApplyConfig sets the flags that are not on the command line, from the environment or
@@ -73,14 +75,11 @@ func readConfigFile(path string) (map[string]yaml.Node, error) {
 	if path == "" {
 		return file, nil
 	}
-	b, err := ReadText(path)
-	if err != nil {
+	err := configfile.Read(path, &file)
+	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
 		return nil, fmt.Errorf("read config: %w\n  next: check the path in --config or REDFLAG_CONFIG", err)
 	}
-	if strings.TrimSpace(string(b)) == "" {
-		return file, nil
-	}
-	if err := yaml.Unmarshal(b, &file); err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("read config %s: %w\n  next: write each flag once, as in \"region: eu-west\", with plain spaces and no tabs", path, err)
 	}
 	return file, nil
@@ -99,7 +98,14 @@ func setFromFile(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
 		return errors.New("want a value, a list of values, or lines of KEY: VALUE")
 	}
 	for key, value := range pairs {
-		list = append(list, key+"="+value)
+		pair := key + "=" + value
+		if f.Value.Type() == "stringToString" && strings.Contains(value, "=") { // pflag reads such a pair as a row of CSV
+			pair = `"` + strings.ReplaceAll(pair, `"`, `""`) + `"`
+		}
+		list = append(list, pair)
+	}
+	if len(list) > 1 && slices.Contains([]string{"int", "bool", "duration"}, f.Value.Type()) {
+		return errors.New("want one value, not a list")
 	}
 	return setFlag(cmd, f, list...)
 }
@@ -114,7 +120,7 @@ func setFromScalar(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
 		return nil
 	case value == nil: // an empty list of machines or windows must not mean all of them
 		return errors.New("the value is missing: write one, or remove the line")
-	case f.Value.Type() == "int":
+	case f.Value.Type() == "int" && plainFloat.MatchString(entry.Value):
 		return setFlag(cmd, f, converted)
 	case converted != entry.Value && (f.Name == "id" || f.Name == "region"):
 		// Existing members enrolled under the converted name, and would not start under a different name.
@@ -124,13 +130,5 @@ func setFromScalar(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
 	return setFlag(cmd, f, entry.Value)
 }
 
-// ReadText reads a file that an editor or PowerShell may have saved with a byte order mark, in
-// UTF-8 or UTF-16.
-func ReadText(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	b, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), b)
-	return b, err
-}
+// plainFloat matches numbers such as 1e3 and 2.0, which have one reading. 1.000 is a thousand in many countries.
+var plainFloat = regexp.MustCompile(`^[-+]?\d+(\.0{0,2}|(\.\d*)?[eE][-+]?\d+)$`)

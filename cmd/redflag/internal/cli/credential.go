@@ -12,12 +12,13 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/textfile"
 	"redflag/node/identity"
 )
 
 // ReadCredential reads a credential file.
 func ReadCredential(path string) (cred identity.Credential, err error) {
-	b, err := ReadText(path)
+	b, err := textfile.Read(path, textfile.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cred, api.Errorf(api.CodeUnauthenticated, "credential file %s does not exist", path).
 			WithHint("copy operator.json from the first node's data directory to that path, or pass --credential FILE")

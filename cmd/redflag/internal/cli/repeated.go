@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"encoding/csv"
 	"fmt"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"redflag/internal/secreturl"
 )
 
 // once is a flag that takes one value, or one value per key. A second value replaces the first, which is
@@ -22,7 +25,11 @@ func (o *once) Set(text string) error {
 	pairs := map[string]string{"": text}
 	if o.Type() == "stringToString" {
 		pairs = map[string]string{}
-		for pair := range strings.SplitSeq(text, ",") {
+		row, err := csv.NewReader(strings.NewReader(text)).Read() // as pflag does
+		if err != nil {
+			row = []string{text}
+		}
+		for _, pair := range row {
 			key, value, _ := strings.Cut(pair, "=")
 			pairs[key] = value
 		}
@@ -33,8 +40,10 @@ func (o *once) Set(text string) error {
 		case !twice || have == value:
 		case key != "":
 			return fmt.Errorf("%s has two values, %s and %s", key, have, value)
+		case o.name == "token":
+			fmt.Fprintln(os.Stderr, "warning: --token takes one value: the last one counts")
 		default:
-			fmt.Fprintf(os.Stderr, "warning: --%s takes one value: %s replaces %s\n", o.name, value, have)
+			fmt.Fprintf(os.Stderr, "warning: --%s takes one value: %s replaces %s\n", o.name, secreturl.Redact(value), secreturl.Redact(have))
 		}
 		o.values[key] = value
 	}

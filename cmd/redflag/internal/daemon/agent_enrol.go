@@ -13,13 +13,14 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v4"
 
 	"redflag/agent"
 	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/configfile"
 	"redflag/internal/durable"
+	"redflag/internal/textfile"
 	"redflag/packaging"
 )
 
@@ -114,7 +115,7 @@ func allowReboot(path string) error {
 	if err != nil {
 		return err
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.MaxSize)
 	if err != nil {
 		return err
 	}
@@ -131,12 +132,12 @@ func allowReboot(path string) error {
 // adoptAgentConfig completes cfg from the service's configuration file, and reports whether the file
 // exists. It refuses values that contradict the file, because the service would not start with them.
 func adoptAgentConfig(cfg *agent.Config) (bool, error) {
-	text, err := os.ReadFile(service.ConfigFile())
+	var file struct{ ID, Region, Root string }
+	err := configfile.Read(service.ConfigFile(), &file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	var file struct{ ID, Region, Root string }
-	if err := errors.Join(err, yaml.Unmarshal(text, &file)); err != nil {
+	if err != nil {
 		return true, fmt.Errorf("read %s: %w", service.ConfigFile(), err)
 	}
 	cfg.RootFile = file.Root

@@ -8,6 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/textfile"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -71,7 +72,7 @@ func addedKey(cmd *cobra.Command, file, name string) (crypto.PublicKey, error) {
 		key, err := signing.NewKey(Dir(cmd), name, newKeyOptions(cmd))
 		return key.Public, err
 	}
-	text, err := cli.ReadText(file)
+	text, err := textfile.Read(file, textfile.MaxSize)
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
 	}

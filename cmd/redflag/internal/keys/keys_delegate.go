@@ -8,6 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/textfile"
 	"redflag/publish/ceremony"
 	"redflag/trust/signing"
 )
@@ -61,7 +62,7 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 func delegatedKeys(cmd *cobra.Command, files, names []string) ([]crypto.PublicKey, error) {
 	var keys []crypto.PublicKey
 	for _, file := range files {
-		text, err := cli.ReadText(file)
+		text, err := textfile.Read(file, textfile.MaxSize)
 		if err != nil {
 			return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
+	"redflag/internal/textfile"
 	"redflag/node/identity"
 	"redflag/publish/ceremony"
 	"redflag/trust/pki"
@@ -96,7 +96,7 @@ func lostCredential(cmd *cobra.Command, ca string) (cred identity.Credential, er
 	if cred.Servers, _ = cmd.Flags().GetStringSlice("server"); len(cred.Servers) == 0 {
 		return cred, cli.WrongUsage(errors.New("--ca needs the address of a node too: --server https://HOST:7421"))
 	}
-	bundle, err := durable.ReadFile(ca, 1<<20)
+	bundle, err := textfile.Read(ca, textfile.MaxSize)
 	if err != nil {
 		return cred, api.Errorf(api.CodeInvalid, "cannot read the CA: %v", err)
 	}

@@ -10,12 +10,19 @@ import (
 	"golang.org/x/term"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/durable"
+	"redflag/internal/text"
+	"redflag/internal/textfile"
 	"redflag/trust/signing"
 )
 
 // passphraseEnv is the alternative to --passphrase-file. No flag takes the passphrase
 // itself, because ps shows the arguments of every process.
 const passphraseEnv = "REDFLAG_PASSPHRASE" //nolint:gosec // the name of a variable, not a passphrase
+
+// maxPassphraseFile is the limit of --passphrase-file in bytes. Any file can serve as one, such as a photo.
+const maxPassphraseFile = 64 << 20
 
 // AddPassphraseFlags adds the flags that Options reads.
 func AddPassphraseFlags(cmd *cobra.Command) { AddPassphraseFlagFor(cmd, signingKeys) }
@@ -49,11 +56,7 @@ func addPlainKeysFlag(cmd *cobra.Command) {
 // Passphrase returns the passphrase from the flag, the environment or the terminal, which asks twice for a new one.
 func Passphrase(cmd *cobra.Command, of string, twice bool) (string, error) {
 	if path, _ := cmd.Flags().GetString("passphrase-file"); path != "" {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return "", api.Errorf(api.CodeInvalid, "cannot read the passphrase file: %v", err)
-		}
-		return strings.TrimRight(string(b), "\r\n"), nil
+		return readPassphrase(cmd, path, twice)
 	}
 	if p := os.Getenv(passphraseEnv); p != "" {
 		return p, nil
@@ -71,6 +74,19 @@ func Passphrase(cmd *cobra.Command, of string, twice bool) (string, error) {
 		err = api.Errorf(api.CodeInvalid, "the two passphrases differ")
 	}
 	return first, err
+}
+
+// readPassphrase returns the bytes of a file undecoded, because older keys need them: see textfile.Passphrases.
+func readPassphrase(cmd *cobra.Command, path string, isNew bool) (string, error) {
+	b, err := durable.ReadFile(path, maxPassphraseFile)
+	if err != nil {
+		return "", api.Errorf(api.CodeInvalid, "cannot read the passphrase file: %v", err)
+	}
+	saved := strings.TrimRight(string(b), "\r\n")
+	if typed := textfile.Passphrase(saved); isNew && typed != strings.TrimSpace(text.Printable(typed)) {
+		cli.PrintWarning(cmd, path+" has spaces at an end, several lines, or bytes that are not printable UTF-8: they are part of the passphrase, so keep the file")
+	}
+	return saved, nil
 }
 
 func ask(cmd *cobra.Command, prompt string) (string, error) {
