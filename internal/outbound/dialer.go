@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/internal/secreturl"
 	"redflag/internal/sockets"
 )
 
@@ -36,6 +37,8 @@ type Dialer struct {
 	// Control can refuse the address of each direct connection, as in net.Dialer. It is
 	// optional.
 	Control func(network, addr string, c syscall.RawConn) error
+	// Uploads says that connections carry more data to the host than it may read at once.
+	Uploads bool
 	// Logger receives a line when the route to a host changes. It is optional.
 	Logger  hclog.Logger
 	Sockets sockets.Network // optional
@@ -64,7 +67,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	conn, err := through()
 	if err == nil {
 		if change(addr, func(w *way) { w.withoutProxy, w.known = false, true }) {
-			d.log("connected through a proxy", "addr", addr, "proxy", proxy.Redacted())
+			d.log("connected through a proxy", "addr", addr, "proxy", secreturl.From(proxy))
 		}
 		return conn, nil
 	}
@@ -130,7 +133,7 @@ func (d *Dialer) connect(ctx context.Context, network, via, addr string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	detectLoss(conn)
+	detectLoss(conn, d.Uploads || via != addr)
 	return conn, nil
 }
 

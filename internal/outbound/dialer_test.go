@@ -152,7 +152,7 @@ func TestWithoutAProxyThatFails(t *testing.T) {
 	nobody := testport.Addr(t)
 	for status, reason := range map[int32]string{
 		http.StatusForbidden:         "it refuses a connection to " + nobody + ": 403",
-		http.StatusProxyAuthRequired: "it needs a user and a password",
+		http.StatusProxyAuthRequired: "it refuses the user or the password",
 	} {
 		p.status.Store(status)
 		_, err := p.dialer().DialContext(t.Context(), "tcp", nobody)

@@ -18,6 +18,9 @@ const (
 	// answer still acknowledges the data (TCP_USER_TIMEOUT, RFC 5482).
 	ackTimeout    = 5 * time.Second
 	ackRoundTrips = 10
+	// slowReaderTimeout replaces ackTimeout for uploads and proxies. The kernel applies the limit also while
+	// the other end acknowledges but has no room for more data: see tcp(7).
+	slowReaderTimeout = 10 * time.Minute
 )
 
 // useSmallSegments makes both ends of a connection send small packets: the remote end learns
@@ -27,7 +30,7 @@ func useSmallSegments(c syscall.RawConn) error {
 }
 
 // detectLoss makes the kernel close a connection whose other end is cut off.
-func detectLoss(conn net.Conn) {
+func detectLoss(conn net.Conn, slowReader bool) {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
 		return
@@ -39,6 +42,9 @@ func detectLoss(conn net.Conn) {
 	// If the option cannot be set, request timeouts detect the loss later.
 	_ = control(raw, func(fd int) error {
 		limit := ackTimeout
+		if slowReader {
+			limit = slowReaderTimeout
+		}
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			limit = max(limit, ackRoundTrips*time.Duration(info.Rtt)*time.Microsecond)
 		}

@@ -13,4 +13,4 @@ func useSmallSegments(syscall.RawConn) error { return nil }
 
 // detectLoss does nothing on this system: the time limits of requests detect a host that is
 // cut off.
-func detectLoss(net.Conn) {}
+func detectLoss(net.Conn, bool) {}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/net/proxy"
 
+	"redflag/internal/secreturl"
 	"redflag/internal/text"
 )
 
@@ -29,7 +30,7 @@ func (d *Dialer) tunnel(ctx context.Context, via *url.URL, addr string) (net.Con
 	defer cancel()
 	conn, err := d.through(ctx, via, addr)
 	if err != nil {
-		return nil, fmt.Errorf("proxy %s: %w", via.Redacted(), err)
+		return nil, fmt.Errorf("proxy %s: %w", secreturl.From(via), err)
 	}
 	return conn, nil
 }
@@ -78,8 +79,10 @@ func request(conn net.Conn, user *url.Userinfo, addr string) error {
 		return fmt.Errorf("read its answer: %w", err)
 	}
 	switch {
+	case resp.StatusCode == http.StatusProxyAuthRequired && user != nil:
+		return errors.New("it refuses the user or the password: check https_proxy, and write %25 for a % in them")
 	case resp.StatusCode == http.StatusProxyAuthRequired:
-		return errors.New("it needs a user and a password: write https_proxy=http://USER:PASSWORD@HOST:PORT")
+		return errors.New("it needs a user and a password: write USER:PASSWORD@ before the host in https_proxy")
 	case resp.StatusCode/100 != 2:
 		return fmt.Errorf("it refuses a connection to %s: %.100s", addr, text.OneLine(resp.Status))
 	case answer.Buffered() > 0: // in TLS the client speaks first

@@ -104,7 +104,7 @@ func NewClient(cred identity.Credential) (*api.Client, error) {
 		// This bounds the wait for an answer, not the time that an upload takes.
 		Timeout: 30 * time.Second,
 		HTTP: &http.Client{Transport: &http.Transport{
-			DialContext:     (&outbound.Dialer{Patience: func(string) time.Duration { return patience }}).DialContext,
+			DialContext:     (&outbound.Dialer{Uploads: true, Patience: func(string) time.Duration { return patience }}).DialContext,
 			TLSClientConfig: conf, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: 2 * time.Minute,
 		}},
 	}, nil
