@@ -1,10 +1,14 @@
 package api
 
-import "strings"
+import (
+	"strings"
+	"unicode"
+)
 
 // TextCells escapes the cells of a CSV row so that a spreadsheet runs none of them as a formula. It
 // puts an apostrophe before each character that could begin a formula: at the start of a cell, and after
 // a semicolon, tab or line break, where spreadsheets with other separators begin a new cell.
+// Control characters become spaces.
 func TextCells(cells ...string) []string {
 	out := make([]string, len(cells))
 	for i, cell := range cells {
@@ -14,7 +18,11 @@ func TextCells(cells ...string) []string {
 			if start && strings.ContainsRune("=+-@＝＋－＠", r) {
 				b.WriteByte('\'')
 			}
-			start = strings.ContainsRune(";\t\r\n", r) || (start && (r <= ' ' || r == '"'))
+			separator := strings.ContainsRune(";\t\r\n", r)
+			if unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
+				r = ' '
+			}
+			start = separator || (start && (r == ' ' || r == '"'))
 			b.WriteRune(r)
 		}
 		out[i] = b.String()

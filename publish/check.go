@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/payload/archive"
 	"redflag/trust"
 )
@@ -24,6 +25,7 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 	if base := filepath.Base(file); !api.ValidFileName(base) {
 		p.warn(fmt.Sprintf("machines get the file as %s: %q is no name that every system takes", name, base), "")
 	}
+	p.warnOfSecrets(how)
 	var err error
 	switch how.Kind() {
 	case api.InstallDeb:
@@ -41,6 +43,17 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 		return err
 	}
 	return p.checkOrder(ctx, name, version)
+}
+
+// warnOfSecrets warns if the install options have a URL that may carry a secret.
+func (p *Publisher) warnOfSecrets(how *api.Install) {
+	if how == nil {
+		return
+	}
+	if all := fmt.Sprintln(how.Checks, how.Params, how.Args, how.MetaData); secreturl.Redact(all) != all {
+		p.warn("a URL in a health check or a parameter has a user, a password or a query: every machine and operator can read it in the signed metadata",
+			"keep secrets in a file on the machines, as in --check 'command:curl -fsS --netrc-file /etc/app/netrc URL'")
+	}
 }
 
 // warn tells the operator of something that does not stop a publication.

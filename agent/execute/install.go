@@ -13,6 +13,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
 	"redflag/trust"
@@ -134,7 +135,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	}
 	err := e.runJob(ctx, t, job)
 	if out := job.Output(); out != "" {
-		t.Log = &api.ExecutionLog{Stdout: out}
+		t.Log = &api.ExecutionLog{Stdout: secreturl.Redact(out)}
 		if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 			t.Log.ExitCode = new(failed.ExitCode())
 		}

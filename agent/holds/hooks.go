@@ -16,6 +16,7 @@ import (
 	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/secreturl"
 	"redflag/internal/text"
 )
 
@@ -101,7 +102,7 @@ func run(ctx context.Context, hook, when string, env []string) (string, error) {
 	out, c := &process.Tail{Keep: maxReason}, process.Script(hook)
 	c.Argv, c.Env, c.Timeout, c.Out = append(c.Argv, when), env, hookTime, out
 	err := process.Run(ctx, c)
-	return strings.TrimSpace(text.OneLine(out.String())), err
+	return strings.TrimSpace(text.OneLine(secreturl.Redact(out.String()))), err
 }
 
 func failed(when, output string, err error) error {

@@ -13,6 +13,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 )
 
@@ -292,9 +293,9 @@ func (j *Job) outcome() error {
 func clip(s string) string { return Clip(s, maxCause) }
 
 // Clip shortens s to at most limit bytes. It keeps the beginning, which says what failed,
-// and more of the end: a program prints the reason last.
+// and more of the end: a program prints the reason last. URLs lose their secret parts.
 func Clip(s string, limit int) string {
-	s = strings.ToValidUTF8(s, "")
+	s = strings.ToValidUTF8(secreturl.Redact(s), "")
 	if len(s) <= limit {
 		return s
 	}

@@ -12,6 +12,7 @@ import (
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/outbound"
 )
 
 const rootLong = `RedFlag distributes signed updates to machines in many regions.
@@ -41,6 +42,10 @@ func newRoot() *cobra.Command {
 		SilenceUsage:  true,
 		Version:       version,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			cli.EscapeOutput(cmd)
+			if _, logs := cmd.Annotations[cli.HasLog]; !logs {
+				outbound.PrepareProxies(func(text string) { cli.PrintWarning(cmd, text) })
+			}
 			return cli.ApplyConfig(cmd)
 		},
 	}

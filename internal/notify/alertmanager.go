@@ -8,12 +8,12 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/text"
 )
 
@@ -32,15 +32,15 @@ const (
 
 // Alertmanager keeps one alert firing in Prometheus' Alertmanager for each unresolved event.
 type Alertmanager struct {
-	url  *url.URL
+	url  secreturl.URL
 	http *http.Client
 }
 
 // NewAlertmanager returns an Alertmanager. Its address may contain a user and a password.
 func NewAlertmanager(address string) (*Alertmanager, error) {
-	u, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), pathAlerts))
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, api.Errorf(api.CodeInvalid, "the address of Alertmanager is not a URL").WithHint("write it like http://127.0.0.1:9093")
+	u, err := secreturl.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), pathAlerts))
+	if err != nil || !u.IsHTTP() {
+		return nil, api.Errorf(api.CodeInvalid, "the address of Alertmanager is not a URL").WithHint("write it like http://127.0.0.1:9093, and percent-encode special characters in a password")
 	}
 	return &Alertmanager{url: u, http: &http.Client{
 		Timeout: 15 * time.Second,
@@ -50,7 +50,9 @@ func NewAlertmanager(address string) (*Alertmanager, error) {
 }
 
 // Name implements Destination.
-func (a *Alertmanager) Name() string { return "Alertmanager " + a.url.Host + a.url.Path }
+func (a *Alertmanager) Name() string {
+	return "Alertmanager " + a.url.Public().Host + a.url.Public().Path
+}
 
 // Batch implements Destination.
 func (*Alertmanager) Batch() int { return 200 }
@@ -70,14 +72,14 @@ func (a *Alertmanager) Deliver(ctx context.Context, notices []Notice) error {
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url.JoinPath(pathAlerts).String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url.JoinPath(pathAlerts).Reveal().String(), bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := a.http.Do(req)
 	if err != nil {
-		return err
+		return secreturl.Error(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"redflag/internal/secreturl"
 	"redflag/internal/text"
 )
 
@@ -52,7 +53,7 @@ func run(cmd *exec.Cmd, input []byte) error {
 	cmd.WaitDelay = time.Second // sendmail may leave a child behind that delivers the mail
 	cancelWithChildren(cmd)
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("%w, output %q", err, text.OneLine(string(output)))
+		return fmt.Errorf("%w, output %q", err, text.OneLine(secreturl.Redact(string(output))))
 	}
 	return nil
 }

@@ -2,8 +2,8 @@
 // keeps lines on disk until they are uploaded. A log line is a JSON object with a
 // constant message and all facts in keys.
 //
-// It must never block the caller for anything but the write itself, and never
-// decide what is secret: types that hold a secret do not print it.
+// It must never block the caller for anything but the write itself. Types that hold a
+// secret do not print it; this package only removes the secret parts of URLs.
 package telemetry
 
 import (
@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // The keys that have the same meaning on every line.
@@ -31,7 +32,7 @@ func NewLogger(component string, out io.Writer, debug bool, fields ...any) hclog
 	l := hclog.New(&hclog.LoggerOptions{
 		Name:       component,
 		Level:      levelFor(debug),
-		Output:     out,
+		Output:     redactor{text.Escaper{To: out}},
 		JSONFormat: true,
 		TimeFormat: "2006-01-02T15:04:05.000000Z07:00",
 		// Sub-loggers follow SetLevel of the root.

@@ -18,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
+	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -66,7 +67,7 @@ func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) 
 	}
 	out, err := h(r)
 	if err != nil {
-		rec.Detail = cut("refused: "+err.Error(), maxAuditDetail)
+		rec.Detail = cut("refused: "+secreturl.Redact(err.Error()), maxAuditDetail)
 	}
 	if err != nil || !signed.Recorded {
 		a.queue.put(rec)
@@ -90,7 +91,7 @@ func requestDetail(r *http.Request) string {
 	// This includes bodies of unknown length, which could otherwise avoid the log.
 	ahead := bufio.NewReaderSize(r.Body, maxAuditDetail+1)
 	b, _ := ahead.Peek(maxAuditDetail + 1) // the handler gets the same error when it reads
-	detail := cut(string(b), maxAuditDetail)
+	detail := cut(secreturl.Redact(string(b)), maxAuditDetail)
 	r.Body = struct {
 		io.Reader
 		io.Closer

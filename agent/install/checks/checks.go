@@ -10,9 +10,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 )
 
 // timeout limits one check.
@@ -22,12 +24,27 @@ const timeout = 10 * time.Second
 // programs print.
 func Run(ctx context.Context, all []api.HealthCheck, out io.Writer) error {
 	var errs []error
-	for _, c := range all {
+	for i, c := range all {
 		if err := once(ctx, c, out); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", c, err))
+			errs = append(errs, fmt.Errorf("%s: %w", nameOf(c, i+1), secreturl.Error(err)))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// program matches the start of a command line if that is a plain program, and not PASSWORD=… for example.
+var program = regexp.MustCompile(`^[\w./\\:-]+( |$)`)
+
+// nameOf describes a check for logs and listings. It leaves out the arguments of a command, which may
+// have a password in any form, and gives the number of the check instead.
+func nameOf(c api.HealthCheck, number int) string {
+	if start := program.FindString(c.Target); c.Kind == api.CheckCommand && start != c.Target {
+		return fmt.Sprintf("command:%s… (check %d)", start, number)
+	}
+	if u, err := secreturl.Parse(c.Target); err == nil {
+		c.Target = u.String()
+	}
+	return c.String()
 }
 
 func once(ctx context.Context, c api.HealthCheck, out io.Writer) error {

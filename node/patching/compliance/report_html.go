@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 //go:embed report.html
@@ -39,7 +40,7 @@ func (rep *report) writeHTML(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return page.Execute(w, map[string]any{
+	return page.Execute(text.Escaper{To: w}, map[string]any{
 		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
 		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
 		"Missing":  rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),

@@ -49,7 +49,7 @@ publish compressed it. They verify pieces against the file, but no signature.`,
 				return err
 			}
 			if out == "-" {
-				_, err = cmd.OutOrStdout().Write(b)
+				_, err = cli.Raw(cmd.OutOrStdout()).Write(b)
 				return err
 			}
 			if out == "" {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 )
 
 // Exit codes, as --help documents them.
@@ -50,14 +51,14 @@ func Report(err error) {
 		return
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok {
-		fmt.Fprintln(os.Stderr, "redflag:", Plain(e.Message)) // a node's answer can contain text from machines
+		fmt.Fprintln(os.Stderr, "redflag:", Plain(secreturl.Redact(e.Message))) // a node's answer can contain text from machines
 		if e.Hint != "" {
 			fmt.Fprintln(os.Stderr, "  next:", Plain(e.Hint))
 		}
 		return
 	}
 	for line := range strings.SplitSeq("redflag: "+err.Error(), "\n") {
-		fmt.Fprintln(os.Stderr, Plain(line))
+		fmt.Fprintln(os.Stderr, Plain(secreturl.Redact(line)))
 	}
 }
 

@@ -11,7 +11,27 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"redflag/internal/text"
 )
+
+// HasLog is the annotation of a command that writes its warnings to a structured log.
+const HasLog = "has-log"
+
+// EscapeOutput keeps control characters out of everything that a command prints.
+func EscapeOutput(cmd *cobra.Command) {
+	cmd.SetOut(text.Escaper{To: Raw(cmd.OutOrStdout())})
+	cmd.SetErr(text.Escaper{To: Raw(cmd.ErrOrStderr())})
+}
+
+// Raw returns a command's output without the filter of EscapeOutput: for binary data, protocols and the
+// command's own escape sequences.
+func Raw(w io.Writer) io.Writer {
+	if e, ok := w.(text.Escaper); ok {
+		return e.To
+	}
+	return w
+}
 
 // AddJSONFlag adds --json to a listing.
 func AddJSONFlag(cmd *cobra.Command) {

@@ -25,6 +25,7 @@ type Bar struct {
 
 // NewBar returns a Bar that writes to out.
 func NewBar(out io.Writer) *Bar {
+	out = Raw(out)
 	f, ok := out.(*os.File)
 	return &Bar{out: out, live: ok && IsTerminal(f)}
 }

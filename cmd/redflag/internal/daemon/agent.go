@@ -15,6 +15,7 @@ import (
 	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/outbound"
 	"redflag/internal/telemetry"
 )
 
@@ -34,7 +35,8 @@ pieces with the peers of its region. Once enrolled it needs only --data-dir.
 It listens on one port, for swarm peers only.`,
 		Example: `  REDFLAG_TOKEN=rf1.… redflag agent --region eu-west --node 10.0.0.5:7420 --data-dir /var/lib/redflag-agent
   redflag agent --data-dir /var/lib/redflag-agent --upload-limit 2mbit`,
-		Args: cli.ExactArgs(),
+		Args:        cli.ExactArgs(),
+		Annotations: map[string]string{cli.HasLog: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
 			// Scripts and modules run in directories of their own, where a relative
@@ -45,6 +47,7 @@ It listens on one port, for swarm peers only.`,
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
 			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
 			warn := func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) }
+			outbound.PrepareProxies(warn)
 			if cfg.DownloadLimit, err = cli.RateFlag("--download-limit", down, warn); err != nil {
 				return err
 			}

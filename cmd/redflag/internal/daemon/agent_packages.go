@@ -92,7 +92,7 @@ func newAptMethod() *cobra.Command {
 		Args:    cli.ExactArgs("http|https"),
 		Hidden:  true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg.Scheme, cfg.In, cfg.Out = args[0], cmd.InOrStdin(), cmd.OutOrStdout()
+			cfg.Scheme, cfg.In, cfg.Out = args[0], cmd.InOrStdin(), cli.Raw(cmd.OutOrStdout())
 			if cfg.Own == "" {
 				cfg.Own = "/usr/lib/apt/methods/" + cfg.Scheme
 			}
@@ -116,7 +116,7 @@ func newPluginCommands() (all []*cobra.Command) {
 			Args:    cli.ExactArgs(),
 			Hidden:  true,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return plugin.RunPlugin(cmd.Context(), socket, cmd.InOrStdin(), cmd.OutOrStdout())
+				return plugin.RunPlugin(cmd.Context(), socket, cmd.InOrStdin(), cli.Raw(cmd.OutOrStdout()))
 			},
 		}
 		cmd.Flags().StringVar(&socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")

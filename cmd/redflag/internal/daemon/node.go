@@ -8,6 +8,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/fleet"
+	"redflag/internal/outbound"
 	"redflag/internal/telemetry"
 	"redflag/node"
 )
@@ -37,11 +38,13 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 		Example: `  redflag node --region eu-west --data-dir /var/lib/redflag-node --mesh-listen 10.0.0.5:7420
   REDFLAG_TOKEN=rf1.… redflag node --region us-east --data-dir /var/lib/redflag-node --mesh-listen 10.1.0.5:7420 --join 10.0.0.5:7420
   REDFLAG_TOKEN=rf1.… redflag node --region ap-south --data-dir /var/lib/redflag-node --mesh-listen 10.2.0.5:7420 --join 10.0.0.5:7420 --non-voter`,
-		Args: cli.ExactArgs(),
+		Args:        cli.ExactArgs(),
+		Annotations: map[string]string{cli.HasLog: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Version = cmd.Root().Version
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
 			cfg.Logger = telemetry.NewLogger("node", cfg.LogOutput, cfg.Debug, telemetry.KeyNode, cfg.ID, telemetry.KeyRegion, cfg.Region)
+			outbound.PrepareProxies(func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) })
 			n, err := node.New(cfg)
 			if err != nil {
 				return err

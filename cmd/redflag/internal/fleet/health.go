@@ -40,7 +40,7 @@ func ShowHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), nodes)
 	}
-	out, live := cmd.OutOrStdout().(*os.File)
+	out, live := cli.Raw(cmd.OutOrStdout()).(*os.File)
 	colour := live && cli.IsTerminal(out) && os.Getenv("NO_COLOR") == ""
 	var rows [][]string
 	passed := 0
@@ -59,7 +59,7 @@ func ShowHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 			if !c.Since.IsZero() {
 				since = cli.Ago(c.Since)
 			}
-			rows = append(rows, []string{h.Node, h.Region, cli.Plain(c.Name), statusText(c.Status, colour), since, cli.Plain(c.Detail), cli.OrDash(cli.Plain(c.Advice))})
+			rows = append(rows, []string{cli.Plain(h.Node), cli.Plain(h.Region), cli.Plain(c.Name), statusText(c.Status, colour), since, cli.Plain(c.Detail), cli.OrDash(cli.Plain(c.Advice))})
 		}
 	}
 	status := "STATUS"
@@ -67,7 +67,7 @@ func ShowHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 		status = "\x1b[39m" + status + "\x1b[0m"
 	}
 	if len(rows) > 0 || len(nodes) == 0 {
-		if err := cli.PrintColoured(cmd.OutOrStdout(), "No node answered.",
+		if err := cli.PrintColoured(cli.Raw(cmd.OutOrStdout()), "No node answered.",
 			[]string{"NODE", "REGION", "CHECK", status, "SINCE", "DETAIL", "NEXT"}, rows); err != nil || all || passed == 0 {
 			return err
 		}
@@ -79,9 +79,9 @@ var statusColours = map[api.Status]string{api.StatusOK: "32", api.StatusWarn: "3
 
 func statusText(s api.Status, colour bool) string {
 	if !colour {
-		return string(s)
+		return cli.Plain(s)
 	}
-	return "\x1b[" + statusColours[s] + "m" + string(s) + "\x1b[0m"
+	return "\x1b[" + statusColours[s] + "m" + cli.Plain(s) + "\x1b[0m"
 }
 
 // HealthExit returns an error that carries the exit code for the worst status, or nil if all is well.

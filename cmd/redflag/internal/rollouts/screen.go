@@ -34,7 +34,7 @@ func (s *RegionScreen) Draw(r api.Rollout) {
 	if !s.live {
 		if s.forecast != "" && s.forecast != s.said {
 			s.said = s.forecast
-			fmt.Fprintln(s.out, s.forecast)
+			fmt.Fprintln(s.out, cli.Plain(s.forecast))
 		}
 		if r.Waiting != s.waiting && r.Waiting != "" {
 			fmt.Fprintf(s.out, "waiting for %s\n", cli.Plain(r.Waiting))
@@ -51,14 +51,14 @@ func (s *RegionScreen) Draw(r api.Rollout) {
 	}
 	s.lines = len(r.Regions) + 2
 	for _, region := range r.Regions {
-		fmt.Fprintf(s.out, "\r\x1b[K%s\n", regionLine(region))
+		fmt.Fprintf(s.out, "\r\x1b[K%s\n", cli.Plain(regionLine(region)))
 	}
 	waiting := ""
 	if r.Waiting != "" {
 		waiting = "waiting for " + cli.Clipped(cli.Plain(r.Waiting))
 	}
 	for _, line := range []string{s.forecast, waiting} {
-		fmt.Fprintf(s.out, "\r\x1b[K%s\n", line)
+		fmt.Fprintf(s.out, "\r\x1b[K%s\n", cli.Plain(line))
 	}
 }
 

@@ -78,14 +78,14 @@ func latestRolloutOf(cmd *cobra.Command, client *api.Client, name string) string
 // agents are complete; on a terminal it clears the screen first.
 func showSwarm(cmd *cobra.Command, client *api.Client, id string, watch bool) error {
 	out := cmd.OutOrStdout()
-	live := watch && out == os.Stdout && cli.IsTerminal(os.Stdout)
+	live := watch && cli.Raw(out) == os.Stdout && cli.IsTerminal(os.Stdout)
 	for {
 		var s api.Swarm
 		if err := client.Do(cmd.Context(), http.MethodGet, "/v1/rollouts/"+url.PathEscape(id)+"/swarm", nil, &s); err != nil {
 			return err
 		}
 		if live {
-			fmt.Fprint(out, "\x1b[H\x1b[2J")
+			fmt.Fprint(os.Stdout, "\x1b[H\x1b[2J")
 		}
 		if cli.WantsJSON(cmd) {
 			if err := cli.PrintJSON(out, s); err != nil {
