@@ -53,7 +53,7 @@ func TestListingsShareTheirFlags(t *testing.T) {
 	for _, path := range []string{
 		"agents", "agents outdated", "artifacts", "artifacts list", "audit", "commands", "commands list", "desired", "events", "images", "logs",
 		"mirror origins", "nodes", "operator list", "patches", "patches sets", "pools", "pools tasks", "regions", "rollout list",
-		"settings history", "swarm list", "token list",
+		"settings history", "sites", "swarm list", "token list",
 	} {
 		c, _, err := newRoot().Find(strings.Fields(path))
 		require.NoError(t, err)

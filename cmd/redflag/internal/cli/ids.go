@@ -36,6 +36,7 @@ var (
 	agentObject     = object{plural: "agents", list: agentIDs, short: true}
 	nodeObject      = object{plural: "nodes", list: unpaged("/v1/nodes", func(n api.Node) string { return n.ID }), short: true}
 	regionObject    = object{plural: "regions", list: unpaged("/v1/regions", func(r api.Region) string { return r.Name })}
+	siteObject      = object{plural: "sites", list: paged("/v1/sites", func(s api.Site) string { return s.Name })}
 	operatorObject  = object{plural: "operators", listing: "operator list", list: unpaged("/v1/operators", func(o api.Operator) string { return o.ID })}
 	artifactObject  = object{plural: "artifacts", list: paged("/v1/artifacts", ArtifactName)}
 	rolloutObject   = object{plural: "rollouts", listing: "rollout list", list: paged("/v1/rollouts", func(r api.Rollout) string { return r.ID }), prefix: "r-", length: 28}
@@ -57,6 +58,7 @@ var ArgumentsOf = map[string][]object{
 	"rollout retry": {rolloutObject}, "rollout rollback": {rolloutObject}, "swarm show": {rolloutObject}, "desired remove": {rolloutObject},
 	"commands": {commandObject}, "commands show": {commandObject}, "commands retry": {commandObject}, "commands cancel": {commandObject},
 	"settings set": {settingObject}, "settings unset": {settingObject}, "settings explain": {settingObject},
+	"sites": {siteObject}, "sites show": {siteObject},
 	"nodes remove": {nodeObject}, "operator revoke": {operatorObject}, "token revoke": {tokenObject},
 }
 

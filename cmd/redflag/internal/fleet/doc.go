@@ -1,4 +1,4 @@
-// Package fleet has the commands that show and configure a running cluster: agents, nodes, regions,
+// Package fleet has the commands that show and configure a running cluster: agents, sites, nodes, regions,
 // settings, health, events, logs, metrics and the dashboard.
 package fleet
 
@@ -7,7 +7,7 @@ import "github.com/spf13/cobra"
 // Commands returns the commands that this package adds to the root.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
-		newAgentsCommand(), newNodesCommand(), newRegionsCommand(), newSettingsCommand(), newHealthCommand(),
+		newAgentsCommand(), newSitesCommand(), newNodesCommand(), newRegionsCommand(), newSettingsCommand(), newHealthCommand(),
 		newEventsCommand(), newLogsCommand(), newMetricsCommand(), newDashboardCommand(),
 	}
 }

@@ -1,0 +1,139 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/meter"
+)
+
+// chartWidth is the length of the longest bar, in characters.
+const chartWidth = 40
+
+func newSitesShow() *cobra.Command {
+	return &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show the bill of a site: by purpose, by day, and for earlier months",
+		Long: `Show the bill of a site: by purpose, by day, and for earlier months.
+
+DOWN is into the site, and UP out of it. The purposes are:
+
+  payloads  versions of artifacts
+  packages  operating system packages and their indexes
+  images    layers of container images
+  polls     polls, logs, scans and signed metadata
+  cluster   all other traffic of a node inside the site
+
+With --csv there is a row for each earlier period, and for each day of this one.
+` + notCounted,
+		Example: `  redflag sites show harbour
+  redflag sites show 10.1.2.0/24 --csv`,
+		Args: cli.ExactArgs("NAME"),
+		RunE: showSite,
+	}
+}
+
+func showSite(cmd *cobra.Command, args []string) error {
+	return cli.Show(cmd, "/v1/sites/"+url.PathEscape(args[0]), func(s api.SiteDetail) error {
+		if wantsCSV(cmd) {
+			return printHistoryCSV(cmd.OutOrStdout(), &s)
+		}
+		return printSite(cmd.OutOrStdout(), &s)
+	})
+}
+
+func printSite(w io.Writer, s *api.SiteDetail) error {
+	printSiteFacts(w, s)
+	for _, table := range [][][]string{purposeTable(s.Bill), billChart("DAY", s.Days), billChart("EARLIER", s.Earlier)} {
+		if len(table) == 1 {
+			continue
+		}
+		fmt.Fprintln(w)
+		if err := cli.PrintTable(w, "", table[0], table[1:]); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintln(w, "\n"+notCounted)
+	return err
+}
+
+func printSiteFacts(w io.Writer, s *api.SiteDetail) {
+	fact := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(w, "%-10s %s\n", name, cli.Plain(value))
+		}
+	}
+	fact("site", s.Name)
+	fact("region", s.Region)
+	fact("machines", fmt.Sprintf("%d of %d online: %s", s.Online, s.Machines, cli.ClippedTo(200, strings.Join(s.Agents, ", "))))
+	fact("nodes", strings.Join(s.Nodes, ", "))
+	fact("lacking", siteLacks(s.Lacks))
+	fact("caps", cmp.Or(siteCaps(&s.Site), "none"))
+	fact("rate", cli.RateOf(s.Rate))
+	fact("period", daysOf(s.Bill)+" (UTC)")
+	fact("used", meter.Format(s.Bill.Total))
+	fact("forecast", meter.Format(s.Forecast)+" by the end of the period")
+	fact("saved", meter.Format(s.Bill.Saved)+" by sharing and deltas")
+	fact("allowance", allowanceOf(&s.Site))
+	if s.Waiting > 0 {
+		fact("waiting", fmt.Sprintf("downloads of %s, until %s or until you raise %s",
+			cli.Counted(s.Waiting, "machine"), date(s.Bill.Until), api.SettingSiteMonthlyLimit))
+	}
+	if s.Uncounted > 0 {
+		fact("uncounted", cli.Counted(s.Uncounted, "machine")+" with an earlier version or without a poll; see redflag agents outdated")
+	}
+	for _, warning := range s.Warnings {
+		fact("warning", warning)
+	}
+}
+
+func allowanceOf(s *api.Site) string {
+	if s.MonthlyLimit == 0 {
+		return fmt.Sprintf("none; the setting %s gives it one", api.SettingSiteMonthlyLimit)
+	}
+	return fmt.Sprintf("%s used, %s left for downloads, %s kept for polls", usedAllowance(s), meter.Format(s.Left), meter.Format(s.Reserve))
+}
+
+// purposeTable returns headings, and a row for each purpose.
+func purposeTable(b api.Bill) [][]string {
+	table := [][]string{{"PURPOSE", "DOWN", "UP", "SHARE"}}
+	for purpose, f := range meter.Flows(b.Traffic) {
+		table = append(table, []string{purpose, meter.Format(f.Down), meter.Format(f.Up), cli.Percent(f.Down+f.Up, b.Total)})
+	}
+	return table
+}
+
+// billChart returns headings, and a row with a bar for each bill. Only a bill without traffic has no bar.
+func billChart(heading string, bills []api.Bill) [][]string {
+	most := int64(1)
+	for _, b := range bills {
+		most = max(most, b.Total)
+	}
+	table := [][]string{{heading, "SAVED", "USED", ""}}
+	for _, b := range bills {
+		length := math.Ceil(chartWidth * float64(max(0, b.Total)) / float64(most))
+		table = append(table, []string{daysOf(b), meter.Format(b.Saved), meter.Format(b.Total), strings.Repeat("#", int(length))})
+	}
+	return table
+}
+
+// daysOf names the first and the last day of a bill.
+func daysOf(b api.Bill) string {
+	if first, last := date(b.From), lastDay(b); first != last {
+		return first + " to " + last
+	}
+	return date(b.From)
+}
+
+func lastDay(b api.Bill) string { return date(b.Until.Add(-cli.Day)) }
+
+func date(t time.Time) string { return t.UTC().Format(time.DateOnly) }
