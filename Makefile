@@ -179,6 +179,7 @@ FUZZ_CI := internal/sources/repomd:FuzzParseIndex:100000 internal/sources/repomd
   api:FuzzPackageReport:20000 internal/sources/repomd:FuzzAdvisories:20000 internal/sources/changelog:FuzzDeb:10000 internal/sources/changelog:FuzzRPM:20000 \
   trust/pki:FuzzParseRegistrationToken:100000 trust/pki:FuzzSign:100000 \
   trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 internal/notify:FuzzMail:5000 \
+  internal/secreturl:FuzzRedact:5000 internal/configfile:FuzzParse:5000 \
   agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
   agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
   internal/gziptokens:FuzzConvert:20000 internal/rebuild:FuzzApply:2000 internal/rebuild:FuzzMake:500 internal/debbase:FuzzUnpack:2000 \

@@ -125,7 +125,7 @@ type survey struct {
 	expansion
 }
 
-// check checks Compose files and what they include. dir is the directory of their project.
+// check reads Compose files and what they include. dir is the directory of their project.
 func (s *survey) check(files []string, dir string, env map[string]string) error {
 	for _, file := range files {
 		if _, err := os.Stat(file); err != nil {

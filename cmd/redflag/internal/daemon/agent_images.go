@@ -75,7 +75,7 @@ containerd image store. Podman, with Skopeo and Buildah, needs a list of registr
 the mirror, and sends a request to the agent.
 
 With --credentials, private images come from the mesh too. Nodes get a token that reads one
-repository for a few minutes. A registry that issues no tokens needs --share-passwords.`,
+repository for a few minutes. A registry without such tokens needs --share-passwords.`,
 		Example: `  redflag agent images enable
   redflag agent images enable --podman --registry registry.example.org:5000
   redflag agent images enable --credentials /etc/redflag/docker/config.json
@@ -106,7 +106,7 @@ repository for a few minutes. A registry that issues no tokens needs --share-pas
 	f.add(cmd)
 	cmd.Flags().StringVar(&addr, "listen", images.DefaultAddress, "address at which engines reach the agent, on this machine only")
 	cmd.Flags().StringVar(&credentials, "credentials", "", "file from docker login or podman login; the agent uses it to pull private images for everybody on this machine")
-	cmd.Flags().BoolVar(&share, "share-passwords", false, "send nodes the password for registries that issue no tokens; use an account that can only read")
+	cmd.Flags().BoolVar(&share, "share-passwords", false, "send nodes the password for registries that issue no short-lived tokens; use an account that can only read")
 	cmd.Flags().StringSliceVar(&registries, "registry", nil, "additional registries, for engines that need a list; may be repeated")
 	return cmd
 }
