@@ -40,10 +40,10 @@ type conn struct {
 
 	bytes  [2]atomic.Int64 // read and written
 	writes atomic.Int64
+	inside atomic.Bool
 
 	// Meter.mu guards these.
 	purpose Purpose
-	inside  bool
 	closed  bool
 	booked  [2]int64
 }
@@ -51,18 +51,22 @@ type conn struct {
 // Read implements net.Conn.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.bytes[Down].Add(int64(n))
-	c.meter.passed(int64(n))
+	c.count(Down, n)
 	return n, err
 }
 
 // Write implements net.Conn.
 func (c *conn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	c.bytes[Up].Add(int64(n))
+	c.count(Up, n)
 	c.writes.Add(1)
-	c.meter.passed(int64(n))
 	return n, err
+}
+
+func (c *conn) count(way, bytes int) {
+	if c.bytes[way].Add(int64(bytes)); !c.inside.Load() {
+		c.meter.passed(int64(bytes))
+	}
 }
 
 // Close implements net.Conn.

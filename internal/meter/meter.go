@@ -33,7 +33,7 @@ type Meter struct {
 // New returns a Meter for the sockets of base, which may be nil. inside reports whether a host is reached
 // without the site's link.
 func New(base sockets.Network, inside func(remote net.Addr) bool) *Meter {
-	return &Meter{base: base, inside: inside, saveNow: make(chan struct{}, 1), open: map[ends]*conn{}, reading: api.LinkMeter{Epoch: rand.Uint32()}}
+	return &Meter{base: base, inside: inside, saveNow: make(chan struct{}, 1), open: map[ends]*conn{}, reading: api.LinkMeter{Epoch: rand.Uint32() | 1}}
 }
 
 // Read returns the counts up to now.
@@ -49,7 +49,7 @@ func (m *Meter) Read() api.LinkMeter {
 // collect books what a connection has carried since the last call. The caller holds mu.
 func (m *Meter) collect(c *conn) {
 	for way, bytes := range c.carried() {
-		if !c.inside {
+		if !c.inside.Load() {
 			m.reading.Bytes[c.purpose][way] += max(0, bytes-c.booked[way])
 		}
 		c.booked[way] = max(bytes, c.booked[way])
@@ -72,12 +72,18 @@ func (m *Meter) Got(size int64) {
 // SetRate records how fast downloads reach the site.
 func (m *Meter) SetRate(r api.Rate) { m.change(func() { m.reading.Rate = int64(r) }) }
 
-// Assign gives a new connection its purpose, once its handshake has shown that. inside says whether the
-// other end is in this site. of may be any layer of the connection.
-func (m *Meter) Assign(of net.Conn, p Purpose, inside bool) {
+// Assign gives a new connection its purpose, once its handshake has shown that. of may be any layer of it.
+func (m *Meter) Assign(of net.Conn, p Purpose) { m.with(of, func(c *conn) { c.purpose = p }) }
+
+// AssignPeer is Assign for a connection to another machine, whose address does not say whether it is in this site.
+func (m *Meter) AssignPeer(of net.Conn, p Purpose, inside bool) {
+	m.with(of, func(c *conn) { c.purpose = p; c.inside.Store(inside) })
+}
+
+func (m *Meter) with(of net.Conn, f func(*conn)) {
 	m.change(func() {
 		if c := m.open[endsOf(of)]; c != nil {
-			c.purpose, c.inside = p, inside
+			f(c)
 		}
 	})
 }
@@ -85,9 +91,8 @@ func (m *Meter) Assign(of net.Conn, p Purpose, inside bool) {
 // WithPurpose returns a context whose HTTP requests count for p, if they use a connection for downloads.
 func (m *Meter) WithPurpose(ctx context.Context, p Purpose) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-		m.change(func() {
-			c := m.open[endsOf(got.Conn)]
-			if c == nil || !c.purpose.IsDownload() {
+		m.with(got.Conn, func(c *conn) {
+			if !c.purpose.IsDownload() {
 				return
 			}
 			if got.Reused {

@@ -55,7 +55,7 @@ func (m *Meter) Keep(ctx context.Context, path string, failed func(error)) {
 			running, step = false, 0
 		}
 		now := m.Read()
-		if Counts(now.Bytes).Total()-total+now.Files-saved.Files <= step/2 { // the bytes have stayed in the site
+		if Counts(now.Bytes).Total()-total+now.Files-saved.Files <= step/2 { // the signal is from before the last save
 			continue
 		}
 		err := durable.WriteJSON(path, now)
