@@ -22,7 +22,7 @@ import (
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
 	{"internal/secreturl"},
-	{"api", "internal/backoff", "internal/gziptokens", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
+	{"api", "internal/backoff", "internal/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
 	{"internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
@@ -42,7 +42,7 @@ var layers = [][]string{
 // directory itself is above them.
 var rooms = map[string][][]string{
 	"agent": {
-		{"local"},
+		{"link", "local"},
 		{"loopback", "nodes", "packages/lists", "packages/patchset", "process", "service", "yield"},
 		{"holds", "identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
 		{"packages/rpm", "soak"},
@@ -69,7 +69,7 @@ var rooms = map[string][][]string{
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},
 		{"identity", "logs", "payloads", "presence"},
-		{"events", "mirror"},
+		{"events", "mirror", "sites"},
 		{"deltas", "images", "patching/advisories"},
 		{"patching/compliance", "patching/patches", "patching/patchsets"},
 		{"agents", "health", "members", "snapshots", "swarms"},

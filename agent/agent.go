@@ -4,22 +4,28 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/install"
+	"redflag/agent/link"
 	"redflag/agent/nodes"
 	"redflag/agent/poll"
 	"redflag/internal/backoff"
+	"redflag/internal/lan"
+	"redflag/internal/meter"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
 )
 
 // Agent runs on one machine of the mesh.
 type Agent struct {
-	cfg Config
-	log hclog.Logger
+	cfg   Config
+	log   hclog.Logger
+	meter *meter.Meter
 }
 
 // New checks the configuration. It does not touch the disk.
@@ -28,7 +34,7 @@ func New(cfg Config) (*Agent, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Agent{cfg: cfg, log: cfg.Logger}, nil
+	return &Agent{cfg: cfg, log: cfg.Logger, meter: meter.New(cfg.Sockets, new(lan.View).Inside)}, nil
 }
 
 // dataFormat is the format of the data directory, see durable.UseFormat.
@@ -44,6 +50,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return err
 	}
 	defer lock.Close()
+	defer a.keepMeter(ctx)()
 	for {
 		err := a.enrolAndWork(ctx)
 		if errors.Is(err, errWritable) {
@@ -57,6 +64,20 @@ func (a *Agent) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// keepMeter keeps the counts of the meter on the disk until stop is called, after the last connection.
+func (a *Agent) keepMeter(ctx context.Context) (stop func()) {
+	path, log := filepath.Join(a.cfg.DataDir, link.MeterFile), a.log
+	if err := a.meter.Load(path); err != nil {
+		log.Warn("the count of traffic begins again", telemetry.KeyError, err)
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var keeper sync.WaitGroup
+	keeper.Go(func() {
+		a.meter.Keep(ctx, path, func(err error) { log.Warn("count of traffic not saved", telemetry.KeyError, err) })
+	})
+	return func() { cancel(); keeper.Wait() }
 }
 
 // diskPause is the time between two attempts to start with a full or read-only disk.
@@ -89,7 +110,7 @@ func (a *Agent) newClient(creds *pki.Credentials, last nodes.LastPoll) *nodes.Cl
 		a.log.Warn("using only the nodes of the last poll", telemetry.KeyError, err)
 	}
 	list := nodes.NewList(creds.Identity().Region, addrs, last.Nodes)
-	list.Sockets = a.cfg.Sockets
+	list.Sockets = a.meter.Network(meter.Polls)
 	return nodes.NewClient(list, func(addr string) *tls.Config { return creds.PollingTLS(addr, pki.ALPNHTTP) }, a.log)
 }
 

@@ -8,6 +8,7 @@ import (
 	"redflag/agent/identity"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/meter"
 	"redflag/trust/pki"
 )
 
@@ -43,7 +44,7 @@ func (a *Agent) openIdentity(ctx context.Context) (*pki.Credentials, error) {
 func (a *Agent) identityConfig() identity.Config {
 	return identity.Config{
 		DataDir: a.cfg.DataDir, ID: a.cfg.ID, Region: a.cfg.Region, Labels: a.cfg.Labels,
-		Nodes: a.cfg.Nodes, Token: a.cfg.Token, RootFile: a.cfg.RootFile, Sockets: a.cfg.Sockets, Logger: a.log,
+		Nodes: a.cfg.Nodes, Token: a.cfg.Token, RootFile: a.cfg.RootFile, Sockets: a.meter.Network(meter.Polls), Logger: a.log,
 	}
 }
 

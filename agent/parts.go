@@ -15,6 +15,7 @@ import (
 	"redflag/agent/images"
 	"redflag/agent/inventory"
 	"redflag/agent/journal"
+	"redflag/agent/link"
 	"redflag/agent/loopback"
 	"redflag/agent/mirror"
 	"redflag/agent/nodes"
@@ -23,6 +24,8 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/lan"
+	"redflag/internal/meter"
 	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
@@ -69,13 +72,13 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 	if err != nil {
 		return cfg, err
 	}
-	member.Sockets = a.cfg.Sockets
+	member.Sockets = a.meter.Network(meter.Polls)
 	last, err := nodes.LoadLastPoll(a.cfg.DataDir)
 	if err != nil {
 		a.log.Warn("reading the last poll failed", telemetry.KeyError, err)
 	}
 	limits := swarm.NewLimits(swarm.LimitsConfig{
-		Download: a.cfg.DownloadLimit, Upload: a.cfg.UploadLimit, Debug: a.cfg.Debug, Logger: a.cfg.Logger,
+		Download: a.cfg.DownloadLimit, Upload: a.cfg.UploadLimit, Debug: a.cfg.Debug, Meter: a.meter, Logger: a.cfg.Logger,
 	})
 	limits.Apply(last.Settings)
 	client := a.newClient(creds, last)
@@ -120,9 +123,17 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
 	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, pollCfg.Clock.Now)
-	var poller *poll.Poller // nil while the swarm resumes: the first poll follows that anyway
-	metered := func() bool { m := machine.LinkMetered(ctx); return m != nil && *m }
-	peers := swarm.New(swarm.Config{
+	var (
+		poller *poll.Poller
+		peers  *swarm.Swarm
+	)
+	pollCfg.Requests = poll.NewRequests()
+	pollCfg.Link = link.Open(link.Config{
+		DataDir: a.cfg.DataDir, ID: id.ID, Meter: a.meter, Router: lan.DefaultRouter, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
+		Addrs: func() []string { return peers.Addrs(ctx) }, OnMove: func() { peers.Moved() }, OnRoom: func() { poller.Executor.Wake() },
+	})
+	metered := func() bool { m := machine.LinkMetered(ctx); return m != nil && *m || pollCfg.Link.Limited() }
+	peers = swarm.New(swarm.Config{
 		DataDir: a.cfg.DataDir, Addr: a.cfg.SwarmAddr, Credentials: creds, Limits: limits, Nodes: client,
 		Logger: a.log.Named("swarm"), OnIncident: member.AddIncident,
 		DiskFree: func() (int64, bool) { free, _, err := durable.DiskSpace(a.cfg.DataDir); return free, err == nil },
@@ -132,12 +143,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 			return append(installed, spare...), errors.Join(err, errInstalled)
 		},
 		Metadata: targets.Stored, Sockets: a.cfg.Sockets,
-		OnListen: func() {
-			if poller != nil {
-				poller.RequestPoll()
-			}
-		},
-		Metered: metered,
+		OnListen: pollCfg.Requests.Poll, Metered: metered, Limited: pollCfg.Link.Limited, Meter: a.meter,
 	})
 	p.onClose(func() { _ = peers.Close() })
 	targets.Neighbours = peers.MetadataSources
@@ -148,7 +154,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	rebuilt := execute.NewRebuilt(store)
 	contents, err := mirror.Open(ctx, mirror.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Sockets: a.cfg.Sockets, Logger: a.log,
-		Memory: machine.FreeMemory, Metered: metered, Payloads: rebuilt,
+		Memory: machine.FreeMemory, Metered: metered, Payloads: rebuilt, Meter: a.meter, Link: pollCfg.Link,
 		Free: func() int64 {
 			free, total, err := durable.DiskSpace(a.cfg.DataDir)
 			if err != nil {
@@ -195,15 +201,16 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{
 		Journal: commands, Versions: store, Payloads: peers, Images: engines, Mirror: contents, Rebuilt: rebuilt, Logger: a.log,
-		Targets: targets,
-		Host:    host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
+		Targets: targets, Link: pollCfg.Link, Meter: a.meter,
+		Host: host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
 		Settings: limits.Settings, Holds: held, StopFetches: contents.StopUnwanted, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,
 	})
 
+	contents.ServeCommands(poller.Executor)
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}
 	p.loops = append(p.loops,
-		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks,
+		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
 		client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
 		func(ctx context.Context) error { return limits.RunYield(ctx, client) },

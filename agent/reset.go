@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"redflag/agent/link"
 	"redflag/agent/nodes"
 )
 
@@ -20,7 +21,7 @@ func ResetIdentity(dataDir string) error {
 	defer lock.Close()
 	// The identity goes last: after an interruption the command can be repeated.
 	var errs []error
-	for _, name := range []string{"journal.db", nodes.FileLastPoll, nodes.FileLastPollOld, nodes.FileUnlisted, "clock.json", "trust", "identity"} {
+	for _, name := range []string{"journal.db", nodes.FileLastPoll, nodes.FileLastPollOld, nodes.FileUnlisted, link.File, link.MeterFile, "clock.json", "trust", "identity"} {
 		if err := os.RemoveAll(filepath.Join(dataDir, name)); err != nil {
 			errs = append(errs, fmt.Errorf("reset identity: %w", err))
 		}

@@ -65,7 +65,7 @@ type Config struct {
 	// "Name: value" per line. Only its owner may have permission to read it. OTLPCA is a
 	// PEM file with the CAs of the collector, instead of those of the system.
 	OTLPHeaders, OTLPCA string
-	// Clock returns the time for health checks, time.Now by default.
+	// Clock returns the time for health checks and bills, time.Now by default.
 	Clock func() time.Time
 	// Speedup divides the pauses between the rounds of background tasks, such as the health
 	// checks, so that tests need not wait for them. It changes no timeout. 0 counts as 1.

@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/internal/meter"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/agents"
@@ -37,6 +38,7 @@ import (
 	"redflag/node/replica"
 	"redflag/node/rollouts"
 	"redflag/node/settings"
+	"redflag/node/sites"
 	"redflag/node/snapshots"
 	"redflag/node/swarms"
 	"redflag/node/web"
@@ -59,7 +61,7 @@ const (
 // all other parts communicate through it.
 func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *identity.Bootstrap) (err error) {
 	n.port = mesh.New(meshLn, n.identity.Credentials(), n.log.Named("mesh"))
-	n.port.Sockets = n.cfg.Sockets
+	n.port.Sockets = n.meter.Network(meter.Cluster)
 	n.http = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return n.port.Dial(ctx, addr, pki.ALPNHTTP)
@@ -214,6 +216,9 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Gossip: g, HTTP: n.http, FirstNodes: n.identity.FirstNodes, Audit: n.audit, Logger: n.log,
 	})
 	n.presence = presence.New(n.replica, n.nodes, n.log)
+	n.sites = sites.New(sites.Config{
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Meter: n.meter, Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
+	})
 	n.gate = access.NewGate(access.Config{
 		Replica: n.replica, Web: n.web, Audit: n.audit, SealingKey: n.sealingKey, Guesses: guesses, Logger: n.log,
 	})
@@ -225,10 +230,11 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,
-		Upload: n.upload, Download: n.download, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
+		OnDemand: func() bool { return n.cfg.NonVoter && n.sites.Limited() },
+		Upload:   n.upload, Download: n.download, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
 	})
 	n.mirror = mirror.New(mirror.Config{
-		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker,
+		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker, Meter: n.meter,
 		Dial:   func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
 		Upload: n.upload, Download: n.download, Logger: n.log,
 	})
@@ -236,12 +242,13 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.mirror.Pin(n.images.Pinned)
 	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{
-		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Upload: n.upload, Download: n.download, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Sites: n.sites,
+		Upload: n.upload, Download: n.download, Logger: n.log,
 	})
 	n.agents = agents.New(agents.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Logger: n.log})
 	n.polls = polls.New(polls.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Members: n.members, Metadata: n.metadata, Payloads: n.payloads, Swarms: n.swarms,
-		Gate: n.gate, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
+		Sites: n.sites, Gate: n.gate, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
 	})
 	n.port.AnswerSealed(n.polls.Sealed)
 	n.rollouts = rollouts.New(rollouts.Config{
@@ -261,7 +268,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		},
 		Logger: n.log,
 	})
-	n.events.Own = n.health.Findings
+	n.events.Own, n.events.Allowances = n.health.Findings, n.sites.Findings
 	n.settings, n.snapshots = settings.New(n.replica, n.log), snapshots.New(n.replica, n.audit)
 	n.leader = leader.New(leader.Config{
 		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Events: n.events, Logger: n.log,
@@ -283,6 +290,7 @@ func (n *Node) openSwarm() error {
 		Self:     p2p.Peer{ID: n.cfg.ID, Region: n.cfg.Region, Node: true},
 		Listener: n.port.Listener(pki.ALPNSwarm), Dial: n.port.Dialer(pki.ALPNSwarm), Identify: identify,
 		Logger: n.log, Serves: n.swarms.ServesPeer,
+		Connected: func(c net.Conn, _ p2p.Peer, infoHash string) { n.meter.Assign(c, n.mirror.PurposeOf(infoHash)) },
 		Banned: func(peerID string) {
 			n.audit.Self("refused: peer", "peer "+peerID+" is banned because it sent corrupt data")
 		},
@@ -319,7 +327,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	for _, part := range []func(context.Context) error{
 		n.followSettings, n.sweep,
 		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run, n.deltas.Run,
-		n.copier.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
+		n.copier.Run, n.sites.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
 		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },
 		n.health.Run, n.rollouts.KeepHistory,

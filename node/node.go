@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,10 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/lan"
+	"redflag/internal/meter"
 	"redflag/internal/sockets"
+	"redflag/internal/telemetry"
 	"redflag/internal/telemetry/otlp"
 	"redflag/node/access"
 	"redflag/node/agents"
@@ -41,6 +45,7 @@ import (
 	"redflag/node/replica"
 	"redflag/node/rollouts"
 	"redflag/node/settings"
+	"redflag/node/sites"
 	"redflag/node/snapshots"
 	"redflag/node/swarms"
 	"redflag/node/web"
@@ -63,6 +68,7 @@ type Node struct {
 	upload, download *ratelimit.Bucket // this node's caps
 	tracker          *tracker.Tracker  // lists the agents of each swarm
 
+	meter    *meter.Meter
 	identity *identity.Identity
 	port     *mesh.Port
 	http     *http.Client // for the mesh ports of other nodes
@@ -82,6 +88,7 @@ type Node struct {
 	images    *images.Keeper
 	patches   *patches.Patches
 	patchsets *patchsets.PatchSets
+	sites     *sites.Sites
 	swarms    *swarms.Tracker
 	agents    *agents.Agents
 	polls     *polls.Polls
@@ -106,7 +113,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, startedAt: time.Now().UTC(), metrics: metrics.New(), tracker: tracker.New(),
-		upload: ratelimit.NewBucket(api.Unlimited), download: ratelimit.NewBucket(api.Unlimited),
+		upload: ratelimit.NewBucket(api.Unlimited), download: ratelimit.NewBucket(api.Unlimited), meter: meter.New(cfg.Sockets, new(lan.View).Inside),
 	}
 	n.web = web.NewServer(cfg.ID, n.log, n.metrics.Observe)
 	if err := n.openExport(); err != nil {
@@ -131,6 +138,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := durable.UseFormat(n.cfg.DataDir, "data directory", replica.DataFormat); err != nil {
 		return err
 	}
+	if err := n.meter.Load(filepath.Join(n.cfg.DataDir, sites.MeterFile)); err != nil {
+		n.log.Warn("the count of traffic begins again", telemetry.KeyError, err)
+	}
 	meshLn, apiLn, err := n.listen(ctx)
 	if err != nil {
 		return err
@@ -139,7 +149,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer apiLn.Close()
 	n.identity = identity.New(identity.Config{
 		Self: n.self, MeshListen: meshLn.Addr().String(), APIURL: n.apiURL, APIHasOwnCA: n.cfg.apiHasOwnCA(),
-		NonVoter: n.cfg.NonVoter, RaftTimeout: n.cfg.RaftTimeout, Join: n.cfg.Join, JoinToken: n.cfg.JoinToken, Sockets: n.cfg.Sockets, Logger: n.log,
+		NonVoter: n.cfg.NonVoter, RaftTimeout: n.cfg.RaftTimeout, Join: n.cfg.Join, JoinToken: n.cfg.JoinToken, Sockets: n.meter.Network(meter.Cluster), Logger: n.log,
 	})
 	bootstrap, err := n.identity.Ensure(ctx)
 	if err != nil {
@@ -155,7 +165,7 @@ func portError(name, flag string, err error) error {
 
 func (n *Node) listen(ctx context.Context) (meshLn, apiLn net.Listener, err error) {
 	lc := net.ListenConfig{KeepAlive: -1} // the mesh port turns it on for the protocols that need it
-	if meshLn, err = sockets.Listen(ctx, n.cfg.Sockets, &lc, "tcp", n.bind(ctx, n.cfg.MeshListen)); err != nil {
+	if meshLn, err = sockets.Listen(ctx, n.meter.Network(meter.Cluster), &lc, "tcp", n.bind(ctx, n.cfg.MeshListen)); err != nil {
 		return nil, nil, portError("mesh", "--mesh-listen", err)
 	}
 	lc = net.ListenConfig{}

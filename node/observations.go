@@ -50,7 +50,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
-	if err := n.inventory.Load(ctx); err != nil {
+	if err := errors.Join(n.inventory.Load(ctx), n.sites.Open(ctx, store)); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
 	return store, nil
@@ -72,7 +72,7 @@ func (n *Node) expireObservations(ctx context.Context) error {
 	for wait := time.Hour; backoff.Sleep(ctx, wait); wait = 24 * time.Hour {
 		now := n.replica.State().LastTick() // so that a node that is cut off, or whose clock jumps, deletes nothing more
 		n.deltas.Expire()
-		err := errors.Join(n.inventory.Expire(ctx, now), n.changelogs.Advisories.Expire(ctx, now), n.compliance.Expire(ctx, now))
+		err := errors.Join(n.inventory.Expire(ctx, now), n.changelogs.Advisories.Expire(ctx, now), n.compliance.Expire(ctx, now), n.sites.Expire(ctx, now))
 		if err != nil && ctx.Err() == nil {
 			n.log.Warn("old observations not deleted", telemetry.KeyError, err)
 		}

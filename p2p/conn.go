@@ -128,6 +128,9 @@ func (c *conn) checkHandshake() error {
 		return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errWrongID)
 	}
 	hash := metainfo.Hash(c.handshake[infoHashOffset : infoHashOffset+len(metainfo.Hash{})])
+	if connected := c.swarm.cfg.Connected; connected != nil {
+		connected(c.Conn, c.peer, hash.HexString())
+	}
 	if !c.swarm.serves(c.peer, hash) {
 		return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errNoAccess)
 	}
@@ -227,7 +230,7 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		return nil, errSelf
 	}
 	near, known := s.registry.SameSite(peer.ID)
-	if !known {
+	if !known || near && !s.registry.ListedAt(peer.ID, nc.RemoteAddr()) { // a neighbour may have moved since
 		near = peers.SameSite(nc.LocalAddr(), nc.RemoteAddr())
 	}
 	peer.Near = near && !s.cfg.Self.Node && !peer.Node

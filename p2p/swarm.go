@@ -51,6 +51,8 @@ type Config struct {
 	// SiteUpload and SiteDownload replace them on connections between agents of
 	// one site: as the tracker says, or else of the same /24 or /64.
 	SiteUpload, SiteDownload *ratelimit.Bucket
+	// Connected, if not nil, is called when a peer has named the payload of a connection. It must not block.
+	Connected func(c net.Conn, peer peers.Peer, infoHash string)
 	// Corrupt, if not nil, is called when a piece failed its hash, with the peers
 	// that had sent a part of it. It must not block.
 	Corrupt func(infoHash string, piece int, senders []string)

@@ -21,9 +21,11 @@ import (
 	"redflag/agent/holds"
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/link"
 	"redflag/agent/packages"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/trust"
 )
 
@@ -57,6 +59,9 @@ type Payloads interface {
 	// MakeRoom removes complete payloads other than keep, which are only there for peers,
 	// unless the disk has this many bytes free.
 	MakeRoom(free int64, keep ...string) error
+	// Stored returns how many bytes of a payload are here. InSite reports whether a neighbour has all of it.
+	Stored(infoHash string) int64
+	InSite(ctx context.Context, infoHash string) bool
 	Open(infoHash string) (io.ReadSeekCloser, error)
 	Remove(infoHash string) error
 	// Retain removes complete payloads that keep does not list, and partial ones that
@@ -75,6 +80,8 @@ type Executor struct {
 	images      Images
 	mirror      Mirror
 	rebuilt     *Rebuilt
+	link        *link.Link
+	meter       *meter.Meter
 	savings     savings
 	holds       *holds.Watch
 	log         hclog.Logger
@@ -108,7 +115,7 @@ type Executor struct {
 	unreachable bool          // the last poll has failed
 }
 
-// Config holds what an executor needs. Only Mirror, Rebuilt, Host and Settings are optional.
+// Config holds what an executor needs. Only Mirror, Rebuilt, Link, Meter, Host and Settings are optional.
 type Config struct {
 	Journal  *journal.Journal
 	Versions *versions.Store
@@ -117,6 +124,8 @@ type Config struct {
 	Images   Images
 	Mirror   Mirror
 	Rebuilt  *Rebuilt
+	Link     *link.Link
+	Meter    *meter.Meter
 	Logger   hclog.Logger
 	// Host describes this machine to the installers.
 	Host install.Host
@@ -160,7 +169,7 @@ func New(cfg Config) *Executor {
 		cfg.Mirror = noMirror{}
 	}
 	return &Executor{
-		mirror: cfg.Mirror, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
+		mirror: cfg.Mirror, link: cfg.Link, meter: cfg.Meter, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,

@@ -109,7 +109,9 @@ func (s *shelf) Fetch(ctx context.Context, t trust.Target, progress func(api.Tra
 	return api.Transfer{FromPeers: t.Length, Total: t.Length, Done: t.Length}, nil
 }
 
-func (s *shelf) MakeRoom(int64, ...string) error { return nil }
+func (s *shelf) Stored(string) int64                 { return 0 }
+func (s *shelf) InSite(context.Context, string) bool { return false }
+func (s *shelf) MakeRoom(int64, ...string) error     { return nil }
 
 func (s *shelf) Open(infoHash string) (io.ReadSeekCloser, error) {
 	if s.readError != nil {

@@ -28,6 +28,9 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 	if err != nil {
 		return record, err
 	}
+	if x := t.Transfer; x.FromPeers+x.FromNodes+x.FromFallback > 0 {
+		e.meter.Got(target.Length)
+	}
 	t.Fetched = &journal.Fetched{Target: target, Record: record}
 	return record, e.journal.Save(t.Entry)
 }
@@ -132,6 +135,11 @@ func (e *Executor) download(ctx context.Context, t *task, target trust.Target) e
 		return err
 	}
 	defer done()
+	ticket, err := e.payFor(ctx, t, target)
+	if err != nil {
+		return err
+	}
+	defer ticket.End()
 	if err := e.makeRoom(t, target, 0); err != nil {
 		return err
 	}

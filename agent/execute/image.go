@@ -11,6 +11,8 @@ type Images interface {
 	// Prefetch gets all parts of an image that this machine can run. It calls progress after
 	// each part.
 	Prefetch(ctx context.Context, manifest api.ImageObject, progress func(api.Transfer)) error
+	// Afford returns an error if pinned images do not fit into the site's allowance.
+	Afford(ctx context.Context, pinned []string) error
 }
 
 // prefetchImage gets an image, so that the engine's pull is local later.

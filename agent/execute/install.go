@@ -105,7 +105,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseInstalling)
 	r := t.Install.New
 	job := &install.Job{
-		Progress: *t.Install, Log: t.log,
+		Progress: *t.Install, Log: t.log, Afford: e.affordPackages,
 		Fill: func(w io.Writer) error { return e.copyPayload(w, &r) },
 		Save: func(p *install.Progress) error {
 			progress, before := *p, t.Install
@@ -171,7 +171,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 // the change has to wait, and otherwise stage again only if another command has changed the machine meanwhile.
 func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error {
 	how := job.New.Install
-	e.update(func() { t.payload = how.Kind() })
+	e.update(func() { t.payload, t.pulls = how.Kind(), how != nil && len(how.Images) > 0 })
 	job.Begin = func() error {
 		if t.terms.FetchAhead && t.Prefetched && job.Skipped > t.Skipped {
 			return api.Failf(api.ErrorNetwork, "a package source does not answer that did when the packages were fetched")
@@ -186,6 +186,11 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		return e.engine.Run(ctx, job)
 	}
 	t.lacksParts = !t.Prefetched && how != nil && (how.Kind() == api.InstallPatches || len(how.Images) > 0)
+	if t.lacksParts && len(how.Images) > 0 {
+		if err := e.affordImages(ctx, t, how.Images); err != nil {
+			return err
+		}
+	}
 	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
 		err := e.stageAhead(ctx, t, job.Progress)
 		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // else the change repairs, and fetches then
@@ -206,7 +211,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 func (e *Executor) stageAhead(ctx context.Context, t *task, p install.Progress) error {
 	e.setPhase(t, api.PhaseDownloading)
 	return e.withLink(ctx, t, func() error {
-		job := &install.Job{Progress: p, Log: t.log, Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }}
+		job := &install.Job{Progress: p, Log: t.log, Afford: e.affordPackages, Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }}
 		err := e.engine.Prefetch(ctx, job)
 		t.Skipped = job.Skipped
 		return err

@@ -6,7 +6,9 @@ import (
 	"io"
 	"sync"
 
+	"redflag/agent/mirror"
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/internal/rebuild"
 )
 
@@ -18,6 +20,8 @@ type Mirror interface {
 	Alone(ctx context.Context, needs rebuild.Needs, f func() error) error
 	// Borrow passes a payload that a neighbour has rebuilt to take.
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
+	// Afford returns an error if files do not fit into the site's allowance.
+	Afford(context.Context, meter.Purpose, []mirror.Needed) error
 	// Savings returns what deltas have saved since the start.
 	Savings() api.Transfer
 }
@@ -27,6 +31,7 @@ type noMirror struct{}
 
 func (noMirror) Pays(int64, int64, bool) error                                  { return nil }
 func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error { return f() }
+func (noMirror) Afford(context.Context, meter.Purpose, []mirror.Needed) error   { return nil }
 func (noMirror) Savings() api.Transfer                                          { return api.Transfer{} }
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported

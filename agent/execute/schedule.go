@@ -69,7 +69,7 @@ func (e *Executor) runRoutine(ctx context.Context) {
 // refreshPause returns the least time between two refreshes of package lists without a command. On a metered
 // link it is as long as the lists allow.
 func (e *Executor) refreshPause(ctx context.Context) time.Duration {
-	if metered := e.system.LinkMetered(ctx); metered != nil && *metered {
+	if metered := e.system.LinkMetered(ctx); metered != nil && *metered || e.link.Limited() {
 		return api.EvidenceLife - 2*24*time.Hour
 	}
 	return packages.RefreshPause

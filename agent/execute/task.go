@@ -12,6 +12,7 @@ import (
 
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/link"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
@@ -38,6 +39,8 @@ type task struct {
 	hookPause    backoff.Backoff // between two calls of hooks that put the change off
 	fullPause    backoff.Backoff // between two attempts on a full disk
 	fullSince    time.Time
+	ticket       *link.Ticket // waits for the allowance
+	ticketEnds   time.Time
 
 	// Executor.mu guards these.
 	progress     api.Progress
@@ -45,6 +48,9 @@ type task struct {
 	needs        need                    // what the last attempt has lacked
 	pause        context.CancelCauseFunc // ends the running attempt
 	payload      api.InstallType         // empty until the command has one
+	pulls        bool                    // its version has container images
+	held         *link.HeldError         // why the last attempt has ended, until there is a ticket
+	overdrawn    bool                    // a download has not waited for the allowance
 	running      bool                    // an attempt is running, and owns the files of the artifact
 	fetching     bool                    // the attempt uses the link
 	changing     bool                    // the attempt has the machine to itself
@@ -151,6 +157,7 @@ func (e *Executor) release(t *task) {
 
 // work makes attempts until one has a result.
 func (e *Executor) work(t *task) error {
+	defer t.endTicket()
 	for {
 		if err := e.await(t); err != nil {
 			return err
@@ -248,6 +255,10 @@ func (e *Executor) finish(t *task, err error) error {
 	e.update(func() {
 		t.irreversible = true // it is too late to cancel
 		t.Log.Steps, e.failedAt = t.steps.stop(), time.Time{}
+		if t.overdrawn {
+			t.log.Warn("download went beyond the site's allowance")
+			t.Log.Stdout += beyondAllowance
+		}
 		if state.Failed() {
 			e.failedAt = time.Now()
 		}

@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -52,7 +53,7 @@ type need int
 
 const (
 	needsNothing need = iota
-	needsLink         // fetchGate is closed
+	needsLink         // fetchGate or allowanceGate is closed
 	needsChange       // changeGate is closed, another command has the machine, or no node has agreed
 	needsStill        // the machine is changing, so a scan would be wrong
 	needsNode         // the attempt has failed while no node could be reached
@@ -147,7 +148,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	case t.rest != nil && time.Now().Before(t.rest.until):
 		w = t.rest
 	case needs == needsLink:
-		w = e.fetchGate(t)
+		w = cmp.Or(e.allowanceGate(t), e.fetchGate(t))
 	case needs == needsChange:
 		if w = e.changeGate(t); w == nil && t.cmd.Kind == api.KindReboot {
 			w = e.behindChanges(t)
@@ -175,7 +176,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 		return w
 	}
 	t.running, t.changing = true, needs == needsChange || t.irreversible
-	t.needs, t.progress.Waiting = needsNothing, ""
+	t.needs, t.held, t.progress.Waiting = needsNothing, nil, ""
 	return nil
 }
 

@@ -76,6 +76,14 @@ func (h *Handler) IsBase(sha256 string) bool {
 
 // withBase returns a context in which the mirror may rebuild a layer from the one that it replaces.
 func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Context {
+	if base, _ := h.baseOf(o); base != nil { // if it is not here, the mirror counts why it fetches the whole layer
+		return mirror.WithBase(ctx, *base)
+	}
+	return ctx
+}
+
+// baseOf returns the layer that o replaces, or nil, and whether the mirror has it.
+func (h *Handler) baseOf(o api.ImageObject) (_ *api.Content, here bool) {
 	var missing *api.Content
 	images := h.memory.images(o)
 	for _, image := range images {
@@ -85,14 +93,11 @@ func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Conte
 		}
 		for _, earlier := range images {
 			if base, ok := registry.BaseOf(image, i, earlier); ok && h.cfg.Mirror.Has(base) {
-				return mirror.WithBase(ctx, base)
+				return &base, true
 			} else if ok {
 				missing = &base
 			}
 		}
 	}
-	if missing != nil { // the mirror counts why it fetches the whole layer
-		return mirror.WithBase(ctx, *missing)
-	}
-	return ctx
+	return missing, false
 }

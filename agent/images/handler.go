@@ -17,6 +17,7 @@ import (
 
 	"redflag/agent/mirror"
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 )
@@ -41,6 +42,7 @@ type Mesh interface {
 	Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error)
 	Has(c api.Content) bool
 	Add(ctx context.Context, c api.Content, from io.Reader) error
+	Afford(context.Context, meter.Purpose, []mirror.Needed) error
 	Quota() int64 // in bytes
 }
 

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
 )
 
 const (
@@ -135,6 +137,9 @@ func (b *object) start() {
 
 // use continues with the object that the mesh has provided, or with its registry.
 func (b *object) use(got opened) error {
+	if errors.Is(got.err, contentstore.ErrHeld) && !backoff.Sleep(b.ctx, keepAlive) { // a command that has to wait ends its pull
+		return got.err
+	}
 	if got.err != nil {
 		telemetry.For(b.ctx, b.h.log).Info("fetching from the registry, because the mesh fails", "object", b.object.URL(), telemetry.KeyError, got.err)
 		b.source = b.remote()

@@ -24,6 +24,9 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 	if quota := h.cfg.Mirror.Quota(); size > quota {
 		return api.Failf(api.ErrorDisk, "image %s needs %s, but the mirror of this machine is limited to %s; raise the setting %s", image.URL(), api.Bytes(size), api.Bytes(quota), api.SettingAgentMirror)
 	}
+	if err := h.afford(ctx, blobs); err != nil {
+		return err
+	}
 	done := api.Transfer{Total: size}
 	for _, b := range blobs {
 		if err := h.fetch(h.authorized(ctx, image), b); err != nil { // authorize each blob: a token lasts only minutes
@@ -92,7 +95,7 @@ func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 		h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
 		return file.Close()
 	}
-	if errors.Is(err, contentstore.ErrNoRoom) || ctx.Err() != nil || b.Object.SHA256() == "" {
+	if errors.Is(err, contentstore.ErrNoRoom) || errors.Is(err, contentstore.ErrHeld) || ctx.Err() != nil || b.Object.SHA256() == "" {
 		return err
 	}
 	telemetry.For(ctx, h.log).Info("fetching from the registry, because the mesh fails", "object", b.Object.URL(), telemetry.KeyError, err)

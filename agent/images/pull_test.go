@@ -22,7 +22,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/mirror"
 	"redflag/api"
+	"redflag/internal/meter"
 )
 
 // alone is the mirror of a machine that reaches no node.
@@ -33,6 +35,8 @@ var errNoNode = errors.New("no node responds")
 type file struct{ *bytes.Reader }
 
 func (file) Close() error { return nil }
+
+func (*alone) Afford(context.Context, meter.Purpose, []mirror.Needed) error { return nil }
 
 func (*alone) Quota() int64 { return 100_000 }
 

@@ -10,6 +10,7 @@ import (
 
 	"redflag/agent/install/setup"
 	"redflag/agent/install/slots"
+	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
@@ -106,6 +107,8 @@ type Job struct {
 	// true in a rollback, which ignores the result. Otherwise a StayUpError skips the restart, and any other error ends Run:
 	// the next Run continues here.
 	BeforeRestart func(ctx context.Context, undo bool) error
+	// Afford is called before a patch set fetches its packages; it may be nil.
+	Afford patchset.Afford
 	// Watch is called with each stage; it may be nil.
 	Watch func(Stage)
 	Log   hclog.Logger

@@ -157,6 +157,11 @@ func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress 
 	})
 }
 
+// IsHeld reports whether an error of Get forbids the caller to fetch the file from its origin.
+func IsHeld(err error) bool {
+	return err != nil && strings.Contains(err.Error(), contentstore.ErrHeld.Error()) // the agent sends the error as text
+}
+
 // save writes exactly size bytes to a file that replaces the one at path once it is complete. It
 // follows no links, and needs only the rights of the directory's owner.
 func save(path string, from io.Reader, size int64, progress func(done int64)) error {

@@ -18,6 +18,7 @@ import (
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
 	"redflag/internal/durable"
+	"redflag/internal/meter"
 	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
@@ -73,6 +74,11 @@ type base struct {
 type hint struct {
 	base   *base // nil for none
 	secret bool  // neither neighbours nor other regions must be asked
+	delta  bool  // the content is a delta; it is secret if that leads to a layer
+}
+
+func (h hint) purpose(c api.Content) meter.Purpose {
+	return meter.OfContent(h.secret || c.Restricted())
 }
 
 type hintKey struct{}
@@ -98,6 +104,8 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 	switch {
 	case mode == api.DeltasNever:
 		return errOff
+	case m.cfg.Link.Terms().NodeInside: // the node would fetch the whole file before anybody has paid for it
+		return errFastLink
 	case mode != api.DeltasAlways && !m.cfg.Metered() && float64(saving) < float64(m.cfg.Limits.Speed())/8*perMB.Seconds()*float64(size)/1e6:
 		return errFastLink
 	case !program:
@@ -210,7 +218,7 @@ func (m *Mirror) canApply(c api.Content, a deltaproto.Answer, saving int64) erro
 // not hear of a delta to a layer.
 func (m *Mirror) fetchDelta(ctx context.Context, delta api.Content, secret bool) error {
 	for {
-		state, err := m.fetches.Obtain(context.WithValue(ctx, hintKey{}, hint{secret: secret}), delta, time.Minute)
+		state, err := m.fetches.Obtain(context.WithValue(ctx, hintKey{}, hint{secret: secret, delta: true}), delta, time.Minute)
 		if ctx.Err() != nil {
 			m.fetches.StopUnwanted()
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/p2p/contentstore"
 )
 
@@ -17,7 +18,7 @@ const imageWait = silence + 200*time.Millisecond
 // Image describes an object of a container registry, as a node of the region sees it. It
 // returns an error with CodeNotFound if the registry does not give the object to everybody.
 func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
-	ctx, cancel := context.WithTimeout(ctx, imageWait)
+	ctx, cancel := context.WithTimeout(m.cfg.Meter.WithPurpose(ctx, meter.Images), imageWait)
 	defer cancel()
 	err = m.errNoNode()
 	for _, addr := range m.usableNodes() {

@@ -13,10 +13,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/link"
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/meter"
 	"redflag/internal/registry"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
@@ -61,6 +63,8 @@ type Config struct {
 	Payloads Payloads
 	Logger   hclog.Logger
 	Sockets  sockets.Network // optional
+	Meter    *meter.Meter    // optional
+	Link     *link.Link      // optional
 }
 
 // Mirror gets contents and keeps them for the peers of this machine. It is safe for
@@ -71,10 +75,11 @@ type Mirror struct {
 	http *http.Client
 
 	neighbours *http.Client
-	fromNodes  sync.Map // SHA-256 of each file that is being fetched from a node
+	fromNodes  sync.Map // the meter.Purpose of each file that is being fetched from a node, by SHA-256
 	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
 
 	rebuilding chan struct{} // held while a file is rebuilt
+	commands   atomic.Pointer[Commands]
 	isBase     atomic.Pointer[func(sha256 string) bool]
 
 	store   *contentstore.Store
@@ -107,7 +112,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	for _, item := range m.store.Items() {
 		kept = append(kept, item.SHA256)
 	}
-	cfg.Swarm.Spare(func(infoHash string) bool { _, ok := m.store.Shared(infoHash); return ok })
+	cfg.Swarm.Spare(m.purposeOf)
 	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: m.store, Fetch: m.fetch, Logger: m.log})
 	cfg.Swarm.ServeContent((&lending{Mirror: m, describe: m.Image}).handler())
 	if err := cfg.Swarm.Resume(ctx, kept); err != nil {
@@ -132,14 +137,32 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		return "", err
 	}
 	defer release()
+	ctx = m.cfg.Meter.WithPurpose(ctx, h.purpose(c))
 	if !h.secret {
-		if from, ok := m.inSite(ctx, c, h.base, p); ok {
-			return from, nil
-		}
+		from, err = m.inSite(ctx, c, h.base, p)
 	}
-	m.fromNodes.Store(c.SHA256, true)
-	defer m.fromNodes.Delete(c.SHA256)
-	return m.fromNode(ctx, c, h.secret, p)
+	if from == "" && err == nil {
+		err = m.paid(ctx, c, h, func(ctx context.Context) (err error) {
+			m.fromNodes.Store(c.SHA256, h.purpose(c))
+			defer m.fromNodes.Delete(c.SHA256)
+			from, err = m.fromNode(ctx, c, h.secret, p)
+			return err
+		})
+	}
+	if err == nil && !h.delta {
+		m.cfg.Meter.Got(c.Size)
+	}
+	return from, err
+}
+
+// purposeOf returns what the swarm with an info hash carries.
+func (m *Mirror) purposeOf(infoHash string) meter.Purpose {
+	item, ok := m.store.Shared(infoHash)
+	if !ok {
+		return meter.Payloads
+	}
+	fetched, _ := m.fromNodes.Load(item.SHA256)
+	return meter.OfContent(item.Restricted || fetched == meter.Images)
 }
 
 // fromNode gets content from a node of the region, or with its help from the swarm.

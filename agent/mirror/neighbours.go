@@ -45,20 +45,20 @@ type survey struct {
 	offering, answering []string
 }
 
-// fromNeighbour gets small content from the neighbour that has it, or else from its keeper. ok is false if this
+// fromNeighbour gets small content from the neighbour that has it, or else from its keeper. id is "" if this
 // machine has to fetch it.
-func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, s survey, p *contentstore.Progress) (id string, ok bool) {
+func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, s survey, p *contentstore.Progress) (id string) {
 	id = cmp.Or(s.holder, plan.Keeper(c.SHA256, append(s.answering, m.cfg.ID)))
 	if c.Size > api.SmallContent || id == m.cfg.ID {
-		return "", false
+		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, lendTime)
 	defer cancel()
 	if _, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(s.addrs[id]), Patience: patience}, c, p); err != nil {
-		return "", false
+		return ""
 	}
 	m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-	return id, true
+	return id
 }
 
 func (m *Mirror) neighbour(addr string) *api.Client {

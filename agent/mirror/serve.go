@@ -92,7 +92,7 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 		// The agent watches the progress itself, and ends a fetch that makes none.
 		state.Progress = time.Now().UnixNano()
 	}
-	if err != nil && r.Context().Err() == nil {
+	if err != nil && r.Context().Err() == nil && !errors.Is(err, contentstore.ErrHeld) {
 		m.count(api.MirrorUsage{Refused: 1})
 	}
 	answer(w, state, err)

@@ -43,7 +43,8 @@ const (
 )
 
 // inSite gets content without a download of the whole file by this machine: from a neighbour, or as a delta.
-func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (from string, ok bool) {
+// from is "" if it has not. The only error is that even the delta does not fit into the allowance.
+func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (from string, _ error) {
 	var whyWhole error
 	if c.Size < deltaproto.LeastSize {
 		b = nil
@@ -59,17 +60,20 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 	})
 	if s.role == roleLends {
 		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-		return s.holder, true
+		return s.holder, nil
 	}
 	if s.holder != "" {
-		if from, ok = m.fromNeighbour(ctx, c, s, p); ok || c.Size > api.SmallContent {
-			return from, ok // the swarm has large content
+		if from = m.fromNeighbour(ctx, c, s, p); from != "" || c.Size > api.SmallContent {
+			return from, nil // the swarm has large content
 		}
 	}
 	if able {
 		whyWhole = m.rebuild(ctx, c, b, p)
 		if m.roles.Delete(c.SHA256); whyWhole == nil {
-			return "delta", true
+			return "delta", nil
+		}
+		if errors.Is(whyWhole, contentstore.ErrHeld) {
+			return "", whyWhole
 		}
 	}
 	if whyWhole != nil && ctx.Err() == nil {
@@ -77,9 +81,9 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		m.count(api.MirrorUsage{NoDelta: NoDelta(whyWhole)})
 	}
 	if s.holder != "" {
-		return "", false
+		return "", nil
 	}
-	return m.fromNeighbour(ctx, c, s, p)
+	return m.fromNeighbour(ctx, c, s, p), nil
 }
 
 // elect waits while a neighbour rebuilds content, and passes what one lends to take, which must verify it. It returns

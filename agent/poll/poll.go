@@ -15,6 +15,7 @@ import (
 	"redflag/agent/identity"
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/link"
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
 	"redflag/agent/versions"
@@ -51,12 +52,15 @@ type Config struct {
 	Journal  *journal.Journal
 	Versions *versions.Store
 	Limits   *swarm.Limits
-	Logs     *Logs // nil if the log stays on this machine
+	Logs     *Logs      // nil if the log stays on this machine
+	Link     *link.Link // optional
 	Settings api.AgentSettings
 	// StartSpread comes from the last poll before this start.
 	StartSpread api.Duration
 	// Save writes what the agent needs from the last poll at its next start.
 	Save func(nodes.LastPoll) error
+	// Requests lets parts that exist before the Poller request a poll. It is optional.
+	Requests Requests
 	// OnFirstPoll is called after the first successful poll.
 	OnFirstPoll func()
 	// OnAnswer is called with each answer, for work that rides on polls. It must not block, and is optional.
@@ -88,7 +92,7 @@ type Poller struct {
 	journal    *journal.Journal
 	membership *identity.Membership
 	log        hclog.Logger
-	pollNow    chan struct{} // requests a poll at once
+	pollNow    Requests
 	polled     chan struct{} // closed after the first successful poll
 	firstPoll  sync.Once
 
@@ -109,9 +113,13 @@ type Poller struct {
 
 // New returns a Poller. Call Run to start it.
 func New(cfg Config) *Poller {
+	if cfg.Requests == nil {
+		cfg.Requests = NewRequests()
+	}
+	cfg.Requests.forget() // the first poll follows anyway, but may have to wait
 	return &Poller{
 		cfg: cfg, client: cfg.Client, journal: cfg.Journal, membership: cfg.Membership, log: cfg.Logger, settings: cfg.Settings,
-		spread: cfg.StartSpread, pollNow: make(chan struct{}, 1), polled: make(chan struct{}),
+		spread: cfg.StartSpread, pollNow: cfg.Requests, polled: make(chan struct{}),
 	}
 }
 
@@ -129,12 +137,7 @@ func (p *Poller) WaitPolled(ctx context.Context) error {
 const renewalInterval = time.Hour
 
 // RequestPoll requests a poll at once.
-func (p *Poller) RequestPoll() {
-	select {
-	case p.pollNow <- struct{}{}:
-	default:
-	}
-}
+func (p *Poller) RequestPoll() { p.pollNow.Poll() }
 
 // Run polls until ctx ends, or returns ErrMoved.
 func (p *Poller) Run(ctx context.Context) error {
@@ -157,6 +160,7 @@ func (p *Poller) Run(ctx context.Context) error {
 		early := p.pollNow
 		if err != nil {
 			p.Executor.Unanswered()
+			p.cfg.Link.Unanswered()
 			wait = retry.next(err, p.idleInterval())
 			early = nil // new reports do not shorten the wait after an error
 			if ctx.Err() == nil {
@@ -249,6 +253,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+	req.Link = p.cfg.Link.Report()
 	if req.Seeding = p.seeding(); req.Seeding != nil && req.Seeding.Digest == p.seeded {
 		req.Seeding.InfoHashes = nil
 	}
@@ -273,12 +278,15 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		close(p.polled)
 		p.cfg.OnFirstPoll()
 	})
+	p.cfg.Link.Answered(req.Link, resp.Allowance)                         // before the commands that it applies to
 	if err := p.handleReply(ctx, req, &resp); install.IsUnwritable(err) { // the node repeats its reply
 		p.log.Warn("reply not stored: the disk is full or read-only", telemetry.KeyError, err)
 	} else if err != nil {
 		return 0, err
 	}
-	p.cfg.Logs.wake()
+	if !p.cfg.Link.Terms().Low {
+		p.cfg.Logs.wake()
+	}
 	if p.cfg.OnAnswer != nil {
 		p.cfg.OnAnswer(&resp)
 	}

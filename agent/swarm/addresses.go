@@ -3,12 +3,12 @@ package swarm
 import (
 	"context"
 	"net"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/lan"
 )
 
 // addressTTL is how long the machine's addresses are cached.
@@ -39,10 +39,16 @@ func (a *addresses) get(ctx context.Context, listen net.IP, nodes []api.NodeAddr
 	return a.list
 }
 
+func (a *addresses) forget() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.until = time.Time{}
+}
+
 // ownAddresses returns the address from which this machine reaches a node, followed by those of
 // its other networks. Tunnels are left out: a VPN connects machines that do not share a link.
 func ownAddresses(ctx context.Context, node string) (list []string) {
-	local := lanAddresses()
+	local := lan.Addresses()
 	add := func(ip net.IP) {
 		if a := ip.String(); len(list) < api.MaxLocal && !slices.Contains(list, a) {
 			list = append(list, a)
@@ -58,34 +64,6 @@ func ownAddresses(ctx context.Context, node string) (list []string) {
 		add(n.IP)
 	}
 	return list
-}
-
-// lanAddresses returns the addresses of this machine in local networks, with their masks.
-func lanAddresses() (list []*net.IPNet) {
-	all, _ := net.Interfaces()
-	for _, i := range all {
-		if i.Flags&net.FlagUp == 0 || i.Flags&(net.FlagPointToPoint|net.FlagLoopback) != 0 || isVPN(i) {
-			continue
-		}
-		addrs, _ := i.Addrs()
-		for _, a := range addrs {
-			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-				list = append(list, n)
-			}
-		}
-	}
-	return list
-}
-
-// lanAdapter matches the descriptions of Windows' software adapters that lead to a real link: virtual
-// switches, teams, bridges and VLANs.
-var lanAdapter = regexp.MustCompile(`(?i)hyper-v|multiplex|\bteam\b|\bvlan\b`)
-
-// isVPNAdapter reports whether an adapter of Windows belongs to a VPN. kind is its IANA interface type.
-// Many VPNs claim to be Ethernet, so any unknown adapter without hardware counts as one.
-func isVPNAdapter(kind uint32, hardware bool, description string) bool {
-	const propVirtual = 53
-	return kind == propVirtual || !hardware && !lanAdapter.MatchString(description)
 }
 
 // withoutOwn removes this machine's own addresses from the addresses of peers: every

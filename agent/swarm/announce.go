@@ -103,6 +103,9 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	if err == nil { // a site that is cut off from the nodes keeps all its known neighbours
 		s.site.see(resp.Peers, time.Now())
 	}
+	if s.cfg.Limited() {
+		keepToSite(&resp, left)
+	}
 	if err == nil && resp.Lease != nil {
 		s.cfg.Limits.setLease(*resp.Lease, asked)
 	}

@@ -3,12 +3,14 @@ package swarm
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
+	"redflag/internal/meter"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p/socket"
@@ -116,9 +118,15 @@ func (s *Swarm) serveContent(p *portal) {
 			s.serveMetadata(w, name)
 			return
 		}
+		if hash, ok := strings.CutPrefix(r.URL.Path, pathPayloads); ok {
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(s.Has(hash))
+			return
+		}
 		(*h).ServeHTTP(w, r)
 	})
 	srv := &http.Server{Handler: limited, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: time.Minute}
+	srv.ConnState = func(c net.Conn, _ http.ConnState) { s.cfg.Meter.AssignPeer(c, meter.Packages, true) } // others are refused
 	if err := srv.Serve(contentListener{p}); err != nil {
 		s.cfg.Logger.Debug("neighbours no longer served", telemetry.KeyError, err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/lan"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
 )
@@ -171,6 +172,12 @@ func (d *discovery) search(now time.Time) {
 	}
 }
 
+func (d *discovery) forget() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.found)
+}
+
 // neighbours returns the agents of this cluster that were found, except self.
 func (d *discovery) neighbours(self string) (list []api.SwarmPeer) {
 	d.mu.Lock()
@@ -199,7 +206,7 @@ func parseDiscovery(b []byte) (kind byte, port int, ok bool) {
 
 // lanNetworks returns the IPv4 networks that this machine is connected to.
 func lanNetworks() (list []netip.Prefix) {
-	for _, n := range lanAddresses() {
+	for _, n := range lan.Addresses() {
 		if ip, ok := netip.AddrFromSlice(n.IP); ok && ip.Unmap().Is4() {
 			bits, _ := n.Mask.Size()
 			list = append(list, netip.PrefixFrom(ip.Unmap(), bits))

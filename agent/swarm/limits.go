@@ -12,6 +12,7 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/meter"
 	"redflag/internal/telemetry"
 	"redflag/ratelimit"
 )
@@ -25,6 +26,7 @@ type Limits struct {
 	ownUpload                api.Rate
 	ownDebug                 bool
 	log                      hclog.Logger // the root logger, whose level is set
+	meter                    *meter.Meter
 	now                      func() time.Time
 
 	mu       sync.Mutex
@@ -38,6 +40,7 @@ type Limits struct {
 	// slowed has the download limits of the package managers that are running.
 	slowed []api.Rate
 	speed  speed
+	inflow inflow
 }
 
 // scheduleTick is how often the schedule is checked.
@@ -50,6 +53,8 @@ type LimitsConfig struct {
 	Debug bool
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
+	// Meter is told how fast downloads reach the site. It is optional.
+	Meter *meter.Meter
 }
 
 // NewLimits returns the machine's own limits, before any settings.
@@ -62,6 +67,7 @@ func NewLimits(cfg LimitsConfig) *Limits {
 		ownUpload:   cfg.Upload,
 		ownDebug:    cfg.Debug,
 		log:         cfg.Logger,
+		meter:       cfg.Meter,
 		now:         time.Now,
 	}
 }
@@ -70,6 +76,9 @@ func NewLimits(cfg LimitsConfig) *Limits {
 func (l *Limits) Apply(s api.AgentSettings) {
 	l.mu.Lock()
 	l.settings = s
+	if down, up := s.Settings().SiteCaps(l.now()); down == api.Unlimited && up == api.Unlimited {
+		l.shareEnds = time.Time{}
+	}
 	l.mu.Unlock()
 	l.refresh(l.now())
 	telemetry.SetDebug(l.log, l.ownDebug || s.Debug)
@@ -156,8 +165,10 @@ func (l *Limits) RunYield(ctx context.Context, client *nodes.Client) error {
 // mu.
 func (l *Limits) siteShare(budget, share api.Rate, now time.Time) api.Rate {
 	switch {
-	case budget == api.Unlimited:
+	case budget == api.Unlimited && now.After(l.shareEnds):
 		return api.Unlimited
+	case budget == api.Unlimited: // the machine may be visiting a site with caps
+		return share
 	case now.After(l.shareEnds) || share == api.Unlimited:
 		return ratelimit.TrickleOf(budget)
 	default:
@@ -196,6 +207,9 @@ func (l *Limits) Run(ctx context.Context) error {
 		l.refresh(l.now())
 		l.mu.Lock()
 		l.speed.observe(reading{l.now(), l.download.Passed()})
+		if rate := l.inflow.observe(l.now(), l.download.Passed(), l.siteDownload.Passed()); rate >= busyRate {
+			l.meter.SetRate(rate)
+		}
 		l.mu.Unlock()
 	}
 	return nil

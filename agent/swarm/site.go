@@ -65,6 +65,13 @@ func (n *site) see(peers []api.SwarmPeer, now time.Time) {
 	maps.DeleteFunc(n.peers, func(_ string, p neighbour) bool { return now.Sub(p.seen) > neighbourTTL })
 }
 
+// forget makes the next caller search again.
+func (n *site) forget() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.peers, n.ended = nil, time.Time{}
+}
+
 // with returns the neighbours that nodes have listed, and the neighbours among lan, the agents of the local
 // network. One network can span several sites, which only their labels tell apart.
 func (n *site) with(lan []api.SwarmPeer) (list []api.SwarmPeer) {

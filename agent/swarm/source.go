@@ -10,6 +10,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/internal/outbound"
 	"redflag/p2p"
 	"redflag/p2p/socket"
@@ -46,7 +47,7 @@ func capped(raw net.Conn, limits *Limits) net.Conn {
 // cappedClient returns a client for nodes whose connections are within the limits, at most
 // conns to each node.
 func cappedClient(cfg *Config, conns int) *http.Client {
-	creds, limits, dialer := cfg.Credentials, cfg.Limits, &outbound.Dialer{Sockets: cfg.Sockets}
+	creds, limits, dialer := cfg.Credentials, cfg.Limits, &outbound.Dialer{Sockets: cfg.network(meter.Packages)}
 	dial := func(ctx context.Context, _, addr string) (conn net.Conn, err error) {
 		err = nodes.Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
 			secure := tls.Client(capped(raw, limits), creds.NodeClientTLS(pki.ALPNHTTP))

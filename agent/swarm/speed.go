@@ -46,6 +46,26 @@ func (s *speed) observe(now reading) {
 // rate returns the estimate, including a download that has just begun.
 func (s *speed) rate() api.Rate { return max(s.estimate, s.last.rateSince(s.begun)) }
 
+// mostSharing is the largest number of machines among which inflow expects a download to be divided.
+const mostSharing = 32
+
+// inflow estimates how fast a site downloads. Each of its machines gets all that crosses the link: its own
+// part directly, and the rest from its neighbours.
+type inflow struct {
+	speed
+	link, site, sum int64 // bytes at the last reading
+}
+
+// observe takes the bytes that have come over the link and from neighbours, and returns the estimate.
+func (f *inflow) observe(now time.Time, link, site int64) api.Rate {
+	if own, shared := link-f.link, site-f.site; shared <= mostSharing*own { // or else the neighbours had it before
+		f.sum += own + shared
+	}
+	f.link, f.site = link, site
+	f.speed.observe(reading{now, f.sum})
+	return f.rate()
+}
+
 // Speed returns how fast this machine can download now, as far as its downloads have shown and its caps allow.
 // It is 0 before the first download.
 func (l *Limits) Speed() api.Rate {

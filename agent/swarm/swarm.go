@@ -22,6 +22,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/internal/outbound"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
@@ -54,7 +55,10 @@ type Config struct {
 	OnIncident func(api.Incident)
 	// OnListen is called when the machine begins to listen for peers, which Seeding then says. It is optional.
 	OnListen func()
-	Sockets  sockets.Network // optional
+	// Limited reports whether the site has an allowance. It is optional.
+	Limited func() bool
+	Sockets sockets.Network // optional
+	Meter   *meter.Meter    // optional
 }
 
 // Swarm joins the swarm when it is first needed: a machine that has installed nothing
@@ -63,8 +67,8 @@ type Swarm struct {
 	cfg    Config
 	source *source // used when the swarm is too slow
 
-	// spared reports whether a payload belongs to another part, which removes it itself.
-	spared func(infoHash string) bool
+	// mirrored is set by Spare.
+	mirrored atomic.Pointer[func(infoHash string) meter.Purpose]
 
 	addresses addresses
 	site      site
@@ -105,13 +109,15 @@ func New(cfg Config) *Swarm {
 	if cfg.OnListen == nil {
 		cfg.OnListen = func() {}
 	}
+	if cfg.Limited == nil {
+		cfg.Limited = func() bool { return false }
+	}
 	if cfg.Metered == nil {
 		cfg.Metered = func() bool { return false }
 	}
 	return &Swarm{
 		cfg:    cfg,
 		source: newSource(cfg.Nodes.Nodes, cappedClient(&cfg, 1), cfg.Limits),
-		spared: func(string) bool { return false },
 	}
 }
 
@@ -121,11 +127,11 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 	if s.opened != nil {
 		return s.opened, nil
 	}
-	ln, err := sockets.Listen(ctx, s.cfg.Sockets, &net.ListenConfig{}, "tcp", s.cfg.Addr)
+	ln, err := sockets.Listen(ctx, s.cfg.network(meter.Payloads), &net.ListenConfig{}, "tcp", s.cfg.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for swarm peers: %w", err)
 	}
-	id, dial := s.cfg.Credentials.Identity(), dialPeers(s.cfg.Sockets, s.cfg.Credentials, s.cfg.Nodes.Nodes.Has)
+	id, dial := s.cfg.Credentials.Identity(), dialPeers(s.cfg.network(meter.Payloads), s.cfg.Credentials, s.cfg.Nodes.Nodes.Has)
 	accepted := openPortal(swarmListener{ln, s.cfg.Credentials.PeerServerTLS(pki.ALPNSwarm, pki.ALPNHTTP)}) //nolint:contextcheck // it outlives the call
 	opened, err := p2p.New(p2p.Config{
 		Dir:        filepath.Join(s.cfg.DataDir, "swarm"),
@@ -136,7 +142,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 		Upload:     s.cfg.Limits.upload,
 		Download:   s.cfg.Limits.download,
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
-		Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
+		Connected: s.connected, Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
 		Listed: func() bool { return !s.mustAnnounce.Load() },
 	})
 	if err != nil {
@@ -165,8 +171,17 @@ func (s *Swarm) reportBanned(peerID string) {
 }
 
 // Spare makes Retain and the quota for installed payloads leave the payloads alone for
-// which f returns true. It must be called before the swarm is used.
-func (s *Swarm) Spare(f func(infoHash string) bool) { s.spared = f }
+// which f returns another purpose than meter.Payloads. The mirror removes those itself.
+func (s *Swarm) Spare(f func(infoHash string) meter.Purpose) { s.mirrored.Store(&f) }
+
+func (s *Swarm) purposeOf(infoHash string) meter.Purpose {
+	if f := s.mirrored.Load(); f != nil {
+		return (*f)(infoHash)
+	}
+	return meter.Payloads
+}
+
+func (s *Swarm) spared(infoHash string) bool { return s.purposeOf(infoHash) != meter.Payloads }
 
 // Resume seeds the payloads that earlier processes have completed, and serves neighbours. It does
 // nothing if kept, the hashes of what the caller has on disk, is empty.
@@ -267,7 +282,7 @@ func (s *Swarm) HTTPClient(conns int) *http.Client {
 // OriginTransport returns a transport for hosts outside the cluster whose connections are
 // within the agent's limits.
 func (s *Swarm) OriginTransport() *http.Transport {
-	dialer := &outbound.Dialer{Proxy: outbound.Direct, Sockets: s.cfg.Sockets} // the transport uses the proxy itself
+	dialer := &outbound.Dialer{Proxy: outbound.Direct, Sockets: s.cfg.network(meter.Images)} // the transport uses the proxy itself
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: nodes.CallTimeout, ResponseHeaderTimeout: nodes.CallTimeout,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -297,7 +312,7 @@ func (s *Swarm) Fetch(ctx context.Context, t trust.Target, progress func(api.Tra
 		InfoHash: t.Custom.InfoHash, Length: t.Length, PieceLength: t.Custom.PieceLength,
 		Announce: (&announcer{swarm: s}).announce, Fallback: s.source.fallback(),
 	}
-	return sw.Fetch(ctx, spec, progress)
+	return sw.Fetch(s.cfg.Meter.WithPurpose(ctx, meter.Payloads), spec, progress)
 }
 
 // Open opens a complete payload. The caller closes it.

@@ -21,8 +21,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/images"
+	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/meter"
 	"redflag/internal/testport"
 )
 
@@ -80,6 +82,8 @@ func (m *stolenMesh) Open(_ context.Context, c api.Content) (io.ReadSeekCloser, 
 func (m *stolenMesh) Has(api.Content) bool { return false }
 
 func (m *stolenMesh) Add(context.Context, api.Content, io.Reader) error { return nil }
+
+func (m *stolenMesh) Afford(context.Context, meter.Purpose, []mirror.Needed) error { return nil }
 
 func (m *stolenMesh) Quota() int64 { return 1 << 30 }
 

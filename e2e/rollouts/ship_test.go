@@ -77,6 +77,8 @@ func (s *ship) Open(string) (io.ReadSeekCloser, error) {
 }
 
 func (s *ship) Versions(context.Context, string) ([]string, error) { return nil, nil }
+func (s *ship) Stored(string) int64                                { return 0 }
+func (s *ship) InSite(context.Context, string) bool                { return false }
 func (s *ship) MakeRoom(int64, ...string) error                    { return nil }
 func (s *ship) Remove(string) error                                { return nil }
 func (s *ship) Retain([]string) error                              { return nil }

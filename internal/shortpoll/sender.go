@@ -32,6 +32,7 @@ type Sender struct {
 	answer api.PollResponse // the Lasting parts of the last answer
 	poll   digest           // of the poll that answer.Repeat names
 	swarms []digest         // of the reports about swarms that came with that poll
+	meter  api.LinkMeter    // as the node has it
 	scan   []byte           // the Dictionary of the last scan that a node has accepted
 
 	pass     *Pass // came with the last answer through TLS; may be nil
@@ -72,11 +73,14 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 	}
 	known, err := s.server == c.Server(), errUnknownPoll
 	if known && poll == s.poll && !s.hasNews(req, swarms) {
-		short := query(s.answer.Repeat, gaugesOf(req.Readiness))
+		short := query(s.answer.Repeat, s.gauges(req))
 		if answered, err := s.repeatSealed(ctx, c, short, resp); answered || err != nil {
 			return err
 		}
 		err = s.repeat(ctx, c, short, resp)
+	}
+	if errors.Is(err, errUnknownPoll) && req.Link != nil { // after a failure the next poll is whole too
+		s.meter = req.Link.Meter
 	}
 	if known && errors.Is(err, errUnknownPoll) {
 		err = s.sendPacked(ctx, c, path, req, resp)
@@ -111,7 +115,7 @@ func (s *Sender) Poll(ctx context.Context, c Client, path string, req *api.PollR
 // download reports on its swarm even if it stands still.
 func (s *Sender) hasNews(req *api.PollRequest, swarms []digest) bool {
 	return len(req.Reports) > 0 || len(req.Incidents) > 0 || len(req.Trust.CSR) > 0 || req.Activity == api.ActivityDownloading ||
-		(req.Seeding != nil && req.Seeding.InfoHashes != nil) ||
+		(req.Seeding != nil && req.Seeding.InfoHashes != nil) || s.hasDownloaded(req.Link) ||
 		slices.ContainsFunc(swarms, func(d digest) bool { return !slices.Contains(s.swarms, d) })
 }
 

@@ -18,7 +18,8 @@ import (
 )
 
 // Path is the route of a short poll. Its query is the name of the poll that it repeats, and the gauges
-// of the machine: NAME.FREE.TOTAL.LOAD.BATTERY, in base 36, empty if unknown.
+// of the machine: NAME.FREE.TOTAL.LOAD.BATTERY, in base 36, empty if unknown. Now and then .DOWN.UP
+// follows, the bytes that its polls have taken.
 //
 // The answer is a PollResponse, or the text of Unchanged, or empty if the node needs the whole poll.
 const Path = "/v1/poll"
@@ -32,6 +33,7 @@ const (
 func Repeatable(req *api.PollRequest) api.PollRequest {
 	out := *req
 	out.Reports, out.Incidents, out.Swarms, out.Trust.CSR = nil, nil, nil, nil
+	out.Link = withoutMeter(req.Link)
 	if req.Seeding != nil && req.Seeding.InfoHashes != nil {
 		seeding := *req.Seeding
 		seeding.InfoHashes, out.Seeding = nil, &seeding
@@ -43,7 +45,7 @@ func Repeatable(req *api.PollRequest) api.PollRequest {
 func Lasting(resp *api.PollResponse) api.PollResponse {
 	return api.PollResponse{
 		Nodes: resp.Nodes, StartSpread: resp.StartSpread, CutOff: resp.CutOff, Waiting: resp.Waiting, Soak: resp.Soak,
-		Index: resp.Index, Repeat: resp.Repeat,
+		Index: resp.Index, Repeat: resp.Repeat, Allowance: resp.Allowance,
 	}
 }
 
@@ -51,7 +53,7 @@ func Lasting(resp *api.PollResponse) api.PollResponse {
 func HasNews(resp *api.PollResponse) bool {
 	rest := *resp
 	rest.Nodes, rest.StartSpread, rest.CutOff, rest.Waiting, rest.Soak = nil, 0, false, nil, nil
-	rest.Index, rest.Repeat, rest.NextPoll, rest.Now = 0, "", 0, time.Time{}
+	rest.Index, rest.Repeat, rest.NextPoll, rest.Now, rest.Allowance = 0, "", 0, time.Time{}, nil
 	for _, field := range reflect.ValueOf(&rest).Elem().Fields() { // so that a new field cannot be forgotten
 		if !field.IsZero() && (field.Kind() != reflect.Slice || field.Len() > 0) {
 			return true
@@ -60,17 +62,18 @@ func HasNews(resp *api.PollResponse) bool {
 	return false
 }
 
-// Gauges are the parts of a machine's readiness that differ from one poll to the next.
+// Gauges are the parts of a machine's readiness and meter that differ from one poll to the next.
 type Gauges struct {
 	diskFree, diskTotal *int64
 	load, battery       *int
+	pollsDown, pollsUp  *int64
 }
 
 func gaugesOf(r *api.Readiness) Gauges {
 	if r == nil {
 		return Gauges{}
 	}
-	return Gauges{r.DiskFree, r.DiskTotal, r.LoadPercent, r.Battery}
+	return Gauges{diskFree: r.DiskFree, diskTotal: r.DiskTotal, load: r.LoadPercent, battery: r.Battery}
 }
 
 // In returns a copy of r with these gauges, or nil if r is nil.
@@ -84,7 +87,11 @@ func (g Gauges) In(r *api.Readiness) *api.Readiness {
 }
 
 func query(name string, g Gauges) string {
-	return strings.Join([]string{name, format(g.diskFree), format(g.diskTotal), format(g.load), format(g.battery)}, ".")
+	fields := []string{name, format(g.diskFree), format(g.diskTotal), format(g.load), format(g.battery)}
+	if g.pollsDown != nil || g.pollsUp != nil {
+		fields = append(fields, format(g.pollsDown), format(g.pollsUp))
+	}
+	return strings.Join(fields, ".")
 }
 
 func format[T int | int64](v *T) string {
@@ -96,8 +103,9 @@ func format[T int | int64](v *T) string {
 
 // ParseQuery returns the name and the gauges of a short poll. Later versions may append to the query.
 func ParseQuery(s string) (name string, g Gauges, err error) {
-	f := strings.SplitN(s, ".", 6)
-	if len(f) < 5 || !validName(f[0]) || !parse(f[1], &g.diskFree) || !parse(f[2], &g.diskTotal) || !parse(f[3], &g.load) || !parse(f[4], &g.battery) {
+	f := strings.SplitN(s, ".", 8)
+	if len(f) < 5 || !validName(f[0]) || !parse(f[1], &g.diskFree) || !parse(f[2], &g.diskTotal) || !parse(f[3], &g.load) || !parse(f[4], &g.battery) ||
+		len(f) > 6 && (!parse(f[5], &g.pollsDown) || !parse(f[6], &g.pollsUp)) {
 		return "", Gauges{}, api.Errorf(api.CodeInvalid, "%.100q is not a short poll", s)
 	}
 	return f[0], g, nil
@@ -128,16 +136,16 @@ func validName(s string) bool {
 }
 
 // Unchanged returns the answer to a short poll that has nothing new: the time until the next poll in
-// milliseconds, a space, and the node's Unix time.
+// milliseconds, a space, and the node's Unix time, both in base 36.
 func Unchanged(resp *api.PollResponse) []byte {
-	b := strconv.AppendInt(make([]byte, 0, 24), time.Duration(resp.NextPoll).Milliseconds(), 10)
-	return strconv.AppendInt(append(b, ' '), resp.Now.Unix(), 10)
+	b := strconv.AppendInt(make([]byte, 0, 24), time.Duration(resp.NextPoll).Milliseconds(), base)
+	return strconv.AppendInt(append(b, ' '), resp.Now.Unix(), base)
 }
 
 func parseUnchanged(s string, resp *api.PollResponse) error {
 	next, now, _ := strings.Cut(s, " ")
-	ms, errNext := strconv.ParseInt(next, 10, 40)
-	seconds, errNow := strconv.ParseInt(now, 10, 40)
+	ms, errNext := strconv.ParseInt(next, base, 40)
+	seconds, errNow := strconv.ParseInt(now, base, 40)
 	if errNext != nil || errNow != nil {
 		return api.Errorf(api.CodeInvalid, "%.100q is not the answer to a short poll", s)
 	}

@@ -86,7 +86,7 @@ func (d *Deltas) MeshForecast(_ *http.Request, set api.PatchSet) (any, error) {
 // forecast sums up this node's deltas for a set, and starts to make the missing ones. Machines may never want a set that
 // is not approved, so it starts for one only if the node may fetch packages ahead.
 func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
-	start := approved || !d.thrifty() && d.cfg.Replica.Settings().Bool(api.SettingChangelogs)
+	start := approved && !d.cfg.Mirror.OnDemand() || !d.thrifty() && d.cfg.Replica.Settings().Bool(api.SettingChangelogs)
 	out, earlier := api.DeltaForecast{Region: d.cfg.Replica.Region}, d.earlierVersions()
 	var missing []pair
 	d.ahead.mu.Lock()

@@ -183,7 +183,7 @@ func (k *Keeper) fetch(ctx context.Context, p part) error {
 			return err
 		}
 	}
-	if !p.local {
+	if !p.local || k.cfg.Mirror.OnDemand() && p.Object.Kind == api.ImageBlobs {
 		return nil
 	}
 	return k.cfg.Mirror.Keep(ctx, known.Content)

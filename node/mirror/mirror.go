@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/meter"
 	"redflag/internal/registry"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
@@ -41,6 +43,7 @@ type Mirror struct {
 	log        hclog.Logger
 
 	store   *contentstore.Store
+	opened  atomic.Pointer[contentstore.Store] // store, for the swarm, which runs before Open
 	fetches *contentstore.Fetches
 	slots   chan struct{} // limits the concurrent transfers from other regions and origins
 
@@ -66,6 +69,7 @@ type Config struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Upload and Download are this node's caps.
 	Upload, Download *ratelimit.Bucket
+	Meter            *meter.Meter
 	Logger           hclog.Logger
 }
 
@@ -81,10 +85,23 @@ func New(cfg Config) *Mirror {
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.reach = newReach(m.ctx, &m.work)
-	m.origins = newOriginClient(m.allowed, newOutward(m.allowed, m.reach, cfg.Download, cfg.Upload, connsPerHost))
-	m.registries = registry.New(registryTransport{newOutward(m.allowed, m.reach, cfg.Download, cfg.Upload, maxTransfers+connsPerHost), m.allowed}, func(host string) bool { return m.allowed().AllowsPlain(host) })
+	m.origins = newOriginClient(m.allowed, newOutward(cfg.Meter.Network(meter.Packages), m.allowed, m.reach, cfg.Download, cfg.Upload, connsPerHost))
+	m.registries = registry.New(registryTransport{newOutward(cfg.Meter.Network(meter.Images), m.allowed, m.reach, cfg.Download, cfg.Upload, maxTransfers+connsPerHost), m.allowed}, func(host string) bool { return m.allowed().AllowsPlain(host) })
 	m.capped = newNodeClient(cfg.Dial, cfg.Download, cfg.Upload)
 	return m
+}
+
+// OnDemand reports whether this node must fetch nothing ahead of its machines.
+func (m *Mirror) OnDemand() bool { return m.payloads.OnDemand() }
+
+// PurposeOf returns what the swarm with an info hash carries.
+func (m *Mirror) PurposeOf(infoHash string) meter.Purpose {
+	if store := m.opened.Load(); store != nil {
+		if item, ok := store.Shared(infoHash); ok {
+			return meter.OfContent(item.Restricted)
+		}
+	}
+	return meter.Payloads
 }
 
 // Open opens the contents on the disk. The swarm must be open. The caller must call Close
@@ -100,6 +117,7 @@ func (m *Mirror) Open() error {
 	}
 	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Fetch: m.fetch, Early: true, Logger: m.log})
 	m.store = store
+	m.opened.Store(store)
 	m.work.Go(func() { store.Run(m.ctx) })
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 	"redflag/p2p/socket"
 	"redflag/ratelimit"
 )
@@ -34,7 +35,7 @@ type outward struct {
 }
 
 // newOutward returns an outward with at most connsPerHost connections to each host.
-func newOutward(allowed func() api.Origins, reach *reach, download, upload *ratelimit.Bucket, connsPerHost int) *outward {
+func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, download, upload *ratelimit.Bucket, connsPerHost int) *outward {
 	transport := func(d *outbound.Dialer) *http.Transport {
 		return &http.Transport{
 			DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -52,18 +53,18 @@ func newOutward(allowed func() api.Origins, reach *reach, download, upload *rate
 	}
 	o := &outward{allowed: allowed, proxy: http.ProxyFromEnvironment, reach: reach}
 	o.public = sync.OnceValue(func() *outward {
-		public := newOutward(func() api.Origins { return api.Origins{} }, reach, download, upload, connsPerHost)
+		public := newOutward(n, func() api.Origins { return api.Origins{} }, reach, download, upload, connsPerHost)
 		public.proxy = o.proxy
 		return public
 	})
-	o.direct = transport(&outbound.Dialer{Proxy: outbound.Direct, Patience: reach.patience, Control: func(_, address string, _ syscall.RawConn) error {
+	o.direct = transport(&outbound.Dialer{Sockets: n, Proxy: outbound.Direct, Patience: reach.patience, Control: func(_, address string, _ syscall.RawConn) error {
 		to, err := netip.ParseAddrPort(address)
 		if err != nil || !allowed().AllowsAddress(to.Addr()) {
 			return notPublic(address)
 		}
 		return nil
 	}})
-	o.proxied = transport(&outbound.Dialer{Proxy: outbound.Direct})
+	o.proxied = transport(&outbound.Dialer{Sockets: n, Proxy: outbound.Direct})
 	o.proxied.Proxy = func(r *http.Request) (*url.URL, error) { return o.proxy(r) }
 	return o
 }

@@ -27,7 +27,7 @@ func newTestOutward(t *testing.T, origins string) *outward {
 	ctx, stop := context.WithCancel(t.Context())
 	t.Cleanup(func() { stop(); work.Wait() })
 	unlimited := ratelimit.NewBucket(api.Unlimited)
-	o := newOutward(func() api.Origins { return allowed }, newReach(ctx, &work), unlimited, unlimited, 1)
+	o := newOutward(nil, func() api.Origins { return allowed }, newReach(ctx, &work), unlimited, unlimited, 1)
 	o.proxy = func(*http.Request) (*url.URL, error) { return nil, nil } //nolint:nilnil // no proxy
 	return o
 }

@@ -50,6 +50,19 @@ func (p *Store) Request(infoHash string) {
 	}
 }
 
+// requested returns the payloads that were requested recently.
+func (p *Store) requested(now time.Time) map[string]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	out := map[string]bool{}
+	for hash, at := range p.cache.requested {
+		if now.Sub(at) < requestTTL {
+			out[hash] = true
+		}
+	}
+	return out
+}
+
 // neededNow returns the payloads that running rollouts install, and those that were
 // requested recently.
 func (p *Store) neededNow(now time.Time) map[string]bool {
@@ -59,12 +72,12 @@ func (p *Store) neededNow(now time.Time) map[string]bool {
 			running[api.TargetPath(r.Artifact, r.Version)] = true
 		}
 	}
+	out := p.requested(now)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := map[string]bool{}
 	for hash, a := range p.known {
 		// A rollout without a version may install any version.
-		if running[api.TargetPath(a.Name, a.Version)] || running[api.TargetPath(a.Name, "")] || now.Sub(p.cache.requested[hash]) < requestTTL {
+		if running[api.TargetPath(a.Name, a.Version)] || running[api.TargetPath(a.Name, "")] {
 			out[hash] = true
 		}
 	}

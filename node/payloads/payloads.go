@@ -59,6 +59,8 @@ type Store struct {
 
 	// Swarm stores the payloads and uploads them to peers.
 	Swarm Swarm
+	// OnDemand is Config.OnDemand.
+	OnDemand func() bool
 
 	retries nodes.Retries
 
@@ -94,6 +96,9 @@ type Swarm interface {
 
 // Config configures a Store. Every field except PlainListen is required.
 type Config struct {
+	// OnDemand reports whether this node must fetch only what a machine has asked for, and so has paid for from
+	// their site's allowance.
+	OnDemand func() bool
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
 	Metadata *metadata.Metadata
@@ -113,7 +118,8 @@ type Config struct {
 // New returns a Store. It has no payloads until Open is called.
 func New(cfg Config) *Store {
 	p := &Store{
-		replica: cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, tracker: cfg.Tracker,
+		OnDemand: cfg.OnDemand,
+		replica:  cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, tracker: cfg.Tracker,
 		upload: cfg.Upload, download: cfg.Download, log: cfg.Logger.Named("payloads"),
 		known: map[string]api.Artifact{}, active: map[string]struct{}{},
 		cache: cache{requested: map[string]time.Time{}, uploaded: map[string]int64{}},
@@ -200,6 +206,9 @@ func (p *Store) Run(ctx context.Context) error {
 			needed = p.neededNow(time.Now())
 		}
 		p.keepQuota(ctx, quota, needed, time.Now())
+		if p.OnDemand() {
+			quota, needed = 1, p.requested(time.Now()) // no room for any other
+		}
 		p.retries.Review(p.nodes)
 		for _, a := range p.missing(quota, needed) {
 			slots := usual

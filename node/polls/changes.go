@@ -7,16 +7,18 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/sites"
 	"redflag/p2p/peers"
 )
 
 // maxChanges is the number of announcements that one poll can replicate. The others follow with the next.
 const maxChanges = 8
 
-// siteOf returns the site in which an agent takes turns: its label, or else the network that it polls from.
-func siteOf(agent *api.Agent, addr string) string {
+// turnSite returns the site in which an agent takes turns: its label, or else the network that it polls from.
+// Unlike package sites it trusts no claim of the agent, and all nodes agree on it at all times.
+func turnSite(agent *api.Agent, addr string) string {
 	host, _, _ := net.SplitHostPort(addr)
-	return cmp.Or(agent.Labels["site"], peers.SiteOf(addr), host)
+	return cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)
 }
 
 // takeChanges replicates the announcements of an agent, and tells it which commands may proceed, must

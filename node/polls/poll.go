@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/shortpoll"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/members"
@@ -19,6 +20,7 @@ import (
 	"redflag/node/payloads"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/sites"
 	"redflag/node/swarms"
 	"redflag/node/web"
 )
@@ -53,6 +55,7 @@ type Polls struct {
 	metadata *metadata.Metadata
 	payloads *payloads.Store
 	swarms   *swarms.Tracker
+	sites    *sites.Sites
 	gate     *access.Gate
 	port     Port
 	observe  func(pattern string, status int, took time.Duration)
@@ -73,6 +76,7 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Payloads *payloads.Store
 	Swarms   *swarms.Tracker
+	Sites    *sites.Sites
 	Gate     *access.Gate
 	Port     Port
 	// Observe counts a sealed poll, as web.Server counts the others.
@@ -92,7 +96,7 @@ type Port interface {
 func New(cfg Config) *Polls {
 	return &Polls{
 		replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, members: cfg.Members, metadata: cfg.Metadata,
-		payloads: cfg.Payloads, swarms: cfg.Swarms, gate: cfg.Gate, port: cfg.Port, observe: cfg.Observe,
+		payloads: cfg.Payloads, swarms: cfg.Swarms, sites: cfg.Sites, gate: cfg.Gate, port: cfg.Port, observe: cfg.Observe,
 		log: cfg.Logger, pace: newPace(),
 	}
 }
@@ -133,6 +137,10 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err // before presence.Put: a clone of the agent must not replace its presence
 	}
 	pl.presence.NoteProcess(req.instance, r.RemoteAddr, seen)
+	if len(seen.Copies) > 0 { // the difference between the meters of two machines is no traffic
+		req.Link = shortpoll.Gauges{}.InLink(req.Link)
+	}
+	resp.Allowance = pl.sites.Polled(ctx, &self, r.RemoteAddr, req.Link)
 	settings := pl.replica.State().SettingsFor(self.Target())
 	defer func() {
 		if !errors.Is(err, errNeedsTLS) { // the same poll follows at once
@@ -150,7 +158,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	announces := req.announces && pl.replica.State().Level() >= state.LevelEvidence
-	site, turnSoon := siteOf(&self, r.RemoteAddr), false
+	site, turnSoon := turnSite(&self, r.RemoteAddr), false
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, id.ID, site, req.Progress, &resp); err != nil {
 			return nil, err
@@ -238,6 +246,9 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 	}
 	if s := req.Seeding; s != nil && !swarms.ValidSeeding(s) {
 		return api.Errorf(api.CodeInvalid, "the list of seeded payloads is not valid")
+	}
+	if req.Link != nil && !sites.ValidLink(req.Link) {
+		return api.Errorf(api.CodeInvalid, "the report about the link is not valid")
 	}
 	for _, s := range req.Swarms {
 		tooLong := func(s api.SwarmSource) bool { return len(s.ID) > maxReadinessText }

@@ -100,7 +100,7 @@ func (pl *Polls) answerAgain(r *http.Request, req *request, name string, gauges 
 			return nil, false, err
 		}
 	}
-	req.Readiness = gauges.In(req.Readiness)
+	req.Readiness, req.Link = gauges.In(req.Readiness), gauges.InLink(req.Link)
 	resp, err := pl.answer(r, req)
 	if err != nil {
 		return nil, false, err
@@ -176,6 +176,9 @@ func lastingHash(resp *api.PollResponse) uint32 {
 	sum := maphash.Comparable(hashSeed, resp.StartSpread)
 	if resp.CutOff {
 		sum++
+	}
+	if resp.Allowance != nil {
+		sum += maphash.Comparable(hashSeed, shortpoll.Coarse(resp.Allowance))
 	}
 	for _, n := range resp.Nodes {
 		n.Load, n.RTT = min(n.Load/overloaded, 1), 0

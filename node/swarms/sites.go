@@ -13,23 +13,20 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/p2p/peers"
+	"redflag/node/sites"
 	"redflag/trust/pki"
 )
 
-// labelSite is the label that names the site of an agent.
-const labelSite = "site"
-
-// siteOf returns the site of an agent: its "site" label or, without that label, the network from which
+// siteOf returns the site of an agent. If its router is not known, that is its label, or else the network from which
 // it connects. local holds the agent's own addresses; agents of old versions send none.
 func (t *Tracker) siteOf(id pki.Identity, addr string, local []string) string {
-	if site := t.siteLabel(id.ID); site != "" {
+	if site := cmp.Or(t.sites.Of(id.ID), t.siteLabel(id.ID)); site != "" {
 		return site
 	}
 	if host, _, _ := net.SplitHostPort(addr); len(local) == 0 && t.members.HasSite(api.SiteSwarm, id.Region, host) {
 		return host // newer agents have shown that this address is a router's
 	}
-	return networkOf(addr, local)
+	return sites.NetworkOf(addr, local)
 }
 
 // siteLease is the announce interval used to derive the lease that is sent with a site's list.
@@ -70,23 +67,7 @@ func withPeers(listed, peers []api.SwarmPeer) []api.SwarmPeer {
 // siteLabel returns the label site of an agent; empty if it has none.
 func (t *Tracker) siteLabel(agent string) string {
 	a, _ := t.replica.State().Agent(agent)
-	return a.Labels[labelSite]
-}
-
-// networkOf returns the network of a caller. If addr is not one of the caller's own addresses, it belongs
-// to the caller's router: only machines behind that router share it, and the next address belongs to
-// somebody else. The same holds for the endpoints of a VPN.
-func networkOf(addr string, local []string) string {
-	host, _, err := net.SplitHostPort(addr)
-	ip, parseErr := netip.ParseAddr(host)
-	if err != nil || parseErr != nil || ip.IsLoopback() || len(local) == 0 {
-		return peers.SiteOf(addr)
-	}
-	ip = ip.Unmap().WithZone("")
-	if ip.Is6() || slices.Contains(local, ip.String()) {
-		return peers.SiteOf(addr)
-	}
-	return ip.String()
+	return a.Labels[sites.Label]
 }
 
 // localAddrs returns the addresses that an agent claims to have within its site, with the port

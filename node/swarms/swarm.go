@@ -14,6 +14,7 @@ import (
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/replica"
+	"redflag/node/sites"
 	"redflag/node/web"
 	"redflag/p2p/tracker"
 	"redflag/ratelimit"
@@ -27,6 +28,7 @@ type Tracker struct {
 	payloads *payloads.Store
 	mirror   *mirror.Mirror
 	members  *tracker.Tracker
+	sites    *sites.Sites
 	upload   *ratelimit.Bucket
 	download *ratelimit.Bucket
 	log      hclog.Logger
@@ -48,6 +50,7 @@ type Config struct {
 	Mirror *mirror.Mirror
 	// Members lists the agents of each swarm.
 	Members *tracker.Tracker
+	Sites   *sites.Sites
 	// Upload and Download are this node's caps.
 	Upload, Download *ratelimit.Bucket
 	Logger           hclog.Logger
@@ -57,7 +60,7 @@ type Config struct {
 func New(cfg Config) *Tracker {
 	return &Tracker{
 		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, members: cfg.Members, upload: cfg.Upload, download: cfg.Download,
-		log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
+		sites: cfg.Sites, log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
 	}
 }
 
@@ -135,8 +138,7 @@ func (t *Tracker) lease(id, site string, interval time.Duration) *api.Lease {
 	if !ok || site == "" {
 		return nil
 	}
-	s := t.replica.State().SettingsFor(agent.Target())
-	down, up := s.SiteCaps(time.Now())
+	down, up := t.sites.Caps(&agent, time.Now())
 	if down == api.Unlimited && up == api.Unlimited {
 		return nil
 	}

@@ -22,6 +22,9 @@ const (
 	maxFetches = 4096
 )
 
+// ErrHeld means that content must not be fetched now, neither through the mesh nor from its origin.
+var ErrHeld = errors.New("held back by RedFlag")
+
 // Fetches runs at most one fetch of each content, whatever the number of callers that need
 // it. It is safe for concurrent use.
 type Fetches struct {
@@ -200,7 +203,7 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 	}
 	p.Settle(err)
 	p.ended.give(err)
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) { // a hold can end at any moment
 		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
 		select {
 		case <-time.After(failureTTL):

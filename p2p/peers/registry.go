@@ -1,6 +1,8 @@
 package peers
 
 import (
+	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"sync"
@@ -112,6 +114,16 @@ func (r *Registry) SameSite(id string) (near, known bool) {
 		return false, false
 	}
 	return e.near, true
+}
+
+// ListedAt reports whether a tracker has listed a peer with the host of addr. Loopback counts as one host.
+func (r *Registry) ListedAt(id string, addr net.Addr) bool {
+	from, _ := netip.ParseAddrPort(addr.String())
+	_, listed := r.DialTargets(AddressOf(id).String())
+	return from.Addr().IsLoopback() || slices.ContainsFunc(listed, func(at string) bool {
+		to, _ := netip.ParseAddrPort(at)
+		return to.Addr().Unmap() == from.Addr().Unmap()
+	})
 }
 
 // Admit records the identity from a peer's certificate, and reports whether the

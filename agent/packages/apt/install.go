@@ -59,6 +59,9 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		}
 	}
 	if len(j.plan.Changes) > 0 && !of.Rehearsal {
+		if err := j.MayFetch(ctx, j.plan, true); err != nil {
+			return nil, err
+		}
 		if err := j.download(ctx, out); err != nil {
 			return nil, j.unrepaired(ctx, err)
 		}

@@ -30,6 +30,8 @@ func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
 	}
 	switch {
 	case ctx.Err() != nil:
+	case local.IsHeld(err):
+		m.fail(msg, err.Error())
 	case err != nil:
 		_ = m.forward(msg) // a failure here means that apt has exited, which also ends take
 	default:

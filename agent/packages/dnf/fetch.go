@@ -57,6 +57,8 @@ type Event struct {
 	Size int64  `json:"size,omitempty"`
 	// Error says why the file is not in the cache.
 	Error string `json:"error,omitempty"`
+	// Held says that dnf must not fetch the file either.
+	Held bool `json:"held,omitempty"`
 }
 
 // PluginCommand implements packages.Plugin.
@@ -114,7 +116,7 @@ func (r *run) all(ctx context.Context, files []File) error {
 		group.Go(func() error {
 			err := r.get(ctx, f)
 			if err != nil {
-				r.tell(Event{Path: f.Path, Size: f.Size, Error: err.Error()})
+				r.tell(Event{Path: f.Path, Size: f.Size, Error: err.Error(), Held: local.IsHeld(err)})
 				return fmt.Errorf("%s: %w", filepath.Base(f.Path), err)
 			}
 			r.tell(Event{Path: f.Path, Size: f.Size, Done: f.Size})

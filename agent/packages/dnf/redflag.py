@@ -4,7 +4,8 @@ Written by "redflag agent packages enable"; "redflag agent packages disable" rem
 
 The agent fills dnf's cache before dnf downloads files. dnf compares everything with its
 repositories and its keys as before, and downloads what is missing. So an error here, or an
-agent that is stopped, has no effect on what dnf installs.
+agent that is stopped, has no effect on what dnf installs. Only a file that does not fit
+into the allowance of the machine's site stops dnf.
 """
 
 import hashlib
@@ -17,6 +18,7 @@ import tempfile
 
 import dnf
 import dnf.callback
+import dnf.exceptions
 import dnf.lock
 import dnf.repo
 import dnf.util
@@ -53,6 +55,7 @@ class RedFlag(dnf.Plugin):
     def __init__(self, base, cli):
         super(RedFlag, self).__init__(base, cli)
         self.responds = True
+        self.held = None
         self.limit = 0
         self.limited = set()
 
@@ -86,6 +89,9 @@ class RedFlag(dnf.Plugin):
                 function(*args)
         except Exception as e:  # dnf does the same work without the agent
             logger.debug("redflag: %s: %s", function.__name__, e)
+        held, self.held = self.held, None
+        if held:
+            raise dnf.exceptions.Error(held)
 
     def run(self, request, event=lambda e: None):
         """Lets the agent get files, and returns whether all of them are there."""
@@ -102,6 +108,8 @@ class RedFlag(dnf.Plugin):
                     if "limit" in e:  # the first line
                         self.responds = True
                         self.limit = e["limit"]
+                    elif "held" in e:
+                        self.held = e["error"]
                     elif "error" in e:
                         logger.debug("redflag: %s: %s", e["path"], e["error"])
                     else:

@@ -7,6 +7,7 @@ package patchset
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"os"
 	"time"
@@ -35,6 +36,8 @@ type Job struct {
 	// BeforeRepair is called before Prepare finishes the work of an interrupted package manager, which changes
 	// the machine. An error stops Prepare. It may be nil.
 	BeforeRepair func() error
+	// Afford is called before the packages of a plan are fetched. It may be nil.
+	Afford Afford
 	// Stop is closed when the agent stops. Nothing else interrupts a repair.
 	Stop <-chan struct{}
 	// ScriptTime is the timeout of a package's script while Prepare finishes half-installed packages.
@@ -47,6 +50,18 @@ type Job struct {
 	Dir string
 	// Binary is the path of redflag on this machine, and Socket that of its agent.
 	Binary, Socket string
+}
+
+// Afford returns an error if the packages for changes must not be fetched now. deltas says whether the package
+// manager can use deltas.
+type Afford func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, deltas bool) error
+
+// MayFetch calls j.Afford.
+func (j *Job) MayFetch(ctx context.Context, p *Plan, deltas bool) error {
+	if j.Afford == nil {
+		return nil
+	}
+	return j.Afford(ctx, j.Set, p.Changes, deltas)
 }
 
 // Clear removes the files of the job.

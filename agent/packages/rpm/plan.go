@@ -33,6 +33,9 @@ func (j *job) solve(ctx context.Context) error {
 		if j.Rehearsal || len(j.plan.Wanted) == 0 {
 			return nil
 		}
+		if err := j.MayFetch(ctx, j.plan, false); err != nil {
+			return err
+		}
 		wanted, err = j.fetch(ctx)
 	}
 	return err

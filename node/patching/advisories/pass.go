@@ -137,7 +137,7 @@ func (p *pass) mayFetch(c api.Content, anySize bool) error {
 
 // mayUse returns an error unless the settings allow one of the addresses.
 func (p *pass) mayUse(urls ...string) error {
-	if !p.Replica.Settings().Bool(api.SettingChangelogs) {
+	if !p.Replica.Settings().Bool(api.SettingChangelogs) || p.Mirror.OnDemand() {
 		return errOff
 	}
 	return p.Mirror.CheckURLs(urls)

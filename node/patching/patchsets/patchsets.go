@@ -95,7 +95,9 @@ func (p *PatchSets) Run(ctx context.Context) error {
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
 	var retries nodes.Retries
 	for range backoff.NowAndEvery(ctx, p.Replica.Pause(lookInterval)) {
-		p.refresh()
+		if p.refresh(); p.Mirror.OnDemand() {
+			continue
+		}
 		retries.Review(p.Nodes)
 		for _, k := range p.sets() {
 			for _, c := range k.contents {

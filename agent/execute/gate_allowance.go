@@ -1,0 +1,142 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"redflag/agent/link"
+	"redflag/agent/mirror"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/trust"
+)
+
+// allowancePause is the longest wait for one download. After it the command looks again what it needs.
+const allowancePause = 24 * time.Hour
+
+// beyondAllowance is in the output of a command that has not waited for the allowance.
+const beyondAllowance = "The download did not fit into the site's allowance. It went ahead, as urgent commands and rollbacks do.\n"
+
+// priority returns how the downloads of a task compete for the allowance. The caller holds e.mu.
+func (t *task) priority() link.Priority {
+	switch {
+	case t.hurries(), t.irreversible:
+		return link.Urgent
+	case t.cmd.Kind == api.KindPrefetchPatches, t.cmd.Kind == api.KindPrefetchImage:
+		return link.Prefetch
+	}
+	return link.Normal
+}
+
+// uses reports whether a task may be getting packages or images from the mirror. The caller holds e.mu.
+func (t *task) uses(purpose meter.Purpose) bool {
+	if purpose == meter.Images {
+		return t.running && (t.cmd.Kind == api.KindPrefetchImage || t.pulls)
+	}
+	return t.running && (t.cmd.Kind == api.KindPrefetchPatches || t.cmd.Kind == api.KindRehearsePatches || t.payload == api.InstallPatches)
+}
+
+// Priority implements mirror.Commands.
+func (e *Executor) Priority(purpose meter.Purpose) (highest link.Priority, ok bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	highest = link.Prefetch
+	for _, t := range e.tasks {
+		if t.uses(purpose) {
+			highest, ok = max(highest, t.priority()), true
+		}
+	}
+	return highest, ok
+}
+
+// Hold implements mirror.Commands.
+func (e *Executor) Hold(purpose meter.Purpose, held *link.HeldError) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, t := range e.tasks {
+		if t.uses(purpose) {
+			t.hold(held)
+		}
+	}
+}
+
+// hold ends the attempt of a task whose download does not fit, unless it is urgent. The caller holds e.mu.
+func (t *task) hold(held *link.HeldError) {
+	switch {
+	case t.priority() == link.Urgent:
+		t.overdrawn = true
+	case t.held == nil && t.pause != nil && held.Download.Priority != link.Urgent:
+		t.held, t.needs = held, needsLink
+		t.pause(errLater)
+	}
+}
+
+// allowanceGate returns why a task waits for the allowance, or nil. Only the task's goroutine calls it.
+func (e *Executor) allowanceGate(t *task) *wait {
+	e.mu.Lock()
+	held := t.held
+	t.held = nil
+	e.mu.Unlock()
+	if held != nil {
+		t.endTicket()
+		t.ticket, t.ticketEnds = e.link.Wait(held), time.Now().Add(allowancePause)
+	}
+	if t.ticket != nil && time.Now().Before(t.ticketEnds) {
+		if reason := t.ticket.Waits(); reason != "" {
+			return &wait{reason: reason, until: t.ticketEnds}
+		}
+	}
+	t.endTicket()
+	return nil
+}
+
+func (t *task) endTicket() {
+	t.ticket.End()
+	t.ticket = nil
+}
+
+// payFor returns the ticket for the download of a payload. If that does not fit, now or later, the attempt ends with errLater.
+func (e *Executor) payFor(ctx context.Context, t *task, target trust.Target) (*link.Ticket, error) {
+	hash := target.Custom.InfoHash
+	d := link.Download{
+		Name:    hash,
+		Missing: func() int64 { return max(0, target.Length-e.payloads.Stored(hash)) },
+		InSite:  func(ctx context.Context) bool { return e.payloads.InSite(ctx, hash) },
+	}
+	e.update(func() { d.Priority = t.priority() })
+	hold := func(held *link.HeldError) { e.update(func() { t.hold(held) }) }
+	if held := e.link.Afford(d); held != nil && d.Priority == link.Urgent && !d.InSite(ctx) {
+		hold(held)
+	}
+	ticket, err := e.link.Begin(ctx, d, hold)
+	if held, ok := errors.AsType[*link.HeldError](err); ok {
+		hold(held)
+		return nil, errLater
+	}
+	return ticket, err
+}
+
+// affordPackages is an install.Job.Afford.
+func (e *Executor) affordPackages(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, deltas bool) error {
+	if !e.link.Limited() {
+		return nil
+	}
+	var files []mirror.Needed
+	for _, c := range changes {
+		same := func(p api.PatchPackage) bool { return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version }
+		if i := slices.IndexFunc(set.Packages, same); i >= 0 {
+			files = append(files, mirror.Needed{Content: set.Packages[i].Content, HasBase: deltas && c.Installed != ""})
+		}
+	}
+	return e.mirror.Afford(ctx, meter.Packages, files)
+}
+
+// affordImages ends the attempt of a task with errLater if the images of its version do not fit.
+func (e *Executor) affordImages(ctx context.Context, t *task, pinned []string) error {
+	if !e.link.Limited() {
+		return nil
+	}
+	return e.withLink(ctx, t, func() error { return e.images.Afford(ctx, pinned) })
+}

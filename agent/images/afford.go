@@ -1,0 +1,39 @@
+package images
+
+import (
+	"context"
+	"slices"
+
+	"redflag/agent/mirror"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/internal/registry"
+)
+
+// Afford returns an error if the site's allowance has no room for images that an engine is about to pull. They
+// have the format of api.PinnedImage. One that cannot be looked up is left to the engine.
+func (h *Handler) Afford(ctx context.Context, pinned []string) error {
+	var all []registry.Part
+	for _, name := range pinned {
+		if image, err := api.PinnedImage(name); err == nil {
+			blobs, _, _ := h.blobs(h.authorized(ctx, image), image)
+			all = append(all, blobs...)
+		}
+	}
+	return h.afford(ctx, slices.DeleteFunc(all, func(b registry.Part) bool {
+		known, _ := h.memory.part(b.Object.URL())
+		return known.Granted // the engine has probably kept it
+	}))
+}
+
+func (h *Handler) afford(ctx context.Context, blobs []registry.Part) error {
+	var files []mirror.Needed
+	for _, b := range blobs {
+		c := b.Content()
+		if !slices.ContainsFunc(files, func(f mirror.Needed) bool { return f.SHA256 == c.SHA256 }) {
+			_, here := h.baseOf(b.Object)
+			files = append(files, mirror.Needed{Content: c, HasBase: here})
+		}
+	}
+	return h.cfg.Mirror.Afford(ctx, meter.Images, files)
+}

@@ -1,0 +1,190 @@
+// Package link is the agent's side of its site's link: it tells nodes where the machine is and what it has
+// sent, and keeps its downloads within the site's allowance.
+//
+// It must never hold back a poll, a rollback or an urgent command, and never cause traffic while nothing is fetched.
+package link
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/internal/lan"
+	"redflag/internal/meter"
+	"redflag/internal/shortpoll"
+	"redflag/internal/telemetry"
+)
+
+// The files of this package in the data directory.
+const (
+	File      = "link.json"
+	MeterFile = "meter.json"
+	maxFile   = 64 << 10
+)
+
+// Config configures a Link. Every field is required.
+type Config struct {
+	DataDir string
+	ID      string // of the agent
+	Meter   *meter.Meter
+	Router  func() lan.Router
+	// Addrs returns the machine's own addresses.
+	Addrs       func() []string
+	RequestPoll func()
+	// OnMove is called when the machine is behind another router.
+	OnMove func()
+	// OnRoom is called when a download need no longer wait.
+	OnRoom func()
+	Logger hclog.Logger
+}
+
+// Link is safe for concurrent use. A nil Link has no allowance.
+type Link struct {
+	cfg   Config
+	begun chan struct{} // signalled when Run has a download to watch
+
+	mu sync.Mutex
+	known
+	saved    known
+	tickets  []*Ticket
+	reported int64 // the meter's bytes for downloads in the poll that Allowance answers
+	offline  bool  // the last poll has failed
+}
+
+// known is what a Link remembers across a restart.
+type known struct {
+	Router    string        `json:"router,omitempty"`
+	Allowance api.Allowance `json:"allowance,omitzero"` // with Limit 0 for none
+}
+
+// Open returns the Link as the last process has left it. Run starts it.
+func Open(cfg Config) *Link {
+	l := &Link{cfg: cfg, begun: make(chan struct{}, 1)}
+	if err := durable.ReadJSON(filepath.Join(cfg.DataDir, File), maxFile, &l.known); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		cfg.Logger.Warn("the allowance is not known until the first poll", telemetry.KeyError, err)
+	}
+	l.saved, l.reported = l.known, l.downloaded()
+	return l
+}
+
+// save writes what has changed. The caller holds mu.
+func (l *Link) save() {
+	if l.Router == l.saved.Router && shortpoll.Coarse(&l.Allowance) == shortpoll.Coarse(&l.saved.Allowance) {
+		return
+	}
+	l.saved = l.known
+	if err := durable.WriteJSON(filepath.Join(l.cfg.DataDir, File), l.known); err != nil {
+		l.cfg.Logger.Warn("allowance not saved", telemetry.KeyError, err)
+	}
+}
+
+func (l *Link) downloaded() int64 { return meter.Counts(l.cfg.Meter.Read().Bytes).Downloads() }
+
+// Terms returns what a node has last said about the allowance. Its Limit is 0 if there is none.
+func (l *Link) Terms() api.Allowance {
+	if l == nil {
+		return api.Allowance{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.Allowance
+}
+
+// Limited reports whether the site has an allowance.
+func (l *Link) Limited() bool { return l.Terms().Limit > 0 }
+
+// locate looks which router the machine is behind, and reports whether that is news. A machine forgets its
+// router's hardware address after a silence, so the last one counts until another is known.
+func (l *Link) locate() bool {
+	now := l.cfg.Router().Name(l.cfg.ID)
+	l.mu.Lock()
+	before := l.Router
+	if now != "" {
+		l.Router = now
+	}
+	l.mu.Unlock()
+	news := now != "" && now != before
+	if news && before != "" {
+		l.cfg.Logger.Info("the machine is behind another router", "router", now)
+		l.cfg.OnMove()
+	}
+	return news
+}
+
+// Report returns the part of the next poll. Answered or Unanswered must follow.
+func (l *Link) Report() *api.Link {
+	if l == nil {
+		return nil
+	}
+	l.locate()
+	out := &api.Link{Addrs: l.cfg.Addrs()}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.tickets {
+		if t.sent = l.Allowance.Limit > 0 && len(out.Downloads) < meter.MaxDownloads; t.sent {
+			out.Downloads = append(out.Downloads, t.report())
+		}
+	}
+	out.Router, out.Meter = l.Router, l.cfg.Meter.Read()
+	return out
+}
+
+// Answered takes the answer to the poll with a report.
+func (l *Link) Answered(report *api.Link, answer *api.Allowance) {
+	if l == nil {
+		return
+	}
+	if l.locate() { // the poll has shown the router
+		l.cfg.RequestPoll()
+	}
+	if answer == nil {
+		answer = &api.Allowance{}
+	}
+	l.settle(func() {
+		l.Allowance, l.reported, l.offline = *answer, meter.Counts(report.Meter.Bytes).Downloads(), false
+		l.Allowance.Granted = nil
+		for _, t := range l.tickets {
+			if t.sent || answer.Limit == 0 {
+				t.decide(answer.Limit == 0 || slices.Contains(answer.Granted, t.key))
+			}
+		}
+	})
+}
+
+// Unanswered says that no node has answered. Until one does, the machine keeps to its share.
+func (l *Link) Unanswered() {
+	if l == nil {
+		return
+	}
+	l.settle(func() {
+		l.offline = true
+		for _, t := range l.tickets {
+			t.decideAlone()
+		}
+	})
+}
+
+// settle runs f, which decides about tickets, with mu held.
+func (l *Link) settle(f func()) {
+	l.mu.Lock()
+	f()
+	l.save()
+	room := slices.ContainsFunc(l.tickets, func(t *Ticket) bool { return t.state == due })
+	l.mu.Unlock()
+	if l.wake(); room {
+		l.cfg.OnRoom()
+	}
+}
+
+func (l *Link) wake() {
+	select {
+	case l.begun <- struct{}{}:
+	default:
+	}
+}

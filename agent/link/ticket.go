@@ -1,0 +1,219 @@
+package link
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/meter"
+)
+
+// smallShare is the part of a machine's share, as a divisor, up to which a download begins without a poll.
+const smallShare = 8
+
+// Priority says how a download competes for the allowance.
+type Priority int
+
+// The priorities.
+const (
+	Prefetch Priority = iota - 1 // waits once the allowance is low
+	Normal
+	Urgent // never waits
+)
+
+// Download is something to fetch over the link.
+type Download struct {
+	// Name is the same on all machines that fetch the same thing.
+	Name     string
+	Priority Priority
+	// Missing returns how many bytes the machine still lacks. It must not call the Link.
+	Missing func() int64
+	// InSite reports whether the machine can get them from a neighbour. It may be nil.
+	InSite func(context.Context) bool
+}
+
+// HeldError says that a download does not fit into the allowance.
+type HeldError struct {
+	Download Download
+	reason   string
+}
+
+// Error implements error.
+func (e *HeldError) Error() string { return e.reason }
+
+// state is the stage of a Ticket.
+type state int
+
+const (
+	asking  state = iota // Begin waits for the answer to a poll
+	running              // it counts against the allowance
+	stopped
+	waiting // from Wait; each poll asks again
+	due     // it has waited, and the last answer had room for it
+)
+
+// Ticket is a download that runs or waits. A nil Ticket stands for one without an allowance.
+type Ticket struct {
+	link *Link
+	of   Download
+	key  string
+	stop func(*HeldError)
+
+	// Link.mu guards these.
+	state   state
+	decided chan struct{} // closed when the state is no longer asking
+	sent    bool          // with the last poll
+	free    bool          // a neighbour has it
+	before  int64         // the meter's bytes for downloads when the ticket was made
+	made    time.Time
+	looked  time.Time // when Run last asked the neighbours
+}
+
+// add makes a ticket. The caller holds mu.
+func (l *Link) add(d Download, s state) *Ticket {
+	sum := sha256.Sum256([]byte(d.Name)) // the name of a private layer is a secret
+	t := &Ticket{link: l, of: d, key: hex.EncodeToString(sum[:6]), state: s, decided: make(chan struct{}), before: l.downloaded(), made: time.Now()}
+	l.tickets = append(l.tickets, t)
+	return t
+}
+
+// Begin returns a ticket, which the caller must end, or a *HeldError. It calls stop if the allowance runs out
+// before the download is complete.
+func (l *Link) Begin(ctx context.Context, d Download, stop func(*HeldError)) (*Ticket, error) {
+	if l == nil {
+		return nil, nil //nolint:nilnil // see Ticket
+	}
+	free := l.Limited() && (d.Missing() == 0 || d.InSite != nil && d.InSite(ctx))
+	l.mu.Lock()
+	t := l.add(d, asking)
+	t.stop, t.free = stop, free
+	switch {
+	case l.Allowance.Limit == 0, free, d.Priority == Urgent:
+		t.decide(true)
+	case l.offline, t.price() <= l.Allowance.Share/smallShare && d.Priority == Normal:
+		t.decideAlone()
+		l.save()
+	default:
+		l.cfg.RequestPoll()
+	}
+	l.mu.Unlock()
+	if err := t.await(ctx); err != nil {
+		t.End()
+		return nil, err
+	}
+	l.wake()
+	return t, nil
+}
+
+func (t *Ticket) await(ctx context.Context) error {
+	select {
+	case <-t.decided:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	t.link.mu.Lock()
+	defer t.link.mu.Unlock()
+	if t.state != running {
+		return t.link.held(t.of)
+	}
+	return nil
+}
+
+// Afford returns nil unless the last answer of a node has no room for a download, whatever its priority. It
+// reserves nothing: it is for a sum of files, each of which gets a ticket.
+func (l *Link) Afford(d Download) *HeldError {
+	if !l.Limited() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if meter.Price(d.Missing()) > l.left() {
+		return l.held(d)
+	}
+	return nil
+}
+
+// left returns the bytes that the site has for downloads, as far as this machine knows. The caller holds mu.
+func (l *Link) left() int64 { return max(0, l.Allowance.Left-(l.downloaded()-l.reported)) }
+
+// held says why a download waits. The text has no figure that changes meanwhile, or each poll would carry it.
+func (l *Link) held(d Download) *HeldError {
+	a, price := &l.Allowance, meter.Price(d.Missing())
+	then := "it continues on " + a.Until.UTC().Format(time.DateOnly) + " if it fits then, or when"
+	if price > a.Limit {
+		then = "it continues when"
+	}
+	return &HeldError{d, fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised",
+		a.Site, meter.Format(a.Limit), meter.Format(price), then, api.SettingSiteMonthlyLimit)}
+}
+
+// Wait returns a ticket that asks for room with each poll. The caller ends it before it tries the download again.
+func (l *Link) Wait(held *HeldError) *Ticket {
+	defer l.cfg.RequestPoll()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.add(held.Download, waiting)
+}
+
+// Waits returns why a ticket from Wait has to wait, or "".
+func (t *Ticket) Waits() string {
+	t.link.mu.Lock()
+	defer t.link.mu.Unlock()
+	if t.state == due || t.free {
+		return ""
+	}
+	return t.link.held(t.of).reason
+}
+
+// End gives back what the download has not used.
+func (t *Ticket) End() {
+	if t == nil {
+		return
+	}
+	l := t.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.tickets = slices.DeleteFunc(l.tickets, func(o *Ticket) bool { return o == t })
+	if t.sent {
+		l.cfg.RequestPoll()
+	}
+}
+
+func (t *Ticket) price() int64 { return meter.Price(t.of.Missing()) }
+
+func (t *Ticket) report() api.LinkDownload {
+	d := api.LinkDownload{Key: t.key, Begun: t.state == running, Prefetch: t.of.Priority == Prefetch}
+	if !t.free {
+		d.Bytes = t.of.Missing()
+	}
+	return d
+}
+
+func (t *Ticket) decide(fits bool) {
+	switch t.state {
+	case asking:
+		if t.state = stopped; fits {
+			t.state = running
+		}
+		close(t.decided)
+	case waiting, due:
+		if t.state = waiting; fits {
+			t.state = due
+		}
+	case running, stopped:
+	}
+}
+
+// decideAlone decides by the machine's share.
+func (t *Ticket) decideAlone() {
+	a, price := &t.link.Allowance, t.price()
+	fits := a.Limit == 0 || price <= min(a.Share, t.link.left()) && (t.of.Priority != Prefetch || !a.Low)
+	if fits && t.state == asking {
+		a.Share -= price
+	}
+	t.decide(fits)
+}

@@ -1,0 +1,78 @@
+package link
+
+import (
+	"context"
+	"time"
+)
+
+// A download can cost more than its price: machines may fail to share it, and a neighbour may be switched off.
+// So a machine reports often while its site has little left, and stops when nothing is.
+const (
+	watchPause = 50 * time.Millisecond
+	// reportShare is the part of what is left, as a divisor, after which a machine polls.
+	reportShare = 8
+	// slack is how many bytes a download may take from an empty allowance. Even one from a neighbour
+	// talks to a node.
+	slack = 512 << 10
+	// finishShare is the part of the limit, as a divisor, that a download may lack and still finish.
+	finishShare = 100
+)
+
+// Run watches the downloads of a site with an allowance until ctx ends.
+func (l *Link) Run(ctx context.Context) error {
+	for {
+		var again <-chan time.Time
+		if l.lookInSite(ctx); l.enforce() {
+			again = time.After(watchPause)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-l.begun:
+		case <-again:
+		}
+	}
+}
+
+// enforce stops the downloads for which nothing is left, and reports whether any were running.
+func (l *Link) enforce() (active bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.Allowance.Limit == 0 || len(l.tickets) == 0 {
+		return false
+	}
+	now := l.downloaded()
+	unreported := now - l.reported
+	for _, t := range l.tickets {
+		if t.state != running || t.of.Priority == Urgent {
+			continue
+		}
+		active = true
+		if unreported >= l.Allowance.Left && now-t.before > slack && t.price() > l.Allowance.Limit/finishShare {
+			t.state, t.of.InSite = stopped, nil // the neighbours have not helped
+			go t.stop(l.held(t.of))
+		}
+	}
+	if active && unreported > max(slack, l.Allowance.Left/reportShare) {
+		l.cfg.RequestPoll()
+	}
+	return active
+}
+
+// lookInSite ends the waits for what a neighbour has got meanwhile. Each look costs a request to a
+// node, so the pauses double.
+func (l *Link) lookInSite(ctx context.Context) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.tickets {
+		if t.state != waiting || t.of.InSite == nil || time.Since(t.looked) <= t.looked.Sub(t.made) {
+			continue
+		}
+		t.looked = time.Now()
+		go func() {
+			if t.of.InSite(ctx) {
+				l.settle(func() { t.free, t.state = true, due })
+			}
+		}()
+	}
+}

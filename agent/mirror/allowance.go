@@ -1,0 +1,115 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"redflag/agent/link"
+	"redflag/api"
+	"redflag/internal/deltaproto"
+	"redflag/internal/meter"
+	"redflag/p2p/contentstore"
+)
+
+// Commands are the agent's running commands. Package managers and engines do not say for whom they fetch,
+// so a file counts for every command that needs files of its kind.
+type Commands interface {
+	// Priority returns the highest priority among them, and false if there is none.
+	Priority(meter.Purpose) (link.Priority, bool)
+	// Hold tells them that a download does not fit. All wait for it, except for the urgent ones.
+	Hold(meter.Purpose, *link.HeldError)
+}
+
+// ServeCommands tells the mirror for whom it fetches.
+func (m *Mirror) ServeCommands(c Commands) { m.commands.Store(&c) }
+
+func (m *Mirror) priority(purpose meter.Purpose) link.Priority {
+	if c := m.commands.Load(); c != nil {
+		if p, ok := (*c).Priority(purpose); ok {
+			return p
+		}
+	}
+	if purpose == meter.Images { // an engine would go to the registry, where nothing is shared or counted
+		return link.Urgent
+	}
+	return link.Normal
+}
+
+// hold makes commands wait, and returns the error for package managers.
+func (m *Mirror) hold(purpose meter.Purpose, held *link.HeldError) error {
+	if c := m.commands.Load(); c != nil {
+		(*c).Hold(purpose, held)
+	}
+	return fmt.Errorf("%w: %w", contentstore.ErrHeld, held)
+}
+
+// paid runs fetch, which gets content over the site's link, if that fits into the allowance.
+func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(context.Context) error) error {
+	purpose := h.purpose(c)
+	d := link.Download{Name: c.SHA256, Priority: m.priority(purpose), Missing: func() int64 {
+		item, _ := m.store.Get(c.SHA256)
+		return max(0, c.Size-m.cfg.Swarm.Stored(item.InfoHash))
+	}}
+	if !h.secret && c.Size > api.SmallContent { // small content would have come from the neighbour
+		d.InSite = func(ctx context.Context) bool { s := m.survey(ctx, c, nil); return s.holder != "" && s.role == "" }
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	ticket, err := m.cfg.Link.Begin(ctx, d, func(held *link.HeldError) { stop(held) })
+	if err == nil {
+		defer ticket.End()
+		err = fetch(ctx)
+	}
+	if held, ok := errors.AsType[*link.HeldError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
+		return m.hold(purpose, held)
+	}
+	return err
+}
+
+// Needed is a file that a command is about to fetch.
+type Needed struct {
+	api.Content
+	// HasBase says that a delta may take its place.
+	HasBase bool
+}
+
+// Afford returns contentstore.ErrHeld, and makes commands wait, if files cannot all fit into the allowance: a
+// part of them would use it up for nothing. The size of a delta is not known yet, so it expects the usual one.
+func (m *Mirror) Afford(ctx context.Context, purpose meter.Purpose, files []Needed) error {
+	if m.cfg.Link.Afford(m.sumOf(purpose, files)) == nil {
+		return nil
+	}
+	files = slices.DeleteFunc(slices.Clone(files), func(f Needed) bool { return m.atHand(ctx, f) })
+	d := m.sumOf(purpose, files)
+	held := m.cfg.Link.Afford(d)
+	if held == nil {
+		return nil
+	}
+	if err := m.hold(purpose, held); d.Priority != link.Urgent {
+		return err
+	}
+	return nil
+}
+
+func (m *Mirror) sumOf(purpose meter.Purpose, files []Needed) link.Download {
+	var size int64
+	deltas := m.Pays(1<<20, expectedSaving(1<<20), purpose == meter.Packages) == nil
+	for _, f := range files {
+		if size += f.Size; deltas && f.HasBase && f.Size >= deltaproto.LeastSize {
+			size -= expectedSaving(f.Size)
+		}
+	}
+	return link.Download{
+		Name: fmt.Sprint(purpose, size), Priority: m.priority(purpose), Missing: func() int64 { return size },
+		InSite: func(ctx context.Context) bool {
+			return !slices.ContainsFunc(files, func(f Needed) bool { return !m.atHand(ctx, f) })
+		},
+	}
+}
+
+// atHand reports whether this machine or a neighbour has a file.
+func (m *Mirror) atHand(ctx context.Context, f Needed) bool {
+	return m.Has(f.Content) || m.survey(ctx, f.Content, nil).holder != ""
+}

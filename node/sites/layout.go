@@ -1,0 +1,164 @@
+package sites
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"redflag/api"
+)
+
+const (
+	// Up to smallFleet machines are grouped again at once after a change. For more, Run does that, and pauses for
+	// groupPause times their number.
+	smallFleet = 200
+	groupPause = 200 * time.Microsecond
+)
+
+// layout says which machines are in which site. It is replaced as a whole.
+type layout struct {
+	machines map[string]*machine // by agent
+	sites    map[string]*site    // by name
+	nodes    map[string]*site    // by node, for those inside a site
+	settings uint64              // the version from which it was made
+	made     time.Time
+}
+
+// site is the machines behind one link.
+type site struct {
+	name     string
+	machines []*machine // sorted by ID; never empty
+	nodes    []string
+	// stays are those of its machines and nodes, and of the machines that have left.
+	stays []stayID
+
+	// Sites.mu guards these.
+	terms    *terms
+	balance  balance
+	balanced time.Time
+}
+
+type stayID struct {
+	account string
+	stay    uint8
+}
+
+// nodeAccount returns the name of a node's account, which is no ID of an agent.
+func nodeAccount(id string) string { return "node:" + id }
+
+// accounts returns the names of the accounts of those that are in the site now.
+func (st *site) accounts() (names []string) {
+	for _, m := range st.machines {
+		names = append(names, m.Agent)
+	}
+	for _, id := range st.nodes {
+		names = append(names, nodeAccount(id))
+	}
+	return names
+}
+
+// host returns the machine whose settings stand for the site.
+func (st *site) host() *machine {
+	return st.machines[max(0, slices.IndexFunc(st.machines, func(m *machine) bool { return m.label() == st.name }))]
+}
+
+// current returns the layout, which in a large fleet may be some seconds old.
+func (s *Sites) current() *layout {
+	l := s.layout.Load()
+	if !s.outdated(l) {
+		return l
+	}
+	if len(l.machines) <= smallFleet {
+		return s.regroup()
+	}
+	s.wake()
+	return l
+}
+
+func (s *Sites) outdated(l *layout) bool {
+	return s.moved.Load() || l.settings != s.cfg.Replica.State().Settings().Version
+}
+
+// regroup replaces the layout.
+func (s *Sites) regroup() *layout {
+	asked := time.Now()
+	s.grouping.Lock()
+	defer s.grouping.Unlock()
+	if l := s.layout.Load(); l.made.After(asked) {
+		return l
+	}
+	s.moved.Store(false)
+	l := &layout{
+		machines: map[string]*machine{}, sites: map[string]*site{}, nodes: map[string]*site{},
+		settings: s.cfg.Replica.State().Settings().Version, made: time.Now(),
+	}
+	machines := s.enrolled()
+	group(machines)
+	for _, m := range machines {
+		l.add(m)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, a := range s.accounts {
+		l.addStays(name, a)
+	}
+	s.layout.Store(l)
+	return l
+}
+
+// enrolled returns all machines without their sites, sorted by ID.
+func (s *Sites) enrolled() (machines []*machine) {
+	st := s.cfg.Replica.State()
+	st.EachAgent(func(a *api.Agent) { machines = append(machines, &machine{SettingsTarget: a.Target()}) })
+	if s.isSet(api.SettingSiteByLabel) {
+		for _, m := range machines {
+			m.byLabel = st.SettingsFor(m.SettingsTarget).Bool(api.SettingSiteByLabel)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range machines {
+		if a := s.accounts[m.Agent]; a != nil {
+			m.place, m.arrived, m.counted = a.Place, a.Arrived, a.counted()
+		}
+	}
+	return machines
+}
+
+// isSet reports whether any layer has a value for a setting.
+func (s *Sites) isSet(key api.SettingKey) bool {
+	return slices.ContainsFunc(s.cfg.Replica.State().SettingsLayers(), func(v api.SettingValue) bool { return v.Key == key })
+}
+
+func (l *layout) add(m *machine) {
+	st := l.sites[m.site]
+	if st == nil {
+		st = &site{name: m.site}
+		l.sites[m.site] = st
+	}
+	l.machines[m.Agent], st.machines = m, append(st.machines, m)
+	if node := m.place.Node; node != "" && l.nodes[node] == nil {
+		l.nodes[node], st.nodes, st.stays = st, append(st.nodes, node), append(st.stays, stayID{account: nodeAccount(node)})
+	}
+}
+
+// addStays gives the stays of an agent to their sites. If the site of an earlier stay is gone, it has most likely
+// got another name, so the stay follows its machine.
+func (l *layout) addStays(agent string, a *account) {
+	var present *site
+	if m := l.machines[agent]; m != nil {
+		present = l.sites[m.site]
+		if m.place == a.Place {
+			a.Stays[a.Stay].Site = m.site
+		}
+	}
+	for i, past := range a.Stays {
+		st := l.sites[past.Site]
+		if !isAway(past.Site) {
+			st = cmp.Or(st, present)
+		}
+		if st != nil {
+			st.stays = append(st.stays, stayID{agent, uint8(i)})
+		}
+	}
+}

@@ -1,0 +1,178 @@
+package sites
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/text"
+	"redflag/node/web"
+)
+
+// forecastDays is the number of past days whose downloads a forecast expects again.
+const forecastDays = 30
+
+// Routes returns the routes of this package.
+func (s *Sites) Routes() []web.Route {
+	return []web.Route{
+		{Pattern: "POST " + pathNews, Caller: web.Nodes, Handler: web.WithBody(s.meshNews), MaxBody: api.MaxBody},
+		{Pattern: "GET /v1/sites", Caller: web.Operators, Handler: s.list, Doc: web.Doc{
+			ID: "listSites", Summary: "All sites by name, each with its bill for the current period", Out: web.Page[api.Site]{},
+		}},
+		{Pattern: "GET /v1/sites/{name}", Caller: web.Operators, Handler: s.show, Doc: web.Doc{
+			ID: "getSite", Summary: "One site with its machines, the days of its period, and earlier periods", Out: api.SiteDetail{},
+		}},
+	}
+}
+
+func (s *Sites) list(r *http.Request) (any, error) {
+	page := web.Page[api.Site]{Items: []api.Site{}}
+	for _, d := range s.All(r.Context()) {
+		page.Items = append(page.Items, d.Site)
+	}
+	return page, nil
+}
+
+func (s *Sites) show(r *http.Request) (any, error) {
+	name := r.PathValue("name")
+	l, all := s.survey(r.Context())
+	i := slices.IndexFunc(all, func(d api.SiteDetail) bool { return d.Name == name })
+	if i >= 0 {
+		return s.withHistory(r.Context(), l.sites[name], all[i])
+	}
+	hint := "redflag sites lists them"
+	if m := l.machines[name]; m != nil {
+		hint = "that machine is in the site " + m.site
+	} else if similar := text.Similar(name, slices.Sorted(maps.Keys(l.sites))); similar != "" {
+		hint = "did you mean " + similar + "? " + hint
+	}
+	return nil, api.Errorf(api.CodeNotFound, "there is no site %.100q", name).WithHint("%s", hint)
+}
+
+// All returns the sites by name, with the current figures of all nodes, and without history.
+func (s *Sites) All(ctx context.Context) []api.SiteDetail {
+	_, all := s.survey(ctx)
+	return all
+}
+
+// Bills returns the sites by name as this node knows them, without Online and Lacks. It sends no request.
+func (s *Sites) Bills() []api.Site { return s.bills(s.current()) }
+
+func (s *Sites) bills(l *layout) (all []api.Site) {
+	now := s.cfg.Clock()
+	for _, name := range slices.Sorted(maps.Keys(l.sites)) {
+		all = append(all, s.describe(l.sites[name], now))
+	}
+	return all
+}
+
+func (s *Sites) survey(ctx context.Context) (l *layout, all []api.SiteDetail) {
+	online, differing := s.hearOfAll(ctx)
+	l = s.regroup()
+	s.takeOwn()
+	scans, warnings := s.scans(), l.warnings()
+	for _, site := range s.bills(l) {
+		d := api.SiteDetail{Site: site}
+		d.Warnings = append(d.Warnings, warnings[d.Name]...)
+		for _, m := range l.sites[d.Name].machines {
+			d.Agents = append(d.Agents, m.Agent)
+			d.Online += web.Btoi(online[m.Agent])
+			d.Lacks.Versions += web.Btoi(differing[m.Agent])
+			d.Lacks.Updates += web.Btoi(scans[m.Agent].updates)
+			d.Lacks.Security += web.Btoi(scans[m.Agent].security)
+			d.Lacks.Unknown += web.Btoi(!scans[m.Agent].known)
+		}
+		all = append(all, d)
+	}
+	return l, all
+}
+
+// scan is what the last scan of a machine has found missing.
+type scan struct{ known, updates, security bool }
+
+func (s *Sites) scans() map[string]scan {
+	scans, now := map[string]scan{}, s.cfg.Clock()
+	s.cfg.Replica.State().EachScan(func(agent string, inv *api.Inventory, _ []*state.Patch) {
+		scans[agent] = scan{!inv.Unknown() && now.Sub(inv.At) < api.EvidenceLife, inv.Pending > 0, inv.Security > 0}
+	})
+	return scans
+}
+
+func (s *Sites) describe(st *site, now time.Time) api.Site {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.balanceOf(st, now)
+	out := api.Site{
+		Name: st.name, Region: st.host().Region, Machines: len(st.machines), Nodes: st.nodes, Rate: s.rate(st),
+		Bill: b.spent.bill(b.period), Forecast: s.forecast(st, &b, now),
+		MonthlyLimit: b.limit, Reserve: b.reserve(), Left: b.free(), Waiting: len(s.waiting(st, &b, now)),
+	}
+	out.DownloadLimit, out.UploadLimit = s.cfg.Replica.State().SettingsFor(st.host().SettingsTarget).SiteCaps(now)
+	for _, m := range st.machines {
+		out.Uncounted += web.Btoi(!m.counted)
+	}
+	out.Warnings = billWarnings(&out, &b)
+	return out
+}
+
+// rate returns the median of what the machines of a site have measured, or 0. The caller holds mu.
+func (s *Sites) rate(st *site) api.Rate {
+	var rates []int64
+	for _, m := range st.machines {
+		if a := s.accounts[m.Agent]; a != nil && a.Meter.Rate > 0 {
+			rates = append(rates, a.Meter.Rate)
+		}
+	}
+	if len(rates) == 0 || len(st.nodes) > 0 { // they have measured the way to their node
+		return 0
+	}
+	slices.Sort(rates)
+	return api.Rate(rates[len(rates)/2])
+}
+
+// forecast returns the total at the end of the period, if downloads go on as in the last weeks. The caller holds mu.
+func (s *Sites) forecast(st *site, b *balance, now time.Time) int64 {
+	tomorrow := dayOf(now) + 1
+	downloads := s.spent(st, period{tomorrow - forecastDays, tomorrow}).counts.Downloads() / forecastDays * int64(b.period.until-tomorrow)
+	if b.limit > 0 {
+		downloads = min(downloads, b.left())
+	}
+	return b.spent.counts.Total() + b.upkeep + downloads
+}
+
+func (s *Sites) withHistory(ctx context.Context, st *site, d api.SiteDetail) (api.SiteDetail, error) {
+	s.mu.Lock()
+	billingDay := s.termsOf(st).billingDay
+	s.mu.Unlock()
+	first := dayOf(d.Bill.From)
+	days, earlier := make([]tally, max(0, dayOf(s.cfg.Clock())-first)+1), map[period]*tally{}
+	for _, id := range st.stays {
+		entries, err := s.history(ctx, id)
+		if err != nil {
+			return d, err
+		}
+		for _, e := range entries {
+			if e.Day >= first {
+				days[min(int(e.Day-first), len(days)-1)].add(e)
+				continue
+			}
+			p := periodOf(e.Day, billingDay)
+			earlier[p] = cmp.Or(earlier[p], &tally{})
+			earlier[p].add(e)
+		}
+	}
+	for i := range days {
+		d.Days = append(d.Days, days[i].bill(period{first + day(i), first + day(i) + 1}))
+	}
+	d.Earlier = []api.Bill{}
+	for p, sum := range earlier {
+		d.Earlier = append(d.Earlier, sum.bill(p))
+	}
+	slices.SortFunc(d.Earlier, func(a, b api.Bill) int { return b.From.Compare(a.From) })
+	return d, nil
+}

@@ -1,0 +1,122 @@
+package sites
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/meter"
+)
+
+// maxText bounds each text of a link in bytes.
+const maxText = 64
+
+// ValidLink reports whether l is within the limits of what a node keeps for an agent.
+func ValidLink(l *api.Link) bool {
+	valid := func(counts ...int64) bool { return slices.Min(counts) >= 0 && slices.Max(counts) <= maxCount }
+	return (l.Router == "" || len(l.Router) <= maxText && api.ValidID(l.Router)) && valid(l.Meter.Files, l.Meter.Rate) &&
+		!slices.ContainsFunc(l.Meter.Bytes[:], func(b [2]int64) bool { return !valid(b[:]...) }) &&
+		len(l.Addrs) <= api.MaxLocal && !slices.ContainsFunc(l.Addrs, func(a string) bool { return len(a) > maxText }) &&
+		len(l.Downloads) <= meter.MaxDownloads &&
+		!slices.ContainsFunc(l.Downloads, func(d api.LinkDownload) bool { return len(d.Key) > maxText || !valid(d.Bytes) })
+}
+
+// Polled takes what a poll from addr says about its link, which is nil for an agent of an earlier version. It
+// returns the allowance of the agent's site, or nil if there is none.
+func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link *api.Link) *api.Allowance {
+	s.takePoll(agent, addr, link)
+	st, grouped := s.siteOf(agent)
+	s.mu.Lock()
+	limit := s.termsOf(st).limit
+	s.mu.Unlock()
+	defer s.planSave(agent.ID, limit)
+	switch {
+	case limit == 0 || link == nil:
+		return nil
+	case !grouped: // it asks again with its next poll
+		return s.allowance(st, agent.ID)
+	}
+	if len(link.Downloads) > 0 {
+		s.decide(ctx, st, agent.ID, link.Downloads)
+	}
+	return s.allowance(st, agent.ID)
+}
+
+// siteOf returns the site of an agent. If the layout does not have the agent yet, that is a site of its own.
+func (s *Sites) siteOf(agent *api.Agent) (_ *site, grouped bool) {
+	if m := s.layout.Load().machines[agent.ID]; m == nil || m.Region != agent.Region || !maps.Equal(m.Labels, agent.Labels) {
+		s.moved.Store(true)
+	}
+	l := s.current()
+	if m := l.machines[agent.ID]; m != nil {
+		return l.sites[m.site], true
+	}
+	return &site{name: agent.ID, machines: []*machine{{SettingsTarget: agent.Target()}}}, false
+}
+
+func (s *Sites) takePoll(agent *api.Agent, addr string, link *api.Link) {
+	at := s.placeOf(addr, link)
+	s.update(agent.ID, agent.EnrolledAt, func(r *report) {
+		r.Place, r.Downloads = at, nil
+		if link == nil {
+			return
+		}
+		if r.Downloads = slices.Clone(link.Downloads); link.Meter.Epoch != 0 {
+			r.Meter = link.Meter
+			return
+		}
+		for way, bytes := range link.Meter.Bytes[meter.Polls] { // a short poll has no other counts
+			r.Meter.Bytes[meter.Polls][way] = max(r.Meter.Bytes[meter.Polls][way], min(bytes, maxCount))
+		}
+	})
+}
+
+// takeOwn books the traffic of this node, if it is inside a site.
+func (s *Sites) takeOwn() {
+	st := s.layout.Load().nodes[s.cfg.Replica.ID]
+	if st == nil {
+		return
+	}
+	name := nodeAccount(s.cfg.Replica.ID)
+	s.update(name, s.started, func(r *report) { r.Meter = s.cfg.Meter.Read() })
+	s.mu.Lock()
+	limit := s.termsOf(st).limit
+	s.mu.Unlock()
+	s.planSave(name, limit)
+}
+
+// update lets change edit the last report of an account, and books the result as a report to this node.
+func (s *Sites) update(name string, opened time.Time, change func(*report)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := report{Opened: opened.UnixMicro()}
+	if a := s.accounts[name]; a != nil {
+		last = a.report
+	}
+	next := last
+	change(&next)
+	next.At, next.Via = max(s.cfg.Clock().UnixMicro(), last.At+1), s.cfg.Replica.ID
+	if next.Via != last.Via || next.Place != last.Place || next.Meter != last.Meter || len(next.Downloads)+len(last.Downloads) > 0 {
+		s.take(name, next)
+	}
+}
+
+func (s *Sites) placeOf(addr string, link *api.Link) (p place) {
+	from, err := netip.ParseAddrPort(addr)
+	host := from.Addr().Unmap().WithZone("")
+	switch {
+	case err != nil || host.IsLoopback():
+	case link == nil:
+		p.Network = host.String()
+	default:
+		p.Network, p.Router = NetworkOf(addr, link.Addrs), link.Router
+		if slices.Contains(link.Addrs, host.String()) && s.cfg.Meter.Inside(net.TCPAddrFromAddrPort(from)) { // not a load balancer
+			p.Node = s.cfg.Replica.ID
+		}
+	}
+	return p
+}

@@ -1,0 +1,111 @@
+// Package sites knows which machines share a link, what RedFlag has cost each link, and which downloads
+// fit into its allowance.
+//
+// Its facts are claims of agents, and are not in the replicated log. So it may delay a download, but must
+// never decide what a machine installs, or when a machine changes.
+package sites
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/node/nodes"
+	"redflag/node/observed"
+	"redflag/node/presence"
+	"redflag/node/replica"
+)
+
+// Config configures Sites. Every field is required.
+type Config struct {
+	Replica  *replica.Replica
+	Nodes    *nodes.Nodes
+	Presence *presence.Registry
+	// Meter counts the traffic of this node.
+	Meter *meter.Meter
+	// Current reports whether this node has copied the records of the others.
+	Current func() bool
+	Clock   func() time.Time
+	Logger  hclog.Logger
+}
+
+// Sites has an account for each machine, and adds them up by site. It is safe for concurrent use.
+type Sites struct {
+	cfg     Config
+	store   *observed.Store
+	started time.Time
+	work    chan struct{} // signalled when Run has something to do
+
+	grouping sync.Mutex // held while a layout is made
+	layout   atomic.Pointer[layout]
+	moved    atomic.Bool // a machine is not where the layout has it
+
+	mu       sync.Mutex
+	accounts map[string]*account  // by agent, or by nodeAccount
+	due      map[string]time.Time // when accounts are to be saved
+	heard    map[string]int64     // by node: the time up to which this node has its reports
+}
+
+// New returns Sites without accounts. Call Open before anything else.
+func New(cfg Config) *Sites {
+	s := &Sites{
+		cfg: cfg, started: cfg.Clock(), work: make(chan struct{}, 1),
+		accounts: map[string]*account{}, due: map[string]time.Time{}, heard: map[string]int64{},
+	}
+	s.layout.Store(&layout{})
+	return s
+}
+
+func (s *Sites) wake() {
+	select {
+	case s.work <- struct{}{}:
+	default:
+	}
+}
+
+// Of returns the site of an agent that has said which router it is behind, or else "".
+func (s *Sites) Of(agent string) string {
+	if m := s.current().machines[agent]; m != nil && m.Router != "" {
+		return m.site
+	}
+	return ""
+}
+
+// Caps returns the caps of the site that an agent is in. Those in its own settings may be meant for another site.
+func (s *Sites) Caps(agent *api.Agent, now time.Time) (down, up api.Rate) {
+	l, st := s.current(), s.cfg.Replica.State()
+	down, up = st.SettingsFor(agent.Target()).SiteCaps(now)
+	if m := l.machines[agent.ID]; m != nil && m.label() != m.site {
+		hostDown, hostUp := st.SettingsFor(l.sites[m.site].host().SettingsTarget).SiteCaps(now)
+		return down.Lower(hostDown), up.Lower(hostUp)
+	}
+	return down, up
+}
+
+// Limited reports whether this node is inside a site with an allowance.
+func (s *Sites) Limited() bool {
+	st := s.current().nodes[s.cfg.Replica.ID]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return st != nil && s.termsOf(st).limit > 0
+}
+
+// take books a report unless a later one is known. The caller holds mu.
+func (s *Sites) take(name string, r report) {
+	a := s.accounts[name]
+	if a == nil {
+		a = newAccount(r)
+		s.accounts[name] = a
+		s.moved.Store(true)
+	} else if r.At <= a.At {
+		return
+	}
+	if a.Place != r.Place || a.counted() != r.counted() {
+		s.moved.Store(true)
+	}
+	a.take(r)
+}
