@@ -28,9 +28,11 @@ func systemBootID() (string, error) {
 	return id, err
 }
 
-// systemReboot gives users a minute's notice. The reason is "Application: Installation (Planned)".
+// systemReboot gives users a minute's notice. With any delay, Windows closes programs by force.
+// The reason is "Application: Installation (Planned)".
 func systemReboot() []string {
-	return []string{"shutdown.exe", "/r", "/t", "60", "/d", "p:4:2", "/c", "RedFlag restarts this machine to finish an update."}
+	const notice = "RedFlag restarts this machine in one minute to finish an update. Save your work now: programs will be closed without asking."
+	return []string{"shutdown.exe", "/r", "/t", "60", "/d", "p:4:2", "/c", notice}
 }
 
 // noteRestart records why a restart is due. The record lasts until the restart.

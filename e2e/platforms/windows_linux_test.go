@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -67,11 +68,11 @@ func (w *windowsPC) binary(version string) string {
 	return w.write(w.Path(version, "bin", "redflag.exe"), string(bytes.ReplaceAll(w.exe, []byte("1.0.0-platforms"), []byte(version+"-platforms"))))
 }
 
-// msi builds RedFlag's own package, and returns its name.
-func (w *windowsPC) msi(version string) string {
+// msi builds RedFlag's own package, and returns its name. version is that of the binary in it.
+func (w *windowsPC) msi(product, version string) string {
 	w.binary(version)
 	w.write(w.Path(version, "THIRD_PARTY_NOTICES"), "notices")
-	w.build("wixl", "--arch", "x64", "-D", "Version="+version, "-D", "Files="+version, "-o", version+".msi", harness.Must(filepath.Abs(harness.Repository+"/packaging/redflag.wxs")))
+	w.build("wixl", "--arch", "x64", "-D", "Version="+product, "-D", "Files="+version, "-o", version+".msi", harness.Must(filepath.Abs(harness.Repository+"/packaging/redflag.wxs")))
 	return version + ".msi"
 }
 
@@ -85,7 +86,7 @@ func (w *windowsPC) current(artifact, file string) string {
 func TestPlatformWindows(t *testing.T) {
 	w := newWindowsPC(t)
 	t.Log(w.wine("--version"))
-	w.wine("msiexec", "/i", w.msi("1.0.0"), "/qn", "NODE="+w.First.Runtime.Mesh, "REGION=eu", "ID=a1", "TOKEN="+w.Run("token", "create"))
+	w.wine("msiexec", "/i", w.msi("1.0.0", "1.0.0"), "/qn", "NODE="+w.First.Runtime.Mesh, "REGION=eu", "ID=a1", "TOKEN="+w.Run("token", "create"))
 	w.AwaitAgent("1.0.0-platforms")
 	assert.Contains(t, w.wine("sc", "query", "redflag-agent"), "RUNNING")
 	assert.Contains(t, w.Log("events"), "agent started")
@@ -98,18 +99,12 @@ func TestPlatformWindows(t *testing.T) {
 	w.endsAs(api.StateSucceeded, w.shipToAgent(w.binary("1.1.0"), "redflag", "1.1.0", "--type", "self"))
 	w.AwaitAgent("1.1.0-platforms")
 
-	// Unlike Windows, Wine does not wait for a service that an MSI stops, and keeps redflag.exe if that still runs.
-	w.wine("sc", "stop", "redflag-agent")
-	w.Eventually("the agent has stopped", func() bool { return !strings.Contains(w.wine("tasklist"), "redflag") })
-	w.wine("msiexec", "/i", w.msi("2.0.0"), "/qn")
-	w.AwaitAgent("2.0.0-platforms")
-	assert.Equal(t, 1, strings.Count(w.wine("uninstaller", "--list"), "RedFlag"))
+	w.upgradesItsMSI()
 	t.Log("MSI upgraded, identity kept")
 
-	// Here the MSI stops the service itself, so the other file of the component shows the removal.
 	notices := w.file(driveC + "Program Files/RedFlag/THIRD_PARTY_NOTICES.txt")
 	require.FileExists(t, notices)
-	w.wine("msiexec", "/x", "2.0.0.msi", "/qn")
+	w.wine("msiexec", "/x", "2.0.1.msi", "/qn")
 	require.NoFileExists(t, notices)
 	w.Eventually("service and agent are gone", func() bool {
 		_, err := w.attempt("wine64", "sc", "query", "redflag-agent")
@@ -117,6 +112,37 @@ func TestPlatformWindows(t *testing.T) {
 	})
 	require.Equal(t, "one", w.current("app", "app.bin"))
 	t.Log("MSI removed, data kept")
+}
+
+// upgradesItsMSI installs newer packages while the service runs. Wine never waits for a service that an
+// MSI stops, and keeps redflag.exe if that still runs.
+func (w *windowsPC) upgradesItsMSI() {
+	const service = `HKLM\System\CurrentControlSet\Services\redflag-agent`
+	const upgradeCode = `HKLM\Software\Microsoft\Windows\CurrentVersion\Installer\UpgradeCodes\25A2C3F6E0D8E5A4A935F1D0A4B3C711`
+	candidate, before := w.msi("2.0.0", "2.0.0"), w.products()
+	require.Len(w.T, before, 1)
+	_, err := w.attempt("sh", "-c", `cd "$0" && wine64 msiexec /i "$1" /qn NODE="$2" TOKEN=mistyped`, w.Dir, candidate, w.First.Runtime.Mesh)
+	require.Error(w.T, err)
+	require.Equal(w.T, before, w.products(), "a failed upgrade leaves the old product")
+
+	upgrade := func(version string) {
+		// When Wine removes a product, it forgets the upgrade code of the others too.
+		w.wine("reg", "add", upgradeCode, "/f", "/v", w.products()[0])
+		w.wine("msiexec", "/i", version+".msi", "/qn")
+		w.AwaitAgent(version + "-platforms")
+		require.Len(w.T, w.products(), 1, version)
+		require.Contains(w.T, w.wine("sc", "query", "redflag-agent"), "RUNNING")
+	}
+	upgrade("2.0.0")
+	w.wine("reg", "add", service, "/v", "Environment", "/t", "REG_MULTI_SZ", "/d", "SITE=berlin")
+	w.msi("2.0.0", "2.0.1") // as a release after its candidate
+	upgrade("2.0.1")
+	require.Contains(w.T, w.wine("reg", "query", service), "SITE=berlin")
+}
+
+// products returns the packed codes of the products that Windows Installer knows.
+func (w *windowsPC) products() []string {
+	return regexp.MustCompile(`[0-9A-F]{32}`).FindAllString(w.wine("reg", "query", `HKLM\Software\Classes\Installer\Products`), -1)
 }
 
 func (w *windowsPC) installsFiles() {
@@ -152,6 +178,7 @@ func TestPlatformWindowsInstallers(t *testing.T) {
 	w.AwaitAgent("")
 	w.installsPackages()
 	w.runsSetupPrograms()
+	w.installsWrappers()
 
 	w.wine(exe, "snapshot", "save", "state.snapshot", "--credential", `n1\operator.json`)
 	require.Contains(t, w.Run("snapshot", "inspect", w.Path("state.snapshot")), "checksum verified")
@@ -208,4 +235,21 @@ func (w *windowsPC) runsSetupPrograms() {
 	w.endsAs(api.StateSucceeded, id)
 	require.Equal(w.T, "4", w.read(installed))
 	w.Eventually("no restart is due any more", func() bool { return !restartDue() })
+}
+
+// installsWrappers installs packages that only run a setup program, and register no product of their own.
+func (w *windowsPC) installsWrappers() {
+	const installed = driveC + "Program Files/Scanner/version.txt"
+	ship := func(version string, flags ...string) string {
+		w.build("makensis", "-NOCD", "-DVERSION="+version, "-DCODE=0", harness.Must(filepath.Abs("testdata/scanner.nsi")))
+		w.build("wixl", "--arch", "x64", "-D", "Version="+version, "-D", "Setup=Z:"+strings.ReplaceAll(w.Path(version+".exe"), "/", `\`),
+			"-o", "wrapper.msi", harness.Must(filepath.Abs("testdata/wrapper.wxs")))
+		require.NoError(w.T, os.Rename(w.Path("setup.exe"), w.Path(version+".exe")))
+		return w.shipToAgent(w.Path("wrapper.msi"), "wrapper", version, append([]string{"--type", "msi"}, flags...)...)
+	}
+	require.Contains(w.T, w.endsAs(api.StateFailed, ship("5")), "--product")
+	require.Equal(w.T, "5", w.read(installed))
+	w.endsAs(api.StateSucceeded, ship("6", "--product", "Scanner *"))
+	w.endsAs(api.StateRolledBack, ship("7", append([]string{"--product", "Scanner *"}, failingCheck...)...))
+	require.Equal(w.T, "6", w.read(installed))
 }
