@@ -86,6 +86,7 @@ func (w *windowsPC) current(artifact, file string) string {
 func TestPlatformWindows(t *testing.T) {
 	w := newWindowsPC(t)
 	t.Log(w.wine("--version"))
+	w.write(driveC+"ProgramData/RedFlag/agent.env", "\ufeffhttps_proxy='http://ops:pa#ss@"+w.First.Runtime.Mesh+"'\r\n") // loopback needs no proxy
 	w.wine("msiexec", "/i", w.msi("1.0.0", "1.0.0"), "/qn", "NODE="+w.First.Runtime.Mesh, "REGION=eu", "ID=a1", "TOKEN="+w.Run("token", "create"))
 	w.AwaitAgent("1.0.0-platforms")
 	assert.Contains(t, w.wine("sc", "query", "redflag-agent"), "RUNNING")
@@ -100,7 +101,8 @@ func TestPlatformWindows(t *testing.T) {
 	w.AwaitAgent("1.1.0-platforms")
 
 	w.upgradesItsMSI()
-	t.Log("MSI upgraded, identity kept")
+	w.endsAs(api.StateSucceeded, w.shipToAgent(w.Path("app.bin"), "proxied", "1", "--check-within", "10s", "--check", "command:if defined https_proxy (exit 0) else (exit 1)"))
+	t.Log("MSI upgraded, identity and proxy kept")
 
 	notices := w.file(driveC + "Program Files/RedFlag/THIRD_PARTY_NOTICES.txt")
 	require.FileExists(t, notices)

@@ -58,7 +58,13 @@ func Passphrase(saved string) string {
 	return saved
 }
 
-// Passphrases returns what to try for decryption: versions up to 1fa3513 encrypted with the bytes of the file.
+// Passphrases returns what to try for decryption: versions up to 1fa3513 encrypted with the bytes of the file, and
+// "echo WORDS > FILE" in cmd.exe adds a space.
 func Passphrases(saved string) []string {
-	return slices.DeleteFunc(slices.Compact([]string{Passphrase(saved), saved}), func(p string) bool { return p == "" })
+	typed := Passphrase(saved)
+	forms := slices.Compact([]string{typed, saved})
+	if trimmed := strings.TrimSpace(typed); trimmed != typed {
+		forms = append(forms, trimmed)
+	}
+	return slices.DeleteFunc(forms, func(p string) bool { return p == "" })
 }

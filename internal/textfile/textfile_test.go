@@ -30,5 +30,6 @@ func TestEncodings(t *testing.T) {
 	}
 	_, err := Read(path, 5)
 	require.ErrorContains(t, err, "larger than 5 bytes")
-	require.Equal(t, []string{"\x99\x00\xff \n"}, Passphrases("\x99\x00\xff \n"), "random bytes are a passphrase too")
+	require.Equal(t, []string{"\x99\x00\xff"}, Passphrases("\x99\x00\xff"), "random bytes are a passphrase too")
+	require.Equal(t, []string{"pw ", "pw"}, Passphrases("pw "))
 }

@@ -32,7 +32,7 @@ const fetch = `cd "$(mktemp -d)"; ` +
 // pipe, because ps and the system log show the arguments of sudo. A sudo in front of the line applies only to the
 // first test for root, so the two tests differ exactly if the script needs sudo too. A here-string would be
 // shorter, but dash and BusyBox have none.
-const withToken = `test -O / && ! test -O / && via=sudo || via=; ` + //nolint:gosec // no credential
+const withToken = `test -O / && ! test -O / && via=sudo || via=; ` +
 	`echo REDFLAG_TOKEN=%s | $via sh -ec 'export "$(cat)"; %s' sh %s`
 
 var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
