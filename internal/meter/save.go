@@ -39,8 +39,8 @@ func (m *Meter) Load(path string) error {
 // unless the save before has failed too.
 func (m *Meter) Keep(ctx context.Context, path string, failed func(error)) {
 	var last error
-	saved := m.Read()
-	calm := Counts(saved.Bytes).Total()
+	var saved api.LinkMeter
+	calm := Counts(m.Read().Bytes).Total()
 	pause := time.NewTicker(savePause)
 	defer pause.Stop()
 	for running := true; running; backoff.Sleep(ctx, saveGap) {
@@ -50,7 +50,7 @@ func (m *Meter) Keep(ctx context.Context, path string, failed func(error)) {
 		select {
 		case <-m.saveNow:
 		case <-pause.C:
-			calm, step = total, 0
+			calm, step = max(calm, total), 0
 		case <-ctx.Done():
 			running, step = false, 0
 		}

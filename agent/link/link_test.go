@@ -1,0 +1,77 @@
+package link
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/internal/lan"
+	"redflag/internal/meter"
+)
+
+const mb = 1_000_000
+
+func config(t *testing.T) Config {
+	t.Helper()
+	return Config{
+		DataDir: t.TempDir(), ID: "till", Meter: meter.New(nil, nil), Logger: hclog.NewNullLogger(),
+		Router: func() lan.Router { return lan.Router{} }, Addrs: func() []string { return nil },
+		RequestPoll: func() {}, OnMove: func() {}, OnRoom: func() {},
+	}
+}
+
+func sized(bytes int64, p Priority) Download {
+	return Download{Name: "file", Priority: p, Missing: func() int64 { return bytes }}
+}
+
+func TestMachineWithoutANodeKeepsToItsShare(t *testing.T) {
+	cfg := config(t)
+	l := Open(cfg)
+	l.Answered(l.Report(), &api.Allowance{Site: "shop", Limit: 100 * mb, Left: 40 * mb, Share: 10 * mb, Low: true})
+	begin := func(d Download) error {
+		l = Open(cfg) // a restart gives nothing back
+		l.Unanswered()
+		ticket, err := l.Begin(t.Context(), d, nil)
+		ticket.End()
+		return err
+	}
+	require.Error(t, begin(sized(mb, Prefetch)))
+	require.NoError(t, begin(sized(6*mb, Normal)))
+	require.ErrorContains(t, begin(sized(6*mb, Normal)), "the allowance of site shop (100 MB a month) has no room for a download of 6.5 MB")
+	require.NoError(t, begin(sized(60*mb, Urgent)))
+	shared := sized(60*mb, Normal)
+	shared.InSite = func(context.Context) bool { return true }
+	require.NoError(t, begin(shared))
+}
+
+func TestEachAnswerDecidesAgainAboutAWait(t *testing.T) {
+	l := Open(config(t))
+	full := api.Allowance{Limit: 30 * mb}
+	l.Answered(l.Report(), &full)
+	ticket := l.Wait(l.Afford(sized(20*mb, Normal)))
+	report := l.Report()
+	l.Answered(report, &api.Allowance{Limit: 90 * mb, Granted: []string{report.Downloads[0].Key}})
+	require.Empty(t, ticket.Waits())
+	l.Answered(l.Report(), &full)
+	require.NotEmpty(t, ticket.Waits(), "the limit was lowered again")
+	l.Answered(l.Report(), nil)
+	require.Empty(t, ticket.Waits())
+	require.Empty(t, l.Report().Downloads)
+}
+
+func TestForgottenRouterIsNoMove(t *testing.T) {
+	cfg, router, moves := config(t), lan.Router{Hardware: net.HardwareAddr{0, 1, 2, 3, 4, 5}}, 0
+	cfg.Router, cfg.OnMove = func() lan.Router { return router }, func() { moves++ }
+	l := Open(cfg)
+	first := l.Report()
+	l.Answered(first, nil)
+	router, l = lan.Router{}, Open(cfg)
+	require.Equal(t, first.Router, l.Report().Router)
+	router.Hardware = net.HardwareAddr{0, 1, 2, 3, 4, 6}
+	require.NotEqual(t, first.Router, l.Report().Router)
+	require.Equal(t, 1, moves)
+}

@@ -1,0 +1,30 @@
+package lan
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRouterBeneathAVPN(t *testing.T) {
+	const (
+		vpn = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n" +
+			"tun0\t00000000\t0100080A\t0003\t0\t0\t50\t00000000\t0\t0\t0\n"
+		lte  = "wwan0\t00000000\t00000000\t0001\t0\t0\t700\t00000000\t0\t0\t0\n"
+		wifi = "wlan0\t0001A8C0\t00000000\t0001\t0\t0\t600\t00FFFFFF\t0\t0\t0\nwlan0\t00000000\t0101A8C0\t0003\t0\t0\t600\t00000000\t0\t0\t0\n"
+	)
+	kinds := func(device string) kind { return map[string]kind{"tun0": tunnel, "wwan0": modem}[device] }
+	behind := func(flags, hardware string) Router {
+		return routerIn(vpn+lte+wifi, "192.168.1.1      0x1         "+flags+"         "+hardware+"     *        wlan0\n", kinds)
+	}
+	shop := behind("0x2", "3c:a6:2f:01:02:03")
+	require.NotEmpty(t, shop.Name("a"))
+	require.Equal(t, shop.Name("a"), Router{Addr: netip.MustParseAddr("192.168.2.1"), Hardware: shop.Hardware}.Name("b"), "a second VLAN")
+	virtual := behind("0x2", "00:00:5e:00:01:01")
+	require.NotEqual(t, virtual.Name("a"), Router{Addr: netip.MustParseAddr("192.168.2.1"), Hardware: virtual.Hardware}.Name("b"), "another shop with VRRP")
+	require.Empty(t, behind("0x0", "00:00:00:00:00:00").Name("a"))
+	require.Empty(t, routerIn(vpn, "", kinds).Name("a"))
+	alone := routerIn(vpn+lte, "", kinds)
+	require.NotEqual(t, alone.Name("a"), alone.Name("b"))
+}
