@@ -16,7 +16,7 @@ type Link struct {
 // LinkMeter counts what a machine has sent over its link. The counts only grow, so that a reading
 // may be lost or repeated.
 type LinkMeter struct {
-	// Epoch is random, and changes when the counts begin at zero again.
+	// Epoch is a random number other than 0, and changes when the counts begin at zero again.
 	Epoch uint32 `json:"epoch"`
 	// Bytes has a count down and a count up for each field of Traffic, in that order.
 	Bytes [5][2]int64 `json:"bytes"`

@@ -69,6 +69,8 @@ type Health struct {
 	DiskTotal    int64     `json:"disk_total"`
 	// Seeding lists the info hashes of the payloads that this node has completely.
 	Seeding []string `json:"seeding,omitempty"`
+	// OnDemand says that the node fetches a payload only when a machine asks, because its site has an allowance.
+	OnDemand bool `json:"on_demand,omitempty"`
 	// WANBytes counts the payload bytes fetched from nodes of other regions, by
 	// info hash.
 	WANBytes map[string]int64 `json:"wan_bytes,omitempty"`

@@ -20,7 +20,7 @@ const (
 // WaitSeeded waits until every live node has the whole payload. It calls tell, if
 // not nil, with the number of nodes that have it. After a minute without progress
 // it returns the nodes that lack it: they continue on their own. It waits only five seconds for
-// nodes that do not answer.
+// nodes that do not answer, and not at all for those that fetch on demand.
 func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell func(done, total int64)) (missing []string, err error) {
 	most, progressed, answered := -1, time.Now(), time.Now()
 	for {
@@ -29,6 +29,7 @@ func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell fu
 		if err != nil && api.CodeOf(err) != api.CodeUnavailable {
 			return nil, err
 		}
+		all = slices.DeleteFunc(all, func(h api.Health) bool { return h.OnDemand && !slices.Contains(h.Seeding, a.InfoHash) })
 		missing = missing[:0]
 		done := 0
 		if len(all) == 0 {

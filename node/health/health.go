@@ -287,6 +287,7 @@ func (mon *Monitor) Report() api.Health {
 		StartedAt: mon.cfg.StartedAt, RaftState: st.State, Term: st.Term, Leader: st.LeaderID,
 		CommitIndex: st.CommitIndex, AppliedIndex: st.AppliedIndex, Voters: len(st.Voters),
 		Peers: mon.nodes.All(), DiskFree: free, DiskTotal: total, Seeding: mon.payloads.Swarm.Complete(), WANBytes: mon.payloads.WanBytes(),
+		OnDemand: mon.payloads.OnDemand(),
 		Expiries: mon.expiriesOf(),
 	}
 	h.Status, h.Serving = verdict(checks)
