@@ -130,7 +130,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	pollCfg.Requests = poll.NewRequests()
 	pollCfg.Link = link.Open(link.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Meter: a.meter, Router: lan.DefaultRouter, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
-		Addrs: func() []string { return peers.Addrs(ctx) }, OnMove: func() { peers.Moved() }, OnRoom: func() { poller.Executor.Wake() },
+		OnMove: func() { peers.Moved() }, OnRoom: func() { poller.Executor.Wake() },
 	})
 	metered := func() bool { m := machine.LinkMetered(ctx); return m != nil && *m || pollCfg.Link.Limited() }
 	peers = swarm.New(swarm.Config{
@@ -143,7 +143,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 			return append(installed, spare...), errors.Join(err, errInstalled)
 		},
 		Metadata: targets.Stored, Sockets: a.cfg.Sockets,
-		OnListen: pollCfg.Requests.Poll, Metered: metered, Limited: pollCfg.Link.Limited, Meter: a.meter,
+		OnListen: pollCfg.Requests.Poll, Metered: metered, Allowance: pollCfg.Link.Terms, Meter: a.meter,
 	})
 	p.onClose(func() { _ = peers.Close() })
 	targets.Neighbours = peers.MetadataSources

@@ -217,7 +217,8 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	})
 	n.presence = presence.New(n.replica, n.nodes, n.log)
 	n.sites = sites.New(sites.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Meter: n.meter, Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Meter: n.meter, NonVoter: n.cfg.NonVoter,
+		Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
 	})
 	n.gate = access.NewGate(access.Config{
 		Replica: n.replica, Web: n.web, Audit: n.audit, SealingKey: n.sealingKey, Guesses: guesses, Logger: n.log,
@@ -230,7 +231,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,
-		OnDemand: func() bool { return n.cfg.NonVoter && n.sites.Limited() },
+		OnDemand: n.sites.OnDemand,
 		Upload:   n.upload, Download: n.download, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
 	})
 	n.mirror = mirror.New(mirror.Config{

@@ -113,7 +113,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, startedAt: time.Now().UTC(), metrics: metrics.New(), tracker: tracker.New(),
-		upload: ratelimit.NewBucket(api.Unlimited), download: ratelimit.NewBucket(api.Unlimited), meter: meter.New(cfg.Sockets, new(lan.View).Inside),
+		upload: ratelimit.NewBucket(api.Unlimited), download: ratelimit.NewBucket(api.Unlimited), meter: meter.New(cfg.Sockets, (&lan.View{Loopback: true}).Inside),
 	}
 	n.web = web.NewServer(cfg.ID, n.log, n.metrics.Observe)
 	if err := n.openExport(); err != nil {

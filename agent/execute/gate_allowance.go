@@ -135,7 +135,7 @@ func (e *Executor) affordPackages(ctx context.Context, set *api.PatchSet, change
 
 // affordImages ends the attempt of a task with errLater if the images of its version do not fit.
 func (e *Executor) affordImages(ctx context.Context, t *task, pinned []string) error {
-	if !e.link.Limited() {
+	if !e.link.Limited() || t.cmd.Kind == api.KindRollback {
 		return nil
 	}
 	return e.withLink(ctx, t, func() error { return e.images.Afford(ctx, pinned) })

@@ -30,12 +30,10 @@ const (
 
 // Config configures a Link. Every field is required.
 type Config struct {
-	DataDir string
-	ID      string // of the agent
-	Meter   *meter.Meter
-	Router  func() lan.Router
-	// Addrs returns the machine's own addresses.
-	Addrs       func() []string
+	DataDir     string
+	ID          string // of the agent
+	Meter       *meter.Meter
+	Router      func() lan.Router
 	RequestPoll func()
 	// OnMove is called when the machine is behind another router.
 	OnMove func()
@@ -123,7 +121,7 @@ func (l *Link) Report() *api.Link {
 		return nil
 	}
 	l.locate()
-	out := &api.Link{Addrs: l.cfg.Addrs()}
+	out := &api.Link{Addrs: ownAddresses()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, t := range l.tickets {
@@ -133,6 +131,16 @@ func (l *Link) Report() *api.Link {
 	}
 	out.Router, out.Meter = l.Router, l.cfg.Meter.Read()
 	return out
+}
+
+// ownAddresses leaves out IPv6, whose addresses change daily and are never translated.
+func ownAddresses() (list []string) {
+	for _, n := range lan.Addresses() {
+		if n.IP.To4() != nil && len(list) < api.MaxLocal {
+			list = append(list, n.IP.String())
+		}
+	}
+	return list
 }
 
 // Answered takes the answer to the poll with a report.

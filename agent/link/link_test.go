@@ -19,7 +19,7 @@ func config(t *testing.T) Config {
 	t.Helper()
 	return Config{
 		DataDir: t.TempDir(), ID: "till", Meter: meter.New(nil, nil), Logger: hclog.NewNullLogger(),
-		Router: func() lan.Router { return lan.Router{} }, Addrs: func() []string { return nil },
+		Router:      func() lan.Router { return lan.Router{} },
 		RequestPoll: func() {}, OnMove: func() {}, OnRoom: func() {},
 	}
 }
@@ -61,6 +61,16 @@ func TestEachAnswerDecidesAgainAboutAWait(t *testing.T) {
 	l.Answered(l.Report(), nil)
 	require.Empty(t, ticket.Waits())
 	require.Empty(t, l.Report().Downloads)
+}
+
+func TestSumMustFitBesideRunningDownloads(t *testing.T) {
+	l := Open(config(t))
+	l.Answered(l.Report(), &api.Allowance{Limit: 30 * mb, Left: 25 * mb})
+	ticket, err := l.Begin(t.Context(), sized(20*mb, Urgent), nil)
+	require.NoError(t, err)
+	require.NotNil(t, l.Afford(sized(20*mb, Normal)))
+	ticket.End()
+	require.Nil(t, l.Afford(sized(20*mb, Normal)))
 }
 
 func TestForgottenRouterIsNoMove(t *testing.T) {

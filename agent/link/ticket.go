@@ -94,7 +94,7 @@ func (l *Link) Begin(ctx context.Context, d Download, stop func(*HeldError)) (*T
 	switch {
 	case l.Allowance.Limit == 0, free, d.Priority == Urgent:
 		t.decide(true)
-	case l.offline, t.price() <= l.Allowance.Share/smallShare && d.Priority == Normal:
+	case l.offline, t.price() <= min(l.Allowance.Share, l.left())/smallShare && d.Priority == Normal:
 		t.decideAlone()
 		l.save()
 	default:
@@ -137,8 +137,16 @@ func (l *Link) Afford(d Download) *HeldError {
 	return nil
 }
 
-// left returns the bytes that the site has for downloads, as far as this machine knows. The caller holds mu.
-func (l *Link) left() int64 { return max(0, l.Allowance.Left-(l.downloaded()-l.reported)) }
+// left returns the bytes that the site has for new downloads, as far as this machine knows. The caller holds mu.
+func (l *Link) left() int64 {
+	left := l.Allowance.Left - (l.downloaded() - l.reported)
+	for _, t := range l.tickets {
+		if t.state == running && !t.free {
+			left -= t.price()
+		}
+	}
+	return max(0, left)
+}
 
 // held says why a download waits. The text has no figure that changes meanwhile, or each poll would carry it.
 func (l *Link) held(d Download) *HeldError {

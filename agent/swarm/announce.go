@@ -103,11 +103,13 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	if err == nil { // a site that is cut off from the nodes keeps all its known neighbours
 		s.site.see(resp.Peers, time.Now())
 	}
-	if s.cfg.Limited() {
+	if s.cfg.Allowance().Limit > 0 {
 		keepToSite(&resp, left)
 	}
 	if err == nil && resp.Lease != nil {
 		s.cfg.Limits.setLease(*resp.Lease, asked)
+	} else if err == nil {
+		s.cfg.Limits.noLease()
 	}
 	if left == 0 && api.CodeOf(err) == api.CodeNotFound { // the node no longer has it, and nobody looks for it
 		return api.AnnounceResponse{Interval: api.Duration(forgottenInterval), Size: 1}, nil

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -34,6 +35,7 @@ type Limits struct {
 	// share is this machine's share of its site's bandwidth. It is valid until shareEnds.
 	share     api.Lease
 	shareEnds time.Time
+	visiting  bool  // the share is of caps that this machine's settings do not have
 	passed    int64 // bytes over the link at the last call of needsLease
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
 	otherTraffic yield.Caps
@@ -76,9 +78,6 @@ func NewLimits(cfg LimitsConfig) *Limits {
 func (l *Limits) Apply(s api.AgentSettings) {
 	l.mu.Lock()
 	l.settings = s
-	if down, up := s.Settings().SiteCaps(l.now()); down == api.Unlimited && up == api.Unlimited {
-		l.shareEnds = time.Time{}
-	}
 	l.mu.Unlock()
 	l.refresh(l.now())
 	telemetry.SetDebug(l.log, l.ownDebug || s.Debug)
@@ -165,12 +164,10 @@ func (l *Limits) RunYield(ctx context.Context, client *nodes.Client) error {
 // mu.
 func (l *Limits) siteShare(budget, share api.Rate, now time.Time) api.Rate {
 	switch {
-	case budget == api.Unlimited && now.After(l.shareEnds):
+	case budget == api.Unlimited && (!l.visiting || share == api.Unlimited):
 		return api.Unlimited
-	case budget == api.Unlimited: // the machine may be visiting a site with caps
-		return share
 	case now.After(l.shareEnds) || share == api.Unlimited:
-		return ratelimit.TrickleOf(budget)
+		return ratelimit.TrickleOf(cmp.Or(budget, share))
 	default:
 		return share
 	}
@@ -189,7 +186,7 @@ func (l *Limits) needsLease(now time.Time) bool {
 		return false
 	}
 	down, up := l.settings.Settings().SiteCaps(now)
-	return down != api.Unlimited || up != api.Unlimited
+	return l.visiting || down != api.Unlimited || up != api.Unlimited
 }
 
 // setLease sets this machine's share of its site's bandwidth. The lease starts at the
@@ -197,8 +194,17 @@ func (l *Limits) needsLease(now time.Time) bool {
 func (l *Limits) setLease(share api.Lease, asked time.Time) {
 	l.mu.Lock()
 	l.share, l.shareEnds = share, asked.Add(time.Duration(share.For))
+	down, up := l.settings.Settings().SiteCaps(asked)
+	l.visiting = down == api.Unlimited && share.Download != api.Unlimited || up == api.Unlimited && share.Upload != api.Unlimited
 	l.mu.Unlock()
 	l.refresh(l.now())
+}
+
+// noLease says that the site has no caps.
+func (l *Limits) noLease() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.visiting = false
 }
 
 // Run follows the schedule until ctx ends, even without a reachable node.

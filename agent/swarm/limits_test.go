@@ -171,3 +171,14 @@ func TestLimitsYield(t *testing.T) {
 		require.False(t, yieldsAfter(2*time.Second), "the setting is off")
 	})
 }
+
+func TestVisitorKeepsToTheCapsOfItsHost(t *testing.T) {
+	l, now := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()}), time.Now()
+	l.setLease(api.Lease{Download: 1_000_000, For: api.Duration(time.Hour)}, now)
+	require.EqualValues(t, 1_000_000, l.Download())
+	l.refresh(now.Add(2 * time.Hour))
+	require.EqualValues(t, 62_500, l.Download())
+	l.noLease()
+	l.refresh(now)
+	require.Equal(t, api.Unlimited, l.Download())
+}

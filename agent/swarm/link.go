@@ -4,7 +4,9 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
+	"sync/atomic"
 
 	"redflag/api"
 	"redflag/internal/meter"
@@ -54,8 +56,11 @@ func (s *Swarm) Stored(infoHash string) int64 {
 	return sw.Stored(infoHash)
 }
 
-// InSite reports whether a neighbour says that it has all of a payload.
+// InSite reports whether a neighbour or a node of the site says that it has all of a payload.
 func (s *Swarm) InSite(ctx context.Context, infoHash string) bool {
+	if s.atNodeInside(ctx, infoHash) {
+		return true
+	}
 	addrs, client := s.Neighbours(ctx), s.NeighbourClient()
 	defer client.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, contentTimeout)
@@ -76,9 +81,19 @@ func (s *Swarm) InSite(ctx context.Context, infoHash string) bool {
 	return false
 }
 
-// Addrs returns the machine's own addresses, the likeliest first.
-func (s *Swarm) Addrs(ctx context.Context) []string {
-	return s.addresses.get(ctx, nil, s.cfg.Nodes.Nodes.Ranked())
+// atNodeInside reports whether the agent's node is in the local network, and has all of a payload.
+func (s *Swarm) atNodeInside(ctx context.Context, infoHash string) bool {
+	ranked := s.cfg.Nodes.Nodes.Ranked()
+	if len(ranked) == 0 || !s.cfg.Allowance().NodeInside {
+		return false
+	}
+	var has bool
+	var inside atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { inside.Store(s.cfg.Meter.Inside(c.Conn.RemoteAddr())) }})
+	err := s.cfg.Nodes.Call(ctx, ranked[0], func(ctx context.Context, _ api.NodeAddr, c *api.Client) error {
+		return c.Do(ctx, http.MethodGet, "/v1/swarm/"+infoHash+"/complete", nil, &has)
+	})
+	return err == nil && has && inside.Load()
 }
 
 // Moved forgets the neighbours and the addresses that the machine had behind its last router.

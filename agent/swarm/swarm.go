@@ -55,10 +55,10 @@ type Config struct {
 	OnIncident func(api.Incident)
 	// OnListen is called when the machine begins to listen for peers, which Seeding then says. It is optional.
 	OnListen func()
-	// Limited reports whether the site has an allowance. It is optional.
-	Limited func() bool
-	Sockets sockets.Network // optional
-	Meter   *meter.Meter    // optional
+	// Allowance returns that of the site. It is optional.
+	Allowance func() api.Allowance
+	Sockets   sockets.Network // optional
+	Meter     *meter.Meter    // optional
 }
 
 // Swarm joins the swarm when it is first needed: a machine that has installed nothing
@@ -109,8 +109,8 @@ func New(cfg Config) *Swarm {
 	if cfg.OnListen == nil {
 		cfg.OnListen = func() {}
 	}
-	if cfg.Limited == nil {
-		cfg.Limited = func() bool { return false }
+	if cfg.Allowance == nil {
+		cfg.Allowance = func() api.Allowance { return api.Allowance{} }
 	}
 	if cfg.Metered == nil {
 		cfg.Metered = func() bool { return false }

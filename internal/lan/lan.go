@@ -50,18 +50,20 @@ const viewLife = 5 * time.Second
 
 // View tells the hosts inside the local networks from the others. The zero value is ready, and safe for concurrent use.
 type View struct {
+	// Loopback says that loopback is inside. For a client it is not: its port may be a tunnel to anywhere.
+	Loopback bool
+
 	mu       sync.Mutex
 	read     time.Time
 	networks []*net.IPNet
 	gateway  netip.Addr
 }
 
-// Inside reports whether a host is reached without a router. A port of the router itself or of loopback
-// may be forwarded to anywhere.
+// Inside reports whether a host is reached without a router. A port of the router itself may be forwarded to anywhere.
 func (v *View) Inside(host net.Addr) bool {
 	tcp, ok := host.(*net.TCPAddr)
 	if !ok || tcp.IP.IsLoopback() {
-		return false
+		return ok && v.Loopback
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 // A crash loses what was counted since the last save: at most leastStep bytes, or a stepShare of what has crossed
 // the link since the last pause, and never more than savePause of it.
 const (
-	leastStep = 128 << 10
+	leastStep = 64 << 10
 	stepShare = 50
 	savePause = 15 * time.Minute
 	// saveGap is the least time between two saves, for a fast network.

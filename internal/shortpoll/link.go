@@ -11,7 +11,7 @@ import (
 // downloadStep bytes get a whole poll. A short poll has the counts for polls after each pollStep bytes of them.
 const (
 	downloadStep = 32 << 10
-	pollStep     = 8 << 10
+	pollStep     = 4 << 10
 	// leastShare is the share of an allowance, in bytes, below which its changes are no news.
 	leastShare = 64 << 10
 )

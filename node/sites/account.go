@@ -34,6 +34,15 @@ type report struct {
 
 func (r *report) time() time.Time { return time.UnixMicro(r.At) }
 
+// after reports whether r is later than another report. The clocks of two nodes may differ, but a meter only grows.
+func (r *report) after(other *report) bool {
+	grown := meter.Counts(r.Meter.Bytes).Total() - meter.Counts(other.Meter.Bytes).Total()
+	if r.Via != other.Via && r.Meter.Epoch == other.Meter.Epoch && grown != 0 {
+		return grown > 0
+	}
+	return r.At > other.At
+}
+
 // counted reports whether the machine has a meter.
 func (r *report) counted() bool { return r.Meter.Epoch != 0 }
 

@@ -9,8 +9,12 @@ import (
 	"redflag/consensus/state"
 )
 
-// balancePause, times the number of a site's machines, is how long idle polls reuse its balance.
-const balancePause = time.Millisecond
+// These pauses are multiplied by the number of a site's machines. Idle polls reuse its balance for balancePause, and
+// polls without a new grant the reports of other nodes for hearPause.
+const (
+	balancePause = time.Millisecond
+	hearPause    = 50 * time.Millisecond
+)
 
 // decide grants those downloads of an agent that fit. The machines of a site may poll different nodes, so
 // each node notes its grants first, and then asks the others for theirs. Of two nodes that do so at once, at
@@ -19,15 +23,15 @@ func (s *Sites) decide(ctx context.Context, st *site, agent string, asked []api.
 	if slices.Contains(st.nodes, s.cfg.Replica.ID) {
 		s.takeOwn()
 	}
-	if running := s.grant(st, agent, asked, false); running && len(st.machines)+len(st.nodes) > 1 {
+	if ask := s.grant(st, agent, asked, false); ask && len(st.machines)+len(st.nodes) > 1 {
 		s.hearOf(ctx, st)
 		s.grant(st, agent, asked, true)
 	}
 }
 
-// grant marks the downloads that fit as begun, and reports whether the site has any. With confirm it grants
+// grant marks the downloads that fit as begun, and reports whether to ask the other nodes. With confirm it grants
 // none that was not granted before.
-func (s *Sites) grant(st *site, agent string, asked []api.LinkDownload, confirm bool) (running bool) {
+func (s *Sites) grant(st *site, agent string, asked []api.LinkDownload, confirm bool) (ask bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a, now := s.accounts[agent], s.cfg.Clock()
@@ -38,13 +42,16 @@ func (s *Sites) grant(st *site, agent string, asked []api.LinkDownload, confirm 
 	for _, prefetches := range []bool{false, true} {
 		for i, d := range a.Downloads {
 			if !d.Begun && d.Prefetch == prefetches && b.fits(d) && (!confirm || slices.Contains(noted, d.Key)) {
-				a.Downloads[i].Begun = true
+				a.Downloads[i].Begun, ask = true, true
 				b.begin(d)
 			}
 		}
 	}
 	st.balance, st.balanced = b, now
-	return len(b.running) > 0
+	if ask = ask || len(b.running) > 0 && now.Sub(st.heard).Abs() >= hearPause*time.Duration(len(st.machines)); ask {
+		st.heard = now
+	}
+	return ask
 }
 
 // begun returns the keys of the downloads that run, or may.

@@ -2,7 +2,6 @@ package sites
 
 import (
 	"cmp"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -69,17 +68,7 @@ func isAway(site string) bool { return strings.Contains(site, awayMark) }
 
 // group gives each machine its site. The result does not depend on their order.
 func group(machines []*machine) {
-	g := grouping{
-		homes: homes(machines, (*machine).label),
-		first: homes(machines, func(m *machine) string { return m.Network }),
-		hosts: map[spot]string{}, networks: map[string]bool{},
-	}
-	for _, label := range slices.Backward(slices.Sorted(maps.Keys(g.homes))) {
-		g.hosts[g.homes[label]] = label
-	}
-	for _, m := range machines {
-		g.networks[m.Network] = g.networks[m.Network] || m.counted
-	}
+	g := newGrouping(machines)
 	for _, m := range machines {
 		if m.label() != "" {
 			m.site = g.withLabel(m)
@@ -90,19 +79,52 @@ func group(machines []*machine) {
 }
 
 type grouping struct {
-	homes    map[string]spot // by label
-	hosts    map[spot]string // the first label that is at home there
-	first    map[string]spot // by network: the spot that is named after it
+	homes map[string]spot     // by label
+	first map[string]*machine // by network: the machine whose spot is named after it
+	// hosts has the label with most machines among those that are at home in a spot, or "" if more have none.
+	hosts    map[spot]string
+	sites    map[string]int  // by network: how many of its spots have a host
 	networks map[string]bool // those that NetworkOf has returned
 }
 
+func newGrouping(machines []*machine) *grouping {
+	g := &grouping{
+		homes: homes(machines),
+		first: map[string]*machine{},
+		hosts: map[spot]string{}, sites: map[string]int{}, networks: map[string]bool{},
+	}
+	residents := map[party]int{}
+	for _, m := range machines {
+		g.networks[m.Network] = g.networks[m.Network] || m.counted
+		if f := g.first[m.Network]; m.Router != "" && (f == nil || cmp.Or(cmp.Compare(m.arrived, f.arrived), cmp.Compare(m.Router, f.Router)) < 0) {
+			g.first[m.Network] = m
+		}
+		if m.Router != "" && (m.label() == "" || g.homes[m.label()] == m.spot) {
+			residents[party{m.label(), m.spot}]++
+		}
+	}
+	for p, size := range residents {
+		host, known := g.hosts[p.spot]
+		if !known {
+			g.sites[p.Network]++
+		}
+		if !known || cmp.Or(cmp.Compare(size, residents[party{host, p.spot}]), cmp.Compare(p.label, host)) > 0 {
+			g.hosts[p.spot] = p.label
+		}
+	}
+	return g
+}
+
 func (g *grouping) withLabel(m *machine) string {
+	host, hosted := g.hosts[m.spot]
 	switch home := g.homes[m.label()]; {
 	case m.byLabel, m.Router == "", m.spot == home:
 		return m.label()
-	case g.hosts[m.spot] != "":
-		return g.hosts[m.spot]
-	case m.Router == home.Router, m.Network == home.Network: // a new address, IPv6, a new router, or a second VLAN
+	case hosted:
+		return cmp.Or(host, g.name(m.spot))
+	case m.Router == home.Router: // a new address, or IPv6
+		return m.label()
+	case m.Network == home.Network && g.sites[m.Network] == 1: // a new router, or a second VLAN
 		return m.label()
 	}
 	return m.label() + awayMark + g.name(m.spot)
@@ -117,40 +139,42 @@ func (g *grouping) withoutLabel(m *machine) string {
 }
 
 func (g *grouping) name(at spot) string {
-	if at.Router == "" || g.first[at.Network] == at {
+	if f := g.first[at.Network]; at.Router == "" || f == nil || f.spot == at {
 		return at.Network
 	}
 	return at.Network + "-" + at.Router
 }
 
-// homes returns, for each name, the spot with most of the machines that have it. Among equals, it prefers
-// a spot without other names, and then the one that was there first.
-func homes(machines []*machine, nameOf func(*machine) string) map[string]spot {
-	type key struct {
-		name string
-		spot
-	}
-	type party struct{ size, arrived int64 }
-	parties, names := map[key]party{}, map[spot]int{}
+// party is the machines in a spot that have the same label.
+type party struct {
+	label string
+	spot
+}
+
+// homes returns, for each label, the spot with most of the machines that have it. Among equals, it prefers
+// a spot without other labels, and then the one that was there first.
+func homes(machines []*machine) map[string]spot {
+	type weight struct{ size, arrived int64 }
+	parties, labels := map[party]weight{}, map[spot]int{}
 	for _, m := range machines {
-		k := key{nameOf(m), m.spot}
-		if k.name == "" || k.Router == "" {
+		k := party{m.label(), m.spot}
+		if k.label == "" || k.Router == "" {
 			continue
 		}
 		p, known := parties[k]
 		if !known {
 			p.arrived = m.arrived
-			names[k.spot]++
+			labels[k.spot]++
 		}
-		parties[k] = party{p.size + 1, min(p.arrived, m.arrived)}
+		parties[k] = weight{p.size + 1, min(p.arrived, m.arrived)}
 	}
 	best := map[string]spot{}
 	for k, p := range parties {
-		at := best[k.name]
-		rival := parties[key{k.name, at}]
-		if cmp.Or(cmp.Compare(rival.size, p.size), cmp.Compare(names[k.spot], names[at]), cmp.Compare(p.arrived, rival.arrived),
+		at := best[k.label]
+		rival := parties[party{k.label, at}]
+		if cmp.Or(cmp.Compare(rival.size, p.size), cmp.Compare(labels[k.spot], labels[at]), cmp.Compare(p.arrived, rival.arrived),
 			cmp.Compare(k.Router, at.Router), cmp.Compare(k.Network, at.Network)) < 0 {
-			best[k.name] = k.spot
+			best[k.label] = k.spot
 		}
 	}
 	return best

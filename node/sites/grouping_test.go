@@ -31,6 +31,9 @@ func TestGrouping(t *testing.T) {
 	for name, lines := range map[string][]string{
 		"a laptop in another shop":            {"s1 B r2 s2", "s1 A r1 s1", "s2 B r2 s2"},
 		"the same behind a load balancer":     {"s1 A r1 s1", "s2 A r2 s2", "s1 A r2 s2"},
+		"a laptop in a shop without labels":   {"s1 A r1 s1", "- A r2 A-r2", "s1 A r2 A-r2"},
+		"at home, through a load balancer":    {"s1 A r1 s1", "s2 A r2 s2", "s1 A r3 s1@A-r3"},
+		"one label does not rename a shop":    {"- A r1 A", "- A r1 A", "van A r1 van"},
 		"a laptop at home":                    {"s1 A r1 s1", "s1 B r2 s1@B"},
 		"most machines say where the site is": {"s1 B r2 s1@B", "s1 A r1 s1", "s1 A r1 s1"},
 		"shops behind a carrier's NAT":        {"- A r1 A", "- A r1 A", "- A r2 A-r2", "- A r3 A-r3"},

@@ -3,6 +3,7 @@ package sites
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -26,9 +27,10 @@ type layout struct {
 
 // site is the machines behind one link.
 type site struct {
-	name     string
-	machines []*machine // sorted by ID; never empty
-	nodes    []string
+	name      string
+	machines  []*machine // sorted by ID; never empty
+	hostIndex int
+	nodes     []string
 	// stays are those of its machines and nodes, and of the machines that have left.
 	stays []stayID
 
@@ -36,6 +38,7 @@ type site struct {
 	terms    *terms
 	balance  balance
 	balanced time.Time
+	heard    time.Time // when other nodes were last asked about it
 }
 
 type stayID struct {
@@ -59,7 +62,7 @@ func (st *site) accounts() (names []string) {
 
 // host returns the machine whose settings stand for the site.
 func (st *site) host() *machine {
-	return st.machines[max(0, slices.IndexFunc(st.machines, func(m *machine) bool { return m.label() == st.name }))]
+	return st.machines[st.hostIndex]
 }
 
 // current returns the layout, which in a large fleet may be some seconds old.
@@ -110,6 +113,7 @@ func (s *Sites) regroup() *layout {
 func (s *Sites) enrolled() (machines []*machine) {
 	st := s.cfg.Replica.State()
 	st.EachAgent(func(a *api.Agent) { machines = append(machines, &machine{SettingsTarget: a.Target()}) })
+	nodes := st.Nodes()
 	if s.isSet(api.SettingSiteByLabel) {
 		for _, m := range machines {
 			m.byLabel = st.SettingsFor(m.SettingsTarget).Bool(api.SettingSiteByLabel)
@@ -120,6 +124,9 @@ func (s *Sites) enrolled() (machines []*machine) {
 	for _, m := range machines {
 		if a := s.accounts[m.Agent]; a != nil {
 			m.place, m.arrived, m.counted = a.Place, a.Arrived, a.counted()
+		}
+		if !slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == m.place.Node }) {
+			m.place.Node = "" // it was removed
 		}
 	}
 	return machines
@@ -137,20 +144,25 @@ func (l *layout) add(m *machine) {
 		l.sites[m.site] = st
 	}
 	l.machines[m.Agent], st.machines = m, append(st.machines, m)
+	if host := st.host(); host.visits() || host.label() == "" && m.label() == st.name {
+		st.hostIndex = len(st.machines) - 1
+	}
 	if node := m.place.Node; node != "" && l.nodes[node] == nil {
-		l.nodes[node], st.nodes, st.stays = st, append(st.nodes, node), append(st.stays, stayID{account: nodeAccount(node)})
+		l.nodes[node], st.nodes = st, append(st.nodes, node)
 	}
 }
 
-// addStays gives the stays of an agent to their sites. If the site of an earlier stay is gone, it has most likely
+// addStays gives the stays of an account to their sites. If the site of an earlier stay is gone, it has most likely
 // got another name, so the stay follows its machine.
-func (l *layout) addStays(agent string, a *account) {
+func (l *layout) addStays(name string, a *account) {
 	var present *site
-	if m := l.machines[agent]; m != nil {
+	if m := l.machines[name]; m != nil {
 		present = l.sites[m.site]
-		if m.place == a.Place {
+		if m.spot == a.Place.spot {
 			a.Stays[a.Stay].Site = m.site
 		}
+	} else if id, ok := strings.CutPrefix(name, nodeAccount("")); ok && l.nodes[id] != nil {
+		a.Stays[a.Stay].Site = l.nodes[id].name
 	}
 	for i, past := range a.Stays {
 		st := l.sites[past.Site]
@@ -158,7 +170,7 @@ func (l *layout) addStays(agent string, a *account) {
 			st = cmp.Or(st, present)
 		}
 		if st != nil {
-			st.stays = append(st.stays, stayID{agent, uint8(i)})
+			st.stays = append(st.stays, stayID{name, uint8(i)})
 		}
 	}
 }

@@ -73,8 +73,8 @@ func (s *Sites) bills(l *layout) (all []api.Site) {
 
 func (s *Sites) survey(ctx context.Context) (l *layout, all []api.SiteDetail) {
 	online, differing := s.hearOfAll(ctx)
-	l = s.regroup()
 	s.takeOwn()
+	l = s.regroup() // operators may have labelled or revoked machines that do not poll
 	scans, warnings := s.scans(), l.warnings()
 	for _, site := range s.bills(l) {
 		d := api.SiteDetail{Site: site}

@@ -118,7 +118,9 @@ func (s *Sites) hear(ctx context.Context, r nodes.Request) []nodes.Answer[news] 
 	defer s.mu.Unlock()
 	for _, a := range answers {
 		for name, r := range a.Value.Reports {
-			s.take(name, r)
+			if known := s.accounts[name]; known == nil || r.after(&known.report) {
+				s.take(name, r)
+			}
 		}
 	}
 	return answers

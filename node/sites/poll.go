@@ -28,7 +28,8 @@ func ValidLink(l *api.Link) bool {
 // Polled takes what a poll from addr says about its link, which is nil for an agent of an earlier version. It
 // returns the allowance of the agent's site, or nil if there is none.
 func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link *api.Link) *api.Allowance {
-	s.takePoll(agent, addr, link)
+	at := s.placeOf(addr, link)
+	s.takePoll(agent, at, link)
 	st, grouped := s.siteOf(agent)
 	s.mu.Lock()
 	limit := s.termsOf(st).limit
@@ -37,10 +38,9 @@ func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link 
 	switch {
 	case limit == 0 || link == nil:
 		return nil
-	case !grouped: // it asks again with its next poll
-		return s.allowance(st, agent.ID)
-	}
-	if len(link.Downloads) > 0 {
+	case at.Node != "" && !s.cfg.NonVoter: // this node fetches everything, and hands it on for nothing
+		return nil
+	case len(link.Downloads) > 0 && grouped && s.cfg.Current(): // or else it asks again with its next poll
 		s.decide(ctx, st, agent.ID, link.Downloads)
 	}
 	return s.allowance(st, agent.ID)
@@ -58,9 +58,11 @@ func (s *Sites) siteOf(agent *api.Agent) (_ *site, grouped bool) {
 	return &site{name: agent.ID, machines: []*machine{{SettingsTarget: agent.Target()}}}, false
 }
 
-func (s *Sites) takePoll(agent *api.Agent, addr string, link *api.Link) {
-	at := s.placeOf(addr, link)
+func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {
 	s.update(agent.ID, agent.EnrolledAt, func(r *report) {
+		if at.Node == "" && at.Router == r.Place.Router { // its node is down, and still a part of the site
+			at.Node = r.Place.Node
+		}
 		r.Place, r.Downloads = at, nil
 		if link == nil {
 			return

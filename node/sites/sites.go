@@ -26,7 +26,8 @@ type Config struct {
 	Nodes    *nodes.Nodes
 	Presence *presence.Registry
 	// Meter counts the traffic of this node.
-	Meter *meter.Meter
+	Meter    *meter.Meter
+	NonVoter bool
 	// Current reports whether this node has copied the records of the others.
 	Current func() bool
 	Clock   func() time.Time
@@ -86,23 +87,25 @@ func (s *Sites) Caps(agent *api.Agent, now time.Time) (down, up api.Rate) {
 	return down, up
 }
 
-// Limited reports whether this node is inside a site with an allowance.
-func (s *Sites) Limited() bool {
+// OnDemand reports whether this node must fetch only what its machines ask for: it is inside a site with an
+// allowance. Other regions rely on the copies of a voter.
+func (s *Sites) OnDemand() bool {
+	if !s.cfg.NonVoter {
+		return false
+	}
 	st := s.current().nodes[s.cfg.Replica.ID]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return st != nil && s.termsOf(st).limit > 0
 }
 
-// take books a report unless a later one is known. The caller holds mu.
+// take books a report. The caller holds mu.
 func (s *Sites) take(name string, r report) {
 	a := s.accounts[name]
 	if a == nil {
 		a = newAccount(r)
 		s.accounts[name] = a
 		s.moved.Store(true)
-	} else if r.At <= a.At {
-		return
 	}
 	if a.Place != r.Place || a.counted() != r.counted() {
 		s.moved.Store(true)

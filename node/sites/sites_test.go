@@ -183,3 +183,10 @@ func TestClaimsAreBounded(t *testing.T) {
 	}
 	require.Len(t, b.accounts["laptop"].Stays, maxStays)
 }
+
+func TestNodeWithAFastClockTakesNothingBack(t *testing.T) {
+	earlier := report{At: 30, Via: "n1", Meter: api.LinkMeter{Epoch: 1, Bytes: meter.Counts{{10 * mb}}}}
+	later := report{At: 5, Via: "n2", Meter: api.LinkMeter{Epoch: 1, Bytes: meter.Counts{{50 * mb}}}}
+	require.True(t, later.after(&earlier))
+	require.False(t, earlier.after(&later))
+}

@@ -95,6 +95,11 @@ func (t *Tracker) Info(r *http.Request) (any, error) {
 	return web.Raw{ContentType: "application/x-bittorrent", Body: b}, nil
 }
 
+// Complete says whether this node has all of a payload. Unlike Info, it does not make the node fetch it.
+func (t *Tracker) Complete(r *http.Request) (any, error) {
+	return t.payloads.Swarm.Has(r.PathValue("hash")), nil
+}
+
 // checkRegion returns an error for an agent of another region that is not the WAN
 // fetcher of its region.
 func (t *Tracker) checkRegion(r *http.Request, hash string) error {

@@ -11,6 +11,7 @@ func (t *Tracker) Routes() []web.Route {
 		web.On("POST /v1/swarm/{hash}/announce", web.Agents, t.Announce),
 		web.On("GET /v1/swarm/{hash}/data", web.Agents, t.DataRange),
 		web.On("GET /v1/swarm/{hash}/info", web.Agents, t.Info),
+		web.On("GET /v1/swarm/{hash}/complete", web.Agents, t.Complete),
 		web.On("GET /v1/mesh/swarms/{hash}", web.Nodes, t.MeshSwarm),
 		web.On("POST /v1/mesh/swarms/{hash}/announce", web.Nodes, t.MeshAnnounce),
 		web.On("GET /v1/mesh/swarms/{hash}/wan-fetcher", web.Nodes, t.MeshFetcher),
