@@ -67,9 +67,13 @@ func TestComposeReturnsToThePreviousImages(t *testing.T) {
 	m.Found()
 	m.Agent("a1", "eu", m.First)
 	require.NoError(t, os.WriteFile(m.Path("compose.yaml"), []byte("services:\n  web:\n    image: "+r.Host+"/web\n    network_mode: host\n"), 0o600))
-	rollOut := func(version string) string {
+	publish := func(version string) {
 		t.Helper()
 		m.Run("publish", m.Path("compose.yaml"), "--name", "shop", "--version", version, "--type", "compose", "--check", "http:http://"+addr, "--check-within", "10s", "--param", "wait=10")
+	}
+	rollOut := func(version string) string {
+		t.Helper()
+		publish(version)
 		made := m.Finish("rollout", "create", "shop", "--version", version, "--to", "all", "--no-retry")
 		c := m.CommandOf(made, "a1")
 		t.Logf("%s: %+v", version, c)
@@ -83,7 +87,9 @@ func TestComposeReturnsToThePreviousImages(t *testing.T) {
 		defer resp.Body.Close()
 		return string(harness.Must(io.ReadAll(resp.Body)))
 	}
-	require.Equal(t, "succeeded", rollOut("1"))
+	m.Run("settings", "set", "site.monthly_limit=1MB", "mirror.origins="+r.Host)
+	publish("1")
+	require.Equal(t, "succeeded", m.FinishOnceAffordable("a1", func() { require.NotEqual(t, "one", served()) }, "rollout", "create", "shop@1").State)
 	require.Equal(t, "one", served())
 	pushServer(r, "web:latest", busybox, addr, "")
 	require.Equal(t, "rolled_back", rollOut("2"))

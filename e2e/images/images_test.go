@@ -139,9 +139,14 @@ func TestImagesOfOneMachine(t *testing.T) {
 		}
 	}
 
-	// A rollout brings an image to the machine.
+	// A rollout brings an image to the machine, once its site can afford that.
 	_, early := r.Push("early:1", 2<<20)
-	m.Run("images", "prefetch", registry+"/early:1", "--to", "agent:a1", "--watch")
+	m.Run("settings", "set", "site.monthly_limit=1MB", "--agent", "a1")
+	require.Equal(t, "succeeded", m.FinishOnceAffordable("a1", func() {
+		_, byHand := r.Push("by-hand:1", 2<<20)
+		require.NoError(t, c.Pull(t.Context(), registry+"/by-hand:1"))
+		require.FileExists(t, m.Path("a1", "mirror", strings.TrimPrefix(byHand[0], "sha256:")+".json"), "a pull on the machine is served")
+	}, "images", "prefetch", registry+"/early:1").State)
 	require.FileExists(t, m.Path("a1", "mirror", strings.TrimPrefix(early[0], "sha256:")+".json"))
 	require.NoError(t, c.Pull(t.Context(), registry+"/early:1"))
 	_, _, err = m.Try("images", "prefetch", registry+"/private/app:1", "--to", "agent:a1", "--watch", "--no-retry")

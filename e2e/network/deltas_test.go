@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,10 +27,7 @@ func (m *siteMesh) aptRoot(s *harness.AptSource, id string) harness.AptRoot {
 func TestOneMachineOfASiteRebuilds(t *testing.T) {
 	t.Parallel()
 	m := newSiteMesh(t)
-	for _, id := range []string{"n2", "n3"} {
-		m.Node(id, "eu", "--mesh-listen", strings.TrimSuffix(m.First.Runtime.Mesh, "0")+id[1:], "--join", m.First.Runtime.Mesh, "--token", m.Run("token", "create", "--kind", "node"))
-	}
-	m.Eventually("all nodes vote", func() bool { return m.Voters(m.First) == 3 })
+	m.addNodes()
 	m.Run("settings", "set", "agent.deltas=always", "poll.idle=5s")
 	origin := harness.Must(m.internet.Host(netlab.Link{}))
 	s := harness.NewAptSource(t, harness.Listen(t, origin, origin.IP+":8080"))

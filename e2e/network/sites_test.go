@@ -59,7 +59,7 @@ func newSiteMesh(t *testing.T) *siteMesh {
 }
 
 // site adds a site with machines that are named after it, and waits until they poll.
-func (m *siteMesh) site(name string, link netlab.Link, machines int) {
+func (m *siteMesh) site(name string, link netlab.Link, machines int, tokenFlags ...string) {
 	m.T.Helper()
 	router, err := m.internet.Router(link)
 	if errors.Is(err, netlab.ErrUnavailable) {
@@ -67,7 +67,7 @@ func (m *siteMesh) site(name string, link netlab.Link, machines int) {
 	}
 	require.NoError(m.T, err)
 	m.sites[name] = router
-	token := m.Run("token", "create", "--seats", fmt.Sprint(machines))
+	token := m.Run(append([]string{"token", "create", "--seats", fmt.Sprint(machines)}, tokenFlags...)...)
 	for i := range machines {
 		m.join(name, fmt.Sprintf("%s%d", name, i+1), token)
 	}

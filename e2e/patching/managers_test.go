@@ -3,6 +3,7 @@
 package patching
 
 import (
+	"crypto/rand"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,11 @@ var managers = map[string]func(*testing.T) managed{
 					d := harness.Deb{Name: name, Fields: relations(version, "Depends")[name]}
 					if name == "kernel" && version == "4.0" {
 						d.Fields = "Phased-Update-Percentage: 10\n"
+					}
+					if name == "large" && version != "1.0" {
+						content := make([]byte, largeSize)
+						_, _ = rand.Read(content)
+						d.Files = map[string]string{"/usr/share/large/data": string(content)}
 					}
 					all = append(all, d)
 				}
@@ -87,7 +93,9 @@ func rpmMachine(t *testing.T, obstacles func(*harness.RPMSource) obstacles, set,
 			s.Preamble = relations(version, "Requires")
 			s.Preamble["kernel"] = "Provides: multiversion(kernel)\n"
 			for _, name := range names {
-				sizes[name] = 1
+				if sizes[name] = 1; name == "large" && version != "1.0" {
+					sizes[name] = largeSize
+				}
 			}
 			s.Publish(version, sizes)
 		},

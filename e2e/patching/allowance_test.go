@@ -1,0 +1,43 @@
+//go:build linux
+
+package patching
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
+)
+
+// largeSize is the size of the package "large" from its second version on.
+const largeSize = 3_000_000
+
+func TestPatchSetWaitsForTheAllowance(t *testing.T) {
+	for name, machine := range managers {
+		t.Run(name, func(t *testing.T) {
+			if name == "zypper" {
+				tier.Release(t, "it plans as dnf does")
+			}
+			t.Parallel()
+			m := machine(t)
+			m.Run("settings", "set", "site.monthly_limit=3MB", "--agent", m.Agent)
+			m.publish("1.0", "large")
+			m.Must(m.refresh + " && " + m.install + " large && redflag agent packages enable")
+			m.publish("2.0", "large")
+			m.Must(m.refresh)
+			m.Scan()
+			m.Approve(m.set+"0", "--to", "agent:"+m.Agent)
+			m.WantState("succeeded", m.FinishOnceAffordable(m.Agent, func() {
+				if name == "zypper" { // its plugins cannot stop it
+					return
+				}
+				out, err := m.Sh(m.install + map[string]string{"apt": " large", "dnf": " large-2.0"}[name])
+				require.Error(t, err)
+				require.Contains(t, out, "site.monthly_limit is raised")
+			}, "rollout", "create", "patches", "--version", m.set+"0"))
+			require.Contains(t, m.Must(m.installed), "large-2.0")
+			require.Equal(t, []string{"redflag"}, m.requests("large", "2.0"))
+		})
+	}
+}
