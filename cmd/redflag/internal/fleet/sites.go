@@ -40,7 +40,8 @@ A billing period begins on site.billing_day at 00:00 UTC. As in data plans, 1 GB
   redflag sites show harbour
   redflag sites --csv
   redflag settings set site.monthly_limit=2GB site.billing_day=15 --label site=harbour`,
-		Args: cli.AtMostOneArg,
+		Args:    cli.AtMostOneArg,
+		PreRunE: checkFormat,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return showSite(cmd, args)
@@ -57,7 +58,6 @@ A billing period begins on site.billing_day at 00:00 UTC. As in data plans, 1 GB
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
 	cmd.PersistentFlags().Bool("csv", false, "print CSV instead of text, with bytes by purpose and direction")
-	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	cmd.AddCommand(newSitesShow())
 	return cmd
 }
@@ -106,7 +106,7 @@ func siteLacks(l api.SiteLacks) string {
 	p.addIf(l.Versions > 0, "version on %d", l.Versions)
 	p.addIf(l.Updates > 0, "updates on %d", l.Updates)
 	p.addIf(l.Security > 0, "security on %d", l.Security)
-	p.addIf(l.Unknown > 0, "scan on %d", l.Unknown)
+	p.addIf(l.Unknown > 0, "%d not scanned", l.Unknown)
 	return p.String()
 }
 

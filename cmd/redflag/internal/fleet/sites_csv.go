@@ -18,6 +18,13 @@ func wantsCSV(cmd *cobra.Command) bool {
 	return v
 }
 
+func checkFormat(cmd *cobra.Command, _ []string) error {
+	if wantsCSV(cmd) && cli.WantsJSON(cmd) {
+		return cli.Usagef("use either --csv or --json")
+	}
+	return nil
+}
+
 // column is a value of a CSV row, with its heading.
 type column struct {
 	name  string

@@ -37,8 +37,9 @@ With --csv there is a row for each earlier period, and for each day of this one.
 ` + notCounted,
 		Example: `  redflag sites show harbour
   redflag sites show 10.1.2.0/24 --csv`,
-		Args: cli.ExactArgs("NAME"),
-		RunE: showSite,
+		Args:    cli.ExactArgs("NAME"),
+		PreRunE: checkFormat,
+		RunE:    showSite,
 	}
 }
 
@@ -53,7 +54,7 @@ func showSite(cmd *cobra.Command, args []string) error {
 
 func printSite(w io.Writer, s *api.SiteDetail) error {
 	printSiteFacts(w, s)
-	for _, table := range [][][]string{purposeTable(s.Bill), billChart("DAY", s.Days), billChart("EARLIER", s.Earlier)} {
+	for _, table := range [][][]string{purposeTable(s.Bill), billChart("DAY", joinEmpty(s.Days)), billChart("EARLIER", s.Earlier)} {
 		if len(table) == 1 {
 			continue
 		}
@@ -88,9 +89,6 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 		fact("waiting", fmt.Sprintf("downloads of %s, until %s or until you raise %s",
 			cli.Counted(s.Waiting, "machine"), date(s.Bill.Until), api.SettingSiteMonthlyLimit))
 	}
-	if s.Uncounted > 0 {
-		fact("uncounted", cli.Counted(s.Uncounted, "machine")+" with an earlier version or without a poll; see redflag agents outdated")
-	}
 	for _, warning := range s.Warnings {
 		fact("warning", warning)
 	}
@@ -124,6 +122,19 @@ func billChart(heading string, bills []api.Bill) [][]string {
 		table = append(table, []string{daysOf(b), meter.Format(b.Saved), meter.Format(b.Total), strings.Repeat("#", int(length))})
 	}
 	return table
+}
+
+// joinEmpty makes one bill of consecutive days on which nothing happened.
+func joinEmpty(days []api.Bill) (joined []api.Bill) {
+	empty := func(b api.Bill) bool { return b.Total == 0 && b.Saved == 0 }
+	for i, day := range days {
+		if i > 0 && empty(day) && empty(days[i-1]) {
+			joined[len(joined)-1].Until = day.Until
+		} else {
+			joined = append(joined, day)
+		}
+	}
+	return joined
 }
 
 // daysOf names the first and the last day of a bill.

@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 )
 
-// harbour is a site on the third day of a period that begins on the 15th.
+// harbour is a site on the fourth day of a period that begins on the 15th.
 func harbour() *api.SiteDetail {
 	begin := time.Date(2025, time.March, 15, 0, 0, 0, 0, time.UTC)
 	bill := func(from, until time.Time, payloads, polls int64) api.Bill {
@@ -26,7 +26,7 @@ func harbour() *api.SiteDetail {
 			DownloadLimit: 2e6, UploadLimit: api.Unlimited, Rate: 1_912_345, Bill: bill(begin, month(1), 1700e6, 2e6), Forecast: 1730e6,
 			MonthlyLimit: 2e9, Reserve: 48e6, Left: 250e6, Waiting: 2, Warnings: []string{"two\x1b[2K networks"},
 		},
-		Days:    []api.Bill{bill(day(0), day(1), 1700e6, 1e6), bill(day(1), day(2), 0, 0), bill(day(2), day(3), 0, 1e6)},
+		Days:    []api.Bill{bill(day(0), day(1), 1700e6, 1e6), bill(day(1), day(2), 0, 0), bill(day(2), day(3), 0, 0), bill(day(3), day(4), 0, 1e6)},
 		Earlier: []api.Bill{bill(month(-1), begin, 400e6, 0), bill(month(-2), month(-1), 800e6, 0)},
 	}
 }
@@ -35,7 +35,7 @@ func TestSiteRow(t *testing.T) {
 	row := siteRow(&harbour().Site)
 	require.Len(t, row, len(siteColumns))
 	require.Equal(t, []string{
-		"harbour", "eu", "3 of 4", "version on 2, scan on 1", "2mbit down", "1.91mbit", "1.7 GB", "1.73 GB", "85 % of 2 GB", "5.1 GB",
+		"harbour", "eu", "3 of 4", "version on 2, 1 not scanned", "2mbit down", "1.91mbit", "1.7 GB", "1.73 GB", "85 % of 2 GB", "5.1 GB",
 		"2 waiting, 1 not counted, 1 warning",
 	}, row)
 }
@@ -50,8 +50,8 @@ func TestSiteText(t *testing.T) {
 		`warning +two \[2K networks`,
 		`polls +0 B +2 MB +0 %`,
 		`2025-03-15 +5.1 GB +1.7 GB +#{40}`,
-		`2025-03-16 +0 B +0 B *`,
-		`2025-03-17 +0 B +1 MB +#`,
+		`2025-03-16 to 2025-03-17 +0 B +0 B *`,
+		`2025-03-18 +0 B +1 MB +#`,
 		`2025-02-15 to 2025-03-14 +1.2 GB +400 MB +#{20}`,
 		`Not counted: .*`,
 	} {
@@ -70,7 +70,7 @@ func TestSitesCSV(t *testing.T) {
 	require.Equal(t, []string{"'=1+1"}, sites["site"], "a spreadsheet must not run a name")
 	require.Equal(t, []string{"1700000000"}, sites["payloads_down"])
 	require.Equal(t, []string{"2000000"}, sites["polls_up"])
-	require.Equal(t, []string{"2025-02-14", "2025-03-14", "2025-03-15", "2025-03-16", "2025-03-17"}, columnsOfCSV(t, history.String())["last_day"])
+	require.Equal(t, []string{"2025-02-14", "2025-03-14", "2025-03-15", "2025-03-16", "2025-03-17", "2025-03-18"}, columnsOfCSV(t, history.String())["last_day"])
 }
 
 func columnsOfCSV(t *testing.T, file string) map[string][]string {
