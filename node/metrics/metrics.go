@@ -24,6 +24,7 @@ import (
 const (
 	maxArtifacts = 20 // the most recently published ones
 	maxRegions   = 50
+	maxSites     = 50
 )
 
 // Metrics contains all metrics of this node. docs/metrics.md describes them. It is safe for

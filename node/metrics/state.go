@@ -33,6 +33,7 @@ type Parts struct {
 	Health           *health.Monitor
 	Logs             *logs.Logs
 	Compliance       *compliance.Compliance
+	Bills            func() []api.Site
 	Upload, Download *ratelimit.Bucket // the node's caps
 	StartedAt        time.Time
 	Clock            func() time.Time
@@ -41,7 +42,7 @@ type Parts struct {
 // Follow adds the values of the parts to the metrics. It must be called once, before Run.
 func (m *Metrics) Follow(p Parts) {
 	m.parts = p
-	m.registry.MustRegister(stateCollector{p, m})
+	m.registry.MustRegister(stateCollector{p, m}, &siteCollector{bills: p.Bills})
 }
 
 // stateCollector reads the values of the parts at each scrape.
