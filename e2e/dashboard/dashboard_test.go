@@ -52,6 +52,7 @@ func TestDashboard(t *testing.T) {
 	b.outlivesItsSession(m)
 	b.keyboard()
 	b.everyPage()
+	b.readsBills(m)
 	b.viewer(m)
 	b.requireQuiet()
 

@@ -45,6 +45,10 @@ export const agentsRoute = createRoute({
 export const agentRoute = createRoute({
   ...under, path: '/agents/$id', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Agent'), 'AgentPage'),
 });
+export const sitesRoute = createRoute({
+  ...under, path: '/sites', validateSearch: pick('q', 'region', 'attention', 'sort', 'after'), component: lazyRouteComponent(() => import('./pages/Sites'), 'Sites'),
+});
+export const siteRoute = createRoute({ ...under, path: '/sites/$name', component: lazyRouteComponent(() => import('./pages/Site'), 'SitePage') });
 export const rolloutsRoute = createRoute({
   ...under, path: '/rollouts', validateSearch: pick('state', 'artifact'), component: lazyRouteComponent(() => import('./pages/Rollouts'), 'Rollouts'),
 });
@@ -116,7 +120,7 @@ function Broken({ error, reset }: ErrorComponentProps) {
 
 export const router = createRouter({
   routeTree: root.addChildren([
-    overview, agentsRoute, agentRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
+    overview, agentsRoute, agentRoute, sitesRoute, siteRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
     swarmRoute, patchesRoute, approveRoute, mirror, oldMirror, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
   ]),
   // The default reads every value as JSON, which turns version=1.10 into 1.1.

@@ -7,6 +7,17 @@ export type CommandState =
 
 export interface Page<T> { items: T[]; next?: string }
 
+export interface Flow { down: number; up: number }
+export interface Traffic { payloads: Flow; packages: Flow; images: Flow; polls: Flow; cluster: Flow }
+export interface Bill { from: string; until: string; traffic: Traffic; total: number; saved: number }
+export interface SiteLacks { versions: number; updates: number; security: number; unknown: number }
+export interface Site {
+  name: string; region: string; machines: number; online: number; uncounted?: number; nodes?: string[]; lacks: SiteLacks;
+  download_limit: string; upload_limit: string; rate?: string; bill: Bill; forecast: number;
+  monthly_limit?: number; reserve?: number; left?: number; waiting?: number; warnings?: string[];
+}
+export interface SiteDetail extends Site { agents: string[] | null; days: Bill[] | null; earlier: Bill[] | null }
+
 export interface SwarmRate { now: string; cap: string }
 export interface SwarmSource { id: string; node?: boolean; bytes: number }
 export interface SwarmMember {
@@ -196,7 +207,7 @@ export interface Acceptance { id: number; packages: string[]; selector: Selector
 
 export interface FleetEvent {
   id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;
-  rollout?: string; region?: string; count?: number; agents?: string[]; opened_at: string; acknowledged_by?: string; resolved_at?: string;
+  rollout?: string; region?: string; site?: string; count?: number; agents?: string[]; opened_at: string; acknowledged_by?: string; resolved_at?: string;
 }
 
 /** The fields of a TUF metadata file that pages use. */

@@ -26,11 +26,11 @@ export function CountsBar({ counts, total }: { counts: Counts; total: number }) 
 }
 
 /** PartBar draws one share of a whole. */
-export function PartBar({ part, whole, label }: { part: number; whole: number; label: string }) {
+export function PartBar({ part, whole, label, warn = false }: { part: number; whole: number; label: string; warn?: boolean }) {
   return (
     <Tooltip label={`${label}: ${percent(part, whole)}`}>
       <div className="rf-bar" role="img" aria-label={`${label}: ${percent(part, whole)}`}>
-        <span className="rf-fill-busy" style={{ width: `${whole > 0 ? Math.min(100, (100 * part) / whole) : 0}%` }} />
+        <span className={warn ? 'rf-fill-warn' : 'rf-fill-busy'} style={{ width: `${whole > 0 ? Math.min(100, (100 * part) / whole) : 0}%` }} />
       </div>
     </Tooltip>
   );

@@ -4,8 +4,11 @@ import { count, plural, utc } from './format';
 /** Column counts the commands that finished in one interval. */
 export interface Column { at: number; good: number; bad: number }
 
+/** Pile is one column of a chart: its parts from the bottom up, and its tooltip. */
+interface Pile { at: number; title: string; parts: { value: number; fill: string }[] }
+
 const height = 190;
-const left = 40;
+const left = 50;
 const foot = 22;
 
 /** tidy returns the smallest even, round number that is at least n. */
@@ -14,19 +17,30 @@ function tidy(n: number): number {
   return ([2, 4, 6, 8, 10].map((m) => m * unit).find((v) => v >= n)) ?? n;
 }
 
-/** Columns draws successes and failures over time as stacked columns. */
+const sum = (parts: Pile['parts']) => parts.reduce((all, p) => all + p.value, 0);
+
+/** Columns draws successes and failures over time. */
 export function Columns({ columns, step, label }: { columns: Column[]; step: number; label: string }) {
+  const good = columns.reduce((all, c) => all + c.good, 0);
+  const bad = columns.reduce((all, c) => all + c.bad, 0);
+  const piles = columns.map((c) => ({
+    at: c.at, title: `${utc(c.at).slice(0, 16)} UTC: ${plural(c.good, 'command')} succeeded, ${count(c.bad)} failed`,
+    parts: [{ value: c.good, fill: 'var(--rf-chart-ok)' }, { value: c.bad, fill: 'url(#chart-bad)' }],
+  }));
+  return <Stacked piles={piles} step={step} label={label} summary={`${count(good)} succeeded, ${count(bad)} failed`} format={count} />;
+}
+
+/** Stacked draws a stacked column for each step of time, in ms. */
+export function Stacked({ piles, step, label, summary, format }: { piles: Pile[]; step: number; label: string; summary: string; format: (n: number) => string }) {
   const { ref, width } = useElementSize();
-  const most = tidy(Math.max(2, ...columns.map((c) => c.good + c.bad)));
-  const each = Math.max(0, width - left) / Math.max(1, columns.length);
+  const most = tidy(Math.max(2, ...piles.map((c) => sum(c.parts))));
+  const each = Math.max(0, width - left) / Math.max(1, piles.length);
   const y = (n: number) => (height - foot) * (1 - n / most) + 6 * (n / most);
-  const every = Math.ceil(columns.length / (width < 600 ? 3 : 6));
-  const good = columns.reduce((sum, c) => sum + c.good, 0);
-  const bad = columns.reduce((sum, c) => sum + c.bad, 0);
+  const every = Math.ceil(piles.length / (width < 600 ? 3 : 6));
   const axis = (t: number) => (step < 86_400_000 / 2 ? utc(t).slice(step < 3 * 3_600_000 ? 11 : 5, 16) : utc(t).slice(5, 10));
   return (
     <section ref={ref} aria-label={label}>
-      <svg width="100%" height={height} display="block" role="img" aria-label={`${label}: ${count(good)} succeeded, ${count(bad)} failed`}>
+      <svg width="100%" height={height} display="block" role="img" aria-label={`${label}: ${summary}`}>
         <defs>
           <pattern id="chart-bad" width="5" height="5" patternUnits="userSpaceOnUse" patternTransform="rotate(45)">
             <rect width="5" height="5" className="rf-chart-bad" /><rect width="2" height="5" fill="rgb(255 255 255 / 45%)" />
@@ -35,15 +49,16 @@ export function Columns({ columns, step, label }: { columns: Column[]; step: num
         {[0, most / 2, most].map((n) => (
           <g key={n}>
             <line x1={left} x2={width} y1={y(n)} y2={y(n)} className="rf-chart-line" />
-            <text x={left - 6} y={y(n) + 4} textAnchor="end" className="rf-chart-axis">{count(n)}</text>
+            <text x={left - 6} y={y(n) + 4} textAnchor="end" className="rf-chart-axis">{format(n)}</text>
           </g>
         ))}
-        {columns.map((c, i) => (
+        {piles.map((c, i) => (
           <g key={c.at}>
-            <title>{`${utc(c.at).slice(0, 16)} UTC: ${plural(c.good, 'command')} succeeded, ${count(c.bad)} failed`}</title>
+            <title>{c.title}</title>
             <rect x={left + i * each} y={0} width={each} height={height - foot} fill="transparent" />
-            {c.good > 0 && <rect x={left + i * each + 1} y={y(c.good)} width={Math.max(1, each - 2)} height={y(0) - y(c.good)} className="rf-chart-ok" />}
-            {c.bad > 0 && <rect x={left + i * each + 1} y={y(c.good + c.bad)} width={Math.max(1, each - 2)} height={y(c.good) - y(c.good + c.bad)} fill="url(#chart-bad)" />}
+            {c.parts.map(({ value, fill }, k) => value > 0 && (
+              <rect key={fill} x={left + i * each + 1} y={y(sum(c.parts.slice(0, k + 1)))} width={Math.max(1, each - 2)} height={Math.max(1, y(0) - y(value))} style={{ fill }} />
+            ))}
             {i % every === 0 && <text x={left + (i + 0.5) * each} y={height - 5} textAnchor="middle" className="rf-chart-axis">{axis(c.at)}</text>}
           </g>
         ))}

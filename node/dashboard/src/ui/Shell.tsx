@@ -1,7 +1,7 @@
 import { ActionIcon, AppShell, Burger, Group, Modal, ScrollArea, Table, Text, Tooltip, useComputedColorScheme, useMantineColorScheme } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import {
-  IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconChartLine, IconClipboardList, IconDeviceDesktop, IconFileText,
+  IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconBuildingStore, IconChartLine, IconClipboardList, IconDeviceDesktop, IconFileText,
   IconKeyboard, IconLayoutDashboard, IconLogout, IconMoon, IconPackages, IconPlayerPause, IconPlayerPlay, IconServer, IconShieldLock, IconSun,
   IconTerminal2, type Icon,
 } from '@tabler/icons-react';
@@ -19,6 +19,7 @@ interface Place { to: string; name: string; icon: Icon; group?: string; role?: R
 const places: Place[] = [
   { to: '/', name: 'Overview', icon: IconLayoutDashboard },
   { to: '/agents', name: 'Agents', icon: IconDeviceDesktop, group: 'Fleet' },
+  { to: '/sites', name: 'Sites', icon: IconBuildingStore },
   { to: '/rollouts', name: 'Rollouts', icon: IconActivity },
   { to: '/commands', name: 'History', icon: IconClipboardList },
   { to: '/swarm', name: 'Swarm', icon: IconBroadcast },

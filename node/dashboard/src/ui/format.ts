@@ -14,6 +14,13 @@ export function bytes(n: number): string {
   return `${n < 0 ? '-' : ''}${text} ${units[u]}`;
 }
 
+/** billed renders a size as data plans do, in powers of 1000: "1.25 GB". */
+export function billed(n: number): string {
+  let [v, unit] = [n, 'B'];
+  for (const larger of ['kB', 'MB', 'GB', 'TB', 'PB']) if (v >= 999.5) [v, unit] = [v / 1000, larger];
+  return `${Number(v.toPrecision(3))} ${unit}`;
+}
+
 export const count = (n: number) => n.toLocaleString('en-US');
 
 /** plural renders "1 agent" and "3 agents". */

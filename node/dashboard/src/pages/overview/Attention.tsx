@@ -52,6 +52,7 @@ const ofEvent = (e: FleetEvent): Concern => ({ key: String(e.id), severity: e.se
 
 function nextStep(e: FleetEvent): ReactNode {
   if (e.rollout) return <Link to="/rollouts/$id" params={{ id: e.rollout }} className="rf-link">Show rollout</Link>;
+  if (e.site) return <Link to="/sites/$name" params={{ name: e.site }} className="rf-link">Show site</Link>;
   if (e.state === 'resolved') return undefined;
   const select = e.region && `region:${e.region}`;
   if (e.kind === 'security_overdue') return <Link to="/patches" search={{ tab: 'compliance', select }} className="rf-link">Show machines</Link>;
