@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
 )
@@ -25,6 +26,12 @@ func TestDemo(t *testing.T) {
 		LeaderCaughtUp              bool               `json:"leader_caught_up"`
 		AgentKilled                 bool               `json:"agent_killed"`
 		Failures                    []string
+		Payload                     int64 `json:"payload_bytes"`
+		Sites                       []api.Site
+		Update                      struct {
+			Installed int
+			Fetched   int64 `json:"fetched_bytes"`
+		}
 	}
 	args := []string{"demo", "--once", "--json", "--chaos"}
 	if tier.Short() { // a small payload, under a cap that leaves time for the faults
@@ -40,4 +47,13 @@ func TestDemo(t *testing.T) {
 	require.True(t, s.LeaderCaughtUp, progress)
 	require.True(t, s.AgentKilled, progress)
 	require.Len(t, s.WAN, 3)
+
+	require.Equal(t, 4, s.Update.Installed)
+	require.Less(t, s.Update.Fetched, s.Payload/10, "the second version travels as a delta")
+	require.Len(t, s.Sites, 3, out)
+	for i, name := range []string{"airport-kiosks", "harbour-shop", "island-ferry"} {
+		require.Equal(t, name, s.Sites[i].Name)
+		require.Greater(t, s.Sites[i].Bill.Traffic.Payloads.Down, s.Payload/2, out) // a killed agent forgets its last bytes
+	}
+	require.InDelta(t, 0.9, float64(s.Sites[2].Bill.Total)/float64(s.Sites[2].MonthlyLimit), 0.1, out)
 }

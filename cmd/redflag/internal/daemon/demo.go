@@ -35,8 +35,11 @@ in a temporary directory. The payload (this binary, or --payload) is signed,
 published and rolled out under a bandwidth cap. The summary counts an agent as
 installed only if the file on its disk is the published one.
 
-As root on Linux, with the commands ip, tc and nft, the four agents of a region
-are a site: they are behind a router with NAT and share one link, in networks of
+The four agents of a region are a site. One site then gets a second version as a
+delta, and an allowance that it has nearly used. The summary has each site's bill.
+
+As root on Linux, with the commands ip, tc and nft, the agents of a site
+are behind a router with NAT and share one link, in networks of
 their own. The summary says how often the payload crossed that link. Without
 these commands all processes are on loopback.
 
@@ -95,6 +98,9 @@ func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
 		return err
 	}
 	s, err := mesh.RollOut(ctx)
+	if err == nil && s.OK(o.Chaos) {
+		err = mesh.ShowSites(ctx, &s)
+	}
 	if err != nil {
 		return err
 	}
@@ -128,11 +134,14 @@ Dashboard: %[1]s
 In another terminal:
   export REDFLAG_CREDENTIAL=%[2]s REDFLAG_KEYS=%[3]s
   %[4]s agents
+  %[4]s sites
+  %[4]s sites show %[7]s
   %[4]s swarm show demo
+  %[4]s rollout create %[5]s --version %[8]s --to region:us-east --dry-run
   echo "hello from 1.1.0" > %[6]s/hello.txt
   %[4]s publish %[6]s/hello.txt --name %[5]s --version 1.1.0
   %[4]s rollout create %[5]s --version 1.1.0 --to region:eu-west --watch
   %[4]s rollout create %[5]s --rollback --to region:eu-west --watch
 Logs of every process are in %[6]s
-`, pages, m.CredentialFile(), m.KeysDir(), m.Exe, demo.Artifact, m.Dir)
+`, pages, m.CredentialFile(), m.KeysDir(), m.Exe, demo.Artifact, m.Dir, demo.MeteredSite, demo.NextVersion)
 }

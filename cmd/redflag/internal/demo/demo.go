@@ -17,12 +17,17 @@ import (
 	"redflag/trust/signing"
 )
 
-// Artifact is the name that the payload is published as.
-const Artifact = "demo-app"
+const (
+	// Artifact is the name that the payload is published as.
+	Artifact = "demo-app"
+	// NextVersion is the version that travels as a delta.
+	NextVersion = "1.0.1"
+)
 
 const (
 	version         = "1.0.0"
 	rolloutID       = "demo"
+	updateID        = "demo-delta"
 	agentsPerRegion = 4
 	startupLimit    = 90 * time.Second // for the mesh to come up; a busy machine needs most of it
 	rolloutLimit    = 5 * time.Minute  // for publication and rollout

@@ -123,16 +123,16 @@ func tokenEnv(token string) []string { return []string{"REDFLAG_TOKEN=" + token}
 func (m *Mesh) startAgents(ctx context.Context) error {
 	token, _, err := publish.Token(ctx, m.client, api.CreateTokenRequest{
 		Kind: api.TokenAgent, Seats: len(regions) * agentsPerRegion, TTL: api.Duration(time.Hour),
-		Labels: map[string]string{"fleet": "demo"},
+		Labels: map[string]string{"fleet": "demo"}, AllowLabels: []string{"site"},
 	}, m.KeysDir())
 	if err != nil {
 		return err
 	}
-	change := api.SettingsChange{Values: map[api.SettingKey]string{
+	polls := settings{
 		api.SettingPollIdle: "1s", api.SettingPollPending: "1s", api.SettingPollDownloading: "1s",
 		api.SettingPollInstalling: "1s", api.SettingPollFailing: "1s",
-	}}
-	if err := m.client.Do(ctx, http.MethodPatch, "/v1/settings", change, nil); err != nil {
+	}
+	if err := m.set(ctx, api.SettingsLayer{}, polls); err != nil {
 		return err
 	}
 	for i, region := range regions {
@@ -143,7 +143,7 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 				return err
 			}
 			p := m.newProcess(id, region, on, "agent", "--id", id, "--region", region, "--node", m.nodes[i].runtime.Mesh,
-				"--swarm-listen", on.ip+":0")
+				"--swarm-listen", on.ip+":0", "--label", "site="+siteOf[region])
 			p.env = tokenEnv(token)
 			if err := p.start(); err != nil {
 				return err
@@ -160,6 +160,12 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 		seen, err := m.polling(ctx)
 		return len(seen) == len(m.agents), err
 	})
+}
+
+type settings = map[api.SettingKey]string
+
+func (m *Mesh) set(ctx context.Context, layer api.SettingsLayer, values settings) error {
+	return m.client.Do(ctx, http.MethodPatch, "/v1/settings", api.SettingsChange{Layer: layer, Values: values}, nil)
 }
 
 // polling returns the agents that have polled some node, by id.

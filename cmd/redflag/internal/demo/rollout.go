@@ -23,12 +23,10 @@ import (
 func (m *Mesh) RollOut(ctx context.Context) (Summary, error) {
 	ctx, cancel := context.WithTimeout(ctx, rolloutLimit)
 	defer cancel()
-	p := &publish.Publisher{Client: m.client, Keys: m.repo}
-	artifact, err := p.File(ctx, m.Payload, Artifact, version, nil)
+	artifact, err := m.publish(ctx, m.Payload, version)
 	if err != nil {
 		return Summary{}, err
 	}
-	m.Say("published %s %s, %s", artifact.Name, artifact.Version, api.Bytes(artifact.Length))
 	missing, err := publish.WaitSeeded(ctx, m.client, artifact, nil)
 	if err != nil {
 		return Summary{}, err
@@ -37,10 +35,8 @@ func (m *Mesh) RollOut(ctx context.Context) (Summary, error) {
 		return Summary{}, fmt.Errorf("no copy of the payload has reached %s", strings.Join(missing, ", "))
 	}
 	m.Say("every region has a copy")
-	caps := api.SettingsChange{Values: map[api.SettingKey]string{
-		api.SettingAgentDownload: m.Limit, api.SettingAgentUpload: m.Limit, api.SettingNodeUpload: m.Limit,
-	}}
-	if err := m.client.Do(ctx, http.MethodPatch, "/v1/settings", caps, nil); err != nil {
+	caps := settings{api.SettingAgentDownload: m.Limit, api.SettingAgentUpload: m.Limit, api.SettingNodeUpload: m.Limit}
+	if err := m.set(ctx, api.SettingsLayer{}, caps); err != nil {
 		return Summary{}, err
 	}
 	start, before := time.Now(), m.net.crossed()
@@ -67,6 +63,20 @@ func (m *Mesh) RollOut(ctx context.Context) (Summary, error) {
 		return s, err
 	}
 	return s, m.count(ctx, rollout, artifact, &s)
+}
+
+// publish signs and uploads a version, with a delta from the one before.
+func (m *Mesh) publish(ctx context.Context, path, version string) (api.Artifact, error) {
+	p := &publish.Publisher{Client: m.client, Keys: m.repo, Deltas: 1}
+	a, err := p.File(ctx, path, Artifact, version, nil)
+	if err != nil {
+		return a, err
+	}
+	m.Say("published %s %s, %s", a.Name, a.Version, api.Bytes(a.Length))
+	for _, d := range a.Deltas {
+		m.Say("its delta from %s has %s", d.FromVersion, api.Bytes(d.Length))
+	}
+	return a, nil
 }
 
 // watch draws progress until the rollout has finished, and injects the faults.
@@ -196,7 +206,7 @@ func (m *Mesh) count(ctx context.Context, r api.Rollout, a api.Artifact, s *Summ
 		}
 	}
 	for _, p := range m.agents {
-		sum, err := hashInstalled(filepath.Join(p.dir, "artifacts", Artifact, "current"))
+		sum, err := hashInstalled(p)
 		if err != nil {
 			s.Failures = append(s.Failures, p.id+": "+err.Error())
 		} else if sum == a.SHA256 {
@@ -224,9 +234,10 @@ func (m *Mesh) count(ctx context.Context, r api.Rollout, a api.Artifact, s *Summ
 	return err
 }
 
-// hashInstalled returns the SHA-256 of the only file in dir, in hex, apart from
+// hashInstalled returns the SHA-256 of the only file that an agent has installed, in hex, apart from
 // the hidden files that the agent keeps there.
-func hashInstalled(dir string) (string, error) {
+func hashInstalled(agent *process) (string, error) {
+	dir := filepath.Join(agent.dir, "artifacts", Artifact, "current")
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err

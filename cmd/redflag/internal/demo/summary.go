@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/meter"
 )
 
 // Summary is what the demo measured.
@@ -19,7 +20,7 @@ type Summary struct {
 	BytesFromNodes int64              `json:"bytes_from_nodes"`
 	WANCopies      map[string]float64 `json:"wan_copies"` // into each region
 	// SiteCopies is the number of copies that crossed the link of each region's site, headers and polls included.
-	// It is empty if there are no sites.
+	// It is empty if all processes are on loopback.
 	SiteCopies     map[string]float64 `json:"site_copies,omitempty"`
 	Seconds        float64            `json:"seconds"` // duration of the rollout
 	PayloadBytes   int64              `json:"payload_bytes"`
@@ -31,6 +32,9 @@ type Summary struct {
 	AgentKilledAt  int64              `json:"agent_killed_at,omitempty"` // bytes that it had fetched
 	CorrelationID  string             `json:"correlation_id"`
 	Failures       []string           `json:"failures,omitempty"`
+	// Update and Sites are missing if the first rollout has failed. All other fields are about that rollout.
+	Update *Update    `json:"update,omitempty"`
+	Sites  []api.Site `json:"sites,omitempty"`
 
 	leader *process
 }
@@ -55,9 +59,23 @@ func (s *Summary) Print(w io.Writer, chaos bool) {
 	if chaos {
 		fmt.Fprintf(w, "chaos      leader killed: %t, restarted and caught up: %t; agent killed: %t\n", s.LeaderKilled, s.LeaderCaughtUp, s.AgentKilled)
 	}
+	if u := s.Update; u != nil {
+		fmt.Fprintf(w, "update     %s on %d agents of %s, each fetched %s of %s\n", u.Version, u.Installed, u.Site, api.Bytes(u.FetchedBytes), api.Bytes(u.PayloadBytes))
+	}
+	for _, site := range s.Sites {
+		fmt.Fprintf(w, "bill       %-14s  %s\n", site.Name, billOf(site))
+	}
 	for _, f := range s.Failures {
 		fmt.Fprintf(w, "failed     %s\n", f)
 	}
+}
+
+func billOf(s api.Site) string {
+	used := meter.Format(s.Bill.Total)
+	if s.MonthlyLimit > 0 {
+		used += " of its allowance of " + meter.Format(s.MonthlyLimit)
+	}
+	return fmt.Sprintf("used %s, saved %s", used, meter.Format(s.Bill.Saved))
 }
 
 func byRegion(copies map[string]float64) string {

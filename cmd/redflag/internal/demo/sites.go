@@ -1,0 +1,63 @@
+package demo
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/meter"
+)
+
+// MeteredSite is the site that gets the second version, and an allowance.
+const MeteredSite = "island-ferry"
+
+// usedPercent is how much of its allowance MeteredSite has used, at least. An event opens at 80.
+const usedPercent = 81
+
+// siteOf has the name of each region's site.
+var siteOf = map[string]string{"eu-west": "harbour-shop", "us-east": "airport-kiosks", "ap-south": MeteredSite}
+
+var meteredLabels = map[string]string{"site": MeteredSite}
+
+// ShowSites follows RollOut. It sends a second version to MeteredSite as a delta, gives that site an allowance
+// that it has nearly used, and adds the bills to the summary.
+func (m *Mesh) ShowSites(ctx context.Context, s *Summary) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, rolloutLimit)
+	defer cancel()
+	if s.Update, err = m.update(ctx); err != nil {
+		return err
+	}
+	if err := m.setAllowance(ctx); err != nil {
+		return err
+	}
+	s.Sites, err = api.List[api.Site](ctx, m.client, "/v1/sites", nil, 0)
+	return err
+}
+
+// setAllowance also slows the polls down, and lets the billing periods end tomorrow night: a month of
+// polls every second would dwarf the payload in every forecast.
+func (m *Mesh) setAllowance(ctx context.Context) error {
+	billingDay := strconv.Itoa(time.Now().UTC().AddDate(0, 0, 2).Day())
+	if err := m.set(ctx, api.SettingsLayer{}, settings{api.SettingSiteBillingDay: billingDay, api.SettingPollIdle: "5s"}); err != nil {
+		return err
+	}
+	var site api.SiteDetail
+	if err := m.client.Do(ctx, http.MethodGet, "/v1/sites/"+MeteredSite, nil, &site); err != nil {
+		return err
+	}
+	limit := roundDown(site.Bill.Total * 100 / usedPercent)
+	m.Say("%s has used %s, and gets an allowance of %s", MeteredSite, meter.Format(site.Bill.Total), meter.Format(limit))
+	return m.set(ctx, api.SettingsLayer{Kind: api.LayerLabel, Labels: meteredLabels},
+		settings{api.SettingSiteMonthlyLimit: fmt.Sprintf("%dB", limit), api.SettingPollIdle: "1m"})
+}
+
+// roundDown keeps the first two digits of n.
+func roundDown(n int64) int64 {
+	if n < 100 {
+		return n
+	}
+	return 10 * roundDown(n/10)
+}
