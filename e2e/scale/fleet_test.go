@@ -179,7 +179,7 @@ func startFleet(m *harness.Mesh, run fleetRun, node *harness.Proc, extra ...stri
 	m.T.Helper()
 	tier.CI(m.T, "builds and runs a fleet of light agents")
 	bin := harness.Build(m.T, "redflag/examples/fleet")
-	token := m.Run("token", "create", "--seats", strconv.Itoa(run.agents))
+	token := m.Run("token", "create", "--seats", strconv.Itoa(run.agents), "--allow-label", "site")
 	cmd := harness.CommandOn(context.Background(), m.Operator, bin, append([]string{
 		"--node", node.Runtime.Mesh, "--agents", strconv.Itoa(run.agents), "--enrol-rate", "3000",
 		"--spread", run.interval.String(), "--for", "0", "--workers", "1024", "--every", "1s", "--json", "--pid", strconv.Itoa(node.Cmd.Process.Pid),

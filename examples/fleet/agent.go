@@ -71,6 +71,9 @@ func (a *agent) enrol(ctx context.Context, token pki.RegistrationToken, stranger
 	}
 	a.seed = [ed25519.SeedSize]byte(key.Seed())
 	req := api.EnrolAgentRequest{TokenID: token.ID, Secret: token.Secret, AgentID: a.id, Region: a.p.region, CSR: csr}
+	if site := a.link.site(); site != "" {
+		req.Labels = map[string]string{"site": site}
+	}
 	var resp api.EnrolAgentResponse
 	a.link.conf = func() *tls.Config { return stranger }
 	if err := a.link.Do(ctx, http.MethodPost, "/v1/enrol/agent", req, &resp); err != nil {
@@ -141,6 +144,7 @@ func (a *agent) request() *api.PollRequest {
 	req := &api.PollRequest{
 		AgentVersion: "fleet", Activity: api.ActivityIdle, LastIndex: a.index, SettingsVersion: a.settings, Trust: a.trust,
 		Installed: a.installed, Reports: a.outbox[:min(len(a.outbox), api.MaxReports)],
+		Link: &api.Link{Router: a.link.site(), Meter: a.link.meter.Read()},
 	}
 	for _, j := range a.runs {
 		req.Activity = api.ActivityInstalling

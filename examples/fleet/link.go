@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/trust/pki"
 )
 
@@ -29,11 +30,24 @@ const exchangeTimeout = 15 * time.Second
 // link is an agent's connection to the node: HTTP/1.1 over TLS. Between requests it
 // needs no goroutine and no buffer, which saves memory with many agents.
 type link struct {
-	p    *profile
-	of   int // number of the agent, from 0
-	conf func() *tls.Config
-	conn *tls.Conn // nil if not connected
-	seen exchange  // since the caller last reset it
+	p     *profile
+	of    int // number of the agent, from 0
+	conf  func() *tls.Config
+	conn  *tls.Conn // nil if not connected
+	meter *meter.Meter
+	seen  exchange // since the caller last reset it
+}
+
+func newLink(p *profile, of int) link {
+	return link{p: p, of: of, meter: meter.New(nil, func(net.Addr) bool { return false })}
+}
+
+// site returns the name of the agent's site, or "" without --site-size.
+func (l *link) site() string {
+	if l.p.siteSize <= 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s-site-%d", l.p.prefix, l.of/l.p.siteSize+1)
 }
 
 // believed is the cluster's authorities, once for all agents: parsed for each
@@ -93,15 +107,28 @@ func (l *link) Plain(ctx context.Context) (net.Conn, error) {
 		return nil, errOutage
 	}
 	time.Sleep(l.p.latency)
-	return l.dialer().DialContext(ctx, "tcp", l.p.node)
+	return l.dial(ctx)
 }
 
-func (l *link) dialer() *net.Dialer {
+func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	d := &net.Dialer{KeepAlive: -1, Timeout: exchangeTimeout}
 	if l.p.loopback {
 		d.LocalAddr = localAddr(l.of)
 	}
-	return d
+	return l.meter.Network(meter.Polls).Dial(ctx, d, "tcp", l.p.node)
+}
+
+func (l *link) dialTLS(ctx context.Context) (*tls.Conn, error) {
+	return pki.Resume(l.conf(), func(conf *tls.Config) (c *tls.Conn, err error) {
+		raw, err := l.dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if c, err = pki.Handshake(ctx, raw, conf); err != nil {
+			_ = raw.Close()
+		}
+		return c, err
+	})
 }
 
 // send sends a request, over a new connection if the kept one was closed
@@ -130,7 +157,7 @@ func (l *link) once(ctx context.Context, request []byte) (answer []byte, err err
 	}()
 	if l.conn == nil {
 		l.seen.dialled = true
-		if l.conn, err = pki.DialResuming(ctx, l.dialer(), l.p.node, l.conf()); err != nil {
+		if l.conn, err = l.dialTLS(ctx); err != nil {
 			return nil, err
 		}
 		l.seen.resumed = l.conn.ConnectionState().DidResume

@@ -36,6 +36,7 @@ type profile struct {
 	node, token string
 	agents      int
 	packages    int // installed packages per agent
+	siteSize    int // agents per site
 	prefix      string
 	region      string
 	workers     int
@@ -65,6 +66,7 @@ func (p *profile) parse(args []string) error {
 	f.StringVar(&p.token, "token", os.Getenv("REDFLAG_TOKEN"), "registration token with a seat for each agent")
 	f.IntVar(&p.agents, "agents", 1000, "number of agents")
 	f.IntVar(&p.packages, "packages", 0, "number of installed packages that each agent reports after its enrolment")
+	f.IntVar(&p.siteSize, "site-size", 0, "number of agents that share a label site and a router; 0 for neither")
 	f.StringVar(&p.prefix, "prefix", "fleet", "prefix of the agent IDs: PREFIX-1, PREFIX-2, …")
 	f.StringVar(&p.region, "region", "eu", "region of the agents")
 	f.IntVar(&p.workers, "workers", 256, "number of concurrent requests")
