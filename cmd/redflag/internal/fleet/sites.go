@@ -26,7 +26,7 @@ func newSitesCommand() *cobra.Command {
 A site is the machines behind one link; a machine that is alone is a site, too. Its name
 is the label "site", or else the address of its network, or the ID of its only machine.
 
-  LACKING    machines that lack an assigned version, updates, security updates, or a scan
+  LACKING    machines that lack an assigned version, updates or security updates; unknown without a scan
   CAPS       site.download_limit and site.upload_limit, or what site.schedule says now
   RATE       how fast downloads have crossed the link
   USED       bytes over the link in this billing period, both directions, with headers
@@ -106,7 +106,7 @@ func siteLacks(l api.SiteLacks) string {
 	p.addIf(l.Versions > 0, "version on %d", l.Versions)
 	p.addIf(l.Updates > 0, "updates on %d", l.Updates)
 	p.addIf(l.Security > 0, "security on %d", l.Security)
-	p.addIf(l.Unknown > 0, "%d not scanned", l.Unknown)
+	p.addIf(l.Unknown > 0, "unknown on %d", l.Unknown)
 	return p.String()
 }
 

@@ -35,7 +35,7 @@ func TestSiteRow(t *testing.T) {
 	row := siteRow(&harbour().Site)
 	require.Len(t, row, len(siteColumns))
 	require.Equal(t, []string{
-		"harbour", "eu", "3 of 4", "version on 2, 1 not scanned", "2mbit down", "1.91mbit", "1.7 GB", "1.73 GB", "85 % of 2 GB", "5.1 GB",
+		"harbour", "eu", "3 of 4", "version on 2, unknown on 1", "2mbit down", "1.91mbit", "1.7 GB", "1.73 GB", "85 % of 2 GB", "5.1 GB",
 		"2 waiting, 1 not counted, 1 warning",
 	}, row)
 }

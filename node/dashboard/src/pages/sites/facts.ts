@@ -31,7 +31,7 @@ export const lacking = ({ lacks: l }: Site) => present([
   l.versions && `version on ${count(l.versions)}`,
   l.updates && `updates on ${count(l.updates)}`,
   l.security && `security on ${count(l.security)}`,
-  l.unknown && `${count(l.unknown)} not scanned`,
+  l.unknown && `unknown on ${count(l.unknown)}`,
 ]).join(', ');
 
 export function caps(s: Site): string {
