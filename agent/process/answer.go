@@ -24,7 +24,7 @@ const (
 )
 
 // errTooLong says that a program's output exceeded the limit.
-var errTooLong = errors.New("the answer is too long")
+var errTooLong = fmt.Errorf("the answer exceeds the limit of %d MiB", maxAnswer>>20)
 
 // Question is a program that is run for its output.
 type Question struct {
@@ -84,6 +84,9 @@ func Lines(r io.Reader, f func(string)) error {
 	}
 	if bound.N <= 0 {
 		return errTooLong
+	}
+	if errors.Is(in.Err(), bufio.ErrTooLong) {
+		return fmt.Errorf("a line of the answer exceeds the limit of %d KiB: %w", maxLine>>10, in.Err())
 	}
 	return in.Err()
 }

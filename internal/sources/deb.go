@@ -103,7 +103,7 @@ func debSigner(index *api.FrozenIndex, open Open, keys Keys) (Signer, error) {
 	if !strings.HasSuffix(url, "/InRelease") {
 		return detachedSigner(index, index.Signature, open, keys)
 	}
-	signed, err := parse(open, index.Content, io.ReadAll)
+	signed, err := parse(open, index.Content, readSigned)
 	if err != nil {
 		return Signer{}, err
 	}

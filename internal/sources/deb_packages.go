@@ -1,7 +1,6 @@
 package sources
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
 	"io"
@@ -11,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/sources/bounded"
 )
 
 // Package is a version of a package, as a list describes it.
@@ -27,59 +26,69 @@ type Package struct {
 	Size   int64
 }
 
-// maxList bounds an unpacked list of packages, in bytes.
-const maxList = 2 << 30
+// Limits of an unpacked list of packages, in bytes. Debian's main list has 50 MB, and its largest entry 76 kB.
+const (
+	maxList  = 2 << 30
+	maxEntry = 4 << 20
+)
 
 // readList calls each for every package in an apt package list, which may be compressed. It leaves out
 // packages without a SHA-256, which current apt refuses too.
 func readList(r io.Reader, each func(Package)) error {
-	plain, done, err := repomd.Unpack(r)
+	plain, done, err := bounded.Unpack(r)
 	if err != nil {
 		return fmt.Errorf("unpack the list of packages: %w", err)
 	}
 	defer done()
-	lines := bufio.NewScanner(io.LimitReader(plain, maxList))
-	lines.Buffer(make([]byte, 64<<10), maxLine)
 	var p Package
+	entry := bounded.Limit{Of: "one entry", Max: maxEntry}
 	flush := func() {
 		if p.valid() {
 			each(p)
 		}
 		p = Package{}
+		entry.Reset()
 	}
-	for lines.Scan() {
-		key, value, _ := strings.Cut(lines.Text(), ":")
-		value = strings.TrimSpace(value)
-		switch key {
-		case "":
+	err = bounded.Lines(bounded.Reader(plain, "the list", maxList), maxLine, func(line string) error {
+		if key, value, _ := strings.Cut(line, ":"); key == "" {
 			flush()
-		case "Package":
-			p.Name, p.Source = value, cmp.Or(p.Source, value)
-		case "Source": // may include the version, as in "glibc (2.36-9)"
-			p.Source, _, _ = strings.Cut(value, " ")
-		case "Depends", "Pre-Depends":
-			p.Depends = appendNames(p.Depends, value)
-		case "Breaks", "Conflicts":
-			p.Breaks = appendNames(p.Breaks, value)
-		case "Provides":
-			p.Provides = appendNames(p.Provides, value)
-		case "Architecture":
-			p.Arch = value
-		case "Version":
-			p.Version = value
-		case "Filename":
-			p.File = value
-		case "SHA256":
-			p.SHA256 = value
-		case "Size":
-			p.Size, _ = strconv.ParseInt(value, 10, 64) // valid refuses 0
+		} else if entry.Use(len(line)+1) == nil {
+			p.set(key, strings.Clone(strings.TrimSpace(value))) // a short value must not keep a long line in memory
 		}
-	}
-	if err := lines.Err(); err != nil {
+		return entry.Err()
+	})
+	if err != nil {
 		return fmt.Errorf("read the list of packages: %w", err)
 	}
 	flush()
 	return nil
+}
+
+// set reads one field of an entry.
+func (p *Package) set(key, value string) {
+	switch key {
+	case "Package":
+		p.Name, p.Source = value, cmp.Or(p.Source, value)
+	case "Source": // may include the version, as in "glibc (2.36-9)"
+		name, _, _ := strings.Cut(value, " ")
+		p.Source = strings.Clone(name)
+	case "Depends", "Pre-Depends":
+		p.Depends = appendNames(p.Depends, value)
+	case "Breaks", "Conflicts":
+		p.Breaks = appendNames(p.Breaks, value)
+	case "Provides":
+		p.Provides = appendNames(p.Provides, value)
+	case "Architecture":
+		p.Arch = value
+	case "Version":
+		p.Version = value
+	case "Filename":
+		p.File = value
+	case "SHA256":
+		p.SHA256 = value
+	case "Size":
+		p.Size, _ = strconv.ParseInt(value, 10, 64) // valid refuses 0
+	}
 }
 
 // appendNames adds the packages of a relation such as "libc6 (>= 2.34), python3:any | pypy3".
@@ -89,7 +98,7 @@ func appendNames(names []string, relation string) []string {
 		if end := strings.IndexAny(one, " (:"); end >= 0 {
 			one = one[:end]
 		}
-		names = append(names, one)
+		names = append(names, strings.Clone(one))
 	}
 	return names
 }

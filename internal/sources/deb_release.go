@@ -1,7 +1,6 @@
 package sources
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"path"
@@ -11,11 +10,14 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 )
 
 const (
 	// maxRelease bounds the index of a package source, in bytes.
 	maxRelease = 16 << 20
+	// maxReleaseFiles bounds the files that an index names. Debian's names about 800.
+	maxReleaseFiles = 100_000
 	// maxLine bounds a line of an index or a list. Dependencies can be long.
 	maxLine = 4 << 20
 )
@@ -33,10 +35,8 @@ type Release struct {
 func ReadRelease(r io.Reader) (*Release, error) {
 	out := &Release{files: map[string]api.Content{}}
 	fields := map[string]*string{"Origin": &out.Origin, "Label": &out.Label, "Suite": &out.Suite, "Codename": &out.Codename}
-	lines, inSums := bufio.NewScanner(io.LimitReader(r, maxRelease)), false
-	lines.Buffer(nil, maxLine)
-	for lines.Scan() {
-		line := lines.Text()
+	inSums := false
+	err := bounded.Lines(bounded.Reader(r, "the file", maxRelease), maxLine, func(line string) error {
 		if !strings.HasPrefix(line, " ") {
 			key, value, _ := strings.Cut(line, ":")
 			value = strings.TrimSpace(value)
@@ -49,19 +49,22 @@ func ReadRelease(r io.Reader) (*Release, error) {
 			case strings.EqualFold(key, "Acquire-By-Hash"):
 				out.byHash = strings.EqualFold(value, "yes")
 			}
-			continue
+			return nil
 		}
 		f := strings.Fields(line)
 		if !inSums || len(f) != 3 {
-			continue
+			return nil
 		}
 		size, err := strconv.ParseInt(f[1], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("the index has a malformed size: %.80q", line)
+			return fmt.Errorf("it has a malformed size: %.80q", line)
 		}
-		out.files[f[2]] = api.Content{SHA256: f[0], Size: size}
-	}
-	if err := lines.Err(); err != nil {
+		if out.files[f[2]] = (api.Content{SHA256: f[0], Size: size}); len(out.files) > maxReleaseFiles {
+			return fmt.Errorf("it %w of %d files", bounded.ErrExceeded, maxReleaseFiles)
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, fmt.Errorf("read the index: %w", err)
 	}
 	return out, nil

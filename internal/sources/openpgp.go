@@ -14,6 +14,7 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 )
 
 // openPGPKeys returns the keys in a file, or nil if it is not an OpenPGP key file.
@@ -28,13 +29,18 @@ func openPGPKeys(file []byte) openpgp.EntityList {
 
 func isOpenPGPKey(file []byte) bool { return len(openPGPKeys(file)) > 0 }
 
+// readSigned reads an index or its signature.
+func readSigned(r io.Reader) ([]byte, error) {
+	return io.ReadAll(bounded.Reader(r, "the index or its signature", maxRelease))
+}
+
 // detachedSigner is openPGPSigner for a signature in a file of its own, which may be nil.
 func detachedSigner(index *api.FrozenIndex, file *api.Content, open Open, keys Keys) (Signer, error) {
-	signed, err := parse(open, index.Content, io.ReadAll)
+	signed, err := parse(open, index.Content, readSigned)
 	if err != nil || file == nil {
 		return Signer{}, err
 	}
-	signature, err := parse(open, *file, io.ReadAll)
+	signature, err := parse(open, *file, readSigned)
 	if err != nil {
 		return Signer{}, err
 	}

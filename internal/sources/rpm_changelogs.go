@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/changelog"
 	"redflag/internal/sources/repomd"
 )
@@ -79,7 +80,9 @@ func (p *rpmLogs) repository(ctx context.Context, url string) *repository {
 	case same != nil && same.err == nil:
 		repo = same
 	default:
-		repo.err = p.readRepository(ctx, repo, rpmRoot(url), index)
+		if err := p.readRepository(ctx, repo, rpmRoot(url), index); err != nil {
+			repo = &repository{err: err}
+		}
 		p.repositories[index.SHA256] = repo
 	}
 	p.repositories[url] = repo
@@ -110,19 +113,25 @@ func (p *rpmLogs) readRepository(ctx context.Context, repo *repository, base str
 }
 
 func (repo *repository) readFiles(r io.Reader, names map[string]bool) error {
-	return repomd.Packages(r, func(x repomd.Package) {
-		if names[x.Name] {
+	kept := bounded.Kept()
+	err := repomd.Packages(r, func(x repomd.Package) {
+		if names[x.Name] && kept.Use(x.Memory()) == nil {
 			repo.files[x.Spec()] = x.File
 		}
 	})
+	return cmp.Or(err, kept.Err())
 }
 
 func (repo *repository) readAdvisories(r io.Reader, names map[string]bool) error {
-	return repomd.Advisories(r, func(a *repomd.Advisory) {
+	kept := bounded.Kept()
+	err := repomd.Advisories(r, func(a *repomd.Advisory) {
+		size := bounded.Size(a.Text, a.Severity) + bounded.Size(a.References...)
 		for _, x := range a.Packages {
-			if key := [2]string{x.Name, x.Arch}; names[x.Name] {
-				repo.advisories[key] = append(repo.advisories[key], advice{x.Version, a})
+			if key := [2]string{x.Name, x.Arch}; names[x.Name] && kept.Use(size+bounded.Size(x.Name, x.Arch, x.Version)) == nil {
+				repo.advisories[key], size = append(repo.advisories[key], advice{x.Version, a}), 0
 			}
 		}
+		a.Packages = nil
 	})
+	return cmp.Or(err, kept.Err())
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/changelog"
 )
 
@@ -28,6 +29,12 @@ type Offer struct {
 	File  api.Content
 	// Depends, Breaks and Provides are as in Package. See Format.ListsRelations.
 	Depends, Breaks, Provides []string
+}
+
+// Memory estimates the bytes that a reader needs to keep the offer.
+func (o *Offer) Memory() int {
+	return bounded.Size(o.Name, o.Arch, o.Version, o.Source, o.Build, o.File.SHA256) + bounded.Size(o.File.Origins...) +
+		bounded.Size(o.Depends...) + bounded.Size(o.Breaks...) + bounded.Size(o.Provides...)
 }
 
 // Offers is Format.Offers for an index of any format.

@@ -38,13 +38,12 @@ func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []So
 	if all, err = a.checkSources(ctx, set); err != nil {
 		return nil, err
 	}
-	a.offered = newOffered()
-	for i := range set.Indexes {
-		if err := a.offered.read(&set.Indexes[i], a.open); err != nil {
-			return nil, fmt.Errorf("read a package source: %w", err)
-		}
+	a.offered = newOffered(set.Indexes, a.open)
+	names := map[string]bool{}
+	for _, p := range set.Packages {
+		names[p.Name] = true
 	}
-	return all, nil
+	return all, a.offered.load(names)
 }
 
 // fetchFile gets a file of a package source from the node that has frozen it, unless the cache

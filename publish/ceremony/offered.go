@@ -1,15 +1,24 @@
 package ceremony
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 
 	"redflag/api"
 	"redflag/internal/sources"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/repomd"
 )
 
-// offered holds the packages of the frozen package sources, as read by the operator's machine.
+// offered holds the packages of the frozen package sources, as read by the operator's machine. It has only
+// the packages that were asked for, because sources can be very large.
 type offered struct {
+	indexes []api.FrozenIndex
+	open    sources.Open
+	loaded  map[string]bool // by package name
+	kept    *bounded.Limit
 	// files holds every file of a version: two vendors, or two releases, can build the same version.
 	files map[string][]offer
 	// fixes holds the versions that the sources mark as security updates, by package name.
@@ -22,30 +31,58 @@ type offer struct {
 	format *sources.Format
 }
 
-func newOffered() *offered {
-	return &offered{files: map[string][]offer{}, fixes: map[string][]string{}}
+// maxBuilds is the number of different files that the sources may have for one version.
+const maxBuilds = api.MaxPatchIndexes
+
+func newOffered(indexes []api.FrozenIndex, open sources.Open) *offered {
+	return &offered{indexes: indexes, open: open, loaded: map[string]bool{}, kept: bounded.Kept(), files: map[string][]offer{}, fixes: map[string][]string{}}
 }
 
-// read adds the packages of a source.
-func (o *offered) read(index *api.FrozenIndex, open sources.Open) error {
+// load adds all versions of the packages with these names. It reads the sources unless it knows each name.
+func (o *offered) load(names map[string]bool) error {
+	maps.DeleteFunc(names, func(name string, _ bool) bool { return o.loaded[name] })
+	maps.Copy(o.loaded, names)
+	for i := 0; i < len(o.indexes) && len(names) > 0; i++ {
+		if err := o.read(&o.indexes[i], names); err != nil {
+			return fmt.Errorf("read a package source: %w", err)
+		}
+	}
+	return nil
+}
+
+// read adds the packages with these names from one source.
+func (o *offered) read(index *api.FrozenIndex, names map[string]bool) error {
 	format := sources.OfIndex(index.Origins[0])
-	fix := func(name, version string) { o.fixes[name] = append(o.fixes[name], version) }
-	security, _ := format.Fixes(index, open, fix) // damaged advisories are not fatal: Draft.NoFix lists the affected updates
-	return format.Offers(index, open, func(x sources.Offer) {
-		o.add(offer{x, format})
-		if security {
+	fix := func(name, version string) {
+		if names[name] && o.kept.Use(bounded.Size(version)) == nil {
+			o.fixes[name] = append(o.fixes[name], version)
+		}
+	}
+	security, _ := format.Fixes(index, o.open, fix) // damaged advisories are not fatal: Draft.NoFix lists the affected updates
+	var refused error
+	err := format.Offers(index, o.open, func(x sources.Offer) {
+		if !names[x.Name] || refused != nil {
+			return
+		}
+		if refused = o.add(offer{x, format}); security {
 			fix(x.Name, x.Version)
 		}
 	})
+	if refused = cmp.Or(refused, o.kept.Err()); refused != nil {
+		return api.Errorf(api.CodeTooLarge, "%s: %v", index.Origins[0], refused).WithHint("approve for the machines without this source, with --to")
+	}
+	return err
 }
 
 // add adds a file. If the file is already known, it adds the other mirror's address.
-func (o *offered) add(x offer) {
+func (o *offered) add(x offer) error {
 	key := repomd.Spec(x.Name, x.Version, x.Arch)
 	i := slices.IndexFunc(o.files[key], func(known offer) bool { return known.File.SHA256 == x.File.SHA256 && known.File.Size == x.File.Size })
 	if i < 0 {
-		o.files[key] = append(o.files[key], x)
-		return
+		if o.files[key] = append(o.files[key], x); len(o.files[key]) > maxBuilds {
+			return fmt.Errorf("%s %w of %d different files", key, bounded.ErrExceeded, maxBuilds)
+		}
+		return o.kept.Use(x.Memory())
 	}
 	file := &o.files[key][i].File
 	for _, origin := range x.File.Origins {
@@ -53,6 +90,7 @@ func (o *offered) add(x offer) {
 			file.Origins = append(file.Origins, origin)
 		}
 	}
+	return nil
 }
 
 // find returns the files of a version.

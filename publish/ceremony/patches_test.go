@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -284,4 +285,26 @@ func TestSecuritySelectsTheFixOfACVE(t *testing.T) {
 	require.Equal(t, []string{"claimed"}, d.NoFix)
 	require.Equal(t, []string{"unread"}, d.Unsure)
 	require.Equal(t, []string{"fetch"}, d.ByChangelog)
+}
+
+func TestApprovalKeepsLittleOfALargeSource(t *testing.T) {
+	t.Parallel()
+	heavy := func(name string) (all []string) {
+		for version := range 4 {
+			all = append(all, "Depends: "+strings.Repeat("a,", 800_000)+"a\n"+stanza(name, strconv.Itoa(version)))
+		}
+		return all
+	}
+	draft := func(more []string) error {
+		n := &lyingNode{files: map[string][]byte{}}
+		index := n.source(t, newKey(t, "vendor"), append(more, stanza("openssl", "3.0.2"))...)
+		n.draft = api.PatchDraft{
+			Ready: true, Agents: 1, Pending: make([]api.PatchPending, 1),
+			Set: api.PatchSet{Indexes: []api.FrozenIndex{index}, Packages: []api.PatchPackage{named("openssl", "3.0.2")}},
+		}
+		_, err := n.approval(t).Draft(t.Context())
+		return err
+	}
+	require.NoError(t, draft(heavy("unneeded")))
+	require.ErrorContains(t, draft(heavy("openssl")), "exceeds the limit of 128.0 MiB")
 }

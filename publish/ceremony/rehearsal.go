@@ -63,6 +63,9 @@ func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
 			return nil, err
 		}
 		asked = slices.DeleteFunc(asked, func(answer *Answer) bool { return answer.Result == nil })
+		if err := a.offered.load(companions(asked)); err != nil {
+			return nil, err
+		}
 		if round == maxRounds || !a.joinAll(d, out, asked) {
 			break
 		}
@@ -73,6 +76,17 @@ func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
 		}
 	}
 	return out, nil
+}
+
+// companions returns the names of the packages that machines need besides those of the set.
+func companions(answers []*Answer) map[string]bool {
+	names := map[string]bool{}
+	for _, answer := range answers {
+		for _, c := range answer.Result.Companions {
+			names[c.Name] = true
+		}
+	}
+	return names
 }
 
 // joinAll adds the packages that machines need to the draft, and reports whether it added any.

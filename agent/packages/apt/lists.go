@@ -13,6 +13,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/durable"
 )
 
 // update has apt fetch the frozen indexes, and finds out which of the machine's package sources it
@@ -142,7 +143,7 @@ func resolve(address string) string {
 		if err != nil || !info.Mode().IsRegular() {
 			continue
 		}
-		b, err := os.ReadFile(list)
+		b, err := durable.ReadFile(list, maxRelease)
 		if err != nil {
 			return address
 		}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"redflag/internal/sources/bounded"
 )
 
 const (
@@ -55,7 +57,7 @@ func fetchKey(ctx context.Context, client *http.Client, address, file string) er
 	if resp.StatusCode != http.StatusOK {
 		return errors.New(resp.Status)
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxKey))
+	b, err := io.ReadAll(bounded.Reader(resp.Body, "the key", maxKey))
 	if err != nil {
 		return err
 	}

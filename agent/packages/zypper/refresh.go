@@ -19,6 +19,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/internal/durable"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/repomd"
 )
 
@@ -117,7 +118,7 @@ func fetchIndex(ctx context.Context, address, saved string) ([]byte, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the source answers %s", resp.Status)
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, repomd.MaxIndex))
+	b, err := io.ReadAll(bounded.Reader(resp.Body, "the index", repomd.MaxIndex))
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,13 @@
 package changelog
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/pkgversion"
 	"redflag/internal/sources/repomd"
 )
@@ -17,6 +20,7 @@ import (
 // thousands of CVEs.
 const (
 	maxText    = 32 << 20 // bytes
+	maxLine    = 64 << 10 // bytes
 	maxEntries = 1000
 	maxCVEs    = 20_000
 )
@@ -40,6 +44,8 @@ type Log struct {
 	Unread bool `cbor:"8,keyasint,omitempty"`
 	// Revision is that of the readers that made the log.
 	Revision int `cbor:"9,keyasint,omitempty"`
+	// Cut names the limit at which reading has ended, if any.
+	Cut string `cbor:"10,keyasint,omitempty"`
 
 	cves int // number of CVEs in all entries, counted while reading
 }
@@ -104,6 +110,8 @@ func (l *Log) since(installed string, older pkgversion.Order, entries []Entry, w
 	case l.Unread:
 		found.Incomplete = "the nodes could read the advisories, but not the changelog"
 	case whole:
+	case l.Cut != "":
+		found.Incomplete = "the changelog was read only in part: " + l.Cut
 	case len(l.Entries) > 0:
 		found.Incomplete = "the changelog does not reach back to the installed version"
 	case l.Link != "":
@@ -142,4 +150,20 @@ var severities = map[string]api.FixSeverity{
 	"critical": api.FixCritical, "emergency": api.FixCritical,
 }
 
-func (l *Log) full() bool { return len(l.Entries) == maxEntries || l.cves == maxCVEs }
+// full returns an error if the log takes no further entry.
+func (l *Log) full() error {
+	switch {
+	case len(l.Entries) == maxEntries:
+		return fmt.Errorf("it %w of %d entries", bounded.ErrExceeded, maxEntries)
+	case l.cves == maxCVEs:
+		return fmt.Errorf("it %w of %d CVEs", bounded.ErrExceeded, maxCVEs)
+	}
+	return nil
+}
+
+// noteCut records why reading has ended, if that is a limit.
+func (l *Log) noteCut(err error) {
+	if errors.Is(err, bounded.ErrExceeded) {
+		l.Cut = err.Error()
+	}
+}

@@ -2,7 +2,6 @@ package changelog
 
 import (
 	"archive/tar"
-	"bufio"
 	"cmp"
 	"fmt"
 	"io"
@@ -12,9 +11,9 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/deb"
 	"redflag/internal/sources/pkgversion"
-	"redflag/internal/sources/repomd"
 )
 
 // ReadDeb reads the changelog of a Debian package. A package without one has no entries.
@@ -55,21 +54,23 @@ var debHeading = regexp.MustCompile(`^\w[\w+.-]* \(([\w.+:~-]{1,128})\) [^;]*;(?
 
 // readEntries reads a changelog up to its end or the first damaged part. Missing entries are detected later.
 func (l *Log) readEntries(r io.Reader) {
-	plain, release, err := repomd.Unpack(r)
+	plain, release, err := bounded.Unpack(r)
 	if err != nil {
 		return
 	}
 	defer release()
-	l.Entries, l.cves = nil, 0
+	l.Entries, l.Cut, l.cves = nil, "", 0
 	var it item
-	for lines := bufio.NewScanner(io.LimitReader(plain, maxText)); lines.Scan() && lines.Err() == nil && !l.full(); {
-		if m := debHeading.FindStringSubmatch(lines.Text()); m != nil {
+	err = bounded.Lines(bounded.Reader(plain, "its text", maxText), maxLine, func(line string) error {
+		if m := debHeading.FindStringSubmatch(line); m != nil {
 			l.Entries = append(l.Entries, Entry{Version: m[1], Severity: severities[strings.ToLower(m[2])]})
 			it = item{}
 		} else if n := len(l.Entries); n > 0 {
-			l.readLine(&l.Entries[n-1], &it, lines.Text())
+			l.readLine(&l.Entries[n-1], &it, line)
 		}
-	}
+		return l.full()
+	})
+	l.noteCut(err)
 }
 
 // DebFixes returns what a Debian package fixes for a machine that has the installed version.

@@ -3,12 +3,14 @@ package changelog
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/pkgversion"
 )
 
@@ -49,13 +51,13 @@ func (l *Log) ReadRPM(r io.Reader) error {
 	names, texts := h.texts(tagChangelogName), h.texts(tagChangelogText)
 	l.Revision = revision
 	version, versioned := l.Version, false
-	for i := 0; i < min(len(names), len(texts)) && !l.full(); i++ {
+	for i := 0; i < min(len(names), len(texts)) && l.full() == nil; i++ {
 		if m := rpmHeading.FindStringSubmatch(names[i]); m != nil {
 			version, versioned = strings.Clone(m[1]), true
 		}
 		l.Entries = append(l.Entries, l.rpmEntry(version, texts[i]))
 	}
-	if !versioned {
+	if l.noteCut(l.full()); !versioned {
 		l.Entries = nil
 	}
 	return nil
@@ -81,8 +83,11 @@ func readRPMHeader(r io.Reader, skip int) (h rpmHeader, err error) {
 	if _, err := io.CopyN(io.Discard, r, int64(skip)); err != nil {
 		return h, errNotRPM
 	}
-	if binary.Read(r, binary.BigEndian, &start) != nil || start.Magic != headerMagic || start.Tags > maxTags || start.Size > maxText {
+	if binary.Read(r, binary.BigEndian, &start) != nil || start.Magic != headerMagic || start.Tags > maxTags {
 		return h, errNotRPM
+	}
+	if start.Size > maxText {
+		return h, fmt.Errorf("the header of the package %w of %s", bounded.ErrExceeded, api.Bytes(maxText))
 	}
 	h.tags = make([]rpmTag, start.Tags)
 	if binary.Read(r, binary.BigEndian, h.tags) != nil {

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/sources/bounded"
 )
 
 // Limits of the unpacked parts of a package, in bytes.
@@ -32,6 +32,8 @@ type Package struct {
 	// ControlFiles holds all files of the control archive by name, after OpenWithFiles.
 	ControlFiles map[string]string
 
+	controls bounded.Limit // of ControlFiles: sparse files are larger than their archive
+
 	in   *bufio.Reader
 	rest io.LimitedReader // unread part of the current member of the ar archive
 	pad  int64            // padding bytes after that member
@@ -45,6 +47,7 @@ func OpenWithFiles(r io.Reader) (*Package, error) { return open(r, map[string]st
 
 func open(r io.Reader, files map[string]string) (*Package, error) {
 	p := &Package{in: bufio.NewReader(r), Control: map[string]string{}, ControlFiles: files}
+	p.controls = bounded.Limit{Of: "its control archive", Max: maxControlArchive}
 	magic := make([]byte, 8)
 	if _, err := io.ReadFull(p.in, magic); err != nil || string(magic) != "!<arch>\n" {
 		return nil, errors.New("it does not begin as one")
@@ -64,12 +67,12 @@ func (p *Package) readControl(h *tar.Header, content io.Reader) (done bool, err 
 	if h.Name != "/control" {
 		if p.ControlFiles != nil && h.Typeflag == tar.TypeReg {
 			var text []byte
-			text, err = io.ReadAll(io.LimitReader(content, maxControlArchive))
+			text, err = io.ReadAll(p.controls.Reader(content))
 			p.ControlFiles[h.Name[1:]] = string(text)
 		}
 		return false, err
 	}
-	text, err := io.ReadAll(io.LimitReader(content, maxControlFile))
+	text, err := io.ReadAll(bounded.Reader(content, "its control file", maxControlFile))
 	for line := range strings.Lines(string(text)) {
 		if key, value, ok := strings.Cut(line, ":"); ok && !strings.HasPrefix(key, " ") {
 			p.Control[key] = strings.TrimSpace(value)
@@ -88,12 +91,12 @@ func (p *Package) walk(member string, limit int64, visit Visit) error {
 	if err := p.skipTo(member); err != nil {
 		return err
 	}
-	plain, release, err := repomd.Unpack(&p.rest)
+	plain, release, err := bounded.Unpack(&p.rest)
 	if err != nil {
 		return fmt.Errorf("unpack its %s: %w", member, err)
 	}
 	defer release()
-	for files := tar.NewReader(io.LimitReader(plain, limit)); ; {
+	for files := tar.NewReader(bounded.Reader(plain, "the archive", limit)); ; {
 		h, err := files.Next()
 		if errors.Is(err, io.EOF) {
 			return nil

@@ -15,6 +15,7 @@ import (
 	"strconv"
 
 	"redflag/api"
+	"redflag/internal/sources/bounded"
 )
 
 const (
@@ -90,7 +91,7 @@ func ReadIndex(r io.Reader) (*Index, error) {
 // size; otherwise it returns ErrIndex.
 func ParseIndex(b []byte) (*Index, error) {
 	if len(b) > MaxIndex {
-		return nil, fmt.Errorf("%w: it has %d bytes", ErrIndex, len(b))
+		return nil, fmt.Errorf("%w: it %w of %s", ErrIndex, bounded.ErrExceeded, api.Bytes(MaxIndex))
 	}
 	var doc struct {
 		XMLName  xml.Name `xml:"repomd"`
@@ -107,7 +108,7 @@ func ParseIndex(b []byte) (*Index, error) {
 		return nil, fmt.Errorf("%w: %w", ErrIndex, err)
 	}
 	if n := len(doc.Records); n == 0 || n > maxFiles {
-		return nil, fmt.Errorf("%w: it lists %d files", ErrIndex, n)
+		return nil, fmt.Errorf("%w: it lists %d files, and must list 1 to %d", ErrIndex, n, maxFiles)
 	}
 	index := &Index{}
 	index.Revision, _ = strconv.ParseInt(doc.Revision, 10, 64) // some repositories have a text there

@@ -13,6 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 	"github.com/ulikunitz/xz"
+
+	"redflag/internal/sources/bounded"
 )
 
 const good = "2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae" // of "foo"
@@ -90,7 +92,7 @@ func (nopCloser) Close() error { return nil }
 
 func TestPackagesLimitsWhatItKeeps(t *testing.T) {
 	endless := io.MultiReader(strings.NewReader("<metadata><package><name>"), zeroes{})
-	require.ErrorIs(t, Packages(endless, func(Package) {}), errTooLong)
+	require.ErrorIs(t, Packages(endless, func(Package) {}), bounded.ErrExceeded)
 }
 
 type zeroes struct{}

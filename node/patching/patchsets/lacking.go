@@ -75,7 +75,7 @@ func (l *lacking) offer(index string, o sources.Offer) {
 		if l.byUse(index, u.suppliers[0].URL) < 0 {
 			u.file, u.suppliers = o.File, []api.PackageIndex{{URL: index}}
 		}
-	default:
+	case !slices.ContainsFunc(u.suppliers, func(i api.PackageIndex) bool { return i.URL == index }): // a list may repeat an entry
 		u.suppliers = append(u.suppliers, api.PackageIndex{URL: index})
 		slices.SortFunc(u.suppliers, func(a, b api.PackageIndex) int { return l.byUse(a.URL, b.URL) })
 		for _, origin := range o.File.Origins {
