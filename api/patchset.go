@@ -48,7 +48,8 @@ type PatchPackage struct {
 	Arch     string `json:"arch"`
 	Version  string `json:"version"`
 	Security bool   `json:"security,omitempty"`
-	// Content is empty in a set that a machine has recorded of itself.
+	// Content is empty in a set that a machine has recorded of itself. It lacks the SHA-256 if
+	// machines have to fetch the file from their package source.
 	Content
 }
 
@@ -111,11 +112,13 @@ func allPackages(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !ValidPackage(name) })
 }
 
-// Contents returns all files that machines need for the patch set.
+// Contents returns all files of the patch set that machines get through the mesh.
 func (p *PatchSet) Contents() []Content {
 	all := p.IndexFiles()
 	for _, x := range p.Packages {
-		all = append(all, x.Content)
+		if x.SHA256 != "" {
+			all = append(all, x.Content)
+		}
 	}
 	return all
 }
@@ -152,6 +155,9 @@ type PatchDraftRequest struct {
 	Selector Selector `json:"selector"`
 	// Tested selects machines that have their updates already; nil for none.
 	Tested *Selector `json:"tested,omitempty"`
+	// Supplied are files of package sources that the nodes cannot fetch, each with its one origin. The caller has
+	// uploaded them to the same node.
+	Supplied []Content `json:"supplied,omitempty"`
 }
 
 // PatchDraft is what an operator can approve: the frozen indexes, and all updates that the

@@ -76,7 +76,12 @@ func (r PatchRule) Select(d *api.PatchDraft, now time.Time) (left int) {
 // DraftPatchSet freezes the package sources of the selected machines, and returns what they
 // lack. It calls progress with the number of indexes that are fetched.
 func DraftPatchSet(ctx context.Context, client *api.Client, machines api.Selector, tested *api.Selector, progress func(done, total int64)) (api.PatchDraft, error) {
-	req := api.PatchDraftRequest{ID: "d-" + ulid.Make().String(), Selector: machines, Tested: tested}
+	return RequestPatchDraft(ctx, client, api.PatchDraftRequest{Selector: machines, Tested: tested}, progress)
+}
+
+// RequestPatchDraft is DraftPatchSet for any request. It chooses the ID.
+func RequestPatchDraft(ctx context.Context, client *api.Client, req api.PatchDraftRequest, progress func(done, total int64)) (api.PatchDraft, error) {
+	req.ID = "d-" + ulid.Make().String()
 	for {
 		var d api.PatchDraft
 		if err := client.Do(ctx, http.MethodPost, "/v1/patchsets/draft", req, &d); err != nil {

@@ -9,6 +9,7 @@ import (
 	"redflag/agent/packages/lists"
 	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/secreturl"
 )
 
 // Machine is a machine with its package managers. It is safe for concurrent use.
@@ -63,16 +64,16 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 		sources, listsErr := manager.Lists(ctx) // first, because lists that are refreshed meanwhile must not vouch for this scan
 		inv.Manager, inv.SelfUpgrades = manager.Name(), manager.SelfUpgrades(ctx)
 		if inv.Updates, err = manager.Updates(ctx); err != nil {
-			inv.SetProblem(err)
+			inv.SetProblem(secreturl.Error(err))
 		}
 		if inv.Indexes, err = manager.Indexes(ctx); err != nil && inv.Problem == "" {
-			inv.SetProblem(err)
+			inv.SetProblem(secreturl.Error(err))
 		}
 		inv.Sources = hosts(inv.Indexes)
 		if listsErr == nil {
 			inv.Refreshed, inv.Blind = lists.Oldest(sources), lists.Blind(sources, m.SupportEnd(), inv.At)
 		} else if inv.Problem == "" {
-			inv.SetProblem(listsErr)
+			inv.SetProblem(secreturl.Error(listsErr))
 		}
 		if installed, err := manager.Packages(ctx); err == nil { // without a fingerprint, machines are told apart by their updates
 			inv.Fingerprint = api.NewPackageLines(installed).Digest()[:16]

@@ -14,6 +14,7 @@ import (
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/secreturl"
 )
 
 const (
@@ -85,7 +86,7 @@ func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources
 			delete(open, s.Name)
 		}
 	}
-	return errors.Join(err, m.writeMissed(open))
+	return errors.Join(secreturl.Error(err), m.writeMissed(open))
 }
 
 // ownLists describes the agent's own lists, if it has any.

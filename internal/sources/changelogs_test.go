@@ -42,7 +42,7 @@ func TestLinkedChangelogComesFromTheSameArchive(t *testing.T) {
 }
 
 // sameIndex serves one index at every address, and fails with the address of any package.
-type sameIndex struct{}
+type sameIndex struct{ Files }
 
 func (sameIndex) Latest(_ context.Context, url string) (api.Content, error) {
 	return api.Content{SHA256: "index", Origins: []string{url}}, nil

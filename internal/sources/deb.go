@@ -46,7 +46,7 @@ func freezeDeb(ctx context.Context, m Mirror, url string, lists map[string][]str
 // keepFirst fetches the first form of a list that the source has, and returns only that form.
 func keepFirst(ctx context.Context, m Mirror, forms []api.Content) (_ []api.Content, err error) {
 	for form := range slices.Chunk(forms, 1) {
-		if err = keepLists(ctx, m, form); err == nil {
+		if err = listError(form[0], m.Keep(ctx, form[0])); err == nil {
 			return form, nil
 		}
 	}

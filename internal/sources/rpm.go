@@ -16,7 +16,7 @@ const signatureSuffix = ".asc"
 
 func rpmRoot(index string) string { return strings.TrimSuffix(index, repomd.IndexPath) }
 
-// freezeRPM fetches as much of the metadata as dnf needs. The signature is stored as the last list.
+// freezeRPM fetches as much of the metadata as dnf and zypper need. The signature is stored as the last list.
 func freezeRPM(ctx context.Context, m Mirror, url string, _ map[string][]string) (out api.FrozenIndex, _ []api.SkippedSource, err error) {
 	if out.Content, err = m.Latest(ctx, url); err != nil {
 		return out, nil, err
@@ -29,16 +29,39 @@ func freezeRPM(ctx context.Context, m Mirror, url string, _ map[string][]string)
 	if files == nil {
 		return out, nil, fmt.Errorf("%w: it has no list of packages", repomd.ErrIndex)
 	}
-	for _, f := range files {
-		out.Lists = append(out.Lists, f.At(rpmRoot(url)))
-	}
-	if err := keepLists(ctx, m, out.Lists); err != nil {
-		return out, nil, err
+	for i, f := range slices.Concat(files, index.ForZypper()) {
+		list, err := keepRPMList(ctx, m, f, rpmRoot(url))
+		if i >= len(files) && api.CodeOf(err) == api.CodeNotFound { // a mirror for dnf may leave it out
+			continue
+		}
+		if err != nil {
+			return out, nil, listError(f.At(rpmRoot(url)), err)
+		}
+		out.Lists = append(out.Lists, list)
 	}
 	if signature, err := m.Latest(ctx, url+signatureSuffix); err == nil {
 		out.Lists = append(out.Lists, signature)
 	}
 	return out, nil, nil
+}
+
+func keepRPMList(ctx context.Context, m Mirror, f repomd.File, root string) (api.Content, error) {
+	if f.SHA512 != "" {
+		return m.Identify(ctx, f.At(root), f.SHA512)
+	}
+	return f.At(root), m.Keep(ctx, f.At(root))
+}
+
+// frozenSum returns the SHA-256 of a file of a frozen index, or "" if no list has the SHA-512 that the index states.
+func frozenSum(index *api.FrozenIndex, f repomd.File, open Open) string {
+	for _, l := range index.Lists {
+		if f.SHA512 != "" && l.Size == f.Size {
+			if _, err := parse(open, l, func(r io.Reader) (any, error) { return nil, f.Check(r) }); err == nil {
+				return l.SHA256
+			}
+		}
+	}
+	return f.SHA256
 }
 
 // readRPMLists calls read with the lists of one kind.
@@ -55,7 +78,8 @@ func readRPMLists(index *api.FrozenIndex, kind string, open Open, read func(io.R
 		}
 	}
 	for _, f := range parsed.Files {
-		named[f.SHA256] = f.Kind == kind
+		sum := frozenSum(index, f, open)
+		named[sum] = named[sum] || f.Kind == kind
 	}
 	return readLists(url, index.Lists, named, open, read)
 }
@@ -64,7 +88,7 @@ func rpmOffers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 	root := rpmRoot(index.Origins[0])
 	return readRPMLists(index, repomd.KindPrimary, open, func(r io.Reader) error {
 		return repomd.Packages(r, func(p repomd.Package) { // the name of a source RPM includes its version
-			each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, Build: p.Source, File: p.At(root)})
+			each(Offer{Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, Build: p.Source, File: p.At(root), SHA512: p.SHA512})
 		})
 	})
 }

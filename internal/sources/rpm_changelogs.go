@@ -54,7 +54,7 @@ func (p *rpmLogs) read(ctx context.Context, u *Update) (*changelog.Log, error) {
 		for _, a := range repo.advisories[[2]string{u.Name, u.Arch}] {
 			log.Advise(a.version, a.advisory)
 		}
-		err := p.files.Read(ctx, file.At(rpmRoot(url)), u.Security, log.ReadRPM)
+		err := p.readFile(ctx, file, rpmRoot(url), u.Security, log.ReadRPM)
 		if len(log.Advisories) > 0 {
 			log.Unread = err != nil
 			return log, nil // the advisories are useful even without the changelog
@@ -62,6 +62,17 @@ func (p *rpmLogs) read(ctx context.Context, u *Update) (*changelog.Log, error) {
 		return log, err
 	}
 	return nil, cmp.Or(problem, ErrNotOffered)
+}
+
+// readFile is Files.Read for a file of the repository at base.
+func (p *rpmLogs) readFile(ctx context.Context, f repomd.File, base string, anySize bool, read func(io.Reader) error) (err error) {
+	c := f.At(base)
+	if f.SHA512 != "" {
+		if c, err = p.files.Identify(ctx, c, f.SHA512, anySize); err != nil {
+			return err
+		}
+	}
+	return p.files.Read(ctx, c, anySize, read)
 }
 
 // repository returns the repository with the index at url. Mirrors with the same index are read once.
@@ -101,9 +112,9 @@ func (p *rpmLogs) readRepository(ctx context.Context, repo *repository, base str
 	for _, f := range index.Used() { // the list of packages comes first
 		switch {
 		case f.Kind == repomd.KindPrimary:
-			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readFiles(r, p.due) })
+			err = p.readFile(ctx, f, base, true, func(r io.Reader) error { return repo.readFiles(r, p.due) })
 		case f.Kind == repomd.KindUpdateinfo && len(repo.files) > 0:
-			err = p.files.Read(ctx, f.At(base), true, func(r io.Reader) error { return repo.readAdvisories(r, p.due) })
+			err = p.readFile(ctx, f, base, true, func(r io.Reader) error { return repo.readAdvisories(r, p.due) })
 		}
 		if err != nil {
 			return err

@@ -27,13 +27,15 @@ type Offer struct {
 	// Build is equal for packages that were built together, and empty if that is not known.
 	Build string
 	File  api.Content
+	// SHA512 is set instead of File.SHA256 if the source states that. See Mirror.Identify.
+	SHA512 string
 	// Depends, Breaks and Provides are as in Package. See Format.ListsRelations.
 	Depends, Breaks, Provides []string
 }
 
 // Memory estimates the bytes that a reader needs to keep the offer.
 func (o *Offer) Memory() int {
-	return bounded.Size(o.Name, o.Arch, o.Version, o.Source, o.Build, o.File.SHA256) + bounded.Size(o.File.Origins...) +
+	return bounded.Size(o.Name, o.Arch, o.Version, o.Source, o.Build, o.File.SHA256, o.SHA512) + bounded.Size(o.File.Origins...) +
 		bounded.Size(o.Depends...) + bounded.Size(o.Breaks...) + bounded.Size(o.Provides...)
 }
 
@@ -54,6 +56,8 @@ type Mirror interface {
 	Latest(ctx context.Context, url string) (api.Content, error)
 	// Keep fetches a file whose hash is known.
 	Keep(ctx context.Context, c api.Content) error
+	// Identify fetches a file of which the SHA-512 is known, and returns c with its SHA-256.
+	Identify(ctx context.Context, c api.Content, sha512 string) (api.Content, error)
 	// Content opens a file that was fetched.
 	Content(c api.Content) (io.ReadCloser, error)
 }
@@ -61,17 +65,15 @@ type Mirror interface {
 // errUpdating is returned for a mirror whose index is newer than its lists.
 var errUpdating = api.Errorf(api.CodeUnavailable, "the mirror is being updated: it lacks a list that its index names. Try again in a few minutes")
 
-func keepLists(ctx context.Context, m Mirror, lists []api.Content) error {
-	for _, l := range lists {
-		err := m.Keep(ctx, l)
-		if api.CodeOf(err) == api.CodeNotFound {
-			return errUpdating
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", l.Origins[len(l.Origins)-1], err)
-		}
+// listError explains why a list was not fetched. It returns nil for nil.
+func listError(list api.Content, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case api.CodeOf(err) == api.CodeNotFound:
+		return errUpdating
 	}
-	return nil
+	return fmt.Errorf("%s: %w", list.Origins[len(list.Origins)-1], err)
 }
 
 // Update is a version of a package that machines lack.
@@ -91,6 +93,8 @@ func (u *Update) File() api.Content {
 type Files interface {
 	// Latest fetches the file that is at url now.
 	Latest(ctx context.Context, url string) (api.Content, error)
+	// Identify is Mirror.Identify within the limits of Read.
+	Identify(ctx context.Context, c api.Content, sha512 string, anySize bool) (api.Content, error)
 	// Read calls read with a file. It fetches a large file only if anySize is set.
 	Read(ctx context.Context, c api.Content, anySize bool, read func(io.Reader) error) error
 }

@@ -18,6 +18,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
+	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"
 	"redflag/node/nodes"
@@ -93,7 +94,7 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 	defer d.ahead.mu.Unlock()
 	maps.DeleteFunc(d.ahead.pairs, func(_ pair, o outcome) bool { return o.Outcome != deltaproto.Pending && time.Since(o.at) > aheadLife })
 	for _, p := range set.Packages {
-		if p.Size < deltaproto.LeastSize || !d.cfg.Mirror.Responsible(p.Content) {
+		if p.SHA256 == "" || p.Size < deltaproto.LeastSize || !d.cfg.Mirror.Responsible(p.Content) {
 			continue
 		}
 		var answers []deltaproto.Answer
@@ -212,7 +213,7 @@ func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) (
 			}
 		})
 		if err != nil {
-			unread = errors.Join(unread, fmt.Errorf("read the lists of %s: %w", set.Indexes[i].Origins[0], err))
+			unread = errors.Join(unread, secreturl.Error(fmt.Errorf("read the lists of %s: %w", set.Indexes[i].Origins[0], err)))
 		}
 	}
 	return files, unread

@@ -91,6 +91,11 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		}
 	}
 	err = m.fromOrigins(ctx, c, p)
+	if err != nil && len(c.Origins) > 0 && ctx.Err() == nil { // the node that has frozen a package source may have the only copy
+		if holder, ok := m.nearestWith(ctx, c, m.replica.Region); ok && m.fromNode(ctx, holder, c, p, &m.counters.fromNodes) == nil {
+			return holder.ID, nil
+		}
+	}
 	if err != nil && !regionsFirst && ctx.Err() == nil { // the origin may have replaced it
 		if from, ok := m.fromOtherRegion(ctx, c, p); ok {
 			return from, nil
@@ -120,16 +125,19 @@ func (m *Mirror) reserve(sha256 string, size int64) (release func(), err error) 
 	}
 	release, err = m.store.Reserve(sha256, size)
 	if errors.Is(err, contentstore.ErrNoRoom) {
-		return nil, noRoomError{api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)}
+		return nil, causedError{contentstore.ErrNoRoom, api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)}
 	}
 	return release, err
 }
 
-// noRoomError is an answer for the wire in which callers on this node still find contentstore.ErrNoRoom.
-type noRoomError struct{ answer *api.Error }
+// causedError is an answer for the wire in which callers on this node still find its cause.
+type causedError struct {
+	cause  error
+	answer *api.Error
+}
 
-func (e noRoomError) Error() string   { return e.answer.Error() }
-func (e noRoomError) Unwrap() []error { return []error{e.answer, contentstore.ErrNoRoom} }
+func (e causedError) Error() string   { return e.answer.Error() }
+func (e causedError) Unwrap() []error { return []error{e.answer, e.cause} }
 
 // responsible returns the node of this region that fetches a file for the others.
 func (m *Mirror) responsible(sha256 string) gossip.Member {

@@ -21,7 +21,7 @@ const keepTick = 200 * time.Millisecond
 // Latest returns the current content of a URL, which may have changed since it was last
 // fetched.
 func (m *Mirror) Latest(ctx context.Context, url string) (api.Content, error) {
-	return m.fromURL(ctx, url, func(int64, int64) {})
+	return m.fromURL(ctx, url, 0, func(int64, int64) {})
 }
 
 // maxWithoutLength is the size limit, in bytes, for a file whose origin does not report its size.

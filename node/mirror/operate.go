@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 	"redflag/node/nodes"
 	"redflag/p2p/contentstore"
@@ -74,7 +75,7 @@ const (
 // operator repeats the request until the file is ready.
 func (m *Mirror) Fetch(r *http.Request, req api.MirrorFetchRequest) (any, error) {
 	if u, err := url.Parse(req.URL); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
-		return nil, api.Errorf(api.CodeInvalid, "%.200q is not a URL of a file", req.URL).WithHint("write http://HOST/PATH or https://HOST/PATH")
+		return nil, api.Errorf(api.CodeInvalid, "%.200q is not a URL of a file", secreturl.Redact(req.URL)).WithHint("write http://HOST/PATH or https://HOST/PATH")
 	}
 	if req.Region == "" || req.Region == m.replica.Region {
 		return m.warm(r.Context(), req.URL)
@@ -117,15 +118,15 @@ func (m *Mirror) warm(ctx context.Context, address string) (any, error) {
 		m.work.Go(func() {
 			defer cancel()
 			defer stop()
-			c, err := m.fromURL(work, address, func(size, done int64) {
+			c, err := m.fromURL(work, address, 0, func(size, done int64) {
 				m.mu.Lock()
 				defer m.mu.Unlock()
 				w.state.Size, w.state.Done = size, done
 			})
 			if err != nil {
-				telemetry.For(work, m.log).Warn("file not fetched", "url", address, telemetry.KeyError, err)
+				telemetry.For(work, m.log).Warn("file not fetched", "url", secreturl.Redact(address), telemetry.KeyError, err)
 			} else {
-				telemetry.For(work, m.log).Info("file fetched", "url", address, "sha256", c.SHA256, "bytes", c.Size)
+				telemetry.For(work, m.log).Info("file fetched", "url", secreturl.Redact(address), "sha256", c.SHA256, "bytes", c.Size)
 			}
 			m.mu.Lock()
 			defer m.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
@@ -103,7 +104,7 @@ func (m *Mirror) open(ctx context.Context, origin string, at int64) (*http.Respo
 		return nil, e
 	}
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "origin not reachable: %v", err)
+		return nil, api.Errorf(api.CodeUnavailable, "origin not reachable: %v", secreturl.Error(err))
 	}
 	if at > 0 && resp.StatusCode == http.StatusOK {
 		_ = resp.Body.Close()
@@ -115,13 +116,24 @@ func (m *Mirror) open(ctx context.Context, origin string, at int64) (*http.Respo
 	}
 	if resp.StatusCode != want {
 		_ = resp.Body.Close()
-		code := api.CodeUnavailable
-		if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
-			code = api.CodeNotFound
-		}
-		return nil, api.Errorf(code, "origin %s answered %s", api.OriginOf(req.URL), resp.Status)
+		return nil, statusError(req.URL, resp)
 	}
 	return resp, nil
+}
+
+// ErrForbidden is part of the error for an origin that wants credentials.
+var ErrForbidden = errors.New("the origin wants credentials")
+
+func statusError(origin *url.URL, resp *http.Response) error {
+	err := api.Errorf(api.CodeNotFound, "origin %s answered %s", api.OriginOf(origin), resp.Status)
+	switch resp.StatusCode {
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return causedError{ErrForbidden, err}
+	case http.StatusNotFound:
+	default:
+		err.Code = api.CodeUnavailable
+	}
+	return err
 }
 
 // originReader reads a file from an origin. It continues after broken connections.
@@ -166,7 +178,7 @@ func (r *originReader) Read(p []byte) (int, error) {
 		if r.tries++; r.tries >= originTries || r.ctx.Err() != nil {
 			return 0, api.Errorf(api.CodeUnavailable, "the origin closed the connection after %d of %d bytes: %v", r.at, r.size, err)
 		}
-		telemetry.For(r.ctx, r.m.log).Info("continuing with the origin after a broken connection", "url", r.url, "at", r.at, telemetry.KeyError, err)
+		telemetry.For(r.ctx, r.m.log).Info("continuing with the origin after a broken connection", "url", secreturl.Redact(r.url), "at", r.at, telemetry.KeyError, err)
 	}
 }
 
@@ -201,12 +213,12 @@ func (m *Mirror) fromOrigins(ctx context.Context, c api.Content, p *contentstore
 			err = m.fromOrigin(ctx, c, origin, p)
 		}
 		if errors.Is(err, errNoRange) { // the file ended early even when fetched from the start
-			err = api.Errorf(api.CodeNotFound, "origin %s has a shorter file than the one with SHA-256 %s", origin, c.SHA256)
+			err = api.Errorf(api.CodeNotFound, "origin %s has a shorter file than the one with SHA-256 %s", secreturl.Redact(origin), c.SHA256)
 		}
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		telemetry.For(ctx, m.log).Info("content not received from origin", "url", origin, telemetry.KeyError, err)
+		telemetry.For(ctx, m.log).Info("content not received from origin", "url", secreturl.Redact(origin), telemetry.KeyError, err)
 	}
 	return err
 }
@@ -250,7 +262,7 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, origin string, p
 		if here > 0 {
 			return errContinued
 		}
-		return api.Errorf(api.CodeNotFound, "origin %s has another file than the one with SHA-256 %s", origin, c.SHA256)
+		return api.Errorf(api.CodeNotFound, "origin %s has another file than the one with SHA-256 %s", secreturl.Redact(origin), c.SHA256)
 	}
 	if err := file.Sync(); err != nil {
 		return fmt.Errorf("write content: %w", err)
@@ -287,8 +299,8 @@ func (m *Mirror) keep(c api.Content, path string, torrent infodict.Torrent) erro
 	return nil
 }
 
-// fromURL gets a file of which only the URL is known.
-func (m *Mirror) fromURL(ctx context.Context, address string, progress func(size, done int64)) (c api.Content, err error) {
+// fromURL gets a file of which only the URL is known, and the size unless wantSize is 0.
+func (m *Mirror) fromURL(ctx context.Context, address string, wantSize int64, progress func(size, done int64)) (c api.Content, err error) {
 	body := &originReader{ctx: ctx, m: m, url: address}
 	defer body.close()
 	if err := body.connect(); err != nil { //nolint:contextcheck // body has it
@@ -297,6 +309,9 @@ func (m *Mirror) fromURL(ctx context.Context, address string, progress func(size
 	size := body.resp.ContentLength
 	if size <= 0 {
 		return m.withoutLength(body)
+	}
+	if wantSize > 0 && size != wantSize {
+		return c, api.Errorf(api.CodeNotFound, "origin %s has a file of %d bytes instead of %d", address, size, wantSize)
 	}
 	// A temporary key, random because two callers may fetch the same URL.
 	sumOfURL := sha256.Sum256([]byte(address + rand.Text()))

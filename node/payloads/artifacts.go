@@ -115,6 +115,9 @@ func (p *Store) keepUpload(tmp, sum string, t infodict.Torrent) error {
 	return durable.Rename(tmp, path)
 }
 
+// OpenUpload opens a finished upload. The caller closes it.
+func (p *Store) OpenUpload(sum string) (*os.File, error) { return os.OpenInRoot(p.uploadsDir(), sum) }
+
 // removePartialUploads removes the files of uploads that a crash has interrupted.
 func (p *Store) removePartialUploads() error {
 	partial, err := filepath.Glob(filepath.Join(p.uploadsDir(), receivingPrefix+"*"))

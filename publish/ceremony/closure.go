@@ -20,10 +20,23 @@ func (u update) is(p api.PatchPackage) bool {
 
 // include adds an update to a draft, with every file that the sources offer for it.
 func (a *Approval) include(d *api.PatchDraft, u update) {
+	hint := u.Content
 	for _, x := range a.offered.find(u.PatchPackage) {
-		u.Content = x.File
+		u.Content = a.fileOf(x, hint)
 		d.Set.Packages, d.Pending = append(d.Set.Packages, u.PatchPackage), append(d.Pending, u.pending)
 	}
+}
+
+// fileOf returns the file of an offer as a set names it. If the source states a SHA-512, the SHA-256 is the
+// node's. That only says where to look in the mesh: machines check the SHA-512 of the signed list.
+func (a *Approval) fileOf(x offer, hint api.Content) api.Content {
+	switch {
+	case !slices.ContainsFunc(x.File.Origins, func(url string) bool { return !a.isPrivate(url) }):
+		x.File.SHA256 = ""
+	case x.SHA512 != "" && x.File.Size == hint.Size:
+		x.File.SHA256 = hint.SHA256
+	}
+	return x.File
 }
 
 // grow adds to a draft the updates that belong to one of its packages, including packages that grow

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -89,6 +90,9 @@ func (a *Approval) signerOf(index *api.FrozenIndex, keys sources.Keys) (Source, 
 
 // askOrigin returns the SHA-256 of the index that a package source has now, "" if it has none.
 func (a *Approval) askOrigin(ctx context.Context, index api.Content) (sum string, answered bool) {
+	if i := slices.IndexFunc(a.supplied, func(c api.Content) bool { return c.Origins[0] == index.Origins[0] }); i >= 0 {
+		return a.supplied[i].SHA256, true
+	}
 	ctx, cancel := context.WithTimeout(ctx, originTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, index.Origins[0], nil)

@@ -52,30 +52,33 @@ func (a *Approval) fetchFile(ctx context.Context, c api.Content) error {
 	if r, err := a.open(c); err == nil {
 		return r.Close()
 	}
-	if err := os.MkdirAll(a.Cache, 0o700); err != nil {
-		return fmt.Errorf("create the cache for package lists: %w", err)
-	}
 	return a.Client.Download(ctx, "/v1/patchsets/files/"+c.SHA256, func(body io.Reader, _ int64) error {
-		tmp, err := os.CreateTemp(a.Cache, "*.partial")
-		if err != nil {
-			return err
-		}
-		defer os.Remove(tmp.Name()) //nolint:errcheck // fails once the file has been renamed
-		defer tmp.Close()
-		sum := sha256.New()
-		n, err := io.Copy(io.MultiWriter(tmp, sum), io.LimitReader(body, c.Size+1))
-		if err != nil {
-			return fmt.Errorf("fetch a package list: %w", err)
-		}
-		if n != c.Size || hex.EncodeToString(sum.Sum(nil)) != c.SHA256 {
+		got, err := a.save(io.LimitReader(body, c.Size+1))
+		if err == nil && (got.Size != c.Size || got.SHA256 != c.SHA256) {
 			return api.Errorf(api.CodeInternal, "the node sent another file than the one with SHA-256 %s", c.SHA256).
 				WithHint("try another node with --server, and check this one")
 		}
-		if err := tmp.Close(); err != nil { // Windows cannot rename an open file
-			return err
-		}
-		return durable.Rename(tmp.Name(), a.path(c))
+		return err
 	})
+}
+
+// save adds a file to the cache, under its own hash.
+func (a *Approval) save(body io.Reader) (c api.Content, err error) {
+	if err := os.MkdirAll(a.Cache, 0o700); err != nil {
+		return c, fmt.Errorf("create the cache for package lists: %w", err)
+	}
+	tmp, err := os.CreateTemp(a.Cache, "*.partial")
+	if err != nil {
+		return c, err
+	}
+	defer os.Remove(tmp.Name()) //nolint:errcheck // fails once the file has been renamed
+	sum := sha256.New()
+	c.Size, err = io.Copy(io.MultiWriter(tmp, sum), body)
+	if err = errors.Join(err, tmp.Close()); err != nil { // Windows cannot rename an open file
+		return c, fmt.Errorf("fetch a package list: %w", err)
+	}
+	c.SHA256 = hex.EncodeToString(sum.Sum(nil))
+	return c, durable.Rename(tmp.Name(), a.path(c))
 }
 
 // cacheTime is how long the cache keeps a file. Security updates come with new lists each day.

@@ -77,7 +77,9 @@ func (o *offered) read(index *api.FrozenIndex, names map[string]bool) error {
 // add adds a file. If the file is already known, it adds the other mirror's address.
 func (o *offered) add(x offer) error {
 	key := repomd.Spec(x.Name, x.Version, x.Arch)
-	i := slices.IndexFunc(o.files[key], func(known offer) bool { return known.File.SHA256 == x.File.SHA256 && known.File.Size == x.File.Size })
+	i := slices.IndexFunc(o.files[key], func(known offer) bool {
+		return known.File.SHA256 == x.File.SHA256 && known.SHA512 == x.SHA512 && known.File.Size == x.File.Size
+	})
 	if i < 0 {
 		if o.files[key] = append(o.files[key], x); len(o.files[key]) > maxBuilds {
 			return fmt.Errorf("%s %w of %d different files", key, bounded.ErrExceeded, maxBuilds)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/sources/repomd"
 	"redflag/publish"
 )
 
@@ -32,6 +33,9 @@ type Approval struct {
 	Keyrings      []string
 	Origins       *http.Client
 	ConfirmedOnly bool
+	// Private are the repositories that want a token or a password. Origins fetches their metadata for the
+	// nodes, and each machine fetches their packages itself.
+	Private []repomd.Address
 	// Within is how long machines may take to rehearse.
 	Within time.Duration
 	// Cache is a directory for the lists of package sources.
@@ -39,8 +43,9 @@ type Approval struct {
 	// Progress is called with the number of files that are fetched in a step.
 	Progress func(step string, done, total int64)
 
-	offered *offered
-	updates []update // all updates that the machines lack
+	supplied []api.Content // the metadata of Private
+	offered  *offered
+	updates  []update // all updates that the machines lack
 }
 
 // Draft is what an operator can approve.
@@ -76,7 +81,11 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 		// A changelog can make a security update. If some stay unread, the draft names them in Unsure.
 		_, _ = a.awaitChangelogs(ctx, url.Values{"security": {"true"}})
 	}
-	d, err := publish.DraftPatchSet(ctx, a.Client, a.Machines, a.Tested, func(done, total int64) { a.Progress("indexes", done, total) })
+	if err := a.supply(ctx); err != nil {
+		return nil, err
+	}
+	req := api.PatchDraftRequest{Selector: a.Machines, Tested: a.Tested, Supplied: a.supplied}
+	d, err := publish.RequestPatchDraft(ctx, a.Client, req, func(done, total int64) { a.Progress("indexes", done, total) })
 	if err != nil {
 		return nil, err
 	}

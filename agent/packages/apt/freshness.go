@@ -11,6 +11,7 @@ import (
 
 	"redflag/agent/packages/lists"
 	"redflag/agent/process"
+	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 )
 
@@ -27,7 +28,7 @@ func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
 		if len(f) != 5 || strings.Contains(f[1], "binary-all/") { // sources have that list besides the others, if at all
 			continue
 		}
-		s, address := readList(f[1], f[2], codename), withoutPassword(resolve(f[0]))
+		s, address := readList(f[1], f[2], codename), secreturl.Redact(resolve(f[0]))
 		s.Name, s.URLs, s.Fixed = nameOf(address, f[3], f[4]), []string{address}, lists.Snapshot.MatchString(address)
 		i := slices.IndexFunc(all, func(o lists.Source) bool { return o.URLs[0] == address })
 		if i < 0 {

@@ -14,6 +14,7 @@ import (
 	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/secreturl"
 )
 
 // update has apt fetch the frozen indexes, and finds out which of the machine's package sources it
@@ -51,7 +52,7 @@ func (j *job) update(ctx context.Context) error {
 
 // skip notes why apt has no lists for a package source. output is the output of the update.
 func (j *job) skip(ctx context.Context, url, output string) error {
-	s := api.SkippedSource{URL: withoutPassword(url)}
+	s := api.SkippedSource{URL: secreturl.Redact(url)}
 	i := slices.IndexFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return plainPath(folderOf(i.Origins[0])) == plainPath(url) })
 	if i < 0 {
 		s.Reason = j.NotFrozen(s.URL)
@@ -154,14 +155,4 @@ func resolve(address string) string {
 		}
 	}
 	return address
-}
-
-// withoutPassword returns an address in a form that is safe to display.
-func withoutPassword(address string) string {
-	u, err := url.Parse(address)
-	if err != nil {
-		return "a source with a malformed address"
-	}
-	u.User = nil
-	return u.String()
 }

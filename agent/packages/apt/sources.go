@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/api"
+	"redflag/internal/secreturl"
 )
 
 // aptVersion is a version of a package in apt's lists.
@@ -50,9 +50,17 @@ func parseFiles(r io.Reader) (map[aptVersion]aptFile, error) {
 			return
 		}
 		sum, _ := strings.CutPrefix(fields[2], "SHA256:")
-		files[version] = aptFile{URL: system.PublicURL(resolve(address)), SHA256: sum, Size: size}
+		files[version] = aptFile{URL: webAddress(address), SHA256: sum, Size: size}
 	})
 	return files, err
+}
+
+// webAddress returns the URL from which nodes would fetch what apt has at an address, or "" if there is none.
+func webAddress(address string) string {
+	if u, err := secreturl.Parse(resolve(address)); err == nil && u.IsHTTP() {
+		return u.String()
+	}
+	return ""
 }
 
 // versionOf reads the name under which apt saves a package.
@@ -84,7 +92,7 @@ func parseIndexes(r io.Reader) ([]api.PackageIndex, error) {
 	var out []api.PackageIndex
 	err := process.Lines(r, func(line string) {
 		base, list, ok := strings.Cut(line, " ")
-		address := system.PublicURL(resolve(base))
+		address := webAddress(base)
 		if !ok || address == "" {
 			return
 		}

@@ -15,6 +15,7 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
+	"redflag/internal/secreturl"
 )
 
 const (
@@ -132,6 +133,9 @@ func (r *run) get(ctx context.Context, f File) error {
 	}
 	if r.agent.Silent() {
 		return errors.New("the agent does not respond")
+	}
+	for i, origin := range f.Origins { // nodes must not learn a token
+		f.Origins[i] = secreturl.Redact(origin)
 	}
 	if err := f.Validate(); err != nil {
 		return err

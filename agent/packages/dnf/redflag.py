@@ -15,6 +15,7 @@ import os
 import shutil
 import subprocess
 import tempfile
+import urllib.parse
 
 import dnf
 import dnf.callback
@@ -146,7 +147,7 @@ class RedFlag(dnf.Plugin):
             bases = [pkg.baseurl] if pkg.baseurl else origins(pkg.repo)
             request.append({
                 "path": path, "sha256": digest, "size": size,
-                "origins": [base.rstrip("/") + "/" + pkg.location.lstrip("/") for base in bases]})
+                "origins": [join(base, pkg.location) for base in bases]})
             files[path] = File(progress, path, size)
         if not request:
             self.run({})
@@ -204,13 +205,12 @@ class RedFlag(dnf.Plugin):
         if newest and hashlib.sha256(old).hexdigest() in newest:
             return False
         for base in origins(repo)[:3]:
-            url = base.rstrip("/") + "/repodata/repomd.xml"
-            text = download(repo, url)
+            text = download(repo, join(base, "repodata/repomd.xml"))
             if text == old or (newest and hashlib.sha256(text).hexdigest() not in newest):
                 continue  # this mirror is not up to date
             write(os.path.join(staging, "repomd.xml"), text)
             if repo.repo_gpgcheck:
-                write(os.path.join(staging, "repomd.xml.asc"), download(repo, url + ".asc"))
+                write(os.path.join(staging, "repomd.xml.asc"), download(repo, join(base, "repodata/repomd.xml.asc")))
             return True
         return False
 
@@ -219,6 +219,12 @@ def origins(repo):
     """Returns URLs of a repository, the best first."""
     urls = list(repo._repo.getMirrors()) or list(repo.baseurl)
     return [u for u in urls if u.startswith(("http://", "https://"))][:MAX_ORIGINS]
+
+
+def join(base, path):
+    """Returns the URL of a file of a repository. The query stays at the end, and path may begin with ../."""
+    base, mark, query = base.partition("?")
+    return urllib.parse.urljoin(base.rstrip("/") + "/", "./" + path.lstrip("/")) + mark + query
 
 
 def download(repo, url):

@@ -51,7 +51,9 @@ func refresh(staging, cached string, origins []string) ([]File, error) {
 			Content: api.Content{SHA256: r.SHA256, Size: r.Size},
 		}
 		for _, origin := range origins {
-			f.Origins = append(f.Origins, rpm.Join(origin, r.Path))
+			if address, ok := repomd.ParseAddress(origin); ok {
+				f.Origins = append(f.Origins, address.Root()+r.Path)
+			}
 		}
 		files = append(files, f)
 	}

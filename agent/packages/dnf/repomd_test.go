@@ -30,7 +30,7 @@ func TestRefreshGetsWhatTheCacheHas(t *testing.T) {
 	write(cached, repomd.IndexName, index(data("primary", "repodata/1-primary.xml.gz", good, 3), data("other", "repodata/1-other.xml.gz", good, 3)))
 	write(cached, "1-primary.xml.gz", "foo")
 	write(staging, repomd.IndexName, index(data("primary", "repodata/2-primary.xml.gz", good, 3), data("other", "repodata/2-other.xml.gz", good, 3)))
-	files, err := refresh(staging, cached, []string{"http://a.example.org/x/", "http://b.example.org"})
+	files, err := refresh(staging, cached, []string{"http://a.example.org/x/?TOKEN", "http://b.example.org"})
 	require.NoError(t, err)
 	require.Len(t, files, 1, "dnf did not need the other file")
 	require.Equal(t, filepath.Join(staging, "2-primary.xml.gz"), files[0].Path)

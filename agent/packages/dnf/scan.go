@@ -252,13 +252,7 @@ func (m *Manager) check(ctx context.Context, options ...string) ([]api.PackageUp
 
 // Indexes names the mirrors of repositories that have a metalink or a mirrorlist.
 func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
-	var out []api.PackageIndex
-	for _, source := range rpm.Sources(ctx, m.System, m.folders()) {
-		if address := system.PublicURL(source); address != "" {
-			out = append(out, api.PackageIndex{URL: address})
-		}
-	}
-	return out, nil
+	return rpm.Sources(ctx, m.System, m.folders()), nil
 }
 
 // parseDnf reads check-update, whose lines of interest are

@@ -57,8 +57,13 @@ func (j *Job) misses(plan *Plan, url string) bool {
 
 // mayHave reports whether p comes from the source at url, or from a source that url may mirror.
 func (j *Job) mayHave(url string, p api.PatchPackage) bool {
-	from := func(index string) bool {
-		return slices.ContainsFunc(p.Origins, func(origin string) bool { return strings.HasPrefix(origin, sources.Root(index)) })
+	below := func(prefix string) bool {
+		return slices.ContainsFunc(p.Origins, func(origin string) bool { return strings.HasPrefix(origin, prefix) })
+	}
+	from := func(index string) bool { return below(sources.Root(index)) }
+	if !slices.ContainsFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return from(i.Origins[0]) }) { // it lies above its repository
+		parts := strings.SplitAfterN(url, "/", 4)
+		return below(strings.Join(parts[:min(len(parts), 3)], "")) // the scheme and the host
 	}
 	if slices.ContainsFunc(j.Set.Indexes, func(i api.FrozenIndex) bool { return strings.HasPrefix(i.Origins[0], url) }) {
 		return from(url)

@@ -1,6 +1,7 @@
 package rpm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -9,15 +10,17 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"redflag/agent/local"
+	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/repomd"
 )
 
@@ -30,10 +33,14 @@ func FrozenURL(id string) string { return "http://" + frozenHost + "/" + url.Pat
 // Frozen serves repositories as they were when a patch set was approved. It is a proxy,
 // so that their URLs do not depend on its port: dnf finds its cache by them.
 type Frozen struct {
-	agent *local.Agent
-	dir   string
-	files map[string]frozenFile // by the path in the URL
-	count atomic.Int64          // of temporary files
+	job      *patchset.Job
+	agent    *local.Agent
+	dir      string
+	approved map[string][]api.PatchPackage // by name
+	files    map[string]*frozenFile        // by the path in the URL
+	packages map[string][]*frozenFile      // by the ID of the repository
+	direct   sync.Mutex                    // held during a download from a repository, so that all stay within the machine's limit
+	count    atomic.Int64                  // of temporary files
 
 	mu      sync.Mutex
 	problem error
@@ -43,18 +50,25 @@ type Frozen struct {
 type frozenFile struct {
 	repomd.Package
 
-	base string // the URL of the repository
+	from repomd.Address // the repository
 }
 
-// NewFrozen returns a Frozen without repositories. It gets files from the agent with this
-// socket, and keeps them in dir while dnf copies them.
-func NewFrozen(socket, dir string) (*Frozen, error) {
-	return &Frozen{agent: local.New(socket), dir: dir, files: map[string]frozenFile{}}, os.MkdirAll(dir, 0o700)
+// NewFrozen returns a Frozen without repositories. It keeps files in the job's directory while
+// the package manager copies them.
+func NewFrozen(job *patchset.Job) (*Frozen, error) {
+	f := &Frozen{
+		job: job, agent: local.New(job.Socket), dir: filepath.Join(job.Dir, "files"),
+		approved: map[string][]api.PatchPackage{}, files: map[string]*frozenFile{}, packages: map[string][]*frozenFile{},
+	}
+	for _, p := range job.Set.Packages {
+		f.approved[p.Name] = append(f.approved[p.Name], p)
+	}
+	return f, os.MkdirAll(f.dir, 0o700)
 }
 
 // Add adds a repository. Of several indexes, which are those of mirrors, the newest counts. It
 // must not be called after Serve.
-func (f *Frozen) Add(ctx context.Context, id string, indexes []api.FrozenIndex) error {
+func (f *Frozen) Add(ctx context.Context, r Repository, indexes []api.FrozenIndex) error {
 	var newest *repomd.Index
 	var frozen api.FrozenIndex
 	for _, i := range indexes {
@@ -70,14 +84,29 @@ func (f *Frozen) Add(ctx context.Context, id string, indexes []api.FrozenIndex) 
 	if used == nil {
 		return fmt.Errorf("%s lists no packages", frozen.Origins[0])
 	}
-	base := strings.TrimSuffix(frozen.Origins[0], repomd.IndexPath)
-	for _, c := range append(frozen.Lists, frozen.Content) {
-		name := repomd.Dir + "/" + path.Base(c.Origins[0])
-		f.files["/"+id+"/"+name] = frozenFile{repomd.Package{File: repomd.File{Path: name, SHA256: c.SHA256, Size: c.Size}}, base}
+	at := slices.IndexFunc(r.Addresses, func(a repomd.Address) bool { return a.Root()+repomd.IndexPath == frozen.Origins[0] })
+	if at < 0 {
+		return fmt.Errorf("%s is not an address of the repository", frozen.Origins[0])
 	}
-	list, err := f.get(ctx, used[0].At(base))
+	primary := frozenFile{repomd.Package{File: used[0]}, r.Addresses[at]}
+	for _, c := range append(frozen.Lists, frozen.Content) {
+		file := repomd.File{Path: repomd.Dir + "/" + path.Base(c.Origins[0]), SHA256: c.SHA256, Size: c.Size}
+		f.files["/"+r.ID+"/"+file.Path] = &frozenFile{repomd.Package{File: file}, primary.from}
+		if file.Path == primary.Path {
+			primary.SHA256 = cmp.Or(primary.SHA256, c.SHA256)
+		}
+	}
+	if err := f.addPackages(ctx, r.ID, &primary); err != nil {
+		return fmt.Errorf("%s: %w", primary.from.Root()+primary.Path, err)
+	}
+	return nil
+}
+
+// addPackages adds the packages of a repository that the job may install.
+func (f *Frozen) addPackages(ctx context.Context, id string, primary *frozenFile) error {
+	list, err := f.fetch(ctx, primary)
 	if err != nil {
-		return fmt.Errorf("%s: %w", base+used[0].Path, err)
+		return err
 	}
 	defer os.Remove(list) //nolint:errcheck // the caller removes the directory
 	in, err := os.Open(list)
@@ -85,17 +114,25 @@ func (f *Frozen) Add(ctx context.Context, id string, indexes []api.FrozenIndex) 
 		return err
 	}
 	defer in.Close()
-	return repomd.Packages(in, func(p repomd.Package) {
-		name := p.Path
+	kept, closed := bounded.Kept(), f.job.Set.Closed && !f.job.Back
+	err = repomd.Packages(in, func(p repomd.Package) {
+		if closed && f.approved[p.Name] == nil || kept.Use(p.Memory()) != nil {
+			return
+		}
+		name, file := p.Path, &frozenFile{p, primary.from}
 		if plain, err := url.PathUnescape(name); err == nil {
 			name = plain
 		}
-		f.files["/"+id+"/"+name] = frozenFile{p, base}
+		if at := path.Join("/", id, name); f.files[at] == nil || strings.HasPrefix(at, "/"+id+"/") { // it must not replace a file of another repository
+			f.files[at] = file
+		}
+		f.packages[id] = append(f.packages[id], file)
 	})
+	return cmp.Or(err, kept.Err())
 }
 
 func (f *Frozen) index(ctx context.Context, c api.Content) (*repomd.Index, error) {
-	file, err := f.get(ctx, c)
+	file, err := f.fromMesh(ctx, c, repomd.File{SHA256: c.SHA256})
 	if err != nil {
 		return nil, err
 	}
@@ -105,15 +142,6 @@ func (f *Frozen) index(ctx context.Context, c api.Content) (*repomd.Index, error
 		return nil, err
 	}
 	return repomd.ParseIndex(b)
-}
-
-// get returns the path of a new file with this content.
-func (f *Frozen) get(ctx context.Context, c api.Content) (string, error) {
-	file := filepath.Join(f.dir, strconv.FormatInt(f.count.Add(1), 10))
-	if err := f.agent.Get(ctx, c, file, func(int64) {}); err != nil {
-		return "", err
-	}
-	return file, Verify(file, c.SHA256)
 }
 
 // Serve starts the proxy and returns its URL. The caller must call stop.
@@ -129,12 +157,12 @@ func (f *Frozen) Serve(ctx context.Context) (proxy string, stop func(), err erro
 
 // ServeHTTP implements http.Handler.
 func (f *Frozen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	file, ok := f.files[r.URL.Path]
+	file, ok := f.files[path.Clean(r.URL.Path)]
 	if !ok || r.URL.Host != frozenHost {
 		http.Error(w, "this file is not part of the patch set", http.StatusNotFound)
 		return
 	}
-	name, err := f.get(r.Context(), file.At(file.base))
+	name, err := f.fetch(r.Context(), file)
 	if err != nil {
 		f.mu.Lock()
 		if f.problem == nil { // dnf cancels its other requests then
@@ -165,11 +193,9 @@ func (f *Frozen) Problem() error {
 func (f *Frozen) offers(in []Repository) map[string]string {
 	all := map[string]string{}
 	for _, r := range in {
-		prefix := "/" + r.ID + "/"
-		for at, file := range f.files {
-			if file.Name != "" && strings.HasPrefix(at, prefix) {
-				all[file.Spec()] = path.Base(at)
-			}
+		for _, file := range f.packages[r.ID] {
+			name, _ := url.PathUnescape(file.File.Name())
+			all[file.Spec()] = cmp.Or(name, file.File.Name())
 		}
 	}
 	return all

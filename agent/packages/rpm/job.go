@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/secreturl"
 )
 
 // Solver is a package manager that works on frozen repositories.
@@ -71,7 +71,7 @@ func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver 
 
 // open returns the repositories that the set has, and skips the others.
 func (j *job) open(ctx context.Context, all []Repository) (frozen []Repository, err error) {
-	if j.frozen, err = NewFrozen(j.Socket, filepath.Join(j.Dir, "files")); err != nil {
+	if j.frozen, err = NewFrozen(j.Job); err != nil {
 		return nil, err
 	}
 	for _, r := range all {
@@ -80,7 +80,7 @@ func (j *job) open(ctx context.Context, all []Repository) (frozen []Repository, 
 			j.plan.Result.Sources = append(j.plan.Result.Sources, r.Skipped(j.NotFrozen(r.Skipped("").URL)))
 			continue
 		}
-		if err := j.frozen.Add(ctx, r.ID, known); err != nil {
+		if err := j.frozen.Add(ctx, r, known); err != nil {
 			return nil, patchset.Missing("the index of repository "+r.ID, err)
 		}
 		frozen = append(frozen, r)
@@ -122,6 +122,7 @@ func because(err error, output string) error {
 	if err == nil {
 		return nil
 	}
+	output = secreturl.Redact(output)
 	class, reason := Patcher{}.Cause(output)
 	return api.Failf(class, "%s (%w)", cmp.Or(reason, strings.TrimSpace(output)), err)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"redflag/internal/secreturl"
 	"redflag/internal/sources/bounded"
 )
 
@@ -41,7 +42,7 @@ func (r *Repository) FetchKeys(ctx context.Context, dir string) (keys string, pr
 		}
 		all = append(all, "file://"+file)
 	}
-	return strings.Join(all, " "), problem
+	return strings.Join(all, " "), secreturl.Error(problem)
 }
 
 func fetchKey(ctx context.Context, client *http.Client, address, file string) error {

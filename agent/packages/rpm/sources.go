@@ -15,6 +15,7 @@ import (
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/secreturl"
 	"redflag/internal/sources/repomd"
 )
 
@@ -43,8 +44,10 @@ type Repository struct {
 	// Keys are the addresses of the keys that sign its packages.
 	Keys []string
 	// Indexes are the URLs at which it has its index. Those of a metalink or mirrorlist are
-	// mirrors that dnf last got from there.
+	// mirrors that dnf last got from there. They have no password and no query.
 	Indexes []string
+	// Addresses has an element for each of Indexes that is on a web server.
+	Addresses []repomd.Address
 
 	values map[string]string
 }
@@ -56,15 +59,26 @@ func (r *Repository) Value(key string) string { return r.values[key] }
 // file:ID, or the ID alone if dnf knows no mirror.
 func (r *Repository) Skipped(reason string) api.SkippedSource {
 	s := api.SkippedSource{URL: r.ID, Reason: reason}
-	for _, index := range r.Indexes {
-		if address := system.PublicURL(index); address != "" {
-			s.URL = address
-			break
-		}
-		scheme, _, _ := strings.Cut(index, ":")
+	if len(r.Addresses) > 0 {
+		s.URL = r.Addresses[0].Root() + repomd.IndexPath
+	} else if len(r.Indexes) > 0 {
+		scheme, _, _ := strings.Cut(r.Indexes[0], ":")
 		s.URL = scheme + ":" + r.ID
 	}
 	return s
+}
+
+// addURL adds a baseurl or a mirror.
+func (r *Repository) addURL(baseurl string) {
+	address, ok := repomd.ParseAddress(baseurl)
+	if !ok {
+		r.Indexes = append(r.Indexes, strings.TrimRight(secreturl.Redact(baseurl), "/")+"/"+repomd.IndexPath)
+		return
+	}
+	if below := strings.Trim(r.Value("path"), "/"); below != "" { // only zypper has this setting
+		address.URL = address.JoinPath(below)
+	}
+	r.Indexes, r.Addresses = append(r.Indexes, address.Root()+repomd.IndexPath), append(r.Addresses, address)
 }
 
 // Repositories returns the enabled repositories of a machine. It fetches nothing, and ignores
@@ -91,10 +105,11 @@ func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Re
 				urls = strings.Fields(expand(strings.Join(mirrors(root, in.Mirrors, r.id), " "))) // AlmaLinux's mirror URLs contain $basearch
 			}
 			urls = append(urls, strings.FieldsFunc(expand(r.values["baseurl"]), func(c rune) bool { return strings.ContainsRune(" \t\n,", c) })...)
-			for i, u := range urls {
-				urls[i] = Join(strings.TrimSuffix(u, repomd.IndexPath), repomd.IndexPath)
+			found := Repository{ID: r.id, Keys: strings.Fields(expand(r.values["gpgkey"])), values: r.values}
+			for _, u := range urls {
+				found.addURL(u)
 			}
-			repos = append(repos, Repository{ID: r.id, Indexes: urls, Keys: strings.Fields(expand(r.values["gpgkey"])), values: r.values})
+			repos = append(repos, found)
 		}
 	}
 	return repos
@@ -103,12 +118,12 @@ func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Re
 // Sources returns the URLs at which the repositories of the machine have their indexes, and
 // from which nodes fetch them. The best mirror of each comes first, because a scan reports only the
 // beginning of a long list.
-func Sources(ctx context.Context, s *system.System, in Folders) (urls []string) {
+func Sources(ctx context.Context, s *system.System, in Folders) (urls []api.PackageIndex) {
 	all := Repositories(ctx, s, in)
 	for rank := range maxMirrors {
 		for _, r := range all {
-			if rank < len(r.Indexes) {
-				urls = append(urls, r.Indexes[rank])
+			if rank < len(r.Addresses) {
+				urls = append(urls, api.PackageIndex{URL: r.Addresses[rank].Root() + repomd.IndexPath})
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/system"
+	"redflag/api"
 )
 
 func TestSourcesAreWhatNodesFetchFrom(t *testing.T) {
@@ -18,8 +19,8 @@ func TestSourcesAreWhatNodesFetchFrom(t *testing.T) {
 		"etc/dnf/vars/site": "berlin\n",
 		"etc/yum.repos.d/a.repo": `# a comment
 [base]
-baseurl = https://$site.example.org/$releasever/os
-          http://b.example.org/
+baseurl = https://$site.example.org/$releasever/os?TOKEN
+          http://ops:password@b.example.org/
 [off]
 baseurl=http://off.example.org
 enabled=0
@@ -40,10 +41,10 @@ mirrorlist=https://mirrors.example.org/list
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	require.NoError(t, os.Chtimes(filepath.Join(root, "var/cache/dnf/epel-0000/mirrorlist"), time.Time{}, time.Unix(1, 0)))
-	require.Equal(t, []string{
-		"https://berlin.example.org/9/os/repodata/repomd.xml",
-		"https://m1.example.org/x/repodata/repomd.xml", "http://m2.example.org/epel/9/repodata/repomd.xml",
-		"http://b.example.org/repodata/repomd.xml",
+	require.Equal(t, []api.PackageIndex{
+		{URL: "https://berlin.example.org/9/os/repodata/repomd.xml"},
+		{URL: "https://m1.example.org/x/repodata/repomd.xml"}, {URL: "http://m2.example.org/epel/9/repodata/repomd.xml"},
+		{URL: "http://b.example.org/repodata/repomd.xml"},
 	}, Sources(t.Context(), &system.System{Root: root}, Folders{Repos: []string{"etc/yum.repos.d"}, Vars: []string{"etc/dnf/vars"}, Mirrors: "var/cache/dnf"}))
 }
 

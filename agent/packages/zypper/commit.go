@@ -114,7 +114,7 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 	for _, r := range rpm.Repositories(ctx, s, folders) {
 		err := listed(s.Path(cacheDir, "raw", r.ID), func(p repomd.Package) {
 			path := s.Path(cacheDir, "packages", r.ID, filepath.Clean("/"+p.Path))
-			if !packages[p.Spec()] || len(r.Indexes) == 0 {
+			if !packages[p.Spec()] || len(r.Addresses) == 0 || p.SHA256 == "" {
 				return
 			}
 			delete(packages, p.Spec())
@@ -125,7 +125,7 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 					return err
 				}
-				c := p.At(strings.TrimSuffix(r.Indexes[0], repomd.IndexPath))
+				c := p.At(r.Addresses[0].Root())
 				if err := agent.Get(ctx, c, path, func(int64) {}); err != nil {
 					return fmt.Errorf("%s: %w", filepath.Base(path), err)
 				}

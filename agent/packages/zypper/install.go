@@ -50,7 +50,18 @@ func (z *job) Use(ctx context.Context, repositories []rpm.Repository, proxy stri
 	if err := z.write(repositories, proxy); err != nil {
 		return err
 	}
-	return z.run(ctx, out, "refresh")
+	// "refresh" would run the machine's plugin services. Any query fetches the lists that the cache lacks.
+	cache := filepath.Join(z.Dir, dirCache)
+	if err := errors.Join(os.RemoveAll(filepath.Join(cache, "raw")), os.RemoveAll(filepath.Join(cache, "solv"))); err != nil {
+		return err
+	}
+	err := z.run(ctx, out, "list-updates")
+	for _, r := range repositories {
+		if err == nil && !exists(filepath.Join(cache, "solv", r.ID, "solv")) {
+			err = fmt.Errorf("zypper has not read the repository %s", r.ID)
+		}
+	}
+	return err
 }
 
 // write writes a .repo file for each frozen repository. The signature settings in the machine's own
@@ -72,7 +83,7 @@ func (z *job) write(repositories []rpm.Repository, proxy string) error {
 				fmt.Fprintf(&text, "%s=%s\n", key, value)
 			}
 		}
-		if err := os.WriteFile(filepath.Join(dir, r.ID+".repo"), text.Bytes(), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, r.ID+".repo"), text.Bytes(), 0o600); err != nil { // gpgkey may have a token
 			return err
 		}
 	}
@@ -123,7 +134,7 @@ func (z *job) Fetch(ctx context.Context, out io.Writer) error {
 }
 
 func (z *job) ask(ctx context.Context, args ...string) (*answer, error) {
-	text, err := process.Ask(ctx, process.Question{Argv: append(z.argv("--xmlout", "--no-refresh"), args...), Env: env, Codes: failures, Timeout: patchset.FetchTime})
+	text, err := process.Ask(ctx, process.Question{Argv: append(z.argv("--xmlout"), args...), Env: env, Codes: failures, Timeout: patchset.FetchTime})
 	if err != nil {
 		return nil, err
 	}
@@ -146,10 +157,11 @@ func (z *job) install(wanted []api.PackageChange, erase bool, options ...string)
 	return args
 }
 
-// argv returns a zypper command line that sees only the frozen repositories.
+// argv returns a zypper command line that sees only the frozen repositories. Without --no-refresh, the
+// machine's services would add their live repositories to these.
 func (z *job) argv(args ...string) []string {
 	return append([]string{
-		"zypper", "--non-interactive", "--reposd-dir", filepath.Join(z.Dir, dirRepos), "--cache-dir", filepath.Join(z.Dir, dirCache),
+		"zypper", "--non-interactive", "--no-refresh", "--reposd-dir", filepath.Join(z.Dir, dirRepos), "--cache-dir", filepath.Join(z.Dir, dirCache),
 	}, args...)
 }
 
@@ -164,5 +176,5 @@ func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transacti
 	if err != nil || len(plan.Changes) == 0 {
 		return transaction.Command{}, err
 	}
-	return transaction.Command{Argv: z.argv(append([]string{"--no-refresh"}, z.install(plan.Wanted, plan.Erase)...)...), Env: env, Timeout: scriptTime}, nil
+	return transaction.Command{Argv: z.argv(z.install(plan.Wanted, plan.Erase)...), Env: env, Timeout: scriptTime}, nil
 }

@@ -17,7 +17,6 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/internal/durable"
 	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/repomd"
@@ -31,7 +30,7 @@ const (
 )
 
 // listKinds are the kinds of metadata that zypper fetches.
-var listKinds = []string{repomd.KindPrimary, repomd.KindUpdateinfo, "susedata", "suseinfo", "deltainfo"}
+var listKinds = []string{repomd.KindPrimary, repomd.KindUpdateinfo, "susedata", "suseinfo", "deltainfo", "appdata", "appdata-icons"}
 
 // Refresh implements packages.Fetcher. zypper verifies each new index as always, and takes the files that it names
 // from its cache if their hashes are right. It fetches by itself what the agent could not get.
@@ -57,7 +56,7 @@ func (m *Manager) Refresh(ctx context.Context, _, socket string) error {
 // prepareRefresh reports whether zypper has the present index of a repository, and then marks that as checked, as
 // zypper would after downloading it again. Otherwise it fills zypper's cache as far as it can.
 func (m *Manager) prepareRefresh(ctx context.Context, agent *local.Agent, r rpm.Repository) (current bool) {
-	if len(r.Indexes) == 0 || system.PublicURL(r.Indexes[0]) != r.Indexes[0] {
+	if len(r.Addresses) == 0 || r.Addresses[0].HasSecret() {
 		return false
 	}
 	index, err := fetchIndex(ctx, r.Indexes[0], m.cached(dirIndexes, fmt.Sprintf("%x", sha256.Sum256([]byte(r.Indexes[0])))))
@@ -84,7 +83,7 @@ func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repos
 	}
 	for _, f := range index.Files {
 		path := filepath.Join(dir, f.Name())
-		if !slices.Contains(listKinds, f.Kind) || strings.HasPrefix(f.Name(), repomd.IndexName) || exists(path) {
+		if f.SHA256 == "" || !slices.Contains(listKinds, f.Kind) || strings.HasPrefix(f.Name(), repomd.IndexName) || exists(path) {
 			continue
 		}
 		if err := agent.Get(ctx, f.At(strings.TrimSuffix(r.Indexes[0], repomd.IndexPath)), path, func(int64) {}); err != nil {

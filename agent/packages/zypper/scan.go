@@ -149,13 +149,8 @@ func (m *Manager) SelfUpgrades(context.Context) string {
 }
 
 // Indexes implements packages.Scanner.
-func (m *Manager) Indexes(ctx context.Context) (out []api.PackageIndex, err error) {
-	for _, source := range rpm.Sources(ctx, m.System, folders) {
-		if address := system.PublicURL(source); address != "" {
-			out = append(out, api.PackageIndex{URL: address})
-		}
-	}
-	return out, nil
+func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
+	return rpm.Sources(ctx, m.System, folders), nil
 }
 
 // RebootReason implements packages.Scanner.

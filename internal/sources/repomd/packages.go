@@ -22,14 +22,14 @@ func (p *Package) Spec() string { return Spec(p.Name, p.Version, p.Arch) }
 
 // Memory estimates the bytes that a reader needs to keep the package.
 func (p *Package) Memory() int {
-	return bounded.Size(p.Name, p.Arch, p.Version, p.Source, p.Path, p.SHA256)
+	return bounded.Size(p.Name, p.Arch, p.Version, p.Source, p.Path, p.SHA256, p.SHA512)
 }
 
 // Spec returns the form in which dnf finds exactly one package.
 func Spec(name, version, arch string) string { return name + "-" + version + "." + arch }
 
 // Packages calls each with the packages in a list of the kind KindPrimary, which may be
-// compressed. It leaves out packages without a SHA-256, and those in other repositories.
+// compressed. It leaves out packages without a SHA-256 or SHA-512, and those on other servers.
 func Packages(r io.Reader, each func(Package)) error {
 	return elements(r, "package", func(e *element) {
 		if p, ok := e.read(); ok {
@@ -65,9 +65,15 @@ func fullVersion(epoch, version, release string) string {
 
 func (e *element) read() (Package, bool) {
 	version := fullVersion(e.Version.Epoch, e.Version.Version, e.Version.Release)
-	p := Package{Name: e.Name, Arch: e.Arch, Version: version, Source: e.Source, File: File{Path: e.Location.Href, SHA256: e.Checksum.Value, Size: e.Size.Package}}
+	p := Package{Name: e.Name, Arch: e.Arch, Version: version, Source: e.Source, File: File{Path: e.Location.Href, Size: e.Size.Package}}
 	ok := api.ValidPackage(p.Name) && api.ValidPackage(p.Arch) && api.ValidPackageVersion(p.Version) &&
-		e.Checksum.Type == "sha256" && api.ValidSHA256(p.SHA256) && p.Size > 0 &&
-		e.Location.Base == "" && p.Path != "" && path.Clean("/"+p.Path) == "/"+p.Path && !strings.HasPrefix(p.Path, Dir+"/")
+		p.setSum(e.Checksum) && p.Size > 0 && e.Location.Base == "" && validPath(p.Path)
 	return p, ok
+}
+
+// validPath reports whether a package can be at this path. Amazon Linux has all packages above their
+// repository, in ../../../../blobstore. No package may pass for the metadata of any repository.
+func validPath(file string) bool {
+	above := strings.HasPrefix(file, "../") && strings.HasSuffix(file, ".rpm") && path.Clean(file) == file
+	return (above || file != "" && path.Clean("/"+file) == "/"+file) && !strings.Contains("/"+file, "/"+Dir+"/")
 }

@@ -1,4 +1,4 @@
-// Package repomd reads the metadata of repositories for dnf: the index repomd.xml, and the
+// Package repomd reads the metadata of repositories for dnf and zypper: the index repomd.xml, and the
 // list of packages that it names.
 //
 // It must never fetch anything, nor decide whether metadata is genuine.
@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"redflag/api"
 	"redflag/internal/sources/bounded"
@@ -46,23 +47,6 @@ type Index struct {
 	Files    []File
 }
 
-// File is a file of a repository.
-type File struct {
-	Kind   string // of metadata, such as KindPrimary
-	Path   string // in the repository
-	SHA256 string
-	Size   int64 // bytes
-}
-
-// Name returns the file's name without its directory.
-func (f *File) Name() string { return path.Base(f.Path) }
-
-// At returns the file as content whose origin is a repository. base is its URL, with a
-// slash at the end.
-func (f *File) At(base string) api.Content {
-	return api.Content{SHA256: f.SHA256, Size: f.Size, Origins: []string{base + f.Path}}
-}
-
 // Used returns the files that dnf needs, the list of packages first. It is nil if the index
 // has no such list.
 func (i *Index) Used() []File {
@@ -78,6 +62,15 @@ func (i *Index) Used() []File {
 	return out
 }
 
+// ForZypper returns the files besides Used that zypper may fetch. It refuses a repository that lacks one
+// of those that it wants. These are all kinds, even unknown ones, except changelogs, lists of files and databases.
+func (i *Index) ForZypper() []File {
+	return slices.DeleteFunc(slices.Clone(i.Files), func(f File) bool {
+		kind := strings.TrimSuffix(f.Kind, "_zck")
+		return slices.Contains(used, f.Kind) || kind == "other" || kind == "filelists" || strings.HasSuffix(f.Kind, "_db")
+	})
+}
+
 // ReadIndex reads a repomd.xml of at most MaxIndex bytes.
 func ReadIndex(r io.Reader) (*Index, error) {
 	b, err := io.ReadAll(io.LimitReader(r, MaxIndex+1)) // ParseIndex refuses a longer one
@@ -87,7 +80,7 @@ func ReadIndex(r io.Reader) (*Index, error) {
 	return ParseIndex(b)
 }
 
-// ParseIndex reads a repomd.xml. All files that it lists are in Dir and have a SHA-256 and a
+// ParseIndex reads a repomd.xml. All files that it lists are in Dir and have a SHA-256 or SHA-512, and a
 // size; otherwise it returns ErrIndex.
 func ParseIndex(b []byte) (*Index, error) {
 	if len(b) > MaxIndex {
@@ -117,13 +110,14 @@ func ParseIndex(b []byte) (*Index, error) {
 		if dir != Dir+"/" || !filepath.IsLocal(name) || name == "." || name == IndexName || r.Location.Base != "" {
 			return nil, fmt.Errorf("%w: a file is at %.200q", ErrIndex, r.Location.Href)
 		}
-		if r.Checksum.Type != "sha256" || !api.ValidSHA256(r.Checksum.Value) || r.Size <= 0 {
-			return nil, fmt.Errorf("%w: %s has no SHA-256 or no size", ErrIndex, name)
+		f := File{Kind: r.Kind, Path: r.Location.Href, Size: r.Size}
+		if !f.setSum(r.Checksum) || r.Size <= 0 {
+			return nil, fmt.Errorf("%w: %s lacks a size, or a SHA-256 or SHA-512", ErrIndex, name)
 		}
 		if made, err := strconv.ParseInt(r.Time, 10, 64); err == nil { // some repositories never change their revision
 			index.Revision = max(index.Revision, made)
 		}
-		index.Files = append(index.Files, File{Kind: r.Kind, Path: r.Location.Href, SHA256: r.Checksum.Value, Size: r.Size})
+		index.Files = append(index.Files, f)
 	}
 	return index, nil
 }

@@ -67,7 +67,7 @@ func list(packages ...string) string {
 }
 
 func TestPackagesReadsAllCompressions(t *testing.T) {
-	text := list(pkg("openssl", "1", "Packages/o/openssl.rpm"), pkg("bash", "0", "bash.rpm"), pkg("evil", "0", "../x.rpm"), pkg("evil", "0", "repodata/repomd.xml"))
+	text := list(pkg("openssl", "1", "Packages/o/openssl.rpm"), pkg("bash", "0", "bash.rpm"), pkg("evil", "0", "../other/repodata/x.rpm"), pkg("evil", "0", "repodata/repomd.xml"))
 	for name, compress := range map[string]func(io.Writer) (io.WriteCloser, error){
 		"none": func(w io.Writer) (io.WriteCloser, error) { return nopCloser{w}, nil },
 		"gzip": func(w io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(w), nil },
@@ -125,4 +125,37 @@ func FuzzPackages(f *testing.F) {
 			}
 		})
 	})
+}
+
+func TestPackagesOfAmazonLinux(t *testing.T) {
+	var origins []string
+	require.NoError(t, Packages(strings.NewReader(list(pkg("bash", "0", "../../../../blobstore/2c26/bash.rpm"), pkg("evil", "0", "../../admin"))), func(p Package) {
+		origins = append(origins, p.At("https://cdn.example.org/al2023/core/guids/9cf1/x86_64/").Origins...)
+	}))
+	require.Equal(t, []string{"https://cdn.example.org/al2023/blobstore/2c26/bash.rpm"}, origins)
+}
+
+func TestFilesForZypper(t *testing.T) {
+	var i Index
+	for kind := range strings.FieldsSeq("primary primary_db primary_zck filelists filelists_zck other other_zck susedata susedata.de deltainfo appdata-icons") {
+		i.Files = append(i.Files, File{Kind: kind})
+	}
+	require.Equal(t, []File{{Kind: "primary_zck"}, {Kind: "susedata"}, {Kind: "susedata.de"}, {Kind: "deltainfo"}, {Kind: "appdata-icons"}}, i.ForZypper())
+}
+
+func TestSecretsGoOnlyToTheRepository(t *testing.T) {
+	a, ok := ParseAddress("https://ops:pw@updates.example.org/update?exp=1~acl=/a/*&proxypass=other")
+	require.True(t, ok)
+	require.Equal(t, "https://updates.example.org/update/", a.Root())
+	for file, want := range map[string]string{
+		a.Root() + "a.rpm":                 "https://ops:pw@updates.example.org/update/a.rpm?exp=1~acl=/a/*",
+		"https://other.example.org/a.rpm":  "https://other.example.org/a.rpm",
+		"http://updates.example.org/a.rpm": "http://updates.example.org/a.rpm",
+	} {
+		req, err := a.Request(t.Context(), file)
+		require.NoError(t, err)
+		require.Equal(t, want, req.URL.String())
+	}
+	leap, _ := ParseAddress("http://cdn.example.org/update/leap/15.6/oss?mediahandler=curl2")
+	require.False(t, leap.HasSecret())
 }

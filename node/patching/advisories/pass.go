@@ -86,10 +86,10 @@ func (p *pass) Read(ctx context.Context, c api.Content, anySize bool, read func(
 			one := api.Content{SHA256: c.SHA256, Size: c.Size, Origins: urls}
 			return cmp.Or(one.Validate(), p.Mirror.CheckURLs(urls))
 		})
-		if err := p.mayFetch(c, anySize); err != nil {
+		if err := c.Validate(); err != nil {
 			return err
 		}
-		if err := p.fetch(ctx, c); err != nil {
+		if err := p.fetch(ctx, c, anySize, func(ctx context.Context) error { return p.Mirror.Keep(ctx, c) }); err != nil {
 			return err
 		}
 	}
@@ -101,13 +101,28 @@ func (p *pass) Read(ctx context.Context, c api.Content, anySize bool, read func(
 	return read(interruptible{r, ctx.Err})
 }
 
-// fetch downloads a file, and charges it to the day's volume. A failure is charged at most what the mirror
+// Identify implements sources.Files.
+func (p *pass) Identify(ctx context.Context, c api.Content, sha512 string, anySize bool) (found api.Content, err error) {
+	if found, ok := p.Mirror.BySHA512(c, sha512); ok {
+		return found, nil
+	}
+	err = p.fetch(ctx, c, anySize, func(ctx context.Context) (err error) {
+		found, err = p.Mirror.Identify(ctx, c, sha512)
+		return err
+	})
+	return found, err
+}
+
+// fetch downloads a file if it may, and charges it to the day's volume. A failure is charged at most what the mirror
 // received meanwhile. After a timeout the mirror keeps downloading, so the whole file is charged.
-func (p *pass) fetch(ctx context.Context, c api.Content) error {
+func (p *pass) fetch(ctx context.Context, c api.Content, anySize bool, download func(context.Context) error) error {
+	if err := p.mayFetch(c, anySize); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTime)
 	defer cancel()
 	cost, before := c.Size, p.Mirror.Received()
-	err := p.Mirror.Keep(ctx, c)
+	err := download(ctx)
 	if err != nil && ctx.Err() == nil {
 		cost = min(cost, p.Mirror.Received()-before)
 	}
@@ -116,9 +131,6 @@ func (p *pass) fetch(ctx context.Context, c api.Content) error {
 }
 
 func (p *pass) mayFetch(c api.Content, anySize bool) error {
-	if err := c.Validate(); err != nil {
-		return err
-	}
 	if err := p.mayUse(c.Origins...); err != nil {
 		return err
 	}

@@ -105,7 +105,12 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progres
 			WithHint("scan the machines first: redflag rollout create --kind scan --to all")
 	}
 	out.Set = api.PatchSet{Frozen: time.Now().UTC(), Packages: []api.PatchPackage{}}
-	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, lacks, progress)
+	files, err := p.filesWith(req.Supplied)
+	if err != nil {
+		return out, err
+	}
+	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, files, lacks, progress)
+	files.identify(ctx, lacks, telemetry.For(ctx, p.Logger))
 	if ctx.Err() != nil {
 		return out, ctx.Err()
 	}
@@ -115,7 +120,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progres
 	}
 	lacks.judge(ctx, p.Advisories)
 	for _, u := range lacks.sorted() {
-		if u.file.SHA256 == "" {
+		if len(u.suppliers) == 0 {
 			if !fromSkipped(u, out.Set.Skipped) {
 				out.Superseded = append(out.Superseded, u.Name+" "+u.Candidate)
 			}
@@ -148,7 +153,7 @@ var errTooMany = fmt.Errorf("a patch set has the %d package sources that most ma
 
 // freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
 // be fetched are skipped: their packages stay as they are.
-func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
+func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
 	var work errgroup.Group
 	work.SetLimit(maxFreezing)
 	var mu sync.Mutex
@@ -159,7 +164,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, lacks *lacking, progress func
 			var lists []api.SkippedSource
 			err := errTooMany
 			if rank < api.MaxPatchIndexes {
-				index, lists, err = sources.OfIndex(url).Freeze(ctx, p.Mirror, url, lacks.sources[url].lists)
+				index, lists, err = sources.OfIndex(url).Freeze(ctx, files, url, lacks.sources[url].lists)
 			}
 			mu.Lock()
 			defer mu.Unlock()

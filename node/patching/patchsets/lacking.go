@@ -5,9 +5,11 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 	"redflag/internal/sources/repomd"
 	"redflag/node/patching/advisories"
@@ -52,6 +54,7 @@ type update struct {
 
 	systems []string    // the systems of the machines, see systemOf
 	file    api.Content // empty until a package source offers the update
+	sha512  string      // of file, if its source states that
 	unsure  bool        // its changelog is not fully known
 
 	from      map[string]bool    // all installed versions; true if the changelog or an advisory makes a security update
@@ -68,12 +71,12 @@ func (l *lacking) offer(index string, o sources.Offer) {
 	u := l.updates[key(o.Name, o.Version, o.Arch)]
 	switch {
 	case u == nil:
-	case u.file.SHA256 == "":
-		u.file, u.suppliers = o.File, []api.PackageIndex{{URL: index}}
-	case u.file.SHA256 != o.File.SHA256:
+	case len(u.suppliers) == 0:
+		u.file, u.sha512, u.suppliers = o.File, o.SHA512, []api.PackageIndex{{URL: index}}
+	case u.file.SHA256 != o.File.SHA256 || u.sha512 != o.SHA512:
 		u.unsure = true // the other build may fix more
 		if l.byUse(index, u.suppliers[0].URL) < 0 {
-			u.file, u.suppliers = o.File, []api.PackageIndex{{URL: index}}
+			u.file, u.sha512, u.suppliers = o.File, o.SHA512, []api.PackageIndex{{URL: index}}
 		}
 	case !slices.ContainsFunc(u.suppliers, func(i api.PackageIndex) bool { return i.URL == index }): // a list may repeat an entry
 		u.suppliers = append(u.suppliers, api.PackageIndex{URL: index})
@@ -170,6 +173,9 @@ func (l *lacking) judge(ctx context.Context, known *advisories.Advisories) {
 }
 
 func (l *lacking) addSource(agent string, index api.PackageIndex) {
+	if strings.Contains(index.URL, "?") { // agents of earlier versions report the query, before the path of the index
+		index.URL = strings.TrimRight(secreturl.Redact(index.URL), "/") + "/" + sources.OfIndex(index.URL).Index
+	}
 	s := l.sources[index.URL]
 	if s == nil {
 		s = &source{lists: map[string][]string{}}

@@ -16,6 +16,9 @@ import (
 	"redflag/cmd/redflag/internal/artifacts"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
+	"redflag/internal/secreturl"
+	"redflag/internal/sources/repomd"
+	"redflag/internal/textfile"
 	"redflag/publish"
 	"redflag/publish/ceremony"
 	"redflag/trust"
@@ -28,6 +31,7 @@ type approval struct {
 	to, from, remove, cves        []string
 	keyrings                      []string
 	olderThan, reboot, keys, role string
+	sourceURLs                    string
 	how                           artifacts.InstallFlags
 	yes, dryRun, noWait           bool
 	keepUnused, confirmedOnly     bool
@@ -78,6 +82,7 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be repeated")
 	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
 	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, besides those of this computer; may be repeated")
+	f.StringVar(&a.sourceURLs, "source-urls", "", "file with the URLs of RPM repositories that have a token or a password; this computer fetches their lists for the nodes")
 	f.BoolVar(&a.confirmedOnly, "confirmed-only", false, "leave out package sources that this computer can neither verify by a key nor reach")
 	f.DurationVar(&a.within, "rehearse-within", 3*time.Minute, "how long to wait for the answers of machines; 0 to sign without a rehearsal")
 	f.BoolVar(&a.dryRun, "dry-run", false, "show what would be approved, and sign nothing")
@@ -191,7 +196,27 @@ func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approva
 	}
 	of.Rule, of.CVEs, of.KeepUnused = a.rule, a.cves, a.keepUnused
 	of.Keyrings, of.Origins, of.ConfirmedOnly = a.keyrings, http.DefaultClient, a.confirmedOnly
-	return of, nil
+	if a.sourceURLs != "" {
+		of.Private, err = readSourceURLs(a.sourceURLs)
+	}
+	return of, err
+}
+
+// readSourceURLs returns the addresses with a secret in a file, which may also be a table such as zypper prints.
+func readSourceURLs(file string) (all []repomd.Address, err error) {
+	b, err := textfile.Read(file, textfile.MaxSize)
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "read --source-urls: %v", secreturl.Error(err)).WithHint("name a file, so that the token is on no command line")
+	}
+	for word := range strings.FieldsSeq(string(b)) {
+		if address, ok := repomd.ParseAddress(word); ok && address.HasSecret() {
+			all = append(all, address)
+		}
+	}
+	if len(all) == 0 {
+		return nil, api.Errorf(api.CodeInvalid, "%s has no URL with a token or a password", file).WithHint("write the baseurl of one repository on each line")
+	}
+	return all, nil
 }
 
 // preview makes the draft and has machines rehearse it.
