@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/tier"
@@ -53,8 +55,8 @@ func TestRebootPending(t *testing.T) {
 		"newer kernel":   {kernels(map[string]string{"boot/vmlinuz-6.1.0-10-amd64": ""}), new("kernel 6.1.0-10-amd64 is installed, and 6.1.0-9-amd64 is running")},
 		"same name":      {kernels(map[string]string{"var/lib/dpkg/status": upgraded}), new("version 6.1.38-1 of the kernel is installed, and 6.1.27-1 is running")},
 		"fedora, no":     {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\ntest \"$1\" = --reboothint\n"}, new("")},
-		"fedora, yes":    {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\nexit 1\n"}, new("needs-restarting lists upgraded packages that need it")},
-		"fedora, broken": {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\nexit 3\n"}, nil},
+		"fedora, yes":    {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\necho Reboot is required to fully utilize these updates.\nexit 1\n"}, new("needs-restarting lists upgraded packages that need it")},
+		"fedora, broken": {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\necho Config error: Read-only file system >&2\nexit 1\n"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := root(t, tc.files)
@@ -70,7 +72,7 @@ func TestRebootPending(t *testing.T) {
 
 // A scan shortly before a patch set must not determine whether a reboot is pending afterwards.
 func TestRebootPendingFollowsThePackages(t *testing.T) {
-	s := root(t, map[string]string{"usr/bin/dnf": "", "var/lib/rpm/.rpm.lock": "", "usr/bin/needs-restarting": "#!/bin/sh\ntest ! -e \"${0%/usr/*}/var/lib/rpm/rpmdb.sqlite\"\n"})
+	s := root(t, map[string]string{"usr/bin/dnf": "", "var/lib/rpm/.rpm.lock": "", "usr/bin/needs-restarting": "#!/bin/sh\necho Reboot is required\ntest ! -e \"${0%/usr/*}/var/lib/rpm/rpmdb.sqlite\"\n"})
 	require.False(t, *s.RebootPending(t.Context()))
 	require.NoError(t, os.WriteFile(s.Path("var/lib/rpm/rpmdb.sqlite"), nil, 0o600))
 	require.True(t, *s.RebootPending(t.Context()))
@@ -132,16 +134,64 @@ func TestScanParsesAptAndDnf(t *testing.T) {
 		{Name: "libnew", Candidate: "2.0-1", Arch: "x86_64", Security: true, Auto: true},
 	}, dnf.Updates)
 
-	dnf5 := root(t, map[string]string{
-		"usr/bin/dnf": "#!/bin/sh\ncase \"$*\" in *updateinfo*) echo 'FEDORA-2025-1 security Important bash-5.2.26-3.fc40.x86_64 2025-01-02 03:04:05'; exit ;; esac\ncat <<'E'\n" + dnfOutput + "E\nexit 100\n",
-		"usr/bin/rpm": "#!/bin/sh\necho bash.x86_64 5.2.26-2.fc40\n",
-	}).Scan(t.Context())
-	require.True(t, dnf5.Updates[0].Security, "dnf 5 ends the line of an advisory with its time")
-
 	broken := root(t, map[string]string{"usr/bin/dnf": "#!/bin/sh\necho no cache >&2\nexit 1\n"}).Scan(t.Context())
 	require.Contains(t, broken.Problem, "no cache")
 	wordy := root(t, map[string]string{"usr/bin/dnf": "#!/bin/sh\nseq -s ' ' 400 >&2\nexit 1\n"}).Scan(t.Context())
 	require.Regexp(t, ` 20 21 .*…$`, wordy.Problem, "a text that is cut says so")
+}
+
+// dnf5 answers as the source code of dnf 5.2.6 does.
+const dnf5 = `#!/bin/sh
+case "$*" in
+*--color*|*--disableexcludes*) echo 'Unknown argument for command "dnf5".' >&2; exit 2 ;;
+--version) printf 'dnf5 version 5.2.6.2\ndnf5 plugin API version 2.0\n' ;;
+*check-update) echo 'bash.x86_64 5.2.32-2.fc41 updates'; exit 100 ;;
+*updateinfo*) cat <<E ;;
+Name          Type     Severity  Package                                Issued
+FEDORA-2025-1 security Important bash-5.2.32-2.fc41.x86_64 2025-01-02 03:04:05
+E
+*upgrade) cat <<E; exit 1 ;;
+Package           Arch   Version         Repository      Size
+Upgrading:
+ bash             x86_64 0:5.2.32-2.fc41 updates      8.2 MiB
+   replacing bash x86_64 0:5.2.32-1.fc41 fedora       8.2 MiB
+Installing dependencies:
+ libnew           x86_64 0:2.0-1.fc41    updates     12.0 KiB
+E
+esac
+`
+
+func TestDnf5BesideThePythonPackageOfDnf4(t *testing.T) {
+	const cache = "var/cache/libdnf5/updates-0123456789abcdef/"
+	m := root(t, map[string]string{
+		"usr/bin/dnf": dnf5, "usr/bin/rpm": "#!/bin/sh\necho bash.x86_64 5.2.32-1.fc41\n", "usr/lib/python3.13/site-packages/dnf/__init__.py": "",
+		"etc/yum.repos.d/a.repo": "[updates]\nmirrorlist=https://mirrors.example.org/\n",
+		cache + "mirrorlist":     "https://m1.example.org/41/\n", cache + "repodata/a-primary.xml.zck": "",
+	})
+	inv := m.Scan(t.Context())
+	require.Empty(t, inv.Problem)
+	require.Equal(t, []api.PackageUpdate{
+		{Name: "bash", Installed: "5.2.32-1.fc41", Candidate: "5.2.32-2.fc41", Arch: "x86_64", Security: true},
+		{Name: "libnew", Candidate: "2.0-1.fc41", Arch: "x86_64", Security: true, Auto: true},
+	}, inv.Updates)
+	require.Equal(t, []string{"m1.example.org"}, inv.Sources)
+	require.True(t, inv.Caveat().Cause.Blind())
+	require.Contains(t, inv.Caveat().Reason, "dnf 5")
+	_, err := m.Enable("/usr/bin/redflag", "/run/socket")
+	require.ErrorContains(t, err, "dnf 5")
+	_, err = m.Manager().Prepare(t.Context(), &patchset.Job{}, io.Discard)
+	require.ErrorContains(t, err, "dnf 5")
+}
+
+func TestAmazonLinuxIsFixedToItsRelease(t *testing.T) {
+	files := map[string]string{
+		"usr/bin/dnf": "#!/bin/sh\ncase \"$*\" in *repoquery*) echo x86_64; esac\n", "etc/os-release": "ID=\"amzn\"\nVERSION_ID=\"2023\"\n",
+		"etc/yum.repos.d/a.repo": "[amazonlinux]\nmirrorlist=https://repos.example.org/core/mirrors/$releasever/$basearch/mirror.list\n",
+		"var/cache/dnf/amazonlinux-0123456789abcdef/repodata/primary.xml.gz": "",
+	}
+	require.Equal(t, api.CaveatFixed, root(t, files).Scan(t.Context()).Caveat().Cause)
+	files["etc/dnf/vars/releasever"] = "latest\n"
+	require.Empty(t, root(t, files).Scan(t.Context()).Caveat())
 }
 
 // TestScanOfThisMachine asks the real package manager, which changes nothing.

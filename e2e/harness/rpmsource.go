@@ -34,7 +34,10 @@ type RPMSource struct {
 	// Changelog is the changelog for new packages.
 	Changelog string
 
+	index string // the script that writes the metadata
+
 	mu     sync.Mutex
+	token  string
 	agents map[string][]string // user agents of the requests for each path
 	during func(path string)   // see onRequest
 }
@@ -45,7 +48,7 @@ func NewRPMSource(t *testing.T) *RPMSource {
 	tier.Programs(t, "dnf", "createrepo_c", "rpmbuild", "rpmsign", "gpg")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	s := &RPMSource{t: t, Host: ln.Addr().String(), Dir: t.TempDir(), agents: map[string][]string{}}
+	s := &RPMSource{t: t, Host: ln.Addr().String(), Dir: t.TempDir(), index: createrepo, agents: map[string][]string{}}
 	s.Sh("mkdir www")
 	s.NewKey()
 	s.Sh("gpg --homedir $gpg --batch --armor --export > key.asc")
@@ -54,8 +57,12 @@ func NewRPMSource(t *testing.T) *RPMSource {
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		s.agents[r.URL.Path] = append(s.agents[r.URL.Path], r.UserAgent())
-		during := s.during
+		during, token := s.during, s.token
 		s.mu.Unlock()
+		if token != "" && r.URL.RawQuery != token {
+			http.Error(w, "no valid token", http.StatusForbidden)
+			return
+		}
 		files.ServeHTTP(w, r)
 		if during != nil {
 			during(r.URL.Path)
@@ -64,6 +71,32 @@ func NewRPMSource(t *testing.T) *RPMSource {
 	go func() { _ = srv.Serve(ln) }()
 	t.Cleanup(func() { _ = srv.Close() })
 	return s
+}
+
+const createrepo = "createrepo_c --quiet --update www"
+
+// LikeSUSE gives the repository SUSE's further kinds of metadata, and checksums of the given kind.
+func (s *RPMSource) LikeSUSE(checksum string) *RPMSource {
+	s.index = "rm -rf www/repodata; " + createrepo + " --checksum " + checksum + `
+for kind in susedata susedata.de deltainfo; do
+  echo "<${kind%.*}/>" > $kind.xml
+  modifyrepo_c --checksum ` + checksum + ` --mdtype $kind $kind.xml www/repodata
+done`
+	return s
+}
+
+// LikeAmazon has the list of mirrors name a repository that lies four directories below its packages.
+func (s *RPMSource) LikeAmazon() *RPMSource {
+	s.Sh("mkdir -p www/core/guids/1/noarch; ln -s $PWD/www/repodata www/core/guids/1/noarch; echo http://" + s.Host + "/core/guids/1/noarch/ > www/mirrors")
+	s.index = createrepo + " --location-prefix ../../../../"
+	return s
+}
+
+// RequireToken refuses requests that have another query, as SUSE's customer center does.
+func (s *RPMSource) RequireToken(token string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.token = token
 }
 
 // NewKey generates the key that Publish signs with.
@@ -109,7 +142,7 @@ func (s *RPMSource) Publish(version string, sizes map[string]int) {
   --define '_build_name_fmt %%{NAME}-%%{VERSION}.rpm' spec`)
 		s.Sh(`rpmsign --addsign --define "__gpg $(command -v gpg)" --define "_gpg_path $gpg" --define "_gpg_name test@example.invalid" www/` + filepath.Base(s.RPM(name, version)))
 	}
-	s.Sh(`createrepo_c --quiet --update www
+	s.Sh(s.index + `
 gpg --homedir $gpg --batch --yes --armor --detach-sign www/repodata/repomd.xml`)
 }
 

@@ -26,11 +26,17 @@ type managed struct {
 	obstacles
 }
 
+// These scripts give a machine another package manager. Debian's rpm would keep its database in the home directory.
+const (
+	withDnf    = "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros"
+	withZypper = withDnf + "; rm /usr/bin/dnf"
+)
+
 // managers has a machine for each package manager. A new package manager needs an entry here.
 var managers = map[string]func(*testing.T) managed{
 	"apt": func(t *testing.T) managed {
 		t.Helper()
-		r := harness.NewPrivateRoot(t)
+		r := boot(t)
 		s := harness.NewPatchSource(t, r)
 		s.Release("1.0")
 		s.Use(r)
@@ -58,13 +64,35 @@ var managers = map[string]func(*testing.T) managed{
 	},
 	"dnf": func(t *testing.T) managed {
 		t.Helper()
-		return rpmMachine(t, dnfObstacles, "2028.2", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query", "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
+		return rpmMachine(t, harness.NewRPMSource(t).LikeAmazon(), dnfObstacles, "2028.2", withDnf, "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
 	},
 	"zypper": func(t *testing.T) managed {
 		t.Helper()
-		return rpmMachine(t, zypperObstacles, "2028.3", "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query /usr/bin/dnf; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
+		return rpmMachine(t, harness.NewRPMSource(t).LikeSUSE("sha256"), zypperObstacles, "2028.3", withZypper+"; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
 			"zypper --non-interactive install", "zypper --non-interactive --gpg-auto-import-keys refresh", "zypper addlock")
 	},
+}
+
+// boot returns a machine on which systemd runs the agent with the shipped unit and its drop-in.
+func boot(t *testing.T) *harness.PrivateRoot {
+	t.Helper()
+	harness.NeedPrivateRoots(t)
+	return harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"))
+}
+
+// checkWithoutDropIn requires that a scan under the unit alone finds what the scan with the drop-in has found.
+func (m managed) checkWithoutDropIn(t *testing.T, want *api.Inventory) {
+	t.Helper()
+	const dropIn, restart = "/etc/systemd/system/redflag-agent.service.d/system.conf", " && systemctl daemon-reload && systemctl restart redflag-agent"
+	m.Must("mv " + dropIn + " /root" + restart)
+	got := m.scan()
+	require.Contains(t, m.Must("! touch /proc/$(systemctl show --property MainPID --value redflag-agent)/root/var/cache/probe"), "Read-only")
+	require.Empty(t, got.Caveat())
+	require.True(t, got.At.After(want.At))
+	require.Empty(t, got.Reboot)
+	require.Equal(t, want.Updates, got.Updates)
+	require.Equal(t, want.Fingerprint, got.Fingerprint)
+	m.Must("mv /root/system.conf " + dropIn + restart)
 }
 
 // relations returns the lines that relate packages of a version to others, by their names. needs is
@@ -79,10 +107,9 @@ func relations(version, needs string) map[string]string {
 	return map[string]string{"shop": needs + ": added\nConflicts: allowed\n", "rival": "Conflicts: tool\n"}
 }
 
-func rpmMachine(t *testing.T, obstacles func(*harness.RPMSource) obstacles, set, prepare, install, refresh, lock string) managed {
+func rpmMachine(t *testing.T, s *harness.RPMSource, obstacles func(*harness.RPMSource) obstacles, set, prepare, install, refresh, lock string) managed {
 	t.Helper()
-	s := harness.NewRPMSource(t)
-	r := harness.NewPrivateRoot(t)
+	r := boot(t)
 	s.Use(r)
 	r.Must(prepare)
 	r.Allow(s.Host)
@@ -112,7 +139,7 @@ func TestPackageManagers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := machine(t)
-			versions := func() string { return m.Must("{ " + m.installed + "; } | sort | xargs") }
+			versions := func() string { return m.Must("{ " + m.installed + "; } | grep -v ^redflag | sort | xargs") }
 			all := []string{"kernel", "later", "locked", "rival", "shop"}
 			m.publish("1.0", append(all, "allowed", "tool")...)
 			m.Must(m.refresh + " && " + m.install + " kernel later locked rival shop && redflag agent packages enable")
@@ -140,7 +167,7 @@ func TestPackageManagers(t *testing.T) {
 			require.Contains(t, versions(), " later-1.0 locked-1.0 rival-1.0 shop-1.0 tool-1.0")
 			m.Must("redflag agent packages disable")
 
-			m.checkKeptBack(t)
+			m.checkWithoutDropIn(t, m.checkKeptBack(t))
 			m.checkBlindSpots(t)
 		})
 	}

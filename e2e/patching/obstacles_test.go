@@ -67,7 +67,7 @@ func (m managed) scan() *api.Inventory {
 	return shown.Inventory
 }
 
-func (m managed) checkKeptBack(t *testing.T) {
+func (m managed) checkKeptBack(t *testing.T) *api.Inventory {
 	t.Helper()
 	want := map[string]api.KeptCause{"locked": api.KeptHold, "tool": api.KeptNeeds}
 	m.publish("4.0", "tool", "kernel")
@@ -83,6 +83,7 @@ func (m managed) checkKeptBack(t *testing.T) {
 		require.GreaterOrEqual(t, i, 0, "%s is not listed in %v", name, inv.Updates)
 		require.Equal(t, cause, inv.Updates[i].Kept, name)
 	}
+	return inv
 }
 
 func (m managed) checkBlindSpots(t *testing.T) {

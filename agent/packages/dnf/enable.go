@@ -1,6 +1,7 @@
 package dnf
 
 import (
+	"context"
 	_ "embed" // the plugin
 	"encoding/json"
 	"errors"
@@ -34,7 +35,7 @@ func (m *Manager) pythonPackages() []string {
 // Enable implements packages.Fetcher.
 func (m *Manager) Enable(binary, socket string) error {
 	dirs := m.pythonPackages()
-	if len(dirs) == 0 {
+	if len(dirs) == 0 || m.isDnf5(context.Background()) {
 		return api.Errorf(api.CodeInvalid, "dnf 5 fetches packages by itself: only dnf 4 can use the agent")
 	}
 	for _, dir := range dirs {

@@ -1,6 +1,7 @@
 package dnf
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -24,15 +25,12 @@ var (
 
 // Lists implements packages.Scanner.
 func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
-	caches := []string{m.ListsDir}
-	if m.ListsDir == "" {
-		caches = m.caches()
-	}
-	repositories := rpm.Repositories(ctx, m.System, m.folders())
+	cache := cmp.Or(m.ListsDir, m.cache(ctx))
+	repositories := rpm.Repositories(ctx, m.System, m.folders(ctx))
 	extended := slices.ContainsFunc(repositories, func(r rpm.Repository) bool { return slices.ContainsFunc(r.Indexes, extendedSupport.MatchString) })
 	fixed := !extended && m.fixedRelease()
 	for _, r := range repositories {
-		s := r.Lists(newestPrimary(caches, r.ID))
+		s := r.Lists(newestPrimary(cache, r.ID))
 		mirrors := r.Value("mirrorlist") + r.Value("metalink") // these answer with the current minor release
 		s.Fixed = s.Fixed || (fixed && strings.Contains(r.Value("baseurl")+mirrors, "releasever"))
 		s.Fixed = s.Fixed || (!extended && mirrors == "" && slices.ContainsFunc(r.Indexes, minorRelease.MatchString))
@@ -58,13 +56,16 @@ func checkedBy(r rpm.Repository, at, now time.Time) time.Time {
 	return at.Add(min(expire-week, week, now.Sub(at)))
 }
 
-// caches returns the directories in which the machine may have its lists.
-func (m *Manager) caches() []string {
+// cache returns the directory with the machine's lists. dnf 4 and 5 do not read each other's.
+func (m *Manager) cache(ctx context.Context) string {
 	config, _ := durable.ReadFile(m.Path("etc/dnf/dnf.conf"), maxConfig) // dnf works without it
 	if found := ownCache.FindSubmatch(config); found != nil {
-		return []string{m.Path(string(found[1]))}
+		return m.Path(string(found[1]))
 	}
-	return []string{m.Path("var/cache/dnf"), m.Path("var/cache/libdnf5")}
+	if m.isDnf5(ctx) {
+		return m.Path("var/cache/libdnf5")
+	}
+	return m.Path("var/cache/dnf")
 }
 
 // fixedRelease reports whether $releasever names a minor release. On Amazon Linux it does unless it is set to latest.
@@ -77,16 +78,14 @@ func (m *Manager) fixedRelease() bool {
 	return m.Facts().ID == "amzn"
 }
 
-// newestPrimary returns the list of packages of a repository in the caches, or "". dnf touches it after each
+// newestPrimary returns the list of packages of a repository in a cache, or "". dnf touches it after each
 // successful check. Its directory is called ID-HASH.
-func newestPrimary(caches []string, id string) (path string) {
+func newestPrimary(cache, id string) (path string) {
 	var newest time.Time
-	for _, cache := range caches {
-		found, _ := filepath.Glob(filepath.Join(cache, id+"-"+strings.Repeat("[0-9a-f]", 16), "repodata", "*primary*"))
-		for _, file := range found {
-			if info, err := os.Stat(file); err == nil && info.ModTime().After(newest) {
-				path, newest = file, info.ModTime()
-			}
+	found, _ := filepath.Glob(filepath.Join(cache, id+"-"+strings.Repeat("[0-9a-f]", 16), "repodata", "*primary*"))
+	for _, file := range found {
+		if info, err := os.Stat(file); err == nil && info.ModTime().After(newest) {
+			path, newest = file, info.ModTime()
 		}
 	}
 	return path

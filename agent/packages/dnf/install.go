@@ -37,7 +37,7 @@ type job struct {
 
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
-	if len(m.pythonPackages()) == 0 {
+	if m.isDnf5(ctx) {
 		return nil, api.Failf(api.ErrorUnsupported, "patch sets need dnf 4, and this machine has dnf 5")
 	}
 	d := &job{Job: of, plan: &patchset.Plan{}}

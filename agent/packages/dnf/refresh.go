@@ -18,7 +18,7 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 			return err
 		}
 	}
-	options, err := m.pluginOptions(binary, socket)
+	options, err := m.pluginOptions(ctx, binary, socket)
 	if err != nil {
 		return err
 	}
@@ -29,8 +29,8 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 // copyLists starts the agent's lists of a repository with those of the machine. The plugin fetches the kinds of
 // files that it finds there, and the copy has the keys that the machine trusts.
 func (m *Manager) copyLists(ctx context.Context, id string) error {
-	primary := newestPrimary(m.caches(), id)
-	if primary == "" || newestPrimary([]string{m.ListsDir}, id) != "" {
+	primary := newestPrimary(m.cache(ctx), id)
+	if primary == "" || newestPrimary(m.ListsDir, id) != "" {
 		return nil
 	}
 	from := filepath.Dir(filepath.Dir(primary))
@@ -52,7 +52,7 @@ func (m *Manager) copyLists(ctx context.Context, id string) error {
 }
 
 // pluginOptions returns the options that add the plugin to those of the machine, unless that has it or has dnf 5.
-func (m *Manager) pluginOptions(binary, socket string) ([]string, error) {
+func (m *Manager) pluginOptions(ctx context.Context, binary, socket string) ([]string, error) {
 	var dirs []string
 	for _, dir := range m.pythonPackages() {
 		if _, err := os.Stat(filepath.Join(dir+"-plugins", pluginName)); err == nil {
@@ -60,7 +60,7 @@ func (m *Manager) pluginOptions(binary, socket string) ([]string, error) {
 		}
 		dirs = append(dirs, dir+"-plugins")
 	}
-	if len(dirs) == 0 || m.isDnf5() {
+	if len(dirs) == 0 || m.isDnf5(ctx) {
 		return nil, nil
 	}
 	own := filepath.Join(m.ListsDir, "plugins")

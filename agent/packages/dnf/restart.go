@@ -3,8 +3,8 @@ package dnf
 import (
 	"context"
 	"errors"
-	"io"
 	"os/exec"
+	"strings"
 	"time"
 
 	"redflag/agent/process"
@@ -12,19 +12,25 @@ import (
 
 const restartTime = time.Minute
 
-// RebootReason implements packages.Scanner. The exit code of dnf's needs-restarting is the
-// answer.
+// RebootReason implements packages.Scanner. dnf's needs-restarting ends with 1 if a reboot is needed, but
+// also after an error.
 func (m *Manager) RebootReason(ctx context.Context) *string {
 	program := m.Program("needs-restarting")
 	if program == "" {
 		return nil
 	}
-	err := process.Run(ctx, process.Command{Argv: []string{program, "--reboothint"}, Timeout: restartTime, Out: io.Discard})
+	options, remove, err := m.scratch(ctx)
+	if err != nil {
+		return nil
+	}
+	defer remove()
+	var out process.Tail
+	err = process.Run(ctx, process.Command{Argv: append([]string{program, "--reboothint"}, options...), Timeout: restartTime, Out: &out})
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
 		return new("")
-	case errors.As(err, &exit) && exit.ExitCode() == 1:
+	case errors.As(err, &exit) && exit.ExitCode() == 1 && strings.Contains(out.String(), "Reboot is required"):
 		return new("needs-restarting lists upgraded packages that need it")
 	}
 	return nil

@@ -25,6 +25,8 @@ type Manager struct {
 	*system.System
 	rpm.Lister
 	rpm.Patcher
+
+	dnf5 system.Cached[bool]
 }
 
 // New returns the dnf of a machine.
@@ -83,9 +85,9 @@ func (m *Manager) call(args ...string) []string {
 }
 
 // folders returns dnf's directories for the lists that m reads.
-func (m *Manager) folders() rpm.Folders {
+func (m *Manager) folders(ctx context.Context) rpm.Folders {
 	in := folders
-	if m.isDnf5() {
+	if m.isDnf5(ctx) {
 		in.Mirrors = "var/cache/libdnf5"
 	}
 	in.Mirrors = cmp.Or(m.ListsDir, in.Mirrors)
@@ -98,7 +100,7 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
-	all, err := m.check(ctx, m.withoutExcludes()...)
+	all, err := m.check(ctx, m.withoutExcludes(ctx)...)
 	if err != nil {
 		return updates, err
 	}
@@ -116,7 +118,7 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
-	advisories, err := process.Ask(ctx, process.Question{Argv: m.call(append(m.withoutExcludes(), "--quiet", "--cacheonly", "--color=never", "updateinfo", "list", "--updates", "--security")...)})
+	advisories, err := m.ask(ctx, nil, append(m.withoutExcludes(ctx), "--quiet", "updateinfo", "list", "--updates", "--security")...)
 	plan := m.plan(ctx)
 	skipped := parseSkipped(plan)
 	for i := range updates {
@@ -138,7 +140,7 @@ func (m *Manager) hasLists(ctx context.Context) error {
 	if len(rpm.Repositories(ctx, m.System, folders)) == 0 {
 		return nil
 	}
-	out, err := process.Ask(ctx, process.Question{Argv: m.call("--quiet", "--cacheonly", "repoquery", "--queryformat=%{arch}")})
+	out, err := m.ask(ctx, nil, "--quiet", "repoquery", "--queryformat=%{arch}")
 	if err != nil || strings.TrimSpace(out) != "" {
 		return err
 	}
@@ -156,23 +158,17 @@ func (m *Manager) SelfUpgrades(context.Context) string {
 
 var appliesUpdates = regexp.MustCompile(`(?im)^apply_updates\s*=\s*(yes|true|on|1)`)
 
-// isDnf5 reports whether the command dnf is dnf 5. The Python package of dnf 4 may be installed beside it.
-func (m *Manager) isDnf5() bool {
-	program, _ := filepath.EvalSymlinks(m.Program("dnf"))
-	return filepath.Base(program) == "dnf5"
-}
-
 // ofOtherVendor reports whether an update comes from another vendor than the installed package, as those do
 // that one repository excludes in favour of another.
 func (m *Manager) ofOtherVendor(ctx context.Context) func(api.PackageUpdate) bool {
-	lines := func(argv ...string) func() string {
-		return sync.OnceValue(func() string {
-			out, _ := process.Ask(ctx, process.Question{Argv: argv}) // without an answer the update counts
-			return "\n" + out
-		})
-	}
-	installed := lines(m.Program("rpm"), "--query", "--all", `--queryformat=%{NAME} %|VENDOR?{%{VENDOR}}|\n`)
-	offered := lines(m.call(append(m.withoutExcludes(), "--quiet", "--cacheonly", "repoquery", "--upgrades", "--queryformat=%{name}-%{evr} %{vendor}\n")...)...)
+	installed := sync.OnceValue(func() string {
+		out, _ := process.Ask(ctx, process.Question{Argv: []string{m.Program("rpm"), "--query", "--all", `--queryformat=%{NAME} %|VENDOR?{%{VENDOR}}|\n`}})
+		return "\n" + out // without an answer the update counts
+	})
+	offered := sync.OnceValue(func() string {
+		out, _ := m.ask(ctx, nil, append(m.withoutExcludes(ctx), "--quiet", "repoquery", "--upgrades", "--queryformat=%{name}-%{evr} %{vendor}\n")...)
+		return "\n" + out
+	})
 	vendor := func(text, key string) string {
 		_, rest, _ := strings.Cut(text, "\n"+key+" ")
 		rest, _, _ = strings.Cut(rest, "\n")
@@ -189,8 +185,8 @@ func (m *Manager) ofOtherVendor(ctx context.Context) func(api.PackageUpdate) boo
 }
 
 // withoutExcludes returns the options with which dnf also sees excluded and locked packages.
-func (m *Manager) withoutExcludes() []string {
-	if m.isDnf5() {
+func (m *Manager) withoutExcludes(ctx context.Context) []string {
+	if m.isDnf5(ctx) {
 		return []string{"--setopt=disable_excludes=*"}
 	}
 	return []string{"--disableexcludes=all", "--disableplugin=versionlock"}
@@ -199,9 +195,7 @@ func (m *Manager) withoutExcludes() []string {
 // plan returns the table of what an upgrade of everything would do, or "". dnf tells it to root only,
 // and to nobody while another dnf works.
 func (m *Manager) plan(ctx context.Context) string {
-	out, _ := process.Ask(ctx, process.Question{
-		Argv: m.call("--cacheonly", "--color=never", "--assumeno", "--setopt=exit_on_lock=1", "--setopt=best=0", "upgrade"), Codes: []int{dnfDeclined},
-	})
+	out, _ := m.ask(ctx, []int{dnfDeclined}, "--assumeno", "--setopt=exit_on_lock=1", "--setopt=best=0", "upgrade")
 	return out
 }
 
@@ -233,8 +227,8 @@ func hasAdvisory(list, name, arch string) bool {
 }
 
 func (m *Manager) check(ctx context.Context, options ...string) ([]api.PackageUpdate, error) {
-	argv := m.call(append(options, "--quiet", "--cacheonly", "--color=never", "check-update")...)
-	out, err := process.Ask(ctx, process.Question{Argv: argv, Codes: []int{dnfUpdates}})
+	args := slices.Concat(options, []string{"--quiet", "check-update"})
+	out, err := m.ask(ctx, []int{dnfUpdates}, args...)
 	if err != nil && strings.Contains(err.Error(), "no enabled repositories") { // Lists shows that
 		return nil, nil
 	}
@@ -243,7 +237,7 @@ func (m *Manager) check(ctx context.Context, options ...string) ([]api.PackageUp
 	}
 	updates, err := parseDnf(strings.NewReader(out))
 	if len(updates) == 0 && strings.TrimSpace(out) != "" && !strings.Contains(out, "Obsoleting") {
-		if _, err := process.Ask(ctx, process.Question{Argv: argv}); err != nil { // the exit code tells updates from a plugin's remarks
+		if _, err := m.ask(ctx, nil, args...); err != nil { // the exit code tells updates from a plugin's remarks
 			return nil, fmt.Errorf("dnf has updates, but their list cannot be read: %.100q", out)
 		}
 	}
@@ -252,7 +246,7 @@ func (m *Manager) check(ctx context.Context, options ...string) ([]api.PackageUp
 
 // Indexes names the mirrors of repositories that have a metalink or a mirrorlist.
 func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
-	return rpm.Sources(ctx, m.System, m.folders()), nil
+	return rpm.Sources(ctx, m.System, m.folders(ctx)), nil
 }
 
 // parseDnf reads check-update, whose lines of interest are

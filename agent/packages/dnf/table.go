@@ -48,7 +48,7 @@ func parseTable(text string) (changes []api.PackageChange) {
 		if fields = append(fields, strings.Fields(line)...); read || len(fields) < 3 {
 			continue
 		}
-		c := api.PackageChange{Name: fields[0], Arch: fields[1], Version: fields[2]}
+		c := api.PackageChange{Name: fields[0], Arch: fields[1], Version: strings.TrimPrefix(fields[2], "0:")} // dnf 5 prints every epoch
 		if !api.ValidPackage(c.Name) || !api.ValidPackage(c.Arch) || !api.ValidPackageVersion(c.Version) {
 			continue
 		}

@@ -11,7 +11,9 @@ import (
 
 	version "github.com/knqyf263/go-rpm-version"
 
+	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
+	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/sources/repomd"
 )
@@ -57,3 +59,9 @@ func Older(a, b string) bool { return version.NewVersion(a).LessThan(version.New
 
 // Spec returns how package managers name a version of a package.
 func Spec(c api.PackageChange) string { return repomd.Spec(c.Name, c.Version, c.Arch) }
+
+// Confined reports whether the agent cannot write where package managers keep their locks, logs and caches. That is so
+// under the agent's unit without the drop-in.
+func Confined(s *system.System) bool {
+	return s.Exists("var/cache") && patchset.Writable(s.Path("var/cache")) != nil
+}

@@ -82,11 +82,19 @@ func (m *Manager) call(args ...string) []string {
 	return append([]string{m.Program("zypper"), "--non-interactive"}, args...)
 }
 
+// queryEnv lets zypper answer without its lock if the agent cannot write that.
+func (m *Manager) queryEnv() []string {
+	if rpm.Confined(m.System) {
+		return []string{"ZYPP_READONLY_HACK=1"}
+	}
+	return nil
+}
+
 // ask runs a zypper query against the lists of packages that zypper already has. codes are
 // additional exit codes that count as success.
 func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer, error) {
 	argv := m.call(append([]string{"--no-refresh", "--xmlout"}, args...)...)
-	text, err := process.Ask(ctx, process.Question{Argv: argv, Codes: append(codes, skippedRepository)})
+	text, err := process.Ask(ctx, process.Question{Argv: argv, Env: m.queryEnv(), Codes: append(codes, skippedRepository)})
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +163,7 @@ func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
 
 // RebootReason implements packages.Scanner.
 func (m *Manager) RebootReason(ctx context.Context) *string {
-	_, err := process.Ask(ctx, process.Question{Argv: []string{m.Program("zypper"), "needs-rebooting"}})
+	_, err := process.Ask(ctx, process.Question{Argv: []string{m.Program("zypper"), "needs-rebooting"}, Env: m.queryEnv()})
 	exit, _ := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
