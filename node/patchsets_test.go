@@ -109,3 +109,24 @@ func TestPatchSetWaitsForEveryRegion(t *testing.T) {
 	quota("0B")
 	require.True(t, eventually(func() bool { s := eu.patchSet(); return s.Complete() }), "%+v", eu.patchSet())
 }
+
+// The node that an operator has supplied with a file need not be the one that keeps it for the region.
+func TestPatchSetFindsAFileThatOneNodeHas(t *testing.T) {
+	t.Parallel()
+	const index = "the index of a package source"
+	source, _ := packageSource(t, index)
+	first := startWith(t, patient)
+	supplied, keeper := first, first.join("n2", nonVoter)
+	first.set(map[api.SettingKey]string{api.SettingMirrorOrigins: source.Listener.Addr().String()})
+	sum := sha256.Sum256([]byte(index))
+	c := api.Content{SHA256: hex.EncodeToString(sum[:]), Size: int64(len(index)), Origins: []string{source.URL + "/InRelease"}}
+	require.True(t, eventually(func() bool {
+		return len(supplied.node.nodes.AliveByID()) == 2 && len(keeper.node.nodes.AliveByID()) == 2
+	}))
+	if supplied.node.mirror.Responsible(c) {
+		supplied, keeper = keeper, supplied
+	}
+	_, err := supplied.node.mirror.Put([]byte(index))
+	require.NoError(t, err)
+	require.NoError(t, keeper.node.mirror.Keep(t.Context(), c))
+}

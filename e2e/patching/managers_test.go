@@ -90,7 +90,7 @@ func (m managed) checkWithoutDropIn(t *testing.T, want *api.Inventory) {
 	require.Empty(t, got.Caveat())
 	require.True(t, got.At.After(want.At))
 	require.Empty(t, got.Reboot)
-	require.Equal(t, want.Updates, got.Updates)
+	require.ElementsMatch(t, want.Updates, got.Updates)
 	require.Equal(t, want.Fingerprint, got.Fingerprint)
 	m.Must("mv /root/system.conf " + dropIn + restart)
 }

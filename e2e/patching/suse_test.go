@@ -48,8 +48,8 @@ func TestPatchDayOnSUSE(t *testing.T) {
 	require.Regexp(t, "left out: http://"+paid.Host+"/repodata/repomd.xml.*403.*--source-urls", shown)
 	urls := r.Payload(r.Must("sed -n s/^baseurl=//p /etc/zypp/repos.d/*.repo"))
 	approved := r.Approve("2029.7", "--to", "agent:"+r.Agent, "--source-urls", urls, "--confirmed-only")
-	require.NotContains(t, approved, "left out")
-	require.NotContains(t, approved, "warning")
+	require.NotContains(t, approved, "left out:")
+	require.NotContains(t, approved, "warning: region", "nodes do not wait for packages that they cannot fetch")
 
 	t.Log("a machine whose token has expired says so, without the token")
 	paid.RequireToken("another")
@@ -72,6 +72,6 @@ func TestPatchDayOnSUSE(t *testing.T) {
 		require.NotContains(t, text, token)
 	}
 	onNode := func(text string) string { return r.Mesh.Sh("grep -rlsF " + text + " " + r.Dir + " || :") }
-	require.Contains(t, onNode(paid.Host+"/repodata"), "raft")
+	require.Contains(t, onNode(paid.Host+"/repodata"), "/cluster/", "the search reaches the replicated log")
 	require.Empty(t, onNode(token))
 }

@@ -169,7 +169,7 @@ func (f *Frozen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			f.problem = fmt.Errorf("%s: %w", path.Base(file.Path), err)
 		}
 		f.mu.Unlock()
-		http.Error(w, err.Error(), http.StatusBadGateway)
+		http.Error(w, err.Error(), http.StatusNotFound) // after 502, zypper tries again for minutes
 		return
 	}
 	defer os.Remove(name) //nolint:errcheck // the caller removes the directory

@@ -29,6 +29,9 @@ const (
 // it wait for another zypper.
 var env = []string{envJob + "=1", fmt.Sprint("ZYPP_LOCK_TIMEOUT=", patchset.LockTime.Seconds())}
 
+// longestWait is the highest timeout that zypper accepts, in seconds. The proxy sends nothing until it has the whole file.
+const longestWait = 3600
+
 // failures are the exit codes with which zypper describes why it has no plan.
 var failures = []int{4, 8, 104}
 
@@ -77,7 +80,7 @@ func (z *job) write(repositories []rpm.Repository, proxy string) error {
 	}
 	for _, r := range repositories {
 		var text bytes.Buffer
-		fmt.Fprintf(&text, "[%s]\nname=%s\nenabled=1\nautorefresh=1\nbaseurl=%s/?proxy=%s&proxyport=%s\n", r.ID, r.ID, rpm.FrozenURL(r.ID), at.Hostname(), at.Port())
+		fmt.Fprintf(&text, "[%s]\nname=%s\nenabled=1\nautorefresh=1\nbaseurl=%s/?proxy=%s&proxyport=%s&timeout=%d\n", r.ID, r.ID, rpm.FrozenURL(r.ID), at.Hostname(), at.Port(), longestWait)
 		for _, key := range []string{"gpgcheck", "repo_gpgcheck", "pkg_gpgcheck", "gpgkey", "priority"} {
 			if value := r.Value(key); value != "" {
 				fmt.Fprintf(&text, "%s=%s\n", key, value)
