@@ -58,7 +58,7 @@ type partlySupported interface {
 }
 
 // Scan says what the machine is, what is outdated on it, and what has to restart. It changes
-// nothing, waits for no lock and fetches nothing: it knows what the machine's last refresh of
+// nothing, does not wait long for a lock, and fetches nothing: it knows what the machine's last refresh of
 // its lists knew.
 func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 	inv := &api.Inventory{At: time.Now().UTC(), OS: m.Facts(), Services: m.OutdatedServices(), Images: m.Images(ctx)}

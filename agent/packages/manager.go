@@ -46,7 +46,7 @@ type Manager interface {
 	Patcher
 }
 
-// Scanner finds out what the machine lacks. It changes nothing, waits for no lock and fetches
+// Scanner finds out what the machine lacks. It changes nothing, does not wait long for a lock, and fetches
 // nothing.
 type Scanner interface {
 	// Lists describes the machine's lists of each enabled source.

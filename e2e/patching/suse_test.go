@@ -12,6 +12,9 @@ import (
 	"redflag/internal/tier"
 )
 
+// patient lets the administrator's zypper wait while the agent asks whether to reboot.
+const patient = "export ZYPP_LOCK_TIMEOUT=60; "
+
 // suseMachine returns a machine that gets its repositories from services: the address of paid from an index
 // of repositories, and that of open from a plugin. It has version 1.0 of one package of each.
 func suseMachine(t *testing.T, paidURL string, paid, open *harness.RPMSource) *harness.PrivateRoot {
@@ -24,7 +27,7 @@ func suseMachine(t *testing.T, paidURL string, paid, open *harness.RPMSource) *h
 	}
 	r.Write("/srv/repo/repoindex.xml", `<repoindex ttl="0"><repo alias="update" name="update" enabled="true" autorefresh="true" url="`+paidURL+`"/></repoindex>`, 0o644)
 	r.Write("/usr/lib/zypp/plugins/services/openSUSE", "#!/bin/sh\necho '[oss]\nbaseurl=http://"+open.Host+"?mediahandler=curl2'\n", 0o755)
-	r.Must(withZypper + "; zypper addservice --refresh dir:/srv SLES && zypper -n --gpg-auto-import-keys refresh --services && zypper -n install paid open")
+	r.Must(patient + withZypper + "; zypper addservice --refresh dir:/srv SLES && zypper -n --gpg-auto-import-keys refresh --services && zypper -n install paid open")
 	return r
 }
 
@@ -40,7 +43,7 @@ func TestPatchDayOnSUSE(t *testing.T) {
 	open.Changelog = "* Tue Jan 06 2026 N <n@example.invalid> - 2.0-1\n- Fix CVE-2026-0512\n"
 	paid.Publish("2.0", map[string]int{"paid": 100_000})
 	open.Publish("2.0", map[string]int{"open": 1})
-	r.Must("zypper -n refresh && redflag agent packages enable")
+	r.Must(patient + "zypper -n refresh && redflag agent packages enable")
 	r.Scan()
 	r.Eventually("the node reads the changelog", func() bool { return strings.Contains(r.Run("patches", "--agent", r.Agent, "--json"), "CVE-2026-0512") })
 
@@ -51,22 +54,21 @@ func TestPatchDayOnSUSE(t *testing.T) {
 	require.NotContains(t, approved, "left out:")
 	require.NotContains(t, approved, "warning: region", "nodes do not wait for packages that they cannot fetch")
 
-	t.Log("a machine whose token has expired says so, without the token")
-	paid.RequireToken("another")
-	failed := r.RollOut("patches", "2029.7")
-	r.WantState("failed", failed)
-	require.Contains(t, failed.Failure.Message, "403")
-	r.Must("touch -d '90 days ago' /var/cache/zypp/raw/*/repodata/*")
-	r.Scan() // its refresh fails
-
-	t.Log("it gets the approved versions after the repositories have moved on")
-	paid.RequireToken(token)
+	t.Log("the machine gets the approved versions after a repository has moved on")
 	paid.Publish("3.0", map[string]int{"paid": 1})
 	r.Succeeds("patches", "2029.7")
 	require.Equal(t, "open-2.0 paid-2.0", rpms(r))
 	require.Equal(t, []string{"redflag"}, open.Requests(open.RPM("open", "2.0")), "only the node has fetched it")
 	rollBackPatches(r)
 	require.Equal(t, "open-1.0 paid-1.0", rpms(r))
+
+	t.Log("a machine whose token has expired says so, without the token")
+	paid.RequireToken("another")
+	r.Must("touch -d '90 days ago' /var/cache/zypp/raw/*/repodata/*")
+	r.Scan() // its refresh fails
+	failed := r.RollOut("patches", "2029.7")
+	r.WantState("failed", failed)
+	require.Contains(t, failed.Failure.Message, "403")
 
 	for _, text := range []string{shown, approved, failed.Failure.Message, r.Read("/var/log/agent.log"), r.Run("agents", "show", r.Agent, "--json"), r.Run("logs", "--json")} {
 		require.NotContains(t, text, token)

@@ -82,6 +82,9 @@ func (m *Manager) call(args ...string) []string {
 	return append([]string{m.Program("zypper"), "--non-interactive"}, args...)
 }
 
+// briefWait keeps a scan from failing because another zypper, often the agent's own, has the lock for a moment.
+const briefWait = "ZYPP_LOCK_TIMEOUT=30"
+
 // queryEnv lets zypper answer without its lock if the agent cannot write that.
 func (m *Manager) queryEnv() []string {
 	if rpm.Confined(m.System) {
@@ -94,7 +97,7 @@ func (m *Manager) queryEnv() []string {
 // additional exit codes that count as success.
 func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer, error) {
 	argv := m.call(append([]string{"--no-refresh", "--xmlout"}, args...)...)
-	text, err := process.Ask(ctx, process.Question{Argv: argv, Env: m.queryEnv(), Codes: append(codes, skippedRepository)})
+	text, err := process.Ask(ctx, process.Question{Argv: argv, Env: append(m.queryEnv(), briefWait), Codes: append(codes, skippedRepository)})
 	if err != nil {
 		return nil, err
 	}
