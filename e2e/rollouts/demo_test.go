@@ -34,7 +34,7 @@ func TestDemo(t *testing.T) {
 		}
 	}
 	args := []string{"demo", "--once", "--json", "--chaos"}
-	if tier.Short() { // a small payload, under a cap that leaves time for the faults
+	if !tier.Long() { // a small payload, under a cap that leaves time for the faults
 		require.NoError(t, os.WriteFile(m.Path("app.bin"), harness.Random(1, 4<<20), 0o600))
 		args = append(args, "--payload", m.Path("app.bin"), "--limit", "4mbit")
 	}

@@ -44,8 +44,8 @@ func TestManySites(t *testing.T) {
 			require.Equal(t, count, strings.Count(table, "% of 2 GB"))
 		}
 		t.Logf("%s lists %d sites in %v", id, count, took)
-		if tier.Long() {
-			require.Less(t, slices.Max(took), time.Second)
+		if tier.Long() && slices.Max(took) >= time.Second {
+			t.Errorf("%s takes more than a second", id)
 		}
 	}
 }
