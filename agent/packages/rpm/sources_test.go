@@ -43,7 +43,8 @@ mirrorlist=https://mirrors.example.org/list
 	require.NoError(t, os.Chtimes(filepath.Join(root, "var/cache/dnf/epel-0000/mirrorlist"), time.Time{}, time.Unix(1, 0)))
 	require.Equal(t, []api.PackageIndex{
 		{URL: "https://berlin.example.org/9/os/repodata/repomd.xml"},
-		{URL: "https://m1.example.org/x/repodata/repomd.xml"}, {URL: "http://m2.example.org/epel/9/repodata/repomd.xml"},
+		{URL: "https://m1.example.org/x/repodata/repomd.xml"},
+		{URL: "http://m2.example.org/epel/9/repodata/repomd.xml"},
 		{URL: "http://b.example.org/repodata/repomd.xml"},
 	}, Sources(t.Context(), &system.System{Root: root}, Folders{Repos: []string{"etc/yum.repos.d"}, Vars: []string{"etc/dnf/vars"}, Mirrors: "var/cache/dnf"}))
 }
