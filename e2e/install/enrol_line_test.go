@@ -30,7 +30,7 @@ func enrolLines(m *harness.Mesh, flags ...string) api.EnrolLines {
 	token, text, err := m.Try(append([]string{"token", "create"}, flags...)...)
 	require.NoError(m.T, err, text)
 	require.Regexp(m.T, `^rf1\.\S+\n$`, token, "scripts read the bare token")
-	lines := regexp.MustCompile(`test .*REDFLAG_TOKEN=.*`).FindAllString(text, -1)
+	lines := regexp.MustCompile(`sh -c .*REDFLAG_TOKEN=.*`).FindAllString(text, -1)
 	require.Len(m.T, lines, 2, text)
 	return api.EnrolLines{Package: lines[0], Curl: lines[1]}
 }
@@ -60,7 +60,7 @@ func TestOneLineEnrols(t *testing.T) {
 
 	r.Must("dpkg --purge redflag && rm -rf /usr/local/bin/redflag /etc/redflag /var/lib/redflag-agent && systemctl daemon-reload")
 	r.Write("/root/other/uname", "#!/bin/sh\ntest $1 = -s && echo Linux || echo s390x\n", 0o755)
-	refused("PATH=/root/other:$PATH; "+lines.Curl, "has no binary for linux-s390x")
+	refused("PATH=/root/other:$PATH "+lines.Curl, "has no binary for linux-s390x")
 	binary, err := os.ReadFile(bin)
 	require.NoError(t, err)
 	sum := fmt.Sprintf("%x", sha256.Sum256(binary))

@@ -28,12 +28,13 @@ const fetch = `cd "$(mktemp -d)"; ` +
 	`curl -fsSO --cacert ca --capath . --connect-to ::$n https://` + pki.NodeServerName + `/v1/enrol/install.sh; ` +
 	`sh install.sh $n "$@"`
 
-// withToken runs a script with the token in its environment. The token passes through the shell's built-in echo and a
-// pipe, because ps and the system log show the arguments of sudo. A sudo in front of the line applies only to the
-// first test for root, so the two tests differ exactly if the script needs sudo too. A here-string would be
-// shorter, but dash and BusyBox have none.
-const withToken = `test -O / && ! test -O / && via=sudo || via=; ` +
-	`echo REDFLAG_TOKEN=%s | $via sh -ec 'export "$(cat)"; %s' sh %s`
+// withToken runs a script with the token in its environment, and never among the arguments of sudo, which ps and the
+// system log show. Whatever is put in front of the line applies only to the first shell. That one reports its user and
+// its variables, and the second runs the script with both. It is one pipeline, so that "A && LINE" guards all of it.
+// A here-string would be shorter, but dash and BusyBox have none.
+const withToken = `sh -c 'id -u; export -p' | REDFLAG_TOKEN=%s sh -ec '` +
+	`read u; e=$(cat); test $u = $(id -u) && s= || s=sudo; ` +
+	`printf %%s "$e; export REDFLAG_TOKEN=$REDFLAG_TOKEN; $0" | $s sh -es -- "$@"' '%s' %s`
 
 var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
 
