@@ -170,8 +170,8 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 	if !ok {
 		return nil, api.Errorf(api.CodeInvalid, "the signed targets do not name %s %s", req.Name, req.Version)
 	}
-	if kind := target.Custom.Install.Kind(); (kind.IsSetup() || kind.UsesSlots()) && p.replica.State().Level() < state.LevelPlatforms {
-		return nil, api.Errorf(api.CodeInvalid, "some nodes are too old for payloads of type %s", kind).WithHint("upgrade all nodes first: redflag nodes")
+	if err := checkLevel(target.Custom.Install, p.replica.State().Level()); err != nil {
+		return nil, err
 	}
 	known, exists := p.replica.State().Artifact(req.Name, req.Version)
 	if exists && known.SHA256 != target.SHA256 {
