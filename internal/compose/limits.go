@@ -125,36 +125,81 @@ type survey struct {
 	expansion
 }
 
-// check reads Compose files and what they include. dir is the directory of their project.
+// references are the parts of a Compose document that name other files.
+type references struct {
+	Include  []any
+	Services map[string]struct{ Extends any }
+}
+
+// check reads Compose files and what they include or extend. dir is the directory of their project.
 func (s *survey) check(files []string, dir string, env map[string]string) error {
-	for _, file := range files {
-		if _, err := os.Stat(file); err != nil {
-			continue
-		}
-		if s.files++; s.files > maxFiles {
-			return fmt.Errorf("%s is in an include cycle, or the project includes more than %d files", file, maxFiles)
-		}
-		b, err := textfile.Read(file, maxFile)
-		if err != nil {
-			return err
-		}
-		for _, include := range includesOf(b) {
+	documents, err := s.read(files...)
+	if err != nil {
+		return err
+	}
+	for _, document := range documents {
+		for _, include := range document.Include {
 			if err := s.checkInclude(include, dir, maps.Clone(env)); err != nil {
 				return err
 			}
 		}
 	}
-	return s.err
+	return s.checkBases(documents, dir, env, map[string]bool{})
 }
 
-func includesOf(b []byte) (all []any) {
+// read returns the documents of those files that exist.
+func (s *survey) read(files ...string) (all []references, err error) {
+	for _, file := range files {
+		if info, err := os.Stat(file); err != nil || info.IsDir() {
+			continue
+		}
+		if s.files++; s.files > maxFiles {
+			return nil, fmt.Errorf("%s is in an include cycle, or the project includes more than %d files", file, maxFiles)
+		}
+		b, err := textfile.Read(file, maxFile)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, referencesOf(b)...)
+	}
+	return all, nil
+}
+
+func referencesOf(b []byte) (all []references) {
 	for documents := yaml.NewDecoder(bytes.NewReader(b)); ; {
-		var document struct{ Include []any }
+		var document yaml.Node
 		if documents.Decode(&document) != nil {
 			return all
 		}
-		all = append(all, document.Include...)
+		var found references
+		_ = document.Decode(&found) // a service of the wrong type does not hide the others
+		all = append(all, found)
 	}
+}
+
+// checkBases reads the files whose services the documents extend, each once: a file may extend itself.
+func (s *survey) checkBases(documents []references, dir string, env map[string]string, seen map[string]bool) error {
+	var named []any
+	for _, document := range documents {
+		for _, service := range document.Services {
+			fields, _ := service.Extends.(map[string]any)
+			named = append(named, fields["file"])
+		}
+	}
+	for _, file := range s.paths(named, dir, env) {
+		if seen[file] {
+			continue
+		}
+		seen[file] = true
+		bases, err := s.read(file)
+		if err != nil {
+			return err
+		}
+		if err := s.checkBases(bases, filepath.Dir(file), env, seen); err != nil {
+			return err
+		}
+	}
+	return s.err
 }
 
 func (s *survey) checkInclude(include any, dir string, env map[string]string) error {

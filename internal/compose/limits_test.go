@@ -22,6 +22,11 @@ func TestRefusalsNameTheLimit(t *testing.T) {
 		"more than 1000 files":                                {"compose.yaml": "include: [compose.yaml]"},
 		"save it as UTF-8":                                    {".env": "\xff\xfeA\x00=\x001\x00"},
 		"unterminated quoted value":                           {".env": `PASSWORD="hunter2`},
+		"base/b.yaml is larger than 4194304 bytes": {
+			"compose.yaml": "services: {app: {extends: {file: base/a.yaml, service: a}}}",
+			"base/a.yaml":  "services: {a: {extends: {file: a.yaml, service: b}}, b: {extends: {file: b.yaml, service: web}}}",
+			"base/b.yaml":  web + strings.Repeat("\n", maxFile),
+		},
 	} {
 		if files["compose.yaml"] == "" {
 			files["compose.yaml"] = web
