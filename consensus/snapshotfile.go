@@ -145,7 +145,7 @@ func (f *SnapshotFile) State() io.Reader {
 
 func (f *SnapshotFile) readHeader() error {
 	if f.Size > MaxSnapshotFile {
-		return fmt.Errorf("the file has %d bytes, more than a snapshot can have", f.Size)
+		return fmt.Errorf("the file has %d bytes, more than the limit of %d GiB", f.Size, MaxSnapshotFile>>30)
 	}
 	prefix := make([]byte, snapshotPrefix)
 	if _, err := f.from.ReadAt(prefix, 0); err != nil {

@@ -58,6 +58,7 @@ func TestSnapshotFile(t *testing.T) {
 	_, err = openBytes(append(bytes.Clone(file), 0))
 	require.ErrorIs(t, err, ErrNoSnapshot, "it goes on after its end")
 	_, err = OpenSnapshot(bytes.NewReader(file), MaxSnapshotFile+1, nil)
+	require.ErrorContains(t, err, "limit of 64 GiB")
 	require.ErrorIs(t, err, ErrNoSnapshot)
 
 	restored := Config{NodeID: "n0", Addr: "n0", Dir: filepath.Join(dir, "new")}

@@ -105,8 +105,8 @@ func (h *Handler) readRegistry(ctx context.Context, o api.ImageObject, c api.Con
 		return nil, err
 	}
 	defer resp.Body.Close()
-	if b, err = io.ReadAll(io.LimitReader(resp.Body, registry.MaxManifest+1)); err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "registry %s: %v", o.Registry, err)
+	if b, err = registry.ReadManifest(o, resp.Body); err != nil {
+		return nil, err
 	}
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != c.SHA256 {
 		return nil, api.Errorf(api.CodeUnavailable, "registry %s has sent a manifest that does not match %s", o.Registry, o.Reference)

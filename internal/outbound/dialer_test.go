@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -175,4 +176,14 @@ func TestSmallPacketsAfterAStall(t *testing.T) {
 	require.True(t, wayTo(addr).small())
 	require.Error(t, d.Secure(t.Context(), addr, wait))
 	require.True(t, wayTo(addr).small(), "several connections stall at the same time")
+}
+
+func TestLongAnswerOfAProxyNamesTheLimit(t *testing.T) {
+	conn, err := net.Dial("tcp", listen(t, func(c net.Conn) {
+		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nVia: "+strings.Repeat("x", maxHeader))
+		_, _ = io.Copy(io.Discard, c)
+	}))
+	require.NoError(t, err)
+	defer conn.Close()
+	require.ErrorContains(t, request(conn, nil, testport.Addr(t)), "longer than 65536 bytes")
 }

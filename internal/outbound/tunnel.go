@@ -73,12 +73,14 @@ func request(conn net.Conn, user *url.Userinfo, addr string) error {
 	if err := r.Write(conn); err != nil {
 		return err
 	}
-	answer := bufio.NewReader(io.LimitReader(conn, maxHeader))
+	header := &io.LimitedReader{R: conn, N: maxHeader}
+	answer := bufio.NewReader(header)
 	resp, err := http.ReadResponse(answer, r) //nolint:bodyclose // closing would read from the tunnel
-	if err != nil {
-		return fmt.Errorf("read its answer: %w", err)
-	}
 	switch {
+	case err != nil && header.N == 0:
+		return fmt.Errorf("its answer is longer than %d bytes", maxHeader)
+	case err != nil:
+		return fmt.Errorf("read its answer: %w", err)
 	case resp.StatusCode == http.StatusProxyAuthRequired && user != nil:
 		return errors.New("it refuses the user or the password: check https_proxy, and write %25 for a % in them")
 	case resp.StatusCode == http.StatusProxyAuthRequired:

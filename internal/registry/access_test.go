@@ -147,3 +147,10 @@ func FuzzManifest(f *testing.F) {
 		}
 	})
 }
+
+func TestHugeManifestNamesTheLimit(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}", strings.Repeat(" ", MaxManifest)) }))
+	defer srv.Close()
+	_, err := New(&http.Transport{}, nil).measure(t.Context(), tagAt(srv))
+	require.ErrorContains(t, err, fmt.Sprint("larger than ", MaxManifest))
+}

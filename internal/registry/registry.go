@@ -163,13 +163,25 @@ func (c *Client) measure(ctx context.Context, o api.ImageObject) (d api.ImageDes
 		}
 		return d, nil
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, MaxManifest+1))
-	if err != nil || len(b) > MaxManifest {
-		return d, api.Errorf(api.CodeUnavailable, "registry %s: manifest not read: %v", o.Registry, err)
+	b, err := ReadManifest(o, resp.Body)
+	if err != nil {
+		return d, err
 	}
 	h := sha256.Sum256(b)
 	d.SHA256, d.Size = hex.EncodeToString(h[:]), int64(len(b))
 	return d, nil
+}
+
+// ReadManifest reads the text of a manifest, and refuses one of more than MaxManifest bytes.
+func ReadManifest(o api.ImageObject, r io.Reader) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, MaxManifest+1))
+	if err != nil {
+		return nil, api.Errorf(api.CodeUnavailable, "registry %s: manifest not read: %v", o.Registry, err)
+	}
+	if len(b) > MaxManifest {
+		return nil, api.Errorf(api.CodeUnavailable, "registry %s: the manifest is larger than %d bytes", o.Registry, MaxManifest)
+	}
+	return b, nil
 }
 
 // Get requests an object from an offset on, which may be 0, up to and including the byte

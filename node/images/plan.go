@@ -1,7 +1,6 @@
 package images
 
 import (
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -130,7 +129,7 @@ func (p *planner) manifest(of registry.Part) (manifest, bool) {
 		return manifest{}, false
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, registry.MaxManifest))
+	text, err := registry.ReadManifest(of.Object, file)
 	if err != nil {
 		return manifest{}, false
 	}

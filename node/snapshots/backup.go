@@ -140,7 +140,7 @@ func (b *Backup) fetchSnapshot(ctx context.Context, client *api.Client, to strin
 	err := client.Download(ctx, pathOwnSnapshot, func(body io.Reader, size int64) error {
 		count := b.counter(ctx, "reading")
 		count.total = size
-		return extractFile(io.TeeReader(io.LimitReader(body, consensus.MaxSnapshotFile), count), to)
+		return extractFile(io.TeeReader(io.LimitReader(body, consensus.MaxSnapshotFile+1), count), to) // OpenSnapshot refuses a longer one
 	})
 	switch api.CodeOf(err) {
 	case "":

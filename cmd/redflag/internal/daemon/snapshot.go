@@ -80,13 +80,13 @@ func saveSnapshot(cmd *cobra.Command, path string) (err error) {
 	ctx := api.WithCorrelation(cmd.Context(), "")
 	err = client.Download(ctx, "/v1/snapshot", func(body io.Reader, size int64) error {
 		if size > consensus.MaxSnapshotFile {
-			return api.Errorf(api.CodeTooLarge, "the snapshot is too large: %d bytes", size)
+			return api.Errorf(api.CodeTooLarge, "the snapshot has %d bytes, more than the limit of %s", size, api.Bytes(consensus.MaxSnapshotFile))
 		}
 		if err := tmp.Truncate(0); err != nil { // the client retries with another node
 			return err
 		}
 		_, err := io.Copy(&counting{to: io.NewOffsetWriter(tmp, 0), report: func(done int64) { bar.Update("saving", done, size) }},
-			io.LimitReader(body, consensus.MaxSnapshotFile))
+			io.LimitReader(body, consensus.MaxSnapshotFile+1)) // OpenSnapshot refuses a longer one
 		return err
 	})
 	if err == nil {
