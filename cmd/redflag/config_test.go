@@ -34,6 +34,7 @@ func TestConfigFilesMeanWhatTheySay(t *testing.T) {
 		{command: "token create", text: "seats: 2\n---\nseats: 3", refusal: "already set in line 1"},
 		{command: "token create", text: "seats: 2\n---\nttl: soon", refusal: "file:3: ttl"},
 		{command: "publish", text: "param: {base: 'ou=a,dc=b'}", want: `["base=ou=a,dc=b"]`},
+		{command: "publish", text: `param: {motd: 'say "hi"'}`, want: `["motd=say ""hi"""]`},
 		{command: "agent", text: "id: " + strings.Repeat("x", 70_000), refusal: "larger than 65536 bytes"},
 		{command: "agent", text: strings.Repeat("#\n", 1<<20), refusal: "larger than 1048576 bytes"},
 		{command: "agent", text: "id: 007", want: "7"},

@@ -99,8 +99,10 @@ func setFromFile(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
 	}
 	for key, value := range pairs {
 		pair := key + "=" + value
-		if f.Value.Type() == "stringToString" && strings.Contains(value, "=") { // pflag reads such a pair as a row of CSV
+		if f.Value.Type() == "stringToString" && strings.ContainsAny(value, `="`) {
+			// pflag reads a text with several = as a row of CSV, and strips the quotes from the ends of any other.
 			pair = `"` + strings.ReplaceAll(pair, `"`, `""`) + `"`
+			pair += "," + pair
 		}
 		list = append(list, pair)
 	}
