@@ -64,6 +64,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	token, agent := p.startMembers()
 	command := p.failHealthChecks()
 	p.useAddresses()
+	p.usePassphrases()
 	p.collect(command, agent)
 
 	for _, password := range []string{"hunter2check", "hunter2alerts", "hunter2#/%proxy"} {
@@ -113,6 +114,7 @@ func (p *planted) useAddresses() {
 	for _, addr := range []string{p.open, p.closed} {
 		p.try("notify", "--test", "--state-dir", p.Path("notify"), "--alertmanager", secretURL("alerts", addr))
 	}
+	p.try("mirror", "fetch", secretURL(strings.Repeat("long", 150), p.open)) // the audit log cuts it within the password
 	p.try("mirror", "fetch", secretURL("fetch", p.open))
 	p.try("notify", "--test", "--state-dir", p.Path("notify"), "--exec", "echo '"+secretURL("exec", p.closed)+"'; false")
 	p.try("settings", "set", "otlp.endpoint="+secretURL("setting", p.closed))
@@ -120,6 +122,19 @@ func (p *planted) useAddresses() {
 	p.try("nodes", "--server", "x"+secretURL("server", p.closed))
 	p.try("mirror", "fetch", "last"+controls)
 	p.Eventually("the audit log is complete", func() bool { return strings.Contains(p.try("audit"), p.open+"/fetch") })
+}
+
+// usePassphrases plants passphrases in files and in the environment, for a backup and for a signing key.
+func (p *planted) usePassphrases() {
+	backup, env := p.Path("backup"), p.Env
+	defer func() { p.Env = env }()
+	p.try("backup", backup, "--data-dir", p.Path("n1"), "--passphrase-file", p.write("saved", "\ufeffhunter2backup\r\n"))
+	require.Contains(p.T, p.try("backup", "verify", backup, "--passphrase-file", p.write("wrong", "hunter2wrong")), "passphrase does not open")
+	require.Contains(p.T, p.try("keys", "new", "second", "--plain-keys=false", "--passphrase-file", p.write("spaced", "hunter2key ")), "part of the passphrase")
+	p.Env = append([]string{"REDFLAG_PASSPHRASE=hunter2backup"}, env...)
+	stdout, stderr, err := p.Try("backup", "verify", backup)
+	require.NoError(p.T, err, "the passphrase as typed: %s", stderr)
+	p.seen["backup verify"] = stdout + stderr
 }
 
 // collect records listings, reports, logs and command lines.

@@ -85,12 +85,13 @@ func requestDetail(r *http.Request) string {
 	if r.ContentLength < 0 && api.IsStream(r) {
 		return "a stream"
 	}
-	if r.ContentLength > 8*maxAuditDetail || api.IsStream(r) {
+	const longest = 8 * maxAuditDetail // more than is kept: a URL that is cut before its @ would show the password
+	if r.ContentLength > longest || api.IsStream(r) {
 		return fmt.Sprintf("%d bytes", r.ContentLength)
 	}
 	// This includes bodies of unknown length, which could otherwise avoid the log.
-	ahead := bufio.NewReaderSize(r.Body, maxAuditDetail+1)
-	b, _ := ahead.Peek(maxAuditDetail + 1) // the handler gets the same error when it reads
+	ahead := bufio.NewReaderSize(r.Body, longest)
+	b, _ := ahead.Peek(longest) // the handler gets the same error when it reads
 	detail := cut(secreturl.Redact(string(b)), maxAuditDetail)
 	r.Body = struct {
 		io.Reader
