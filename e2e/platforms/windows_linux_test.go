@@ -100,13 +100,13 @@ func TestPlatformWindows(t *testing.T) {
 	w.endsAs(api.StateSucceeded, w.shipToAgent(w.binary("1.1.0"), "redflag", "1.1.0", "--type", "self"))
 	w.AwaitAgent("1.1.0-platforms")
 
-	w.upgradesItsMSI()
+	installed := w.upgradesItsMSI()
 	w.endsAs(api.StateSucceeded, w.shipToAgent(w.Path("app.bin"), "proxied", "1", "--check-within", "10s", "--check", "command:if defined https_proxy (exit 0) else (exit 1)"))
 	t.Log("MSI upgraded, identity and proxy kept")
 
 	notices := w.file(driveC + "Program Files/RedFlag/THIRD_PARTY_NOTICES.txt")
 	require.FileExists(t, notices)
-	w.wine("msiexec", "/x", "2.0.1.msi", "/qn")
+	w.wine("msiexec", "/x", installed, "/qn")
 	require.NoFileExists(t, notices)
 	w.Eventually("service and agent are gone", func() bool {
 		_, err := w.attempt("wine64", "sc", "query", "redflag-agent")
@@ -117,15 +117,18 @@ func TestPlatformWindows(t *testing.T) {
 }
 
 // upgradesItsMSI installs newer packages while the service runs. Wine never waits for a service that an
-// MSI stops, and keeps redflag.exe if that still runs.
-func (w *windowsPC) upgradesItsMSI() {
+// MSI stops, and keeps redflag.exe if that still runs. It returns the package that is installed at the end.
+// Each run of an MSI takes half a minute, so only the long form has more than one.
+func (w *windowsPC) upgradesItsMSI() string {
 	const service = `HKLM\System\CurrentControlSet\Services\redflag-agent`
 	const upgradeCode = `HKLM\Software\Microsoft\Windows\CurrentVersion\Installer\UpgradeCodes\25A2C3F6E0D8E5A4A935F1D0A4B3C711`
 	candidate, before := w.msi("2.0.0", "2.0.0"), w.products()
 	require.Len(w.T, before, 1)
-	_, err := w.attempt("sh", "-c", `cd "$0" && wine64 msiexec /i "$1" /qn NODE="$2" TOKEN=mistyped`, w.Dir, candidate, w.First.Runtime.Mesh)
-	require.Error(w.T, err)
-	require.Equal(w.T, before, w.products(), "a failed upgrade leaves the old product")
+	if tier.Long() {
+		_, err := w.attempt("sh", "-c", `cd "$0" && wine64 msiexec /i "$1" /qn NODE="$2" TOKEN=mistyped`, w.Dir, candidate, w.First.Runtime.Mesh)
+		require.Error(w.T, err)
+		require.Equal(w.T, before, w.products(), "a failed upgrade leaves the old product")
+	}
 
 	upgrade := func(version string) {
 		// When Wine removes a product, it forgets the upgrade code of the others too.
@@ -136,10 +139,14 @@ func (w *windowsPC) upgradesItsMSI() {
 		require.Contains(w.T, w.wine("sc", "query", "redflag-agent"), "RUNNING")
 	}
 	upgrade("2.0.0")
+	if !tier.Long() {
+		return candidate
+	}
 	w.wine("reg", "add", service, "/v", "Environment", "/t", "REG_MULTI_SZ", "/d", "SITE=berlin")
 	w.msi("2.0.0", "2.0.1") // as a release after its candidate
 	upgrade("2.0.1")
 	require.Contains(w.T, w.wine("reg", "query", service), "SITE=berlin")
+	return "2.0.1.msi"
 }
 
 // products returns the packed codes of the products that Windows Installer knows.
