@@ -398,7 +398,8 @@ func podmanUnits(t *testing.T) string {
 	root := write(t, map[string]string{
 		"etc/systemd/system/podman-restart.service": "[Service]\nExecStart=podman start --all --filter restart-policy=always\n[Install]\nWantedBy=default.target\n",
 	})
-	require.NoError(t, os.WriteFile(filepath.Join(root, "systemctl"), []byte("#!/bin/sh\nexec "+systemctl+" --root "+root+` "$@"`), 0o700))
+	const cat = "test $1 != cat || exec cat ${0%/*}/etc/systemd/system/$2\n" // systemctl refuses cat with --root
+	require.NoError(t, os.WriteFile(filepath.Join(root, "systemctl"), []byte("#!/bin/sh\n"+cat+"exec "+systemctl+" --root "+root+` "$@"`), 0o700))
 	t.Setenv("PATH", root+":"+os.Getenv("PATH"))
 	return filepath.Join(root, "etc/systemd/system")
 }
