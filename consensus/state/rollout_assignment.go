@@ -180,6 +180,9 @@ func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
 	if a == nil {
 		a = newAssignment(&r.row)
 		a.row.Since = t.now
+		if t.uses(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // a follow-up may wait for an allowance too
+			a.row.Plan.Expiry = r.row.Plan.Expiry
+		}
 		x.assignments = append(x.assignments, a)
 		slices.SortFunc(x.assignments, compareAssignments)
 	}
