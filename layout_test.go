@@ -72,7 +72,7 @@ var rooms = map[string][][]string{
 		{"events", "mirror", "sites"},
 		{"deltas", "images", "patching/advisories"},
 		{"patching/compliance", "patching/patches", "patching/patchsets"},
-		{"agents", "health", "members", "snapshots", "swarms"},
+		{"agents", "health", "members", "prices", "snapshots", "swarms"},
 		{"metrics", "polls", "rollouts"},
 		{"leader"},
 	},

@@ -14,6 +14,7 @@ import (
 	"redflag/node/patching/inventory"
 	"redflag/node/patching/patches"
 	"redflag/node/patching/patchsets"
+	"redflag/node/prices"
 )
 
 // observations are the parts of a node whose data is outside the replicated log.
@@ -22,6 +23,7 @@ type observations struct {
 	inventory  *inventory.Inventory
 	changelogs *advisories.Reader
 	compliance *compliance.Compliance
+	prices     *prices.Prices
 }
 
 // openObservations creates the observations and their readers. Call it after compose. The caller closes the store.
@@ -50,6 +52,11 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
+	n.prices = &prices.Prices{
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
+		Sites: n.sites.All,
+	}
+	n.rollouts.Allowances = n.prices.Allowances
 	if err := errors.Join(n.inventory.Load(ctx), n.sites.Open(ctx, store)); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
-	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -44,7 +42,7 @@ func (e *Executor) findDelta(ctx context.Context, log hclog.Logger, target trust
 // error the whole payload can still be downloaded.
 func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, cur *versions.Record) error {
 	how := d.Custom.Coding
-	if needsProgram(d.Custom.FileName) {
+	if rebuild.NeedsProgram(d.Custom.FileName) {
 		if err := e.mirror.Pays(how.Length, how.Length-d.Length, true); err != nil {
 			return err
 		}
@@ -84,11 +82,6 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 	}
 	t.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)
 	return nil
-}
-
-// needsProgram reports whether the delta of a payload with this file name is probably compressed again by xz or zstd.
-func needsProgram(file string) bool {
-	return slices.Contains([]string{".deb", ".rpm", ".xz", ".txz", ".zst", ".tzst"}, path.Ext(file))
 }
 
 // makeScratchRoom makes room for what a delta needs while it is applied.

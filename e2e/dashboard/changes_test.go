@@ -132,6 +132,7 @@ func (b *browser) soaks(m *harness.Mesh) {
 	b.fill("Waves", "1")
 	b.fill("Soak", "2h")
 	b.see("--soak 2h")
+	b.see("1 machine in 1 site: about")
 	b.shoot("new-rollout-soak")
 	b.click("Create…")
 	b.confirm("Start on 1 agent")

@@ -57,6 +57,7 @@ func TestPodmanPullsARebuiltLayer(t *testing.T) {
 	m.Run("rollout", "create", "shop", "--version", "2.0", "--to", "agent:away")
 	publish("3")
 	m.Eventually("the delta is made ahead", func() bool { return strings.Count(m.Log("n1"), `"delta made"`) == 2 })
+	require.Regexp(t, `1 site: about 1\.\d+ MB`, m.Run("rollout", "create", "shop@3", "--to", "agent:away", "--dry-run"), "it has no layer")
 	done := m.Finish("images", "prefetch", r.Host+"/app@"+digest, "--to", "agent:a1")
 	require.Contains(t, m.Run("rollout", "show", done.ID), "deltas and compression saved 1.")
 }

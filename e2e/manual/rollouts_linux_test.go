@@ -52,6 +52,7 @@ redflag artifacts show app 1.4.0`)
 	p := you.open("rollouts.md")
 	p.with("sat,sun", "sun-sat") // later pages give the kiosk the label of the tills, on any day of the week
 	tonight := rolloutIn(p.with("mon-fri", closedDay()).through("--window", you))
+	require.Contains(you.t, p.through("--dry-run", you), "nothing was created")
 	p.with("2026-12-15..2027-01-06", "2020-12-15..2021-01-06").through("maintenance.freeze", you)
 	you.run("redflag publish app.bin --name charts --version 7")
 	charts := rolloutIn(p.with("role=ship", "role=kiosk").with("sun 02", closedDay()+" 02").through("--fetch-ahead", you))

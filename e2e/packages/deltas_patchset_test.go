@@ -43,7 +43,11 @@ func outdatedMachine(t *testing.T) (*harness.Mesh, *harness.PrivateRoot, string)
 func TestPatchSetAsDeltas(t *testing.T) {
 	t.Parallel()
 	m, r, _ := outdatedMachine(t)
-	require.Regexp(t, `a site in region eu fetches about [0-9.]+ ?KiB of 2[0-9.]+ ?KiB with deltas, for 2 of 3 packages`, r.Approve("2026-12"))
+	preview := r.Approve("2026-12")
+	require.Regexp(t, `a site in region eu fetches about [0-9.]+ ?KiB of 2[0-9.]+ ?KiB with deltas, for 2 of 3 packages`, preview)
+	const price = `1 machine in 1 site: about \d\d?(\.\d+)? kB` // the whole packages have over 200 kB
+	require.Regexp(t, price, preview)
+	require.Regexp(t, price, m.Run("rollout", "create", "2026-12", "--to", "all", "--dry-run"))
 	require.Equal(t, 2, strings.Count(m.Log("n1"), `"delta made"`))
 	done := m.Finish("rollout", "create", "2026-12", "--to", "all")
 	require.Equal(t, "2.0 install ok installed", r.Dpkg("shop"))

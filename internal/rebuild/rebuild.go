@@ -29,6 +29,8 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path"
+	"slices"
 	"time"
 )
 
@@ -104,4 +106,9 @@ func (b *bounded) Write(p []byte) (n int, err error) {
 		b.left -= int64(n)
 	}
 	return n, b.err
+}
+
+// NeedsProgram reports whether the delta of a payload with this file name is probably compressed again by xz or zstd.
+func NeedsProgram(file string) bool {
+	return slices.Contains([]string{".deb", ".rpm", ".xz", ".txz", ".zst", ".tzst"}, path.Ext(file))
 }

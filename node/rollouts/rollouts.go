@@ -25,6 +25,10 @@ import (
 
 // Rollouts has the handlers for rollouts, commands and pool tasks. It is safe for concurrent use.
 type Rollouts struct {
+	// Allowances reports whether a new rollout downloads to a site with an allowance, and warns about the sites that
+	// cannot afford it. Set it before the first request.
+	Allowances func(context.Context, api.CreateRolloutRequest) (limited bool, warnings []string)
+
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
 	gate     *access.Gate
@@ -45,7 +49,10 @@ type Config struct {
 
 // New returns Rollouts.
 func New(cfg Config) *Rollouts {
-	return &Rollouts{replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger}
+	return &Rollouts{
+		replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger,
+		Allowances: func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
+	}
 }
 
 // List returns a page of rollouts, the newest first. A cursor is the log index at which a rollout
@@ -88,9 +95,10 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err != nil {
 		return nil, err
 	}
+	warnings := ro.planForAllowances(r.Context(), entry)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
-		web.Warn(r.Context(), ro.replica.Unknown(entry.Selector)...)
+		web.Warn(r.Context(), append(ro.replica.Unknown(entry.Selector), warnings...)...)
 	}
 	return created, err
 }

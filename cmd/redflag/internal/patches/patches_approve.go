@@ -1,9 +1,12 @@
 package patches
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,6 +19,7 @@ import (
 	"redflag/cmd/redflag/internal/artifacts"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
+	"redflag/cmd/redflag/internal/rollouts"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources/repomd"
 	"redflag/internal/textfile"
@@ -85,7 +89,7 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringVar(&a.sourceURLs, "source-urls", "", "file with the URLs of RPM repositories that have a token or a password; this computer fetches their lists for the nodes")
 	f.BoolVar(&a.confirmedOnly, "confirmed-only", false, "leave out package sources that this computer can neither verify by a key nor reach")
 	f.DurationVar(&a.within, "rehearse-within", 3*time.Minute, "how long to wait for the answers of machines; 0 to sign without a rehearsal")
-	f.BoolVar(&a.dryRun, "dry-run", false, "show what would be approved, and sign nothing")
+	f.BoolVar(&a.dryRun, "dry-run", false, "show what would be approved and what it would cost each site, and sign nothing")
 	f.BoolVar(&a.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&a.noWait, "no-wait", false, "do not wait until every region has the files")
 	f.StringVar(&a.keys, "keys", keys.DefaultDir(), "directory of the signing keys")
@@ -236,7 +240,21 @@ func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview
 		}
 		p.Deltas, p.noForecast = of.Forecast(ctx, draft, min(a.within, forecastTime))
 	}
+	p.Price, p.noPrice = a.price(ctx, of.Client, &draft.Set)
 	return p, nil
+}
+
+// price returns what a rollout of the set would cost the sites, or nil if the node is too old to know.
+func (a *approval) price(ctx context.Context, client *api.Client, set *api.PatchSet) (*api.Price, error) {
+	text, err := json.Marshal(set)
+	if err != nil {
+		return nil, err
+	}
+	var proposal api.Content
+	if err := client.Upload(ctx, "/v1/patchsets/proposal", bytes.NewReader(text), int64(len(text)), &proposal); err != nil {
+		return nil, err
+	}
+	return rollouts.GetPrice(ctx, client, url.Values{"select": a.to, "proposal": {api.ProposalVersion(proposal)}})
 }
 
 // forecastTime is how long a preview waits for deltas after the rehearsal.

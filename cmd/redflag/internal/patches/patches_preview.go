@@ -22,8 +22,10 @@ type preview struct {
 
 	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
 	Deltas    []api.DeltaForecast `json:"deltas,omitempty"`
+	Price     *api.Price          `json:"price,omitempty"`
 
 	noForecast error // why Deltas is empty
+	noPrice    error // why Price is nil
 }
 
 func (p *preview) print(cmd *cobra.Command) error {
@@ -31,10 +33,13 @@ func (p *preview) print(cmd *cobra.Command) error {
 		return err
 	}
 	p.printNotes(cmd)
-	return nil
+	if p.Price == nil {
+		return nil
+	}
+	return rollouts.PrintPrice(cmd, cmd.ErrOrStderr(), p.Price)
 }
 
-// printNotes shows everything that an operator must know besides the packages. The dashboard shows it too.
+// printNotes shows everything that an operator must know besides the packages and the price. The dashboard shows it too.
 func (p *preview) printNotes(cmd *cobra.Command) {
 	p.printSources(cmd)
 	if len(p.ByChangelog) > 0 {
@@ -46,6 +51,9 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	}
 	if p.noForecast != nil {
 		cli.Warn(cmd, "what deltas save is not known: "+p.noForecast.Error(), "you can approve without it; redflag rollout show says what they have saved")
+	}
+	if p.noPrice != nil {
+		cli.Warn(cmd, "what it costs the sites is not known: "+p.noPrice.Error(), "you can approve without it, and then use redflag rollout create --dry-run")
 	}
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)

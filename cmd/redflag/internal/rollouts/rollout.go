@@ -43,13 +43,14 @@ func newRolloutCommand() *cobra.Command {
 func newRolloutCreate() *cobra.Command {
 	req := api.CreateRolloutRequest{}
 	var to []string
-	var rollback, watch, yes bool
+	var rollback, watch, yes, dry bool
 	var plan planFlags
 	kind := string(api.KindInstall)
 	cmd := &cobra.Command{
 		Use:   "create [ARTIFACT]",
 		Short: "Create a rollout: install a version, roll back, scan or run another kind of command",
 		Example: `  redflag rollout create app --version 1.4.0 --to all --watch
+  redflag rollout create app@1.4.0 --to all --dry-run
   redflag rollout create app@1.4.0 --to region:eu-west --to label:role=kiosk
   redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 --max-failure-ratio 5 \
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
@@ -84,6 +85,9 @@ func newRolloutCreate() *cobra.Command {
 			if err := completeVersion(cmd, &req); err != nil {
 				return err
 			}
+			if dry {
+				return dryRun(cmd, req, to)
+			}
 			if err := confirmReboot(cmd, req, to, yes); err != nil {
 				return err
 			}
@@ -97,6 +101,7 @@ func newRolloutCreate() *cobra.Command {
 	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
 	f.BoolVar(&rollback, "rollback", false, "return to the previously installed version")
 	f.BoolVar(&watch, "watch", false, watchHelp)
+	f.BoolVar(&dry, "dry-run", false, "show what it would cost each site, how long it would take and which sites cannot afford it, and create nothing")
 	f.BoolVar(&yes, "yes", false, yesRebootHelp)
 	plan.add(cmd)
 	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)

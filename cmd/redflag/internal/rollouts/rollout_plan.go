@@ -50,7 +50,7 @@ func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f.BoolVar(&p.noRetry, "no-retry", false, "disable automatic retries")
 	f.DurationVar(&p.timeout, "timeout", time.Duration(api.DefaultTimeout), "time that an agent has from receiving the command to finishing it, without the time that the command waits")
 	p.addOld(f)
-	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "time after which commands that no agent has received time out")
+	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "time after which commands that no agent has received time out; the default is 31 days longer for downloads to sites with an allowance")
 }
 
 func (p *planFlags) plan() (api.Plan, error) {
@@ -60,6 +60,9 @@ func (p *planFlags) plan() (api.Plan, error) {
 	}
 	if len(p.waves)+len(p.regions) > 0 && !p.cmd.Flags().Changed("max-failure-ratio") {
 		plan.MaxFailurePercent = max(stagedFailures, 100-p.success)
+	}
+	if !p.cmd.Flags().Changed("expires") {
+		plan.Expiry = 0 // the node knows whether sites have allowances
 	}
 	if p.success < 1 {
 		return plan, api.Errorf(api.CodeInvalid, "--success-threshold %d is out of range", p.success).WithHint("use 1 to 100")

@@ -1,6 +1,6 @@
 import { queryOptions } from '@tanstack/react-query';
 import { call, get } from './client';
-import type { PatchPackage, PatchPending } from './types';
+import type { PatchPackage, PatchPending, Price } from './types';
 
 // The routes of "redflag dashboard", which has the signing keys. Nodes do not have them.
 
@@ -8,7 +8,7 @@ const path = '/local/approvals';
 
 /** ApprovalRequest has the argument and the flags of "redflag patches approve". */
 export interface ApprovalRequest { version: string; flags: Record<string, string[]> }
-export interface Proposal { packages: PatchPackage[]; pending: PatchPending[]; notes: string }
+export interface Proposal { packages: PatchPackage[]; pending: PatchPending[]; price?: Price; notes: string }
 export interface Approval {
   id: string; request: ApprovalRequest; step: string; done: number; total: number;
   proposal?: Proposal; error?: { code: string; message: string; hint?: string };

@@ -118,6 +118,14 @@ export interface Assignment {
 export interface Desired extends Assignment {
   installed?: string; damaged?: boolean; differs_since?: string; due?: boolean; command?: string; reason?: string;
 }
+export interface Price {
+  machines: number; bytes: number; sites: SitePrice[]; summary: string; warnings?: string[]; notes?: string[];
+}
+
+export interface SitePrice {
+  site: string; bytes: number; incomplete?: boolean; seconds?: number; measured?: boolean; allowance?: string; until?: string; left?: number;
+}
+
 export interface CreateRollout { id: string; kind: string; artifact?: string; version?: string; selector: Selector; plan?: Plan }
 
 export interface Failure { class: string; message: string }

@@ -1,4 +1,4 @@
-import { Button, Group, SimpleGrid, Stack, Text } from '@mantine/core';
+import { Button, Group, SimpleGrid, Stack, Text, Title } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useQuery } from '@tanstack/react-query';
 import { useNavigate } from '@tanstack/react-router';
@@ -15,6 +15,7 @@ import { plural, sentence } from '../ui/format';
 import { newRolloutID } from '../ui/ids';
 import { Page } from '../ui/Page';
 import { termTexts, thresholds, waveRows } from '../ui/Plan';
+import { PriceSummary, SitePrices } from '../ui/Price';
 import { parseTerms, terms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { windowText } from '../ui/window';
@@ -44,6 +45,8 @@ export function NewRollout() {
 
   const artifact = artifacts.data?.find((a) => a.name === req.artifact && a.version === req.version);
   const ready = isComplete(draft) && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
+  const priced = ready && artifact !== undefined;
+  const price = useQuery(queries.price(parseTerms(chosen), req, priced));
   const cli = commandOf(req);
   const question = [kinds.find((k) => k.value === req.kind)?.label, req.artifact ?? plural(settledHit?.agents ?? 0, 'machine'), req.version].filter(Boolean).join(' ');
 
@@ -71,6 +74,8 @@ export function NewRollout() {
             </Settled>
           )}
           <Stack gap="sm" mt="md">
+            {priced && <Title order={3} size="sm">Cost for the sites</Title>}
+            {priced && <Settled query={price} what="the cost">{(p) => <SitePrices price={p} />}</Settled>}
             <Command>{cli}</Command>
             <Group justify="flex-end">
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>
@@ -78,12 +83,15 @@ export function NewRollout() {
                 bounded variant="filled" disabled={!ready} danger={draft.kind === 'reboot'} title={`${question}?`}
                 action={`Start on ${plural(settledHit?.agents ?? 0, 'agent')}`} onConfirm={create} cli={cli}
                 body={(
-                  <Text size="sm">
-                    This affects <b>{plural(settledHit?.agents ?? 0, 'agent')}</b> in <b>{plural(settledHit?.regions.length ?? 0, 'region')}</b>
-                    {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
-                    {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
-                    {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}
-                  </Text>
+                  <Stack gap="sm">
+                    <Text size="sm">
+                      This affects <b>{plural(settledHit?.agents ?? 0, 'agent')}</b> in <b>{plural(settledHit?.regions.length ?? 0, 'region')}</b>
+                      {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
+                      {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
+                      {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}
+                    </Text>
+                    {priced && price.data && <PriceSummary price={price.data} />}
+                  </Stack>
                 )}
               >
                 Create…

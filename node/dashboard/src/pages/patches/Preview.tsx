@@ -9,6 +9,7 @@ import { Card, Facts } from '../../ui/Card';
 import { Command } from '../../ui/Cli';
 import { Empty } from '../../ui/Empty';
 import { bytes, count, plural, shellQuote } from '../../ui/format';
+import { SitePrices } from '../../ui/Price';
 import { flags } from '../../ui/Selectors';
 import { ProblemNote, Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
@@ -48,6 +49,7 @@ function Outcome({ approval: a }: { approval: Approval }) {
   return (
     <>
       <Packages proposal={a.proposal} />
+      {a.proposal.price && <Card title="Cost for the sites"><SitePrices price={a.proposal.price} /></Card>}
       {a.proposal.notes !== '' && <Card title="Sources, rehearsal and warnings"><pre className="rf-code">{a.proposal.notes}</pre></Card>}
       {a.proposal.packages.length > 0 && <Sign approval={a} packages={a.proposal.packages.length} />}
     </>

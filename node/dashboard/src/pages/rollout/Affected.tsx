@@ -13,7 +13,7 @@ import { opens, windowText } from '../../ui/window';
 
 export const inRegion = (hit: AgentSummary | undefined) => (region: string) => hit?.regions.find((r) => r.region === region)?.agents ?? 0;
 
-/** Affected shows the agents that a selection affects, when, and how much data they will download. */
+/** Affected shows the agents that a selection affects, when, and how much data their regions will fetch. */
 export function Affected({ hit, artifact, plan }: { hit: AgentSummary; artifact: Artifact | undefined; plan: Plan }) {
   const health = useQuery(queries.health());
   if (hit.agents === 0) {
@@ -52,7 +52,6 @@ export function Affected({ hit, artifact, plan }: { hit: AgentSummary; artifact:
         ['When', <When key="w" plan={plan} />],
         ...(artifact ? [
           ['Over the WAN', fetching.length === 0 ? 'nothing: every region has the payload' : `about ${bytes(artifact.length * fetching.length)}: one copy for each of ${plural(fetching.length, 'region')}`] as [string, string],
-          ['To machines', `about ${bytes(artifact.length * hit.agents)} inside the regions, mostly between peers${(artifact.deltas ?? []).length > 0 ? ', less if a delta fits' : ''}`] as [string, string],
         ] : []),
       ]}
       />

@@ -1,0 +1,111 @@
+package rollouts
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/meter"
+)
+
+// maxPriced is the number of sites in the table of a price.
+const maxPriced = 20
+
+// dryRun prints the price of a rollout, and creates nothing.
+func dryRun(cmd *cobra.Command, req api.CreateRolloutRequest, to []string) error {
+	if err := req.Validate(); err != nil {
+		return err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	price, err := GetPrice(cmd.Context(), client, url.Values{
+		"select": to, "kind": {string(req.Kind)}, "artifact": {req.Artifact}, "version": {req.Version}, "urgent": {strconv.FormatBool(req.Plan.Urgent)},
+	})
+	switch {
+	case err != nil:
+		return explainUnpublished(cmd, req, err)
+	case price == nil:
+		return api.Errorf(api.CodeNotFound, "the node runs an earlier version, which knows no prices; nothing was created").
+			WithHint("upgrade the nodes, or leave out --dry-run to create the rollout")
+	case cli.WantsJSON(cmd):
+		return cli.PrintJSON(cmd.OutOrStdout(), price)
+	}
+	if err := PrintPrice(cmd, cmd.OutOrStdout(), price); err != nil {
+		return err
+	}
+	return cli.Printf(cmd, "nothing was created\n")
+}
+
+// GetPrice returns the answer of GET /v1/price, or nil if the node is too old to have that route.
+func GetPrice(ctx context.Context, client *api.Client, query url.Values) (price *api.Price, err error) {
+	const path = "/v1/price"
+	err = client.Do(ctx, http.MethodGet, path+"?"+query.Encode(), nil, &price)
+	if api.CodeOf(err) == api.CodeNotFound && strings.Contains(err.Error(), "there is no GET "+path) {
+		err = nil
+	}
+	return price, err
+}
+
+// PrintPrice prints the first sites of a price and its summary to out, and then its warnings.
+func PrintPrice(cmd *cobra.Command, out io.Writer, price *api.Price) error {
+	var rows [][]string
+	for _, s := range price.Sites[:min(len(price.Sites), maxPriced)] {
+		cost := meter.Format(s.Bytes)
+		if s.Incomplete {
+			cost = "over " + cost
+		}
+		rows = append(rows, []string{s.Site, strconv.Itoa(s.Machines), cost, timeText(s), allowanceText(s)})
+	}
+	if err := cli.PrintTable(out, "No sites.", []string{"SITE", "MACHINES", "COST", "TIME", "ALLOWANCE"}, rows); err != nil {
+		return err
+	}
+	if more := len(price.Sites) - len(rows); more > 0 {
+		fmt.Fprintf(out, "and %s; --dry-run --json lists all\n", cli.Counted(more, "more site"))
+	}
+	for _, line := range append([]string{price.Summary}, price.Notes...) {
+		fmt.Fprintln(out, cli.Plain(line))
+	}
+	for _, warning := range price.Warnings {
+		cli.PrintWarning(cmd, cli.Plain(warning))
+	}
+	return nil
+}
+
+func timeText(s api.SitePrice) string {
+	text := cli.Span(time.Duration(s.Seconds)*time.Second) + " at " + cli.RateOf(s.Rate)
+	switch {
+	case s.Bytes == 0 && !s.Incomplete:
+		return "-"
+	case s.Seconds == 0:
+		return "unknown"
+	case !s.Measured || s.Incomplete:
+		return "at least " + text
+	}
+	return text
+}
+
+func allowanceText(s api.SitePrice) string {
+	verdict := s.Allowance
+	switch verdict {
+	case "":
+		return "-"
+	case "waits":
+		verdict = "waits until " + s.Until.Format(time.DateOnly)
+	case "never":
+		verdict = "never fits"
+	case "passes":
+		verdict = "exceeded (urgent)"
+	}
+	return verdict + ", " + meter.Format(s.Left) + " left"
+}

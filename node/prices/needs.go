@@ -1,0 +1,173 @@
+package prices
+
+import (
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/rebuild"
+	"redflag/internal/registry"
+	"redflag/internal/sources"
+	"redflag/node/deltas"
+)
+
+// fleet has the machines by the IDs of their agents.
+type fleet map[string]*machine
+
+type machine struct {
+	selected, online bool
+	arch             string
+	version          string   // of the order's artifact; "" for none
+	deltas           string   // api.SettingAgentDeltas
+	limit            api.Rate // api.SettingAgentDownload
+
+	needs      []*file
+	has        []string // files that it can give to neighbours, by SHA-256
+	unknown    bool     // it has not reported what it has, and so needs everything
+	incomplete bool     // it needs an image of unknown size
+}
+
+// file is a payload, a package or a layer, for the machines that have the same earlier version.
+type file struct {
+	deltas.Step
+	size, delta int64 // bytes; delta is 0 if none is known
+	payload     bool
+	// rebuild is the time for each MB that a machine weighs against its link; 0 if it always takes the delta.
+	rebuild time.Duration
+}
+
+// needPayload adds a payload to the machines that lack it.
+func (all fleet) needPayload(a *api.Artifact, fileName string) {
+	for _, m := range all {
+		if m.version == a.Version {
+			m.has = append(m.has, a.SHA256)
+			continue
+		}
+		f := &file{Step: deltas.Step{Result: a.SHA256, Version: m.version}, size: a.Length, payload: true}
+		if i := slices.IndexFunc(a.Deltas, func(d api.Delta) bool { return d.FromVersion == m.version }); i >= 0 {
+			f.delta = a.Deltas[i].Length
+		}
+		if rebuild.NeedsProgram(fileName) {
+			f.rebuild = rebuild.TimeWithProgram
+		}
+		m.need(f)
+	}
+}
+
+func (m *machine) need(files ...*file) {
+	if m.selected {
+		m.needs = append(m.needs, files...)
+	}
+}
+
+// needPackages adds the packages of a set that machines lack by their last scans.
+func (all fleet) needPackages(set *api.PatchSet, eachScan func(func(string, *api.Inventory, []*state.Patch))) {
+	byName, everything := map[string][]api.PatchPackage{}, []*file{}
+	for _, p := range set.Packages {
+		byName[p.Name] = append(byName[p.Name], p)
+		everything = append(everything, packageFile(&p, "unknown"))
+	}
+	known, files := map[string]bool{}, map[*state.Patch]*file{}
+	eachScan(func(id string, scan *api.Inventory, lacks []*state.Patch) {
+		m := all[id]
+		if m == nil || !m.selected || scan.Unknown() || scan.Pending > len(lacks) {
+			return
+		}
+		known[id] = true
+		for _, u := range lacks {
+			f, ok := files[u]
+			if !ok {
+				f = approvedFile(u, byName[u.Name], sources.OfManager(scan.Manager))
+				files[u] = f
+			}
+			if f != nil {
+				m.need(f)
+			}
+		}
+	})
+	for id, m := range all {
+		if m.selected && !known[id] {
+			m.unknown = true
+			m.need(everything...)
+		}
+	}
+}
+
+// approvedFile returns the approved version of an update, or nil. If the sources have moved on since the approval,
+// that is the lowest version from the installed one on: later ones may be for other releases of the distribution.
+func approvedFile(u *state.Patch, versions []api.PatchPackage, format *sources.Format) *file {
+	var next *api.PatchPackage
+	for _, p := range versions {
+		switch {
+		case u.Held || p.Arch != u.Arch:
+		case p.Version == u.Candidate:
+			return packageFile(&p, u.Installed)
+		case format.Older != nil && (u.New() || !format.Older(p.Version, u.Installed)) && (next == nil || format.Older(p.Version, next.Version)):
+			next = &p
+		}
+	}
+	if next == nil || next.Version == u.Installed {
+		return nil
+	}
+	return packageFile(next, u.Installed)
+}
+
+func packageFile(p *api.PatchPackage, installed string) *file {
+	return &file{Step: deltas.Step{Result: p.SHA256, Version: installed}, size: p.Size, rebuild: rebuild.TimeWithProgram}
+}
+
+// layersOf returns the layers of an image for an architecture, or nil if they are not known.
+type layersOf func(image api.ImageObject, arch string) []api.Content
+
+// needImages adds the layers of an order's images that the installed versions do not have.
+func (all fleet) needImages(o *order, signed map[string]api.TargetCustom, layers layersOf) {
+	wanted := imagesOf(signed[o.payload.Version])
+	if o.Kind == api.KindPrefetchImage {
+		image, _ := api.ImageManifest(o.Artifact, o.Version) // resolve has checked it
+		wanted = append(wanted, image)
+	}
+	alike := map[[2]string]*machine{}
+	for _, m := range all {
+		key := [2]string{m.version, m.arch}
+		if alike[key] == nil {
+			alike[key] = pull(wanted, imagesOf(signed[m.version]), m.arch, layers)
+		}
+		m.need(alike[key].needs...)
+		m.has, m.incomplete = append(m.has, alike[key].has...), alike[key].incomplete
+	}
+}
+
+// pull returns a machine that has the installed images, and needs the rest of the wanted ones.
+func pull(wanted, installed []api.ImageObject, arch string, layers layersOf) *machine {
+	m, earlier := &machine{}, map[string][]api.Content{}
+	for _, image := range installed {
+		earlier[image.Repository] = layers(image, arch)
+		for _, layer := range earlier[image.Repository] {
+			m.has = append(m.has, layer.SHA256)
+		}
+	}
+	for _, image := range wanted {
+		next := layers(image, arch)
+		m.incomplete = m.incomplete || next == nil && !slices.Contains(installed, image)
+		for i, layer := range next {
+			if !slices.Contains(m.has, layer.SHA256) {
+				base, _ := registry.BaseOf(next, i, earlier[image.Repository])
+				m.needs = append(m.needs, &file{Step: deltas.Step{Result: layer.SHA256, Layer: base.SHA256}, size: layer.Size, rebuild: rebuild.TimeWithTokens})
+			}
+		}
+	}
+	return m
+}
+
+func imagesOf(version api.TargetCustom) (images []api.ImageObject) {
+	if version.Install == nil {
+		return nil
+	}
+	for _, name := range version.Install.Images {
+		if image, err := api.PinnedImage(name); err == nil {
+			images = append(images, image)
+		}
+	}
+	return images
+}

@@ -1,0 +1,130 @@
+// Package prices estimates what a rollout will cost the link of each site, how long it will take there, and which
+// sites cannot afford it.
+//
+// It must never change or download anything. An estimate grants nothing: node/sites decides when a download begins.
+package prices
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+
+	"redflag/api"
+	"redflag/node/access"
+	"redflag/node/deltas"
+	"redflag/node/images"
+	"redflag/node/metadata"
+	"redflag/node/nodes"
+	"redflag/node/patching/patchsets"
+	"redflag/node/presence"
+	"redflag/node/replica"
+	"redflag/node/web"
+)
+
+// Prices is the part of a node that estimates prices. Every field is required. It is safe for concurrent use.
+type Prices struct {
+	Replica   *replica.Replica
+	Nodes     *nodes.Nodes
+	Presence  *presence.Registry
+	Metadata  *metadata.Metadata
+	PatchSets *patchsets.PatchSets
+	Images    *images.Keeper
+	Deltas    *deltas.Deltas
+	// Sites returns all sites with their machines.
+	Sites func(context.Context) []api.SiteDetail
+}
+
+// Routes returns the routes of this package.
+func (p *Prices) Routes() []web.Route {
+	return []web.Route{
+		{Pattern: "POST " + pathFacts, Caller: web.Nodes, Handler: web.WithBody(p.meshFacts), MaxBody: api.MaxPatchSet},
+		{Pattern: "GET /v1/price", Caller: web.Operators, Handler: web.With(web.SelectorOf, p.show), Doc: web.Doc{
+			ID: "getPrice", Summary: "What a rollout would cost the link of each site, and which sites cannot afford it",
+			Out: api.Price{}, Query: []string{"select", "kind", "artifact", "version", "proposal", "urgent"},
+		}},
+	}
+}
+
+// order is what a price is for.
+type order struct {
+	api.CreateRolloutRequest
+	payload api.Artifact  // zero if machines fetch none
+	set     *api.PatchSet // nil for anything else
+}
+
+func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
+	q, o := r.URL.Query(), &order{}
+	o.Kind, o.Artifact, o.Version = cmp.Or(api.Kind(q.Get("kind")), api.KindInstall), q.Get("artifact"), q.Get("version")
+	var err error
+	if o.Plan.Urgent, err = api.ParseBool(cmp.Or(q.Get("urgent"), "false")); err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "urgent must be true or false")
+	}
+	if o.Selector, err = selector.Within(access.OperatorOf(r.Context()).Scope); err != nil {
+		return nil, err
+	}
+	if q.Has("proposal") {
+		o.set, err = p.PatchSets.Proposed(q.Get("proposal"))
+	} else {
+		err = p.resolve(o)
+	}
+	if err != nil {
+		return nil, err
+	}
+	price := p.estimate(r.Context(), o)
+	if price.Machines == 0 {
+		return nil, api.Errorf(api.CodeInvalid, "no agent matches %q", o.Selector.String()).WithHint("redflag agents shows their regions and labels")
+	}
+	web.Warn(r.Context(), p.Replica.Unknown(o.Selector)...)
+	return price, nil
+}
+
+// Allowances reports whether a new rollout downloads to a site with an allowance, and warns about the sites that cannot
+// afford it. In a cluster without allowances it asks no other node.
+func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (limited bool, warnings []string) {
+	isLimit := func(v api.SettingValue) bool { return v.Key == api.SettingSiteMonthlyLimit }
+	if !downloads(req.Kind) || !slices.ContainsFunc(p.Replica.State().SettingsLayers(), isLimit) {
+		return false, nil
+	}
+	o := &order{CreateRolloutRequest: req}
+	if err := p.resolve(o); err != nil {
+		return true, []string{"whether all sites can afford this is not known: " + err.Error()}
+	}
+	price := p.estimate(ctx, o)
+	return slices.ContainsFunc(price.Sites, func(s api.SitePrice) bool { return s.Allowance != "" }), price.Warnings
+}
+
+// downloads reports whether a kind of command has a price.
+func downloads(k api.Kind) bool { return k.NeedsVersion() && !k.OnlyReads() }
+
+// resolve finds the payload and the patch set of an order.
+func (p *Prices) resolve(o *order) (err error) {
+	if !o.Kind.Valid() {
+		return api.Errorf(api.CodeInvalid, "%.40q is not a kind of command", o.Kind).WithHint("use one of %v", api.Kinds)
+	}
+	if err := o.Kind.CheckSubject(o.Artifact, o.Version); err != nil || !downloads(o.Kind) || !o.Kind.NeedsPublished() {
+		return err
+	}
+	var ok bool
+	if o.payload, ok = p.Replica.State().Artifact(o.Artifact, o.Version); !ok {
+		return api.Errorf(api.CodeNotFound, "artifact %s %s is not published", o.Artifact, o.Version).WithHint("redflag publish uploads and signs it")
+	}
+	if o.Artifact == api.PatchesArtifact {
+		o.set, err = p.PatchSets.Approved(o.payload)
+	}
+	return err
+}
+
+func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
+	machines := p.machines(ctx, o)
+	signed := p.signed(o.Artifact)
+	if o.payload.Length > 0 {
+		machines.needPayload(&o.payload, signed[o.Version].FileName)
+	}
+	if o.set != nil {
+		machines.needPackages(o.set, p.Replica.State().EachScan)
+	}
+	machines.needImages(o, signed, p.Images.Layers)
+	p.findDeltas(ctx, machines)
+	return machines.price(o, p.Sites(ctx))
+}

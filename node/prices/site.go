@@ -1,0 +1,151 @@
+package prices
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/node/deltas"
+)
+
+// The values of api.SitePrice.Allowance.
+const (
+	never   = "never"
+	waits   = "waits"
+	passes  = "passes"
+	unknown = "unknown"
+	fits    = "fits"
+)
+
+// price sums up what the machines of each site need.
+func (all fleet) price(o *order, sites []api.SiteDetail) api.Price {
+	out := api.Price{Sites: []api.SitePrice{}}
+	for i := range sites {
+		if s := all.priceOf(o, &sites[i]); s.Machines > 0 {
+			out.Sites, out.Machines, out.Bytes = append(out.Sites, s), out.Machines+s.Machines, out.Bytes+s.Bytes
+		}
+	}
+	trouble := func(s api.SitePrice) int { return slices.Index([]string{unknown, passes, waits, never}, s.Allowance) }
+	slices.SortFunc(out.Sites, func(a, b api.SitePrice) int {
+		return cmp.Or(trouble(b)-trouble(a), cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Site, b.Site))
+	})
+	out.Summary, out.Warnings, out.Notes = summary(&out), warnings(o, out.Sites), notes(o, all)
+	return out
+}
+
+func (all fleet) priceOf(o *order, site *api.SiteDetail) api.SitePrice {
+	out := api.SitePrice{Site: site.Name, Measured: site.Rate > 0}
+	var machines []*machine
+	for _, id := range site.Agents {
+		if m := all[id]; m != nil {
+			machines = append(machines, m)
+			if m.selected {
+				out.Machines, out.Incomplete = out.Machines+1, out.Incomplete || m.incomplete
+			}
+		}
+	}
+	out.Rate = site.DownloadLimit.Lower(site.Rate).Lower(sumOfCaps(machines))
+	total, largest := crossing(machines, &site.Site, out.Rate)
+	out.Bytes = meter.Price(total)
+	if out.Rate > 0 {
+		out.Seconds = int64(math.Ceil(float64(out.Bytes) / out.Rate.BytesPerSecond()))
+	}
+	if site.MonthlyLimit > 0 {
+		afford(&out, o, &site.Site, meter.Price(largest))
+	}
+	return out
+}
+
+// sumOfCaps returns the rate that the machines which download may use together.
+func sumOfCaps(machines []*machine) (sum api.Rate) {
+	for _, m := range machines {
+		if len(m.needs) == 0 {
+			continue
+		}
+		if m.limit == api.Unlimited {
+			return api.Unlimited
+		}
+		sum += m.limit
+	}
+	return sum
+}
+
+// download names a file, or a delta to it.
+type download struct {
+	deltas.Step
+	delta bool
+}
+
+// crossing returns the bytes that cross the link of a site, and the most that one machine needs of them.
+func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, largest int64) {
+	inside, neededBy := map[string]bool{}, map[download]*machine{}
+	for _, m := range machines {
+		for _, sum := range m.has {
+			inside[sum] = inside[sum] || m.online
+		}
+	}
+	for _, m := range machines {
+		own := int64(0)
+		for _, f := range m.needs {
+			d, size := download{Step: deltas.Step{Result: f.Result}}, f.size
+			if m.usesDelta(f, site, rate) {
+				d, size = download{f.Step, true}, f.delta
+			}
+			if inside[f.Result] || neededBy[d] == m { // images share layers
+				continue
+			}
+			if neededBy[d] == nil {
+				total += size
+			}
+			neededBy[d], own = m, own+size
+		}
+		largest = max(largest, own)
+	}
+	return total, largest
+}
+
+// usesDelta predicts the choice of the agent's mirror.
+func (m *machine) usesDelta(f *file, site *api.Site, rate api.Rate) bool {
+	switch {
+	case f.delta <= 0 || f.delta >= f.size || len(site.Nodes) > 0 && f.rebuild > 0:
+		return false
+	case f.rebuild == 0 || m.deltas == api.DeltasAlways:
+		return true
+	case m.deltas == api.DeltasNever:
+		return false
+	}
+	return site.MonthlyLimit > 0 || float64(f.size-f.delta)/rate.BytesPerSecond() >= f.rebuild.Seconds()*float64(f.size)/1e6
+}
+
+// room returns the bytes that downloads may use now, and in a whole period. Prefetches leave a fifth of the allowance,
+// and other downloads the reserve for polls, which is at most that fifth.
+func room(site *api.Site, prefetch bool) (now, period int64) {
+	fifth := site.MonthlyLimit / 5
+	if prefetch {
+		return max(0, site.Left+site.Reserve-fifth), site.MonthlyLimit - fifth
+	}
+	rest := max(time.Until(site.Bill.Until), time.Hour) // Reserve is for this time
+	reserve := float64(site.Reserve) * site.Bill.Until.Sub(site.Bill.From).Hours() / rest.Hours()
+	return site.Left, site.MonthlyLimit - min(fifth, int64(reserve))
+}
+
+// afford compares a price with the allowance of its site. A machine begins only when all its files fit,
+// and largest is the price of the machine that needs most.
+func afford(price *api.SitePrice, o *order, site *api.Site, largest int64) {
+	left, period := room(site, !o.Kind.ChangesMachine())
+	switch price.Left = left; {
+	case price.Bytes <= left && price.Incomplete:
+		price.Allowance = unknown
+	case price.Bytes <= left:
+		price.Allowance = fits
+	case o.Plan.Urgent:
+		price.Allowance = passes
+	case largest > period:
+		price.Allowance = never
+	default:
+		price.Allowance, price.Until = waits, site.Bill.Until.AddDate(0, int((price.Bytes-left-1)/period), 0)
+	}
+}

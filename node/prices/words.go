@@ -1,0 +1,127 @@
+package prices
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/node/web"
+)
+
+// maxNamed is the number of sites that a warning names.
+const maxNamed = 3
+
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+func summary(p *api.Price) string {
+	about, free, untimed, slowest := "about", 0, 0, api.SitePrice{}
+	for _, s := range p.Sites {
+		if s.Incomplete {
+			about = "more than"
+		}
+		if s.Seconds > slowest.Seconds {
+			slowest = s
+		}
+		free, untimed = free+web.Btoi(s.Bytes == 0 && !s.Incomplete), untimed+web.Btoi(s.Bytes > 0 && s.Seconds == 0)
+	}
+	who := counted(p.Machines, "machine") + " in " + counted(len(p.Sites), "site")
+	if free == len(p.Sites) {
+		return who + ": no download over their links"
+	}
+	text := fmt.Sprintf("%s: %s %s over their links", who, about, meter.Format(p.Bytes))
+	if free > 0 {
+		text += "; free for " + counted(free, "site")
+	}
+	if slowest.Seconds > 0 && len(p.Sites) > 1 {
+		text += fmt.Sprintf("; %s takes longest, %s", slowest.Site, time.Duration(slowest.Seconds)*time.Second)
+	}
+	if untimed > 0 {
+		text += "; the time is unknown for " + counted(untimed, "site") + " without a cap or a measured rate"
+	}
+	return text
+}
+
+// warnings says which sites cannot afford an order, and what the operator can do.
+func warnings(o *order, sites []api.SitePrice) (out []string) {
+	by := map[string][]api.SitePrice{}
+	for _, s := range sites {
+		by[s.Allowance] = append(by[s.Allowance], s)
+	}
+	remedy := "raise " + string(api.SettingSiteMonthlyLimit)
+	if o.Kind.ChangesMachine() {
+		remedy += ", or use --urgent, which passes the allowance as rollbacks do"
+	}
+	if some := by[never]; some != nil {
+		out = append(out, named(some)+" can never afford this, because a machine needs more than a whole allowance permits: "+remedy)
+	}
+	if some := by[waits]; some != nil {
+		last := slices.MaxFunc(some, func(a, b api.SitePrice) int { return a.Until.Compare(b.Until) }).Until
+		out = append(out, fmt.Sprintf("%s cannot afford this now, and will go on by %s: to begin earlier, %s", named(some), last.Format(time.DateOnly), remedy))
+		if o.Plan.Expiry != 0 && time.Until(last) > time.Duration(o.Plan.Expiry) {
+			out = append(out, "the rollout expires before that: use a longer --expires")
+		}
+	}
+	if len(by[never])+len(by[waits]) > 0 && cmp.Or(len(o.Plan.Waves), len(o.Plan.RegionOrder)) > 0 {
+		out = append(out, "a machine that waits for its allowance holds up its wave, unless --success-threshold leaves room for it")
+	}
+	if some := by[passes]; some != nil {
+		out = append(out, named(some)+" will exceed the allowance, because the rollout is urgent")
+	}
+	if some := by[unknown]; some != nil {
+		out = append(out, named(some)+" may have to wait for the allowance, because the size of an image is not known")
+	}
+	return out
+}
+
+// named renders "site a" or "5 sites (a, b, c and 2 more)".
+func named(sites []api.SitePrice) string {
+	if len(sites) == 1 {
+		return "site " + sites[0].Site
+	}
+	var names []string
+	for _, s := range sites[:min(len(sites), maxNamed)] {
+		names = append(names, s.Site)
+	}
+	list := strings.Join(names, ", ")
+	if len(sites) > maxNamed {
+		list += fmt.Sprintf(" and %d more", len(sites)-maxNamed)
+	}
+	return fmt.Sprintf("%d sites (%s)", len(sites), list)
+}
+
+// notes says what the figures assume or leave out.
+func notes(o *order, machines fleet) (out []string) {
+	unreported, incomplete := 0, false
+	for _, m := range machines {
+		unreported, incomplete = unreported+web.Btoi(m.unknown), incomplete || m.selected && m.incomplete
+	}
+	if unreported > 0 {
+		out = append(out, "counted as lacking everything: "+counted(unreported, "machine")+" without a complete scan")
+	}
+	if incomplete {
+		out = append(out, "not included: images whose manifests this node lacks, such as private ones that no machine has pulled yet")
+	}
+	if o.set != nil {
+		lists := int64(0)
+		for _, c := range o.set.IndexFiles() {
+			lists += c.Size
+		}
+		out = append(out, "not included: up to "+meter.Format(meter.Price(lists))+" of package lists for a site that does not have them yet")
+	}
+	switch {
+	case o.Kind == api.KindRollback:
+		out = append(out, "not included: files of the previous version that a machine no longer has; a rollback passes every allowance")
+	case !downloads(o.Kind):
+		out = append(out, "not included: what machines fetch or send while they run this kind of command")
+	}
+	return out
+}
