@@ -117,10 +117,13 @@ func (r PackageReport) Apply(base PackageLines) (PackageLines, error) {
 	var text []byte
 	in, err := gzip.NewReader(bytes.NewReader(r.Changes))
 	if err == nil {
-		text, err = io.ReadAll(io.LimitReader(in, maxPackageChanges)) // the digest check detects truncation
+		text, err = io.ReadAll(io.LimitReader(in, maxPackageChanges+1))
 	}
 	if err != nil {
 		return nil, Errorf(CodeInvalid, "unpack the list of packages: %v", err)
+	}
+	if len(text) > maxPackageChanges {
+		return nil, Errorf(CodeInvalid, "the list of packages unpacks to more than %d bytes", maxPackageChanges)
 	}
 	var changes PackageLines
 	for line := range bytes.Lines(text) {

@@ -20,6 +20,8 @@ func TestPackageReportRefuses(t *testing.T) {
 	}
 	_, err := PackageLines{"a 2 all  deb"}.Report(PackageLines{"a 1 all  deb"}).Apply(nil)
 	require.ErrorContains(t, err, "digest")
+	_, err = PackageLines{strings.Repeat("a", maxPackageChanges+1)}.Report(nil).Apply(nil)
+	require.ErrorContains(t, err, "more than 4194304 bytes")
 }
 
 func FuzzPackageReport(f *testing.F) {
