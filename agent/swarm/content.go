@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"redflag/internal/meter"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p/socket"
@@ -126,7 +125,7 @@ func (s *Swarm) serveContent(p *portal) {
 		(*h).ServeHTTP(w, r)
 	})
 	srv := &http.Server{Handler: limited, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: time.Minute}
-	srv.ConnState = func(c net.Conn, _ http.ConnState) { s.cfg.Meter.AssignPeer(c, meter.Packages, true) } // others are refused
+	srv.ConnState = func(c net.Conn, _ http.ConnState) { s.cfg.Meter.Exempt(c) } // others are refused
 	if err := srv.Serve(contentListener{p}); err != nil {
 		s.cfg.Logger.Debug("neighbours no longer served", telemetry.KeyError, err)
 	}

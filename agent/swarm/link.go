@@ -27,10 +27,9 @@ func (cfg *Config) network(p meter.Purpose) sockets.Network {
 
 // connected is a p2p.Config.Connected.
 func (s *Swarm) connected(c net.Conn, peer p2p.Peer, infoHash string) {
-	if peer.Node {
-		s.cfg.Meter.Assign(c, s.purposeOf(infoHash))
-	} else {
-		s.cfg.Meter.AssignPeer(c, s.purposeOf(infoHash), peer.Near)
+	s.cfg.Meter.Assign(c, s.purposeOf(infoHash))
+	if from, ok := c.RemoteAddr().(*net.TCPAddr); peer.Near || !peer.Node && ok && from.IP.IsLoopback() {
+		s.cfg.Meter.Exempt(c)
 	}
 }
 

@@ -75,9 +75,9 @@ func (m *Meter) SetRate(r api.Rate) { m.change(func() { m.reading.Rate = int64(r
 // Assign gives a new connection its purpose, once its handshake has shown that. of may be any layer of it.
 func (m *Meter) Assign(of net.Conn, p Purpose) { m.with(of, func(c *conn) { c.purpose = p }) }
 
-// AssignPeer is Assign for a connection to another machine, whose address does not say whether it is in this site.
-func (m *Meter) AssignPeer(of net.Conn, p Purpose, inside bool) {
-	m.with(of, func(c *conn) { c.purpose = p; c.inside.Store(inside) })
+// Exempt stops counting a connection that turns out to stay inside the site, although its address did not say so.
+func (m *Meter) Exempt(of net.Conn) {
+	m.with(of, func(c *conn) { c.inside.Store(true) })
 }
 
 func (m *Meter) with(of net.Conn, f func(*conn)) {
