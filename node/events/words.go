@@ -48,7 +48,7 @@ var cutOffWords = wording{
 
 var siteWords = map[api.EventKind]wording{
 	api.EventAllowanceLow:     {"site {site} has used 80 % of its allowance; the next period begins on {day}", "see what for: redflag sites show {site}"},
-	api.EventAllowanceWaiting: {"a download waits for the allowance of site {site}, on {share}{names}", "it goes on by itself on {day} if it fits then, or when you raise site.monthly_limit: redflag sites show {site}"},
+	api.EventAllowanceWaiting: {"a download waits for the allowance of site {site}, on {share}{names}", "it goes on by itself on {day} if it fits then, or when you raise the allowance: redflag sites show {site}"},
 }
 
 var nodeWords = map[api.EventKind]wording{

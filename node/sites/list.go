@@ -22,7 +22,7 @@ func (s *Sites) Routes() []web.Route {
 	return []web.Route{
 		{Pattern: "POST " + pathNews, Caller: web.Nodes, Handler: web.WithBody(s.meshNews), MaxBody: api.MaxBody},
 		{Pattern: "GET /v1/sites", Caller: web.Operators, Handler: s.list, Doc: web.Doc{
-			ID: "listSites", Summary: "All sites by name, each with its bill for the current period", Out: web.Page[api.Site]{},
+			ID: "listSites", Summary: "A page of sites by name, each with its bill for the current period", Out: web.Page[api.Site]{}, Query: []string{"after"},
 		}},
 		{Pattern: "GET /v1/sites/{name}", Caller: web.Operators, Handler: s.show, Doc: web.Doc{
 			ID: "getSite", Summary: "One site with its machines, the days of its period, and earlier periods", Out: api.SiteDetail{},
@@ -31,11 +31,24 @@ func (s *Sites) Routes() []web.Route {
 }
 
 func (s *Sites) list(r *http.Request) (any, error) {
+	return pageOf(s.All(r.Context()), r.URL.Query().Get("after")), nil
+}
+
+// pageSites is large because each page takes a survey of the fleet. It still fits into api.MaxBody.
+const pageSites = 2500
+
+func pageOf(all []api.SiteDetail, after string) web.Page[api.Site] {
 	page := web.Page[api.Site]{Items: []api.Site{}}
-	for _, d := range s.All(r.Context()) {
-		page.Items = append(page.Items, d.Site)
+	for _, d := range all {
+		if len(page.Items) == pageSites {
+			page.Next = page.Items[pageSites-1].Name
+			break
+		}
+		if d.Name > after {
+			page.Items = append(page.Items, d.Site)
+		}
 	}
-	return page, nil
+	return page
 }
 
 func (s *Sites) show(r *http.Request) (any, error) {

@@ -14,7 +14,12 @@ import (
 // Accounts are saved rarely, because every record crosses the link of every node. A node that needs current
 // figures asks the others for the reports that they have received.
 
-const pathNews = "/v1/mesh/sites"
+const (
+	pathNews = "/v1/mesh/sites"
+	// maxReports is the number of reports that fit into one answer, and maxRounds that of the answers for one survey.
+	maxReports = 5000
+	maxRounds  = 100
+)
 
 // question asks for the reports of some accounts or, without any, about the whole fleet.
 type question struct {
@@ -24,6 +29,8 @@ type question struct {
 }
 
 type news struct {
+	// Now is the time before which Reports is complete. More says that later ones did not fit.
+	More    bool              `json:"more,omitempty"`
 	Now     int64             `json:"now"`
 	Reports map[string]report `json:"reports,omitempty"`
 	// Online and Differing are sets of agents. Those in Differing lack an assigned version.
@@ -33,14 +40,20 @@ type news struct {
 
 // meshNews answers the question of another node.
 func (s *Sites) meshNews(_ *http.Request, q question) (any, error) {
-	var out news
-	self := s.cfg.Replica.ID
-	if q.Accounts == nil {
-		out = s.census()
-	}
-	if q.Accounts == nil || slices.Contains(q.Accounts, nodeAccount(self)) {
+	if q.Accounts == nil || slices.Contains(q.Accounts, nodeAccount(s.cfg.Replica.ID)) {
 		s.takeOwn()
 	}
+	out := s.reports(q)
+	if out.shorten(); q.Accounts == nil && !out.More {
+		sets := s.census()
+		out.Online, out.Differing = sets.Online, sets.Differing
+	}
+	return out, nil
+}
+
+// reports returns those that this node has received, and the other has asked for.
+func (s *Sites) reports(q question) (out news) {
+	self := s.cfg.Replica.ID
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out.Now, out.Reports = s.cfg.Clock().UnixMicro(), map[string]report{}
@@ -53,7 +66,21 @@ func (s *Sites) meshNews(_ *http.Request, q question) (any, error) {
 			out.Reports[name] = a.report
 		}
 	}
-	return out, nil
+	return out
+}
+
+// shorten leaves out the latest reports if there are too many.
+func (n *news) shorten() {
+	if len(n.Reports) <= maxReports {
+		return
+	}
+	var times []int64
+	for _, r := range n.Reports {
+		times = append(times, r.At)
+	}
+	slices.Sort(times)
+	n.Now, n.More = times[maxReports-1]+1, true
+	maps.DeleteFunc(n.Reports, func(_ string, r report) bool { return r.At >= n.Now })
 }
 
 // census returns the sets of agents that this node knows.
@@ -97,17 +124,23 @@ func (s *Sites) hearOf(ctx context.Context, st *site) {
 
 // hearOfAll takes the reports of all nodes, and returns the agents that are online and those that differ.
 func (s *Sites) hearOfAll(ctx context.Context) (online, differing map[string]bool) {
-	s.mu.Lock()
-	q := question{Heard: maps.Clone(s.heard)}
-	s.mu.Unlock()
-	answers := s.hear(ctx, nodes.Request{Path: pathNews, Body: q})
 	online, differing = map[string]bool{}, map[string]bool{}
-	for _, a := range append(answers, nodes.Answer[news]{ID: s.cfg.Replica.ID, Value: s.census()}) {
-		s.addAgents(online, a.Value.Online)
-		s.addAgents(differing, a.Value.Differing)
+	count := func(n news) {
+		s.addAgents(online, n.Online)
+		s.addAgents(differing, n.Differing)
+	}
+	count(s.census())
+	for round, more := 0, true; more && round < maxRounds; round++ {
 		s.mu.Lock()
-		s.heard[a.ID] = a.Value.Now
+		q := question{Heard: maps.Clone(s.heard)}
 		s.mu.Unlock()
+		more = false
+		for _, a := range s.hear(ctx, nodes.Request{Path: pathNews, Body: q}) {
+			count(a.Value)
+			s.mu.Lock()
+			s.heard[a.ID], more = a.Value.Now, more || a.Value.More
+			s.mu.Unlock()
+		}
 	}
 	return online, differing
 }

@@ -190,3 +190,19 @@ func TestNodeWithAFastClockTakesNothingBack(t *testing.T) {
 	require.True(t, later.after(&earlier))
 	require.False(t, earlier.after(&later))
 }
+
+func TestLargeFleetsComeInParts(t *testing.T) {
+	var all []api.SiteDetail
+	n := news{Reports: map[string]report{}}
+	for i := range maxReports + 1 {
+		name := fmt.Sprintf("%05d", i)
+		all, n.Reports[name] = append(all, api.SiteDetail{Site: api.Site{Name: name}}), report{At: int64(i)}
+	}
+	last := pageOf(all, pageOf(all, pageOf(all, "").Next).Next)
+	require.Equal(t, []api.Site{all[maxReports].Site}, last.Items)
+	require.Empty(t, last.Next)
+	n.shorten()
+	require.True(t, n.More)
+	require.Len(t, n.Reports, maxReports)
+	require.EqualValues(t, maxReports, n.Now, "the time of the one that is left out")
+}
