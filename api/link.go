@@ -6,7 +6,7 @@ import "time"
 type Link struct {
 	// Router names the machine's default gateway, in the same way on all machines behind it. It is empty if unknown.
 	Router string `json:"router,omitempty"`
-	// Addrs has at most MaxLocal of the machine's own IP addresses.
+	// Addrs are the machine's own IP addresses.
 	Addrs []string `json:"addrs,omitempty"`
 	// Downloads need or use the allowance of the site.
 	Downloads []LinkDownload `json:"downloads,omitempty"`

@@ -133,10 +133,9 @@ func (l *Link) Report() *api.Link {
 	return out
 }
 
-// ownAddresses leaves out IPv6, whose addresses change daily and are never translated.
 func ownAddresses() (list []string) {
 	for _, n := range lan.Addresses() {
-		if n.IP.To4() != nil && len(list) < api.MaxLocal {
+		if len(list) < meter.MaxAddrs {
 			list = append(list, n.IP.String())
 		}
 	}

@@ -53,5 +53,8 @@ func (c Counts) Traffic() api.Traffic {
 // add about 8 %.
 func Price(size int64) int64 { return size + size/12 }
 
-// MaxDownloads is the largest length of api.Link.Downloads.
-const MaxDownloads = 256
+// The largest lengths of the lists in api.Link.
+const (
+	MaxDownloads = 256
+	MaxAddrs     = 16
+)

@@ -34,15 +34,6 @@ type report struct {
 
 func (r *report) time() time.Time { return time.UnixMicro(r.At) }
 
-// after reports whether r is later than another report. The clocks of two nodes may differ, but a meter only grows.
-func (r *report) after(other *report) bool {
-	grown := meter.Counts(r.Meter.Bytes).Total() - meter.Counts(other.Meter.Bytes).Total()
-	if r.Via != other.Via && r.Meter.Epoch == other.Meter.Epoch && grown != 0 {
-		return grown > 0
-	}
-	return r.At > other.At
-}
-
 // counted reports whether the machine has a meter.
 func (r *report) counted() bool { return r.Meter.Epoch != 0 }
 
@@ -83,6 +74,8 @@ func (a *account) take(r report) {
 	before := a.Meter
 	if before.Epoch != r.Meter.Epoch {
 		before = api.LinkMeter{}
+	} else if r.Via != a.Via { // if that node's clock is ahead, the reading is an earlier one
+		r.Meter = atLeast(r.Meter, before)
 	}
 	// Downloads are reported at once, and polls rarely. A first reading may go back a long way.
 	downloaded := r.time()
@@ -101,6 +94,17 @@ func (a *account) take(r report) {
 	a.spread(files, meter.Down, r.Meter.Files-before.Files, downloaded, r.time())
 	a.report = r
 	a.moveTo(r.Place.Router)
+}
+
+// atLeast returns m with no count below that of floor.
+func atLeast(m, floor api.LinkMeter) api.LinkMeter {
+	for purpose := range m.Bytes {
+		for way, bytes := range floor.Bytes[purpose] {
+			m.Bytes[purpose][way] = max(m.Bytes[purpose][way], min(bytes, maxCount))
+		}
+	}
+	m.Files = max(m.Files, floor.Files)
+	return m
 }
 
 // spread books bytes evenly over the days between two times. It drops the part that is not recent.

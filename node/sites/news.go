@@ -151,7 +151,7 @@ func (s *Sites) hear(ctx context.Context, r nodes.Request) []nodes.Answer[news] 
 	defer s.mu.Unlock()
 	for _, a := range answers {
 		for name, r := range a.Value.Reports {
-			if known := s.accounts[name]; known == nil || r.after(&known.report) {
+			if known := s.accounts[name]; known == nil || r.At > known.At {
 				s.take(name, r)
 			}
 		}

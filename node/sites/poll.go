@@ -20,7 +20,7 @@ func ValidLink(l *api.Link) bool {
 	valid := func(counts ...int64) bool { return slices.Min(counts) >= 0 && slices.Max(counts) <= maxCount }
 	return (l.Router == "" || len(l.Router) <= maxText && api.ValidID(l.Router)) && valid(l.Meter.Files, l.Meter.Rate) &&
 		!slices.ContainsFunc(l.Meter.Bytes[:], func(b [2]int64) bool { return !valid(b[:]...) }) &&
-		len(l.Addrs) <= api.MaxLocal && !slices.ContainsFunc(l.Addrs, func(a string) bool { return len(a) > maxText }) &&
+		len(l.Addrs) <= meter.MaxAddrs && !slices.ContainsFunc(l.Addrs, func(a string) bool { return len(a) > maxText }) &&
 		len(l.Downloads) <= meter.MaxDownloads &&
 		!slices.ContainsFunc(l.Downloads, func(d api.LinkDownload) bool { return len(d.Key) > maxText || !valid(d.Bytes) })
 }
@@ -69,10 +69,8 @@ func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {
 		}
 		if r.Downloads = slices.Clone(link.Downloads); link.Meter.Epoch != 0 {
 			r.Meter = link.Meter
-			return
-		}
-		for way, bytes := range link.Meter.Bytes[meter.Polls] { // a short poll has no other counts
-			r.Meter.Bytes[meter.Polls][way] = max(r.Meter.Bytes[meter.Polls][way], min(bytes, maxCount))
+		} else { // a short poll has only some counts
+			r.Meter = atLeast(r.Meter, link.Meter)
 		}
 	})
 }

@@ -169,7 +169,7 @@ func TestClaimsAreBounded(t *testing.T) {
 	require.True(t, ValidLink(&api.Link{Router: "0a1b2c3d"}))
 	for _, l := range []api.Link{
 		{Router: "a\x1b[2J"},
-		{Addrs: make([]string, api.MaxLocal+1)},
+		{Addrs: make([]string, meter.MaxAddrs+1)},
 		{Meter: api.LinkMeter{Bytes: meter.Counts{{0, -1}}}},
 		{Meter: api.LinkMeter{Files: math.MaxInt64}},
 		{Downloads: []api.LinkDownload{{Bytes: math.MaxInt64}}},
@@ -185,10 +185,11 @@ func TestClaimsAreBounded(t *testing.T) {
 }
 
 func TestNodeWithAFastClockTakesNothingBack(t *testing.T) {
-	earlier := report{At: 30, Via: "n1", Meter: api.LinkMeter{Epoch: 1, Bytes: meter.Counts{{10 * mb}}}}
-	later := report{At: 5, Via: "n2", Meter: api.LinkMeter{Epoch: 1, Bytes: meter.Counts{{50 * mb}}}}
-	require.True(t, later.after(&earlier))
-	require.False(t, earlier.after(&later))
+	a := newAccount(report{})
+	for i, bytes := range []int64{50 * mb, 10 * mb, 51 * mb} {
+		a.take(report{At: int64(i + 1), Via: fmt.Sprint("n", i%2), Meter: api.LinkMeter{Epoch: 1, Bytes: meter.Counts{{bytes}}}})
+	}
+	require.EqualValues(t, 51*mb, a.Entries[0].Bytes[meter.Down])
 }
 
 func TestLargeFleetsComeInParts(t *testing.T) {

@@ -58,7 +58,7 @@ func (s *Sites) merge(rec observed.Record) {
 	if own != nil && a.At <= own.saved.At {
 		return
 	}
-	if a.saved = a.report; own != nil && own.after(&a.report) {
+	if a.saved = a.report; own != nil && own.At > a.At {
 		a.take(own.report)
 	}
 	if s.accounts[name] = a; own == nil || own.Place != a.Place || own.counted() != a.counted() || own.Arrived != a.Arrived || !slices.Equal(own.Stays, a.Stays) {
