@@ -3,6 +3,7 @@ package dashboard
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,7 @@ import (
 func (b *browser) readsBills(m *harness.Mesh) {
 	const name = "station"
 	m.Run("agents", "label", "kiosk-6", "site=ferry")
+	m.Run("settings", "set", "site.billing_day="+time.Now().UTC().AddDate(0, 0, -10).Format("2")) // no period ends meanwhile
 	var site api.SiteDetail
 	m.RunJSON(&site, "sites", "show", name)
 	require.Positive(b.t, site.Bill.Traffic.Payloads.Down)

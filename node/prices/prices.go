@@ -9,6 +9,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/node/access"
@@ -79,6 +80,9 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 	return price, nil
 }
 
+// warningTime is how long a new rollout waits for what other nodes know of its price.
+const warningTime = 3 * time.Second
+
 // Allowances reports whether a new rollout downloads to a site with an allowance, and warns about the sites that cannot
 // afford it. In a cluster without allowances it asks no other node.
 func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (limited bool, warnings []string) {
@@ -90,6 +94,8 @@ func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (
 	if err := p.resolve(o); err != nil {
 		return true, []string{"whether all sites can afford this is not known: " + err.Error()}
 	}
+	ctx, cancel := context.WithTimeout(ctx, warningTime)
+	defer cancel()
 	price := p.estimate(ctx, o)
 	return slices.ContainsFunc(price.Sites, func(s api.SitePrice) bool { return s.Allowance != "" }), price.Warnings
 }
@@ -126,5 +132,16 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 	}
 	machines.needImages(o, signed, p.Images.Layers)
 	p.findDeltas(ctx, machines)
-	return machines.price(o, p.Sites(ctx))
+	sites := p.Sites(ctx)
+	for i := range sites {
+		if slices.ContainsFunc(sites[i].Nodes, p.votes) { // it fetches everything, so nothing waits
+			sites[i].MonthlyLimit = 0
+		}
+	}
+	return machines.price(o, sites)
+}
+
+func (p *Prices) votes(node string) bool {
+	n, _ := p.Replica.State().Node(node)
+	return !n.NonVoter
 }

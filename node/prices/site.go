@@ -146,6 +146,15 @@ func afford(price *api.SitePrice, o *order, site *api.Site, largest int64) {
 	case largest > period:
 		price.Allowance = never
 	default:
-		price.Allowance, price.Until = waits, site.Bill.Until.AddDate(0, int((price.Bytes-left-1)/period), 0)
+		price.Allowance, price.Until = waits, laterEnd(&site.Bill, int((price.Bytes-left-1)/period))
 	}
+}
+
+// laterEnd returns the end of the period that is some months after that of a bill.
+func laterEnd(b *api.Bill, months int) time.Time {
+	if months == 0 {
+		return b.Until
+	}
+	last := b.Until.AddDate(0, months+1, -b.Until.Day()) // of that month
+	return last.AddDate(0, 0, min(0, max(b.From.Day(), b.Until.Day())-last.Day()))
 }
