@@ -147,6 +147,11 @@ func (t *Tail) Write(p []byte) (int, error) {
 	defer t.mu.Unlock()
 	t.b = append(t.b, p...)
 	if over := len(t.b) - cmp.Or(t.Keep, tailSize); over > 0 {
+		// The rest of a URL could not be recognised, and its token would not be removed.
+		word := t.b[bytes.LastIndexAny(t.b[:over], " \n")+1:]
+		if end := bytes.IndexAny(word, " \n"); end >= 0 && bytes.Contains(word[:end], []byte("://")) {
+			over = len(t.b) - len(word) + end
+		}
 		t.b = slices.Delete(t.b, 0, over)
 	}
 	return len(p), nil

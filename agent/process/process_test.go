@@ -19,3 +19,9 @@ func TestTailHasTheLastStateOfAProgressLine(t *testing.T) {
 		require.Equal(t, want, out.String())
 	}
 }
+
+func TestTailNeverBeginsInsideAURL(t *testing.T) {
+	tail := Tail{Keep: 20}
+	_, _ = tail.Write([]byte("cannot get https://example.org/update?TOKEN (403)"))
+	require.Equal(t, " (403)", tail.String())
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/sources/changelog"
 	"redflag/internal/sources/pkgversion"
 	"redflag/internal/sources/repomd"
@@ -86,6 +87,15 @@ func OfManager(name string) *Format {
 // OfIndex returns the format of the package source whose index is at url.
 func OfIndex(url string) *Format {
 	return find(func(f *Format) bool { return strings.HasSuffix(url, f.Index) })
+}
+
+// WithoutQuery returns the URL of an index without a token. Agents of earlier versions report the query of a
+// repository, before the path of the index.
+func WithoutQuery(url string) string {
+	if !strings.Contains(url, "?") {
+		return url
+	}
+	return strings.TrimRight(secreturl.Redact(url), "/") + "/" + OfIndex(url).Index
 }
 
 func find(matches func(*Format) bool) *Format {

@@ -295,6 +295,7 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, reports []api.
 	}
 	for i := range reports { // the state machine would do the same, but the log would have all of it
 		r := &reports[i]
+		dropSecrets(r.Inventory)
 		r.Inventory, r.Log = r.Inventory.Trim(), r.Log.Trim(r.State == api.StateSucceeded)
 		if r.Inventory != nil && pl.replica.State().Level() < state.LevelSources {
 			r.Inventory.Sources = nil
