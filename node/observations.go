@@ -49,7 +49,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	n.images.OnLayers(n.deltas.PrepareLayer)
 	n.patchsets = patchsets.New(patchsets.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Advisories: fixes,
-		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Logger: n.log,
+		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
 	n.prices = &prices.Prices{

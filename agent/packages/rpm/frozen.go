@@ -114,9 +114,14 @@ func (f *Frozen) addPackages(ctx context.Context, id string, primary *frozenFile
 		return err
 	}
 	defer in.Close()
-	kept, closed := bounded.Kept(), f.job.Set.Closed && !f.job.Back
+	// A rollback needs only its own packages for sure, and must not fail for the size of a repository.
+	kept, others, closed := bounded.Kept(), bounded.Kept(), f.job.Set.Closed && !f.job.Back
 	err = repomd.Packages(in, func(p repomd.Package) {
-		if closed && f.approved[p.Name] == nil || kept.Use(p.Memory()) != nil {
+		budget, approved := kept, f.approved[p.Name] != nil
+		if f.job.Back && !approved {
+			budget = others
+		}
+		if closed && !approved || budget.Use(p.Memory()) != nil {
 			return
 		}
 		name, file := p.Path, &frozenFile{p, primary.from}

@@ -3,6 +3,8 @@ package repomd
 import (
 	"bytes"
 	"compress/gzip"
+	"crypto/sha256"
+	"crypto/sha512"
 	"fmt"
 	"io"
 	"path"
@@ -158,4 +160,11 @@ func TestSecretsGoOnlyToTheRepository(t *testing.T) {
 	}
 	leap, _ := ParseAddress("http://cdn.example.org/update/leap/15.6/oss?mediahandler=curl2")
 	require.False(t, leap.HasSecret())
+}
+
+// The SHA-256 of such a file is only what a node says.
+func TestOnlyTheStatedSHA512Counts(t *testing.T) {
+	f := File{SHA512: fmt.Sprintf("%x", sha512.Sum512([]byte("good"))), SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("evil")))}
+	require.NoError(t, f.Check(strings.NewReader("good")))
+	require.ErrorContains(t, f.Check(strings.NewReader("evil")), "SHA-512")
 }

@@ -164,7 +164,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *
 			var lists []api.SkippedSource
 			err := errTooMany
 			if rank < api.MaxPatchIndexes {
-				index, lists, err = sources.OfIndex(url).Freeze(ctx, files, url, lacks.sources[url].lists)
+				index, lists, err = sources.OfIndex(url).Freeze(ctx, usersFiles{files, lacks.sources[url].users, p.Earlier}, url, lacks.sources[url].lists)
 			}
 			mu.Lock()
 			defer mu.Unlock()

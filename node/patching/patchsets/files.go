@@ -31,6 +31,9 @@ func (p *PatchSets) filesWith(supplied []api.Content) (draftFiles, error) {
 		if c.Validate() != nil || len(c.Origins) != 1 {
 			return files, api.Errorf(api.CodeInvalid, "a supplied file needs a SHA-256, a size and one origin without a password")
 		}
+		if err := p.Mirror.CheckURLs(c.Origins); err != nil { // other nodes would refuse it to their machines
+			return files, err
+		}
 		upload, err := p.Payloads.OpenUpload(c.SHA256)
 		if err != nil {
 			return files, api.Errorf(api.CodeConflict, "node %s has no upload %s", p.Replica.ID, c.SHA256).WithHint("approve again, through one node: --server")

@@ -5,11 +5,9 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 	"redflag/internal/sources/repomd"
 	"redflag/node/patching/advisories"
@@ -39,9 +37,9 @@ type upgrade struct {
 
 // source is a package source with the machines that have it.
 type source struct {
-	agents int
-	named  []string            // examples of these agents
-	lists  map[string][]string // some agents, by the name of the list that they use
+	users []string            // the agents that have the source
+	named []string            // examples of these agents
+	lists map[string][]string // some agents, by the name of the list that they use
 }
 
 // maxNamed is the number of agents that are named as examples.
@@ -173,15 +171,13 @@ func (l *lacking) judge(ctx context.Context, known *advisories.Advisories) {
 }
 
 func (l *lacking) addSource(agent string, index api.PackageIndex) {
-	if strings.Contains(index.URL, "?") { // agents of earlier versions report the query, before the path of the index
-		index.URL = strings.TrimRight(secreturl.Redact(index.URL), "/") + "/" + sources.OfIndex(index.URL).Index
-	}
+	index.URL = sources.WithoutQuery(index.URL) // the scan may be from before the upgrade of the nodes
 	s := l.sources[index.URL]
 	if s == nil {
 		s = &source{lists: map[string][]string{}}
 		l.sources[index.URL] = s
 	}
-	s.agents, s.named = s.agents+1, some(s.named, agent)
+	s.users, s.named = append(s.users, agent), some(s.named, agent)
 	for _, name := range index.Lists {
 		s.lists[name] = some(s.lists[name], agent)
 	}
@@ -201,7 +197,7 @@ func (l *lacking) mostUsed() []string {
 }
 
 func (l *lacking) byUse(a, b string) int {
-	return cmp.Or(cmp.Compare(l.sources[b].agents, l.sources[a].agents), cmp.Compare(a, b))
+	return cmp.Or(cmp.Compare(len(l.sources[b].users), len(l.sources[a].users)), cmp.Compare(a, b))
 }
 
 // count counts a machine that lacks the update.

@@ -65,7 +65,9 @@ type Config struct {
 	Installed func(agent, name, arch string) string
 	// OnApproval is called with the newest approved set, once.
 	OnApproval func(*api.PatchSet)
-	Logger     hclog.Logger
+	// Earlier reports whether an agent runs a version up to 1fa3513.
+	Earlier func(agent string) bool
+	Logger  hclog.Logger
 }
 
 // keptSet is an approved set whose files this node helps to keep.
