@@ -53,4 +53,9 @@ type Allowance struct {
 	NodeInside bool `json:"node_inside,omitempty"`
 	// Granted has the keys of the downloads that may begin.
 	Granted []string `json:"granted,omitempty"`
+	// Undecided says that the node cannot tell yet whether the other downloads fit.
+	Undecided bool `json:"undecided,omitempty"`
+	// Standby says that the allowance applies only while no node answers: this one is a voter inside the site, and
+	// fetches everything anyway.
+	Standby bool `json:"standby,omitempty"`
 }
