@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/install"
-	"redflag/agent/link"
 	"redflag/agent/nodes"
 	"redflag/agent/poll"
 	"redflag/internal/backoff"
@@ -68,7 +67,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // keepMeter keeps the counts of the meter on the disk until stop is called, after the last connection.
 func (a *Agent) keepMeter(ctx context.Context) (stop func()) {
-	path, log := filepath.Join(a.cfg.DataDir, link.MeterFile), a.log
+	path, log := filepath.Join(a.cfg.DataDir, meter.File), a.log
 	if err := a.meter.Load(path); err != nil {
 		log.Warn("the count of traffic begins again", telemetry.KeyError, err)
 	}

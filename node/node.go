@@ -138,7 +138,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := durable.UseFormat(n.cfg.DataDir, "data directory", replica.DataFormat); err != nil {
 		return err
 	}
-	if err := n.meter.Load(filepath.Join(n.cfg.DataDir, sites.MeterFile)); err != nil {
+	if err := n.meter.Load(filepath.Join(n.cfg.DataDir, meter.File)); err != nil {
 		n.log.Warn("the count of traffic begins again", telemetry.KeyError, err)
 	}
 	meshLn, apiLn, err := n.listen(ctx)

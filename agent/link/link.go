@@ -21,11 +21,10 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// The files of this package in the data directory.
 const (
-	File      = "link.json"
-	MeterFile = "meter.json"
-	maxFile   = 64 << 10
+	// File has the router and the allowance, in the data directory.
+	File    = "link.json"
+	maxFile = 64 << 10
 )
 
 // Config configures a Link. Every field is required.

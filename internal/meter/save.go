@@ -22,6 +22,9 @@ const (
 	maxFile = 4 << 10
 )
 
+// File is the name of the saved counts in the data directory of an agent, or of a node inside a site.
+const File = "meter.json"
+
 // Load continues with the counts in a file, if there is one. Call it before the first connection.
 func (m *Meter) Load(path string) error {
 	var saved api.LinkMeter

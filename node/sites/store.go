@@ -23,9 +23,6 @@ const (
 	blockDays     = 8
 )
 
-// MeterFile has the counts of a node that is inside a site.
-const MeterFile = "meter.json"
-
 const (
 	// An account is saved settleTime after its machine has downloaded leastSaved bytes,
 	// and otherwise after idleSave. With an allowance it is saved at once after each limitSteps part of that.
@@ -105,7 +102,7 @@ func (s *Sites) Run(ctx context.Context) error {
 	var keeper sync.WaitGroup
 	defer keeper.Wait()
 	keepMeter := sync.OnceFunc(func() {
-		keeper.Go(func() { s.cfg.Meter.Keep(ctx, s.cfg.Replica.Path(MeterFile), s.notSaved) })
+		keeper.Go(func() { s.cfg.Meter.Keep(ctx, s.cfg.Replica.Path(meter.File), s.notSaved) })
 	})
 	for backoff.Sleep(ctx, s.cfg.Replica.Pause(round)) {
 		l := s.layout.Load()
