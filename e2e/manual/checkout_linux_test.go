@@ -57,7 +57,7 @@ func buildsInACheckout(r *reader) {
 	you.awaitAgent("a1")
 
 	you.run("echo payload >/tmp/app.bin; redflag publish /tmp/app.bin --name app --version 1.4.0")
-	you.run("grep payload " + r.open("docs/tuf.md").rest(you))
+	you.run("grep payload " + r.open("docs/standard-clients.md").skipTo("operator create tuf").rest(you))
 	p = r.open("examples/fleet/README.md").with("node1", "127.0.0.1").with("--agents 10000", "--agents 20").with("5m", "2s")
 	p.with("rf1.…", tokenIn(p.through("token create", you))).rest(you)
 	you.stop()

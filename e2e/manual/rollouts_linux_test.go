@@ -90,15 +90,15 @@ redflag commands list`)
 // servesOtherPrograms starts the node by hand, with the flags for BitTorrent clients and for a collector.
 func servesOtherPrograms(you *machine) {
 	const usual = "--config /etc/redflag/node.yaml --data-dir /var/lib/redflag-node"
-	p := you.open("docs/plain.md").with("10.0.0.5", you.ip).with("…", usual)
+	p := you.open("docs/standard-clients.md").with("10.0.0.5", you.ip).with("…", usual)
 	p.before("redflag node", you)
 	you.run("systemctl stop redflag-node")
 	p.start("redflag node", you)
 	you.await("redflag logs --grep plain", "plain mode is on")
-	p.rest(you)
+	p.through("aria2c", you)
 	you.run("grep 1.4.0 app-1.4.0")
 
-	p = you.open("docs/opentelemetry.md").with("eu-1", "eu1").with("…", usual)
+	p = you.open("docs/metrics.md").skipTo("otlp.endpoint").with("eu-1", "eu1").with("…", usual)
 	p.before("redflag node", you)
 	you.stop()
 	you.run(`install -m 600 /dev/stdin /etc/redflag/otlp.headers <<<'Authorization: Bearer example'
