@@ -37,7 +37,7 @@ func deploysServices(r *reader) {
 	you.awaitAgent("spare")
 	spare.run("systemctl stop redflag-agent")
 	you.run("redflag agents revoke spare")
-	p.skipTo("operator create").rest(you)
+	r.open("keys.md").through("operator renew", you)
 
 	notifies(you)
 	upgrades(you, kiosk, us1, eu1)

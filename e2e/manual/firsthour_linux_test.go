@@ -86,7 +86,7 @@ func sharesKeys(r *reader) {
 		you.start("redflag node --id " + id + " --data-dir " + id + " --region " + region + " --mesh-listen 127.0.0.1:0 --api-listen 127.0.0.1:0 --join 127.0.0.1:7420")
 		you.awaitNode(id, "voter")
 	}
-	p := r.open("keys.md")
+	p := r.open("keys.md").skipTo("keys init")
 	p.through("agents.token", you)
 	for _, id := range []string{"a1", "a2"} {
 		you.start("REDFLAG_TOKEN=$(<agents.token) redflag agent --id " + id + " --data-dir " + id + " --region eu --node 127.0.0.1:7420" +
