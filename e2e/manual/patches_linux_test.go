@@ -24,7 +24,7 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 	kiosk.run(packageLineIn(p.through("token create", you)) + " --system")
 	you.awaitAgent("kiosk-17")
 	require.Regexp(r.t, `(?s)3.0.17-1.*warning: .* old package lists`, p.rest(you))
-	r.open("automatic-updates.md").rest(you)
+	r.open("patching.md").through("create no-unattended", you)
 	kiosk.run(`apt-config dump APT::Periodic | grep 'Unattended-Upgrade "0"'`)
 
 	p = r.open("packages.md")
@@ -33,8 +33,8 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 	p.through("sudo", kiosk)
 	p.rest(you)
 
-	you.run("redflag agents label kiosk-17 role=kiosk")
-	you.awaitRollout(r.open("machines.md").skipTo("agents outdated").through("create 2026-12.1", you))
+	you.run("redflag agents label kiosk-17 role=kiosk; redflag agents outdated; redflag rollout create --kind scan --to all --watch")
+	you.awaitRollout(r.open("patching.md").skipTo("approve 2026-12.1").through("create 2026-12.1", you))
 	require.Equal(r.t, "3.0.17-1", version("openssl"))
 
 	release("openssl=3.0.22-1 libssl3=3.0.22-1")
@@ -44,10 +44,11 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 	require.Equal(r.t, "3.0.22-1", version("libssl3"))
 
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
-	p = r.open("patching.md").with(`"sat`, `"`+closedDay()).with("mon-fri", closedDay())
+	p = r.open("patching.md").skipTo("--kind scan").with(`"sat`, `"`+closedDay()).with("mon-fri", closedDay())
 	p.with("ID", rolloutIn(p.through("ring=canary --watch", you)))
 	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
-	you.awaitRollout(p.rest(you))
+	p.through("patches prefetch", you)
+	you.awaitRollout(p.skipTo("rollout rollback").rest(you))
 	require.Equal(r.t, "5.6.1-1", version("xz-utils"))
 
 	you.run("export REDFLAG_TOKEN=$(redflag token create --kind node)")
