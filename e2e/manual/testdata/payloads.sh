@@ -6,7 +6,6 @@ for step in feature/install feature/verify feature/rollback clean/run; do
   chmod +x $step
 done
 tar -C clean -cf clean.tar .
-cp /usr/bin/redflag .
 echo firmware | tee sensor.bin >none.bin
 echo '{"containers": ["registry.example/shop:7"]}' >shop.json
 
