@@ -2,8 +2,10 @@ package node
 
 import (
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -129,4 +132,39 @@ func TestPatchSetFindsAFileThatOneNodeHas(t *testing.T) {
 	_, err := supplied.node.mirror.Put([]byte(index))
 	require.NoError(t, err)
 	require.NoError(t, keeper.node.mirror.Keep(t.Context(), c))
+}
+
+// A CLI up to 1fa3513 fails on a draft with such a source.
+func TestDraftHasSHA512OnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	list, files := []byte(`<metadata packages="0"/>`), fstest.MapFS{}
+	for kind, sum := range map[string]any{"sha256": sha256.Sum256(list), "sha512": sha512.Sum512(list)} {
+		files[kind+"/repodata/primary.xml"] = &fstest.MapFile{Data: list}
+		files[kind+"/repodata/repomd.xml"] = &fstest.MapFile{Data: fmt.Appendf(nil, `<repomd><data type="primary"><checksum type=%q>%x</checksum>
+			<location href="repodata/primary.xml"/><size>%d</size></data></repomd>`, kind, sum, len(list))}
+	}
+	source := httptest.NewServer(http.FileServerFS(files))
+	t.Cleanup(source.Close)
+	r := start(t)
+	r.set(map[api.SettingKey]string{api.SettingMirrorOrigins: source.Listener.Addr().String()})
+	m := r.member("a1")
+	r.order("s1", api.Plan{}, m.id)
+	m.awaitCommand()
+	require.Nil(t, m.sends(api.Report{ID: "s1", CommandID: api.CommandID("s1", m.id), State: api.StateSucceeded, At: time.Now(), Inventory: &api.Inventory{
+		At: time.Now(), Manager: "dnf", Indexes: []api.PackageIndex{{URL: source.URL + "/sha256/repodata/repomd.xml"}, {URL: source.URL + "/sha512/repodata/repomd.xml"}},
+	}}))
+	draft := func(id, query string) api.PatchSet {
+		var d api.PatchDraft
+		require.True(t, eventually(func() bool {
+			r.do("/v1/patchsets/draft"+query, api.PatchDraftRequest{ID: id, Selector: api.Selector{All: true}}, &d)
+			return d.Ready
+		}))
+		return d.Set
+	}
+	require.Contains(t, fmt.Sprint(draft("d1", "?sha512=true").Skipped), "upgrade that agent")
+	m.poll(api.PollRequest{Activity: api.ActivityIdle, Link: &api.Link{Meter: api.LinkMeter{Epoch: 1}}})
+	require.Len(t, draft("d2", "?sha512=true").Indexes, 2)
+	released := draft("d3", "")
+	require.Len(t, released.Indexes, 1)
+	require.Contains(t, fmt.Sprint(released.Skipped), "upgrade the CLI")
 }

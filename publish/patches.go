@@ -84,7 +84,7 @@ func RequestPatchDraft(ctx context.Context, client *api.Client, req api.PatchDra
 	req.ID = "d-" + ulid.Make().String()
 	for {
 		var d api.PatchDraft
-		if err := client.Do(ctx, http.MethodPost, "/v1/patchsets/draft", req, &d); err != nil {
+		if err := client.Do(ctx, http.MethodPost, "/v1/patchsets/draft?sha512=true", req, &d); err != nil {
 			return d, err
 		}
 		if d.Ready {

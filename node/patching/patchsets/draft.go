@@ -1,6 +1,7 @@
 package patchsets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -41,6 +42,10 @@ func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, erro
 	if err := req.Selector.Validate(); err != nil {
 		return nil, err
 	}
+	sha512, err := api.ParseBool(cmp.Or(r.URL.Query().Get(querySHA512), "false"))
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "%s must be true or false", querySHA512)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	d := p.drafts[req.ID]
@@ -53,7 +58,7 @@ func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, erro
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), draftTime) // it keeps the correlation ID
 		go func() {
 			defer cancel()
-			out, err := p.make(ctx, req, func(done, total int) {
+			out, err := p.make(ctx, req, sha512, func(done, total int) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				d.out.Done, d.out.Total = done, total
@@ -89,7 +94,7 @@ func (p *PatchSets) forgetDrafts() bool {
 }
 
 // make fetches the indexes that the selected machines use, and lists their updates.
-func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progress func(done, total int)) (api.PatchDraft, error) {
+func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 bool, progress func(done, total int)) (api.PatchDraft, error) {
 	lacks := p.lacking(req.Selector)
 	out := api.PatchDraft{
 		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
@@ -109,7 +114,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progres
 	if err != nil {
 		return out, err
 	}
-	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, files, lacks, progress)
+	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, files, lacks, sha512, progress)
 	files.identify(ctx, lacks, telemetry.For(ctx, p.Logger))
 	if ctx.Err() != nil {
 		return out, ctx.Err()
@@ -153,7 +158,7 @@ var errTooMany = fmt.Errorf("a patch set has the %d package sources that most ma
 
 // freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
 // be fetched are skipped: their packages stay as they are.
-func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *lacking, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
+func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *lacking, sha512 bool, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
 	var work errgroup.Group
 	work.SetLimit(maxFreezing)
 	var mu sync.Mutex
@@ -164,7 +169,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *
 			var lists []api.SkippedSource
 			err := errTooMany
 			if rank < api.MaxPatchIndexes {
-				index, lists, err = sources.OfIndex(url).Freeze(ctx, usersFiles{files, lacks.sources[url].users, p.Earlier}, url, lacks.sources[url].lists)
+				index, lists, err = sources.OfIndex(url).Freeze(ctx, usersFiles{files, sha512, lacks.sources[url].users, p.Earlier}, url, lacks.sources[url].lists)
 			}
 			mu.Lock()
 			defer mu.Unlock()

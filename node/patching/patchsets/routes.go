@@ -15,7 +15,7 @@ func (p *PatchSets) Routes() []web.Route {
 		}},
 		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the package sources of machines, and list the updates that they lack. Repeat the request until the answer is ready.",
-			In: api.PatchDraftRequest{}, Out: api.PatchDraft{},
+			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{querySHA512},
 		}},
 		{Pattern: "GET /v1/patchsets/files/{sha256}", Caller: web.Operators, Handler: p.File, Doc: web.Doc{
 			ID: "getFrozenFile", Summary: "An index or a list of packages from a draft",
