@@ -1,7 +1,8 @@
 // Package link is the agent's side of its site's link: it tells nodes where the machine is and what it has
 // sent, and keeps its downloads within the site's allowance.
 //
-// It must never hold back a poll, a rollback or an urgent command, and never cause traffic while nothing is fetched.
+// It must never hold back a poll, a rollback or an urgent command, and never cause traffic while no download
+// runs or waits. One that waits costs a request now and then, to learn whether a neighbour has the file.
 package link
 
 import (
@@ -43,12 +44,13 @@ type Config struct {
 
 // Link is safe for concurrent use. A nil Link has no allowance.
 type Link struct {
-	cfg   Config
-	begun chan struct{} // signalled when Run has a download to watch
+	cfg     Config
+	changed chan struct{} // signalled when Run must look at the tickets again
 
 	mu sync.Mutex
 	known
 	saved    known
+	unsaved  bool // the last write has failed
 	tickets  []*Ticket
 	reported int64 // the meter's bytes for downloads in the poll that Allowance answers
 	offline  bool  // the last poll has failed
@@ -58,11 +60,13 @@ type Link struct {
 type known struct {
 	Router    string        `json:"router,omitempty"`
 	Allowance api.Allowance `json:"allowance,omitzero"` // with Limit 0 for none
+	// Standby takes the place of Allowance when a poll fails. It is set while the node that answers holds nothing back.
+	Standby api.Allowance `json:"standby,omitzero"`
 }
 
 // Open returns the Link as the last process has left it. Run starts it.
 func Open(cfg Config) *Link {
-	l := &Link{cfg: cfg, begun: make(chan struct{}, 1)}
+	l := &Link{cfg: cfg, changed: make(chan struct{}, 1)}
 	if err := durable.ReadJSON(filepath.Join(cfg.DataDir, File), maxFile, &l.known); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Logger.Warn("the allowance is not known until the first poll", telemetry.KeyError, err)
 	}
@@ -72,18 +76,23 @@ func Open(cfg Config) *Link {
 
 // save writes what has changed. The caller holds mu.
 func (l *Link) save() {
-	if l.Router == l.saved.Router && shortpoll.Coarse(&l.Allowance) == shortpoll.Coarse(&l.saved.Allowance) {
+	same := func(a, b *api.Allowance) bool { return shortpoll.Coarse(a) == shortpoll.Coarse(b) }
+	if l.Router == l.saved.Router && same(&l.Allowance, &l.saved.Allowance) && same(&l.Standby, &l.saved.Standby) {
 		return
 	}
-	l.saved = l.known
 	if err := durable.WriteJSON(filepath.Join(l.cfg.DataDir, File), l.known); err != nil {
-		l.cfg.Logger.Warn("allowance not saved", telemetry.KeyError, err)
+		if !l.unsaved { // each poll tries again, and the log may cross the link
+			l.cfg.Logger.Warn("allowance not saved", telemetry.KeyError, err)
+		}
+		l.unsaved = true
+		return
 	}
+	l.saved, l.unsaved = l.known, false
 }
 
 func (l *Link) downloaded() int64 { return meter.Counts(l.cfg.Meter.Read().Bytes).Downloads() }
 
-// Terms returns what a node has last said about the allowance. Its Limit is 0 if there is none.
+// Terms returns what a node has last said about the allowance. Its Limit is 0 if none applies now.
 func (l *Link) Terms() api.Allowance {
 	if l == nil {
 		return api.Allowance{}
@@ -114,7 +123,7 @@ func (l *Link) locate() bool {
 	return news
 }
 
-// Report returns the part of the next poll. Answered or Unanswered must follow.
+// Report returns the part of the next poll. Answered, AnsweredByEarlier or Unanswered must follow.
 func (l *Link) Report() *api.Link {
 	if l == nil {
 		return nil
@@ -143,21 +152,44 @@ func ownAddresses() (list []string) {
 
 // Answered takes the answer to the poll with a report.
 func (l *Link) Answered(report *api.Link, answer *api.Allowance) {
+	if answer == nil {
+		answer = &api.Allowance{}
+	}
+	l.takeAnswer(answer, func() {
+		l.Allowance, l.Standby, l.reported = *answer, api.Allowance{}, meter.Counts(report.Meter.Bytes).Downloads()
+		l.Allowance.Granted, l.Allowance.Undecided, l.Allowance.Standby = nil, false, false
+		if answer.Standby {
+			l.standBy()
+		}
+	})
+}
+
+// AnsweredByEarlier says that a node has answered which may not know allowances. It would never grant a
+// download, so none waits, but the machine keeps its share.
+func (l *Link) AnsweredByEarlier() { l.takeAnswer(&api.Allowance{}, l.standBy) }
+
+// standBy sets the allowance aside until a poll fails. The caller holds mu.
+func (l *Link) standBy() {
+	if l.Allowance.Limit > 0 {
+		l.Allowance, l.Standby = api.Allowance{}, l.Allowance
+	}
+}
+
+// takeAnswer runs update with mu held, and then decides about the tickets.
+func (l *Link) takeAnswer(answer *api.Allowance, update func()) {
 	if l == nil {
 		return
 	}
 	if l.locate() { // the poll has shown the router
 		l.cfg.RequestPoll()
 	}
-	if answer == nil {
-		answer = &api.Allowance{}
-	}
 	l.settle(func() {
-		l.Allowance, l.reported, l.offline = *answer, meter.Counts(report.Meter.Bytes).Downloads(), false
-		l.Allowance.Granted = nil
+		update()
+		l.offline = false
 		for _, t := range l.tickets {
-			if t.sent || answer.Limit == 0 {
-				t.decide(answer.Limit == 0 || slices.Contains(answer.Granted, t.key))
+			if unlimited := l.Allowance.Limit == 0; t.sent || unlimited {
+				t.undecided = answer.Undecided
+				t.decide(unlimited || slices.Contains(answer.Granted, t.key))
 			}
 		}
 	})
@@ -170,6 +202,9 @@ func (l *Link) Unanswered() {
 	}
 	l.settle(func() {
 		l.offline = true
+		if l.Standby.Limit > 0 {
+			l.Allowance, l.Standby = l.Standby, api.Allowance{}
+		}
 		for _, t := range l.tickets {
 			t.decideAlone()
 		}
@@ -190,7 +225,7 @@ func (l *Link) settle(f func()) {
 
 func (l *Link) wake() {
 	select {
-	case l.begun <- struct{}{}:
+	case l.changed <- struct{}{}:
 	default:
 	}
 }

@@ -3,6 +3,8 @@ package link
 import (
 	"context"
 	"net"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -84,4 +86,49 @@ func TestForgottenRouterIsNoMove(t *testing.T) {
 	router.Hardware = net.HardwareAddr{0, 1, 2, 3, 4, 6}
 	require.NotEqual(t, first.Router, l.Report().Router)
 	require.Equal(t, 1, moves)
+}
+
+func TestShareOutlastsAVoterInsideTheSite(t *testing.T) {
+	cfg := config(t)
+	l := Open(cfg)
+	l.Answered(l.Report(), &api.Allowance{Limit: 100 * mb, Left: 40 * mb, Share: 10 * mb, Standby: true})
+	require.False(t, l.Limited())
+	l = Open(cfg)
+	l.Unanswered()
+	_, err := l.Begin(t.Context(), sized(20*mb, Normal), nil)
+	require.ErrorContains(t, err, "no room")
+	_, err = l.Begin(t.Context(), sized(6*mb, Normal), nil)
+	require.NoError(t, err)
+}
+
+func TestUndecidedIsNotFull(t *testing.T) {
+	cfg, answer := config(t), api.Allowance{Limit: 30 * mb, Left: 30 * mb}
+	polls, refused := make(chan struct{}, 2), make(chan error)
+	cfg.RequestPoll = func() { polls <- struct{}{} }
+	l := Open(cfg)
+	l.Answered(l.Report(), &answer)
+	go func() {
+		_, err := l.Begin(t.Context(), sized(20*mb, Normal), nil)
+		refused <- err
+	}()
+	<-polls
+	answer.Undecided = true
+	l.Answered(l.Report(), &answer)
+	var held *HeldError
+	require.ErrorAs(t, <-refused, &held)
+	require.ErrorContains(t, held, "cannot tell yet")
+	ticket := l.Wait(held)
+	require.Equal(t, held.Error(), ticket.Waits())
+	l.Answered(l.Report(), &api.Allowance{Limit: 30 * mb})
+	require.Contains(t, ticket.Waits(), "no room")
+}
+
+func TestFailedSaveIsRepeated(t *testing.T) {
+	cfg, answer := config(t), &api.Allowance{Limit: 30 * mb}
+	l, obstacle := Open(cfg), filepath.Join(cfg.DataDir, File)
+	require.NoError(t, os.Mkdir(obstacle, 0o700))
+	l.Answered(l.Report(), answer)
+	require.NoError(t, os.Remove(obstacle))
+	l.Answered(l.Report(), answer)
+	require.True(t, Open(cfg).Limited())
 }

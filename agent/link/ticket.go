@@ -36,10 +36,11 @@ type Download struct {
 	InSite func(context.Context) bool
 }
 
-// HeldError says that a download does not fit into the allowance.
+// HeldError says that a download does not fit into the allowance, or that this is not known yet.
 type HeldError struct {
-	Download Download
-	reason   string
+	Download  Download
+	reason    string
+	undecided bool
 }
 
 // Error implements error.
@@ -64,13 +65,14 @@ type Ticket struct {
 	stop func(*HeldError)
 
 	// Link.mu guards these.
-	state   state
-	decided chan struct{} // closed when the state is no longer asking
-	sent    bool          // with the last poll
-	free    bool          // a neighbour has it
-	before  int64         // the meter's bytes for downloads when the ticket was made
-	made    time.Time
-	looked  time.Time // when Run last asked the neighbours
+	state     state
+	decided   chan struct{} // closed when the state is no longer asking
+	sent      bool          // with the last poll
+	undecided bool          // the node could not tell whether it fits
+	free      bool          // a neighbour has it
+	before    int64         // the meter's bytes for downloads when the ticket was made
+	made      time.Time
+	looked    time.Time // when Run last asked the neighbours
 }
 
 // add makes a ticket. The caller holds mu.
@@ -118,7 +120,7 @@ func (t *Ticket) await(ctx context.Context) error {
 	t.link.mu.Lock()
 	defer t.link.mu.Unlock()
 	if t.state != running {
-		return t.link.held(t.of)
+		return t.held()
 	}
 	return nil
 }
@@ -155,8 +157,18 @@ func (l *Link) held(d Download) *HeldError {
 	if price > a.Limit {
 		then = "it continues when"
 	}
-	return &HeldError{d, fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised",
+	return &HeldError{Download: d, reason: fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised",
 		a.Site, meter.Format(a.Limit), meter.Format(price), then, api.SettingSiteMonthlyLimit)}
+}
+
+// held says why the ticket was not granted. The caller holds Link.mu.
+func (t *Ticket) held() *HeldError {
+	if !t.undecided {
+		return t.link.held(t.of)
+	}
+	const reason = "the node cannot tell yet what is left of the site's allowance, because it is catching up or this machine is new: " +
+		"commands ask again with each poll; repeat anything else in a minute"
+	return &HeldError{Download: t.of, reason: reason, undecided: true}
 }
 
 // Wait returns a ticket that asks for room with each poll. The caller ends it before it tries the download again.
@@ -164,7 +176,9 @@ func (l *Link) Wait(held *HeldError) *Ticket {
 	defer l.cfg.RequestPoll()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.add(held.Download, waiting)
+	t := l.add(held.Download, waiting)
+	t.undecided = held.undecided
+	return t
 }
 
 // Waits returns why a ticket from Wait has to wait, or "".
@@ -174,7 +188,7 @@ func (t *Ticket) Waits() string {
 	if t.state == due || t.free {
 		return ""
 	}
-	return t.link.held(t.of).reason
+	return t.held().reason
 }
 
 // End gives back what the download has not used.
@@ -223,5 +237,6 @@ func (t *Ticket) decideAlone() {
 	if fits && t.state == asking {
 		a.Share -= price
 	}
+	t.undecided = false
 	t.decide(fits)
 }

@@ -28,7 +28,7 @@ func (l *Link) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-l.begun:
+		case <-l.changed:
 		case <-again:
 		}
 	}

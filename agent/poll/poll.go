@@ -278,7 +278,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		close(p.polled)
 		p.cfg.OnFirstPoll()
 	})
-	p.cfg.Link.Answered(req.Link, resp.Allowance)                         // before the commands that it applies to
+	p.takeAllowance(req, &resp)                                           // before the commands that it applies to
 	if err := p.handleReply(ctx, req, &resp); install.IsUnwritable(err) { // the node repeats its reply
 		p.log.Warn("reply not stored: the disk is full or read-only", telemetry.KeyError, err)
 	} else if err != nil {
@@ -421,120 +421,4 @@ func splitInventory(reports []api.Report) []api.Report {
 		}
 	}
 	return reports
-}
-
-// handleReply stores the content of a reply before it acts on it.
-func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *api.PollResponse) error {
-	if err := p.journal.RemoveReports(p.settledReports(req, resp)); err != nil {
-		return err
-	}
-	p.membership.RemoveIncidents(len(req.Incidents))
-	p.updateTrust(ctx, resp)
-	accepted, err := p.journal.Accept(toLocalClock(p.membership.VerifyCommands(resp.Commands), resp.Now, time.Now()))
-	if install.IsUnwritable(err) { // the node sends them again
-		p.log.Warn("commands not stored: the disk is full or read-only", telemetry.KeyError, err)
-	} else if err != nil {
-		return err
-	}
-	for _, id := range resp.Cancel {
-		if len(id) > api.MaxCommandID {
-			continue
-		}
-		p.log.Info("cancel requested", telemetry.KeyCommand, id)
-		if err := p.Executor.Cancel(id); err != nil {
-			return err
-		}
-		p.RequestPoll()
-	}
-	if !resp.CutOff { // otherwise the cluster's last answer about changes and soaks still holds
-		p.Executor.Answered(req, resp)
-	}
-	if accepted.New > 0 {
-		p.Executor.Wake()
-	}
-	for _, id := range accepted.Replayed {
-		p.membership.AddIncident(api.Incident{Class: "replay", Command: id, Detail: "a finished and reported command was sent again; it does not run twice"})
-	}
-	if accepted.Repeated > 0 {
-		p.RequestPoll() // the final reports of the repeated commands are queued again
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	// A node answers with a lower index only if the leader does not know the higher one
-	// either: then another node has lied.
-	p.lastIndex, p.cutOff = resp.Index, resp.CutOff
-	changed := p.client.Nodes.Update(resp.Nodes) || resp.StartSpread != p.spread
-	p.spread = resp.StartSpread
-	if resp.Settings != nil && resp.Settings.Version != p.settings.Version {
-		p.settings = *resp.Settings
-		p.cfg.Limits.Apply(p.settings)
-		p.cfg.Logs.Apply(p.settings.Settings())
-		p.Executor.Wake()
-		changed = true
-	}
-	if !changed {
-		return nil
-	}
-	if err := p.cfg.Save(nodes.LastPoll{Nodes: p.client.Nodes.FromPolls(), Settings: p.settings, StartSpread: p.spread}); err != nil {
-		p.log.Warn("writing the last poll failed", telemetry.KeyError, err)
-	}
-	return nil
-}
-
-// settledReports returns the IDs of the reports that the node has accepted or rejected.
-// If it rejects the report that a command is running, the command has been cancelled.
-func (p *Poller) settledReports(req *api.PollRequest, resp *api.PollResponse) []string {
-	ids := resp.Accepted
-	for _, rejected := range resp.Rejected {
-		ids = append(ids, rejected.ID)
-		for _, r := range req.Reports {
-			if r.ID != rejected.ID {
-				continue
-			}
-			p.log.Warn("node rejected a report", telemetry.KeyCommand, r.CommandID, "state", r.State, telemetry.KeyError, rejected.Error)
-			if r.State == api.StateRunning {
-				p.Executor.Abandon(r.CommandID)
-			}
-		}
-	}
-	return ids
-}
-
-// toLocalClock converts deadlines from the node's clock to this machine's, which may be
-// wrong by hours.
-func toLocalClock(cmds []api.Command, theirs, mine time.Time) []api.Command {
-	if theirs.IsZero() {
-		return cmds
-	}
-	for i := range cmds {
-		times := []*time.Time{&cmds[i].Deadline}
-		if t := cmds[i].Terms; t != nil {
-			times = append(times, &t.AloneUntil, &t.HoldsEnd, &t.End)
-		}
-		for _, at := range times {
-			if !at.IsZero() {
-				*at = mine.Add(at.Sub(theirs))
-			}
-		}
-	}
-	return cmds
-}
-
-// updateTrust applies changes of the cluster's trust. After a change of its certificate
-// the agent reconnects, because nodes see the old one until then.
-func (p *Poller) updateTrust(ctx context.Context, resp *api.PollResponse) {
-	others := slices.DeleteFunc(p.client.Nodes.Ranked(), func(n api.NodeAddr) bool { return n.Addr == p.from.Addr || n.ID == p.from.ID })
-	reconnect, err := p.membership.Update(ctx, resp.Trust, p.from.ID, others)
-	if err != nil {
-		p.log.Error("updating the cluster's trust failed", telemetry.KeyError, err)
-		if !install.IsUnwritable(err) { // the readiness reports that
-			p.membership.AddIncident(api.Incident{Class: "trust", Detail: err.Error()})
-		}
-	}
-	if reconnect {
-		p.client.Close()
-	}
-	if err := p.cfg.Clock.RaiseFloor(resp.Now); err != nil {
-		p.log.Warn("writing the clock failed", telemetry.KeyError, err) // the agent still takes commands with a full disk
-	}
 }

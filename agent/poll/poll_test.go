@@ -4,9 +4,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/link"
 	"redflag/api"
+	"redflag/internal/lan"
+	"redflag/internal/meter"
 )
 
 func TestInventoryWaitsForAPollOfItsOwn(t *testing.T) {
@@ -22,4 +26,21 @@ func TestDeadlinesAreMovedToThisMachinesClock(t *testing.T) {
 	cmds := toLocalClock([]api.Command{{Deadline: theirs.Add(time.Minute)}, {}}, theirs, mine)
 	require.WithinDuration(t, mine.Add(time.Minute), cmds[0].Deadline, time.Millisecond)
 	require.Zero(t, cmds[1].Deadline)
+}
+
+func TestEarlierNodeErasesNoAllowance(t *testing.T) {
+	l := link.Open(link.Config{DataDir: t.TempDir(), Meter: meter.New(nil, nil), Router: func() lan.Router { return lan.Router{} }, Logger: hclog.NewNullLogger()})
+	p, req := New(Config{Link: l}), &api.PollRequest{Link: l.Report()}
+	p.takeAllowance(req, &api.PollResponse{Allowance: &api.Allowance{Limit: 100, Share: 10}})
+	for range 2 {
+		p.takeAllowance(req, &api.PollResponse{})
+		require.False(t, l.Limited(), "that node would grant nothing")
+	}
+	l.Unanswered()
+	require.EqualValues(t, 10, l.Terms().Share)
+
+	p.takeAllowance(req, &api.PollResponse{})
+	p.takeAllowance(req, &api.PollResponse{Repeat: "a1"})
+	l.Unanswered()
+	require.False(t, l.Limited(), "the operator has removed the limit")
 }

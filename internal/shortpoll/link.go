@@ -50,10 +50,11 @@ func (s *Sender) gauges(req *api.PollRequest) Gauges {
 
 // CoarseAllowance is an allowance without the changes that are not worth a whole answer.
 type CoarseAllowance struct {
-	site, granted   string
-	limit, until    int64
-	share           int
-	low, nodeInside bool
+	site, granted      string
+	limit, until       int64
+	share              int
+	low, nodeInside    bool
+	undecided, standby bool
 }
 
 // Coarse returns what matters of an allowance. A share counts as changed when it differs by up to a quarter.
@@ -62,5 +63,5 @@ func Coarse(a *api.Allowance) CoarseAllowance {
 	for rest := a.Share; rest > leastShare; rest -= rest / 4 {
 		steps++
 	}
-	return CoarseAllowance{a.Site, strings.Join(a.Granted, " "), a.Limit, a.Until.Unix(), steps, a.Low, a.NodeInside}
+	return CoarseAllowance{a.Site, strings.Join(a.Granted, " "), a.Limit, a.Until.Unix(), steps, a.Low, a.NodeInside, a.Undecided, a.Standby}
 }

@@ -35,15 +35,18 @@ func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link 
 	limit := s.termsOf(st).limit
 	s.mu.Unlock()
 	defer s.planSave(agent.ID, limit)
-	switch {
-	case limit == 0 || link == nil:
+	if limit == 0 || link == nil {
 		return nil
-	case at.Node != "" && !s.cfg.NonVoter: // this node fetches everything, and hands it on for nothing
-		return nil
-	case len(link.Downloads) > 0 && grouped && s.cfg.Current(): // or else it asks again with its next poll
+	}
+	standby := at.Node != "" && !s.cfg.NonVoter // this node fetches everything, and hands it on for nothing
+	asks := len(link.Downloads) > 0 && !standby
+	decides := asks && grouped && s.cfg.Current() // or else the agent asks again with its next poll
+	if decides {
 		s.decide(ctx, st, agent.ID, link.Downloads)
 	}
-	return s.allowance(st, agent.ID)
+	a := s.allowance(st, agent.ID)
+	a.Standby, a.Undecided = standby, asks && !decides
+	return a
 }
 
 // siteOf returns the site of an agent. If the layout does not have the agent yet, that is a site of its own.

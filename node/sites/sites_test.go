@@ -3,6 +3,7 @@ package sites
 import (
 	"fmt"
 	"math"
+	"net"
 	"testing"
 	"time"
 
@@ -206,4 +207,27 @@ func TestLargeFleetsComeInParts(t *testing.T) {
 	require.True(t, n.More)
 	require.Len(t, n.Reports, maxReports)
 	require.EqualValues(t, maxReports, n.Now, "the time of the one that is left out")
+}
+
+func TestNodeSaysWhyItGrantsNothing(t *testing.T) {
+	for _, inside := range []bool{false, true} {
+		b := newBooks(t, "till")
+		b.cfg.Meter, b.cfg.Current = meter.New(nil, func(net.Addr) bool { return inside }), func() bool { return false }
+		agent, _ := b.replica.State().Agent("till")
+		poll := func(asked ...api.LinkDownload) *api.Allowance {
+			return b.Polled(t.Context(), &agent, "192.168.1.7:4711", &api.Link{Router: "r", Addrs: []string{"192.168.1.7"}, Downloads: asked})
+		}
+		require.Nil(t, poll())
+		st, _ := b.siteOf(&agent)
+		b.termsOf(st).limit = 30 * mb
+		asked := api.LinkDownload{Key: "a", Bytes: mb}
+		a := poll(asked)
+		require.NotNil(t, a)
+		require.Positive(t, a.Share)
+		require.Equal(t, inside, a.Standby)
+		require.Equal(t, !inside, a.Undecided)
+		require.False(t, poll().Undecided, "an idle answer stays the same")
+		b.cfg.Current = func() bool { return true }
+		require.False(t, poll(asked).Undecided)
+	}
 }
