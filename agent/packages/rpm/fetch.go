@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources/repomd"
@@ -36,7 +37,7 @@ func (f *Frozen) fetch(ctx context.Context, file *frozenFile) (string, error) {
 	}
 	if c.SHA256 != "" {
 		name, err := f.fromMesh(ctx, c, file.File)
-		if err == nil || file.Name == "" || file.SHA512 == "" && !file.from.HasSecret() {
+		if err == nil || local.IsHeld(err) || file.Name == "" || file.SHA512 == "" && !file.from.HasSecret() {
 			return name, err
 		}
 	}

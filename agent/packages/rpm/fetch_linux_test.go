@@ -1,0 +1,55 @@
+package rpm
+
+import (
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/local"
+	"redflag/api"
+	"redflag/internal/sources/repomd"
+	"redflag/p2p/contentstore"
+)
+
+// refusingAgent returns an agent that answers each request for a file with an error.
+func refusingAgent(t *testing.T, refusal error) *local.Agent {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "s")
+	ln, err := net.Listen("unix", socket)
+	require.NoError(t, err)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == local.PathLimit {
+			json.NewEncoder(w).Encode(api.Unlimited)
+			return
+		}
+		w.WriteHeader(http.StatusConflict)
+		json.NewEncoder(w).Encode(api.Errorf(api.CodeConflict, "%v", refusal))
+	})}
+	go server.Serve(ln)
+	t.Cleanup(func() { server.Close() })
+	return local.New(socket)
+}
+
+func TestHeldPackageIsNotFetched(t *testing.T) {
+	content := []byte("a package")
+	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(content) }))
+	defer origin.Close()
+	from, _ := repomd.ParseAddress(origin.URL)
+	file := &frozenFile{repomd.Package{Name: "curl", File: repomd.File{
+		Path: "curl.rpm", Size: int64(len(content)), SHA256: fmt.Sprintf("%x", sha256.Sum256(content)), SHA512: fmt.Sprintf("%x", sha512.Sum512(content)),
+	}}, from}
+	fetch := func(refusal error) error {
+		_, err := (&Frozen{agent: refusingAgent(t, refusal), dir: t.TempDir()}).fetch(t.Context(), file)
+		return err
+	}
+	require.NoError(t, fetch(contentstore.ErrStalled))
+	require.True(t, local.IsHeld(fetch(contentstore.ErrHeld)))
+}
