@@ -136,9 +136,10 @@ func Env(more ...string) []string {
 
 // Tail keeps the last bytes that were written to it.
 type Tail struct {
-	Keep int // how many; 0 for 4 KiB
-	mu   sync.Mutex
-	b    []byte
+	Keep  int // how many; 0 for 4 KiB
+	mu    sync.Mutex
+	b     []byte
+	inURL bool // the next bytes continue a URL that was dropped
 }
 
 // Write implements io.Writer.
@@ -146,15 +147,31 @@ func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.b = append(t.b, p...)
+	t.dropURL()
 	if over := len(t.b) - cmp.Or(t.Keep, tailSize); over > 0 {
-		// The rest of a URL could not be recognised, and its token would not be removed.
 		word := t.b[bytes.LastIndexAny(t.b[:over], " \n")+1:]
-		if end := bytes.IndexAny(word, " \n"); end >= 0 && bytes.Contains(word[:end], []byte("://")) {
-			over = len(t.b) - len(word) + end
-		}
+		t.inURL = bytes.Contains(word[:wordEnd(word)], []byte("://"))
 		t.b = slices.Delete(t.b, 0, over)
+		t.dropURL()
 	}
 	return len(p), nil
+}
+
+// dropURL removes the rest of a URL whose beginning is cut off. It could not be recognised, and its token
+// would not be removed.
+func (t *Tail) dropURL() {
+	if t.inURL {
+		t.b = slices.Delete(t.b, 0, wordEnd(t.b))
+		t.inURL = len(t.b) == 0
+	}
+}
+
+// wordEnd returns the length of the word that b begins with.
+func wordEnd(b []byte) int {
+	if end := bytes.IndexAny(b, " \n"); end >= 0 {
+		return end
+	}
+	return len(b)
 }
 
 // String returns the kept output. If a program has redrawn a line with carriage returns, as dpkg does
@@ -174,5 +191,5 @@ func (t *Tail) String() string {
 func (t *Tail) Reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.b = nil
+	t.b, t.inURL = nil, false
 }

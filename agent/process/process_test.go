@@ -1,6 +1,7 @@
 package process
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -21,7 +22,13 @@ func TestTailHasTheLastStateOfAProgressLine(t *testing.T) {
 }
 
 func TestTailNeverBeginsInsideAURL(t *testing.T) {
-	tail := Tail{Keep: 20}
-	_, _ = tail.Write([]byte("cannot get https://example.org/update?TOKEN (403)"))
-	require.Equal(t, " (403)", tail.String())
+	output := []byte("cannot get https://example.org/update?TOKEN (403)")
+	for size := range len(output) {
+		tail := Tail{Keep: 20}
+		for part := range slices.Chunk(output, size+1) {
+			_, _ = tail.Write(part)
+			require.NotContains(t, tail.String(), "TOKEN")
+		}
+		require.Equal(t, " (403)", tail.String())
+	}
 }
