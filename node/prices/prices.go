@@ -9,6 +9,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -52,6 +53,19 @@ type order struct {
 	api.CreateRolloutRequest
 	payload api.Artifact  // zero if machines fetch none
 	set     *api.PatchSet // nil for anything else
+	// patience limits each survey of the other nodes; 0 for the usual timeouts.
+	patience time.Duration
+}
+
+// survey runs ask with a deadline of its own: a stalled node uses up all the time, and the other nodes must
+// still be heard in the next survey.
+func (o *order) survey(ctx context.Context, ask func(context.Context)) {
+	if o.patience > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.patience)
+		defer cancel()
+	}
+	ask(ctx)
 }
 
 func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
@@ -80,7 +94,7 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 	return price, nil
 }
 
-// warningTime is how long a new rollout waits for what other nodes know of its price.
+// warningTime is how long a new rollout waits for each survey of the other nodes.
 const warningTime = 3 * time.Second
 
 // Allowances reports whether a new rollout downloads to a site with an allowance, and warns about the sites that cannot
@@ -90,12 +104,10 @@ func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (
 	if !downloads(req.Kind) || !slices.ContainsFunc(p.Replica.State().SettingsLayers(), isLimit) {
 		return false, nil
 	}
-	o := &order{CreateRolloutRequest: req}
+	o := &order{CreateRolloutRequest: req, patience: warningTime}
 	if err := p.resolve(o); err != nil {
 		return true, []string{"whether all sites can afford this is not known: " + err.Error()}
 	}
-	ctx, cancel := context.WithTimeout(ctx, warningTime)
-	defer cancel()
 	price := p.estimate(ctx, o)
 	return slices.ContainsFunc(price.Sites, func(s api.SitePrice) bool { return s.Allowance != "" }), price.Warnings
 }
@@ -122,7 +134,11 @@ func (p *Prices) resolve(o *order) (err error) {
 }
 
 func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
-	machines := p.machines(ctx, o)
+	var sites []api.SiteDetail
+	var machines fleet
+	var wg sync.WaitGroup
+	wg.Go(func() { o.survey(ctx, func(ctx context.Context) { sites = p.Sites(ctx) }) })
+	o.survey(ctx, func(ctx context.Context) { machines = p.machines(ctx, o) })
 	signed := p.signed(o.Artifact)
 	if o.payload.Length > 0 {
 		machines.needPayload(&o.payload, signed[o.Version].FileName)
@@ -131,8 +147,8 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 		machines.needPackages(o.set, p.Replica.State().EachScan)
 	}
 	machines.needImages(o, signed, p.Images.Layers)
-	p.findDeltas(ctx, machines)
-	sites := p.Sites(ctx)
+	o.survey(ctx, func(ctx context.Context) { p.findDeltas(ctx, machines) })
+	wg.Wait()
 	for i := range sites {
 		if slices.ContainsFunc(sites[i].Nodes, p.votes) { // it fetches everything, so nothing waits
 			sites[i].MonthlyLimit = 0
@@ -142,6 +158,6 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 }
 
 func (p *Prices) votes(node string) bool {
-	n, _ := p.Replica.State().Node(node)
-	return !n.NonVoter
+	n, known := p.Replica.State().Node(node)
+	return known && !n.NonVoter
 }

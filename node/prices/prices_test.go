@@ -1,9 +1,11 @@
 package prices
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -173,4 +175,19 @@ func TestTwoThousandSitesInFewWords(t *testing.T) {
 	require.Len(t, price.Warnings, 2)
 	require.Contains(t, price.Warnings[0], "site shop-1999 can never afford this")
 	require.Contains(t, price.Warnings[1], "499 sites (shop-1500, shop-1501, shop-1502 and 496 more) cannot afford this now, and will go on by "+bill.Until.Format(time.DateOnly))
+}
+
+func TestRemovedNodeDoesNotVote(t *testing.T) {
+	require.False(t, (&Prices{Replica: replicatest.New(t).Replica}).votes("removed"))
+}
+
+func TestStalledSurveyLeavesTimeForTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &order{patience: warningTime}
+		for range 2 {
+			began := time.Now()
+			o.survey(t.Context(), func(ctx context.Context) { <-ctx.Done() })
+			require.Equal(t, warningTime, time.Since(began))
+		}
+	})
 }
