@@ -1,7 +1,9 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,7 +15,11 @@ import (
 	"redflag/node/snapshots"
 )
 
-const theBackup = "the backup"
+const (
+	theBackup = "the backup"
+	// serviceDataDir is the data directory of redflag-node.service.
+	serviceDataDir = "/var/lib/redflag-node"
+)
 
 func newBackupCommand() *cobra.Command {
 	var dataDir string
@@ -29,10 +35,11 @@ cluster's own keys, the history and the payloads, and is encrypted with a passph
 your signing keys. FILE is replaced only when the new backup is complete.
 
 Once a cluster has a backup, redflag health warns when the last one is too old.`,
-		Example: `  redflag backup /backup/redflag.backup --data-dir /var/lib/redflag-node
+		Example: `  redflag backup /backup/redflag.backup
   redflag backup /backup/small.backup --no-payloads --passphrase-file /etc/redflag/backup.passphrase`,
 		Args: cli.ExactArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			dataDir := runningNodeDir(dataDir)
 			c, err := withBackup(cmd, args[0], true, func(b *snapshots.Backup) (snapshots.Contents, error) {
 				return b.Write(cmd.Context(), dataDir, !noPayloads)
 			})
@@ -47,12 +54,20 @@ Once a cluster has a backup, redflag health warns when the last one is too old.`
 			})
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node")
+	cmd.Flags().StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node; if the default does not exist, "+serviceDataDir)
 	cmd.Flags().BoolVar(&noPayloads, "no-payloads", false, "leave out payloads, packages and images")
 	keys.AddPassphraseFlagFor(cmd, theBackup)
 	cli.AddJSONFlag(cmd)
 	cmd.AddCommand(newBackupVerify())
 	return cmd
+}
+
+// runningNodeDir returns the data directory of the service in place of a default that does not exist.
+func runningNodeDir(dir string) string {
+	if _, err := os.Stat(dir); dir == node.Defaults().DataDir && errors.Is(err, os.ErrNotExist) {
+		return serviceDataDir
+	}
+	return dir
 }
 
 func newBackupVerify() *cobra.Command {
