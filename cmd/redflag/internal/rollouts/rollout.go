@@ -200,6 +200,11 @@ func getForecast(ctx context.Context, client *api.Client, id string) string {
 // watchRollout shows progress until the rollout has finished or halted, or only offline or
 // lost agents are left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
 func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
+	defer func() {
+		if cmd.Context().Err() != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "\nthe rollout goes on\n  next: redflag rollout show %s --watch, or redflag rollout abort %[1]s\n", id)
+		}
+	}()
 	screen := NewRegionScreen(os.Stderr)
 	answered := true
 	var forecastAt time.Time
