@@ -73,7 +73,7 @@ CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
 # make test runs all tests of the packages that are not among these.
 TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
 
-.PHONY: test test-race test-full test-dashboard test-manual test-platforms test-upgrade test-release platforms
+.PHONY: test test-race test-full test-dashboard test-manual test-booted test-platforms test-upgrade test-release platforms
 test: SUMMARY := --hide-summary=skipped
 test: $(TESTERS) ## Test all packages, and the main job with real processes; needs no root
 	@$(call RUN_TESTS,,-short -p 6 $(call in-order,$(filter-out $(APART),$(ALL_TESTED))))
@@ -94,6 +94,11 @@ test-dashboard: dashboard $(TESTERS) ## Test the dashboard with chromium and a r
 test-manual: package $(TESTERS) ## Type the manual on machines with the package (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 4 ./e2e/manual)
 
+BOOTED ?= /var/cache/redflag-tests/booted
+test-booted: package ## Patch virtual machines, with reboots and power cuts (root; run .ci/install booted first)
+	e2e/qemutest/image.sh $(BOOTED)
+	REDFLAG_BOOTED=$(abspath $(BOOTED)) go test -vet=off -count=1 -v -timeout 2h ./e2e/manual -run '^TestBooted$$' $(ARGS)
+
 # Tests replace the version in the file, instead of linking a second binary.
 platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
 	GOOS=windows GOARCH=amd64 go build -ldflags '-s -w -X main.version=1.0.0-platforms' -o bin/platforms/redflag.exe ./cmd/redflag
@@ -106,6 +111,7 @@ test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
 	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak ARGS='-p 1 -timeout 45m'
+	$(MAKE) test-booted
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint

@@ -50,6 +50,16 @@ func (b *bookmark) through(text string, m *machine) string {
 	return b.typeUntil(b.find(text)+1, m)
 }
 
+// onEach is like through, on several machines.
+func (b *bookmark) onEach(text string, machines []*machine) {
+	b.t.Helper()
+	from := b.next
+	for _, m := range machines {
+		b.next = from
+		b.through(text, m)
+	}
+}
+
 // before types the commands before the next one that contains a text.
 func (b *bookmark) before(text string, m *machine) {
 	b.t.Helper()

@@ -32,7 +32,7 @@ func (r *reader) checkout() *machine {
 	m.patience = 5 * time.Minute
 	m.run("export PATH='" + env[0] + "/bin':$PATH GOCACHE='" + env[1] + "' GOMODCACHE='" + env[2] + "' GOFLAGS='" + env[3] + "' GOPROXY=off CGO_ENABLED=0")
 	m.run("mkdir redflag; cd redflag")
-	cp := exec.CommandContext(r.t.Context(), "bash", "-ec", copyCheckout, m.Path(home+"/redflag"))
+	cp := exec.CommandContext(r.t.Context(), "bash", "-ec", copyCheckout, m.path(home+"/redflag"))
 	cp.Dir = repository
 	out, err = cp.CombinedOutput()
 	require.NoError(r.t, err, "%s", out)

@@ -11,18 +11,13 @@ import (
 
 // runsContainers pulls images through the mesh, and rolls out the examples with containers.
 func runsContainers(r *reader) {
-	r.needs("docker-registry", "skopeo", "podman", "crun", "busybox", "openssl", "prometheus-alertmanager")
+	r.needs("podman", "crun", "prometheus-alertmanager")
 	if err := exec.CommandContext(r.t.Context(), "docker", "compose", "version").Run(); err != nil {
 		tier.Missing(r.t, "docker compose is not on this machine")
 	}
-	you, kiosk, registry := r.machine("eu1"), r.machine("kiosk-17"), r.machine("registry")
-	names := []string{"docker.io", "index.docker.io", "registry-1.docker.io", "ghcr.io", "quay.io"}
-	r.resolve(registry, names...)
-	registry.fetch(".", "testdata/registry.sh")
-	registry.run("sh registry.sh " + strings.Join(names, " "))
-	for _, m := range []*machine{you, kiosk} {
-		m.fetch("../../etc/ssl/certs", registry.Path(home+"/registry.crt"))
-	}
+	you, kiosk, registry := r.machine("eu1"), r.machine("kiosk-17"), r.registry()
+	you.trust(registry)
+	kiosk.trust(registry)
 	kiosk.fetch(".", "testdata/engine.sh")
 	kiosk.run("sh engine.sh")
 	you.cluster()
@@ -76,4 +71,20 @@ ExecStop=podman rm --force --time 0 unit`)
 	you.open("examples/quadlet/README.md").with("shop --version", "unit --version").rest(you)
 	you.run("cd")
 	kiosk.run("systemctl stop shop")
+}
+
+// registry boots a machine that has the images of the examples, under the names of their registries.
+func (r *reader) registry() *machine {
+	r.needs("docker-registry", "skopeo", "busybox", "openssl")
+	m := r.machine("registry")
+	names := []string{"docker.io", "index.docker.io", "registry-1.docker.io", "ghcr.io", "quay.io"}
+	r.resolve(m, names...)
+	m.fetch(".", "testdata/registry.sh")
+	m.run("sh registry.sh " + strings.Join(names, " "))
+	return m
+}
+
+// trust makes the programs that start from now on accept the certificate of a registry.
+func (m *machine) trust(registry *machine) {
+	m.fetch("../../etc/ssl/certs", registry.path(home+"/registry.crt"))
 }

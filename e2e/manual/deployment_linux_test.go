@@ -66,7 +66,7 @@ redflag agents label kiosk-17 ring=canary`)
 	open := func() *bookmark { return you.open("upgrade.md").with("amd64", runtime.GOARCH) }
 	open().before("apt install", you)
 	for _, node := range nodes {
-		node.fetch(".", you.Path(home+"/"+deb))
+		node.fetch(".", you.path(home+"/"+deb))
 		open().skipTo("apt install").through("restart", node)
 		you.await(hurry, ".")
 	}
@@ -104,7 +104,7 @@ func losesNodes(you, eu1, us1, third *machine) {
 	us1.run("systemctl start redflag-node")
 	you.awaitNode("us1", "leader")
 
-	us1.fetch("../../backup", you.Path(home+"/redflag.snapshot"))
+	us1.fetch("../../backup", you.path(home+"/redflag.snapshot"))
 	us1.run("head -c 24 /dev/urandom | base64 >/etc/redflag/backup.passphrase")
 	you.open("backup.md").skipTo("0 3").with("0 3 * * * ", "").through("redflag backup", us1)
 	us1.run("systemctl stop redflag-node")

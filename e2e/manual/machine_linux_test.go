@@ -2,6 +2,8 @@ package manual
 
 import (
 	"bufio"
+	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -22,11 +24,17 @@ const home = "/home/reader"
 // patience bounds each command, and each wait.
 const patience = 2 * time.Minute
 
+// system runs the commands of a machine: a container, or a virtual machine.
+type system interface {
+	Command(ctx context.Context, name string, args ...string) *exec.Cmd
+}
+
 // machine is a host with an open root shell.
 type machine struct {
-	*systemdtest.Machine
+	system
 	*reader
 	name, ip string
+	root     string        // where the test finds the files of a container
 	patience time.Duration // for one command
 
 	keyboard io.Writer
@@ -51,8 +59,7 @@ func (m *machine) logIn() {
 	pipe, out, err := os.Pipe()
 	require.NoError(m.t, err)
 	defer out.Close()
-	shell := m.Command(m.t.Context(), "bash")
-	shell.Env = []string{"HOME=" + home, "LANG=C.UTF-8", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	shell := m.Command(m.t.Context(), "env", "-i", "HOME="+home, "LANG=C.UTF-8", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "bash")
 	shell.Stdout, shell.Stderr = out, out
 	m.keyboard, err = shell.StdinPipe()
 	require.NoError(m.t, err)
@@ -87,17 +94,18 @@ func (m *machine) run(commands string) string {
 	return output
 }
 
-// await repeats a command until it succeeds with a line that matches a pattern.
-func (m *machine) await(command, pattern string) {
+// await repeats a command until it succeeds with a line that matches a pattern, and returns its output.
+func (m *machine) await(command, pattern string) string {
 	m.t.Helper()
 	want := regexp.MustCompile("(?m)" + pattern)
-	for start := time.Now(); ; time.Sleep(300 * time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(m.reader.patience / 400) {
 		output, ok := m.try(command)
 		if ok && want.MatchString(output) {
+			m.t.Logf("%s$ %s   (after %.1f s)\n%s", m.name, command, time.Since(start).Seconds(), output)
 			m.remember(command)
-			return
+			return output
 		}
-		if time.Since(start) > patience {
+		if time.Since(start) > m.patience {
 			m.t.Fatalf("waited in vain for %q: %s$ %s\n%s", pattern, m.name, command, output)
 		}
 	}
@@ -123,13 +131,23 @@ func (m *machine) write(path, text string) {
 	m.run(fmt.Sprintf("install -D -m 644 /dev/stdin %s <<'END-OF-FILE'\n%s\nEND-OF-FILE", path, text))
 }
 
-// fetch copies files into a directory below home. They come from the test, or from another machine through its Path.
+// path returns where the test finds a file of a container.
+func (m *machine) path(name string) string {
+	require.NotEmpty(m.t, m.root, "%s is no container", m.name)
+	return filepath.Join(m.root, name)
+}
+
+// fetch copies files into a directory below home. They come from the test, or from another machine through its path.
 func (m *machine) fetch(folder string, files ...string) {
 	m.t.Helper()
-	to := m.Path(filepath.Join(home, folder))
-	require.NoError(m.t, os.MkdirAll(to, 0o755))
-	out, err := exec.CommandContext(m.t.Context(), "cp", append([]string{"-a", "--no-preserve=ownership", "-t", to}, files...)...).CombinedOutput()
-	require.NoError(m.t, err, "%s", out)
+	for _, file := range files {
+		archive, err := exec.CommandContext(m.t.Context(), "tar", "-c", "-C", filepath.Dir(file), filepath.Base(file)).Output()
+		require.NoError(m.t, err, file)
+		unpack := m.Command(m.t.Context(), "sh", "-c", `mkdir -p "$0" && tar -x --no-same-owner -C "$0"`, filepath.Join(home, folder))
+		unpack.Stdin = bytes.NewReader(archive)
+		out, err := unpack.CombinedOutput()
+		require.NoError(m.t, err, "%s", out)
+	}
 }
 
 // Readers copy these from the output of a command.

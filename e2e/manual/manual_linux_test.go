@@ -31,6 +31,7 @@ var readers = []struct {
 	{"rollouts", steersRollouts},
 	{"patches", patchesMachines},
 	{"containers", runsContainers},
+	{"first patch day", patchesAFleet},
 	{"readme", followsTheREADME},
 	{"keys", sharesKeys},
 }
@@ -40,9 +41,7 @@ func TestManual(t *testing.T) {
 	if os.Getenv("REDFLAG_MANUAL") == "" {
 		t.Skip("make test-manual runs this test")
 	}
-	debs, _ := filepath.Glob(filepath.Join(repository, "dist", "redflag_*_"+runtime.GOARCH+".deb"))
-	require.Len(t, debs, 1, "make package builds the package")
-	m := &manual{deb: debs[0], pages: loadPages(t)}
+	m := newManual(t)
 	var finished atomic.Int64
 	for _, r := range readers {
 		t.Run(r.name, func(t *testing.T) {
@@ -72,6 +71,13 @@ type manual struct {
 	history []string // the commands that have succeeded
 }
 
+func newManual(t *testing.T) *manual {
+	t.Helper()
+	debs, _ := filepath.Glob(filepath.Join(repository, "dist", "redflag_*_"+runtime.GOARCH+".deb"))
+	require.Len(t, debs, 1, "make package builds the package")
+	return &manual{deb: debs[0], pages: loadPages(t)}
+}
+
 var comment = regexp.MustCompile(` # .*`)
 
 func (m *manual) remember(commands string) {
@@ -86,12 +92,13 @@ type reader struct {
 	t        *testing.T
 	network  *netlab.Switch
 	machines []*machine
-	hosts    string // their /etc/hosts
+	hosts    string        // their /etc/hosts
+	patience time.Duration // of new machines
 }
 
 func newReader(t *testing.T, m *manual) *reader {
 	t.Helper()
-	r := &reader{manual: m, t: t}
+	r := &reader{manual: m, t: t, patience: patience}
 	r.needs("apt", "sudo", "curl")
 	lab, err := netlab.New()
 	if err != nil {
@@ -118,14 +125,20 @@ func (r *reader) bareMachine(name string, shared ...string) *machine {
 	r.t.Helper()
 	host, err := r.network.Host(netlab.Link{})
 	require.NoError(r.t, err)
-	m := &machine{reader: r, name: name, ip: host.IP, patience: patience}
-	m.Machine = systemdtest.Boot(r.t, systemdtest.Config{Name: name, Network: "/run/netns/" + host.NS, Shared: shared})
+	container := systemdtest.Boot(r.t, systemdtest.Config{Name: name, Network: "/run/netns/" + host.NS, Shared: shared})
+	m := &machine{system: container, reader: r, name: name, ip: host.IP, root: container.Path("/"), patience: r.patience}
 	m.logIn()
 	m.run(`rm -rf /etc/apt/apt.conf.d/* /etc/dpkg/dpkg.cfg.d/* /etc/{resolv.conf,environment}
 echo 'hosts: files' >/etc/nsswitch.conf`)
-	r.machines = append(r.machines, m)
-	r.resolve(m, name+".example.org")
+	r.add(m)
 	return m
+}
+
+// add makes a machine and the others known to each other.
+func (r *reader) add(m *machine) {
+	r.t.Helper()
+	r.machines = append(r.machines, m)
+	r.resolve(m, m.name+".example.org")
 }
 
 // resolve makes names resolve to a machine. As on Debian, a machine resolves its own name to 127.0.1.1.
@@ -156,12 +169,14 @@ const hurry = "redflag settings set poll.idle=1s poll.pending=300ms poll.downloa
 // closedDay returns a day for the windows of examples, so that no result depends on the hour.
 func closedDay() string { return time.Now().AddDate(0, 0, 3).Weekday().String() }
 
+// firstCredential is the file that the service of the first node writes.
+const firstCredential = "/var/lib/redflag-node/operator.json"
+
 // operate makes m the computer of the operator of a new cluster, which has no keys yet.
 func (m *machine) operate(first *machine) {
 	m.t.Helper()
-	const credential = "/var/lib/redflag-node/operator.json"
-	first.await("redflag nodes --credential "+credential, "leader")
-	m.fetch(".config/redflag", first.Path(credential))
+	first.await("redflag nodes --credential "+firstCredential, "leader")
+	m.fetch(".config/redflag", first.path(firstCredential))
 	// Deriving keys from passphrases and compressing binaries would take most of the test's time.
 	m.run("export REDFLAG_PLAIN_KEYS=true REDFLAG_ZSTD=0\n" + hurry)
 }

@@ -9,14 +9,12 @@ func patchesMachines(r *reader) {
 	you.cluster()
 	source.fetch(".", "testdata/distribution.sh")
 	source.run("sh distribution.sh openssl=3.0.15-1 libssl3=3.0.15-1 xz-utils=5.6.1-1 linux-image-generic=1; busybox httpd -h www")
-	kiosk.run(`curl -fsS -o /etc/apt/trusted.gpg.d/example.gpg http://deb.example.org/key.gpg
-echo 'deb http://deb.example.org stable main' >/etc/apt/sources.list
-apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-generic`)
+	kiosk.installFromSource("openssl libssl3 xz-utils linux-image-generic")
 	release := func(packages string) {
 		source.run("sh distribution.sh " + packages)
 		kiosk.run("rm /var/lib/apt/lists/*Release; apt-get -qq update")
 	}
-	version := func(name string) string { return kiosk.run("dpkg-query --show --showformat='${Version}' " + name) }
+	version := kiosk.version
 
 	release("openssl=3.0.17-1 libssl3=3.0.17-1")
 	kiosk.run("find /var/lib/apt -exec touch --date '30 days ago' {} +")
@@ -57,4 +55,15 @@ apt-get -qq update; apt-get -qq install openssl libssl3 xz-utils linux-image-gen
 	you.await("redflag mirror fetch http://deb.example.org/pool/linux-image-generic_2_all.deb --region ap-south", ".")
 	you.run("redflag mirror verify; redflag patches sets")
 	you.await("redflag logs --agent kiosk-17 --grep content", "name=xz-utils_5.6.3-1_all.deb")
+}
+
+// installFromSource installs packages from the source that testdata/distribution.sh has made on the machine deb.
+func (m *machine) installFromSource(packages string) {
+	m.run(`curl -fsS -o /etc/apt/trusted.gpg.d/example.gpg http://deb.example.org/key.gpg
+echo 'deb http://deb.example.org stable main' >/etc/apt/sources.list
+apt-get -qq update; apt-get -qq install ` + packages)
+}
+
+func (m *machine) version(name string) string {
+	return m.run("dpkg-query --show --showformat='${Version}' " + name)
 }

@@ -1,0 +1,110 @@
+package manual
+
+import (
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/systemdtest"
+)
+
+// fleet is what the reader of "From nothing to a patched fleet" has. Its methods type the steps of that page.
+type fleet struct {
+	*bookmark
+	you, server *machine
+	tills       []*machine
+	rollout     string // of the patch set
+}
+
+// patchesAFleet follows the page with machines that have never fetched their package lists.
+func patchesAFleet(r *reader) {
+	r.needs("apt-ftparchive", "gpg", "busybox")
+	source, canary, other := r.bareMachine("deb"), r.bareMachine("till-1"), r.bareMachine("till-2")
+	source.fetch(".", "testdata/distribution.sh")
+	source.run("sh distribution.sh openssl=3.0.15-1; busybox httpd -h www")
+	for _, till := range []*machine{canary, other} {
+		till.installFromSource("openssl")
+		till.run("rm -r /var/lib/apt/lists/*")
+	}
+	source.run("sh distribution.sh openssl=3.0.22-1")
+
+	f := newFleet(r, r.bareMachine("eu1"), canary, other)
+	f.you.run(hurry)
+	f.enrol()
+	f.scan(source)
+	f.approve()
+	f.rollOut("1s")
+	f.awaitWindow()
+	require.Equal(r.t, []string{"3.0.22-1", "3.0.15-1"}, []string{canary.version("openssl"), other.version("openssl")})
+	f.you.stop()
+	f.you.await("cat "+systemdtest.Log, "next: redflag rollout show "+f.rollout)
+	f.openWindow()
+	f.you.awaitRollout(f.rollout)
+	require.Equal(r.t, "3.0.22-1", other.version("openssl"))
+	f.reportAndBackUp()
+}
+
+// newFleet installs the package, starts the node, and creates the keys.
+func newFleet(r *reader, server *machine, tills ...*machine) *fleet {
+	f := &fleet{bookmark: r.open("first-patch-day.md"), you: r.bareMachine("you"), server: server, tills: tills}
+	all := append([]*machine{f.you, server}, tills...)
+	for _, m := range all {
+		m.fetch(".", r.deb)
+	}
+	f.onEach("apt install", all)
+	f.through("enable --now", server)
+
+	server.await("redflag nodes --credential "+firstCredential, "leader")
+	f.you.write("copied.json", server.run("cat "+firstCredential))
+	f.you.run("export REDFLAG_PASSPHRASE=only-an-example")
+	f.with("ssh root@eu1.example.org cat "+firstCredential, "cat copied.json").through("keys init", f.you)
+	return f
+}
+
+func (f *fleet) enrol() {
+	line := packageLineIn(f.through("token create", f.you))
+	for _, till := range f.tills {
+		till.run("sudo " + line)
+	}
+	f.onEach("99no-unattended", f.tills)
+}
+
+// scan allows a package source, which is in a private network, and scans.
+func (f *fleet) scan(source *machine) {
+	hosts := strings.Fields(f.through("indextargets", f.tills[0]))
+	f.with("deb.example.org", strings.Join(append(hosts, source.ip), ","))
+	require.NotContains(f.t, f.through("redflag patches", f.you), "warning")
+}
+
+func (f *fleet) approve() { f.through("patches approve", f.you) }
+
+// rollOut starts the rollout, and leaves it watched. The window of all machines but the canary is closed.
+func (f *fleet) rollOut(soak string) {
+	f.with("daily 02:00", closedDay()+" 02:00").with("30m", soak).start("--watch", f.you)
+	f.rollout = rolloutIn(f.you.await("redflag rollout list | grep 2026-12", "^r-"))
+}
+
+// awaitRollout waits until the description of the rollout matches a pattern, and returns it.
+func (f *fleet) awaitRollout(pattern string) string {
+	return f.you.await("redflag rollout show "+f.rollout+" || true", pattern)
+}
+
+// awaitWindow returns when the canary has passed its soak.
+func (f *fleet) awaitWindow() {
+	require.Contains(f.t, f.awaitRollout("window|halted"), "window")
+}
+
+func (f *fleet) openWindow() { f.you.run("redflag settings unset maintenance.windows") }
+
+// awaitSuccess waits for the command that watches the rollout, which has to outlast all restarts.
+func (f *fleet) awaitSuccess() {
+	f.you.run("wait $!; cat " + systemdtest.Log)
+}
+
+func (f *fleet) reportAndBackUp() {
+	f.you.await("redflag compliance", "100 ?%")
+	f.through("redflag report", f.you)
+	f.you.run("grep till-2 redflag-report-*.csv | grep openssl")
+	f.with("sudo redflag", "sudo REDFLAG_PASSPHRASE=another-example redflag").rest(f.server)
+	f.server.run("REDFLAG_PASSPHRASE=another-example redflag backup verify /var/backups/redflag.backup")
+}
