@@ -5,7 +5,6 @@ package consensus_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -99,19 +98,18 @@ func (w *writers) after(t *testing.T, do func()) time.Duration {
 
 // TestFailover repeatedly kills the leader's process under load. No acknowledged
 // write may be lost, and writes must resume. The time until they resume means little on a busy
-// machine, so only make bench and the release tier limit it.
+// machine, so only make bench and the release tier measure it.
 func TestFailover(t *testing.T) {
 	tier.CI(t, "kills processes under load")
-	measuring := tier.Long() || os.Getenv(row.Env) != ""
+	measuring := tier.Long() || row.Recording()
 	if !measuring {
 		failOver(t, 3, false)
 		return
 	}
 	acked, median, most := failOver(t, 20, false)
 	require.NoError(t, row.Add("writes acknowledged meanwhile, each found again", float64(acked), "", ""))
-	require.NoError(t, row.Add("time to the next committed write, in election timeouts, median", median, "", "≤ 2"))
+	require.NoError(t, row.Check("time to the next committed write, in election timeouts, median", median, "", "≤ 2"))
 	require.NoError(t, row.Add("the same, at most", most, "", ""))
-	require.LessOrEqual(t, median, 2.0)
 }
 
 // Only the timeout detects the dead leader, as after a loss of power.

@@ -1,8 +1,7 @@
 // Package row passes measured figures from a benchmark to make bench, which
 // writes docs/benchmarks.md. It owns the format of a row.
 //
-// It must never fail a benchmark that runs by itself: that one prints its own
-// table and adds no row.
+// It must never write anything for a benchmark that runs by itself: that one prints its own table.
 package row
 
 import (
@@ -21,9 +20,12 @@ type Row struct {
 	Value float64 `json:"value"`
 	// Unit follows the value, such as %, ms or ×. A plain ratio has none.
 	Unit string `json:"unit,omitempty"`
-	// Goal is the target value for a reader, such as ≤ 1.15.
+	// Goal is a number, alone or after ≤, < or ≥ and a space.
 	Goal string `json:"goal,omitempty"`
 }
+
+// Recording reports whether make bench runs the benchmark.
+func Recording() bool { return os.Getenv(Env) != "" }
 
 // Add adds a row if make bench runs the benchmark.
 func Add(name string, value float64, unit, goal string) (err error) {

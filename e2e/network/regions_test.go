@@ -58,9 +58,7 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 	nothing := func() {}
 	copies := bring("1.0.0", func(harness.Traffic, <-chan struct{}) {}, nothing)
 	require.Less(t, copies["eu"], 0.1, "the payload was there")
-	require.LessOrEqual(t, copies["us"], 1.05)
-	require.LessOrEqual(t, copies["ap"], 1.05)
-	require.NoError(t, row.Add("copies into the region with the most", max(copies["us"], copies["ap"]), "", "≤ 1.05"))
+	require.NoError(t, row.Check("copies into the region with the most", max(copies["us"], copies["ap"]), "", "≤ 1.05"))
 
 	copies = bring("2.0.0", func(before harness.Traffic, _ <-chan struct{}) {
 		m.Eventually("a good part of the payload is in the region", func() bool {
@@ -71,9 +69,10 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 		time.Sleep(2 * time.Second) // how long a machine takes to start
 		m.Nodes["us"].Start()
 	}, nothing)
-	require.LessOrEqual(t, copies["us"], 1.3, "a node that comes back goes on where it was")
-	require.NoError(t, row.Add("copies, its node killed while it fetches", copies["us"], "", "≤ 1.3"))
-	require.LessOrEqual(t, copies["ap"], 1.1, "only what was under way from the killed node comes twice")
+	// A node that comes back goes on where it was.
+	require.NoError(t, row.Check("copies, its node killed while it fetches", copies["us"], "", "≤ 1.3"))
+	// Only what was under way from the killed node comes twice.
+	require.NoError(t, row.Check("copies into the third region meanwhile", copies["ap"], "", "≤ 1.1"))
 
 	if !tier.Long() {
 		return
@@ -86,18 +85,18 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 		killed = time.Now()
 		m.Nodes["us"].Kill()
 	}
-	most := 1.3
+	goal := "≤ 1.3"
 	copies = bring("3.0.0", killWhenWhole, func() {
 		time.Sleep(10 * time.Second) // the agents look for it elsewhere
-		if time.Since(killed) > 20*time.Second {
-			most = 2.3 // on a slow machine they have waited for it long enough, and one crosses
+		if time.Since(killed) > 20*time.Second && !row.Recording() {
+			goal = "≤ 2.3" // on a slow machine they have waited for it long enough, and one crosses
 		}
 		m.Nodes["us"].Start()
 	})
-	require.LessOrEqual(t, copies["us"], most, "no agent fetches for itself while the region waits for its node")
-	require.NoError(t, row.Add("copies, its node killed when it has the whole", copies["us"], "", "≤ 1.3"))
+	// No agent fetches for itself while the region waits for its node.
+	require.NoError(t, row.Check("copies, its node killed when it has the whole", copies["us"], "", goal))
 
 	copies = bring("4.0.0", killWhenWhole, nothing)
-	require.LessOrEqual(t, copies["us"], 2.3, "the copy that is lost with its node is fetched once again, by one agent")
-	require.NoError(t, row.Add("copies, its node lost when it has the whole", copies["us"], "", "≤ 2.3"))
+	// The copy that is lost with its node is fetched once again, by one agent.
+	require.NoError(t, row.Check("copies, its node lost when it has the whole", copies["us"], "", "≤ 2.3"))
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/bench/row"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
 )
@@ -70,10 +71,9 @@ func TestFleet(t *testing.T) {
 	f.settle(run)
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
-	require.Empty(t, idle.Errors)
-	require.Zero(t, idle.Paced)
 	harness.LeaveRow(t, "enrolments per second", float64(run.agents)/enrolled, "", "")
-	harness.LeaveRow(t, "idle polls in a minute, none with an error", float64(idle.Polls), "", "")
+	harness.LeaveRow(t, "idle polls in a minute", float64(idle.Polls), "", "")
+	require.NoError(t, row.Check("errors and refusals", float64(idle.failed()+idle.Paced), "", "0"))
 	harness.LeaveRow(t, "polls that took over 250 ms", 100*float64(idle.Slow)/float64(idle.Polls), "%", "≤ 1")
 	harness.LeaveRow(t, "poll, worst second, p99", idle.P99, "ms", "")
 	harness.LeaveRow(t, "processor time of an idle poll", idle.NodeCPU, "µs", "")
@@ -92,8 +92,8 @@ func TestFleet(t *testing.T) {
 	took := time.Since(began)
 	t.Logf("rollout to %d agents done in %s", run.agents, took.Round(100*time.Millisecond))
 	require.Equal(t, run.agents, r.Counts["succeeded"])
-	require.Empty(t, rolling.Errors)
 	harness.LeaveRow(t, "rollout to all of them", took.Seconds(), "s", "")
+	require.NoError(t, row.Check("errors during the rollout", float64(rolling.failed()), "", "0"))
 	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 5")
 	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
@@ -264,6 +264,14 @@ func (w *fleetWindow) add(o fleetWindow) {
 	w.Slow += o.Slow
 	w.Busiest, w.OldestPoll, w.End = max(w.Busiest, o.Polls), o.OldestPoll, o.End
 	w.MaxRSS = max(w.MaxRSS, o.MaxRSS)
+}
+
+// failed returns the number of polls that ended with an error.
+func (w *fleetWindow) failed() (polls int) {
+	for _, n := range w.Errors {
+		polls += n
+	}
+	return polls
 }
 
 func (w *fleetWindow) log(t *testing.T, what string) {

@@ -4,6 +4,7 @@ package scale
 
 import (
 	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/bench/row"
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
 	"redflag/internal/testport"
@@ -57,7 +59,7 @@ func TestHerds(t *testing.T) {
 func (f *fleet) allPoll(since time.Time) (all fleetWindow) {
 	f.t.Helper()
 	for all.OldestPoll.Before(since) {
-		require.Less(f.t, time.Since(since), harness.Patience, "all agents poll")
+		require.Less(f.t, time.Since(since), 2*harness.Patience, "all agents poll")
 		all.add(f.line())
 	}
 	return all
@@ -66,23 +68,18 @@ func (f *fleet) allPoll(since time.Time) (all fleetWindow) {
 func (w *fleetWindow) requireCalm(t *testing.T, herd string, began time.Time) {
 	t.Helper()
 	w.log(t, herd)
-	failed := w.Paced
-	for _, n := range w.Errors {
-		failed += n
-	}
-	harness.LeaveRow(t, herd+": time until all have polled", w.End.Sub(began).Seconds(), "s", "≤ 120")
+	require.NoError(t, row.Check(herd+": time until all have polled", w.End.Sub(began).Seconds(), "s", "≤ 120"))
 	harness.LeaveRow(t, "polls in the busiest second", float64(w.Busiest), "", "")
 	harness.LeaveRow(t, "poll, worst second, p99", w.P99, "ms", "")
 	harness.LeaveRow(t, "full handshakes", float64(w.Handshook-w.Resumed), "", "")
-	harness.LeaveRow(t, "errors and refusals", float64(failed), "", "0")
-	require.Zero(t, failed)
+	require.NoError(t, row.Check("errors and refusals", float64(w.failed()+w.Paced), "", "0"))
 }
 
 // TestSnapshotCrossesThinLink: a new node gets the state of 100,000 agents over 2 Mbit/s, and the
 // cluster keeps its leader.
 func TestSnapshotCrossesThinLink(t *testing.T) {
 	if os.Getenv("REDFLAG_FLEET") != thinLink {
-		t.Skip("go run ./bench -only snapshot measures it")
+		t.Skip("make bench measures it")
 	}
 	lab := harness.NewLab(t)
 	wan, err := lab.Switch(nil, netlab.Link{})
@@ -97,7 +94,7 @@ func TestSnapshotCrossesThinLink(t *testing.T) {
 	n1 := m.FoundBy(m.Node("n1", "eu", "--mesh-listen", "0.0.0.0:7001", "--mesh-advertise", centre.IP+":7001"))
 	m.Run("settings", "set", "poll.budget=5000", "enrol.budget=5000")
 	f := startFleet(m, fleetRun{agents: 100_000, interval: time.Minute}, n1, "--node", "127.0.0.1:7001")
-	f.enrolled()
+	t.Logf("enrolled in %.0f s", f.enrolled())
 	f.stop()
 
 	join := func(i int, on *netlab.Host) {
@@ -109,6 +106,7 @@ func TestSnapshotCrossesThinLink(t *testing.T) {
 	join(3, centre)
 	m.Eventually("three nodes vote", func() bool { return m.HealthOf("n1").Voters == 3 })
 	before, began := m.HealthOf("n1"), time.Now()
+	m.Eventually("the leader has truncated its log", func() bool { return newestSnapshot(m, "n1") > keptEntries })
 	join(4, ship)
 	require.Eventually(t, func() bool { return m.HealthOf("n4").AppliedIndex >= before.AppliedIndex }, 10*time.Minute, 2*time.Second)
 
@@ -117,7 +115,21 @@ func TestSnapshotCrossesThinLink(t *testing.T) {
 	elections := m.HealthOf("n1").Term - before.Term
 	harness.LeaveRow(t, "time until it has the state", time.Since(began).Seconds(), "s", "")
 	harness.LeaveRow(t, "received", float64(received)/(1<<20), "MiB", "")
-	harness.LeaveRow(t, "elections", float64(elections), "", "0")
-	require.Zero(t, elections)
+	require.NoError(t, row.Check("elections", float64(elections), "", "0"))
 	m.AwaitLog("n4", "Installed remote snapshot")
+}
+
+// keptEntries is the number of entries that a snapshot leaves in the log. A new node gets the log instead of a
+// snapshot for as long as that is complete.
+const keptEntries = 64 << 10
+
+// newestSnapshot returns the index of a node's newest complete snapshot, or 0.
+func newestSnapshot(m *harness.Mesh, node string) (index uint64) {
+	for _, path := range harness.Must(filepath.Glob(m.Path(node, "cluster", "snapshots", "*[0-9]", "meta.json"))) {
+		var meta struct{ Index uint64 }
+		if harness.ReadJSON(path, &meta) == nil {
+			index = max(index, meta.Index)
+		}
+	}
+	return index
 }

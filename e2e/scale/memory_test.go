@@ -44,10 +44,8 @@ func TestPayloadMemory(t *testing.T) {
 	require.GreaterOrEqual(t, x.Fetched(), a.Length)
 	ofAgent, ofNode := peakMemory(t, agent.Cmd.Process.Pid), peakMemory(t, m.First.Cmd.Process.Pid)
 	fmt.Printf("payload %d MiB: peak of the agent %d MB, of the node %d MB\n", mib, ofAgent, ofNode)
-	require.NoError(t, row.Add(fmt.Sprintf("agent that fetches %d MiB, peak", mib), float64(ofAgent), "MB", "≤ 128"))
-	require.NoError(t, row.Add("node that serves it, peak", float64(ofNode), "MB", ""))
-	require.LessOrEqual(t, ofAgent, int64(peakOfAgent))
-	require.LessOrEqual(t, ofNode, int64(peakOfNode))
+	require.NoError(t, row.Check(fmt.Sprintf("agent that fetches %d MiB, peak", mib), float64(ofAgent), "MB", fmt.Sprint("≤ ", peakOfAgent)))
+	require.NoError(t, row.Check("node that serves it, peak", float64(ofNode), "MB", fmt.Sprint("≤ ", peakOfNode)))
 }
 
 // peakMemory is the most that a process had in memory, in MB.
