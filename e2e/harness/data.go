@@ -38,6 +38,7 @@ func Program(version byte) []byte {
 // LeaveRow reports a measurement to make bench.
 func LeaveRow(t *testing.T, name string, value float64, unit, goal string) {
 	t.Helper()
+	t.Logf("%s: %.4g %s", name, value, unit)
 	require.NoError(t, row.Add(name, value, unit, goal))
 }
 

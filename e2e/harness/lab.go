@@ -4,6 +4,8 @@ package harness
 
 import (
 	"net"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,4 +34,13 @@ func Listen(t *testing.T, on *netlab.Host, addr string) (ln net.Listener) {
 		return err
 	}))
 	return ln
+}
+
+// SetEtc replaces a file in /etc for the programs that start on a host from now on.
+func SetEtc(t *testing.T, on *netlab.Host, name, text string) {
+	t.Helper()
+	dir := filepath.Join("/etc/netns", on.NS) // where "ip netns exec" looks
+	require.NoError(t, os.MkdirAll(dir, 0o755))
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o644))
 }

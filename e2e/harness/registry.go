@@ -180,6 +180,12 @@ func NewImageClient(t *testing.T, on Runner, agentDir, addr, registry string) Im
 	return c
 }
 
+// NewPlainImageClient returns a machine whose skopeo uses no agent.
+func NewPlainImageClient(t *testing.T, on Runner, registry string) ImageClient {
+	t.Helper()
+	return ImageClient{on: on, Conf: PlainHTTP(t, registry), Dir: filepath.Join(t.TempDir(), "image")}
+}
+
 // PlainHTTP returns a configuration of skopeo that uses no agent.
 func PlainHTTP(t *testing.T, registry string) string {
 	t.Helper()

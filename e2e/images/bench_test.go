@@ -3,7 +3,6 @@
 package images
 
 import (
-	"os"
 	"testing"
 	"time"
 
@@ -19,7 +18,7 @@ import (
 // TestImagesBehindOneLink measures how long the machines of one site need for the same image:
 // each from the registry, by a registry that is a cache, and through the mesh.
 func TestImagesBehindOneLink(t *testing.T) {
-	if os.Getenv(row.Env) == "" {
+	if !row.Recording() {
 		t.Skip("make bench measures it")
 	}
 	const machines = 8
@@ -57,7 +56,6 @@ func TestImagesBehindOneLink(t *testing.T) {
 		require.NoError(t, g.Wait())
 		took := time.Since(began).Seconds()
 		copies := float64(m.Traffic().In["eu"]-before.In["eu"]) / (float64(size) * harness.Framing)
-		t.Logf("%s: %.1f s, %.2f copies over the WAN", name, took, copies)
 		harness.LeaveRow(t, name+": time", took, "s", "")
 		harness.LeaveRow(t, name+": copies over the WAN", copies, "", "")
 	}

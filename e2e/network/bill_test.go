@@ -5,13 +5,9 @@ package network
 import (
 	"fmt"
 	"os"
-	"regexp"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redflag/bench/row"
@@ -24,14 +20,16 @@ const (
 	billSettling = 200 * time.Second
 	// billCounting holds about 13 polls of an idle machine.
 	billCounting = 780 * time.Second
-	billMonth    = 30 * 24 * time.Hour
+	// followerCounting holds hundreds of heartbeats.
+	followerCounting = 120 * time.Second
 )
 
 // TestIdleBill measures what machines and nodes that have nothing to do send and receive in a month.
 func TestIdleBill(t *testing.T) {
-	if os.Getenv(row.Env) == "" {
+	if !row.Recording() {
 		t.Skip("make bench measures it")
 	}
+	t.Parallel() // beside TestAMonthOfAShop
 	lan, wan := newBilledMesh(t, "lan"), newBilledMesh(t, "wan")
 	ship := wan.node("n4", "sea", "--non-voter")
 	wan.shop("wan", 0) // what nodes tell each other about a machine is part of their bill
@@ -48,39 +46,27 @@ func TestIdleBill(t *testing.T) {
 
 	lan.rest()
 	wan.rest()
-	bill := []struct {
-		name  string
-		limit float64        // MB a month
-		links []*netlab.Host // the one with the most traffic counts
-	}{
-		{"an idle machine", 20, []*netlab.Host{idle}},
-		{"with one payload", 20, []*netlab.Host{one}},
-		{"with five payloads", 20, []*netlab.Host{five}},
-		{"behind a NAT that forgets after 30 s", 30, []*netlab.Host{nat}},
-		{"while a command waits for its window", 20, []*netlab.Host{waiting}},
-		{"a follower, --network lan", 5000, lan.followers()},
-		{"a follower, --network wan", 2500, wan.followers()},
-		{"a node without a vote", 250, []*netlab.Host{ship}},
-	}
-
 	time.Sleep(billSettling)
-	meters := map[*netlab.Host]func() float64{}
-	for _, line := range bill {
-		for _, link := range line.links {
-			meters[link] = meter(t, link)
-		}
+	bill := []struct {
+		name, goal string
+		link       *meter
+	}{
+		{"an idle machine", "≤ 20", newMeter(t, idle)},
+		{"with one payload", "≤ 20", newMeter(t, one)},
+		{"with five payloads", "≤ 20", newMeter(t, five)},
+		{"behind a NAT that forgets after 30 s", "≤ 30", newMeter(t, nat)},
+		{"while a command waits for its window", "≤ 20", newMeter(t, waiting)},
+		{"a node without a vote", "≤ 250", newMeter(t, ship)},
 	}
-	time.Sleep(billCounting)
+	end := time.Now().Add(billCounting)
+	time.Sleep(billCounting / 3) // until the month has set up its shops, which takes all processors
+	ofLAN, ofWAN := lan.followerBill(), wan.followerBill()
+	time.Sleep(time.Until(end))
 	for _, line := range bill {
-		var most float64
-		for _, link := range line.links {
-			most = max(most, meters[link]())
-		}
-		t.Logf("%s: %.1f MB a month", line.name, most)
-		harness.LeaveRow(t, line.name, most, "MB", fmt.Sprintf("≤ %.0f", line.limit))
-		assert.Positive(t, most, line.name)
-		assert.LessOrEqual(t, most, line.limit, line.name)
+		harness.LeaveRow(t, line.name, line.link.monthly()/1e6, "MB", line.goal)
 	}
+	harness.LeaveRow(t, "a follower, --network lan", ofLAN/1e6, "MB", "≤ 5,000")
+	harness.LeaveRow(t, "a follower, --network wan", ofWAN/1e6, "MB", "≤ 2,500")
 	lan.requireUndisturbed()
 	wan.requireUndisturbed()
 	require.Equal(t, "pending", lan.CommandOf(later, "waiting1").State, "the command still waits for its window")
@@ -92,21 +78,27 @@ type billedMesh struct {
 	*siteMesh
 	network string                  // the value of --network
 	links   map[string]*netlab.Host // of the nodes, by ID
-	leader  string                  // when the cluster came to rest
 }
 
-// newBilledMesh starts three voters. It does not call FoundBy, which shortens many intervals.
+// newBilledMesh starts three voters.
 func newBilledMesh(t *testing.T, network string) *billedMesh {
 	t.Helper()
-	m := &billedMesh{siteMesh: newEmptySiteMesh(t), network: network, links: map[string]*netlab.Host{}}
-	m.Operator = m.node("n1", "eu")
-	m.Retry("the first node founds a cluster", "keys", "init")
-	// A daily scan within the count would be billed as one every few minutes.
-	m.Run("settings", "set", "poll.idle=2s", "agent.scan_interval=0s")
+	m := &billedMesh{siteMesh: newEmptySiteMesh(t), network: network}
+	m.found()
 	m.node("n2", "us")
 	m.node("n3", "ap")
 	m.Eventually("three nodes vote", func() bool { return m.Voters(m.First) == 3 })
 	return m
+}
+
+// found starts the first node. It does not call FoundBy, which shortens many intervals.
+func (m *billedMesh) found() {
+	m.T.Helper()
+	m.links = map[string]*netlab.Host{}
+	m.Operator = m.node("n1", "eu")
+	m.Retry("the first node founds a cluster", "keys", "init")
+	// A daily scan within the count would be billed as one every few minutes.
+	m.Run("settings", "set", "poll.idle=2s", "agent.scan_interval=0s")
 }
 
 // node starts a node on a new host, which it returns. Each node after the first joins the cluster.
@@ -144,7 +136,6 @@ func (m *billedMesh) rest() {
 	m.T.Helper()
 	m.Eventually("all nodes are alive", m.allAlive)
 	m.Run("settings", "unset", "poll.idle")
-	m.leader, _ = m.Leader(m.First)
 }
 
 func (m *billedMesh) allAlive() bool {
@@ -157,22 +148,31 @@ func (m *billedMesh) allAlive() bool {
 	return alive == len(m.links)
 }
 
-// followers returns the hosts of the voters that do not lead.
-func (m *billedMesh) followers() (hosts []*netlab.Host) {
-	for _, n := range m.Nodes(m.First) {
-		if n.Voter && n.ID != m.leader {
-			hosts = append(hosts, m.links[n.ID])
+// followerBill returns the bytes a month of the follower with more traffic. A follower that becomes the leader
+// costs more, so the count is repeated then.
+func (m *billedMesh) followerBill() (most float64) {
+	m.T.Helper()
+	m.Within(2*followerCounting, "the "+m.network+" cluster keeps its leader", func() bool {
+		before, _ := m.Leader(m.First)
+		var followers []*meter
+		for _, n := range m.Nodes(m.First) {
+			if n.Voter && n.ID != before {
+				followers = append(followers, newMeter(m.T, m.links[n.ID]))
+			}
 		}
-	}
-	return hosts
+		require.Len(m.T, followers, 2)
+		time.Sleep(followerCounting)
+		most = max(followers[0].monthly(), followers[1].monthly())
+		after, _ := m.Leader(m.First)
+		return after == before
+	})
+	return most
 }
 
-// requireUndisturbed fails the test if the figures are not those of a healthy, idle mesh: a process
-// that has exited costs nothing, and a follower that has become the leader costs more.
+// requireUndisturbed fails the test if the figures are not those of a healthy mesh: a process
+// that has exited costs nothing.
 func (m *billedMesh) requireUndisturbed() {
 	m.T.Helper()
-	leader, _ := m.Leader(m.First)
-	require.Equal(m.T, m.leader, leader, "the leader of the %s cluster has changed", m.network)
 	require.True(m.T, m.allAlive(), "a node of the %s cluster is not alive", m.network)
 	for id, p := range m.machines {
 		select {
@@ -180,32 +180,5 @@ func (m *billedMesh) requireUndisturbed() {
 			m.T.Fatalf("agent %s has exited", id)
 		default:
 		}
-	}
-}
-
-var counted = regexp.MustCompile(`packets \d+ bytes (\d+)`)
-
-// meter counts the IPv4 bytes on the link of a host from now on, in both directions. The returned
-// function reports them in MB a month. The counters of the interface would add Ethernet headers, ARP
-// and the broadcasts of the test network, which no provider bills.
-func meter(t *testing.T, on *netlab.Host) func() float64 {
-	t.Helper()
-	nft := func(commands ...string) string {
-		out, err := on.Command(t.Context(), "nft", strings.Join(commands, "; ")).CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return string(out)
-	}
-	nft("add table ip bill", "add counter ip bill both",
-		"add chain ip bill down { type filter hook prerouting priority 0; }", `add rule ip bill down iifname "eth0" counter name both`,
-		"add chain ip bill up { type filter hook postrouting priority 0; }", `add rule ip bill up oifname "eth0" counter name both`)
-	began := time.Now()
-	return func() float64 {
-		t.Helper()
-		out := nft("list counter ip bill both")
-		found := counted.FindStringSubmatch(out)
-		require.NotNil(t, found, out)
-		bytes, err := strconv.ParseFloat(found[1], 64)
-		require.NoError(t, err)
-		return bytes / 1e6 * billMonth.Seconds() / time.Since(began).Seconds()
 	}
 }

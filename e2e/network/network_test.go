@@ -170,7 +170,7 @@ func TestNamesAsMachinesHaveThem(t *testing.T) {
 	m, _, site := newOffice(t)
 	server := m.First.Host.(*netlab.Host)
 	m.First.Stop()
-	setEtc(t, server, "hosts", "127.0.1.1 mesh.example.org")
+	harness.SetEtc(t, server, "hosts", "127.0.1.1 mesh.example.org")
 	m.First.Args[len(m.First.Args)-1] = "mesh.example.org:7420"
 	m.First.Start()
 	m.Retry("the node is back", "token", "create")
@@ -180,23 +180,14 @@ func TestNamesAsMachinesHaveThem(t *testing.T) {
 	var dead net.PacketConn
 	require.NoError(t, server.Do(func() (err error) { dead, err = net.ListenPacket("udp", server.IP+":53"); return err }))
 	defer dead.Close()
-	setEtc(t, machine, "resolv.conf", "nameserver "+server.IP+"\nsearch .\noptions timeout:6 attempts:1")
-	setEtc(t, machine, "nsswitch.conf", "hosts: dns files")
-	setEtc(t, machine, "hosts", server.IP+" mesh.example.org")
+	harness.SetEtc(t, machine, "resolv.conf", "nameserver "+server.IP+"\nsearch .\noptions timeout:6 attempts:1")
+	harness.SetEtc(t, machine, "nsswitch.conf", "hosts: dns files")
+	harness.SetEtc(t, machine, "hosts", server.IP+" mesh.example.org")
 	m.Host, m.First.Runtime.Mesh = machine, "mesh.example.org:7420"
 	began := time.Now()
 	m.Agent("a1", "eu", m.First)
 	m.AwaitLog("a1", "agent enrolled")
 	require.Greater(t, time.Since(began), 6*time.Second, "the dead server was asked")
-}
-
-// setEtc replaces a file in /etc for the programs that start on a host from now on.
-func setEtc(t *testing.T, on *netlab.Host, name, text string) {
-	t.Helper()
-	dir := filepath.Join("/etc/netns", on.NS) // where "ip netns exec" looks
-	require.NoError(t, os.MkdirAll(dir, 0o755))
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o644))
 }
 
 // secureOrigin is a server of packages and images on the internet, with HTTPS only.
@@ -228,7 +219,7 @@ func newSecureOrigin(t *testing.T, m *harness.Mesh, internet *netlab.Switch) sec
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw})
 	require.NoError(t, os.WriteFile(m.Path("ca.pem"), ca, 0o644))
 
-	setEtc(t, m.First.Host.(*netlab.Host), "hosts", o.ip+" "+o.name)
+	harness.SetEtc(t, m.First.Host.(*netlab.Host), "hosts", o.ip+" "+o.name)
 	m.First.Stop()
 	m.First.Start() // restart so that the node sees these names
 	m.Retry("the node is back", "mirror", "origins", "--allow", o.name)

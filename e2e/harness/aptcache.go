@@ -1,0 +1,40 @@
+//go:build linux
+
+package harness
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/internal/netlab"
+	"redflag/internal/tier"
+)
+
+// AptCache starts apt-cacher-ng for a source on a host, and returns its URL.
+func (m *Mesh) AptCache(host *netlab.Host, source *AptSource) string {
+	m.T.Helper()
+	tier.Programs(m.T, "apt-cacher-ng")
+	// It looks up even an IP address as a name, and a test network has no name server.
+	ip, _, err := net.SplitHostPort(source.Host)
+	require.NoError(m.T, err)
+	SetEtc(m.T, host, "hosts", ip+" "+ip)
+	SetEtc(m.T, host, "resolv.conf", "nameserver 127.0.0.1")
+	dir := m.T.TempDir()
+	cmd := host.Command(context.Background(), "apt-cacher-ng", "ForeGround=1", "Port=3142", "BindAddress="+host.IP,
+		"CacheDir="+filepath.Join(dir, "cache"), "LogDir="+filepath.Join(dir, "log"), "SocketPath="+filepath.Join(dir, "socket"), "AllowUserPorts=0")
+	require.NoError(m.T, cmd.Start())
+	m.T.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	m.Eventually("apt-cacher-ng listens", func() bool {
+		return host.Do(func() error {
+			c, err := net.Dial("tcp", host.IP+":3142")
+			if err == nil {
+				_ = c.Close()
+			}
+			return err
+		}) == nil
+	})
+	return "http://" + host.IP + ":3142"
+}

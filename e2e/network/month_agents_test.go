@@ -1,0 +1,124 @@
+//go:build linux
+
+package network
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"redflag/agent/images"
+	"redflag/api"
+	"redflag/e2e/harness"
+	"redflag/internal/netlab"
+)
+
+// shopCounting holds about 36 polls of an idle shop.
+const shopCounting = 540 * time.Second
+
+// startAgents gives the shop a node outside, and machines that fetch through their agents. They poll often until rest
+// is called.
+func (s *shop) startAgents(link netlab.Link, settings ...string) {
+	s.T.Helper()
+	s.found()
+	sendRealPackets(s.T, s.Operator)
+	for _, setting := range settings {
+		s.Run("settings", "set", setting)
+	}
+	s.Run("mirror", "origins", "--allow", s.source.Host)
+	s.Run("mirror", "origins", "--allow", s.registry.Host)
+	s.site("shop", link, shopMachines)
+	for _, id := range s.of("shop") {
+		s.addMachine(s.hosts[id], s.aptRoot(s.source, id), harness.NewImageClient(s.T, s.hosts[id], s.Path(id), images.DefaultAddress, s.registry.Host))
+	}
+	s.awaitAgents()
+}
+
+// awaitAgents waits until each agent serves images and has polled once more.
+func (s *shop) awaitAgents() {
+	s.T.Helper()
+	for _, host := range s.hosts {
+		s.AwaitEngineAddress(host, images.DefaultAddress)
+	}
+	since := time.Now()
+	s.Eventually("all machines poll", func() bool {
+		var agents []api.Agent
+		s.RunJSON(&agents, "agents")
+		return !slices.ContainsFunc(agents, func(a api.Agent) bool { return a.Presence == nil || a.Presence.LastPoll.Before(since) })
+	})
+}
+
+// installOldVersions gives the machines what they had a month ago.
+func (s *shop) installOldVersions() {
+	s.T.Helper()
+	installed := s.T.TempDir()
+	shell(s.T, s.T.TempDir(), unpack, slices.Concat([]string{installed}, s.packages.old, s.kernel.old)...)
+	for _, apt := range s.apts {
+		shell(s.T, "/", `cp -alf "$1"/. "$2"`, installed, apt.Dir)
+	}
+	s.atOnce(func(i int) error { return s.engines[i].Pull(s.T.Context(), s.pullFrom+"/app:1") })
+	s.release("1", s.payload.old[0])
+}
+
+// slowDown makes the link thin. Agents remember its speed until they restart.
+func (s *shop) slowDown() {
+	s.T.Helper()
+	require.NoError(s.T, s.router().Shape(thinLink))
+	for _, agent := range s.machines {
+		agent.Stop()
+		agent.Start()
+	}
+	s.awaitAgents()
+}
+
+// release publishes a program, and waits until all machines have installed it.
+func (s *shop) release(version, program string) {
+	s.T.Helper()
+	shell(s.T, s.Dir, `cp "$1" app.bin`, program)
+	s.Run("publish", s.Path("app.bin"), "--name", "app", "--version", version)
+	var r harness.Rollout
+	id := s.install(version, "all")
+	s.Within(10*time.Minute, "the rollout ends", func() bool {
+		time.Sleep(2 * time.Second) // each check starts a process
+		s.RunJSON(&r, "rollout", "show", id)
+		return r.State == "done"
+	})
+	require.Equal(s.T, shopMachines, r.Counts["succeeded"], "%v", r.Counts)
+}
+
+func (s *shop) atOnce(fetch func(machine int) error) {
+	s.T.Helper()
+	var machines errgroup.Group
+	for i := range shopMachines {
+		machines.Go(func() error { return fetch(i) })
+	}
+	require.NoError(s.T, machines.Wait())
+}
+
+// get brings each update to all machines at the same time.
+func (s *shop) get(some ...*update) costs {
+	s.T.Helper()
+	spent := costs{}
+	for _, u := range some {
+		if u == s.payload {
+			spent[u.name] = s.measure(u, func(*meter) { s.release("2", u.fresh[0]) })
+			continue
+		}
+		fetch := s.fetcher(u)
+		spent[u.name] = s.measure(u, func(*meter) { s.atOnce(fetch) })
+	}
+	return spent
+}
+
+// idle returns the bytes of 30 days without work.
+func (s *shop) idle() float64 {
+	s.T.Helper()
+	time.Sleep(billSettling)
+	link := newMeter(s.T, s.router().Gateway())
+	time.Sleep(shopCounting)
+	bytes := link.monthly()
+	s.requireUndisturbed()
+	return bytes
+}
