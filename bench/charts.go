@@ -25,6 +25,12 @@ type bar struct {
 }
 
 var charts = []chart{
+	{suite: "month", id: "month", title: "Traffic of a shop with four machines in a month", bars: []bar{
+		{"RedFlag", "month", 4, true},
+		{"RedFlag " + earlierRelease, "month", 9, false},
+		{"caches in the shop", "month", 14, false},
+		{"each machine for itself", "month", 19, false},
+	}},
 	{suite: "sites", id: "sites", title: "Copies of a payload over the link of a site", bars: []bar{
 		{"RedFlag, 4 machines", "sites", 1, true},
 		{"RedFlag, 8 machines", "sites", 11, true},
@@ -77,7 +83,7 @@ func (r results) svg(c chart) (picture []byte, ok bool) {
 		if b.row >= len(rows) {
 			return nil, false
 		}
-		values[i], lengths[i] = number(rows[b.row].Value)+unit(rows[b.row].Unit), rows[b.row].Value
+		values[i], lengths[i] = figure(rows[b.row]), rows[b.row].Value
 		longest = max(longest, lengths[i])
 	}
 	var out bytes.Buffer

@@ -6,11 +6,15 @@ import (
 	"math"
 	"path/filepath"
 	"strconv"
+	"strings"
+
+	"redflag/bench/row"
 )
 
 const preface = `# Benchmarks
 
-` + "`make bench`" + ` writes this page from ` + "`benchmarks.json`" + `. Do not edit it.
+` + "`make bench`" + ` writes this page from ` + "`benchmarks.json`" + `. Do not edit it. The command needs root
+on Debian 12, takes about an hour, and measures only a checkout without changes.
 Compare ratios within one run. Single times and rates depend on the machine, whose cores
 the agents, the nodes and the benchmark share.
 `
@@ -25,46 +29,78 @@ func (r results) page() []byte {
 		if s.about != "" {
 			fmt.Fprintf(&b, "%s\n\n", s.about)
 		}
-		fmt.Fprintf(&b, "    %s\n", s.command)
-		if s.long {
-			fmt.Fprintf(&b, "    go run ./bench -only %s     # too long for make bench\n", s.id)
-		}
-		b.WriteString("\n")
+		fmt.Fprintf(&b, "    make bench ARGS=\"-only %s\"\n\n", s.id)
 		if !ok {
 			b.WriteString("Not measured yet.\n")
 			continue
 		}
-		fmt.Fprintf(&b, "%s, %s, version %s, %.0f s.\n\n", m.Date, m.Machine, m.Version, m.Seconds)
-		m.table(&b)
+		took := fmt.Sprintf("%.0f s", m.Seconds)
+		if s.partOf != "" {
+			took = "in the run of `" + s.partOf + "`"
+		}
+		fmt.Fprintf(&b, "%s, %s, commit %s, %s.\n\n", m.Date, m.Machine, m.Version, took)
+		table(&b, s.grid.write(&b, m.Rows))
 		for _, c := range charts {
 			if _, ok := r.svg(c); ok && c.suite == s.id {
 				fmt.Fprintf(&b, "\n![%s](images/%s)\n", c.title, filepath.Base(c.path()))
 			}
 		}
+		if s.method != "" {
+			fmt.Fprintf(&b, "\n%s\n", s.method)
+		}
 	}
 	return b.Bytes()
 }
 
-// table writes the rows, next to the rows of the other binary if one was measured.
-func (m measured) table(b *bytes.Buffer) {
-	if m.Against == nil {
-		b.WriteString("| what | measured | goal |\n|---|---:|---|\n")
-	} else {
-		fmt.Fprintf(b, "| what | %s | measured | goal |\n|---|---:|---:|---|\n", m.Against.Version)
-	}
-	for i, row := range m.Rows {
-		fmt.Fprintf(b, "| %s ", row.Name)
-		if m.Against != nil {
-			fmt.Fprintf(b, "| %s%s ", number(m.Against.Rows[i].Value), unit(row.Unit))
+// table writes a line for each row, and marks the goals that are missed.
+func table(b *bytes.Buffer, rows []row.Row) {
+	b.WriteString("| what | measured | goal |\n|---|---:|---|\n")
+	for _, r := range rows {
+		goal := r.Goal
+		if r.Missed() {
+			goal += ", **missed**"
 		}
-		fmt.Fprintf(b, "| %s%s | %s |\n", number(row.Value), unit(row.Unit), row.Goal)
+		fmt.Fprintf(b, "| %s | %s | %s |\n", r.Name, figure(r), goal)
 	}
 }
+
+// grid shows the first rows of a suite as one table. They are measured column by column.
+type grid struct{ columns, lines []string }
+
+// rows returns the names of the rows in the grid.
+func (g grid) rows() (names []string) {
+	for _, column := range g.columns {
+		for _, line := range g.lines {
+			names = append(names, column+": "+line)
+		}
+	}
+	return names
+}
+
+// write writes the table, if there is one, and returns the rows that are not in it.
+func (g grid) write(b *bytes.Buffer, rows []row.Row) []row.Row {
+	cells := len(g.rows())
+	if cells == 0 || len(rows) < cells {
+		return rows
+	}
+	fmt.Fprintf(b, "| | %s |\n|---|%s\n", strings.Join(g.columns, " | "), strings.Repeat("---:|", len(g.columns)))
+	for i, line := range g.lines {
+		fmt.Fprintf(b, "| %s |", line)
+		for j := range g.columns {
+			fmt.Fprintf(b, " %s |", figure(rows[j*len(g.lines)+i]))
+		}
+		b.WriteString("\n")
+	}
+	b.WriteString("\n")
+	return rows[cells:]
+}
+
+func figure(r row.Row) string { return number(r.Value) + unit(r.Unit) }
 
 // number formats a value with three significant digits, and whole numbers in
 // full.
 func number(v float64) string {
-	if v == math.Trunc(v) || math.Abs(v) >= 1000 {
+	if v == math.Trunc(v) || math.Abs(v) >= 100 {
 		return strconv.FormatFloat(v, 'f', 0, 64)
 	}
 	return strconv.FormatFloat(v, 'g', 3, 64)

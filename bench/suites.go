@@ -9,10 +9,31 @@ import (
 type suite struct {
 	id, title, about, command string
 	rows                      []string
-	long                      bool // runs only if -only names it
+	// partOf names the suite whose command measures this one too.
+	partOf string
+	// method follows the figures.
+	method string
+	grid   grid
+	// needs has programs that are named like their Debian packages.
+	needs []string
+}
+
+func find(id string) (suite, bool) {
+	for _, s := range suites {
+		if s.id == id {
+			return s, true
+		}
+	}
+	return suite{}, false
+}
+
+// goTest returns the command for the tests of a package whose names match.
+func goTest(pkg, names string) string {
+	return "go test -vet=off -count=1 -v -timeout 40m -run '^(" + names + ")$' " + pkg
 }
 
 var suites = []suite{
+	month, patchDay, imageUpdate, idleBill,
 	{
 		id: "sites", title: "Sites: several machines behind one router",
 		about: "A payload of 32 MiB for shops, ships or branch offices with several machines, from a node\n" +
@@ -29,16 +50,14 @@ var suites = []suite{
 		about: "Agents run in network namespaces with shaped links. On mixed links half of them have a\n" +
 			"quarter of the uplink. The bound is the shortest time that the links allow (Kumar and Ross,\n" +
 			"2006), if the node sends no more copies than the setting node.seed_ratio allows; headers\n" +
-			"alone add 5 %. Of three runs, the slowest counts.",
+			"alone add 5 %.",
 		command: "make bench-swarm ARGS=\"-links even -runs 1\" && \\\n" +
-			"    make bench-swarm ARGS=\"-links mixed -runs 3 -http=false\" && \\\n" +
-			"    make bench-swarm ARGS=\"-links mixed -copies 0 -runs 1 -http=false\" && \\\n" +
-			"    make bench-swarm ARGS=\"-links mixed -agents 32 -runs 1 -http=false\"",
+			"    make bench-swarm ARGS=\"-links mixed -runs 1 -http=false\" && \\\n" +
+			"    make bench-swarm ARGS=\"-links mixed -copies 0 -runs 1 -http=false\"",
 		rows: slices.Concat(
 			caseRows("16 agents, 64 MiB, even links, 1.3 copies from the node", true),
 			caseRows("16 agents, 64 MiB, mixed links, 1.3 copies from the node", false),
 			caseRows("16 agents, 64 MiB, mixed links, without a limit for the node", false),
-			caseRows("32 agents, 64 MiB, mixed links, 1.3 copies from the node", false),
 		),
 	},
 	{
@@ -56,9 +75,9 @@ var suites = []suite{
 		id: "wan", title: "Copies of a payload over a region's WAN",
 		about: "Three regions with three agents each, behind links of 20 Mbit/s. The payload is published in\n" +
 			"one of them.",
-		command: `REDFLAG_TESTS=release go test -count=1 -run '^TestOneCopyCrossesTheWAN$' ./e2e/network`,
+		command: "REDFLAG_TESTS=release " + goTest("./e2e/network", "TestOneCopyCrossesTheWAN"),
 		rows: []string{
-			"copies into the region with the most", "copies, its node killed while it fetches",
+			"copies into the region with the most", "copies, its node killed while it fetches", "copies into the third region meanwhile",
 			"copies, its node killed when it has the whole", "copies, its node lost when it has the whole",
 		},
 	},
@@ -66,7 +85,8 @@ var suites = []suite{
 		id: "packages", title: "Packages of the operating system behind one link",
 		about: "Eight machines fetch the same 25 packages with apt at the same time, from a source behind\n" +
 			"a link of 20 Mbit/s. apt-cacher-ng runs on a host of its own in the region.",
-		command: `go test -count=1 -run '^TestPackagesBehindOneLink$' ./e2e/packages`,
+		command: goTest("./e2e/packages", "TestPackagesBehindOneLink"),
+		needs:   []string{"apt-cacher-ng"},
 		rows: []string{
 			"through the mesh: time", "through the mesh: copies over the WAN", "by apt-cacher-ng: time", "by apt-cacher-ng: copies over the WAN",
 			"each machine by itself: time", "each machine by itself: copies over the WAN",
@@ -77,86 +97,49 @@ var suites = []suite{
 		about: "Eight machines pull the same image of 20 MB with skopeo at the same time, from a registry\n" +
 			"behind a link of 20 Mbit/s. The cache is a docker-registry in the region. Peer-to-peer\n" +
 			"mirrors are not compared: Spegel, Kraken and Dragonfly need Kubernetes or several servers.",
-		command: `go test -count=1 -run '^TestImagesBehindOneLink$' ./e2e/images`,
+		command: goTest("./e2e/images", "TestImagesBehindOneLink"),
+		needs:   []string{"docker-registry", "skopeo"},
 		rows: []string{
 			"through the mesh: time", "through the mesh: copies over the WAN", "by a registry as cache: time", "by a registry as cache: copies over the WAN",
 			"each machine from the registry: time", "each machine from the registry: copies over the WAN",
 		},
 	},
 	{
-		id: "patch-day", title: "A patch day",
-		about: "apt downloads real updates of Debian 12 behind a link of 1 Mbit/s: those of 21 packages of a server\n" +
-			"that apt offers in two versions, and the newest kernel. The machines have the files of the versions\n" +
-			"before. Traffic is all bytes of both directions at the site's router, as a share of the size of the\n" +
-			"new files. The time includes the node's making of the deltas, and node and machines share two cores.\n" +
-			"The settings have their defaults; for whole files, agent.deltas is never. zstd gets the package files.",
-		command: `go test -count=1 -v -timeout 60m -run '^TestAPatchDay$' ./e2e/network`,
-		rows:    slices.Concat(updateRows("packages"), updateRows("kernel")),
-	},
-	{
-		id: "image-update", title: "An image update",
-		about: "The same for skopeo and an image with two gzip layers, both changed: the required packages of\n" +
-			"Debian 12 after their updates, and redflag after a change of three lines.",
-		command: `go test -count=1 -v -timeout 60m -run '^TestAnImageUpdate$' ./e2e/network`,
-		rows:    updateRows("layers"),
-	},
-	{
 		id: "caps", title: "Caps on the wire",
 		about: "Bytes at the interface, headers included, over any 5 s: the lowest and the highest result\n" +
 			"with caps of 1, 8 and 50 Mbit/s, for download and upload.",
-		command: `REDFLAG_TESTS=release go test -count=1 -run '^TestCapsHoldOnTheWire$' ./ratelimit`,
+		command: "REDFLAG_TESTS=release " + goTest("./ratelimit", "TestCapsHoldOnTheWire"),
 		rows:    []string{"lowest share of the cap", "highest share of the cap"},
-	},
-	{
-		id: "idle-bill", title: "Traffic of idle machines and nodes in a month",
-		about: "Real processes run in network namespaces: three voters with --network lan and a shop for each\n" +
-			"machine, and three voters with --network wan, a node without a vote and one more shop. After 200 s\n" +
-			"without work, the IP bytes of both directions are counted for 780 s at each shop's router and on\n" +
-			"each node's link, and scaled to 30 days; of two followers, the one with more traffic counts.\n" +
-			"All settings have their defaults, except that the daily scan is off: so short a count would\n" +
-			"either miss it or multiply it.",
-		command: `go test -count=1 -v -timeout 30m -run '^TestIdleBill$' ./e2e/network`,
-		rows: []string{
-			"an idle machine", "with one payload", "with five payloads", "behind a NAT that forgets after 30 s",
-			"while a command waits for its window", "a follower, --network lan", "a follower, --network wan", "a node without a vote",
-		},
 	},
 	{
 		id: "polls", title: "Cost of a poll",
 		about: "10,000 light agents (examples/fleet) send 1,667 polls per second to a node on the same\n" +
 			"machine, as many as 100,000 agents with an interval of one minute.",
-		command: `REDFLAG_FLEET=polls make fleet`,
+		command: "REDFLAG_FLEET=polls " + goTest("./e2e/scale", "TestPollCost"),
 		rows: []string{
 			"processor time of the node, connection kept", "agents per core at 60 s, connection kept",
 			"processor time of the node, a connection for each poll", "agents per core at 60 s, a connection for each poll",
 		},
 	},
 	{
-		id: "fleet", title: "A rollout to 40,000 agents on one node", long: true,
+		id: "fleet", title: "A rollout to 100,000 agents on one node",
 		about: "Each agent has a key and a TLS session of its own, and polls every 60 s on average, so the last\n" +
 			"one hears of a rollout after 90 s. Node and agents share one machine. Response times start when a\n" +
-			"poll is due. With -against FILE, another binary of redflag is measured first.",
-		command: `REDFLAG_FLEET=40000 make fleet`,
+			"poll is due. The rollout takes all of two cores, nearly half of that for the simulated agents.",
+		command: "REDFLAG_FLEET=100000 " + goTest("./e2e/scale", "TestFleet"),
 		rows:    fleetRows,
 	},
 	{
-		id: "large-fleet", title: "A rollout to 100,000 agents on one node", long: true,
-		about: "The same with more agents. The rollout takes all of two cores, nearly half of that for the\n" +
-			"simulated agents.",
-		command: `REDFLAG_FLEET=100000 make fleet`,
-		rows:    fleetRows,
-	},
-	{
-		id: "herds", title: "Herds", long: true,
+		id: "herds", title: "Herds",
 		about: "20,000 agents poll one node with the default settings. First the node is killed and started\n" +
 			"again, then all agents restart in the same moment. Errors count from when the node listens.",
-		command: `REDFLAG_FLEET=herds make fleet`,
+		command: "REDFLAG_FLEET=herds " + goTest("./e2e/scale", "TestHerds"),
 		rows:    slices.Concat(herdRows("node restarts"), herdRows("agents restart")),
 	},
 	{
-		id: "snapshot", title: "A new node behind a thin link", long: true,
+		id: "snapshot", title: "A new node behind a thin link",
 		about:   "A node behind a link of 2 Mbit/s joins three others that have 100,000 agents.",
-		command: `REDFLAG_FLEET=snapshot make fleet`,
+		command: "REDFLAG_FLEET=snapshot " + goTest("./e2e/scale", "TestSnapshotCrossesThinLink"),
 		rows:    []string{"time until it has the state", "received", "elections"},
 	},
 	{
@@ -172,23 +155,24 @@ var suites = []suite{
 	{
 		id: "failover", title: "Failover",
 		about:   "The leader's process is killed under load, twenty times.",
-		command: `REDFLAG_TESTS=release go test -count=1 -run '^TestFailover$' ./consensus`,
+		command: "REDFLAG_TESTS=release " + goTest("./consensus", "TestFailover"),
 		rows:    []string{"writes acknowledged meanwhile, each found again", "time to the next committed write, in election timeouts, median", "the same, at most"},
 	},
 	{
 		id: "delta", title: "Deltas",
 		about:   "From one Go toolchain to the next, as plain tar.",
 		command: `make bench-delta`,
+		needs:   []string{"zstd", "xdelta3"},
 		rows:    []string{"redflag, of the new version", "zstd --patch-from, of the new version", "xdelta3 -9, of the new version", "memory to apply it"},
 	},
 	{
 		id: "memory", title: "Memory", about: "Resident memory of real processes.",
-		command: `make bench-memory && REDFLAG_BINARY=$PWD/bin/redflag go test -count=1 -run '^TestIdleFootprint$' ./e2e/scale`,
+		command: "REDFLAG_TESTS=release " + goTest("./e2e/scale", "TestPayloadMemory|TestIdleFootprint"),
 		rows:    []string{"agent that fetches 1024 MiB, peak", "node that serves it, peak", "idle node, without its binary", "idle agent, without its binary"},
 	},
 	{
-		id: "binary", title: "Binary", about: "The node, the agent and the operator's tool in one static file.",
-		command: `make build && go run ./bench size bin/redflag`,
+		id: "binary", title: "Binary", about: "The node, the agent, the operator's tool and the dashboard in one static file.",
+		command: `go run ./bench size bin/redflag`,
 		rows:    []string{"size"},
 	},
 }
@@ -210,20 +194,9 @@ func siteRows(sites, machines int) []string {
 	}
 }
 
-// updateRows returns the rows for the deltas of one kind of files.
-func updateRows(files string) []string {
-	rows := []string{files + ": size"}
-	for _, site := range []string{"four machines", "one machine"} {
-		for _, name := range []string{"traffic with deltas", "traffic with whole files", "time with whole files", "time with deltas / whole files"} {
-			rows = append(rows, files+", "+site+": "+name)
-		}
-	}
-	return append(rows, files+": zstd -19 --patch-from")
-}
-
 var fleetRows = []string{
-	"enrolments per second", "idle polls in a minute, none with an error", "polls that took over 250 ms",
-	"poll, worst second, p99", "processor time of an idle poll", "rollout to all of them", "polls during the rollout that took over 250 ms",
+	"enrolments per second", "idle polls in a minute", "errors and refusals", "polls that took over 250 ms",
+	"poll, worst second, p99", "processor time of an idle poll", "rollout to all of them", "errors during the rollout", "polls during the rollout that took over 250 ms",
 	"processor time of a poll during the rollout", "node, most memory",
 }
 

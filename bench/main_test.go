@@ -1,0 +1,74 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/bench/row"
+	"redflag/internal/tier"
+)
+
+func TestChoose(t *testing.T) {
+	chosen, err := choose("idle-bill,patch-day")
+	require.NoError(t, err)
+	require.Equal(t, []suite{month}, chosen)
+	_, err = choose("month,year")
+	require.ErrorContains(t, err, `no suite "year"`)
+}
+
+// checkout changes to a new repository, and returns its commit.
+func checkout(t *testing.T) string {
+	t.Helper()
+	tier.Programs(t, "git")
+	t.Chdir(t.TempDir())
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
+	require.NoError(t, shell(t.Context(), `mkdir -p bin docs/images && echo bin >.gitignore && git init -q -b main &&
+		git config user.name test && git config user.email test@example.invalid && git add . && git commit -qm code`))
+	commit, err := cleanCommit(t.Context())
+	require.NoError(t, err)
+	return commit
+}
+
+// oneRow returns a suite that misses its goal, and then runs a command.
+func oneRow(id, then string) suite {
+	return suite{id: id, rows: []string{"size"}, command: `echo '{"name":"size","value":2,"goal":"≤ 1"}' >$REDFLAG_BENCH_ROWS; ` + then}
+}
+
+func TestAMissedGoalIsRecordedAndABrokenRunIsNot(t *testing.T) {
+	r := results{Suites: map[string]measured{}}
+	err := r.record(t.Context(), checkout(t), []suite{oneRow("caps", "false"), oneRow("sim", ": >$REDFLAG_BENCH_ROWS"), oneRow("binary", "true")})
+	require.ErrorContains(t, err, "caps: exit status 1")
+	require.ErrorContains(t, err, "sim: it measured []")
+	require.Len(t, r.Suites, 1)
+	require.Contains(t, string(r.page()), "| size | 2 | ≤ 1, **missed** |")
+}
+
+func TestOnlyACleanCommitIsRecorded(t *testing.T) {
+	r, commit := results{Suites: map[string]measured{}}, checkout(t)
+	require.NoError(t, r.record(t.Context(), commit, []suite{
+		oneRow("caps", "touch docs/images/bench-new.svg"), oneRow("sim", "git add . && git commit -qm figures"),
+	}))
+	require.ErrorContains(t, r.record(t.Context(), commit, []suite{oneRow("binary", "touch new.go")}), "new.go")
+	require.ErrorContains(t, run(t.Context(), nil), "commit or stash")
+	require.ErrorContains(t, r.record(t.Context(), commit, []suite{oneRow("binary", "git add . && git commit -qm more")}), "has changed")
+	require.Contains(t, r.lacking(commit), "binary")
+	require.NotContains(t, r.lacking(commit), "sim")
+}
+
+func TestTheMonthFillsFourSections(t *testing.T) {
+	var all measured
+	for i, name := range slices.Concat(month.rows, idleBill.rows, patchDay.rows, imageUpdate.rows) {
+		all.Rows = append(all.Rows, row.Row{Name: name, Value: float64(i)})
+	}
+	sections, err := month.divide(all)
+	require.NoError(t, err)
+	require.Len(t, sections, 4)
+	require.Contains(t, string(results{sections}.page()), "| the month | 4 | 9 | 14 | 19 |")
+
+	all.Rows = all.Rows[:len(all.Rows)-1]
+	_, err = month.divide(all)
+	require.Error(t, err)
+}
