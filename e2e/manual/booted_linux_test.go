@@ -71,10 +71,11 @@ func (m bootedMachine) cyclePower() {
 
 func (m bootedMachine) kernel() string { return m.run("uname -r") }
 
-// enrolledFleet types the page up to the enrolment. Shorter polls than these would keep an emulated processor busy.
+// enrolledFleet types the page up to the enrolment. Shorter polls, or rebuilding packages from deltas, would
+// keep an emulated processor busy.
 func enrolledFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	f := newFleet(r, server, tills...)
-	f.you.run("redflag settings set poll.idle=10s")
+	f.you.run("redflag settings set poll.idle=10s agent.deltas=never")
 	f.enrol()
 	return f
 }
@@ -99,12 +100,13 @@ func patchesBootedMachines(r *reader) {
 	f.approve()
 
 	canary.write("slow.conf", `Unattended-Upgrade::Package-Whitelist { "sudo"; };
-DPkg::Pre-Invoke { "touch /run/upgrading; while test -e /run/upgrading; do sleep 2; done"; };`)
+Unattended-Upgrade::Package-Whitelist-Strict "true";
+DPkg::Pre-Invoke { "touch /run/upgrading; until test -e /run/go-on; do sleep 2; done"; };`)
 	canary.run("apt-get -qq update; systemd-run --setenv APT_CONFIG=$PWD/slow.conf unattended-upgrade")
 	canary.await("ls /run/upgrading", ".")
 	f.rollOut("20s")
-	require.Contains(r.t, f.awaitRollout("lock|halted"), "lock")
-	canary.run("rm /run/upgrading")
+	f.awaitLock()
+	canary.run("touch /run/go-on")
 
 	f.awaitWindow()
 	requirePatched(canary, oldKernel)

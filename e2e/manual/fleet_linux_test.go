@@ -33,7 +33,11 @@ func patchesAFleet(r *reader) {
 	f.enrol()
 	f.scan(source)
 	f.approve()
+	canary.start("sleep infinity | apt-get remove openssl") // it holds the lock while it asks
+	canary.await("cat "+systemdtest.Log, "Do you want to continue")
 	f.rollOut("1s")
+	f.awaitLock()
+	canary.stop()
 	f.awaitWindow()
 	require.Equal(r.t, []string{"3.0.22-1", "3.0.15-1"}, []string{canary.version("openssl"), other.version("openssl")})
 	f.you.stop()
@@ -87,6 +91,11 @@ func (f *fleet) rollOut(soak string) {
 // awaitRollout waits until the description of the rollout matches a pattern, and returns it.
 func (f *fleet) awaitRollout(pattern string) string {
 	return f.you.await("redflag rollout show "+f.rollout+" || true", pattern)
+}
+
+// awaitLock returns when the canary has fetched its packages, and waits for another package manager.
+func (f *fleet) awaitLock() {
+	require.Contains(f.t, f.awaitRollout("lock is held|halted"), "lock is held")
 }
 
 // awaitWindow returns when the canary has passed its soak.

@@ -77,10 +77,11 @@ func (j *job) unrepaired(ctx context.Context, err error) error {
 	return err
 }
 
-// download fetches the packages of the plan.
+// download fetches the packages of the plan into the job's own directory. It needs no lock: apt would wait for
+// that of dpkg, and then hold it for all the hours of a download.
 func (j *job) download(ctx context.Context, out io.Writer) error {
 	output := &process.Tail{Keep: maxOutput}
-	err := j.apt(ctx, io.MultiWriter(out, output), j.upgrade(j.plan.Changes, "--download-only")...)
+	err := j.apt(ctx, io.MultiWriter(out, output), j.upgrade(j.plan.Changes, "--download-only", "-o", "Debug::NoLocking=true")...)
 	if err == nil {
 		return nil
 	}
