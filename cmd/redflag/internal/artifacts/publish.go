@@ -79,7 +79,7 @@ with --preserve. In any case only the owner of an installed file can write to it
 
 If it makes downloads smaller, the payload is compressed with zstd, and deltas from the
 newest earlier versions are published with it. They are smallest between uncompressed
-files, small between .tar.gz files, and save little with other compression.
+files, and usually small between .tar.gz, .tar.xz, .deb and .rpm files.
 
 With --role you sign as a delegated role (redflag keys delegate), with the keys of that
 role in --keys. Nodes and agents reject payloads outside the role's patterns.

@@ -80,6 +80,9 @@ func ReadValues(c *cobra.Command) {
 		switch kind := f.Value.Type(); {
 		case kind == "duration":
 			f.Value = typedFlag[time.Duration]{f.Value, api.ParseDuration}
+			if f.DefValue == "0s" {
+				f.DefValue = "0" // or the help would add "(default 0s)" to what 0 stands for
+			}
 		case kind == "bool":
 			f.Value = boolFlag{typedFlag[bool]{f.Value, api.ParseBool}}
 		case kind != "int":
