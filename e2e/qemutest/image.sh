@@ -107,7 +107,7 @@ WantedBy=multi-user.target
 END
   systemctl --quiet --root root enable identity
   systemctl --quiet --root root disable docker.service containerd.service # docker.socket starts them
-  systemctl --quiet --root root mask getty.target e2scrub_reap.service
+  systemctl --quiet --root root mask getty.target e2scrub_reap.service apt-daily{,-upgrade}.timer # or the hour would matter
 }
 
 # install_compose takes Compose 2 from Debian 13, because Debian 12 lacks it.
@@ -120,12 +120,13 @@ install_compose() {
 # write_disk does the work of grub-install, which would need a block device. The first update of a
 # kernel replaces the menu.
 write_disk() {
-  local options="console=ttyS0 net.ifnames=0 mitigations=off cryptomgr.notests no_timer_check"
+  # Without norandmaps qemu translates each program anew at each start, which takes four times as long.
+  local options="console=ttyS0 net.ifnames=0 norandmaps nokaslr mitigations=off cryptomgr.notests no_timer_check"
   printf '%s\n' GRUB_TIMEOUT=3 GRUB_TERMINAL=serial GRUB_SERIAL_COMMAND=serial GRUB_DISABLE_SUBMENU=y GRUB_DISABLE_RECOVERY=true \
     "GRUB_CMDLINE_LINUX='$options'" >root/etc/default/grub.d/serial.cfg
   mkdir -p root/boot/grub
   cp -r root/usr/lib/grub/i386-pc root/boot/grub
-  printf 'linux /vmlinuz root=/dev/vda1 ro quiet %s\ninitrd /initrd.img\nboot\n' "$options" >root/boot/grub/grub.cfg
+  printf 'linux /vmlinuz root=/dev/vda1 ro quiet systemd.show_status=1 %s\ninitrd /initrd.img\nboot\n' "$options" >root/boot/grub/grub.cfg
   chroot root grub-mkimage --format i386-pc --prefix '(hd0,msdos1)/boot/grub' --output /boot/grub/i386-pc/core.img biosdisk part_msdos ext2
   { head -c 440 root/boot/grub/i386-pc/boot.img; head -c 72 /dev/zero; cat root/boot/grub/i386-pc/core.img; } >disk.raw
   truncate --size 8193M disk.raw

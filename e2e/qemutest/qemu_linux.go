@@ -32,7 +32,7 @@ func accelerator(image string) string {
 	return chosen.accelerator
 }
 
-// bootsWithKVM reports whether the disk gets as far as the check of its file system within seconds. Inside
+// bootsWithKVM reports whether the disk gets as far as the greeting of systemd within seconds. Inside
 // another virtual machine, /dev/kvm may open and then run nothing.
 func bootsWithKVM(image string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -45,7 +45,7 @@ func bootsWithKVM(image string) bool {
 	}
 	defer func() { _, _ = qemu.Process.Kill(), qemu.Wait() }()
 	for lines := bufio.NewScanner(console); lines.Scan(); {
-		if strings.Contains(lines.Text(), "/dev/vda1: clean") {
+		if strings.Contains(lines.Text(), "Welcome to") {
 			return true
 		}
 	}
