@@ -66,7 +66,7 @@ func (m *Machine) PowerOn() {
 	m.t.Helper()
 	console, err := os.Create(filepath.Join(m.dir, "console"))
 	require.NoError(m.t, err)
-	defer console.Close() //nolint:errcheck // only qemu writes to it
+	defer console.Close()
 	id := sha256.Sum256([]byte(m.name))
 	mac := append(net.HardwareAddr{0x52}, id[:5]...)
 	// With cache=unsafe a power cut loses the machine's caches, but nothing that it has sent to its disk.
