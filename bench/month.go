@@ -26,7 +26,7 @@ programs in network namespaces. The caches are apt-cacher-ng and docker-registry
   Above 2.3 Mbit/s it uses deltas for packages only [if the link is metered, or on request](operations/deltas.md#when-a-machine-uses-them).
 - **The other three** fetch the same files at any speed, and have 100 Mbit/s. Without RedFlag the machines go one after
   the other, so that the caches hit. docker-registry 2 fetches a new layer twice: for its client, and for its store.
-- **Idle traffic** is counted for 540 s, from 200 s after the last update, and scaled to 30 days. For the first column,
+- **Idle traffic** is counted for 420 s, after at least 340 s without work, and scaled to 30 days. For the first column,
   a second shop that has got the same updates is counted while the first one works. Without RedFlag it is taken as 0.`,
 	command: goTest("./e2e/network", "TestAMonthOfAShop|TestIdleBill"),
 	needs:   []string{"apt-cacher-ng", "docker-registry", "skopeo", "zstd"},

@@ -15,8 +15,12 @@ import (
 	"redflag/internal/netlab"
 )
 
-// shopCounting holds about 36 polls of an idle shop.
-const shopCounting = 540 * time.Second
+const (
+	// shopSettling outlasts the announce that may follow a download after five minutes.
+	shopSettling = 340 * time.Second
+	// shopCounting holds about 28 polls of an idle shop, and shows whether such announces go on.
+	shopCounting = 420 * time.Second
+)
 
 // startAgents gives the shop a node outside, and machines that fetch through their agents. They poll often until rest
 // is called.
@@ -115,7 +119,7 @@ func (s *shop) get(some ...*update) costs {
 // idle returns the bytes of 30 days without work.
 func (s *shop) idle() float64 {
 	s.T.Helper()
-	time.Sleep(billSettling)
+	time.Sleep(shopSettling)
 	link := newMeter(s.T, s.router().Gateway())
 	time.Sleep(shopCounting)
 	bytes := link.monthly()
