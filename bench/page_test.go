@@ -8,7 +8,7 @@ import (
 )
 
 // The committed page must match the committed results, and every suite must have
-// been measured completely.
+// been measured completely, from the same clean commit.
 func TestPage(t *testing.T) {
 	r, err := load("../" + resultsFile)
 	require.NoError(t, err)
@@ -17,20 +17,19 @@ func TestPage(t *testing.T) {
 	require.Equal(t, string(r.page()), string(page), "make bench writes it; it is not edited")
 	for _, c := range charts {
 		want, ok := r.svg(c)
-		if !ok {
-			continue
-		}
+		require.True(t, ok, c.id)
 		picture, err := os.ReadFile("../" + c.path())
 		require.NoError(t, err)
 		require.Equal(t, string(want), string(picture), "make bench draws it")
 	}
 	for _, s := range suites {
 		m, ok := r.Suites[s.id]
-		if !ok {
-			continue
-		}
+		require.True(t, ok, s.id)
 		require.NoError(t, s.complete(m.Rows), s.id)
 		require.NotEmpty(t, m.Machine, s.id)
-		require.NotEmpty(t, m.Version, s.id)
 	}
+	require.Len(t, r.Suites, len(suites), "a suite that is no more is still in the results")
+	commit := r.Suites[month.id].Version
+	require.Regexp(t, "^[0-9a-f]+$", commit)
+	require.Empty(t, r.lacking(commit), "these suites were measured from another commit than %s", commit)
 }
