@@ -50,5 +50,5 @@ func (p *Publisher) warnOfType(current []byte, t trust.Target) {
 		}
 	}
 	p.warn(fmt.Sprintf("this is the first payload of type %s: from now on a CLI of %s or earlier cannot publish, renew keys or export bundles", form, last),
-		"upgrade redflag wherever operators or CI jobs sign")
+		"this CLI is new enough; upgrade older ones with which operators or CI jobs sign")
 }

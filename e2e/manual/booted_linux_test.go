@@ -108,13 +108,14 @@ DPkg::Pre-Invoke { "touch /run/upgrading; until test -e /run/go-on; do sleep 2; 
 	f.awaitLock()
 	canary.run("touch /run/go-on")
 
+	f.awaitRunning("the soak of")
 	f.awaitWindow()
 	requirePatched(canary, oldKernel)
 	canary.run("grep 'All upgrades installed' /var/log/unattended-upgrades/unattended-upgrades.log")
 	requireUnchanged(other)
 
 	f.openWindow()
-	other.run("grep -m1 'half-installed linux-image-[0-9]' <(tail -n0 -f /var/log/dpkg.log)")
+	other.run("until compgen -G '/boot/vmlinuz-*.dpkg-new'; do sleep 1; done") // these exist only while dpkg unpacks
 	other.cyclePower()
 	f.awaitSuccess()
 	requirePatched(other, oldKernel)
@@ -150,7 +151,8 @@ func requirePatched(m bootedMachine, oldKernel string) {
 	m.t.Helper()
 	m.awaitBoot()
 	require.NotEqual(m.t, oldKernel, m.kernel())
-	require.Empty(m.t, m.run("dpkg --audit; dpkg --verify libc6 systemd linux-image-$(uname -r); systemctl --failed --no-legend"))
+	m.run("systemctl is-system-running --wait || { systemctl --failed; false; }")
+	require.Empty(m.t, m.run("dpkg --audit; dpkg --verify libc6 systemd linux-image-$(uname -r)"))
 	require.Contains(m.t, m.run("apt-get -qq update; apt-get --simulate dist-upgrade"), "\n0 upgraded, 0 newly installed")
 }
 

@@ -93,14 +93,19 @@ func (f *fleet) awaitRollout(pattern string) string {
 	return f.you.await("redflag rollout show "+f.rollout+" || true", pattern)
 }
 
+// awaitRunning is like awaitRollout, and fails at once if the rollout halts.
+func (f *fleet) awaitRunning(pattern string) {
+	require.NotContains(f.t, f.awaitRollout(pattern+"|halted"), "halted")
+}
+
 // awaitLock returns when the canary has fetched its packages, and waits for another package manager.
 func (f *fleet) awaitLock() {
-	require.Contains(f.t, f.awaitRollout("lock is held|halted"), "lock is held")
+	f.awaitRunning("lock is held")
 }
 
 // awaitWindow returns when the canary has passed its soak.
 func (f *fleet) awaitWindow() {
-	require.Contains(f.t, f.awaitRollout("window|halted"), "window")
+	f.awaitRunning("window of the agent is closed")
 }
 
 func (f *fleet) openWindow() { f.you.run("redflag settings unset maintenance.windows") }

@@ -39,7 +39,9 @@ Once a cluster has a backup, redflag health warns when the last one is too old.`
   redflag backup /backup/small.backup --no-payloads --passphrase-file /etc/redflag/backup.passphrase`,
 		Args: cli.ExactArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dataDir := runningNodeDir(dataDir)
+			if !cmd.Flags().Changed("data-dir") && isMissing(dataDir) && !isMissing(serviceDataDir) {
+				dataDir = serviceDataDir
+			}
 			c, err := withBackup(cmd, args[0], true, func(b *snapshots.Backup) (snapshots.Contents, error) {
 				return b.Write(cmd.Context(), dataDir, !noPayloads)
 			})
@@ -62,12 +64,9 @@ Once a cluster has a backup, redflag health warns when the last one is too old.`
 	return cmd
 }
 
-// runningNodeDir returns the data directory of the service in place of a default that does not exist.
-func runningNodeDir(dir string) string {
-	if _, err := os.Stat(dir); dir == node.Defaults().DataDir && errors.Is(err, os.ErrNotExist) {
-		return serviceDataDir
-	}
-	return dir
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 func newBackupVerify() *cobra.Command {

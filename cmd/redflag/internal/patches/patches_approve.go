@@ -154,7 +154,7 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), published)
 	}
-	return cli.Printf(cmd, "approved %s: %s\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%%\n", version, cli.Counted(len(draft.Set.Packages), "package"), version)
+	return cli.Printf(cmd, "approved %s: %s\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%% --soak 30m\n", version, cli.Counted(len(draft.Set.Packages), "package"), version)
 }
 
 // publisher opens the signing keys.
