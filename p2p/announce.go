@@ -49,6 +49,7 @@ type announceLoop struct {
 	prioritized bool
 	conns       []*conn   // the connections at the last announce
 	steadyUntil time.Time // no announce is needed while conns stay the same
+	uploads     lastUploads
 }
 
 // run announces until ctx ends.
@@ -58,6 +59,9 @@ func (a *announceLoop) run(ctx context.Context) {
 	fetched := false // the last announce said that pieces were missing
 	for ctx.Err() == nil {
 		left := a.sh.payload.Length - a.sh.payload.Done()
+		if left == 0 && !a.sh.s.cfg.Self.Node {
+			a.uploads = a.sh.closeUnused(a.uploads)
+		}
 		if left == 0 && !fetched {
 			if a.rest(ctx); ctx.Err() != nil {
 				return

@@ -106,3 +106,22 @@ func TestLateMachineFindsAQuietNeighbour(t *testing.T) {
 		require.Less(t, s.node.host.Usage().Sub(before).Bytes, int64(payloadSize/10))
 	})
 }
+
+// Machines that have fetched from each other cost no more afterwards than machines that are alone.
+func TestNeighboursComeToRest(t *testing.T) {
+	simulateShops(t, func(s *shops) {
+		t := s.t
+		s.set("", api.SettingAgentScan, "0s")
+		s.set("", api.SettingPollIdle, "1s") // all hear of the rollout together
+		s.set("", api.SettingAgentDownload, "500kbit")
+		for _, id := range []string{"a", "b", "c", "d"} {
+			s.addAgent(id, "shop")
+		}
+		s.install(api.Selector{All: true}, "1")
+		s.set("", api.SettingPollIdle, "24h")
+		time.Sleep(10 * time.Minute)
+		before := s.node.host.Usage()
+		time.Sleep(20 * time.Minute)
+		require.Zero(t, s.node.host.Usage().Sub(before).Messages)
+	})
+}
