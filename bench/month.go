@@ -20,8 +20,8 @@ programs in network namespaces. The caches are apt-cacher-ng and docker-registry
 	method: `- **The updates** are [the patch day](#a-patch-day) and [the image](#an-image-update) below. The payload is the program
   redflag, from ` + earlierRelease + ` to the measured commit. Without RedFlag it comes as a Debian package with xz, which
   apt-cacher-ng caches.
-- **Left out for all** are package lists and scans. apt only downloads, so the commands and logs of a patch set
-  are not counted either.
+- **Left out for all** are package lists. Also left out are costs that only RedFlag has: the reports of scans, and the
+  commands and logs of a patch set, because apt only downloads here.
 - **RedFlag** has a node outside the shop, a link of 1 Mbit/s, and the default settings without the daily scan.
   Above 2.3 Mbit/s it uses deltas for packages only [if the link is metered, or on request](operations/deltas.md#when-a-machine-uses-them).
 - **The other three** fetch the same files at any speed, and have 100 Mbit/s. Without RedFlag the machines go one after
@@ -58,7 +58,7 @@ var idleBill = suite{
 --network wan, a node without a vote and one more shop. After 200 s without work, the IP bytes of both directions are
 counted for 780 s at each shop's router or on the node's link, and scaled to 30 days. Followers are counted for 120 s,
 and the one with more traffic is shown. All settings have their defaults, except that the daily scan is off: so short a
-count would either miss it or multiply it.`,
+count would either miss it or multiply it. The first minutes of the count overlap with the busy setup of the month's shops.`,
 	rows: []string{
 		"an idle machine", "with one payload", "with five payloads", "behind a NAT that forgets after 30 s",
 		"while a command waits for its window", "a node without a vote", "a follower, --network lan", "a follower, --network wan",

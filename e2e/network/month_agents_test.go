@@ -123,6 +123,7 @@ func (s *shop) idle() float64 {
 	link := newMeter(s.T, s.router().Gateway())
 	time.Sleep(shopCounting)
 	bytes := link.monthly()
+	s.T.Logf("idle: %.1f MB a month", bytes/1e6)
 	s.requireUndisturbed()
 	return bytes
 }

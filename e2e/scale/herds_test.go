@@ -105,8 +105,8 @@ func TestSnapshotCrossesThinLink(t *testing.T) {
 	join(2, centre)
 	join(3, centre)
 	m.Eventually("three nodes vote", func() bool { return m.HealthOf("n1").Voters == 3 })
-	before, began := m.HealthOf("n1"), time.Now()
 	m.Eventually("the leader has truncated its log", func() bool { return newestSnapshot(m, "n1") > keptEntries })
+	before, began := m.HealthOf("n1"), time.Now()
 	join(4, ship)
 	require.Eventually(t, func() bool { return m.HealthOf("n4").AppliedIndex >= before.AppliedIndex }, 10*time.Minute, 2*time.Second)
 
