@@ -14,15 +14,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install/installtest"
+	"redflag/agent/versions"
 	"redflag/api"
 )
 
-// The power fails while dpkg unpacks a package on which an already unpacked package depends.
-func TestPatchSetContinuesAfterAPowerCut(t *testing.T) {
-	b := patchBox(t)
-	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "fragile (= 2.0)"))
-	b.Offer(t, "fragile", "2.0", installtest.DebNamed(t, "fragile", "2.0", map[string]string{"DEBIAN/preinst": "#!/bin/sh\ntest -z \"$CUT\" || kill -9 $PPID\n"}))
-	r, set := patchSet(t)
+const cutsPower = "#!/bin/sh\ntest -z \"$CUT\" || kill -9 $PPID\n"
+
+// losePower begins a set. dpkg unpacks solid, and dies in the package whose preinst is cutsPower.
+func (b box) losePower(t *testing.T, r versions.Record, set []byte, during string) {
+	t.Helper()
 	b.begin(t, Progress{New: r})
 	cut := errors.New("power cut")
 	require.ErrorIs(t, b.work(t, set, func(step string) error {
@@ -31,9 +31,35 @@ func TestPatchSetContinuesAfterAPowerCut(t *testing.T) {
 		}
 		return nil
 	}), cut)
-	dpkg := exec.Command("dpkg", append(b.DpkgArgs(), "--unpack", b.Path("pool", "solid_2.0.deb"), b.Path("pool", "fragile_2.0.deb"))...)
+	dpkg := exec.Command("dpkg", append(b.DpkgArgs(), "--unpack", b.Path("pool", "solid_2.0.deb"), b.Path("pool", during))...)
 	dpkg.Env = append(os.Environ(), "CUT=1")
 	require.Error(t, dpkg.Run())
+}
+
+// Each kernel is a new package. Of such a package, dpkg has noted too little for apt to recognise its version.
+func TestPatchSetContinuesAfterAPowerCutInANewPackage(t *testing.T) {
+	b := patchBox(t)
+	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "kernel"))
+	b.Offer(t, "kernel", "2.0", installtest.DebNamed(t, "kernel", "2.0", map[string]string{
+		"DEBIAN/preinst": cutsPower,
+		"DEBIAN/control": "Package: kernel\nVersion: 2.0\nArchitecture: all\nDepends: fragile\nMaintainer: nobody\nDescription: a test\n",
+	}))
+	set := installtest.PatchSet(t, map[string]string{"solid": "2.0", "kernel": "2.0"})
+	b.losePower(t, recordFor(api.InstallPatches, "2026.1", set), set, "kernel_2.0.deb")
+	require.Contains(t, b.packages(t), "kernel 2.0 half-installed")
+
+	require.NoError(t, b.work(t, set, nil))
+	require.Equal(t, "fragile 1.0 installed\nkernel 2.0 installed\nsolid 2.0 installed", b.packages(t))
+	require.Equal(t, 2, b.result(t).Installed)
+}
+
+// The power fails while dpkg unpacks a package on which an already unpacked package depends.
+func TestPatchSetContinuesAfterAPowerCut(t *testing.T) {
+	b := patchBox(t)
+	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "fragile (= 2.0)"))
+	b.Offer(t, "fragile", "2.0", installtest.DebNamed(t, "fragile", "2.0", map[string]string{"DEBIAN/preinst": cutsPower}))
+	r, set := patchSet(t)
+	b.losePower(t, r, set, "fragile_2.0.deb")
 	require.Equal(t, "fragile 1.0 half-installed\nsolid 2.0 unpacked", b.packages(t))
 
 	require.NoError(t, b.work(t, set, nil))

@@ -118,6 +118,7 @@ DPkg::Pre-Invoke { "touch /run/upgrading; until test -e /run/go-on; do sleep 2; 
 	other.run("until compgen -G '/boot/vmlinuz-*.dpkg-new'; do sleep 1; done") // these exist only while dpkg unpacks
 	other.cyclePower()
 	f.awaitSuccess()
+	require.NotContains(r.t, f.you.run("redflag logs --agent till-2 --since 2h --grep command"), "command failed", "it needs no retry")
 	requirePatched(other, oldKernel)
 	f.reportAndBackUp()
 }

@@ -40,6 +40,12 @@ func (j *job) pin(take []choice) error {
 	for name, version := range j.newPackages {
 		chosen = appendPin(chosen, name, "version "+version, priorityApproved)
 	}
+	for _, c := range j.unfinished {
+		// Of a new package that was cut short, apt sees two versions with one number. It must fetch that of the source.
+		if c.Installed == c.Version {
+			chosen = appendPin(chosen, j.key(c.Name, c.Arch), "version "+c.Version, priorityApproved)
+		}
+	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(j.installed)), namesPerPin) {
 		rest = appendPin(rest, strings.Join(names, " "), "release a=now", priorityInstall)
 		rest = appendPin(rest, strings.Join(names, " "), "version *", priorityNever)
