@@ -130,15 +130,17 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	c := consensustest.NewCluster(t, 3, func(cfg *consensus.Config) { cfg.SnapshotThreshold = 4 })
 	write(t, c.Node(0), 1)
 	behind := c.Follower()
-	before := c.Node(behind).State().Applied()
 	c.Kill(behind)
 	leader := c.Leader()
+	// The follower may have stored entries that it has not applied, but none from here on.
+	write(t, c.Node(leader), 2)
+	missed := c.Node(leader).State().Applied()
 	// The log store returns deleted entries as long as their file exists, so there
 	// must be more than one file.
 	for n := int64(1); n <= 20; n++ {
 		writeLarge(t, c.Node(leader), n)
 	}
-	for n := int64(2); n <= 30; n++ {
+	for n := int64(3); n <= 30; n++ {
 		write(t, c.Node(leader), n)
 	}
 	// A lagging node would keep more of its log, and might lead by the time it is
@@ -156,7 +158,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	}
 	c.Leader()
 	c.Restart(behind)
-	require.LessOrEqual(t, c.Node(behind).State().Applied(), before)
+	require.Less(t, c.Node(behind).State().Applied(), missed)
 	requireEqualStates(t, c, 0, 1, 2)
 	_, ok := c.Node(behind).State().TrustFile("2.root.json")
 	require.True(t, ok)
