@@ -32,6 +32,7 @@ func patchesAFleet(r *reader) {
 	f.you.run(hurry)
 	f.enrol()
 	f.scan(source)
+	f.with("--reboot always", "--reboot never") // containers cannot restart
 	f.approve()
 	canary.start("sleep infinity | apt-get remove openssl") // it holds the lock while it asks
 	canary.await("cat "+systemdtest.Log, "Do you want to continue")
