@@ -84,6 +84,7 @@ type Mirror struct {
 
 	store   *contentstore.Store
 	fetches *contentstore.Fetches
+	queue   queue
 
 	mu     sync.Mutex
 	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address
@@ -95,6 +96,7 @@ type Mirror struct {
 // before it closes the swarm.
 func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
+	m.queue.speed = cfg.Limits.Speed
 	m.neighbours = cfg.Swarm.NeighbourClient()
 	m.http = cfg.Swarm.HTTPClient(maxConns)
 	m.http.Transport = watched{m.http.Transport, m.pause}
@@ -171,7 +173,8 @@ func (m *Mirror) fromNode(ctx context.Context, c api.Content, inRegion bool, p *
 	for id, addr := range m.usableNodes() {
 		var got api.Transfer
 		got, err = m.store.Pull(ctx, contentstore.Source{
-			Client: api.MemberClient(m.http, "https://"+addr), Patience: m.patience(), Awaits: m.cfg.Swarm.Awaits, InRegion: inRegion,
+			Client: api.MemberClient(m.http, "https://"+addr), Patience: m.patience(), InRegion: inRegion,
+			Awaits: m.cfg.Swarm.Awaits, Turn: m.queue.turn,
 		}, c, p)
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})

@@ -71,6 +71,8 @@ type Source struct {
 	// Awaits reports whether a piece of large content is on its way, which counts as progress. It is
 	// optional.
 	Awaits func(infoHash string) bool
+	// Turn waits until large content may be downloaded. It is optional.
+	Turn func(ctx context.Context, size int64) (done func(), err error)
 	// InRegion is Request.InRegion.
 	InRegion bool
 }
@@ -87,6 +89,13 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 	}
 	if state.InfoHash == "" {
 		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from.Client, c, state.Modified)
+	}
+	if from.Turn != nil {
+		done, err := from.Turn(ctx, c.Size)
+		if err != nil {
+			return api.Transfer{}, err
+		}
+		defer done()
 	}
 	item := ItemOf(c)
 	item.InfoHash, item.PieceLength = state.InfoHash, state.PieceLength

@@ -1,0 +1,50 @@
+package mirror
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func TestLargeFilesWaitForTheirTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var speed atomic.Int64
+		q := &queue{speed: func() api.Rate { return api.Rate(speed.Load()) }}
+		began, end := make(chan int64, 10), map[int64]context.CancelFunc{}
+		for _, size := range []int64{100, 9, 7, 3, 5, 4, 6} {
+			ctx, cancel := context.WithCancel(t.Context())
+			end[size] = cancel
+			go func() {
+				if done, err := q.turn(ctx, size); err == nil {
+					began <- size
+					<-ctx.Done()
+					done()
+				}
+			}()
+			synctest.Wait()
+		}
+		next := func() (sizes []int64) {
+			time.Sleep(time.Second)
+			for synctest.Wait(); len(began) > 0; {
+				sizes = append(sizes, <-began)
+			}
+			return sizes
+		}
+		require.Equal(t, []int64{100, 9}, next(), "one at a time, but not behind a much larger one")
+		end[9]()
+		require.Equal(t, []int64{3}, next(), "the smallest is next")
+		end[4]()
+		require.Empty(t, next(), "a file that gives up has had no turn to pass on")
+		speed.Store(int64(2 * ratePerTurn))
+		require.ElementsMatch(t, []int64{5, 6}, next(), "the link is faster than it seemed")
+		speed.Store(int64(ratePerTurn))
+		end[3]()
+		require.Empty(t, next(), "the link has become slow")
+	})
+}
