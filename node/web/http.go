@@ -119,9 +119,7 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 		ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
 		if limit > 0 {
 			r.Body = http.MaxBytesReader(w, r.Body, limit)
-			rc := http.NewResponseController(w)
-			_ = rc.SetReadDeadline(start.Add(BodyTimeout))
-			_ = rc.SetWriteDeadline(start.Add(answerTimeout))
+			setDeadlines(w, r)
 		} else {
 			r.Body = &steady{r.Body, http.NewResponseController(w)}
 		}
@@ -184,11 +182,19 @@ func (b *steady) Read(p []byte) (int, error) {
 // Bounded applies the timeouts of Serve to a handler that reads no body.
 func Bounded(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rc := http.NewResponseController(w)
-		_ = rc.SetReadDeadline(time.Now().Add(BodyTimeout))
-		_ = rc.SetWriteDeadline(time.Now().Add(answerTimeout))
+		setDeadlines(w, r)
 		h.ServeHTTP(w, r)
 	})
+}
+
+// setDeadlines bounds the body and the answer. Without a body, net/http already reads in the background. A
+// timeout of that read would cancel this request, and all later ones of the connection.
+func setDeadlines(w http.ResponseWriter, r *http.Request) {
+	rc := http.NewResponseController(w)
+	if r.ContentLength != 0 {
+		_ = rc.SetReadDeadline(time.Now().Add(BodyTimeout))
+	}
+	_ = rc.SetWriteDeadline(time.Now().Add(answerTimeout))
 }
 
 func writeAnswer(w http.ResponseWriter, status int, out any) {
