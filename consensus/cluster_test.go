@@ -157,8 +157,10 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		c.Restart(i)
 	}
 	c.Leader()
+	c.Isolate(behind)
 	c.Restart(behind)
 	require.Less(t, c.Node(behind).State().Applied(), missed)
+	c.Heal(behind)
 	requireEqualStates(t, c, 0, 1, 2)
 	_, ok := c.Node(behind).State().TrustFile("2.root.json")
 	require.True(t, ok)
