@@ -62,7 +62,7 @@ const dpkgDeb = "dpkg-deb --root-owner-group %s --build root out"
 
 func TestPackagesGetSmallDeltas(t *testing.T) {
 	const rpmbuild = `rpmbuild --quiet -bb -D "_topdir $PWD" -D "_binary_payload %s" -D "__os_install_post %%{nil}" p.spec; mv RPMS/*/*.rpm out`
-	old, fresh := versions(t, 600_000)
+	old, fresh := versions(t, tier.Size(200_000, 200_000, 600_000))
 	for name, tc := range map[string]struct{ script, programs string }{
 		"deb, xz":      {fmt.Sprintf(dpkgDeb, "-Zxz"), "xz"},
 		"deb, zstd":    {fmt.Sprintf(dpkgDeb, "-Zzstd"), "zstd xz"},

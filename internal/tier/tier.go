@@ -5,8 +5,9 @@
 //	.ci/run            go test
 //	make test-release  go test with REDFLAG_TESTS=release
 //
-// A test that calls nothing of this package runs in all three. The product must never import
-// this package.
+// A test that calls nothing of this package runs in all three. .ci/run does not repeat a test of e2e
+// that make test has run without a skip, so such a test must not depend on Short, or on Size's value for CI.
+// The product must never import this package.
 package tier
 
 import (
