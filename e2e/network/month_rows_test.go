@@ -39,7 +39,7 @@ func (m *month) leaveComparisons(t *testing.T) {
 		size, deltas := float64(c.size()), m.today.costs[c.name]
 		harness.LeaveRow(t, c.name+": size", size/1e6, "MB", "")
 		harness.LeaveRow(t, c.name+": traffic with deltas", 100*deltas.bytes/size, "%", c.bytesGoal)
-		harness.LeaveRow(t, c.name+": traffic with whole files", 100*c.whole.bytes/size, "%", "")
+		harness.LeaveRow(t, c.name+": traffic with whole files", 100*c.whole.bytes/size, "%", "≤ 130")
 		harness.LeaveRow(t, c.name+": time with whole files", c.whole.seconds, "s", "")
 		harness.LeaveRow(t, c.name+": time with deltas / whole files", deltas.seconds/c.whole.seconds, "", c.timeGoal)
 		harness.LeaveRow(t, c.name+": zstd -19 --patch-from", 100*float64(c.zstd)/size, "%", "")
