@@ -54,12 +54,17 @@ type Compliance struct {
 	readers chan struct{} // one element for each request that reads the history
 }
 
+// readerPatience is how long a request waits for its turn.
+const readerPatience = 30 * time.Second
+
 // awaitTurn waits until fewer than maxReaders requests are reading the history. The caller must call done.
 func (c *Compliance) awaitTurn(ctx context.Context) (done func(), err error) {
 	c.once.Do(func() { c.readers = make(chan struct{}, maxReaders) })
 	select {
 	case c.readers <- struct{}{}:
 		return func() { <-c.readers }, nil
+	case <-time.After(readerPatience):
+		return nil, api.Errorf(api.CodeRateLimited, "other requests are reading the history").WithHint("try again in a minute")
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
