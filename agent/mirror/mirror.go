@@ -147,7 +147,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		err = m.paid(ctx, c, h, func(ctx context.Context) (err error) {
 			m.fromNodes.Store(c.SHA256, h.purpose(c))
 			defer m.fromNodes.Delete(c.SHA256)
-			from, err = m.fromNode(ctx, c, h.secret, p)
+			from, err = m.fromNode(ctx, c, h, p)
 			return err
 		})
 	}
@@ -168,13 +168,14 @@ func (m *Mirror) purposeOf(infoHash string) meter.Purpose {
 }
 
 // fromNode gets content from a node of the region, or with its help from the swarm.
-func (m *Mirror) fromNode(ctx context.Context, c api.Content, inRegion bool, p *contentstore.Progress) (from string, err error) {
+func (m *Mirror) fromNode(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
+	turn := func(ctx context.Context) (func(), error) { return m.queue.turn(ctx, c.Size, m.priority(h.purpose(c))) }
 	err = m.errNoNode()
 	for id, addr := range m.usableNodes() {
 		var got api.Transfer
 		got, err = m.store.Pull(ctx, contentstore.Source{
-			Client: api.MemberClient(m.http, "https://"+addr), Patience: m.patience(), InRegion: inRegion,
-			Awaits: m.cfg.Swarm.Awaits, Turn: m.queue.turn,
+			Client: api.MemberClient(m.http, "https://"+addr), Patience: m.patience(), InRegion: h.secret,
+			Awaits: m.cfg.Swarm.Awaits, Turn: turn,
 		}, c, p)
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})

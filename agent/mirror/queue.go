@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"redflag/agent/link"
 	"redflag/api"
 )
 
@@ -18,7 +19,9 @@ const (
 	muchLarger = 8
 	// ratePerTurn is the speed that this machine needs for each download beside the first.
 	ratePerTurn api.Rate = 512_000
-	// queueInterval is how often a waiting file checks whether the speed has grown.
+	// After each overdueTime, a waiting file accepts one more download beside it: package managers have timeouts.
+	overdueTime = 10 * time.Minute
+	// queueInterval is how often a waiting file checks the speed and the time.
 	queueInterval = 250 * time.Millisecond
 )
 
@@ -34,12 +37,15 @@ type queue struct {
 
 type waiter struct {
 	size     int64
+	priority link.Priority
+	since    time.Time
 	admitted chan struct{}
 }
 
 // turn waits until a file may be downloaded. Unless it fails, the caller must call done.
-func (q *queue) turn(ctx context.Context, size int64) (done func(), _ error) {
-	w := q.enter(size)
+func (q *queue) turn(ctx context.Context, size int64, priority link.Priority) (done func(), _ error) {
+	w := &waiter{size, priority, time.Now(), make(chan struct{})}
+	q.enter(w)
 	for {
 		q.admit()
 		select {
@@ -53,13 +59,11 @@ func (q *queue) turn(ctx context.Context, size int64) (done func(), _ error) {
 	}
 }
 
-func (q *queue) enter(size int64) *waiter {
+func (q *queue) enter(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	w := &waiter{size, make(chan struct{})}
 	q.waiting = append(q.waiting, w)
 	slices.SortStableFunc(q.waiting, func(a, b *waiter) int { return cmp.Compare(a.size, b.size) })
-	return w
 }
 
 func (q *queue) leave(w *waiter) {
@@ -74,16 +78,22 @@ func (q *queue) admit() {
 	turns := 1 + int(q.speed()/ratePerTurn)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.waiting) > 0 && q.ahead(q.waiting[0]) < turns {
-		close(q.waiting[0].admitted)
-		q.running, q.waiting = append(q.running, q.waiting[0]), q.waiting[1:]
+	var still []*waiter
+	for _, w := range q.waiting {
+		if q.ahead(w) >= turns+int(time.Since(w.since)/overdueTime) {
+			still = append(still, w)
+			continue
+		}
+		close(w.admitted)
+		q.running = append(q.running, w)
 	}
+	q.waiting = still
 }
 
 // ahead counts the running downloads for which a file has to wait. The caller holds mu.
 func (q *queue) ahead(w *waiter) (n int) {
 	for _, other := range q.running {
-		if other.size/muchLarger < w.size {
+		if other.priority >= w.priority && other.size/muchLarger < w.size {
 			n++
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/link"
 	"redflag/api"
 )
 
@@ -21,7 +22,7 @@ func TestLargeFilesWaitForTheirTurn(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			end[size] = cancel
 			go func() {
-				if done, err := q.turn(ctx, size); err == nil {
+				if done, err := q.turn(ctx, size, link.Normal); err == nil {
 					began <- size
 					<-ctx.Done()
 					done()
@@ -46,5 +47,21 @@ func TestLargeFilesWaitForTheirTurn(t *testing.T) {
 		speed.Store(int64(ratePerTurn))
 		end[3]()
 		require.Empty(t, next(), "the link has become slow")
+	})
+}
+
+func TestNoFileWaitsForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &queue{speed: func() api.Rate { return 0 }}
+		wait := func(p link.Priority) time.Duration { // the download never ends
+			began := time.Now()
+			_, err := q.turn(t.Context(), 5<<20, p)
+			require.NoError(t, err)
+			return time.Since(began)
+		}
+		require.Zero(t, wait(link.Prefetch))
+		require.Zero(t, wait(link.Normal))
+		require.Equal(t, overdueTime, wait(link.Normal))
+		require.Zero(t, wait(link.Urgent))
 	})
 }

@@ -72,7 +72,7 @@ type Source struct {
 	// optional.
 	Awaits func(infoHash string) bool
 	// Turn waits until large content may be downloaded. It is optional.
-	Turn func(ctx context.Context, size int64) (done func(), err error)
+	Turn func(ctx context.Context) (done func(), err error)
 	// InRegion is Request.InRegion.
 	InRegion bool
 }
@@ -80,22 +80,13 @@ type Source struct {
 // Pull gets content from another member. Small content comes from the member itself, large
 // content from the swarm. The result counts the bytes by sender.
 func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progress) (api.Transfer, error) {
-	state, err := Await(ctx, from.Client, Request{c, from.InRegion}, from.Patience, func(done int64) {
-		p.all.moved.Add(1)
-		p.done.Store(done / 2) // the other member's own download counts as the first half
-	})
+	state, done, err := from.ready(ctx, c, p)
 	if err != nil {
 		return api.Transfer{}, err
 	}
+	defer done()
 	if state.InfoHash == "" {
 		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from.Client, c, state.Modified)
-	}
-	if from.Turn != nil {
-		done, err := from.Turn(ctx, c.Size)
-		if err != nil {
-			return api.Transfer{}, err
-		}
-		defer done()
 	}
 	item := ItemOf(c)
 	item.InfoHash, item.PieceLength = state.InfoHash, state.PieceLength
@@ -111,6 +102,27 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 		return got, errors.Join(fmt.Errorf("get content from the swarm: %w", err), s.Remove(c.SHA256))
 	}
 	return got, nil
+}
+
+// ready waits until the member has content, and then for its turn. Unless it fails, the caller must call done.
+func (from Source) ready(ctx context.Context, c api.Content, p *Progress) (state api.ContentState, done func(), err error) {
+	await := func() (api.ContentState, error) {
+		return Await(ctx, from.Client, Request{c, from.InRegion}, from.Patience, func(bytes int64) {
+			p.all.moved.Add(1)
+			p.done.Store(bytes / 2) // the other member's own download counts as the first half
+		})
+	}
+	if state, err = await(); err != nil || state.InfoHash == "" || from.Turn == nil {
+		return state, func() {}, err
+	}
+	asked := time.Now()
+	if done, err = from.Turn(ctx); err != nil || time.Since(asked) < from.Patience {
+		return state, done, err
+	}
+	if state, err = await(); err != nil { // the member may have failed or evicted the content meanwhile
+		done()
+	}
+	return state, done, err
 }
 
 // download gets small content from another member.
