@@ -30,8 +30,17 @@ func NewBar(out io.Writer) *Bar {
 	return &Bar{out: out, live: ok && IsTerminal(f)}
 }
 
-// Update shows the progress of a step.
+// Update shows the progress of a step in bytes.
 func (b *Bar) Update(step string, done, total int64) {
+	b.show(step, done, total, fmt.Sprintf("%s of %s", api.Bytes(done), api.Bytes(total)))
+}
+
+// Count shows the progress of a step that counts things, such as files or machines.
+func (b *Bar) Count(step string, done, total int64) {
+	b.show(step, done, total, fmt.Sprintf("%d of %d", done, total))
+}
+
+func (b *Bar) show(step string, done, total int64, amount string) {
 	now := time.Now()
 	fresh, complete := step != b.step, done >= total
 	if fresh {
@@ -51,7 +60,7 @@ func (b *Bar) Update(step string, done, total int64) {
 		return
 	}
 	b.last = now
-	fmt.Fprintf(b.out, "\r\x1b[K%-8s %s %s", step, Cells(done, total), share(done, total))
+	fmt.Fprintf(b.out, "\r\x1b[K%-8s %s %s", step, Cells(done, total), share(done, total, amount))
 	if complete {
 		fmt.Fprintln(b.out)
 		b.step = ""
@@ -65,6 +74,13 @@ func (b *Bar) Done() {
 	}
 }
 
+// EraseBar clears the current line of a terminal for a question. A bar returns with its next update.
+func EraseBar(out io.Writer) {
+	if b := NewBar(out); b.live {
+		fmt.Fprint(b.out, "\r\x1b[K")
+	}
+}
+
 // Cells renders progress as a bar of fixed width.
 func Cells(done, total int64) string {
 	n := 0
@@ -74,9 +90,9 @@ func Cells(done, total int64) string {
 	return "[" + strings.Repeat("#", n) + strings.Repeat(".", barWidth-n) + "]"
 }
 
-func share(done, total int64) string {
+func share(done, total int64, amount string) string {
 	if total <= 1 {
 		return ""
 	}
-	return fmt.Sprintf("%5s  %s of %s", Percent(min(done, total), total), api.Bytes(done), api.Bytes(total))
+	return fmt.Sprintf("%5s  %s", Percent(min(done, total), total), amount)
 }

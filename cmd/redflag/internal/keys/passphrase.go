@@ -90,6 +90,7 @@ func readPassphrase(cmd *cobra.Command, path string, isNew bool) (string, error)
 }
 
 func ask(cmd *cobra.Command, prompt string) (string, error) {
+	cli.EraseBar(cmd.ErrOrStderr())
 	fmt.Fprint(cmd.ErrOrStderr(), prompt)
 	b, err := term.ReadPassword(int(os.Stdin.Fd()))
 	fmt.Fprintln(cmd.ErrOrStderr())

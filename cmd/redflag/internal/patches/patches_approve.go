@@ -182,7 +182,7 @@ func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approva
 	if err != nil {
 		cache = os.TempDir()
 	}
-	of := &ceremony.Approval{Client: client, Progress: bar.Update, Remove: a.remove, Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
+	of := &ceremony.Approval{Client: client, Progress: bar.Count, Remove: a.remove, Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
 	if of.Machines, err = api.ParseSelector(a.to...); err != nil {
 		return nil, err
 	}

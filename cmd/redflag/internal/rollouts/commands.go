@@ -104,7 +104,11 @@ func (f *commandFilter) list(cmd *cobra.Command) error {
 	for _, c := range commands {
 		rows = append(rows, commandRow(c))
 	}
-	return cli.PrintTable(cmd.OutOrStdout(), "No commands match. A rollout creates commands: redflag rollout create",
+	none := "No commands match. A rollout creates commands: redflag rollout create"
+	if f.failed {
+		none = "No failed commands match. To see all: redflag commands"
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), none,
 		[]string{"COMMAND", "REGION", "KIND", "ARTIFACT", "STATE", "PEERS", "NODES", "REASON"}, rows)
 }
 
