@@ -68,7 +68,7 @@ func TestFleet(t *testing.T) {
 	f := startFleet(m, run, n1)
 	enrolled := f.enrolled()
 	t.Logf("%d agents enrolled in %.1f s", run.agents, enrolled)
-	f.settle(run)
+	f.settle()
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
 	harness.LeaveRow(t, "enrolments per second", float64(run.agents)/enrolled, "", "")
@@ -115,7 +115,7 @@ func TestPollCost(t *testing.T) {
 		m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.budget=5000", "enrol.budget=5000", "poll.connections="+way.connections)
 		f := startFleet(m, run, n1)
 		f.enrolled()
-		f.settle(run)
+		f.settle()
 		w := f.windows(run.steady)
 		w.log(t, way.name)
 		require.Empty(t, w.Errors)
@@ -212,9 +212,10 @@ func (f *fleet) enrolled() float64 {
 
 // settle waits until each agent has polled twice. The first poll fetches settings and trust, and the second
 // confirms them, which a fleet that runs does not.
-func (f *fleet) settle(run fleetRun) {
+func (f *fleet) settle() {
 	f.t.Helper()
-	f.windows(run.interval + run.interval*3/2)
+	first := f.allPoll(f.line().End)
+	f.allPoll(first.End)
 }
 
 // line waits for the next figures.
