@@ -179,7 +179,7 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 		return err
 	}
 	if !p.noWait {
-		missing, err := publish.WaitSeeded(cmd.Context(), client, a, func(done, total int64) { bar.Update("nodes", done, total) })
+		missing, err := publish.WaitSeeded(cmd.Context(), client, a, func(done, total int64) { bar.Count("nodes", done, total) })
 		bar.Done()
 		if len(missing) > 0 {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s do not have the payload yet; they continue to fetch it\n  next: redflag health\n", strings.Join(missing, ", "))
