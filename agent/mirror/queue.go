@@ -32,7 +32,7 @@ type queue struct {
 
 	mu      sync.Mutex
 	running []*waiter
-	waiting []*waiter // by size
+	waiting []*waiter // by priority, then by size
 }
 
 type waiter struct {
@@ -63,7 +63,9 @@ func (q *queue) enter(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, w)
-	slices.SortStableFunc(q.waiting, func(a, b *waiter) int { return cmp.Compare(a.size, b.size) })
+	slices.SortStableFunc(q.waiting, func(a, b *waiter) int {
+		return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.size, b.size))
+	})
 }
 
 func (q *queue) leave(w *waiter) {
