@@ -119,6 +119,7 @@ func (f *fleet) awaitSuccess() {
 func (f *fleet) reportAndBackUp() {
 	f.you.await("redflag compliance", "100 ?%")
 	f.through("redflag report", f.you)
+	f.you.run("redflag compliance --help")
 	f.you.run("grep till-2 redflag-report-*.csv | grep openssl")
 	f.with("sudo redflag", "sudo REDFLAG_PASSPHRASE=another-example redflag").rest(f.server)
 	f.server.run("REDFLAG_PASSPHRASE=another-example redflag backup verify /var/backups/redflag.backup")
