@@ -210,19 +210,27 @@ release: $(PAGES) $(GOBIN)/nfpm ## Build a release for all platforms in dist/ (V
 	@test -z "$$(git status --porcelain)" || { echo "A release is built from a commit: commit or stash your changes first."; exit 1; }
 	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) linux/amd64 linux/arm64 linux/arm linux/riscv64 darwin/arm64 windows/amd64
 
-# The tests that compare the product with released versions record it instead.
-record-release: build ## Record what a version offers and stores, for later ones to keep (VERSION=1.2.3)
-	@echo '$(VERSION)' | grep -qE '^[0-9]+\.[0-9]+\.[0-9]+$$' || { echo "Name the version: make record-release VERSION=1.2.3"; exit 2; }
-	mkdir -p e2e/compat/versions/$(VERSION)
-	export REDFLAG_RECORD=$(CURDIR)/e2e/compat/versions/$(VERSION) REDFLAG_BINARY=$(CURDIR)/bin/redflag; \
-	go test -vet=off -count=1 ./cmd/redflag ./node ./e2e/compat -run '^(TestReleasedCommandLine|TestReleasedAPI|TestExportedIdentifiers)$$' && \
-	go test -vet=off -count=1 ./e2e/upgrade -run '^TestRecordRelease$$'
+# Directories of released versions have the name of their commit or tag. in-source starts a recipe in a
+# temporary copy of such a version's source.
+in-source = set -e; commit=$$(git rev-parse --verify -q "v$(1)^{commit}" || git rev-parse --verify -q "$(1)^{commit}") || \
+  { echo "There is neither a tag v$(1) nor a commit $(1)."; exit 2; }; \
+  src=$$(mktemp -d); trap 'rm -rf "$$src"' EXIT; git archive "$$commit" | tar -x -C "$$src"; cd "$$src"
 
-# Directories of released versions have the name of their commit or tag.
+# The tests that compare the product with released versions record it instead. Those that read the
+# source run in the version's own; the checkout's recorder only drives the version's binary.
+RECORDING = $(CURDIR)/e2e/compat/versions/$(VERSION)
+record-release: ## Record what a version offers and stores, for later ones to keep (VERSION=1.2.3, or a commit)
+	@test '$(origin VERSION)' != file && echo '$(VERSION)' | grep -qE '^([0-9]+\.[0-9]+\.[0-9]+|[0-9a-f]{7,40})$$' || \
+	  { echo "Name the version or its commit: make record-release VERSION=1.2.3"; exit 2; }
+	$(MAKE) bin/releases/redflag-$(VERSION)
+	mkdir -p $(RECORDING)
+	@$(call in-source,$(VERSION)); REDFLAG_RECORD=$(RECORDING) \
+	  go test -vet=off -count=1 ./cmd/redflag ./node ./e2e/compat -run '^(TestReleasedCommandLine|TestReleasedAPI|TestExportedIdentifiers)$$'
+	REDFLAG_RECORD=$(RECORDING) REDFLAG_BINARY=$(CURDIR)/bin/releases/redflag-$(VERSION) \
+	  go test -vet=off -count=1 ./e2e/upgrade -run '^TestRecordRelease$$' $(ARGS)
+
 bin/releases/redflag-%:
-	@set -e; src=$$(mktemp -d); trap 'rm -rf "$$src"' EXIT; \
-	git archive "$$(git rev-parse --verify -q "v$*^{commit}" || git rev-parse --verify "$*^{commit}")" | tar -x -C "$$src"; \
-	cd "$$src" && go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag
+	@$(call in-source,$*); go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag
 
 old-binaries: $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Build the binaries of all released versions from their commits
 

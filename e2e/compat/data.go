@@ -50,7 +50,8 @@ func unpackEntry(in io.Reader, h *tar.Header, path string) error {
 			return err
 		}
 		_, err = io.Copy(f, in)
-		return errors.Join(err, f.Close())
+		// Nodes and agents delete some files by their age, which must not depend on the day of the test.
+		return errors.Join(err, f.Close(), os.Chtimes(path, h.ModTime, h.ModTime))
 	}
 	return nil
 }

@@ -53,29 +53,28 @@ func (r released) create() (nodes, agents []*harness.Proc) {
 	return nodes, agents
 }
 
-// recordData bootstraps a cluster, and stores typical user data. Each line of setup.txt is a command of
-// the CLI; "> FILE" keeps what it prints.
+// recordData bootstraps a cluster, and stores typical user data with the commands of setup.txt.
 func recordData(t *testing.T, version string) {
 	t.Helper()
 	r := newReleased(t, version)
 	require.NoError(t, os.MkdirAll(r.Path("in"), 0o700))
 	require.NoError(t, os.WriteFile(r.Path("in", "one.bin"), []byte(strings.Repeat("the first version\n", 5000)), 0o600))
 	require.NoError(t, os.WriteFile(r.Path("in", "two.bin"), []byte(strings.Repeat("the first version\n", 5000)+"the second"), 0o600))
+	require.NoError(t, os.WriteFile(r.Path("in", "small.bin"), []byte("small\n"), 0o600))
+	require.NoError(t, os.WriteFile(r.Path("in", "new.bin"), []byte("content that no agent has\n"), 0o600))
 	require.NoError(t, os.WriteFile(r.Path("in", "run.sh"), []byte("#!/bin/sh\necho \"ran $*\"\n"), 0o700))
 
 	running := slices.Concat(r.create())
-	commands, err := os.ReadFile(filepath.Join("..", "compat", "setup.txt"))
-	require.NoError(t, err)
-	for line := range strings.Lines(string(commands)) {
-		command, file, kept := strings.Cut(strings.TrimSpace(line), " > ")
-		out := r.Run(strings.Fields(strings.ReplaceAll(command, "DIR", r.Dir))...)
-		if kept {
-			require.NoError(t, os.WriteFile(r.Path(file), []byte(out+"\n"), 0o600))
-		}
-	}
+	r.runScript(filepath.Join("..", "compat", "setup.txt"))
 	r.recordListings()
 	for _, p := range slices.Backward(running) {
 		p.Stop()
+	}
+	resume, err := os.ReadFile(filepath.Join("..", "compat", resumeScript))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(r.Path(resumeScript), resume, 0o600))
+	for _, p := range running {
+		require.NoError(t, os.Remove(r.Path(p.ID+".log")))
 	}
 	for _, file := range []string{"in", "cache"} {
 		require.NoError(t, os.RemoveAll(r.Path(file)))
@@ -83,15 +82,41 @@ func recordData(t *testing.T, version string) {
 	require.NoError(t, compat.Pack(filepath.Join(os.Getenv(compat.RecordTo), "data.tar.xz"), r.Dir))
 }
 
-// recordListings records the same listings as for the previous version, in the output of today's version.
+// recordListings records what the version lists, for checkListings.
 func (r released) recordListings() {
 	require.NoError(r.T, os.MkdirAll(r.Path("dump"), 0o700))
 	for _, name := range append(strings.Fields(`agents agents-outdated nodes artifacts rollout-list commands settings settings-history
 		token-list operator-list audit regions metrics-updates keys-status ca-status pools health version desired
-		artifact-app artifact-run agent-kiosk-1 agent-kiosk-2 explain-kiosk-1 explain-kiosk-2`), "events --state resolved") {
+		artifact-app artifact-run agent-kiosk-1 agent-kiosk-2 explain-kiosk-1 explain-kiosk-2`),
+		"events --state resolved", "patches accept") {
 		out, errOut, _ := r.Try(append(commandOf(name), "--json")...) // health has an exit code of its own
-		require.True(r.T, json.Valid([]byte(out)), "%s: %s%s", name, out, errOut)
-		require.NoError(r.T, os.WriteFile(r.Path("dump", name+".json"), []byte(out), 0o600))
+		var listing any
+		require.NoError(r.T, json.Unmarshal([]byte(out), &listing), "%s: %s%s", name, out, errOut)
+		dropProgress(listing, false)
+		stored, err := json.MarshalIndent(listing, "", "  ")
+		require.NoError(r.T, err)
+		require.NoError(r.T, os.WriteFile(r.Path("dump", name+".json"), stored, 0o600))
+	}
+}
+
+// dropProgress removes the fields of a listing that describe work in progress. They follow the agents' last polls,
+// the clock and the free disk space, so they differ when the data is opened again. running says whether v is part
+// of a running rollout or command.
+func dropProgress(v any, running bool) {
+	switch v := v.(type) {
+	case []any:
+		for _, element := range v {
+			dropProgress(element, running)
+		}
+	case map[string]any:
+		running = running || v["state"] == "running"
+		for name, field := range v {
+			if slices.Contains([]string{"progress", "waiting", "drift"}, name) ||
+				running && slices.Contains([]string{"phase", "transfer", "ready", "moved_at"}, name) {
+				delete(v, name)
+			}
+			dropProgress(field, running)
+		}
 	}
 }
 

@@ -128,6 +128,7 @@ func TestReleasedVersions(t *testing.T) {
 			r.checkFiles()
 			r.replayRequests(shift)
 			r.checkExitCodes()
+			r.checkWaitingRollouts()
 			r.checkTokens()
 			r.checkInstall()
 		})
@@ -313,6 +314,17 @@ func (r released) exitCode(command string) (code, stderr string) {
 	}
 	require.NoError(r.T, err)
 	return "0", stderr
+}
+
+// resumeScript is the script that finishes the rollouts that wait in a recording. Each recording has
+// its own copy, which matches its data.
+const resumeScript = "resume.txt"
+
+// checkWaitingRollouts requires that commands still wait for the same reasons, and finish once these are gone.
+func (r released) checkWaitingRollouts() {
+	if _, err := os.Stat(r.Path(resumeScript)); !os.IsNotExist(err) { // recordings up to 1fa3513 have none
+		r.runScript(r.Path(resumeScript))
+	}
 }
 
 // checkTokens enrols a machine with a registration token that nobody had used yet.

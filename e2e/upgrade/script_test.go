@@ -1,0 +1,63 @@
+package upgrade
+
+import (
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	scriptWord = regexp.MustCompile(`"[^"]*"|\S+`)
+	scriptDay  = regexp.MustCompile(`DAY[+-]\d+`)
+)
+
+// runScript runs the commands of the CLI in a file. compat/setup.txt explains the format.
+func (r released) runScript(path string) {
+	script, err := os.ReadFile(path)
+	require.NoError(r.T, err)
+	for line := range strings.Lines(string(script)) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		if command, pattern, ok := strings.Cut(line, " ~ "); ok {
+			r.awaitOutput(r.arguments(command), regexp.MustCompile("(?m)"+pattern))
+			continue
+		}
+		command, file, kept := strings.Cut(line, " > ")
+		out := r.Run(r.arguments(command)...)
+		if kept {
+			require.NoError(r.T, os.WriteFile(r.Path(file), []byte(out+"\n"), 0o600))
+		}
+	}
+}
+
+// arguments splits a command of a script, and replaces its placeholders.
+func (r released) arguments(command string) []string {
+	args := scriptWord.FindAllString(scriptDay.ReplaceAllStringFunc(command, func(day string) string {
+		days, err := strconv.Atoi(strings.TrimPrefix(day, "DAY"))
+		require.NoError(r.T, err)
+		return time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly)
+	}), -1)
+	for i, arg := range args {
+		args[i] = strings.ReplaceAll(strings.Trim(arg, `"`), "DIR", r.Dir)
+	}
+	return args
+}
+
+// awaitOutput repeats a command until its output matches.
+func (r released) awaitOutput(args []string, want *regexp.Regexp) {
+	var out, errOut string
+	defer func() {
+		if !want.MatchString(out) {
+			r.T.Logf("last output:\n%s%s", out, errOut)
+		}
+	}()
+	r.Eventually("redflag "+strings.Join(args, " ")+" prints "+want.String(), func() bool {
+		out, errOut, _ = r.Try(args...)
+		return want.MatchString(out)
+	})
+}
