@@ -10,7 +10,7 @@ import (
 	"redflag/e2e/harness"
 )
 
-// TestCutOffRegionGoesOn lets an agent of this version and one of the last finish an install while their node has no
+// TestCutOffRegionGoesOn lets an agent of this version and one of 1fa3513 finish an install while their node has no
 // leader. The node and the agents are killed meanwhile.
 func TestCutOffRegionGoesOn(t *testing.T) {
 	t.Parallel()

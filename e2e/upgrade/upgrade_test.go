@@ -19,14 +19,21 @@ import (
 	"redflag/internal/tier"
 )
 
+// newestRelease is the only version from which .ci/run upgrades a cluster.
+const newestRelease = "b90709c"
+
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
 // one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the
 // first step and after the last node, an agent of the other version installs a payload and a patch set.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
+	require.Contains(t, compat.Versions(), newestRelease)
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			if version != newestRelease {
+				tier.Release(t, "upgrades from an older release")
+			}
 			old := harness.ReleasedBinary(t, version)
 			r := newReleased(t, version)                                            // old binaries open recorded data only on the recording machine, until it expires
 			r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
@@ -85,7 +92,7 @@ func (r released) rollOutTwice(number int, cli string) {
 
 // patchMachine enrols a machine with the binary agent, and installs a payload and a patch set on it with a CLI.
 func (r released) patchMachine(name, set, agent, cli string) {
-	if r.version == "d6536bc" || (r.version == "993e4e2" && !tier.Long()) { // the first has no patch sets
+	if r.version == "d6536bc" { // it has no patch sets
 		return
 	}
 	r.T.Run(name, func(t *testing.T) {
