@@ -77,3 +77,8 @@ func Until(now time.Time, limit time.Duration, ok func(time.Time) bool) time.Dur
 	}
 	return limit
 }
+
+// ToNextMinute returns the time from now to the next whole minute. Windows and schedules change only then.
+func ToNextMinute(now time.Time) time.Duration {
+	return now.Truncate(time.Minute).Add(time.Minute).Sub(now)
+}
