@@ -10,6 +10,7 @@ import (
 	"github.com/anacrolix/torrent"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
@@ -34,8 +35,6 @@ const (
 	// steadyInterval is the time between the announces of a machine that has its node and its
 	// neighbours, and needs no other peers: announces share the thin link with the payload.
 	steadyInterval = 8 * time.Second
-	// restInterval is how often a payload that needs no announces checks that this is still so.
-	restInterval = 30 * time.Second
 )
 
 // announceLoop announces one payload again and again. From the answers it adds
@@ -93,13 +92,10 @@ func (a *announceLoop) run(ctx context.Context) {
 // rest waits while a complete payload needs no announces. A peer that connects ends that: only an announce
 // tells whether it is a neighbour, and gets a share of the site's caps.
 func (a *announceLoop) rest(ctx context.Context) {
-	for listed := a.sh.s.cfg.Listed; listed != nil && listed() && len(a.sh.entrance.all()) == 0; {
-		select {
-		case <-a.sh.entrance.visitor:
+	sh, s := a.sh, a.sh.s
+	for range backoff.Rounds(ctx, 0, &s.stirred, s.cfg.Relisted) {
+		if s.cfg.Listed == nil || !s.cfg.Listed() || sh.entrance.visited.Load() || len(sh.entrance.all()) > 0 || !sh.payload.IsComplete() {
 			return
-		case <-ctx.Done():
-			return
-		case <-time.After(restInterval):
 		}
 	}
 }
@@ -111,10 +107,7 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 		return time.Second
 	}
 	a.conns, a.steadyUntil = conns, time.Time{}
-	select {
-	case <-a.sh.entrance.visitor: // this announce is for that peer too
-	default:
-	}
+	a.sh.entrance.visited.Store(false) // this announce is for that peer too
 	resp, err := a.announce(ctx, a.sh.hex, left)
 	if err != nil {
 		if ctx.Err() == nil {

@@ -138,10 +138,8 @@ func (c *conn) checkHandshake() error {
 		c.offers.Store(newOfferConn(c.swarm, c, p))
 	}
 	if c.share = c.swarm.share(hash); c.share != nil {
-		select {
-		case c.share.entrance.visitor <- struct{}{}:
-		default:
-		}
+		c.share.entrance.visited.Store(true)
+		defer c.swarm.stirred.Notify()
 		if c.share.siteOnly.Load() && c.swarm.far(c.peer) {
 			return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errOtherSite)
 		}

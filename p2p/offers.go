@@ -11,7 +11,6 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 	pp "github.com/anacrolix/torrent/peer_protocol"
 
-	"redflag/internal/backoff"
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
 )
@@ -217,7 +216,7 @@ func (s *Swarm) LimitCopies(copies float64) { s.copies.Store(&copies) }
 
 // tickOffers calls Tick of every plan until ctx ends.
 func (s *Swarm) tickOffers(ctx context.Context) {
-	for now := range backoff.Every(ctx, plan.Tick) {
+	for now := range s.whileActive(ctx, plan.Tick) {
 		s.updateOffers(now)
 	}
 }

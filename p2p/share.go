@@ -10,7 +10,6 @@ import (
 	"github.com/anacrolix/torrent"
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/backoff"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
@@ -73,7 +72,7 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 		infoSize:  infodict.Size(p.Length, p.PieceLength),
 		dropped:   make(chan struct{}),
 		falseInfo: make(chan struct{}, 1),
-		entrance:  entrance{stranger: make(chan struct{}, 1), visitor: make(chan struct{}, 1)},
+		entrance:  entrance{stranger: make(chan struct{}, 1)},
 	}
 	if !s.cfg.Self.Node {
 		sh.entrance.division = plan.NewDivision(s.cfg.Self.ID, p.Pieces, p.Has)
@@ -82,9 +81,8 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 	p.Watcher = sh
 	s.mu.Lock()
 	s.shares[h] = sh // callbacks of the library look here
-	close(s.opened)
-	s.opened = make(chan struct{})
 	s.mu.Unlock()
+	s.stirred.Notify()
 
 	sh.addTorrent()
 	return sh
@@ -125,6 +123,7 @@ func (s *Swarm) drop(sh *share) {
 	s.mu.Unlock()
 	s.store.Release(sh.hash)
 	close(sh.dropped)
+	s.cfg.Dropped.Notify()
 }
 
 // Audience is the set of peers that may fetch a complete payload from this machine.
@@ -223,6 +222,7 @@ func (sh *share) PieceVerified(index int) {
 
 // PieceCorrupt implements piecestore.Watcher. The library's lock is not held.
 func (sh *share) PieceCorrupt(index int) {
+	sh.s.stirred.Notify() // the payload may have been complete
 	senders, suspect := sh.ledger.corrupt(index)
 	if len(senders) == 0 {
 		return
@@ -247,7 +247,7 @@ func (s *Swarm) serves(peer peers.Peer, h metainfo.Hash) bool {
 // watchAccess closes the connections of peers that may no longer fetch from here,
 // until ctx ends.
 func (s *Swarm) watchAccess(ctx context.Context) {
-	for range backoff.Every(ctx, accessInterval) {
+	for range s.whileActive(ctx, accessInterval) {
 		for _, sh := range s.all() {
 			t := sh.torrent.Load()
 			if t == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redflag/p2p/peers"
@@ -29,8 +30,8 @@ type entrance struct {
 	// stranger is signalled when an agent connects that no tracker has listed: the agent may be a new
 	// machine of this site.
 	stranger chan struct{}
-	// visitor is signalled when any peer asks for the payload.
-	visitor chan struct{}
+	// visited says that a peer has asked for the payload since the last announce.
+	visited atomic.Bool
 
 	mu    sync.Mutex // a leaf lock
 	conns []*conn    // a peer has two while both sides connect at once

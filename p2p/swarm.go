@@ -17,12 +17,14 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/internal/backoff"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
 	"redflag/p2p/plan"
 	"redflag/p2p/requests"
 	"redflag/p2p/uplink"
+	"redflag/p2p/workaround"
 	"redflag/ratelimit"
 )
 
@@ -62,9 +64,13 @@ type Config struct {
 	// Damaged, if not nil, is called when a complete payload has gone bad on disk, and is no longer
 	// shared. It must not block, and must not call the swarm.
 	Damaged func(Damage)
+	// Dropped, if not nil, is notified when a payload is no longer shared, for whatever reason.
+	Dropped *backoff.Signal
 	// Listed, if not nil, reports whether trackers list this machine for the payloads of Offered without
 	// announces. Such a payload is then announced only while peers connect. It must not block.
 	Listed func() bool
+	// Relisted reports that the result of Listed may have changed. It is nil if that never happens.
+	Relisted *backoff.Signal
 	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
 	Unchecked bool
 	Logger    hclog.Logger
@@ -95,14 +101,14 @@ type Swarm struct {
 
 	seedAll Announcer // set by SeedAll; needs ops
 
-	arrived chan struct{} // signalled when a piece or a neighbour has arrived
-	badRead chan struct{} // signalled when a block for a peer could not be read, or had gone bad
+	stirred backoff.Signal // reports that a share was added, has lost a piece or has got a peer
+	arrived chan struct{}  // signalled when a piece or a neighbour has arrived
+	badRead chan struct{}  // signalled when a block for a peer could not be read, or had gone bad
 
 	recheckedBytes atomic.Int64 // bytes
 
 	mu       sync.Mutex // a leaf
 	shares   map[metainfo.Hash]*share
-	opened   chan struct{}              // closed and replaced when a share is added
 	rechecks map[metainfo.Hash]*recheck // that have not ended
 }
 
@@ -115,7 +121,6 @@ func New(cfg Config) (*Swarm, error) {
 		log:      cfg.Logger.Named("p2p"),
 		registry: peers.NewRegistry(),
 		shares:   make(map[metainfo.Hash]*share),
-		opened:   make(chan struct{}),
 		rechecks: make(map[metainfo.Hash]*recheck),
 		arrived:  make(chan struct{}, 1),
 		badRead:  make(chan struct{}, 1),
@@ -132,6 +137,7 @@ func New(cfg Config) (*Swarm, error) {
 		_ = s.store.Close()
 		return nil, fmt.Errorf("open swarm: %w", err)
 	}
+	workaround.StopWebseedTimer(s.client)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	for _, h := range whole {
 		s.open(h, s.store.Get(h))

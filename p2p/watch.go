@@ -2,6 +2,7 @@ package p2p
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"time"
 
@@ -11,31 +12,34 @@ import (
 	"redflag/p2p/requests"
 )
 
-// whileFetching yields after each period, and for each value of early, until ctx ends. While all payloads are
-// complete it sleeps, and looks only every restInterval whether one has lost a piece.
-func (s *Swarm) whileFetching(ctx context.Context, period time.Duration, early <-chan struct{}) func(yield func() bool) {
-	return func(yield func() bool) {
+// whileFetching yields after each period, and for each value of early, while a payload is not complete, until ctx ends.
+func (s *Swarm) whileFetching(ctx context.Context, period time.Duration, early <-chan struct{}) iter.Seq[time.Time] {
+	return s.while(ctx, func(sh *share) bool { return !sh.payload.IsComplete() }, period, early)
+}
+
+// whileActive yields after each period while a payload is not complete or has a peer, until ctx ends.
+func (s *Swarm) whileActive(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
+	return s.while(ctx, func(sh *share) bool { return !sh.payload.IsComplete() || len(sh.entrance.all()) > 0 }, period, nil)
+}
+
+// while runs a ticker only while a share is busy. Swarm.stirred must report whatever makes one busy.
+func (s *Swarm) while(ctx context.Context, busy func(*share) bool, period time.Duration, early <-chan struct{}) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
 		ticker := time.NewTicker(period)
 		defer ticker.Stop()
-		for {
-			s.mu.Lock()
-			opened := s.opened
-			s.mu.Unlock()
-			next := ticker.C
-			if !slices.ContainsFunc(s.all(), func(sh *share) bool { return !sh.payload.IsComplete() }) {
-				next = time.After(restInterval)
+		for range backoff.Rounds(ctx, 0, &s.stirred) {
+			for ticker.Reset(period); slices.ContainsFunc(s.all(), busy); {
+				select {
+				case <-ctx.Done():
+					return
+				case <-ticker.C:
+				case <-early:
+				}
+				if !yield(time.Now()) {
+					return
+				}
 			}
-			select {
-			case <-ctx.Done():
-				return
-			case <-opened:
-				continue
-			case <-next:
-			case <-early:
-			}
-			if !yield() {
-				return
-			}
+			ticker.Stop()
 		}
 	}
 }
@@ -43,7 +47,7 @@ func (s *Swarm) whileFetching(ctx context.Context, period time.Duration, early <
 // watchStalls disconnects peers that accept requests and deliver nothing, and
 // reports banned peers, until ctx ends.
 func (s *Swarm) watchStalls(ctx context.Context) {
-	for range backoff.Every(ctx, requests.StallInterval) {
+	for range s.whileActive(ctx, requests.StallInterval) {
 		s.reportBans()
 		for _, sh := range s.all() {
 			if !sh.payload.IsComplete() {

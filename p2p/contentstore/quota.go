@@ -45,10 +45,14 @@ func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
 // trimInterval is the time between two calls of trim.
 const trimInterval = 10 * time.Second
 
-// Run keeps the store within the quota and the free disk space until ctx ends: both change.
+// Run keeps the store within the quota and the free disk space until ctx ends: both change. It sleeps while the
+// store is empty.
 func (s *Store) Run(ctx context.Context) {
-	for range backoff.Every(ctx, trimInterval) {
+	for round := range backoff.Rounds(ctx, trimInterval, s.cfg.Changes) {
 		s.trim()
+		if used, _ := s.Used(); used > 0 {
+			round.Again()
+		}
 	}
 }
 
@@ -135,6 +139,7 @@ func (s *Store) change(sha256 string, f func()) {
 	before := bytes()
 	f()
 	s.used += bytes() - before
+	s.cfg.Changes.Notify()
 }
 
 func (s *Store) isReserved(sha256 string) bool {

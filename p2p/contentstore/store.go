@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 	"redflag/internal/text"
@@ -45,7 +46,7 @@ type Swarm interface {
 	Remove(infoHash string) error
 }
 
-// Config configures a Store. Every field is required, except Pinned and IsBase.
+// Config configures a Store. Every field is required, except Pinned, IsBase and Changes.
 type Config struct {
 	// Dir is the directory of the store, on the file system of the swarm's payloads.
 	Dir   string
@@ -60,7 +61,9 @@ type Config struct {
 	// IsBase reports whether content is the base of a future delta. It is evicted after all other content that
 	// was not used for a day; nil for none.
 	IsBase func(sha256 string) bool
-	Logger hclog.Logger
+	// Changes is notified when an item, a reservation or a partial file changes.
+	Changes *backoff.Signal
+	Logger  hclog.Logger
 }
 
 // Store keeps contents within a quota and evicts the least recently used first. It is safe
@@ -122,6 +125,9 @@ const (
 
 // Open opens the store in cfg.Dir, which it creates if necessary.
 func Open(cfg Config) (*Store, error) {
+	if cfg.Changes == nil {
+		cfg.Changes = new(backoff.Signal)
+	}
 	s := &Store{cfg: cfg, log: cfg.Logger, items: map[string]*Item{}, byInfo: map[string]*Item{}, reserved: map[string]int64{}, partial: map[string]int64{}}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create mirror: %w", err)

@@ -50,8 +50,8 @@ func (c *piece) MarkComplete() error {
 
 // MarkNotComplete implements storage.PieceImpl.
 func (c *piece) MarkNotComplete() error {
-	c.p.Watcher.PieceCorrupt(c.at.Index())
 	err := c.p.markMissing(c.at.Index())
+	c.p.Watcher.PieceCorrupt(c.at.Index())
 	if err != nil {
 		c.failed("unmark piece", err)
 	}

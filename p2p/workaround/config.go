@@ -1,6 +1,7 @@
 package workaround
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/anacrolix/torrent"
@@ -21,6 +22,14 @@ func Configure(c *torrent.ClientConfig) {
 	// A torrent that has its info dictionary, but no priorities yet, refuses connections. A neighbour dials again
 	// only after its next announce, and until then both fetch the same pieces over their site's link.
 	c.AlwaysWantConns = true
+}
+
+// StopWebseedTimer stops the timer with which a client plans requests to webseeds every five seconds, although
+// DisableWebseeds is set. The library has no option for that, and starts the timer again only when it has fired.
+// Call it right after NewClient. It reports whether it has stopped the timer.
+func StopWebseedTimer(c *torrent.Client) bool {
+	timer := reflect.ValueOf(c).Elem().FieldByName("webseedRequestTimer")
+	return timer.IsValid() && timer.Type() == reflect.TypeFor[*time.Timer]() && !timer.IsNil() && (*time.Timer)(timer.UnsafePointer()).Stop()
 }
 
 // IgnoreWriteErrors keeps a failed write, as on a full disk, from ending the process. The library

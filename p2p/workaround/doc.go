@@ -26,6 +26,7 @@
 //	peers take requests from each other too early        #1094, #1095  requests: Window
 //	payload delays requests to other peers                             Inbound
 //	a seed cannot offer its pieces one by one            #1104         p2p: offerConn
+//	a timer for webseeds runs although they are off                    StopWebseedTimer
 //	holepunching cannot be turned off                                  Extensions
 //
 // It must never decide what the swarm fetches, from which peer or when.
