@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"strings"
-	"time"
 
 	"redflag/agent/mirror"
 	"redflag/agent/packages"
@@ -14,15 +13,12 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// packagesTick is how often the agent looks at the setting agent.packages.
-const packagesTick = time.Second
-
 // followPackages makes package managers use the agent, or not, as the setting agent.packages says, until
 // ctx ends. The machine's owner has to allow that with --os-updates. A new binary enables it
 // again, because package managers start the binary that enabled it.
 func (a *Agent) followPackages(ctx context.Context, machine *packages.Machine, limits *swarm.Limits) error {
 	last := api.PackagesAsIs
-	for range backoff.Every(ctx, packagesTick) {
+	for range backoff.Rounds(ctx, 0, limits.Applied()) {
 		want := limits.Settings().Get(api.SettingAgentPackages)
 		if want == last {
 			continue

@@ -23,6 +23,7 @@ import (
 	"redflag/agent/swarm"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/lan"
 	"redflag/internal/meter"
@@ -185,7 +186,9 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		r.Damage = peers.Damage()
 		return r
 	}
-	pollCfg.Seeding, pollCfg.OnAnswer = func() *api.Seeding { return peers.Seeding(ctx) }, peers.Polled
+	var polled backoff.Signal
+	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
+	pollCfg.OnAnswer = func(resp *api.PollResponse) { peers.Polled(resp); polled.Notify() }
 	poller = poll.New(pollCfg)
 	host, err := a.host(id.ID, poller, machine)
 	if err != nil {
@@ -208,7 +211,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	})
 
 	contents.ServeCommands(poller.Executor)
-	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines}
+	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets, Awake: &polled}
 	p.loops = append(p.loops,
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
 		client.RetryFailed, limits.Run, peers.RunSeeding, contents.Run, installed.Run, forEngines.Run,

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// lookEvery is how often the machine is checked for changes.
+	// lookEvery is how often the package database is checked for changes.
 	lookEvery = 30 * time.Second
 	// confirmEvery is the time after which the digest of an unchanged list is sent again, because
 	// the cluster may have been restored from a snapshot. It is also the longest pause between two attempts.
@@ -78,17 +78,26 @@ func (r *Reporter) Run(ctx context.Context) error {
 	}
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	for polled := false; ; {
-		r.look(ctx, time.Now(), polled)
+	r.look(ctx, time.Now(), false)
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			polled = false
+			if r.packagesChanged() { // only commands change the payloads, and a poll follows each
+				r.look(ctx, time.Now(), false)
+			}
 		case <-r.polled:
-			polled = true
+			r.look(ctx, time.Now(), true)
 		}
 	}
+}
+
+// packagesChanged reports whether the package database has changed since the last report.
+func (r *Reporter) packagesChanged() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.cfg.Machine.PackagesChanged().Equal(r.changed)
 }
 
 // Polled says that a node has just answered a poll. A report that is due follows, while the connection is open.

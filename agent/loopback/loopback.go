@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -22,11 +23,16 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 )
 
-// tick is how often a Listener looks at its file.
-const tick = time.Second
+const (
+	// retry is how often a Listener looks at its file after an error, and without its socket.
+	retry = time.Second
+	// socketSuffix turns the name of the file into that of a socket. A connection to it says that the file has changed.
+	socketSuffix = ".sock"
+)
 
 // Listener serves a handler on the address in a file.
 type Listener struct {
@@ -34,6 +40,11 @@ type Listener struct {
 	File    string
 	Handler http.Handler
 	Logger  hclog.Logger
+	// Sockets opens the socket beside File. It is optional.
+	Sockets sockets.Network
+	// Awake reports that the agent is at work anyway. The Listener then reads the file too, because
+	// earlier versions change it without connecting to the socket. It is optional.
+	Awake *backoff.Signal
 }
 
 // Enable turns on the Listener with this file. The address is HOST:PORT, with a loopback
@@ -45,6 +56,7 @@ func Enable(file, addr string) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
+	defer tell(file)
 	return durable.WriteFile(file, []byte(addr+"\n"), 0o600)
 }
 
@@ -53,7 +65,15 @@ func Disable(file string) error {
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	tell(file)
 	return nil
+}
+
+// tell makes the Listener with this file read it. An agent that does not run reads it when it starts.
+func tell(file string) {
+	if conn, err := (&net.Dialer{Timeout: retry}).Dial("unix", file+socketSuffix); err == nil {
+		_ = conn.Close()
+	}
 }
 
 // Address returns the address in the file, or "" if the listener is off.
@@ -82,7 +102,10 @@ func (l *Listener) Run(ctx context.Context) error {
 	var srv *http.Server
 	defer func() { stop(srv) }()
 	open, failed := "", ""
-	for range backoff.NowAndEvery(ctx, tick) {
+	var told backoff.Signal
+	var deaf atomic.Bool
+	defer l.listen(ctx, &told, &deaf)()
+	for round := range backoff.Rounds(ctx, 0, &told, l.Awake) {
 		addr, err := Address(l.File)
 		if err == nil && addr != open {
 			stop(srv)
@@ -101,8 +124,33 @@ func (l *Listener) Run(ctx context.Context) error {
 		if err != nil {
 			failed = err.Error()
 		}
+		if err != nil || deaf.Load() {
+			round.Within(retry)
+		}
 	}
 	return nil
+}
+
+// listen notifies told of each connection to the socket, until stop is called. It sets deaf if the socket
+// does not work, for example because its path is too long.
+func (l *Listener) listen(ctx context.Context, told *backoff.Signal, deaf *atomic.Bool) (stop func()) {
+	path := l.File + socketSuffix
+	_ = os.MkdirAll(filepath.Dir(path), 0o700) // Listen fails too
+	_ = os.Remove(path)                        // left by a crash, if at all
+	ln, err := sockets.Listen(ctx, l.Sockets, &net.ListenConfig{}, "unix", path)
+	if err != nil {
+		deaf.Store(true)
+		return func() {}
+	}
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			_ = conn.Close()
+			told.Notify()
+		}
+		deaf.Store(true)
+		told.Notify()
+	}()
+	return func() { _ = ln.Close() }
 }
 
 func (l *Listener) serve(ctx context.Context, addr string) (*http.Server, error) {

@@ -5,13 +5,18 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/backoff"
+	"redflag/internal/memnet"
 	"redflag/internal/testport"
 )
 
@@ -53,4 +58,39 @@ func TestOnlyLoopbackAddressesAreAccepted(t *testing.T) {
 		require.Error(t, Enable(filepath.Join(t.TempDir(), "f"), addr), addr)
 	}
 	require.NoError(t, Enable(filepath.Join(t.TempDir(), "f"), "[::1]:80"))
+}
+
+// logged passes on the lines of a log.
+type logged chan string
+
+func (l logged) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
+}
+
+func TestListenerNoticesAFileThatNobodyReports(t *testing.T) {
+	for name, c := range map[string]struct {
+		dir   string
+		awake *backoff.Signal
+	}{
+		"after a poll":              {"programs", new(backoff.Signal)},
+		"without room for a socket": {strings.Repeat("d", 120), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				file, lines := filepath.Join(t.TempDir(), c.dir, "address"), make(logged, 1)
+				l := &Listener{File: file, Awake: c.awake, Logger: hclog.New(&hclog.LoggerOptions{Output: lines})}
+				if c.awake != nil {
+					l.Sockets = new(memnet.Net).Host("127.0.0.2")
+				}
+				go func() { _ = l.Run(t.Context()) }()
+				time.Sleep(time.Minute)
+				require.NoError(t, os.WriteFile(file, []byte("no address"), 0o600))
+				c.awake.Notify()
+				time.Sleep(2 * retry)
+				require.Len(t, lines, 1)
+				require.Contains(t, <-lines, "not a loopback address")
+			})
+		})
+	}
 }

@@ -41,7 +41,7 @@ const (
 	silence = 8 * time.Second
 	// nodePause is how long a node that does not respond is not used.
 	nodePause = 30 * time.Second
-	// reportInterval is how often the agent reports new counts to a node.
+	// reportInterval is the least time between two reports of new counts to a node.
 	reportInterval = 10 * time.Second
 )
 
@@ -85,6 +85,7 @@ type Mirror struct {
 	store   *contentstore.Store
 	fetches *contentstore.Fetches
 	queue   queue
+	counted backoff.Signal // reports a change of usage
 
 	mu     sync.Mutex
 	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address
@@ -208,6 +209,7 @@ func (m *Mirror) count(u api.MirrorUsage) {
 	defer m.mu.Unlock()
 	m.usage.Add(u)
 	m.total.Add(u)
+	m.counted.Notify()
 }
 
 // Savings returns what deltas have saved since the start, and why they have not saved more.
@@ -221,7 +223,7 @@ func (m *Mirror) Savings() api.Transfer {
 // so that an idle agent sends nothing.
 func (m *Mirror) report(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
 	var unsent api.MirrorUsage
-	for range backoff.Every(ctx, reportInterval) {
+	for range backoff.Rounds(ctx, reportInterval, &m.counted) {
 		m.mu.Lock()
 		u := m.usage
 		m.usage = api.MirrorUsage{}

@@ -29,6 +29,7 @@ type Limits struct {
 	log                      hclog.Logger // the root logger, whose level is set
 	meter                    *meter.Meter
 	now                      func() time.Time
+	applied, leased          backoff.Signal // report new settings, and a new share
 
 	mu       sync.Mutex
 	settings api.AgentSettings // the latest settings
@@ -45,7 +46,7 @@ type Limits struct {
 	inflow inflow
 }
 
-// scheduleTick is how often the schedule is checked.
+// scheduleTick is how often the limits are computed and the speed is measured during a transfer.
 const scheduleTick = time.Second
 
 // LimitsConfig holds the machine's own limits.
@@ -55,7 +56,7 @@ type LimitsConfig struct {
 	Debug bool
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
-	// Meter is told how fast downloads reach the site. It is optional.
+	// Meter reports when a transfer begins, and is told how fast downloads reach the site. It is optional.
 	Meter *meter.Meter
 }
 
@@ -80,6 +81,7 @@ func (l *Limits) Apply(s api.AgentSettings) {
 	l.settings = s
 	l.mu.Unlock()
 	l.refresh(l.now())
+	l.applied.Notify()
 	telemetry.SetDebug(l.log, l.ownDebug || s.Debug)
 	l.log.Info("settings applied", "settings_version", s.Version, "debug", l.ownDebug || s.Debug,
 		"download_limit", l.download.Rate().String(), "upload_limit", l.upload.Rate().String())
@@ -128,6 +130,9 @@ func (l *Limits) Settings() api.Settings {
 	return l.settings.Settings()
 }
 
+// Applied reports each change of Settings.
+func (l *Limits) Applied() *backoff.Signal { return &l.applied }
+
 // setOtherTraffic sets the bandwidth that other traffic leaves.
 func (l *Limits) setOtherTraffic(caps yield.Caps) {
 	l.mu.Lock()
@@ -155,7 +160,8 @@ func (l *Limits) transferred() yield.Bytes {
 // until ctx ends.
 func (l *Limits) RunYield(ctx context.Context, client *nodes.Client) error {
 	return yield.Run(ctx, yield.Link{
-		On: l.yields, Own: l.transferred, Interface: yield.DefaultInterface, RTT: client.RoundTrip, Idle: client.PollRoundTrip, Set: l.setOtherTraffic,
+		On: l.yields, Switched: &l.applied, Own: l.transferred,
+		Interface: yield.DefaultInterface, RTT: client.RoundTrip, Idle: client.PollRoundTrip, Set: l.setOtherTraffic,
 	})
 }
 
@@ -198,6 +204,7 @@ func (l *Limits) setLease(share api.Lease, asked time.Time) {
 	l.visiting = down == api.Unlimited && share.Download != api.Unlimited || up == api.Unlimited && share.Upload != api.Unlimited
 	l.mu.Unlock()
 	l.refresh(l.now())
+	l.leased.Notify()
 }
 
 // noLease says that the site has no caps.
@@ -207,16 +214,32 @@ func (l *Limits) noLease() {
 	l.visiting = false
 }
 
-// Run follows the schedule until ctx ends, even without a reachable node.
+// Run follows the schedule and the end of the lease, even without a reachable node, and measures the speed of
+// downloads, until ctx ends. Traffic wakes it, so a transfer has the right limits also after the machine was suspended.
 func (l *Limits) Run(ctx context.Context) error {
-	for range backoff.Every(ctx, scheduleTick) {
-		l.refresh(l.now())
+	var down, site int64 // bytes at the last round
+	var moved yield.Bytes
+	var last time.Time
+	for round := range backoff.Rounds(ctx, scheduleTick, &l.applied, &l.leased, l.meter.Traffic()) {
+		now, before := l.now(), moved
+		l.refresh(now)
+		rested := now.Sub(last) > 2*scheduleTick
+		if last = now; !rested { // after a rest, the old counts are the start of the measurement
+			down, site = l.download.Passed(), l.siteDownload.Passed()
+		}
+		moved = l.transferred()
 		l.mu.Lock()
-		l.speed.observe(reading{l.now(), l.download.Passed()})
-		if rate := l.inflow.observe(l.now(), l.download.Passed(), l.siteDownload.Passed()); rate >= busyRate {
+		l.speed.observe(reading{now, down})
+		if rate := l.inflow.observe(now, down, site); rate >= busyRate {
 			l.meter.SetRate(rate)
 		}
+		all, leased := l.settings.Settings(), !now.After(l.shareEnds)
 		l.mu.Unlock()
+		if rested || moved != before || leased {
+			round.Again()
+		} else if all.Get(api.SettingAgentSchedule) != "" || all.Get(api.SettingSiteSchedule) != "" {
+			round.Within(backoff.ToNextMinute(now))
+		}
 	}
 	return nil
 }

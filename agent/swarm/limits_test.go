@@ -148,7 +148,7 @@ func TestLimitsYield(t *testing.T) {
 		set("true")
 		go func() {
 			_ = yield.Run(t.Context(), yield.Link{
-				On: l.yields, Own: l.transferred, Set: l.setOtherTraffic,
+				On: l.yields, Switched: l.Applied(), Own: l.transferred, Set: l.setOtherTraffic,
 				Interface: func() (string, yield.Bytes, error) { return "", yield.Bytes{}, errors.ErrUnsupported },
 				RTT: func(context.Context) (string, time.Duration, error) {
 					return "n1", 5*time.Millisecond + time.Duration(queue.Load()), nil

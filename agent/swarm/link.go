@@ -102,4 +102,5 @@ func (s *Swarm) Moved() {
 	if lan := s.discovery(); lan != nil {
 		lan.forget()
 	}
+	s.changed.Notify()
 }

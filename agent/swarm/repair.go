@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
 )
@@ -24,6 +25,8 @@ const (
 
 // damages records the payloads that have gone bad on this machine's disk. It is safe for concurrent use.
 type damages struct {
+	added backoff.Signal
+
 	mu      sync.Mutex
 	waiting []p2p.Damage
 	count   int   // since the last pause of damageShown
@@ -41,6 +44,7 @@ func (d *damages) found(damage p2p.Damage) {
 	}
 	d.waiting, d.count, d.lost, d.last = append(d.waiting, damage), d.count+1, d.lost+damage.Lost, time.Now()
 	d.outcome = "the agent is fetching the bad pieces again"
+	d.added.Notify()
 }
 
 // take returns the damages that wait, and whether the disk has had too many to repair them.

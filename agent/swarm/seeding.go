@@ -14,10 +14,14 @@ import (
 )
 
 const (
-	// seedingTick is how often the seeding policy is applied while bytes move or the disk is nearly full, and after
-	// it has changed. Otherwise that is done every seedingRest.
+	// seedingTick is how often the seeding policy is applied while bytes move or the disk is nearly full.
+	// seedingRest replaces it while the policy depends on the time.
 	seedingTick = time.Second
 	seedingRest = 15 * time.Second
+	// No event reports that other programs fill the disk. So the agent looks when they could have done that at
+	// fillRate, in bytes per second, after each poll, and after longestRest.
+	fillRate    = 100 << 20
+	longestRest = 10 * time.Minute
 	// quotaGrace is how long a payload stays after its last use, whatever the quota: peers
 	// of the same rollout need it now, and a repeated install may.
 	quotaGrace = 10 * time.Minute
@@ -57,34 +61,48 @@ func (p seedPolicy) audience(given, length int64, age time.Duration, metered boo
 func (s *Swarm) RunSeeding(ctx context.Context) error {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
-	var seeded time.Time
-	var policy seedPolicy
 	var moved yield.Bytes
-	for now := range backoff.Every(ctx, seedingTick) {
+	limits := s.cfg.Limits
+	for round := range backoff.Rounds(ctx, seedingTick, &s.changed, &s.damages.added, &limits.applied, limits.meter.Traffic()) {
 		s.mu.Lock()
 		sw := s.opened
 		s.mu.Unlock()
-		if sw != nil {
-			damaged, tooMany := s.damages.take()
-			for _, d := range damaged {
-				repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
-			}
-			p, m := s.cfg.Limits.seedPolicy(), s.cfg.Limits.transferred()
-			if p != policy || m != moved || now.Sub(seeded) >= seedingRest || !s.diskHas(roomMargin) {
-				policy, moved, seeded = p, m, now
-				s.seed(sw, now)
-			}
-			switch {
-			case s.cfg.Limits.needsLease(now):
-				s.search(ctx, siteRefresh, forever)
-			case s.mustAnnounce.Load():
-				s.search(ctx, siteInterval, siteInterval)
-			default: // once after the start, so that it knows its neighbours if the site's link fails
-				s.search(ctx, forever, forever)
-			}
+		if sw == nil {
+			continue
+		}
+		damaged, tooMany := s.damages.take()
+		for _, d := range damaged {
+			repairs.Go(func() { s.repair(ctx, sw, d, tooMany) })
+		}
+		now, before := time.Now(), moved
+		s.seed(sw, now)
+		if moved = limits.transferred(); moved != before {
+			round.Again()
+		}
+		round.Within(s.rest())
+		switch {
+		case limits.needsLease(now):
+			s.search(ctx, siteRefresh, forever)
+		case s.mustAnnounce.Load():
+			s.search(ctx, siteInterval, siteInterval)
+			round.Within(seedingRest)
+		default: // once after the start, so that it knows its neighbours if the site's link fails
+			s.search(ctx, forever, forever)
 		}
 	}
 	return nil
+}
+
+// rest returns how long the seeding policy need not be applied again if nothing changes.
+func (s *Swarm) rest() time.Duration {
+	rest := longestRest
+	if p := s.cfg.Limits.seedPolicy(); p.period > 0 || p.quota > 0 {
+		rest = seedingRest
+	}
+	if free, ok := s.cfg.DiskFree(); ok && (free-roomMargin)/fillRate < int64(rest/time.Second) {
+		return time.Duration((free-roomMargin)/fillRate) * time.Second
+	}
+	return rest
 }
 
 func (s *Swarm) seed(sw peers, now time.Time) {

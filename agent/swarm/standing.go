@@ -33,4 +33,7 @@ func (s *Swarm) Seeding(ctx context.Context) *api.Seeding {
 }
 
 // Polled takes the answer to a poll. A node of an earlier version ignores Seeding, and needs announces.
-func (s *Swarm) Polled(resp *api.PollResponse) { s.mustAnnounce.Store(resp.Repeat == "") }
+func (s *Swarm) Polled(resp *api.PollResponse) {
+	s.mustAnnounce.Store(resp.Repeat == "")
+	s.changed.Notify()
+}

@@ -22,6 +22,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/meter"
 	"redflag/internal/outbound"
 	"redflag/internal/sockets"
@@ -76,6 +77,8 @@ type Swarm struct {
 	content   atomic.Pointer[http.Handler] // for neighbours; nil for none
 
 	mustAnnounce atomic.Bool // the node does not take Seeding from polls
+	// changed reports that the swarm has opened, a poll was answered or the machine has moved.
+	changed backoff.Signal
 
 	mu      sync.Mutex
 	lan     *discovery // nil if no peer can connect from the local network
@@ -143,7 +146,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 		Download:   s.cfg.Limits.download,
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
 		Connected: s.connected, Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
-		Listed: func() bool { return !s.mustAnnounce.Load() },
+		Listed: func() bool { return !s.mustAnnounce.Load() }, Relisted: &s.changed,
 	})
 	if err != nil {
 		_ = ln.Close()
@@ -154,6 +157,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 	s.findNeighbours(dial) //nolint:contextcheck // it outlives the call
 	s.cfg.Logger.Info("swarm opened", "port", s.listens.Port)
 	s.cfg.OnListen()
+	s.changed.Notify()
 	return opened, nil
 }
 

@@ -51,7 +51,7 @@ func TestYieldOnTheWire(t *testing.T) {
 	set(l, "true")
 	go func() {
 		_ = yield.Run(t.Context(), yield.Link{
-			On: l.yields, Own: l.transferred, RTT: echo, Set: l.setOtherTraffic,
+			On: l.yields, Switched: l.Applied(), Own: l.transferred, RTT: echo, Set: l.setOtherTraffic,
 			Interface: func() (string, yield.Bytes, error) {
 				in, out, err := host.Counters()
 				return "eth0", yield.Bytes{Down: in, Up: out}, err

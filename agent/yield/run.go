@@ -22,6 +22,8 @@ const (
 type Link struct {
 	// On reports whether to yield. While it returns false there are no limits.
 	On func() bool
+	// Switched reports that the result of On may have changed. It is nil if that never happens.
+	Switched *backoff.Signal
 	// Own returns the traffic of the transfer so far, including protocol overhead.
 	Own func() Bytes
 	// Interface returns the interface in use and its traffic so far. After an error the
@@ -37,7 +39,7 @@ type Link struct {
 	Set func(Caps)
 }
 
-// Run samples the link and sets limits until ctx ends.
+// Run samples the link and sets limits until ctx ends. It sleeps while the transfer need not yield.
 func Run(ctx context.Context, l Link) error {
 	c, current := &Controller{}, Caps{}
 	set := func(caps Caps) {
@@ -49,10 +51,14 @@ func Run(ctx context.Context, l Link) error {
 	timeouts := 0 // timeouts in a row
 	var active time.Time
 	var last Bytes
-	for range backoff.Every(ctx, interval) {
-		if !l.On() {
-			set(Caps{})
+	on := true
+	for round := range backoff.Rounds(ctx, interval/2, l.Switched) {
+		began := time.Now()
+		if !on {
 			c, active, last = &Controller{delay: c.delay, to: c.to}, time.Time{}, l.Own()
+		}
+		if on = l.On(); !on {
+			set(Caps{})
 			continue
 		}
 		s := Sample{Own: l.Own()}
@@ -81,6 +87,7 @@ func Run(ctx context.Context, l Link) error {
 		}
 		s.InterfaceName, s.All = name, all
 		set(c.Step(s))
+		round.Within(interval - time.Since(began))
 	}
 	return nil
 }

@@ -8,14 +8,30 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // DefaultRouter returns the router through which this machine leaves its local network, beneath any VPN.
 func DefaultRouter() Router {
 	routes, _ := os.ReadFile("/proc/net/route") // without these the router is not known
 	neighbours, _ := os.ReadFile("/proc/net/arp")
-	return routerIn(string(routes), string(neighbours), kindOf)
+	if last := lastRouter.Load(); last != nil && last.routes == string(routes) && last.neighbours == string(neighbours) {
+		return last.router
+	}
+	found := &routerReading{routes: string(routes), neighbours: string(neighbours)}
+	found.router = routerIn(found.routes, found.neighbours, kindOf)
+	lastRouter.Store(found)
+	return found.router
 }
+
+// routerReading is a router with the kernel's tables that name it.
+type routerReading struct {
+	routes, neighbours string
+	router             Router
+}
+
+// lastRouter spares each poll the listing of all network devices, for as long as the tables stay the same.
+var lastRouter atomic.Pointer[routerReading]
 
 // kind is what a network device leads to.
 type kind int

@@ -37,6 +37,7 @@ type conn struct {
 	net.Conn
 	meter *Meter
 	ends  ends
+	polls bool // it was opened for Polls
 
 	bytes  [2]atomic.Int64 // read and written
 	writes atomic.Int64
@@ -66,6 +67,9 @@ func (c *conn) Write(p []byte) (int, error) {
 func (c *conn) count(way, bytes int) {
 	if c.bytes[way].Add(int64(bytes)); !c.inside.Load() {
 		c.meter.passed(int64(bytes))
+	}
+	if !c.polls {
+		c.meter.traffic.Notify()
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/sockets"
 )
 
@@ -24,6 +25,8 @@ type Meter struct {
 
 	untilSave atomic.Int64  // bytes that may still pass before the counts are saved
 	saveNow   chan struct{} // signalled when they have
+
+	traffic backoff.Signal
 
 	mu      sync.Mutex
 	open    map[ends]*conn
@@ -101,6 +104,14 @@ func (m *Meter) WithPurpose(ctx context.Context, p Purpose) context.Context {
 			c.purpose = p
 		})
 	}})
+}
+
+// Traffic reports each read and write of a connection that was not opened for Polls, also inside the site.
+func (m *Meter) Traffic() *backoff.Signal {
+	if m == nil {
+		return nil
+	}
+	return &m.traffic
 }
 
 // Inside reports whether a host is reached without the site's link.

@@ -41,7 +41,7 @@ func (n network) Listen(ctx context.Context, lc *net.ListenConfig, kind, addr st
 // track begins to count a connection. One that is relayed leaves the site wherever the relay is.
 func (n network) track(raw net.Conn, relayed bool) net.Conn {
 	m := n.meter
-	c := &conn{Conn: raw, meter: m, ends: endsOf(raw), purpose: n.purpose}
+	c := &conn{Conn: raw, meter: m, ends: endsOf(raw), polls: n.purpose == Polls, purpose: n.purpose}
 	if !c.ends.remote.IsValid() {
 		return raw
 	}
