@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 // resolveTimeout bounds the DNS lookup of a mesh address.
@@ -33,12 +34,15 @@ type Config struct {
 	Vouches func(id string) bool
 	// Logger also gets the log lines of memberlist.
 	Logger hclog.Logger
+
+	// called, if not nil, is called before the transport reads from another node. An error closes the stream.
+	called func() error
 }
 
 // Gossip is the membership as this node sees it. It is safe for concurrent use.
 type Gossip struct {
 	self     string // mesh address
-	list     *memberlist.Memberlist
+	list     *lazyList
 	members  *members
 	delegate *delegate
 	places   *positions
@@ -78,6 +82,8 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 		return nil, err
 	}
 	known := newMembers(conf.GossipToTheDeadTime, places)
+	list := &lazyList{conf: conf, configured: make(chan struct{})}
+	cfg.called = func() error { _, err := list.get(); return err }
 	t := newTransport(cfg, addrs[0], known.route)
 	t.vouching.patience = conf.ProbeTimeout * 9 / 10
 	known.joined = t.vouching.measureAgain
@@ -92,10 +98,8 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 	conf.Events = known
 	conf.Alive = known
 	conf.Logger = adapt(cfg.Logger)
-	list, err := memberlist.Create(conf)
-	if err != nil {
-		return nil, errors.Join(err, t.Shutdown())
-	}
+	known.NotifyJoin(&memberlist.Node{Name: cfg.Self.ID, Meta: meta}) // as memberlist does when it starts
+	close(list.configured)
 	return &Gossip{self: cfg.Self.MeshAddr, list: list, members: known, delegate: self, places: places, vouching: &t.vouching, me: cfg.Self}, nil
 }
 
@@ -134,8 +138,12 @@ func (g *Gossip) joinOne(addr string) error {
 	if err != nil {
 		return err
 	}
+	list, err := g.list.get()
+	if err != nil {
+		return err
+	}
 	for _, ip := range ips {
-		if _, err = g.list.Join([]string{ip.String()}); err == nil {
+		if _, err = list.Join([]string{ip.String()}); err == nil {
 			return nil
 		}
 	}
@@ -150,10 +158,13 @@ func (g *Gossip) joinOne(addr string) error {
 // it.
 func (g *Gossip) Members() []Member { return g.members.list() }
 
+// Changes reports each change of Members, except for their round trips, and that a dead one is forgotten.
+func (g *Gossip) Changes() *backoff.Signal { return &g.members.changes }
+
 // Distances returns the estimated round trip from the node with the given ID to
 // each node whose position is known.
 func (g *Gossip) Distances(id string) map[string]time.Duration {
-	if id == g.list.LocalNode().Name {
+	if id == g.list.conf.Name {
 		id = ""
 	}
 	return g.places.distances(id)
@@ -182,9 +193,14 @@ func (g *Gossip) SetLoad(percent int) error {
 	}
 	g.me = now
 	g.delegate.meta.Store(&meta)
+	list := g.list.running()
+	if list == nil {
+		g.members.NotifyUpdate(&memberlist.Node{Name: now.ID, Meta: meta})
+		return nil
+	}
 	// The update fails only if no other node has received it within the timeout.
 	// A timeout of zero would wait for ever.
-	_ = g.list.UpdateNode(time.Nanosecond)
+	_ = list.UpdateNode(time.Nanosecond)
 	return nil
 }
 
@@ -194,10 +210,11 @@ func (g *Gossip) SetLoad(percent int) error {
 func (g *Gossip) Leave(timeout time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closed {
+	list := g.list.running()
+	if g.closed || list == nil {
 		return nil
 	}
-	if err := g.list.Leave(max(timeout, time.Millisecond)); err != nil { // zero would wait for ever
+	if err := list.Leave(max(timeout, time.Millisecond)); err != nil { // zero would wait for ever
 		return fmt.Errorf("leave gossip: %w", err)
 	}
 	return nil
@@ -209,7 +226,7 @@ func (g *Gossip) Close() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true
-	if err := g.list.Shutdown(); err != nil {
+	if err := g.list.shutdown(); err != nil {
 		return fmt.Errorf("close gossip: %w", err)
 	}
 	return nil

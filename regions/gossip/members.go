@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 // Member is a node of the cluster.
@@ -39,9 +40,11 @@ type members struct {
 	forget time.Duration // how long dead members are kept
 	places *positions
 	// joined is optional. It is called for a node that is new, is back or has restarted.
-	joined func(id string)
-	mu     sync.Mutex
-	byID   map[string]entry
+	joined  func(id string)
+	changes backoff.Signal
+
+	mu   sync.Mutex
+	byID map[string]entry
 }
 
 type entry struct {
@@ -77,6 +80,7 @@ func (m *members) NotifyJoin(n *memberlist.Node) {
 	m.byID[n.Name] = entry{Member: Member{
 		ID: n.Name, Region: d.Region, MeshAddr: d.MeshAddr, Version: d.Version, API: d.API, Load: d.Load, Started: d.Started, Alive: true,
 	}}
+	m.changes.Notify()
 }
 
 // NotifyUpdate implements memberlist.EventDelegate.
@@ -90,6 +94,7 @@ func (m *members) NotifyLeave(n *memberlist.Node) {
 	if e, ok := m.byID[n.Name]; ok {
 		e.Alive, e.gone = false, time.Now()
 		m.byID[n.Name] = e
+		m.changes.Notify()
 	}
 }
 

@@ -49,6 +49,7 @@ type transport struct {
 	log      hclog.Logger
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
+	called   func() error // see Config
 	wg       sync.WaitGroup
 	vouching vouching
 
@@ -66,6 +67,7 @@ func newTransport(cfg Config, self netip.AddrPort, route func(memberlist.Address
 		self: self, listener: cfg.Listener, dialConn: cfg.Dial, route: route, log: cfg.Logger,
 		packets: make(chan *memberlist.Packet),
 		streams: make(chan net.Conn),
+		called:  cfg.called,
 		peers:   map[string]*peer{},
 		conns:   map[net.Conn]struct{}{},
 
@@ -194,6 +196,9 @@ func (t *transport) admit(conn net.Conn) {
 
 // serve reports whether it has passed the connection to memberlist.
 func (t *transport) serve(conn net.Conn) (handed bool) {
+	if t.called != nil && t.called() != nil {
+		return false
+	}
 	_ = conn.SetReadDeadline(time.Now().Add(kindTimeout))
 	var kind [1]byte
 	if _, err := io.ReadFull(conn, kind[:]); err != nil {

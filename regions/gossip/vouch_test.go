@@ -1,13 +1,10 @@
 package gossip
 
 import (
-	"context"
-	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/memnet"
@@ -17,19 +14,7 @@ import (
 func TestVouchingSavesPingsButHidesNoDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Net
-		start := func(id, ip string) (*Gossip, *memnet.Host) {
-			host := network.Host(ip)
-			ln, err := host.Listen(t.Context(), &net.ListenConfig{KeepAlive: -1}, "tcp", ":7420")
-			require.NoError(t, err)
-			g, err := Start(Config{
-				Self: Member{ID: id, Region: "eu", MeshAddr: ln.Addr().String()}, Listener: ln, Logger: hclog.NewNullLogger(),
-				Dial:    func(ctx context.Context, addr string) (net.Conn, error) { return host.DialContext(ctx, "tcp", addr) },
-				Vouches: func(string) bool { return true },
-			})
-			require.NoError(t, err)
-			_, _ = g.Join([]string{"127.0.0.2:7420"}) // the first has nobody to join
-			return g, host
-		}
+		start := func(id, ip string) (*Gossip, *memnet.Host) { return startInMemory(t, &network, id, ip) }
 		a, _ := start("a", "127.0.0.2")
 		b, _ := start("b", "127.0.0.3")
 		c, link := start("c", "127.0.0.4")
