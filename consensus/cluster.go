@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -28,6 +29,9 @@ type Cluster struct {
 	peerClosed    chan struct{} // signals that a peer has closed a connection
 	tickWanted    chan struct{} // signals that a peer needs a Tick
 	leaderMovedAt atomic.Int64  // when this node last transferred leadership to the preferred region, in Unix nanoseconds
+
+	alone      atomic.Bool               // see setAlone
+	aloneUntil atomic.Pointer[time.Time] // when alone was last true; nil for never
 
 	opened   chan struct{}   // closed once raft is set
 	ctx      context.Context // ends when Close begins

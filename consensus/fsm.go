@@ -5,21 +5,25 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"redflag/consensus/state"
+	"redflag/internal/backoff"
 )
 
 // fsm adapts the state machine to Raft. Raft calls all methods but Persist from one
 // goroutine.
 type fsm struct {
-	machine *state.Machine
-	fail    func(error) // called once, when the state machine has failed
-	applied func(index uint64, what, correlation string)
-	ended   func([]state.Outcome)
-	mark    func(*raft.Log) // called with the last entry of a batch that has changed the state; may be nil
+	machine    *state.Machine
+	fail       func(error) // called once, when the state machine has failed
+	applied    func(index uint64, what, correlation string)
+	ended      func([]state.Outcome)
+	mark       func(*raft.Log) // called with the last entry of a batch that has changed the state; may be nil
+	changes    backoff.Signal  // reports the same as changed
+	configured atomic.Uint64   // the index of the last change of Raft's configuration since Open
 
 	mu       sync.Mutex
 	stopped  error         // the first failure; nothing is applied after it
@@ -45,6 +49,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	var slots []int // position of each entry in responses
 	ticked := false
 	for i, log := range logs {
+		if log.Type == raft.LogConfiguration {
+			f.configured.Store(log.Index)
+		}
 		if log.Type != raft.LogCommand {
 			continue
 		}
@@ -144,6 +151,7 @@ func (f *fsm) notifyWaiters(ticked bool) {
 	}
 	close(f.changed)
 	f.changed = make(chan struct{})
+	f.changes.Notify()
 }
 
 // next returns a channel that is closed when the applied index changes next.

@@ -158,6 +158,10 @@ func (h notifyingFuture) Error() error {
 // it before you read the state, so that you miss no change.
 func (c *Cluster) Changed() <-chan struct{} { return c.fsm.next() }
 
+// Changes reports each change of this node's state or of the Raft configuration. A Tick counts as a change. The
+// leader commits one at least every loneTick, and when its clock was set or its machine was suspended.
+func (c *Cluster) Changes() *backoff.Signal { return &c.fsm.changes }
+
 // WaitApplied waits until this node has applied the log up to index, ctx ends or the
 // cluster is closed.
 func (c *Cluster) WaitApplied(ctx context.Context, index uint64) error {

@@ -82,7 +82,10 @@ func (c *Cluster) Vouches(id string) bool {
 // two Ticks, and the node could forward no change. When the leader is silent for too long, the usual
 // timeout returns, and Raft forgets the leader at once.
 func (c *Cluster) followQuietly() {
-	for range backoff.NowAndEvery(c.ctx, c.cfg.Timeout/2) {
+	for round := range backoff.Rounds(c.ctx, c.cfg.Timeout/2, c.Changes()) {
+		if self, _ := c.State().Node(c.cfg.NodeID); self.NonVoter {
+			round.Again()
+		}
 		conf := c.raft.ReloadableConfig()
 		suspend := c.isQuiet(c.cfg.NodeID) && (!c.HasLeader() || c.LeaderOverdue() < quietPatience)
 		if suspend == (conf.HeartbeatTimeout > c.cfg.Timeout) {
@@ -95,6 +98,7 @@ func (c *Cluster) followQuietly() {
 		conf.ElectionTimeout = conf.HeartbeatTimeout
 		if err := c.raft.ReloadConfig(conf); err != nil {
 			c.cfg.Logger.Error("timeout of Raft not changed", telemetry.KeyError, err)
+			round.Again()
 		}
 	}
 }

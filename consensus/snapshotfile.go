@@ -3,6 +3,7 @@ package consensus
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -57,6 +58,11 @@ type SnapshotWriter struct {
 
 // NewSnapshot takes a snapshot of this node's current state.
 func (c *Cluster) NewSnapshot() (*SnapshotWriter, error) {
+	if c.alone.Load() && c.SinceTick() > IdleTick { // the last Tick is the time of the snapshot
+		ctx, cancel := context.WithTimeout(c.ctx, tickInterval)
+		_, _ = c.Propose(ctx, state.TypeTick, state.Tick{}) // a node whose disk fails needs a backup most
+		cancel()
+	}
 	taken, err := c.State().Snapshot()
 	if err != nil {
 		return nil, err

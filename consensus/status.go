@@ -73,8 +73,21 @@ func (c *Cluster) reportEnded(outcomes []state.Outcome) {
 
 // Stale returns the time since this node last applied a leader's Tick. The leader
 // sends one at least every IdleTick, so this is the age of the state to within that
-// time. Before the first Tick since Open it is the largest Duration.
+// time. It is 0 while this node leads and has no other nodes. Before the first Tick since
+// Open it is the largest Duration.
 func (c *Cluster) Stale() time.Duration {
+	if c.alone.Load() {
+		return 0
+	}
+	if until := c.aloneUntil.Load(); until != nil {
+		return min(c.SinceTick(), time.Since(*until))
+	}
+	return c.SinceTick()
+}
+
+// SinceTick returns the time since this node last applied a Tick, or the largest Duration if it has applied none
+// since Open.
+func (c *Cluster) SinceTick() time.Duration {
 	at := c.fsm.tickedAt()
 	if at.IsZero() {
 		return math.MaxInt64

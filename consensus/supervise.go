@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
+
+	"redflag/internal/backoff"
 )
 
 // Member is a node as the caller of Supervise knows it.
@@ -76,6 +78,14 @@ func (c *Cluster) Stats() Stats {
 // preferred region and removes dead nodes.
 func (c *Cluster) Supervise(ctx context.Context, s Supervision) {
 	p := &pilot{cluster: c, Supervision: s, since: time.Now(), health: map[raft.ServerID]health{}, answered: map[raft.ServerID]time.Time{}}
+	for range backoff.Rounds(ctx, c.cfg.SuperviseEvery, c.Changes()) {
+		if !c.isOnlyNode() { // autopilot works by timers, also if it has nobody to supervise
+			break
+		}
+	}
+	if ctx.Err() != nil {
+		return
+	}
 	pilot := autopilot.New(c.raft, p,
 		autopilot.WithPromoter(p),
 		autopilot.WithUpdateInterval(c.cfg.SuperviseEvery),
@@ -240,8 +250,8 @@ func (p *pilot) CalculatePromotionsAndDemotions(cfg *autopilot.Config, s *autopi
 		members[raft.ServerID(m.ID)] = m
 	}
 	wait := cfg.ServerStabilizationTime
-	if len(s.Voters) < minFaultTolerant {
-		wait = s.ServerStabilizationTime(cfg)
+	if len(s.Voters) < minFaultTolerant && now.Sub(p.since) <= wait {
+		wait = 0
 	}
 	for id, srv := range s.Servers {
 		m, known := members[id]

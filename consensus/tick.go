@@ -15,6 +15,11 @@ const (
 	// IdleTick is the time between two Ticks that have none. Their age tells every node how old
 	// its state is.
 	IdleTick = 12 * time.Second
+	// loneTick replaces IdleTick while the leader is the only node, and its state does not change.
+	loneTick = 15 * time.Minute
+	// dueHorizon is how far the leader looks ahead for the work of a Tick. If there is none, it does not
+	// look again within that time, unless the state changes.
+	dueHorizon = time.Minute
 	// tickRest is the shortest time between two Ticks.
 	tickRest = 200 * time.Millisecond
 )
@@ -24,11 +29,17 @@ func (c *Cluster) tick() {
 	_ = c.RunOnLeader(c.ctx, func(ctx context.Context) error {
 		every := time.NewTicker(tickInterval)
 		defer every.Stop()
-		var last time.Time
+		defer c.setAlone(false)
+		var last tick
+		var calm calm
 		for wanted := true; ; {
-			if st := c.State(); wanted || time.Since(last) > IdleTick-tickInterval/2 || st.Level() < state.LevelQuiet || st.TickDue(c.cfg.Now()) {
-				last = time.Now()
-				_, _ = c.Propose(ctx, state.TypeTick, state.Tick{})
+			if wanted || c.needsTick(last, &calm) {
+				c.setAlone(false) // a Tick that hangs or fails must show as staleness
+				last = tick{at: time.Now(), clock: c.cfg.Now().Round(0)}
+				if result, err := c.Propose(ctx, state.TypeTick, state.Tick{}); err == nil {
+					last.index = result.Index
+					c.setAlone(c.isOnlyNode())
+				}
 				backoff.Sleep(ctx, tickRest)
 			}
 			select {
@@ -41,6 +52,55 @@ func (c *Cluster) tick() {
 			}
 		}
 	})
+}
+
+// tick describes the last Tick that this leader has proposed.
+type tick struct {
+	at    time.Time // by the clock of timers
+	clock time.Time // by the clock of the log
+	index uint64    // 0 if it has failed
+}
+
+// calm says that a Tick has no work to do before a time, while the state stays at an index.
+type calm struct {
+	index uint64
+	until time.Time
+}
+
+// needsTick reports whether the leader should commit a Tick now. The only node of a cluster tells nobody that it
+// lives. It commits a Tick after each other change, because the last Tick is the time of a snapshot.
+func (c *Cluster) needsTick(last tick, known *calm) bool {
+	st, now, age := c.State(), c.cfg.Now().Round(0), time.Since(last.at)
+	index, idle := st.Applied(), IdleTick
+	if c.alone.Load() && index == last.index && c.fsm.configured.Load() < last.index {
+		idle = loneTick
+	}
+	jumped := (now.Sub(last.clock) - age).Abs() > tickInterval
+	if age > idle-tickInterval/2 || jumped || st.Level() < state.LevelQuiet {
+		return true
+	}
+	if index == known.index && now.Before(known.until) {
+		return false
+	}
+	if until := now.Add(dueHorizon); !st.TickDue(until) {
+		*known = calm{index, until}
+		return false
+	}
+	return st.TickDue(now)
+}
+
+// isOnlyNode reports whether neither the state nor Raft's configuration has another node.
+func (c *Cluster) isOnlyNode() bool {
+	return len(c.State().Nodes()) <= 1 && len(c.Status().Servers()) == 1
+}
+
+// setAlone records whether this node leads a cluster without other nodes. Its state is current for as long as
+// that lasts, whatever the age of the last Tick.
+func (c *Cluster) setAlone(alone bool) {
+	if c.alone.Load() {
+		c.aloneUntil.Store(new(time.Now()))
+	}
+	c.alone.Store(alone)
 }
 
 // tickSoon makes the leader commit a Tick now. On other nodes it has no effect.

@@ -7,19 +7,17 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
+	"redflag/node/replica"
 )
-
-// settingsEvery is how often a node looks at its settings without a change: a
-// schedule gives another cap at another time.
-const settingsEvery = 10 * time.Second
 
 // followSettings applies the replicated settings to this process as they change.
 func (n *Node) followSettings(ctx context.Context) error {
 	version := uint64(0)
 	var applied caps
-	_ = n.replica.Follow(ctx, settingsEvery, func() bool { // it ends with ctx
+	for round := range n.replica.Rounds(ctx, replica.Settle) {
 		s := n.replica.Settings()
 		n.port.KeepConnections(s.Int(api.SettingPollConnections))
 		n.port.Expect(int(s.Int(api.SettingPollBudget)) * 3 / 2) // allow for the extra polls of agents that were held back
@@ -31,8 +29,10 @@ func (n *Node) followSettings(ctx context.Context) error {
 			n.payloads.Swarm.LimitCopies(float64(s.Int(api.SettingNodeSeedRatio)) / 100)
 			telemetry.SetDebug(n.log, n.cfg.Debug || s.Bool(api.SettingDebug))
 		}
-		return false
-	})
+		if s.Get(api.SettingNodeSchedule) != "" {
+			round.Within(backoff.ToNextMinute(time.Now()))
+		}
+	}
 	return nil
 }
 

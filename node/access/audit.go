@@ -37,7 +37,7 @@ const (
 // Stranger is the name in the audit log of callers that have not proved an identity.
 const Stranger = "stranger"
 
-// auditEvery is how long events are collected before one entry replicates them.
+// auditEvery is the least time between two entries. Events are collected meanwhile.
 const auditEvery = 500 * time.Millisecond
 
 // Audit writes the replicated audit log. It is safe for concurrent use.
@@ -125,6 +125,8 @@ func (a *Audit) logRecords(ctx context.Context, records []api.AuditRecord) {
 
 // auditQueue contains the events that are not replicated yet.
 type auditQueue struct {
+	added backoff.Signal
+
 	mu      sync.Mutex
 	waiting []api.AuditRecord
 	logged  int // how many of them are in the node's log
@@ -132,6 +134,7 @@ type auditQueue struct {
 }
 
 func (q *auditQueue) put(r api.AuditRecord) {
+	defer q.added.Notify()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiting) >= maxAuditQueue {
@@ -143,9 +146,16 @@ func (q *auditQueue) put(r api.AuditRecord) {
 
 // drop counts an event that is not recorded.
 func (q *auditQueue) drop() {
+	defer q.added.Notify()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dropped++
+}
+
+func (q *auditQueue) isEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) == 0 && q.dropped == 0
 }
 
 func (q *auditQueue) take() (records []api.AuditRecord, dropped int) {
@@ -216,7 +226,11 @@ func (e *eventRates) allow(who string, now time.Time) bool {
 
 // Run replicates queued events until ctx ends. Without a leader they stay queued, and are logged.
 func (a *Audit) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, a.replica.Pause(auditEvery)) {
+	for round := range backoff.Rounds(ctx, a.replica.Pause(auditEvery), &a.queue.added) {
+		if a.queue.isEmpty() {
+			continue
+		}
+		round.Again()
 		if a.replica.Leaderless() {
 			a.logRecords(ctx, a.queue.unlogged())
 		}

@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/replica"
 )
 
 var rolloutKinds = []api.EventKind{
@@ -30,6 +31,7 @@ const (
 type rolloutWatch struct {
 	activities map[string]activity // by rollout
 	results    *results
+	all        replica.Memo[uint64, []api.Rollout] // by the applied index
 }
 
 func newRolloutWatch(rs *results) *rolloutWatch {
@@ -67,7 +69,7 @@ func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now ti
 }
 
 func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, error) {
-	all := allRollouts(st)
+	all, _ := w.all.Get(st.Applied(), now, func() ([]api.Rollout, error) { return allRollouts(st), nil })
 	out, err := w.results.findFailed(st, all, now)
 	for i := range all {
 		r := &all[i]

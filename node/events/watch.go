@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// round is the time between two checks of rollouts and nodes.
+	// round is the least time between two checks of rollouts and nodes. Without a change they follow the fleet's rounds.
 	round = 2 * time.Second
 	// maxFleetRound is the longest time between two checks of the nodes' observations.
 	maxFleetRound = 20 * time.Second
@@ -39,15 +39,17 @@ func (ev *Events) Watch(ctx context.Context) {
 		agents              agentWatch
 		lost                nodeWatch
 		nextFleet, nextScan time.Time
+		blind               replica.Memo[uint64, []state.Finding]
 	)
 	others := nodes.Watch[Observation](ctx, ev.cfg.Nodes, pathObservation, ev.lookPause)
 	defer others.Stop()
-	for backoff.Sleep(ctx, ev.cfg.Replica.Pause(round)) {
+	backoff.Sleep(ctx, ev.cfg.Replica.Pause(round)) // a new leader first hears from the other nodes
+	for next := range ev.cfg.Nodes.Rounds(ctx, round) {
 		st, now := ev.cfg.Replica.State(), time.Now()
 		if !Recorded(st) {
 			continue
 		}
-		if now.After(nextFleet) {
+		if !now.Before(nextFleet) {
 			nextFleet = now.Add(ev.fleetRound())
 			seen := ev.gather(ctx, others)
 			rollouts.noteActivity(st, seen, ev.cfg.Clock())
@@ -57,16 +59,20 @@ func (ev *Events) Watch(ctx context.Context) {
 				rec.record(ctx, now, []api.EventKind{api.EventAllowanceLow, api.EventAllowanceWaiting}, found)
 			}
 		}
-		if now.After(nextScan) {
+		if !now.Before(nextScan) {
 			nextScan = now.Add(max(ev.fleetRound(), scanPause*time.Duration(st.Enrolled().GetCardinality())))
 			if lacking, err := ev.Lacking(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
-			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown}, findBlind(st))
+			found, _ := blind.Get(st.Applied(), now, func() ([]state.Finding, error) { return findBlind(st), nil })
+			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown}, found)
 		}
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))
 		if found, err := rollouts.find(st, ev.cfg.Clock()); ev.checked(ctx, err) {
 			rec.record(ctx, now, rolloutKinds, found)
+		}
+		if next.Within(time.Until(nextFleet)); len(lost) > 0 || rec.takeFailed() {
+			next.Again()
 		}
 	}
 }
@@ -84,6 +90,7 @@ type recorder struct {
 	replica *replica.Replica
 	log     hclog.Logger
 	recent  map[state.EventKey]history // the problems that were found within the quiet time
+	failed  bool                       // a change has failed since the last call of takeFailed
 }
 
 type history struct {
@@ -154,7 +161,13 @@ func (r *recorder) propose(ctx context.Context, step state.EventStep, f state.Fi
 	if err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeStale {
 		r.log.Warn("event not recorded", "kind", string(f.Kind), "subject", f.Subject, telemetry.KeyError, err)
 	}
+	r.failed = r.failed || err != nil
 	return err == nil
+}
+
+func (r *recorder) takeFailed() (failed bool) {
+	failed, r.failed = r.failed, false
+	return failed
 }
 
 func finding(kind api.EventKind, subject string, severity api.Severity) state.Finding {

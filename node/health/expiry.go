@@ -159,11 +159,22 @@ func (mon *Monitor) expiries() ([]expiry, error) {
 	if err != nil {
 		return nil, err
 	}
+	now, key := mon.cfg.Clock(), expiryInputs{mon.replica.State().Applied(), string(own), string(mon.creds.Authorities())}
+	ends, err := mon.ends.Get(key, now, func() ([]expiry, error) { return mon.readExpiries(own, now) })
+	return slices.Clone(ends), err
+}
+
+// expiryInputs is what the result of expiries depends on, apart from the time.
+type expiryInputs struct {
+	applied          uint64
+	own, authorities string
+}
+
+func (mon *Monitor) readExpiries(own []byte, now time.Time) ([]expiry, error) {
 	at, err := CertificateEnd(own)
 	if err != nil {
 		return nil, err
 	}
-	now := mon.cfg.Clock()
 	var ends []expiry
 	if at.Sub(now) <= mon.replica.CertificateLife()/6 {
 		ends = append(ends, expiry{ownCertificate, "its automatic renewal is late; read why in the log of the node, and check that there is a leader: redflag nodes", at, events.ExpiringNode, mon.replica.ID})

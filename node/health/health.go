@@ -120,6 +120,9 @@ type Monitor struct {
 	creds    *pki.Credentials
 	log      hclog.Logger
 	created  time.Time // has a reading of the monotonic clock
+	ends     replica.Memo[expiryInputs, []expiry]
+	rollouts replica.Memo[uint64, []api.Rollout] // by the applied index
+	watched  backoff.Signal                      // reports that somebody has asked for the results
 
 	mu     sync.Mutex
 	checks []api.Check
@@ -180,7 +183,7 @@ func New(cfg Config) *Monitor {
 func (mon *Monitor) Last() ([]api.Check, time.Duration) {
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	mon.asked = time.Now()
+	mon.noteAsked()
 	return mon.checks, mon.fsyncs[0]
 }
 
@@ -189,7 +192,7 @@ func (mon *Monitor) Run(ctx context.Context) error {
 	defer mon.cfg.SaveVotingTerms()
 	var nextProbe, checked, wrote time.Time
 	var plan probePlan
-	for {
+	for round := range mon.nodes.Rounds(ctx, healthRound, &mon.watched) {
 		now, calm := time.Now(), mon.calm()
 		due := func(last time.Time) bool { return !calm || now.Sub(last) >= mon.replica.Pause(calmRound) }
 		if !now.Before(nextProbe) {
@@ -208,10 +211,23 @@ func (mon *Monitor) Run(ctx context.Context) error {
 			checked = now
 			mon.runChecks()
 		}
-		if !backoff.Sleep(ctx, mon.replica.Pause(healthRound)) {
-			return nil
+		switch {
+		case !mon.calm():
+			round.Again()
+		case len(mon.nodes.Members()) > 1:
+			round.Within(time.Until(nextProbe))
+		default: // there is nobody to probe
+			round.Within(mon.replica.Pause(calmRound) - time.Since(checked))
+			round.Within(max(mon.replica.Pause(calmRound)-time.Since(wrote), time.Until(nextProbe)))
 		}
 	}
+	return nil
+}
+
+// noteAsked records that somebody wants current results. The caller holds mu.
+func (mon *Monitor) noteAsked() {
+	mon.asked = time.Now()
+	mon.watched.Notify()
 }
 
 // calm reports whether the results matter only for the log and for events: nobody asks for them, the node has a
@@ -226,7 +242,9 @@ func (mon *Monitor) calm() bool {
 // view collects the data for a round of checks.
 func (mon *Monitor) view() *healthView {
 	free, total, err := durable.DiskSpace(mon.replica.DataDir)
-	rollouts, unresolved := mon.replica.State().Rollouts(), events.Unresolved(mon.replica.State())
+	st := mon.replica.State()
+	rollouts, _ := mon.rollouts.Get(st.Applied(), time.Now(), func() ([]api.Rollout, error) { return st.Rollouts(), nil })
+	unresolved := events.Unresolved(st)
 	cutOff := mon.nodes.CutOff()
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
@@ -236,7 +254,7 @@ func (mon *Monitor) view() *healthView {
 	disk := diskView{free: free, total: total, fsyncs: mon.fsyncs, err: cmp.Or(err, mon.fsErr)}
 	return &healthView{
 		now: mon.cfg.Clock(), settings: mon.replica.Settings(), raft: mon.replica.Cluster.Status(), stale: mon.replica.Cluster.Stale(),
-		nodes: mon.nodes.All(), probes: mon.probes, disk: disk, rollouts: rollouts, events: unresolved, cutOff: cutOff,
+		nodes: mon.nodes.All(), probes: mon.probes, disk: disk, rollouts: slices.Clone(rollouts), events: unresolved, cutOff: cutOff,
 		overdue: mon.replica.Cluster.LeaderOverdue(),
 	}
 }
@@ -275,7 +293,7 @@ func (mon *Monitor) runChecks() []api.Check {
 // Report runs the checks and returns the health of this node with all details.
 func (mon *Monitor) Report() api.Health {
 	mon.mu.Lock()
-	mon.asked = time.Now()
+	mon.noteAsked()
 	mon.mu.Unlock()
 	checks := mon.runChecks()
 	st := mon.replica.Cluster.Status()
@@ -316,7 +334,7 @@ func servingCheck(name string) bool {
 func (mon *Monitor) Public(*http.Request) (any, error) {
 	mon.mu.Lock()
 	checks, ran := mon.checks, mon.ran
-	mon.asked = time.Now()
+	mon.noteAsked()
 	mon.mu.Unlock()
 	if time.Since(ran) > 5*healthRound {
 		checks = mon.runChecks()

@@ -71,7 +71,7 @@ func (mon *Monitor) situation() situation {
 	s := situation{
 		circumstances: mon.nodes.Circumstances(),
 		clockSet:      now.Round(0).Sub(mon.created.Round(0)) - time.Since(mon.created), tolerance: tolerance / 2,
-		troubled: now.Sub(mon.replica.State().LastTick()).Abs() > consensus.IdleTick+probeRound,
+		troubled: !mon.replica.Cluster.IsLeader() && now.Sub(mon.replica.State().LastTick()).Abs() > consensus.IdleTick+probeRound,
 	}
 	living := len(mon.nodes.AliveByID())
 	mon.mu.Lock()

@@ -105,8 +105,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 	})
 	planner := planner{cfg: k.cfg}
-	for ctx.Err() == nil {
+	for round := range backoff.Rounds(ctx, lookInterval, k.cfg.Replica.Cluster.Changes()) {
 		p := planner.next()
+		if len(planner.signed.images) > 0 { // the plan grows as manifests arrive, and failed parts are tried again
+			round.Again()
+		}
 		k.mu.Lock()
 		k.plan = p
 		k.mu.Unlock()
@@ -114,7 +117,6 @@ func (k *Keeper) Run(ctx context.Context) error {
 		case planned <- p:
 		default:
 		}
-		backoff.Sleep(ctx, lookInterval)
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/events"
 	"redflag/node/members"
@@ -63,13 +62,18 @@ func (l *Leader) Lead(ctx context.Context) error {
 	supervision.Go(func() { l.events.Watch(ctx) })
 	defer supervision.Wait()
 	nextRefresh := time.Now()
-	for range backoff.NowAndEvery(ctx, l.replica.Pause(500*time.Millisecond)) {
-		l.reconcileServers(ctx)
-		l.members.RollCA(ctx)
-		if now := time.Now(); now.After(nextRefresh) {
+	for round := range l.nodes.Rounds(ctx, 500*time.Millisecond) {
+		failed := l.reconcileServers(ctx)
+		if rotating := l.members.RollCA(ctx); rotating || failed {
+			round.Again()
+		}
+		if now := time.Now(); now.Before(nextRefresh) {
+			round.Within(nextRefresh.Sub(now))
+		} else {
 			nextRefresh = now.Add(time.Minute)
 			if err := l.metadata.RefreshOnline(ctx); err != nil && ctx.Err() == nil {
 				l.log.Error("snapshot and timestamp not renewed", telemetry.KeyError, err)
+				round.Within(time.Minute)
 			}
 		}
 	}
@@ -78,8 +82,8 @@ func (l *Leader) Lead(ctx context.Context) error {
 
 // reconcileServers adds living enrolled nodes to the Raft configuration, at first without
 // a vote, updates their addresses, and removes nodes that are no longer enrolled. A node
-// that is only dead remains.
-func (l *Leader) reconcileServers(ctx context.Context) {
+// that is only dead remains. It reports whether a change has failed.
+func (l *Leader) reconcileServers(ctx context.Context) (failed bool) {
 	servers := map[string]string{}
 	for _, v := range l.replica.Cluster.Status().Servers() {
 		servers[v.ID] = v.Addr
@@ -90,6 +94,7 @@ func (l *Leader) reconcileServers(ctx context.Context) {
 		}
 		if err := l.replica.Cluster.JoinNonVoter(ctx, m.ID, m.Addr); err != nil {
 			l.log.Warn("node not added to the Raft configuration", "added", m.ID, telemetry.KeyError, err)
+			failed = true
 			continue
 		}
 		l.log.Info("node added to the Raft configuration", "added", m.ID, "addr", m.Addr)
@@ -100,10 +105,12 @@ func (l *Leader) reconcileServers(ctx context.Context) {
 		}
 		if err := l.replica.Cluster.Remove(ctx, id); err != nil {
 			l.log.Warn("node not removed from the Raft configuration", "removed", id, telemetry.KeyError, err)
+			failed = true
 			continue
 		}
 		l.log.Info("node removed from the Raft configuration", "removed", id)
 	}
+	return failed
 }
 
 // servers returns the enrolled nodes; gossip tells which of them are alive.

@@ -47,6 +47,7 @@ type Storage struct {
 	spool  *telemetry.Spool // nil if the node does not store its own lines
 	output *telemetry.Output
 	grown  atomic.Bool // since the last trim
+	added  backoff.Signal
 }
 
 // Open opens the storage in the data directory of self. If output is not nil, its lines are stored
@@ -94,6 +95,7 @@ func (s *Storage) Close() error {
 
 // Add stores a batch of lines. They are on disk when it returns.
 func (s *Storage) Add(ctx context.Context, b logstore.Batch) error {
+	defer s.added.Notify()
 	defer s.grown.Store(true)
 	return s.store.Add(ctx, b)
 }
@@ -166,11 +168,13 @@ func (l *Logs) KeepOwn(ctx context.Context) error {
 func (l *Logs) Trim(ctx context.Context) error {
 	var trimmed time.Time
 	var version uint64
-	for backoff.Sleep(ctx, l.replica.Pause(logTrimRound)) {
-		s := l.replica.Settings()
-		if !l.grown.Swap(false) && s.Version == version && time.Since(trimmed) < l.replica.Pause(idleTrimRound) {
+	for round := range l.replica.Rounds(ctx, logTrimRound, &l.added) {
+		s, rest := l.replica.Settings(), l.replica.Pause(idleTrimRound)
+		if age := time.Since(trimmed); !l.grown.Swap(false) && s.Version == version && age < rest {
+			round.Within(rest - age)
 			continue
 		}
+		round.Within(rest)
 		trimmed, version = time.Now(), s.Version
 		if l.spool != nil {
 			l.spool.SetLimit(s.Bytes(api.SettingLogSpool))

@@ -91,14 +91,16 @@ func (m *Members) AdvanceCA(r *http.Request, req api.CAAdvance) (any, error) {
 
 // RollCA advances a rotation once all members have confirmed a stage. The leader calls
 // it regularly.
-func (m *Members) RollCA(ctx context.Context) {
+// It reports whether a rotation is in progress.
+func (m *Members) RollCA(ctx context.Context) (rotating bool) {
 	cluster, ok := m.replica.State().Cluster()
 	if !ok || cluster.CAStage == api.CASteady {
-		return
+		return false
 	}
 	if err := m.nextCAStage(ctx, false); err != nil && api.CodeOf(err) != api.CodeConflict && ctx.Err() == nil {
 		m.log.Warn("CA rotation not advanced", telemetry.KeyError, err)
 	}
+	return true
 }
 
 // nextCAStage starts the next stage if every member has confirmed this one, or if force

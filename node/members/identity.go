@@ -7,19 +7,27 @@ import (
 
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
+	"redflag/node/replica"
 	"redflag/trust/pki"
 )
 
-// identityEvery is how often a node looks whether its own certificate has to be
-// renewed, besides after each change of the state.
-const identityEvery = 10 * time.Second
+const (
+	// identityRetry is the time until the next try after a node has failed to keep up its certificate.
+	identityRetry = 10 * time.Second
+	// identityEvery is how often a node looks whether its own certificate has to be renewed while the state
+	// does not change, as on a node that is cut off.
+	identityEvery = 5 * time.Minute
+	// identityLooks is the least number of these looks in the life of a certificate.
+	identityLooks = 100
+)
 
 // KeepIdentity follows the replicated CA bundle and renews this node's own
 // certificate, which it signs itself: every node can open the CA's key. It
 // disconnects members as soon as they are revoked.
 func (m *Members) KeepIdentity(ctx context.Context) error {
 	seen := uint64(0)
-	_ = m.replica.Follow(ctx, identityEvery, func() bool { // it ends with ctx
+	for round := range m.replica.Rounds(ctx, replica.Settle) {
+		round.Within(m.replica.Pause(min(identityEvery, max(identityRetry, m.replica.CertificateLife()/identityLooks))))
 		if v := m.replica.State().RevocationVersion(); v != seen {
 			seen = v
 			if cut := m.port.Cut(m.Revoked); cut > 0 {
@@ -33,10 +41,10 @@ func (m *Members) KeepIdentity(ctx context.Context) error {
 			}
 			if err != nil && ctx.Err() == nil {
 				m.log.Error("own certificate not kept up", telemetry.KeyError, err)
+				round.Within(m.replica.Pause(identityRetry))
 			}
 		}
-		return false
-	})
+	}
 	return nil
 }
 

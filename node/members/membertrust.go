@@ -112,6 +112,8 @@ func (m *Members) RenewExpired(r *http.Request, req api.RenewRequest) (any, erro
 
 // confirmations contains what members have confirmed and is not replicated yet.
 type confirmations struct {
+	added backoff.Signal
+
 	mu      sync.Mutex
 	waiting map[string]state.Confirmation
 }
@@ -127,16 +129,18 @@ func (m *Members) confirm(have, c state.Confirmation) {
 		m.confirmed.waiting = map[string]state.Confirmation{}
 	}
 	m.confirmed.waiting[c.ID] = c
+	m.confirmed.added.Notify()
 }
 
 // ProposeConfirmations replicates confirmations in batches, until ctx ends. A lost one is
 // repeated with the member's next poll.
 func (m *Members) ProposeConfirmations(ctx context.Context) error {
-	for backoff.Sleep(ctx, m.replica.Pause(confirmEvery)) {
+	for round := range backoff.Rounds(ctx, m.replica.Pause(confirmEvery), &m.confirmed.added) {
 		entry := m.confirmed.take()
 		if len(entry.Members) == 0 {
 			continue
 		}
+		round.Again() // more may wait
 		if _, err := m.replica.Propose(ctx, state.TypeConfirmTrust, entry); err != nil && ctx.Err() == nil {
 			m.log.Debug("confirmations not replicated", telemetry.KeyError, err)
 		}

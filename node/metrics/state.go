@@ -64,7 +64,7 @@ var (
 	descCommit         = desc("raft_commit_index", "Index up to which the log is known to be committed.")
 	descApplied        = desc("raft_applied_index", "Index up to which this node has applied the log.")
 	descVoters         = desc("raft_voters", "Number of voters in the Raft configuration.")
-	descStale          = desc("raft_staleness_seconds", "Time since this node last applied a tick of the leader.")
+	descStale          = desc("raft_staleness_seconds", "Time since this node last applied a tick of the leader; 0 on the only node of a cluster.")
 	descSlowest        = desc("raft_slowest_apply_seconds", "Longest time that applying one log entry has taken since the start.")
 	descQueued         = desc("queue_waiting_reports", "Reports and leases of agents that wait on this node to be written to the log.")
 	descCommands       = desc("queue_commands", "Commands of running rollouts, by state.", "state")

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/meter"
 	"redflag/internal/registry"
@@ -43,6 +44,7 @@ type Mirror struct {
 	log        hclog.Logger
 
 	store   *contentstore.Store
+	changes backoff.Signal
 	opened  atomic.Pointer[contentstore.Store] // store, for the swarm, which runs before Open
 	fetches *contentstore.Fetches
 	slots   chan struct{} // limits the concurrent transfers from other regions and origins
@@ -108,7 +110,8 @@ func (m *Mirror) PurposeOf(infoHash string) meter.Purpose {
 // before it closes the swarm.
 func (m *Mirror) Open() error {
 	store, err := contentstore.Open(contentstore.Config{
-		Dir: m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
+		Changes: &m.changes,
+		Dir:     m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
 		Quota: func() int64 { return m.replica.Settings().Bytes(api.SettingNodeMirror) },
 		Free:  m.FreeDisk, Pinned: m.pinned, IsBase: m.isBase,
 	})
@@ -166,6 +169,9 @@ func (m *Mirror) FreeDisk() int64 {
 	}
 	return free - replica.MinDiskFree
 }
+
+// Changes reports that files may have come or gone.
+func (m *Mirror) Changes() *backoff.Signal { return &m.changes }
 
 // swarm is the node's swarm as the store uses it.
 type swarm struct{ payloads *payloads.Store }

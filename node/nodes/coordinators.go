@@ -3,6 +3,7 @@ package nodes
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	// coordinateEvery is how often the leader checks the coordinators of all regions.
+	// coordinateEvery is how often the leader checks the coordinators of all regions, at most.
 	coordinateEvery = time.Second
 	// loadMargin is how much lower the load of another node must be before it becomes
 	// the coordinator, in percent of the poll budget. It prevents flapping.
@@ -29,32 +30,37 @@ const (
 // the region gets another one. Below state.LevelQuiet, leases are renewed in the log.
 func (n *Nodes) KeepCoordinators(ctx context.Context) {
 	seen := lastSeen{}
-	for range backoff.Every(ctx, coordinateEvery) {
-		if n.replica.Cluster.Knows(state.TypeAssignCoordinators) {
-			n.assignCoordinators(ctx, seen)
+	for round := range backoff.Rounds(ctx, coordinateEvery, n.replica.Cluster.Changes(), n.gossip.Changes()) {
+		if !n.replica.Cluster.Knows(state.TypeAssignCoordinators) {
+			continue
+		}
+		if due := n.assignCoordinators(ctx, seen); due || len(seen) > 0 || n.replica.State().Level() < state.LevelQuiet {
+			round.Again()
 		}
 	}
 }
 
-// lastSeen has the time at which this leader last saw the coordinator of each region alive, or first looked.
+// lastSeen has, for each region whose coordinator is dead, the time at which this leader has noticed that.
 type lastSeen map[string]time.Time
 
 // left returns how long a region keeps its coordinator. Gossip has taken its own time to declare
 // a node dead, so half of the lease counts as spent by then.
 func (s lastSeen) left(region string, alive bool, lease time.Duration) time.Duration {
-	if _, ok := s[region]; alive || !ok {
-		s[region] = time.Now()
-	}
 	if alive {
+		delete(s, region)
 		return lease
+	}
+	if _, ok := s[region]; !ok {
+		s[region] = time.Now()
 	}
 	return lease/2 - time.Since(s[region])
 }
 
-func (n *Nodes) assignCoordinators(ctx context.Context, seen lastSeen) {
+// assignCoordinators proposes the leases that are due, and reports whether there were any.
+func (n *Nodes) assignCoordinators(ctx context.Context, seen lastSeen) (due bool) {
 	e := state.AssignCoordinators{Leases: n.coordinatorLeases(seen)}
 	if len(e.Leases) == 0 {
-		return
+		return false
 	}
 	before := map[string]string{}
 	for _, l := range e.Leases {
@@ -64,13 +70,14 @@ func (n *Nodes) assignCoordinators(ctx context.Context, seen lastSeen) {
 	result, err := n.replica.Cluster.Propose(ctx, state.TypeAssignCoordinators, e)
 	if err != nil {
 		n.log.Debug("coordinators not assigned", telemetry.KeyError, err)
-		return
+		return true
 	}
 	for i, l := range e.Leases {
 		if i < len(result.Errors) && result.Errors[i] == nil && before[l.Region] != l.Node {
 			n.log.Info("coordinator assigned", "of_region", l.Region, "coordinator", l.Node, "before", before[l.Region], "handed_over", l.HandOver)
 		}
 	}
+	return true
 }
 
 // coordinatorLeases returns the leases to propose now, nil if none is due. If one is due,
@@ -82,8 +89,10 @@ func (n *Nodes) coordinatorLeases(seen lastSeen) []state.CoordinatorLease {
 	}
 	members = slices.DeleteFunc(members, func(m gossip.Member) bool { return !enrolled[m.ID] })
 	now, due := n.replica.LeaderTime(), false
+	regions := n.replica.State().Regions()
+	maps.DeleteFunc(seen, func(region string, _ time.Time) bool { return !slices.Contains(regions, region) })
 	var leases []state.CoordinatorLease
-	for _, region := range n.replica.State().Regions() {
+	for _, region := range regions {
 		s := n.replica.State().SettingsFor(api.SettingsTarget{Region: region})
 		held, _ := n.replica.State().Coordinator(region)
 		l := state.CoordinatorLease{Region: region, For: s.Duration(api.SettingCoordinatorLease)}

@@ -18,6 +18,8 @@ func TestSilentCoordinatorKeepsHalfOfItsLease(t *testing.T) {
 		require.Equal(t, lease, seen.left("eu", true, lease))
 		time.Sleep(time.Hour)
 		require.Equal(t, lease, seen.left("eu", true, lease))
+		time.Sleep(time.Hour) // the leader does not look while nothing changes
+		require.Equal(t, lease/2, seen.left("eu", false, lease), "gossip has just declared it dead")
 		time.Sleep(lease / 2)
 		require.Zero(t, seen.left("eu", false, lease))
 	})

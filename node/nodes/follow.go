@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// followEvery is how often Follow compares the nodes that it follows with those that live.
+	// followEvery is how often Follow compares, at most, the nodes that it follows with those that live.
 	followEvery = time.Second
 	// After a failure, Follow pauses. The pause doubles from firstRetry to lastRetry while failures
 	// follow each other.
@@ -55,7 +55,7 @@ func (n *Nodes) Follow(ctx context.Context, f func(ctx context.Context, id strin
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	running := map[process]func(){}
-	for range backoff.NowAndEvery(ctx, n.replica.Pause(followEvery)) {
+	for range n.Rounds(ctx, followEvery) {
 		living := n.processes()
 		for p, stop := range running {
 			if !slices.Contains(living, p) {

@@ -3,6 +3,7 @@ package nodes
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"net/http"
 	"slices"
@@ -54,6 +55,11 @@ func New(cfg Config) *Nodes {
 // Members returns all nodes that gossip knows, dead ones and this node included.
 func (n *Nodes) Members() []gossip.Member { return n.gossip.Members() }
 
+// Rounds is replica.Replica.Rounds for a task that also follows which nodes are alive.
+func (n *Nodes) Rounds(ctx context.Context, pause time.Duration, others ...*backoff.Signal) iter.Seq[*backoff.Round] {
+	return n.replica.Rounds(ctx, pause, append(others, n.gossip.Changes())...)
+}
+
 // CallTimeout is the time in which another node must answer a request.
 const CallTimeout = time.Second
 
@@ -82,14 +88,12 @@ func (n *Nodes) AliveByID() []gossip.Member {
 // is necessary at the start, and after a partition that lasted longer than memberlist
 // remembers dead nodes.
 func (n *Nodes) KeepGossiping(ctx context.Context) error {
-	for wait := time.Duration(0); ; wait = n.replica.Pause(2 * time.Second) {
-		if !backoff.Sleep(ctx, wait) {
-			return nil
-		}
+	for round := range n.Rounds(ctx, 2*time.Second) {
 		missing := n.unseen()
 		if len(missing) == 0 {
 			continue
 		}
+		round.Again()
 		// memberlist takes no context and waits 10 s for each address that does not
 		// answer. A stopping leader must not wait for it, or it would lead until then.
 		joined := make(chan error, 1)
@@ -106,6 +110,7 @@ func (n *Nodes) KeepGossiping(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // unseen returns the mesh addresses of nodes that gossip does not see alive.

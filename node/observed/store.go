@@ -155,6 +155,12 @@ func (s *Store) write(ctx context.Context, records []Record, statement string) e
 	return nil
 }
 
+// Position returns a number that grows with each record that is stored.
+func (s *Store) Position() int64 {
+	seq, _ := s.head()
+	return seq
+}
+
 // head returns the position of the last change, and a channel that is closed at the next change.
 func (s *Store) head() (seq int64, changed <-chan struct{}) {
 	s.mu.Lock()

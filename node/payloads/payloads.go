@@ -63,6 +63,7 @@ type Store struct {
 	OnDemand func() bool
 
 	retries nodes.Retries
+	dropped backoff.Signal
 
 	mu     sync.Mutex
 	known  map[string]api.Artifact // by info hash
@@ -138,6 +139,8 @@ func (p *Store) Open(cfg p2p.Config) error {
 		return err
 	}
 	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.upload, p.download
+	cfg.Listed = func() bool { return true } // a node is the tracker, and needs no peers for a complete payload
+	cfg.Dropped = &p.dropped
 	var err error
 	if p.Swarm, err = p2p.New(cfg); err != nil {
 		return fmt.Errorf("start swarm: %w", err)
@@ -195,7 +198,8 @@ func (p *Store) Run(ctx context.Context) error {
 	defer wg.Wait()
 	// After a restore, many payloads may be nowhere. Waiting for them must not hold up new ones.
 	usual, perhapsLost := make(chan struct{}, maxFetches), make(chan struct{}, maxFetches)
-	for refreshed := uint64(0); ; {
+	refreshed := uint64(0)
+	for round := range p.nodes.Rounds(ctx, 500*time.Millisecond, &p.dropped) {
 		if applied := p.replica.State().Applied(); applied != refreshed {
 			refreshed = applied
 			p.refresh()
@@ -227,10 +231,25 @@ func (p *Store) Run(ctx context.Context) error {
 				p.mu.Unlock()
 			})
 		}
-		if !backoff.Sleep(ctx, p.replica.Pause(500*time.Millisecond)) {
-			return nil
+		if !p.settled() {
+			round.Again()
+		} else if quota > 0 {
+			round.Within(useInterval)
 		}
 	}
+	return nil
+}
+
+// settled reports whether this node has all payloads, and is within its quota.
+func (p *Store) settled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for hash := range p.known {
+		if !p.Swarm.Has(hash) {
+			return false
+		}
+	}
+	return len(p.active) == 0 && p.cache.over == 0
 }
 
 // missing returns the payloads to fetch and marks them as active: all that are

@@ -70,7 +70,7 @@ func (p *Store) ServePlain(ctx context.Context) error {
 	if p.plain.listen == "" {
 		return nil
 	}
-	for ctx.Err() == nil && p.replica.Follow(ctx, time.Minute, p.wantsPlain) == nil {
+	for ctx.Err() == nil && p.replica.Await(ctx, p.wantsPlain) == nil {
 		err := p.plainUntilOff(ctx)
 		if err == nil {
 			continue
@@ -102,7 +102,7 @@ func (p *Store) plainUntilOff(ctx context.Context) error {
 	defer off.Wait()
 	defer cancel()
 	off.Go(func() {
-		_ = p.replica.Follow(ctx, time.Minute, func() bool { return !p.wantsPlain() }) // it also ends with ctx
+		_ = p.replica.Await(ctx, func() bool { return !p.wantsPlain() }) // it also ends with ctx
 		cancel()
 	})
 	return p.plain.server.Serve(ctx, ln)

@@ -75,12 +75,13 @@ func (g *Registry) TellOffline(ctx context.Context) {
 		}
 	}
 	defer stop()
-	for range backoff.Every(ctx, offlineRound) {
+	for round := range backoff.Rounds(ctx, offlineRound, g.replica.Cluster.Changes()) {
 		st := g.replica.State()
 		if st.Level() < state.LevelOf(state.TypeSetOffline) || !st.HasRunning() {
 			stop()
 			continue
 		}
+		round.Again()
 		if others == nil {
 			others = nodes.Watch[OnlineSet](ctx, g.nodes, pathOnlineSet, lookPause)
 		}

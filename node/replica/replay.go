@@ -19,7 +19,7 @@ func (rp *Replica) AfterReplay(startedAt time.Time, h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
 		if time.Now().Before(until) {
 			ctx, cancel := context.WithDeadline(r.Context(), until)
-			_ = rp.Follow(ctx, replayWait, func() bool { return rp.replayed(startedAt) }) // h copes with a state that is too old
+			_ = rp.Await(ctx, func() bool { return rp.replayed(startedAt) }) // h copes with a state that is too old
 			cancel()
 		}
 		return h(r)

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"iter"
 	"path/filepath"
 	"time"
 
@@ -43,44 +44,34 @@ func (s Self) Pause(usual time.Duration) time.Duration {
 	return usual / time.Duration(max(s.Speedup, 1))
 }
 
-// settle is the minimum time between two calls of Follow's function after a change.
-const settle = 200 * time.Millisecond
+// Settle is the usual pause of Rounds: such a loop runs at most five times a second.
+const Settle = 200 * time.Millisecond
 
-// Follow calls look immediately, and again after each change of the replicated state, until
-// look returns true. It returns ctx's error if ctx ends first. After a change it waits for
-// settle, so that look runs at most five times a second. After every period of limit without
-// a change it calls look too, for conditions that also depend on the time.
-func (rp *Replica) Follow(ctx context.Context, limit time.Duration, look func() (done bool)) error {
-	limit = rp.Pause(limit)
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	for {
-		changed := rp.Cluster.Changed()
-		if look() {
+// Rounds is backoff.Rounds for a background task that follows the replicated state, and the other signals.
+// Ticks change the state too, so the task also runs four times an hour while there is a leader, and after the
+// leader's clock has jumped.
+func (rp *Replica) Rounds(ctx context.Context, pause time.Duration, others ...*backoff.Signal) iter.Seq[*backoff.Round] {
+	return backoff.Rounds(ctx, rp.Pause(pause), append(others, rp.Cluster.Changes())...)
+}
+
+// Await returns nil once a condition on the replicated state holds, or ctx's error if ctx ends first.
+func (rp *Replica) Await(ctx context.Context, holds func() bool) error {
+	for range rp.Rounds(ctx, Settle) {
+		if holds() {
 			return nil
 		}
-		timer.Reset(limit)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-timer.C:
-			continue
-		case <-changed:
-		}
-		if !backoff.Sleep(ctx, rp.Pause(settle)) {
-			return ctx.Err()
-		}
 	}
+	return ctx.Err()
 }
 
 // LeaderTime estimates the present time of the leader's clock, which decides when leases
 // expire. It is zero if the node has not heard from a leader for a day.
 func (rp *Replica) LeaderTime() time.Time {
-	stale := rp.Cluster.Stale()
-	if stale > 24*time.Hour {
+	age := rp.Cluster.SinceTick()
+	if age > 24*time.Hour {
 		return time.Time{}
 	}
-	return rp.State().LastTick().Add(stale)
+	return rp.State().LastTick().Add(age)
 }
 
 // Propose replicates a change, and returns when this node has applied it. If the state

@@ -12,26 +12,28 @@ const (
 	surveyRest     = 100
 	minSurveyPause = time.Second
 	maxSurveyPause = 5 * time.Minute
-	// idleSurveyPause is the shortest pause while the state stays the same.
-	idleSurveyPause = 15 * time.Second
+	// IdleSurveyPause is the pause of a survey that waits for something that no signal reports.
+	IdleSurveyPause = 15 * time.Second
 )
 
-// Survey calls read and then act, repeatedly until ctx ends. read may go through the whole
-// fleet: the pauses limit it to 1% of a core, so changes are noticed within a second in small fleets,
-// and within minutes in large fleets. What changes only with time can wait for idleSurveyPause.
-func (rp *Replica) Survey(ctx context.Context, read, act func()) {
+// Survey calls read and then act at the start, and after each change of the state or of what the other signals report,
+// until ctx ends. read may go through the whole fleet: the pauses limit it to 1% of a core, so changes are noticed within
+// a second in small fleets, and within minutes in large fleets. act asks for a round for what changes only with time.
+func (rp *Replica) Survey(ctx context.Context, read func(), act func(*backoff.Round), others ...*backoff.Signal) {
 	var before time.Duration
-	var began time.Time
-	var applied uint64
-	for pause := minSurveyPause; backoff.Sleep(ctx, pause); {
-		if rp.behind() || (rp.State().Applied() == applied && time.Since(began) < idleSurveyPause) {
+	for round := range backoff.Rounds(ctx, minSurveyPause, append(others, rp.Cluster.Changes())...) {
+		if rp.behind() {
+			round.Again()
 			continue
 		}
-		began, applied = time.Now(), rp.State().Applied()
+		began := time.Now()
 		read()
 		took := time.Since(began)
-		act()
+		act(round)
 		// One slow reading says more about the machine's load than about the fleet.
-		pause, before = min(max(minSurveyPause, surveyRest*min(took, before)), maxSurveyPause), took
+		if extra := min(surveyRest*min(took, before), maxSurveyPause) - minSurveyPause; extra > 0 {
+			backoff.Sleep(ctx, extra)
+		}
+		before = took
 	}
 }

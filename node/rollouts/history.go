@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
@@ -29,21 +28,18 @@ const (
 // KeepHistory writes finished commands to this node's archive until ctx ends.
 func (ro *Rollouts) KeepHistory(ctx context.Context) error {
 	cursor := ro.archive.Cursor()
-	for {
+	for round := range ro.replica.Rounds(ctx, archiveEvery) {
 		next, err := ro.archiveFrom(ctx, cursor)
-		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the node stops
-		}
-		if err != nil {
-			ro.log.Error("finished commands not archived", telemetry.KeyError, err)
-		} else if next != cursor {
+		for err == nil && next != cursor {
 			cursor = next
-			continue
+			next, err = ro.archiveFrom(ctx, cursor)
 		}
-		if !backoff.Sleep(ctx, ro.replica.Pause(archiveEvery)) {
-			return nil
+		if err != nil && ctx.Err() == nil {
+			ro.log.Error("finished commands not archived", telemetry.KeyError, err)
+			round.Again()
 		}
 	}
+	return nil
 }
 
 // archiveFrom archives one batch of commands after cursor, and returns the next cursor.

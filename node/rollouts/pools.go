@@ -10,7 +10,6 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/presence"
@@ -206,8 +205,10 @@ func (ro *Rollouts) assign(ctx context.Context, task api.PoolTaskRequest, attemp
 // KeepPool gives the tasks of silent agents to others until ctx ends. Only the leader may run it.
 func (ro *Rollouts) KeepPool(ctx context.Context) {
 	polled := lastPolls{since: time.Now(), of: map[string]agentPoll{}}
-	for range backoff.Every(ctx, poolEvery) {
-		ro.failOver(ctx, &polled)
+	for round := range ro.replica.Rounds(ctx, poolEvery) {
+		if ro.failOver(ctx, &polled); len(polled.of) > 0 {
+			round.Again()
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
@@ -48,11 +49,23 @@ type try struct {
 // Run reads changelogs until ctx ends.
 func (rd *Reader) Run(ctx context.Context) error {
 	var all []*update
-	rd.Replica.Survey(ctx, func() { all = pending(rd.Replica.State()) }, func() {
+	var readAt uint64 // the index of the state that all is from
+	rd.Replica.Survey(ctx, func() {
+		if st := rd.Replica.State(); st.Applied() != readAt {
+			readAt = st.Applied()
+			all = pending(st)
+		}
+	}, func(round *backoff.Round) {
 		if err := rd.readDue(ctx, all); err != nil && ctx.Err() == nil {
 			rd.Logger.Warn("changelogs not stored", telemetry.KeyError, err)
+			round.Within(replica.IdleSurveyPause)
 		}
-	})
+		for _, u := range all {
+			if t := rd.tries[u.claim()]; t != nil && !t.done && !u.New() {
+				round.Within(max(time.Until(t.next), replica.IdleSurveyPause))
+			}
+		}
+	}, rd.Mirror.Changes())
 	return nil
 }
 

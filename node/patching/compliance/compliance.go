@@ -46,6 +46,8 @@ type Compliance struct {
 
 	approved sync.Map // keys of the approvals that are already stored
 
+	lacking replica.Memo[[2]uint64, map[string]time.Time] // by the positions of the state and of Store
+
 	counting     sync.Mutex
 	counts       []Count
 	countedUntil time.Time

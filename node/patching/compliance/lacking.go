@@ -13,7 +13,11 @@ func (c *Compliance) Lacking(ctx context.Context) (map[string]time.Time, error) 
 	if !c.Current() {
 		return nil, api.Errorf(api.CodeBehind, "node %s has not copied the history yet", c.Replica.ID)
 	}
-	now := time.Now()
+	now, key := time.Now(), [2]uint64{c.Replica.State().Applied(), uint64(c.Store.Position())} //nolint:gosec // it is not negative
+	return c.lacking.Get(key, now, func() (map[string]time.Time, error) { return c.readLacking(ctx, now) })
+}
+
+func (c *Compliance) readLacking(ctx context.Context, now time.Time) (map[string]time.Time, error) {
 	h, err := c.load(ctx, now)
 	if err != nil {
 		return nil, err

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/observed"
+	"redflag/node/replica"
 )
 
 const (
@@ -26,19 +28,25 @@ func (c *Compliance) Run(ctx context.Context) error {
 		h       *history // nil unless this node is recording
 		loaded  time.Time
 		changed []string
+		stored  backoff.Signal // changelogs and inventories decide about standings too
 	)
+	c.Store.Watch(func(observed.Record) { stored.Notify() })
 	c.Replica.Survey(ctx, func() {
 		if h != nil {
 			changed = c.catchUp(ctx, h, time.Now())
 		}
-	}, func() {
+	}, func(round *backoff.Round) {
 		var err error
 		switch {
-		case !c.Replica.Cluster.IsLeader() || !c.Current():
+		case !c.Replica.Cluster.IsLeader():
+			h = nil
+			return
+		case !c.Current():
 			h = nil
 		case h == nil || time.Since(loaded) > reloadAfter:
 			loaded = time.Now()
 			h, err = c.load(ctx, loaded)
+			round.Again()
 		default:
 			err = c.save(ctx, h, changed)
 		}
@@ -46,7 +54,10 @@ func (c *Compliance) Run(ctx context.Context) error {
 			c.Logger.Warn("compliance history not recorded", telemetry.KeyError, err)
 			h = nil
 		}
-	})
+		if h == nil {
+			round.Within(replica.IdleSurveyPause)
+		}
+	}, &stored)
 	return nil
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
@@ -37,6 +36,8 @@ const (
 	keptSets = 2
 	// lookInterval is the time between two looks for new sets and missing files.
 	lookInterval = 2 * time.Second
+	// restInterval replaces it while all files are here. One may go bad on the disk.
+	restInterval = 30 * time.Second
 	// maxWorkers is the number of files that a node requests at the same time.
 	maxWorkers = 8
 )
@@ -96,14 +97,23 @@ func (p *PatchSets) Run(ctx context.Context) error {
 	defer work.Wait()
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
 	var retries nodes.Retries
-	for range backoff.NowAndEvery(ctx, p.Replica.Pause(lookInterval)) {
-		if p.refresh(); p.Mirror.OnDemand() {
+	for round := range p.Replica.Rounds(ctx, lookInterval) {
+		if unread := p.refresh(); unread {
+			round.Again()
+		}
+		if len(p.sets()) > 0 {
+			round.Within(p.Replica.Pause(restInterval))
+		}
+		if p.Mirror.OnDemand() {
 			continue
 		}
 		retries.Review(p.Nodes)
 		for _, k := range p.sets() {
 			for _, c := range k.contents {
-				if p.Mirror.Complete(c) || !retries.Due(c.SHA256) || !p.Mirror.Responsible(c) {
+				if p.Mirror.Complete(c) {
+					continue
+				}
+				if round.Again(); !retries.Due(c.SHA256) || !p.Mirror.Responsible(c) {
 					continue
 				}
 				if _, busy := active.LoadOrStore(c.SHA256, true); busy {
@@ -156,8 +166,8 @@ func (p *PatchSets) problemOf(c api.Content) string {
 	return p.problems[c.SHA256]
 }
 
-// refresh reads the newest approved sets whose payloads are on this node.
-func (p *PatchSets) refresh() {
+// refresh reads the newest approved sets whose payloads are on this node. It reports whether one could not be read.
+func (p *PatchSets) refresh() (unread bool) {
 	known := map[string]*keptSet{}
 	for _, k := range p.sets() {
 		known[k.artifact.SHA256] = k
@@ -172,6 +182,7 @@ func (p *PatchSets) refresh() {
 			var err error
 			if k, err = p.read(a); err != nil {
 				p.Logger.Debug("patch set not read", "version", a.Version, telemetry.KeyError, err)
+				unread = true
 				continue
 			}
 			p.Logger.Info("keeping the files of a patch set", "version", a.Version, "files", len(k.contents))
@@ -191,6 +202,7 @@ func (p *PatchSets) refresh() {
 	defer p.mu.Unlock()
 	p.kept, p.pinned = kept, pinned
 	maps.DeleteFunc(p.problems, func(sha256, _ string) bool { return !pinned[sha256] })
+	return unread
 }
 
 // approved returns the published sets, the last one first.
