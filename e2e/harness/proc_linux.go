@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -31,4 +33,23 @@ func (p *Proc) Pause() (resume func() error, err error) {
 		}
 		return nil
 	}, process.Signal(syscall.SIGSTOP)
+}
+
+// ContextSwitches returns how often the kernel has switched away from a thread of the process, voluntarily or not.
+func (p *Proc) ContextSwitches() (sum int64) {
+	p.t.Helper()
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.Cmd.Process.Pid))
+	require.NoError(p.t, err)
+	require.NotEmpty(p.t, threads)
+	for _, path := range threads {
+		b, _ := os.ReadFile(path) // the thread may have ended
+		for line := range strings.Lines(string(b)) {
+			if _, count, ok := strings.Cut(line, "voluntary_ctxt_switches:"); ok {
+				n, err := strconv.ParseInt(strings.TrimSpace(count), 10, 64)
+				require.NoError(p.t, err)
+				sum += n
+			}
+		}
+	}
+	return sum
 }
