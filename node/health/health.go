@@ -231,12 +231,12 @@ func (mon *Monitor) noteAsked() {
 }
 
 // calm reports whether the results matter only for the log and for events: nobody asks for them, the node has a
-// leader, and no check is critical.
+// leader, and it is able to serve.
 func (mon *Monitor) calm() bool {
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
-	status, _ := verdict(mon.checks)
-	return time.Since(mon.asked) > watchedFor && status != api.StatusCritical && mon.replica.Cluster.HasLeader()
+	_, serving := verdict(mon.checks)
+	return time.Since(mon.asked) > watchedFor && serving && mon.replica.Cluster.HasLeader()
 }
 
 // view collects the data for a round of checks.
