@@ -20,38 +20,37 @@ import (
 	"redflag/trust/pki"
 )
 
-// alone runs f with the only node of a cluster, on a simulated clock. The node's wall clock is ahead by skew.
-func alone(t *testing.T, f func(t *testing.T, c *Cluster, skew *atomic.Int64)) {
+// alone starts the only node of a cluster. Its wall clock is ahead by skew. It needs a bubble of package synctest.
+func alone(t *testing.T, skew *atomic.Int64) *Cluster {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		var network memnet.Net
-		var skew atomic.Int64
-		host := network.Host("127.0.0.2")
-		ln, err := host.Listen(t.Context(), &net.ListenConfig{}, "tcp", ":7420")
-		require.NoError(t, err)
-		public, private, err := ed25519.GenerateKey(nil)
-		require.NoError(t, err)
-		der, err := x509.MarshalPKIXPublicKey(public)
-		require.NoError(t, err)
-		ca, err := pki.NewAuthority("rf-test", time.Now())
-		require.NoError(t, err)
-		c, err := Open(Config{
-			NodeID: "n1", Addr: ln.Addr().String(), Dir: t.TempDir(), Listener: ln,
-			Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return host.DialContext(ctx, "tcp", addr) },
-			Now:  func() time.Time { return time.Now().Add(time.Duration(skew.Load())) },
-			Sign: func(text []byte) ([]byte, []byte) { return der, ed25519.Sign(private, text) },
-		})
-		require.NoError(t, err)
-		defer time.Sleep(time.Hour) // for the timers of libraries
-		defer func() { require.NoError(t, c.Close(t.Context())) }()
-		require.NoError(t, c.Bootstrap())
-		time.Sleep(5 * time.Second)
-		commit(t, c, state.TypeInitCluster, state.InitCluster{ClusterID: "rf-test", Authorities: ca.CertificatePEM(), OperatorTokenHash: pki.HashSecret("secret")})
-		commit(t, c, state.TypePutNode, state.PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: ln.Addr().String(), KeyID: fmt.Sprintf("%x", sha256.Sum256(der))}})
-		time.Sleep(time.Minute)
-		require.Equal(t, state.Level, c.State().Level())
-		f(t, c, &skew)
+	var network memnet.Net
+	host := network.Host("127.0.0.2")
+	ln, err := host.Listen(t.Context(), &net.ListenConfig{}, "tcp", ":7420")
+	require.NoError(t, err)
+	public, private, err := ed25519.GenerateKey(nil)
+	require.NoError(t, err)
+	der, err := x509.MarshalPKIXPublicKey(public)
+	require.NoError(t, err)
+	ca, err := pki.NewAuthority("rf-test", time.Now())
+	require.NoError(t, err)
+	c, err := Open(Config{
+		NodeID: "n1", Addr: ln.Addr().String(), Dir: t.TempDir(), Listener: ln,
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return host.DialContext(ctx, "tcp", addr) },
+		Now:  func() time.Time { return time.Now().Add(time.Duration(skew.Load())) },
+		Sign: func(text []byte) ([]byte, []byte) { return der, ed25519.Sign(private, text) },
 	})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		require.NoError(t, c.Close(t.Context()))
+		time.Sleep(time.Hour) // for the timers of libraries
+	})
+	require.NoError(t, c.Bootstrap())
+	time.Sleep(5 * time.Second)
+	commit(t, c, state.TypeInitCluster, state.InitCluster{ClusterID: "rf-test", Authorities: ca.CertificatePEM(), OperatorTokenHash: pki.HashSecret("secret")})
+	commit(t, c, state.TypePutNode, state.PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: ln.Addr().String(), KeyID: fmt.Sprintf("%x", sha256.Sum256(der))}})
+	time.Sleep(time.Minute)
+	require.Equal(t, state.Level, c.State().Level())
+	return c
 }
 
 func commit(t *testing.T, c *Cluster, typ state.EntryType, body any) {
@@ -62,7 +61,8 @@ func commit(t *testing.T, c *Cluster, typ state.EntryType, body any) {
 }
 
 func TestOnlyNodeRarelyTicks(t *testing.T) {
-	alone(t, func(t *testing.T, c *Cluster, _ *atomic.Int64) {
+	synctest.Test(t, func(t *testing.T) {
+		c := alone(t, new(atomic.Int64))
 		before := c.State().Applied()
 		time.Sleep(4*loneTick + time.Minute)
 		require.EqualValues(t, 4, c.State().Applied()-before)
@@ -85,7 +85,9 @@ func TestOnlyNodeRarelyTicks(t *testing.T) {
 }
 
 func TestOnlyNodeTicksWhenItsClockJumps(t *testing.T) {
-	alone(t, func(t *testing.T, c *Cluster, skew *atomic.Int64) {
+	synctest.Test(t, func(t *testing.T) {
+		var skew atomic.Int64
+		c := alone(t, &skew)
 		changed := c.Changed()
 		skew.Store(int64(time.Minute))
 		time.Sleep(tickInterval + tickRest)
@@ -95,7 +97,8 @@ func TestOnlyNodeTicksWhenItsClockJumps(t *testing.T) {
 }
 
 func TestOnlyNodeExpiresInTime(t *testing.T) {
-	alone(t, func(t *testing.T, c *Cluster, _ *atomic.Int64) {
+	synctest.Test(t, func(t *testing.T) {
+		c := alone(t, new(atomic.Int64))
 		const lasts = loneTick / 3
 		commit(t, c, state.TypeEditSettings, state.EditSettings{
 			Values: map[api.SettingKey]string{api.SettingDebug: "true"}, For: lasts,

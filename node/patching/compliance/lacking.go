@@ -13,7 +13,7 @@ func (c *Compliance) Lacking(ctx context.Context) (map[string]time.Time, error) 
 	if !c.Current() {
 		return nil, api.Errorf(api.CodeBehind, "node %s has not copied the history yet", c.Replica.ID)
 	}
-	now, key := time.Now(), [2]uint64{c.Replica.State().Applied(), uint64(c.Store.Position())} //nolint:gosec // it is not negative
+	now, key := time.Now(), [2]uint64{c.Replica.State().Applied(), uint64(c.Store.Position())}
 	return c.lacking.Get(key, now, func() (map[string]time.Time, error) { return c.readLacking(ctx, now) })
 }
 
