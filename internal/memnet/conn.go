@@ -18,12 +18,16 @@ const (
 	segment     = 1448
 )
 
+// giveUp is how long it takes one end to notice that the other has closed a connection while the link was cut.
+const giveUp = 15 * time.Minute
+
 // link is a connection with its two ends; the first has opened it. Net.mu protects all fields.
 type link struct {
 	net        *Net
 	ends       [2]*conn
 	lastPacket time.Time
 	forgotten  bool // by the router of the first end
+	lost       bool // a packet, on a link that was cut
 
 	lastSender *conn
 	lastWrite  time.Time
@@ -46,6 +50,15 @@ func (l *link) delay() time.Duration {
 		return 0
 	}
 	return l.ends[0].host.delay + l.ends[1].host.delay
+}
+
+// loses reports whether the next packet gets lost, which breaks the connection.
+func (l *link) loses() bool {
+	cut := separated(l.ends[0].host, l.ends[1].host)
+	if cut {
+		l.lost, l.forgotten = true, true
+	}
+	return cut
 }
 
 // idle catches up with the time since the last packet: keep-alives were sent, or the router has forgotten
@@ -121,7 +134,9 @@ func (c *conn) Write(p []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	l, peer, now := c.link, c.peer(), time.Now()
-	l.idle()
+	if l.idle(); l.loses() {
+		return len(p), nil
+	}
 	segments := int64(len(p)+segment-1) / segment
 	sent := Usage{Bytes: int64(len(p)) + segments*header}
 	if l.forgotten || peer.closed {
@@ -168,13 +183,20 @@ func (c *conn) close() {
 		return
 	}
 	l := c.link
-	l.idle()
-	l.count(Usage{Bytes: 2 * header})
+	if l.idle(); !l.loses() {
+		l.count(Usage{Bytes: 2 * header})
+	}
 	delete(l.net.open, l)
 	c.closed, c.keepAlive, c.peer().keepAlive = true, 0, 0
 	c.setDeadline(time.Time{})
 	if !l.forgotten {
 		c.peer().end(io.EOF)
+	} else if l.lost {
+		time.AfterFunc(giveUp, func() {
+			c.changed.L.Lock()
+			defer c.changed.L.Unlock()
+			c.peer().end(&net.OpError{Op: "read", Net: "tcp", Err: syscall.ETIMEDOUT})
+		})
 	}
 }
 

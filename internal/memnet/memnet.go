@@ -1,17 +1,21 @@
 // Package memnet is a network in memory, for tests on the simulated clock of testing/synctest. It counts
 // what a router would count on the link of each host: the bytes of IPv4 packets in both directions, with
-// TCP's handshakes, acknowledgements and keep-alives. It has no loss, and no delay except by Host.Delay.
+// TCP's handshakes, acknowledgements and keep-alives. It has no loss except by Host.Cut, and no delay except by
+// Host.Delay.
 //
 // It must never be imported outside of tests.
 package memnet
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
 	"sync"
 	"syscall"
 	"time"
+
+	"redflag/internal/backoff"
 )
 
 // Net is a set of hosts that can reach each other. The zero value is ready, and safe for concurrent use.
@@ -29,6 +33,7 @@ type Host struct {
 	usage   Usage
 	forgets time.Duration
 	delay   time.Duration
+	cut     bool
 }
 
 // Usage is what has crossed the link of a host.
@@ -74,6 +79,41 @@ func (h *Host) Delay(d time.Duration) {
 	h.delay = d
 }
 
+// Cut cuts the host's link, or restores it. Meanwhile all packets to and from other hosts get lost. A connection
+// that has lost one stays broken, as if a router had forgotten it.
+func (h *Host) Cut(cut bool) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.cut = cut
+}
+
+// connectTimeout is how long Linux tries to open a connection.
+const connectTimeout = 127 * time.Second
+
+// reach repeats the first packet of a connection to addr for as long as it gets lost.
+func (h *Host) reach(ctx context.Context, d *net.Dialer, addr string) error {
+	lost := func() bool {
+		h.net.mu.Lock()
+		defer h.net.mu.Unlock()
+		to := h.net.listeners[addr]
+		return (to == nil && h.cut) || (to != nil && separated(h, to.host))
+	}
+	if !lost() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.Timeout, connectTimeout))
+	defer cancel()
+	for pause := time.Second; backoff.Sleep(ctx, pause); pause *= 2 {
+		if !lost() {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// separated reports whether packets between two hosts get lost. The caller holds mu.
+func separated(a, b *Host) bool { return a != b && (a.cut || b.cut) }
+
 // addr returns the address that the host means, with a free port for port 0. The caller holds mu.
 func (h *Host) addr(network, addr string) (net.Addr, error) {
 	if network == "unix" {
@@ -114,7 +154,10 @@ func (h *Host) Listen(_ context.Context, lc *net.ListenConfig, network, addr str
 }
 
 // Dial implements sockets.Network.
-func (h *Host) Dial(_ context.Context, d *net.Dialer, network, addr string) (net.Conn, error) {
+func (h *Host) Dial(ctx context.Context, d *net.Dialer, network, addr string) (net.Conn, error) {
+	if err := h.reach(ctx, d, addr); err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
 	n := h.net
 	var trip time.Duration
 	defer func() { time.Sleep(trip) }() // without the lock

@@ -73,3 +73,18 @@ func TestReadEndsAtItsDeadline(t *testing.T) {
 		require.Equal(t, time.Minute, time.Since(began))
 	})
 }
+
+func TestACutLinkLosesPacketsAndBreaksTheirConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, c := echo(t, -1)
+		h.Cut(true)
+		require.NoError(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
+		require.ErrorIs(t, exchange(c, 1), os.ErrDeadlineExceeded)
+		_, err := h.Dial(t.Context(), &net.Dialer{}, "tcp", "127.0.0.2:7")
+		require.Error(t, err)
+
+		h.Cut(false)
+		require.NoError(t, c.SetReadDeadline(time.Time{}))
+		require.ErrorIs(t, exchange(c, 1), syscall.ECONNRESET)
+	})
+}
