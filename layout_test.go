@@ -61,6 +61,7 @@ var rooms = map[string][][]string{
 		{"internal/patches"},
 		{"internal/fleet"},
 		{"internal/daemon"},
+		{"command"},
 	},
 	"node": {
 		{"commandarchive", "dashboard", "web"},

@@ -10,10 +10,9 @@ import (
 	"context"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
-	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/command"
 	"redflag/internal/durable"
 )
 
@@ -23,24 +22,10 @@ var version = "dev"
 func main() {
 	durable.Version = version
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:])
+	root := command.New(version)
+	_, err := command.Run(ctx, root, nil, os.Args[1:])
 	stop()
-	if err == nil {
-		return
+	if err != nil {
+		os.Exit(command.Report(root, err))
 	}
-	cli.Report(err)
-	os.Exit(cli.ExitCode(err))
-}
-
-func run(ctx context.Context, args []string) error {
-	root := newRoot()
-	root.SetArgs(cli.WithListing(root, args))
-	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		return nil
-	}
-	if strings.HasPrefix(err.Error(), "unknown command") || strings.HasPrefix(err.Error(), "required flag") {
-		err = cli.WrongUsage(err) // cobra has no type for these
-	}
-	return cli.WithNextStep(cmd, err)
 }

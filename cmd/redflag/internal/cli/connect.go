@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 	"redflag/node/identity"
 	"redflag/trust/pki"
 )
@@ -36,6 +38,13 @@ func ConfigDir() string {
 }
 
 func defaultCredential() string { return filepath.Join(ConfigDir(), "operator.json") }
+
+type socketsKey struct{}
+
+// WithSockets makes the commands that run with the result reach nodes through network, unless that is nil.
+func WithSockets(ctx context.Context, network sockets.Network) context.Context {
+	return context.WithValue(ctx, socketsKey{}, network)
+}
 
 // Connect returns a client for the cluster that the flags name.
 func Connect(cmd *cobra.Command) (*api.Client, error) {
@@ -67,7 +76,8 @@ func ClientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error
 				WithHint("use https://HOST:7421, or http://127.0.0.1:7421 on the node itself")
 		}
 	}
-	client, err := NewClient(cred)
+	network, _ := cmd.Context().Value(socketsKey{}).(sockets.Network)
+	client, err := newClient(cred, network)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +97,9 @@ func isServer(s string) bool {
 }
 
 // NewClient returns a client for the servers in a credential.
-func NewClient(cred identity.Credential) (*api.Client, error) {
+func NewClient(cred identity.Credential) (*api.Client, error) { return newClient(cred, nil) }
+
+func newClient(cred identity.Credential, network sockets.Network) (*api.Client, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS13}
 	if cred.Authorities != "" {
 		conf.RootCAs, conf.ServerName = x509.NewCertPool(), pki.NodeServerName
@@ -104,7 +116,7 @@ func NewClient(cred identity.Credential) (*api.Client, error) {
 		// This bounds the wait for an answer, not the time that an upload takes.
 		Timeout: 30 * time.Second,
 		HTTP: &http.Client{Transport: &http.Transport{
-			DialContext:     (&outbound.Dialer{Uploads: true, Patience: func(string) time.Duration { return patience }}).DialContext,
+			DialContext:     (&outbound.Dialer{Uploads: true, Sockets: network, Patience: func(string) time.Duration { return patience }}).DialContext,
 			TLSClientConfig: conf, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: 2 * time.Minute,
 		}},
 	}, nil

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"os"
 	"strings"
 
 	"redflag/api"
@@ -42,23 +42,23 @@ func (e silentError) Error() string { return fmt.Sprintf("exit code %d", e.code)
 func ExitWith(code int) error { return silentError{code} }
 
 // Report prints an error with its next step.
-func Report(err error) {
+func Report(w io.Writer, err error) {
 	if _, ok := errors.AsType[silentError](err); ok {
 		return
 	}
 	if errors.Is(err, context.Canceled) {
-		fmt.Fprintln(os.Stderr, "redflag: interrupted")
+		fmt.Fprintln(w, "redflag: interrupted")
 		return
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok {
-		fmt.Fprintln(os.Stderr, "redflag:", Plain(secreturl.Redact(e.Message))) // a node's answer can contain text from machines
+		fmt.Fprintln(w, "redflag:", Plain(secreturl.Redact(e.Message))) // a node's answer can contain text from machines
 		if e.Hint != "" {
-			fmt.Fprintln(os.Stderr, "  next:", Plain(e.Hint))
+			fmt.Fprintln(w, "  next:", Plain(e.Hint))
 		}
 		return
 	}
 	for line := range strings.SplitSeq("redflag: "+err.Error(), "\n") {
-		fmt.Fprintln(os.Stderr, Plain(secreturl.Redact(line)))
+		fmt.Fprintln(w, Plain(secreturl.Redact(line)))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -150,7 +151,7 @@ func eachEngine(engines []images.Engine, change func(images.Engine) error) (last
 	for _, engine := range engines {
 		if err := change(engine); err != nil {
 			if last != nil {
-				cli.Report(last)
+				cli.Report(os.Stderr, last)
 			}
 			last = err
 		}

@@ -1,7 +1,13 @@
-package main
+// Package command puts the subcommands of redflag together, and runs a command line. The simulated fleet types
+// its commands through it too.
+//
+// It must never exit the process.
+package command
 
 import (
+	"context"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +19,7 @@ import (
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/cmd/redflag/internal/rollouts"
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 )
 
 const rootLong = `RedFlag distributes signed updates to machines in many regions.
@@ -32,7 +39,8 @@ selectors: see redflag completion --help.
 Exit codes: 0 success, 1 failure, 2 wrong usage, 3 not found, 4 not allowed,
 5 no server answered or the outcome is unknown, 6 exists already or cannot be changed now.`
 
-func newRoot() *cobra.Command {
+// New returns the command redflag of a version.
+func New(version string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "redflag",
 		Short:         "Distribute signed updates to machines in many regions, from peer to peer",
@@ -49,7 +57,7 @@ func newRoot() *cobra.Command {
 			return cli.ApplyConfig(cmd)
 		},
 	}
-	root.SetVersionTemplate(versionLine())
+	root.SetVersionTemplate(versionLine(version))
 	root.PersistentFlags().String("config", "", "YAML file with values for flags that are not set")
 	root.SetFlagErrorFunc(cli.FlagError)
 	root.AddGroup(
@@ -70,4 +78,24 @@ func newRoot() *cobra.Command {
 	cli.ReadValues(root)
 	root.AddCommand(cli.NewValuesHelp(), newManualCommand())
 	return root
+}
+
+// Run runs a command line, and returns the subcommand with its parsed flags. It reaches nodes through network,
+// which is nil outside of tests.
+func Run(ctx context.Context, root *cobra.Command, network sockets.Network, args []string) (*cobra.Command, error) {
+	root.SetArgs(cli.WithListing(root, args))
+	cmd, err := root.ExecuteContextC(cli.WithSockets(ctx, network))
+	if err == nil {
+		return cmd, nil
+	}
+	if strings.HasPrefix(err.Error(), "unknown command") || strings.HasPrefix(err.Error(), "required flag") {
+		err = cli.WrongUsage(err) // cobra has no type for these
+	}
+	return cmd, cli.WithNextStep(cmd, err)
+}
+
+// Report prints an error of Run with its next step, and returns the exit code.
+func Report(root *cobra.Command, err error) int {
+	cli.Report(cli.Raw(root.ErrOrStderr()), err)
+	return cli.ExitCode(err)
 }

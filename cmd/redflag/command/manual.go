@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ func newManualCommand() *cobra.Command {
 		Hidden:  true,
 		Run: func(cmd *cobra.Command, _ []string) {
 			out, root := cmd.OutOrStdout(), cmd.Root()
-			fmt.Fprintf(out, manualStart, version, roff(root.Short), paragraphs(root.Long))
+			fmt.Fprintf(out, manualStart, root.Version, roff(root.Short), paragraphs(root.Long))
 			describeCommands(out, root)
 			fmt.Fprint(out, manualEnd)
 		},

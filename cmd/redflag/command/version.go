@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 )
 
 // versionLine is what both `redflag version` and `redflag --version` print.
-func versionLine() string {
+func versionLine(version string) string {
 	return fmt.Sprintf("redflag %s (%s, %s/%s)\n", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
@@ -21,12 +21,13 @@ func newVersionCommand() *cobra.Command {
 		Example: "  redflag version --json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			version := cmd.Root().Version
 			if cli.WantsJSON(cmd) {
 				return cli.PrintJSON(cmd.OutOrStdout(), map[string]string{
 					"version": version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
 				})
 			}
-			_, err := fmt.Fprint(cmd.OutOrStdout(), versionLine())
+			_, err := fmt.Fprint(cmd.OutOrStdout(), versionLine(version))
 			return err
 		},
 	}
