@@ -13,6 +13,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/nodes"
 	"redflag/agent/poll"
+	"redflag/agent/process"
 	"redflag/internal/backoff"
 	"redflag/internal/lan"
 	"redflag/internal/meter"
@@ -50,6 +51,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	defer lock.Close()
 	defer a.keepMeter(ctx)()
+	ctx = process.WithRunner(ctx, a.cfg.Programs)
 	for {
 		err := a.enrolAndWork(ctx)
 		if errors.Is(err, errWritable) {

@@ -9,6 +9,7 @@ import (
 	"redflag/agent/execute"
 	"redflag/agent/nodes"
 	"redflag/agent/packages"
+	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/sockets"
@@ -79,9 +80,10 @@ type Config struct {
 	// LogOutput is the writer behind Logger, from which the log is also sent to the
 	// nodes. Without it the log stays on this machine.
 	LogOutput *telemetry.Output
-	// Sockets and Machine replace the sockets and the packages of the operating system, for tests.
-	Sockets sockets.Network
-	Machine *packages.Machine
+	// Sockets, Machine and Programs replace the sockets, packages and programs of the operating system, for tests.
+	Sockets  sockets.Network
+	Machine  *packages.Machine
+	Programs process.Runner
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
 }

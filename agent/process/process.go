@@ -52,12 +52,26 @@ type Command struct {
 	Started func() (ended func())
 }
 
+// Runner replaces the programs of the operating system in a test on a simulated clock, which stands still
+// while a real program runs.
+type Runner func(context.Context, Command) error
+
+type runnerKey struct{}
+
+// WithRunner makes Run and Ask call run instead of starting a program, unless run is nil.
+func WithRunner(ctx context.Context, run Runner) context.Context {
+	return context.WithValue(ctx, runnerKey{}, run)
+}
+
 // Run runs a program in a process group of its own, which dies as a whole with
 // the time-out and, on Linux, the program with this process: nothing goes on
 // behind the back of a restarted agent.
 func Run(ctx context.Context, c Command) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+	if run, _ := ctx.Value(runnerKey{}).(Runner); run != nil {
+		return run(ctx, c)
+	}
 	stdout, err := capture(c.Out)
 	if err != nil {
 		return err

@@ -76,8 +76,11 @@ var ErrDetached = fmt.Errorf("the package manager keeps running while the agent 
 // Run runs c and writes the end of its output to out. dir is a directory that only this
 // transaction uses: a run of the same command that an earlier process of the agent
 // has started is waited for and not repeated. When ctx ends, the package manager
-// goes on and Run returns ErrDetached.
+// goes on and Run returns ErrDetached. An empty command has nothing to do.
 func Run(ctx context.Context, dir string, c Command, out io.Writer) error {
+	if len(c.Argv) == 0 {
+		return nil
+	}
 	// systemd may refuse a unit of its own to the helper; then it is started without.
 	for _, unit := range []bool{true, false} {
 		if err := begin(ctx, dir, c, unit); err != nil {
