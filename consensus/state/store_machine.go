@@ -83,6 +83,9 @@ func (m *Machine) options() *pebble.Options {
 		Logger:             discardLogger{},
 		EventListener:      &pebble.EventListener{BackgroundError: m.fail},
 	}
+	// The default scheduler looks ten times a second whether the limit of concurrent compactions has risen.
+	// Ours is constant, and this one is the same scheduler without that timer.
+	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	opts.EnsureDefaults() // Restore needs the defaults to write tables
 	return opts
 }
