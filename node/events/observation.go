@@ -47,7 +47,7 @@ func (ev *Events) MeshObservation(*http.Request) (any, error) { return ev.observ
 
 // fleetRound returns the time between two rounds in which the leader compares the observations with the events.
 func (ev *Events) fleetRound() time.Duration {
-	return ev.cfg.Replica.Pause(min(ev.cfg.Replica.State().Settings().Duration(api.SettingPollIdle)/3, maxFleetRound))
+	return ev.cfg.Replica.Pause(min(ev.cfg.Replica.State().Settings().Duration(api.SettingPollIdle)/3, ev.cfg.Replica.Leisurely(maxFleetRound)))
 }
 
 // lookPause returns how often a node looks whether its observation has changed.

@@ -20,7 +20,7 @@ import (
 const (
 	// round is the least time between two checks of rollouts and nodes. Without a change they follow the fleet's rounds.
 	round = 2 * time.Second
-	// maxFleetRound is the longest time between two checks of the nodes' observations.
+	// maxFleetRound is the longest time between two checks of the nodes' observations, with the default of poll.idle.
 	maxFleetRound = 20 * time.Second
 	// scanPause, times the number of agents, is the time between checks for missing updates, which read the disk.
 	// Small fleets are checked as often as the observations.

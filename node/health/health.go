@@ -193,8 +193,8 @@ func (mon *Monitor) Run(ctx context.Context) error {
 	var nextProbe, checked, wrote time.Time
 	var plan probePlan
 	for round := range mon.nodes.Rounds(ctx, healthRound, &mon.watched) {
-		now, calm := time.Now(), mon.calm()
-		due := func(last time.Time) bool { return !calm || now.Sub(last) >= mon.replica.Pause(calmRound) }
+		now, calm, rest := time.Now(), mon.calm(), mon.replica.Pause(mon.replica.Leisurely(calmRound))
+		due := func(last time.Time) bool { return !calm || now.Sub(last) >= rest }
 		if !now.Before(nextProbe) {
 			nextProbe = now.Add(mon.replica.Pause(probeRound))
 			if plan.due(mon.situation()) {
@@ -217,8 +217,8 @@ func (mon *Monitor) Run(ctx context.Context) error {
 		case len(mon.nodes.Members()) > 1:
 			round.Within(time.Until(nextProbe))
 		default: // there is nobody to probe
-			round.Within(mon.replica.Pause(calmRound) - time.Since(checked))
-			round.Within(max(mon.replica.Pause(calmRound)-time.Since(wrote), time.Until(nextProbe)))
+			round.Within(rest - time.Since(checked))
+			round.Within(max(rest-time.Since(wrote), time.Until(nextProbe)))
 		}
 	}
 	return nil

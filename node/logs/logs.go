@@ -169,7 +169,7 @@ func (l *Logs) Trim(ctx context.Context) error {
 	var trimmed time.Time
 	var version uint64
 	for round := range l.replica.Rounds(ctx, logTrimRound, &l.added) {
-		s, rest := l.replica.Settings(), l.replica.Pause(idleTrimRound)
+		s, rest := l.replica.Settings(), l.replica.Pause(l.replica.Leisurely(idleTrimRound))
 		if age := time.Since(trimmed); !l.grown.Swap(false) && s.Version == version && age < rest {
 			round.Within(rest - age)
 			continue

@@ -81,7 +81,7 @@ func (g *Registry) TellOffline(ctx context.Context) {
 			stop()
 			continue
 		}
-		round.Again()
+		round.Within(g.replica.Leisurely(offlineRound))
 		if others == nil {
 			others = nodes.Watch[OnlineSet](ctx, g.nodes, pathOnlineSet, lookPause)
 		}

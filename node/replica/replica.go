@@ -44,6 +44,16 @@ func (s Self) Pause(usual time.Duration) time.Duration {
 	return usual / time.Duration(max(s.Speedup, 1))
 }
 
+// maxLeisure is the largest factor of Leisurely.
+const maxLeisure = 10
+
+// Leisurely returns the time between two looks at what no change reports. usual is that for the default of
+// poll.idle, one minute. The less often agents poll, the older a node's news are anyway, so the time grows with it.
+func (rp *Replica) Leisurely(usual time.Duration) time.Duration {
+	minutes := rp.State().Settings().Duration(api.SettingPollIdle) / time.Minute
+	return usual * time.Duration(min(max(1, int(minutes)), maxLeisure))
+}
+
 // Settle is the usual pause of Rounds: such a loop runs at most five times a second.
 const Settle = 200 * time.Millisecond
 

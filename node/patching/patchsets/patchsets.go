@@ -102,7 +102,7 @@ func (p *PatchSets) Run(ctx context.Context) error {
 			round.Again()
 		}
 		if len(p.sets()) > 0 {
-			round.Within(p.Replica.Pause(restInterval))
+			round.Within(p.Replica.Pause(p.Replica.Leisurely(restInterval)))
 		}
 		if p.Mirror.OnDemand() {
 			continue
