@@ -25,7 +25,7 @@ type idleRow struct {
 func TestIdleDayOfAgents(t *testing.T) {
 	forAWholeDay(t)
 	simulateShops(t, func(s *shops) {
-		s.bill(day, func() { s.node.do(s.t, http.MethodPost, "/v1/agents/revoked/revoke", struct{}{}, nil) },
+		s.bill(day, func() { s.Node.Do(http.MethodPost, "/v1/agents/revoked/revoke", struct{}{}, nil) },
 			idleRow{id: "quarter", idle: "15m", mb: 10, messages: 2 * 120},
 			idleRow{id: "daily", idle: "24h", mb: 3, messages: 36},
 			idleRow{id: "revoked", idle: "1m", mb: 3, messages: 28},
@@ -37,8 +37,8 @@ func TestIdleDayOfAgents(t *testing.T) {
 func TestIdleHourOfAgents(t *testing.T) {
 	simulateShops(t, func(s *shops) {
 		closed, err := api.ParseWindows(time.Now().UTC().Add(4 * day).Format("Mon 02:00-03:00 UTC"))
-		require.NoError(s.t, err)
-		s.set("", api.SettingAgentScan, "0s")
+		require.NoError(s.T, err)
+		s.Set("", api.SettingAgentScan, "0s")
 		s.bill(time.Hour, func() { s.roll(api.Selector{Agents: []string{"window"}}, "2", api.Plan{Windows: closed}) },
 			idleRow{id: "default", idle: "1m", mb: 19, messages: 2 * 73},
 			idleRow{id: "window", idle: "1m", mb: 19, messages: 2 * 73},
@@ -49,23 +49,23 @@ func TestIdleHourOfAgents(t *testing.T) {
 
 // bill starts a machine for each row, calls prepare, and compares what crosses their links in a period with the rows.
 func (s *shops) bill(period time.Duration, prepare func(), rows ...idleRow) {
-	t := s.t
+	t := s.T
 	for _, row := range rows {
-		s.addAgent(row.id, row.id).link.Forget(row.forgets)
+		s.addAgent(row.id, row.id).Forget(row.forgets)
 	}
 	s.install(api.Selector{All: true}, "1")
 	for _, row := range rows {
-		s.set(row.id, api.SettingPollIdle, row.idle)
+		s.Set(row.id, api.SettingPollIdle, row.idle)
 	}
 	prepare()
 	time.Sleep(30 * time.Minute)
 	var before []memnet.Usage
-	for _, a := range s.agents {
-		before = append(before, a.link.Usage())
+	for _, a := range s.Machines {
+		before = append(before, a.Host.Usage())
 	}
 	time.Sleep(period)
 	for i, row := range rows {
-		used := s.agents[i].link.Usage().Sub(before[i])
+		used := s.Machines[i].Host.Usage().Sub(before[i])
 		mb := float64(used.Bytes) * 30 / 1e6 * float64(day/period)
 		t.Logf("%s: %.1f MB a month, %+v", row.id, mb, used)
 		require.Positive(t, used.Messages, row.id)
@@ -76,7 +76,7 @@ func (s *shops) bill(period time.Duration, prepare func(), rows ...idleRow) {
 
 func TestSleepingMachinesWakeForTheirWindow(t *testing.T) {
 	simulateShops(t, func(s *shops) {
-		t := s.t
+		t := s.T
 		s.addAgent("first", "a")
 		s.addAgent("second", "b")
 		opens := time.Now().UTC().Add(3 * time.Hour).Truncate(time.Hour)
@@ -85,7 +85,7 @@ func TestSleepingMachinesWakeForTheirWindow(t *testing.T) {
 		waves, err := api.ParseWaves("1,100%")
 		require.NoError(t, err)
 		done := s.roll(api.Selector{All: true}, "1", api.Plan{Windows: window, Waves: waves})
-		s.set("", api.SettingPollIdle, "24h")
+		s.Set("", api.SettingPollIdle, "24h")
 		time.Sleep(time.Until(opens))
 		require.False(t, done())
 		within(t, 2*time.Minute, "both waves are done", done)
@@ -95,33 +95,33 @@ func TestSleepingMachinesWakeForTheirWindow(t *testing.T) {
 // The machine with the copy has been silent for hours.
 func TestLateMachineFindsAQuietNeighbour(t *testing.T) {
 	simulateShops(t, func(s *shops) {
-		t := s.t
+		t := s.T
 		s.addAgent("early", "shop")
 		s.install(api.Selector{All: true}, "1")
-		s.set("early", api.SettingPollIdle, "24h")
+		s.Set("early", api.SettingPollIdle, "24h")
 		time.Sleep(2 * time.Hour)
 		s.addAgent("late", "shop")
-		before := s.node.host.Usage()
+		before := s.Node.Host.Usage()
 		s.install(api.Selector{Agents: []string{"late"}}, "1")
-		require.Less(t, s.node.host.Usage().Sub(before).Bytes, int64(payloadSize/10))
+		require.Less(t, s.Node.Host.Usage().Sub(before).Bytes, int64(payloadSize/10))
 	})
 }
 
 // Machines that have fetched from each other cost no more afterwards than machines that are alone.
 func TestNeighboursComeToRest(t *testing.T) {
 	simulateShops(t, func(s *shops) {
-		t := s.t
-		s.set("", api.SettingAgentScan, "0s")
-		s.set("", api.SettingPollIdle, "1s") // all hear of the rollout together
-		s.set("", api.SettingAgentDownload, "500kbit")
+		t := s.T
+		s.Set("", api.SettingAgentScan, "0s")
+		s.Set("", api.SettingPollIdle, "1s") // all hear of the rollout together
+		s.Set("", api.SettingAgentDownload, "500kbit")
 		for _, id := range []string{"a", "b", "c", "d"} {
 			s.addAgent(id, "shop")
 		}
 		s.install(api.Selector{All: true}, "1")
-		s.set("", api.SettingPollIdle, "24h")
+		s.Set("", api.SettingPollIdle, "24h")
 		time.Sleep(10 * time.Minute)
-		before := s.node.host.Usage()
+		before := s.Node.Host.Usage()
 		time.Sleep(20 * time.Minute)
-		require.Zero(t, s.node.host.Usage().Sub(before).Messages)
+		require.Zero(t, s.Node.Host.Usage().Sub(before).Messages)
 	})
 }

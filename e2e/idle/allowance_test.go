@@ -1,10 +1,7 @@
 package idle
 
 import (
-	"crypto/rand"
 	"net/http"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -15,27 +12,22 @@ import (
 
 func TestDownloadGoesOnInTheNextPeriod(t *testing.T) {
 	simulateShops(t, func(s *shops) {
-		t := s.t
+		t := s.T
 		midnight := time.Now().UTC().Truncate(day).Add(day)
-		s.node.stop()
+		s.Node.Stop()
 		time.Sleep(time.Until(midnight.Add(day - 90*time.Minute)))
-		s.node.start(t)
+		s.Node.Start()
 		time.Sleep(time.Minute)
 		midnight = midnight.Add(day)
-		s.set("", api.SettingSiteBillingDay, midnight.Format("2"))
-		s.set("", api.SettingSiteMonthlyLimit, "30MB")
-		s.set("", api.SettingAgentScan, "0s")
-		s.set("", api.SettingPublishDeltas, "0")
-		for _, version := range []string{"3", "4"} {
-			file, content := filepath.Join(t.TempDir(), "app"), make([]byte, 20_000_000)
-			_, _ = rand.Read(content)
-			require.NoError(t, os.WriteFile(file, content, 0o600))
-			_, err := s.publisher.File(t.Context(), file, "app", version, nil)
-			require.NoError(t, err)
-		}
-		kiosk, all := s.addAgent("kiosk", "harbour").link, api.Selector{All: true}
+		s.Set("", api.SettingSiteBillingDay, midnight.Format("2"))
+		s.Set("", api.SettingSiteMonthlyLimit, "30MB")
+		s.Set("", api.SettingAgentScan, "0s")
+		s.Set("", api.SettingPublishDeltas, "0")
+		s.publish("3", 20_000_000)
+		s.publish("4", 20_000_000)
+		kiosk, all := s.addAgent("kiosk", "harbour"), api.Selector{All: true}
 		site := func() (d api.SiteDetail) {
-			s.node.do(t, http.MethodGet, "/v1/sites/harbour", nil, &d)
+			s.Node.Do(http.MethodGet, "/v1/sites/harbour", nil, &d)
 			return d
 		}
 		s.install(all, "3")

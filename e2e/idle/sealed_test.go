@@ -57,35 +57,35 @@ func (c inspected) SetKeepAliveConfig(cfg net.KeepAliveConfig) error {
 func simulateCrowd(t *testing.T, f func(*shops)) {
 	t.Helper()
 	simulateShops(t, func(s *shops) {
-		s.set("", api.SettingPollConnections, "0")
-		s.set("", api.SettingAgentScan, "0s")
+		s.Set("", api.SettingPollConnections, "0")
+		s.Set("", api.SettingAgentScan, "0s")
 		f(s)
 	})
 }
 
 // answers reports whether the node answers a sealed poll from another host.
 func (s *shops) answers(frame []byte) bool {
-	s.t.Helper()
-	conn, err := s.net.Host("127.72.2.1").DialContext(s.t.Context(), "tcp", s.node.cfg.MeshListen)
-	require.NoError(s.t, err)
+	s.T.Helper()
+	conn, err := s.Net.Host("127.72.2.1").DialContext(s.T.Context(), "tcp", s.Node.Config.MeshListen)
+	require.NoError(s.T, err)
 	defer conn.Close()
 	_, err = conn.Write(frame)
-	require.NoError(s.t, err)
+	require.NoError(s.T, err)
 	answer, err := shortpoll.ReadFrame(conn)
-	require.NoError(s.t, err)
+	require.NoError(s.T, err)
 	return len(answer) > 0
 }
 
 func TestIdleHourWithoutAConnection(t *testing.T) {
 	simulateCrowd(t, func(s *shops) {
 		s.bill(time.Hour, func() {}, idleRow{id: "crowded", idle: "1m", mb: 34, messages: 2 * 73})
-		within(s.t, 100*time.Second, "a command arrives with the next poll", s.roll(api.Selector{All: true}, "2", api.Plan{}))
+		within(s.T, 100*time.Second, "a command arrives with the next poll", s.roll(api.Selector{All: true}, "2", api.Plan{}))
 	})
 }
 
 func TestSealedPollCountsOnceAndUntilRevocation(t *testing.T) {
 	simulateCrowd(t, func(s *shops) {
-		t, link := s.t, s.addAgent("till", "shop").link
+		t, link := s.T, s.addAgent("till", "shop")
 		// intercept returns the agent's next sealed poll, which has not reached the node.
 		intercept := func() []byte {
 			link.onlyTLS.Store(true)
@@ -101,20 +101,20 @@ func TestSealedPollCountsOnceAndUntilRevocation(t *testing.T) {
 
 		time.Sleep(5 * time.Minute)
 		poll = intercept()
-		s.node.do(t, http.MethodPost, "/v1/agents/till/revoke", struct{}{}, nil)
+		s.Node.Do(http.MethodPost, "/v1/agents/till/revoke", struct{}{}, nil)
 		require.False(t, s.answers(poll), "revoked")
 	})
 }
 
 func TestRotationOfTheCAReachesSealingAgents(t *testing.T) {
 	simulateCrowd(t, func(s *shops) {
-		link := s.addAgent("till", "shop").link
+		link := s.addAgent("till", "shop")
 		time.Sleep(5 * time.Minute)
-		require.Positive(s.t, link.sealed.Load())
-		s.node.do(s.t, http.MethodPost, "/v1/ca/rotate", nil, nil)
-		within(s.t, 30*time.Minute, "the old CA is gone", func() bool {
+		require.Positive(s.T, link.sealed.Load())
+		s.Node.Do(http.MethodPost, "/v1/ca/rotate", nil, nil)
+		within(s.T, 30*time.Minute, "the old CA is gone", func() bool {
 			var status api.CAStatus
-			s.node.do(s.t, http.MethodGet, "/v1/ca", nil, &status)
+			s.Node.Do(http.MethodGet, "/v1/ca", nil, &status)
 			return len(status.Authorities) == 1 && len(status.Waiting) == 0
 		})
 	})
@@ -122,14 +122,14 @@ func TestRotationOfTheCAReachesSealingAgents(t *testing.T) {
 
 func TestFirewallThatAllowsOnlyTLS(t *testing.T) {
 	simulateCrowd(t, func(s *shops) {
-		link := s.addAgent("till", "shop").link
+		link := s.addAgent("till", "shop")
 		link.onlyTLS.Store(true)
 		time.Sleep(30 * time.Minute)
-		require.EqualValues(s.t, 2, link.sealed.Load(), "the agent has stopped trying")
-		within(s.t, 100*time.Second, "a command arrives with the next poll", s.roll(api.Selector{All: true}, "1", api.Plan{}))
+		require.EqualValues(s.T, 2, link.sealed.Load(), "the agent has stopped trying")
+		within(s.T, 100*time.Second, "a command arrives with the next poll", s.roll(api.Selector{All: true}, "1", api.Plan{}))
 
 		link.onlyTLS.Store(false)
 		time.Sleep(time.Hour)
-		require.Greater(s.t, link.sealed.Load(), int64(10), "the agent seals its polls again")
+		require.Greater(s.T, link.sealed.Load(), int64(10), "the agent seals its polls again")
 	})
 }

@@ -1,0 +1,95 @@
+package simtest
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/cmd/redflag/command"
+	"redflag/internal/durable"
+	"redflag/node"
+	"redflag/publish"
+	"redflag/trust/signing"
+)
+
+// Fleet is one node with machines, each behind a link of its own.
+type Fleet struct {
+	*Cluster
+	Node      *Node
+	Publisher *publish.Publisher
+	Machines  []*Machine
+
+	mu       sync.Mutex // for releases, and for the records and states of all machines
+	releases []*Release
+}
+
+// RunFleet calls f on the simulated clock, with a node that has signing keys and no machines yet.
+func RunFleet(t *testing.T, f func(*Fleet)) {
+	t.Helper()
+	RunCluster(t, node.NetworkWAN, func(c *Cluster) {
+		fleet := &Fleet{Cluster: c, Node: c.AddNode(false)}
+		defer func() {
+			for _, m := range fleet.Machines {
+				m.shutDown()
+			}
+		}()
+		fleet.Set("", api.SettingChangelogs, "false") // they would come from the internet
+		p := &publish.Publisher{Client: fleet.Node.Operator, Dir: c.T.TempDir()}
+		var err error
+		p.Keys, err = publish.InitTrust(c.T.Context(), p.Client, p.Dir, signing.Plan{}, signing.Options{})
+		require.NoError(c.T, err)
+		fleet.Publisher = p
+		f(fleet)
+	})
+}
+
+// Set changes a setting of an agent or, without one, of the cluster.
+func (f *Fleet) Set(agentID string, key api.SettingKey, value string) {
+	f.T.Helper()
+	change := api.SettingsChange{Values: map[api.SettingKey]string{key: value}, Layer: api.SettingsLayer{Kind: api.LayerAgent, Name: agentID}}
+	if agentID == "" {
+		change.Layer.Kind = api.LayerCluster
+	}
+	f.Node.Do(http.MethodPatch, "/v1/settings", change, nil)
+}
+
+// Type runs redflag with arguments on the node's host. It returns the subcommand with its flags, what the
+// operator sees, and whether the exit code is 0.
+func (f *Fleet) Type(args ...string) (cmd *cobra.Command, output string, ok bool) {
+	var out bytes.Buffer
+	root := command.New("simulated")
+	root.SetOut(&out)
+	root.SetErr(&out)
+	args = append(args[:len(args):len(args)], "--credential", f.Credential(), "--server", f.Node.Operator.Servers[0])
+	if args[0] == "keys" {
+		args = append(args, "--keys", f.Publisher.Dir)
+	}
+	cmd, err := command.Run(f.T.Context(), root, f.Node.Host, args)
+	if err != nil {
+		fmt.Fprintln(&out, "exit code", command.Report(root, err))
+	}
+	return cmd, out.String(), err == nil
+}
+
+// Quickly prepares a test that simulates days. That is many short wake-ups and thousands of synced writes,
+// which are quicker on one thread, and in memory. undo ends that.
+func Quickly() (undo func()) {
+	threads, percent, dir := runtime.GOMAXPROCS(1), debug.SetGCPercent(400), os.Getenv("GOTMPDIR")
+	if free, _, err := durable.DiskSpace("/dev/shm"); err == nil && free > 1<<30 {
+		_ = os.Setenv("GOTMPDIR", "/dev/shm") // the name is valid
+	}
+	return func() {
+		runtime.GOMAXPROCS(threads)
+		debug.SetGCPercent(percent)
+		_ = os.Setenv("GOTMPDIR", dir)
+	}
+}

@@ -1,0 +1,139 @@
+package simtest
+
+import (
+	"context"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"redflag/agent/packages"
+	"redflag/agent/packages/lists"
+	"redflag/agent/packages/patchset"
+	"redflag/agent/packages/transaction"
+	"redflag/api"
+	"redflag/trust"
+)
+
+const (
+	arch = "amd64"
+	// sourceURL is the package source of all machines. Nothing is fetched from it.
+	sourceURL = "http://127.72.9.1/debian"
+)
+
+// PackageNames are the packages that each machine has, at first in version 1.
+var PackageNames = []string{"curl", "openssl", "sudo", "tzdata"}
+
+func baseSystem() map[string]string {
+	all := map[string]string{}
+	for _, name := range PackageNames {
+		all[name] = "1"
+	}
+	return all
+}
+
+// Older reports whether a version of a bundle or a package is lower than another. No version is the lowest.
+func Older(version, than string) bool {
+	order, err := trust.CompareVersions(version, than)
+	return (err == nil && order < 0) || (version == "" && than != "")
+}
+
+// manager is the package manager of a machine. Its packages have no dependencies and no files.
+type manager struct {
+	packages.Manager // an agent that calls anything else fails the test
+	*boot
+}
+
+func (*manager) Name() string                                         { return "apt" }
+func (*manager) Present() bool                                        { return true }
+func (*manager) SelfUpgrades(context.Context) string                  { return "" }
+func (*manager) RebootReason(context.Context) *string                 { return new("") }
+func (*manager) Indexes(context.Context) ([]api.PackageIndex, error)  { return nil, nil }
+func (*manager) Updates(context.Context) ([]api.PackageUpdate, error) { return nil, nil }
+func (*manager) Cause(string) (api.ErrorClass, string)                { return "", "" }
+func (*manager) Finish(time.Duration) transaction.Command             { return transaction.Command{} }
+
+func (*manager) Unfinished(context.Context) (broken, waiting []api.PackageChange, err error) {
+	return nil, nil, nil
+}
+
+func (*manager) Lists(context.Context) ([]lists.Source, error) {
+	return []lists.Source{{Name: "main", URLs: []string{sourceURL}, Checked: time.Now(), Security: true}}, nil
+}
+
+func (m *manager) Locked() (locked *bool) {
+	m.Machine.note(func(r *Record) { locked = new(r.Locked.Has(time.Now())) })
+	return locked
+}
+
+func (m *manager) PackagesChanged() (at time.Time) {
+	m.Machine.note(func(r *Record) {
+		if at = r.Set[len(r.Set)-1]; r.last(api.PatchesArtifact, anyChange) != nil {
+			c := r.last(api.PatchesArtifact, anyChange)
+			at = slices.MaxFunc([]time.Time{c.Began, c.Ended, c.Undone}, time.Time.Compare)
+		}
+	})
+	return at
+}
+
+func (m *manager) Packages(context.Context) (all []api.Package, _ error) {
+	have := m.Record().Packages
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		all = append(all, api.Package{Kind: api.PackageDeb, Name: name, Version: have[name], Arch: arch})
+	}
+	return all, nil
+}
+
+func (m *manager) Prepare(_ context.Context, job *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
+	r, plan := m.Record(), &patchset.Plan{}
+	for _, p := range job.Set.Packages {
+		switch c := (api.PackageChange{Name: p.Name, Arch: arch, Installed: r.Packages[p.Name], Version: p.Version}); {
+		case c.Installed == c.Version || c.Installed == "":
+		case slices.Contains(r.Pinned, c.Name):
+			plan.KeepBack(c, api.KeptHold, "it is on hold")
+		case job.Back || Older(c.Installed, c.Version):
+			plan.Changes = append(plan.Changes, c)
+		default:
+			plan.KeepNewer(c)
+		}
+	}
+	return plan, job.Keep(plan)
+}
+
+func (m *manager) Observe(_ context.Context, job *patchset.Job) (*api.PatchResult, error) {
+	plan, err := job.Plan()
+	if err != nil {
+		return nil, err
+	}
+	have := m.Record().Packages
+	return plan.Observe(func(c api.PackageChange) (string, bool) { return have[c.Name], have[c.Name] == c.Version }), nil
+}
+
+// Command installs the plan itself, and leaves no program to run.
+func (m *manager) Command(job *patchset.Job, _ time.Duration) (none transaction.Command, _ error) {
+	plan, err := job.Plan()
+	if err != nil || len(plan.Changes) == 0 {
+		return none, err
+	}
+	apply := func(r *Record) {
+		for _, c := range plan.Changes {
+			r.Packages[c.Name] = c.Version
+		}
+	}
+	r := m.Record()
+	last := r.last(api.PatchesArtifact, anyChange)
+	interrupted := last != nil && last.Ended.Sub(last.Began) < InstallTime
+	switch {
+	case interrupted:
+		return none, m.change(Change{Release: last.Release, Rollback: last.Rollback, Resumed: true}, apply)
+	case !job.Back:
+		set := m.fleet.find(func(r *Release) bool { return r.index == job.Set.Indexes[0].SHA256 })
+		return none, m.change(Change{Release: set}, apply)
+	case last.Worked.IsZero():
+		return none, m.undo(api.PatchesArtifact, apply)
+	}
+	undone := r.last(api.PatchesArtifact, func(c *Change) bool {
+		return !c.Rollback && c.Release.Packages[plan.Changes[0].Name] == plan.Changes[0].Installed
+	})
+	return none, m.change(Change{Release: undone.Release, Rollback: true}, apply)
+}

@@ -1,0 +1,98 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/agent/process"
+	"redflag/trust"
+)
+
+const (
+	// InstallTime is how long each change of a machine takes.
+	InstallTime = 2 * time.Minute
+
+	stepInstall  = "install"
+	stepRollback = "rollback"
+	// checkProgram is the start of a health check. The name of the artifact follows.
+	checkProgram = "works "
+)
+
+// run stands in for the programs of the machine: the steps of bundles, and health checks.
+func (b *boot) run(_ context.Context, c process.Command) error {
+	if artifact, ok := strings.CutPrefix(c.Argv[len(c.Argv)-1], checkProgram); ok {
+		return b.check(artifact)
+	}
+	env := func(name string) string {
+		i := slices.IndexFunc(c.Env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+		return c.Env[i][len(name)+1:]
+	}
+	switch filepath.Base(c.Argv[0]) {
+	case stepInstall:
+		return b.install(env("REDFLAG_NAME"), env("REDFLAG_VERSION"))
+	case stepRollback:
+		return b.undo(env("REDFLAG_NAME"), func(r *Record) { r.Running[env("REDFLAG_NAME")] = env("REDFLAG_PREVIOUS") })
+	}
+	return fmt.Errorf("a simulated machine has no program %s", c.Argv[0])
+}
+
+// install installs a version of a bundle. A lower one than the machine runs is a rollback.
+func (b *boot) install(artifact, version string) error {
+	c, running := Change{Release: b.fleet.Release(artifact, version)}, b.Record().Running[artifact]
+	if order, err := trust.CompareVersions(version, running); err == nil && order < 0 {
+		c = Change{Release: b.fleet.Release(artifact, running), Rollback: true}
+	}
+	return b.change(c, func(r *Record) { r.Running[artifact] = version })
+}
+
+// change records a change, lets it take its time, and applies it.
+func (b *boot) change(c Change, apply func(*Record)) error {
+	var i int
+	c.Began = time.Now()
+	if err := b.note(func(r *Record) { i, r.Changes = len(r.Changes), append(r.Changes, c) }); err != nil {
+		return err
+	}
+	if !c.Rollback && !c.Resumed && c.Release.FaultOn(b.Name) == Kills {
+		go func() {
+			if b.sleep(InstallTime/2) == nil {
+				b.Off()
+			}
+		}()
+	}
+	err := b.sleep(InstallTime)
+	b.Machine.note(func(r *Record) { r.Changes[i].Ended = time.Now() })
+	return errors.Join(err, b.note(apply))
+}
+
+// undo restores the version before a failed install.
+func (b *boot) undo(artifact string, apply func(*Record)) error {
+	return b.note(func(r *Record) {
+		if c := r.last(artifact, anyChange); c != nil {
+			c.Undone = time.Now()
+		}
+		apply(r)
+	})
+}
+
+// check is the health check of an artifact.
+func (b *boot) check(artifact string) (problem error) {
+	err := b.note(func(r *Record) {
+		c := r.last(artifact, func(c *Change) bool { return c.Undone.IsZero() })
+		if c == nil {
+			return
+		}
+		c.Checked = time.Now()
+		fault := c.Release.FaultOn(b.Name)
+		if !c.Rollback && (fault == Fails || (fault == Breaks && time.Since(c.Ended) >= BreaksAfter)) {
+			problem = fmt.Errorf("%s does not work", c.Release)
+		} else if c.Worked.IsZero() {
+			c.Worked = time.Now()
+		}
+	})
+	return errors.Join(err, problem)
+}
