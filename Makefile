@@ -25,7 +25,7 @@ PAGES      := $(DASHBOARD)/dist/index.html
 NPM        := $(shell node --version 2>/dev/null | grep -qE '^v[2-9][0-9]' && command -v npm)
 NEEDS_NODE  = Node.js 20 or later with npm (here: $(or $(shell node --version 2>/dev/null),none))
 
-.PHONY: record-release old-binaries release pages soak sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-delta bench-memory fuzz fuzz-ci clean cross package vulncheck
+.PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-delta bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -61,7 +61,7 @@ TESTERS  := build $(GOBIN)/gotestsum
 # starts them in the order of its arguments: those that wait longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack
+LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own.
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak
@@ -110,7 +110,7 @@ test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and
 # One package at a time, because the long forms also require rates.
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
-	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak ARGS='-p 1 -timeout 45m'
+	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak simulate ARGS='-p 1 -timeout 45m'
 	$(MAKE) test-booted
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
@@ -163,6 +163,9 @@ storm: build ## Test that no log line is lost: 200 agents, 200,000 lines, a kill
 
 soak: build ## Test a cluster under load and faults (root; DURATION=10m SEED=7)
 	REDFLAG_TEST_SOAK=$(or $(DURATION),10m) REDFLAG_TEST_SOAK_SEED=$(SEED) REDFLAG_BINARY=$(CURDIR)/bin/redflag go test -vet=off -count=1 -v -timeout 0 ./e2e/soak
+
+simulate: ## Check the rules of rollouts in scenarios that new seeds draw (DURATION=10m SEED=7)
+	go test -vet=off -count=1 -v -timeout 0 ./e2e/simulation -run '^TestNewSeeds$$' -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
 bench-consensus: ## Compare the queue with plain Raft, and measure a rollout to 100,000 agents
 	go test -run '^$$' -bench '^BenchmarkConsensus$$' -benchtime 1x -timeout 20m ./consensus

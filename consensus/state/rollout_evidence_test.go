@@ -145,12 +145,12 @@ func TestReplacedAgentFollowsWithTheNextWave(t *testing.T) {
 func TestDownloadThatTimesOutOfflineHaltsNothing(t *testing.T) {
 	for name, plan := range map[string]api.Plan{
 		"replaced":  {Waves: []api.Wave{{Agents: 1}}},
-		"by label":  {Waves: []api.Wave{{Labels: simCanary}}},
+		"by label":  {Waves: []api.Wave{{Labels: canaryLabel}}},
 		"last wave": {},
 	} {
 		r := held(t, 4)
 		plan.MaxFailurePercent = 5
-		r.must(LabelAgent{AgentID: agentName(2), Set: simCanary}, planned(version("r1", "1.0.0"), plan))
+		r.must(LabelAgent{AgentID: agentName(2), Set: canaryLabel}, planned(version("r1", "1.0.0"), plan))
 		off := r.due(4)[0]
 		r.downloads(off)
 		r.after(0, 4, off)
@@ -193,7 +193,7 @@ func TestRevokedAgentLeavesItsPlaceToAnother(t *testing.T) {
 
 func TestRevokingTheOnlyCanaryOfALabelHalts(t *testing.T) {
 	r := held(t, 4)
-	r.must(LabelAgent{AgentID: agentName(2), Set: simCanary}, planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Labels: simCanary}}}))
+	r.must(LabelAgent{AgentID: agentName(2), Set: canaryLabel}, planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Labels: canaryLabel}}}))
 	r.must(RevokeAgent{ID: agentName(2)}, WithdrawAgent{agentName(2)})
 	require.Equal(t, api.RolloutHalted, r.rolloutState("r1"))
 	r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
@@ -356,3 +356,5 @@ func TestReasonsAreKeptWhole(t *testing.T) {
 		require.Equal(t, want, fmt.Sprint(len(c.Failure.Message), len(inv.Reboot)))
 	}
 }
+
+var canaryLabel = map[string]string{"ring": "canary"}

@@ -1,0 +1,224 @@
+package simulation
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/e2e/simtest"
+)
+
+// This file has the checks of what RedFlag says, and of where a scenario ends.
+
+func (j *judge) checkTotals() {
+	for _, r := range j.rollouts {
+		counts, sum := map[api.State]int{}, 0
+		for _, c := range j.commands {
+			if c.RolloutID == r.ID && !c.Repeated {
+				counts[c.State]++
+			}
+		}
+		for state, n := range r.Counts {
+			sum += n
+			counts[state] -= n
+		}
+		maps.DeleteFunc(counts, func(_ api.State, n int) bool { return n == 0 })
+		w := r.OpenWave
+		if sum != r.Agents || len(counts) > 0 || r.Released > r.Agents || min(w.Agents, w.Succeeded, w.Failed, w.Offline, r.Soaking, r.Lost, r.Unwell, r.Ready) < 0 {
+			j.breach(ruleTotals, "%s has %d agents, %d released, the counts %v and the wave %+v; its commands differ by %v", r.ID, r.Agents, r.Released, r.Counts, w, counts)
+		}
+	}
+	for _, c := range j.commands {
+		if c.Kind != api.KindInstall || c.State != api.StateSucceeded || c.Artifact == api.PatchesArtifact {
+			continue
+		}
+		if !slices.ContainsFunc(j.machine(c.AgentID).changes, func(x *change) bool {
+			return x.Release.String() == c.Artifact+" "+c.Version && !x.Worked.IsZero() && !x.Worked.After(c.EndedAt.Add(grace))
+		}) {
+			j.breach(ruleTotals, "%s has succeeded, but its machine has never run the version", c.ID)
+		}
+	}
+}
+
+func (j *judge) machine(name string) *machine {
+	return j.machines[slices.IndexFunc(j.machines, func(m *machine) bool { return m.Name == name })]
+}
+
+// settle switches everything on, restores all links, lifts the allowances, and waits until each machine has its
+// version or a reason. It gives up once nothing has changed for longer than any window, freeze or soak explains.
+func (s *story) settle([]string) (string, error) {
+	s.switchNode(true)
+	for _, set := range s.settings {
+		if set.key == api.SettingSiteMonthlyLimit && set.value != "" {
+			_, _ = s.redflag([]string{"settings", "unset", string(set.key), "--label", strings.TrimPrefix(set.layer.String(), "label:")})
+		}
+	}
+	period, thaw := s.rhythm()
+	const step = 3 * time.Hour
+	for began := time.Now(); ; {
+		for _, m := range s.Machines {
+			m.Cut(false)
+			m.On()
+		}
+		s.pass(step)
+		if slices.ContainsFunc(s.Machines, func(m *simtest.Machine) bool { return m.Record().Off.Has(time.Now()) }) {
+			continue // an update has killed it
+		}
+		if time.Since(began) < min(period, simtest.Day) {
+			continue // a change that should not come needs its window too
+		}
+		quiet := time.Since(slices.MaxFunc([]time.Time{began, thaw, s.lastChange()}, time.Time.Compare))
+		if s.unsettled = s.newJudge().checkEnd(); len(s.unsettled) == 0 || quiet > 2*period+simtest.Day+step {
+			return "", nil
+		}
+	}
+}
+
+// rhythm returns the longest time that windows and soaks can keep a machine waiting, and the end of the last freeze.
+func (op *operator) rhythm() (period time.Duration, thaw time.Time) {
+	var windows []api.Window
+	var soak time.Duration
+	for _, o := range op.orders {
+		windows, soak = append(windows, o.windows...), max(soak, o.soak)
+	}
+	for _, s := range op.settings {
+		switch {
+		case s.value == "" || s.value == exempt:
+		case s.key == api.SettingWindows:
+			windows = append(windows, must(api.ParseWindows(s.value))...)
+		case s.key == api.SettingFreeze:
+			for _, f := range freezes(s.value) {
+				thaw = slices.MaxFunc([]time.Time{thaw, f.To}, time.Time.Compare)
+			}
+		}
+	}
+	for _, w := range windows {
+		switch {
+		case w.Week != 0:
+			period = max(period, 35*simtest.Day)
+		case len(w.Days) < 7:
+			period = max(period, 7*simtest.Day)
+		default:
+			period = max(period, simtest.Day)
+		}
+	}
+	return period + soak, thaw
+}
+
+// checkEnd returns what is still missing, or said wrongly, while all machines are online.
+func (j *judge) checkEnd() []breach {
+	for _, m := range j.machines {
+		shown := get[[]api.Desired](j.operator, "/v1/agents/"+m.Name+"/desired")
+		for _, d := range shown {
+			if d.Artifact != api.PatchesArtifact && d.Installed != m.Running[d.Artifact] {
+				j.breach(ruleTotals, "%s runs %s %q, and is listed with %q", m.Name, d.Artifact, m.Running[d.Artifact], d.Installed)
+			}
+			if reason := j.reasonOf(d); d.Differs() && !j.isTrue(m, &d, reason) {
+				j.breach(ruleEnd, "%s lacks %s %s, with the reason %q", m.Name, d.Artifact, d.Version, reason)
+			}
+		}
+		j.checkDue(m, shown)
+	}
+	return j.breaches
+}
+
+// reasonOf returns why RedFlag says that a machine lacks a version.
+func (j *judge) reasonOf(d api.Desired) string {
+	if i := slices.IndexFunc(j.commands, func(c api.Command) bool { return c.ID == d.Command && c.Waiting != "" }); i >= 0 {
+		return d.Reason + ": " + j.commands[i].Waiting
+	}
+	return d.Reason
+}
+
+var (
+	namesBrokenMachine = regexp.MustCompile(`([\w-]+) of site \S+ (?:has failed|is lost|was lost)`)
+	namesStop          = regexp.MustCompile(`rollout (?:\S+ )?(?:is|was) (?:paused|halted|aborted|cancelled)`)
+)
+
+// isTrue reports whether the records bear out a reason that only an operator can remove.
+func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
+	now := time.Now()
+	broke := func(m *machine) bool {
+		return slices.ContainsFunc(m.before(d.Artifact, now), func(c *change) bool { return !j.brokeAt(c, false).IsZero() || j.wasSilent(c) })
+	}
+	switch named := namesBrokenMachine.FindStringSubmatch(reason); {
+	case named != nil:
+		return broke(j.machine(named[1]))
+	case namesStop.MatchString(reason):
+		return slices.ContainsFunc(j.orders, func(o *order) bool { return o.release.Artifact == d.Artifact && o.stoppedAt(now) != nil })
+	case d.Artifact != api.PatchesArtifact && simtest.Older(d.Version, m.Running[d.Artifact]) && !d.Undo:
+		return true
+	}
+	return d.Failed && slices.ContainsFunc(m.before(d.Artifact, now), func(c *change) bool { return c.Release.Version == d.Version && !j.brokeAt(c, false).IsZero() })
+}
+
+// wasSilent reports whether a machine was offline during a change or its soak, so that it may count as lost.
+func (j *judge) wasSilent(c *change) bool {
+	return c.order != nil && !j.online(c.on, c.Began, c.Ended.Add(c.order.soak+j.pollGap(c.on, c.Began)))
+}
+
+// checkDue requires that a machine has the newest version of each bundle that the operator has ordered for it, and
+// all patch sets, unless RedFlag shows that it lacks them.
+func (j *judge) checkDue(m *machine, shown []api.Desired) {
+	now, decided, later := time.Now(), map[string]bool{}, map[string]rule{}
+	for _, o := range slices.Backward(j.orders) {
+		artifact := o.release.Artifact
+		if o.undoes != nil || decided[artifact] || !j.matches(o.to, m.Name, now) || now.Sub(o.at) > 90*simtest.Day {
+			continue
+		}
+		s, sets := o.stoppedAt(now), artifact == api.PatchesArtifact
+		decided[artifact] = !sets && (s == nil || !m.setUpBetween(s.From, now))
+		by, _ := j.replaced(o, m, now)
+		explained := slices.ContainsFunc(shown, func(d api.Desired) bool {
+			return d.Artifact == artifact && d.Differs() && (d.Version == o.release.Version || (sets && !d.Failed))
+		})
+		if s == nil && !m.has(o.release) && by == "" && !explained && !j.awaitsWave(o) {
+			j.breach(j.blameLack(o, later[artifact]), "%s never got %s, and nothing says so; %s is %s %s", m.Name, o.release, o.id, j.rollout(o).State, j.rollout(o).Waiting)
+		}
+		if later[artifact] = ruleStop; sets {
+			later[artifact] = ruleAddUp
+		}
+	}
+}
+
+// blameLack returns the rule by which a machine should have the version of an order. later is the rule that applies
+// because of a later order, if there is one.
+func (j *judge) blameLack(o *order, later rule) rule {
+	switch r := j.rollout(o); {
+	case r.State.Ended() && r.Wave < r.Waves:
+		return rulePatience
+	case later != "":
+		return later
+	}
+	return ruleEnd
+}
+
+func (j *judge) rollout(o *order) api.Rollout {
+	return j.rollouts[slices.IndexFunc(j.rollouts, func(r api.Rollout) bool { return r.ID == o.id })]
+}
+
+// awaitsWave reports whether the last wave of an order is closed for a true reason.
+func (j *judge) awaitsWave(o *order) bool {
+	r := j.rollout(o)
+	if r.Wave == r.Waves || r.State.Ended() {
+		return r.Wave < r.Waves && o.expires > 0
+	}
+	return slices.ContainsFunc(j.machines, func(m *machine) bool {
+		return slices.ContainsFunc(j.commandsOf(o, m), func(c api.Command) bool {
+			return c.Waiting != "" && j.isTrue(m, &api.Desired{Assignment: api.Assignment{Artifact: c.Artifact, Version: c.Version}}, c.Waiting)
+		})
+	})
+}
+
+// has reports whether a machine has a release or something newer, as far as its pins allow.
+func (m *machine) has(r *simtest.Release) bool {
+	for name, version := range r.Packages {
+		if simtest.Older(m.Packages[name], version) && !slices.Contains(m.Pinned, name) {
+			return false
+		}
+	}
+	return r.Artifact == api.PatchesArtifact || !simtest.Older(m.Running[r.Artifact], r.Version)
+}

@@ -1,0 +1,160 @@
+package simulation
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/e2e/simtest"
+)
+
+// This file has the checks of which machines may get a version.
+
+func (j *judge) checkStop(c *change) {
+	for _, s := range c.order.stops {
+		if !c.Rollback && (simtest.Spans{s.Span}).Has(c.Began) && j.heard(c.on, s.From, c.Began) && !j.retried(c.order, c.on, s.From, c.Began) {
+			j.began(ruleStop, c, "although %s was %s", c.order.id, s.kind)
+			return
+		}
+	}
+}
+
+// members returns the machines that an order has selected when it was typed.
+func (j *judge) members(o *order) []*machine {
+	return slices.DeleteFunc(slices.Clone(j.machines), func(m *machine) bool { return !j.matches(o.to, m.Name, o.at) })
+}
+
+// canary reports whether a machine has had the labels of an order's first wave since the order.
+func (j *judge) canary(o *order, m *machine) bool {
+	labels := api.Selector{Labels: o.waves[0].Labels}
+	return j.matches(labels, m.Name, o.at) || slices.ContainsFunc(j.labels[m.Name], func(l labelled) bool {
+		return l.since.After(o.at) && j.matches(labels, m.Name, l.since)
+	})
+}
+
+// firstWave returns the size of an order's first wave, or 0 if it has only one wave.
+func (j *judge) firstWave(o *order) int {
+	if len(o.waves) == 0 {
+		return 0
+	}
+	members := j.members(o)
+	size := o.waves[0].Size(len(members))
+	for _, m := range members {
+		if labels := o.waves[0].Labels; len(labels) > 0 && j.matches(api.Selector{Labels: labels}, m.Name, o.at) {
+			size++
+		}
+	}
+	return size % max(1, len(members))
+}
+
+// checkWave requires that no machine beyond the first wave begins before some machine has run the release for the soak.
+func (j *judge) checkWave(c *change) {
+	o := c.order
+	size := j.firstWave(o)
+	if size == 0 || c.Rollback || between(o.resumes, o.at, c.Began) {
+		return
+	}
+	begun := map[*machine]bool{c.on: true}
+	for _, m := range j.machines {
+		for _, other := range m.changes {
+			if other.proves(o, c.Began) {
+				return
+			}
+			if other.order == o && !other.Began.After(c.Began) && !m.setUpBetween(other.Began, c.Began) {
+				begun[m] = true
+			}
+		}
+	}
+	if named := len(o.waves[0].Labels) > 0; (named && !j.canary(o, c.on)) || (!named && len(begun) > size) {
+		j.began(ruleWaves, c, "before a machine of the first wave of %s had proved it", o.id)
+	}
+}
+
+// proves reports whether a change has shown by a time that the release of an order works.
+func (c *change) proves(o *order, at time.Time) bool {
+	same := c.Release == o.release || slices.ContainsFunc(slices.Collect(maps.Keys(o.release.Packages)), func(name string) bool {
+		return c.Release.Packages[name] == o.release.Packages[name]
+	})
+	return same && !c.Rollback && !c.Worked.IsZero() && !c.Worked.Add(o.soak-grace).After(at) && (c.Release != o.release || !c.breaksIn(o.soak))
+}
+
+// breaksIn reports whether a release breaks on its machine so early that a soak must notice.
+func (c *change) breaksIn(soak time.Duration) bool {
+	return !c.Rollback && c.Release.FaultOn(c.on.Name) == simtest.Breaks && soak >= simtest.BreaksAfter+noticing
+}
+
+// noticing is how long an agent may take to find that a version has broken, and to report that.
+const noticing = 5 * time.Minute
+
+// checkLateFailures requires that no machine begins after two late ones have failed within the first week of follow-ups.
+func (j *judge) checkLateFailures(c *change) {
+	o := c.order
+	if o.failures == 0 || c.Rollback || len(o.retries) > 0 || between(o.resumes, o.at, c.Began) {
+		return
+	}
+	week := c.Began
+	for _, r := range j.rollouts {
+		if r.FollowUpOf == o.id && r.CreatedAt.Add(7*simtest.Day).Before(week) {
+			week = r.CreatedAt.Add(7 * simtest.Day)
+		}
+	}
+	failed, systems := 0, 0
+	for _, m := range j.machines {
+		systems += len(m.Set)
+		if slices.ContainsFunc(m.changes, func(f *change) bool {
+			reported := f.Undone.Add(grace)
+			return f.order == o && j.late(f) && f.Release.FaultOn(m.Name) == simtest.Fails && !f.Undone.IsZero() && reported.Before(week) &&
+				j.online(m, f.Began.Add(-j.pollGap(m, f.Began)), reported) && j.heard(c.on, reported, c.Began)
+		}) {
+			failed++
+		}
+	}
+	if failed >= 2 && failed*100 > o.failures*systems {
+		j.began(ruleLate, c, "after it had failed on late machines")
+	}
+}
+
+func (j *judge) checkSelector(c *change) {
+	o, m := c.order, c.on
+	if c.Rollback {
+		return
+	}
+	var left time.Time
+	for _, l := range j.labels[m.Name] {
+		if !l.since.After(c.Began) && !j.matches(o.to, m.Name, l.since) && left.IsZero() {
+			left = l.since
+		} else if !l.since.After(c.Began) && j.matches(o.to, m.Name, l.since) {
+			left = time.Time{}
+		}
+	}
+	if !left.IsZero() && j.heard(m, left, c.Began) {
+		j.began(ruleSelector, c, "although it did not match %s", o.to)
+	}
+	if by, at := j.replaced(o, m, c.Began); by != "" && !j.retried(o, m, at, c.Began) {
+		j.began(ruleSelector, c, "although %s had replaced it", by)
+	}
+}
+
+// replaced returns the version that RedFlag has said to replace an order on a machine before a time, and when.
+func (j *judge) replaced(o *order, m *machine, before time.Time) (by string, at time.Time) {
+	for _, c := range j.commandsOf(o, m) {
+		if c.State == api.StateCancelled && c.ReplacedBy != "" && c.EndedAt.Before(before) && !m.setUpBetween(c.EndedAt, before) {
+			return c.ReplacedBy, c.EndedAt
+		}
+	}
+	return "", at
+}
+
+// checkLateSoak requires that the agent of a late machine goes on with the health checks.
+func (j *judge) checkLateSoak(c *change) {
+	o, m := c.order, c.on
+	end := c.Worked.Add(min(o.soak, simtest.BreaksAfter))
+	if o.soak == 0 || c.Rollback || !c.Succeeded() || !j.late(c) || end.After(time.Now()) || o.abortedBy(end) || o.expires > 0 {
+		return
+	}
+	undisturbed := j.online(m, c.Began.Add(-j.pollGap(m, c.Began)), end) && m.latest(c.Release.Artifact, end) == c
+	if undisturbed && c.Checked.Before(end.Add(-2*noticing)) {
+		j.breach(ruleFollowUps, "%s had no soak after %s", m.Name, c.Release)
+	}
+}

@@ -1,0 +1,270 @@
+package simulation
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/simtest"
+)
+
+// operator knows what was typed, and what RedFlag has said about its rollouts.
+type operator struct {
+	fleet    *simtest.Fleet
+	orders   []*order
+	settings []setting
+	labels   map[string][]labelled // by machine, the oldest first
+	outages  simtest.Spans         // of the node
+	rollouts []api.Rollout         // at the last look
+}
+
+// order is an install or a rollback as the operator has typed it.
+type order struct {
+	id      string
+	at      time.Time
+	release *simtest.Release
+	undoes  *order // set for a rollback
+	to      api.Selector
+
+	waves                  []api.Wave
+	windows                []api.Window
+	soak, expires, pushes  time.Duration // pushes is --override-holds-after
+	perSite, failures      int           // failures is the limit in percent
+	inherits, urgent, lock bool          // inherits: a rollback has the turns of its install; lock: --gate lock
+
+	stops   []stop
+	resumes []time.Time
+	retries map[string]time.Time // by the ID of the retry
+	ended   time.Time            // when the operator first saw the rollout finished
+}
+
+// stop is a pause, a halt or an abort. It lasts until a resume, an abort for ever.
+type stop struct {
+	simtest.Span
+	kind string
+}
+
+const aborted = "aborted"
+
+type setting struct {
+	at    time.Time
+	layer api.SettingsLayer
+	key   api.SettingKey
+	value string
+}
+
+type labelled struct {
+	since  time.Time
+	labels map[string]string
+}
+
+// typed notes a command that has succeeded.
+func (op *operator) typed(cmd *cobra.Command) {
+	args, now := cmd.Flags().Args(), time.Now()
+	switch name := strings.TrimPrefix(cmd.CommandPath(), "redflag "); name {
+	case "rollout create":
+		if len(args) == 0 || cmd.Flags().Changed("dry-run") {
+			return
+		}
+		artifact, version, found := strings.Cut(args[0], "@")
+		if !found {
+			artifact, version = api.PatchesArtifact, args[0]
+		}
+		o := op.newOrder(cmd)
+		o.release, o.to = op.fleet.Release(artifact, version), must(api.ParseSelector(must(cmd.Flags().GetStringArray("to"))...))
+		require.NotNil(op.fleet.T, o.release, "the checks know only rollouts of ARTIFACT@VERSION, and of patch sets")
+	case "rollout rollback":
+		o, undone := op.newOrder(cmd), op.orderOf(args[0])
+		o.undoes, o.release, o.to = undone, undone.release, undone.to
+		if o.inherits = !cmd.Flags().Changed("per-site"); o.inherits {
+			o.perSite = undone.perSite
+		}
+		undone.stop(aborted)
+	case "rollout pause":
+		op.orderOf(args[0]).stop("paused")
+	case "rollout abort":
+		if o := op.orderOf(args[0]); o.id == args[0] {
+			o.stop(aborted)
+		}
+	case "rollout resume":
+		op.orderOf(args[0]).resume()
+	case "rollout retry":
+		op.orderOf(args[0]).retries[op.newID(cmd)] = now
+	case "settings set", "settings unset":
+		op.noteSettings(cmd, args)
+	case "agents label":
+		labels := maps.Clone(op.labelsOf(args[0], now))
+		_, set := split(args[1:])
+		maps.Copy(labels, set)
+		op.labels[args[0]] = append(op.labels[args[0]], labelled{now, labels})
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func (op *operator) newID(cmd *cobra.Command) string {
+	require.True(op.fleet.T, cmd.Flags().Changed("rollout-id"), "give each rollout of a scenario a --rollout-id")
+	return must(cmd.Flags().GetString("rollout-id"))
+}
+
+func (op *operator) newOrder(cmd *cobra.Command) *order {
+	f := cmd.Flags()
+	o := &order{
+		id: op.newID(cmd), at: time.Now(), retries: map[string]time.Time{},
+		windows: must(api.ParseWindows(strings.Join(must(f.GetStringArray("window")), ";"))),
+		soak:    must(f.GetDuration("soak")), pushes: must(f.GetDuration("override-holds-after")),
+		perSite: must(f.GetInt("per-site")), failures: must(f.GetInt("max-failure-ratio")),
+		urgent: must(f.GetBool("urgent")), lock: slices.Contains(must(f.GetStringSlice("gate")), "lock"),
+	}
+	if waves := must(f.GetStringSlice("wave")); len(waves) > 0 {
+		if o.waves = must(api.ParseWaves(strings.Join(waves, ","))); !f.Changed("max-failure-ratio") {
+			o.failures = max(10, 100-must(f.GetInt("success-threshold")))
+		}
+	}
+	if f.Changed("expires") {
+		o.expires = must(f.GetDuration("expires"))
+	}
+	op.orders = append(op.orders, o)
+	return o
+}
+
+func (op *operator) noteSettings(cmd *cobra.Command, args []string) {
+	layer := api.SettingsLayer{Kind: api.LayerCluster}
+	if f := cmd.Flags(); f.Changed("label") {
+		layer = must(api.ParseSettingsLayer("label:" + strings.Trim(f.Lookup("label").Value.String(), "[]")))
+	} else if f.Changed("agent") {
+		layer = api.SettingsLayer{Kind: api.LayerAgent, Name: f.Lookup("agent").Value.String()}
+	}
+	for _, arg := range args {
+		key, value, _ := strings.Cut(arg, "=")
+		op.settings = append(op.settings, setting{time.Now(), layer, api.SettingKey(key), value})
+	}
+}
+
+// exempt is the value that drops the freezes of wider layers.
+const exempt = ";"
+
+// valuesOf returns the values of a setting for a machine at a time, from the widest layer to the narrowest,
+// and when they last changed.
+func (op *operator) valuesOf(key api.SettingKey, machine string, at time.Time) (values []string, since time.Time) {
+	target, byLayer := api.SettingsTarget{Agent: machine, Labels: op.labelsOf(machine, at)}, map[string]setting{}
+	for _, s := range op.settings {
+		if s.key == key && !s.at.After(at) && s.layer.Covers(target) {
+			byLayer[s.layer.String()], since = s, s.at
+		}
+	}
+	widths := []api.LayerKind{api.LayerCluster, api.LayerLabel, api.LayerAgent}
+	for _, s := range slices.SortedFunc(maps.Values(byLayer), func(a, b setting) int {
+		return cmp.Or(slices.Index(widths, a.layer.Kind)-slices.Index(widths, b.layer.Kind), a.at.Compare(b.at))
+	}) {
+		if s.value == exempt {
+			values = nil
+		} else if s.value != "" {
+			values = append(values, s.value)
+		}
+	}
+	return values, since
+}
+
+// labelsOf returns the labels of a machine at a time, or nil if it did not exist then.
+func (op *operator) labelsOf(machine string, at time.Time) (labels map[string]string) {
+	for _, l := range op.labels[machine] {
+		if !l.since.After(at) {
+			labels = l.labels
+		}
+	}
+	return labels
+}
+
+// matches reports whether a selector selected a machine at a time.
+func (op *operator) matches(s api.Selector, machine string, at time.Time) bool {
+	labels := op.labelsOf(machine, at)
+	return labels != nil && s.Matches(&api.Agent{ID: machine, Region: op.fleet.Node.Config.Region, Labels: labels})
+}
+
+// orderOf returns the order of a rollout, of its retry or of its follow-up.
+func (op *operator) orderOf(id string) *order {
+	original, _, _ := strings.Cut(id, ".")
+	for _, o := range op.orders {
+		if _, retry := o.retries[id]; o.id == original || retry {
+			return o
+		}
+	}
+	return &order{retries: map[string]time.Time{}} // such as a scan
+}
+
+// watch lists the rollouts, and notes those that have finished or have stopped by themselves.
+func (op *operator) watch() {
+	if !op.fleet.Node.Running() {
+		return
+	}
+	op.rollouts = must(api.List[api.Rollout](op.fleet.T.Context(), op.fleet.Node.Operator, "/v1/rollouts", nil, 0))
+	for _, r := range op.rollouts {
+		o := op.orderOf(r.ID)
+		if r.ID != o.id {
+			continue
+		}
+		if r.State.Ended() && o.ended.IsZero() {
+			o.ended = time.Now()
+		}
+		if r.State == api.RolloutPaused || r.State == api.RolloutHalted {
+			o.stopOnce(string(r.State))
+		} else if strings.HasPrefix(r.Reason, "wave ") { // it has halted and finished between two looks
+			o.stopOnce(string(api.RolloutHalted))
+		}
+	}
+}
+
+// get reads something from the node.
+func get[T any](op *operator, path string) (out T) {
+	op.fleet.Node.Do(http.MethodGet, path, nil, &out)
+	return out
+}
+
+func (o *order) stop(kind string) {
+	o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind})
+}
+
+func (o *order) stopOnce(kind string) {
+	if o.stoppedAt(time.Now()) == nil {
+		o.stop(kind)
+	}
+}
+
+func (o *order) resume() {
+	o.resumes = append(o.resumes, time.Now())
+	for i := range o.stops {
+		if s := &o.stops[i]; s.To.IsZero() && s.kind != aborted {
+			s.To = time.Now()
+		}
+	}
+}
+
+// stoppedAt returns the oldest stop that is in force at a time, or nil.
+func (o *order) stoppedAt(at time.Time) *stop {
+	if i := slices.IndexFunc(o.stops, func(s stop) bool { return simtest.Spans{s.Span}.Has(at) }); i >= 0 {
+		return &o.stops[i]
+	}
+	return nil
+}
+
+func (o *order) abortedBy(at time.Time) bool {
+	return slices.ContainsFunc(o.stops, func(s stop) bool { return s.kind == aborted && !s.From.After(at) })
+}
+
+// between reports whether one of the times lies between two others, inclusive.
+func between(times []time.Time, from, to time.Time) bool {
+	return slices.ContainsFunc(times, func(t time.Time) bool { return !t.Before(from) && !t.After(to) })
+}

@@ -1,0 +1,69 @@
+package simulation
+
+import "slices"
+
+// rule is something that must hold in every scenario.
+type rule string
+
+const (
+	ruleFollowUps rule = "rule 1"
+	ruleStop      rule = "rule 2"
+	ruleWaves     rule = "rule 3"
+	ruleLate      rule = "rule 4"
+	rulePatience  rule = "rule 5"
+	ruleSelector  rule = "rule 6"
+	ruleSite      rule = "rule 7"
+	ruleRollback  rule = "rule 8"
+	ruleAddUp     rule = "rule 9"
+	ruleStart     rule = "rule 10"
+
+	ruleWindow    rule = "windows"
+	ruleFreeze    rule = "freezes"
+	ruleHold      rule = "holds"
+	ruleGate      rule = "gates"
+	ruleTurn      rule = "turns"
+	ruleOnce      rule = "once"
+	ruleAllowance rule = "allowances"
+	ruleTotals    rule = "totals"
+	ruleEnd       rule = "the end"
+)
+
+// rules has the words of each rule.
+var rules = map[rule]string{
+	ruleFollowUps: "Follow-ups and retries keep the windows, gates, soak and turns of their rollout.",
+	ruleStop:      "After a pause, halt or abort, no machine that hears of it starts on the version until an operator resumes or retries, and new machines get the one before.",
+	ruleWaves:     "A wave opens the next only if one of its machines runs the change, or an operator resumes.",
+	ruleLate:      "Late machines halt a rollout if two or more fail in a week, and that exceeds its limit.",
+	rulePatience:  "An install waits as long as its waves, windows and freezes need, unless you set --expires.",
+	ruleSelector:  "A machine begins a version only while it matches the selector, and gets none by itself that was replaced for it.",
+	ruleSite:      "A turn lasts through the soak, and in a site with a broken machine only that machine changes.",
+	ruleRollback:  "A rollback keeps the turns, and otherwise has its own plan, also for late machines.",
+	ruleAddUp:     "The freezes of all layers add up, and so do the patch sets of 90 days.",
+	ruleStart:     "After its start, an agent tries for two minutes to reach a node before it begins a change alone.",
+
+	ruleWindow:    "No change begins outside a window.",
+	ruleFreeze:    "Only rollbacks and urgent installs begin during a freeze.",
+	ruleHold:      "No change begins during a hold.",
+	ruleGate:      "No change begins while one of its gates is closed.",
+	ruleTurn:      "No more machines of a site change at a time than it has turns.",
+	ruleOnce:      "No command runs twice, and none that nobody has ordered.",
+	ruleAllowance: "No site downloads more than its allowance, but for rollbacks and urgent installs.",
+	ruleTotals:    "The totals of a rollout add up, and agree with its machines.",
+	ruleEnd:       "In the end, with all links up, each machine has its version or shows a true reason.",
+}
+
+// broken lists the rules that the product breaks. Seeds ignore their breaches, and testdata/broken has a
+// scenario for each that must show one.
+var broken = []rule{
+	ruleFollowUps, ruleStop, ruleWaves, ruleLate, rulePatience, ruleSelector, ruleSite, ruleRollback, ruleAddUp, ruleStart, ruleEnd,
+}
+
+// breach is one violation of a rule.
+type breach struct {
+	rule rule
+	text string
+}
+
+func (b breach) String() string { return "BREACH of " + string(b.rule) + ": " + b.text }
+
+func (b breach) known() bool { return slices.Contains(broken, b.rule) }

@@ -1,0 +1,101 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/simtest"
+)
+
+var (
+	duration  = flag.Duration("duration", 0, "play new seeds for this long")
+	firstSeed = flag.Uint64("seed", 0, "the first of the new seeds; without -duration, the only one")
+	wanted    = flag.String("rule", "", `look only for breaches of this rule, such as "rule 2", also if it is known to be broken`)
+	tries     = flag.Int("shrink", 120, "how many shorter forms of a failed scenario to play")
+)
+
+// fixedSeeds are those of make test. In this order they notice if an agent ignores a hold, a freeze or a window, and if
+// a node ignores a turn. After a change of draw, break each of these on purpose and choose the seeds again.
+var fixedSeeds = []uint64{1145, 2011, 2932, 1878}
+
+func TestFixedSeeds(t *testing.T) {
+	for _, seed := range fixedSeeds {
+		playSeed(t, seed)
+	}
+}
+
+// TestNewSeeds is make simulate.
+func TestNewSeeds(t *testing.T) {
+	seed := *firstSeed
+	if seed == 0 && *duration == 0 {
+		t.Skip("needs -duration or -seed: make simulate")
+	}
+	if seed == 0 {
+		seed = rand.Uint64N(1e9) + 1
+	}
+	first, end := seed, time.Now().Add(*duration)
+	for playSeed(t, seed) && time.Now().Before(end) {
+		seed++
+	}
+	t.Logf("played %d seeds, from %d to %d", seed-first+1, first, seed)
+}
+
+// playSeed plays the scenario of a seed, and reports whether it has passed. Otherwise it prints a short form.
+func playSeed(t *testing.T, seed uint64) bool {
+	t.Helper()
+	return t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		counts := func(b breach) bool { return string(b.rule) == *wanted || (*wanted == "" && !b.known()) }
+		steps := draw(seed)
+		defer func() {
+			if t.Failed() {
+				t.Logf("the scenario of seed %d:\n\n%s\n----\n", seed, strings.Join(steps, "\n"))
+			}
+		}()
+		all, err := playSteps(t, steps)
+		require.NoError(t, err)
+		found := firstOf(all, counts)
+		if found == nil {
+			return
+		}
+		steps = shrink(steps, *tries, func(steps []string) bool {
+			all, _ := playSteps(t, steps) // a step may have lost its machine
+			b := firstOf(all, func(b breach) bool { return b.rule == found.rule })
+			if b != nil {
+				found = b
+			}
+			return b != nil
+		})
+		t.Errorf("%s\n%s", found, rules[found.rule])
+	})
+}
+
+func firstOf(all []breach, is func(breach) bool) *breach {
+	if i := slices.IndexFunc(all, is); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// playSteps plays a scenario, and returns its breaches. An error means that a step makes no sense.
+func playSteps(t *testing.T, steps []string) (all []breach, err error) {
+	t.Helper()
+	simtest.RunFleet(t, func(f *simtest.Fleet) {
+		s := newStory(f)
+		for _, step := range steps {
+			if _, err = s.play(step); err != nil {
+				err = fmt.Errorf("%s: %w", step, err)
+				return
+			}
+		}
+		s.switchNode(true)
+		all = s.breaches()
+	})
+	return all, err
+}
