@@ -29,6 +29,9 @@ type PatchResult struct {
 	Cut bool `json:"cut,omitempty" cbor:"7,keyasint,omitempty"`
 	// Unused are old kernels and other packages that are removed because nothing needs them any more.
 	Unused []PackageChange `json:"unused,omitempty" cbor:"8,keyasint,omitempty"`
+	// Tried says whether the machine runs the set: it has one of its packages at the set's version, and has not left
+	// out a restart for its kernel. Agents of earlier versions do not say.
+	Tried *bool `json:"tried,omitempty" cbor:"9,keyasint,omitempty"`
 }
 
 // KeptPackage is an update that a machine did not install.

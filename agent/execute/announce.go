@@ -17,6 +17,9 @@ const (
 	askWait      = 2 * time.Minute
 	// grantLasts is how long a node's answer lets a command begin.
 	grantLasts = time.Minute
+	// linkWait is how long after its start an agent waits for the first answer of a node, before it begins a change
+	// without one. The link of a machine often comes up after its agent, and the rollout may have been stopped.
+	linkWait = 2 * time.Minute
 )
 
 // announcement is what a task and the nodes have told each other.
@@ -37,7 +40,7 @@ func (e *Executor) announce(ctx context.Context, t *task, change api.Change) boo
 		return true
 	}
 	answered, limit := make(chan struct{}), announceWait
-	if change.Asks && t.needsLeave() {
+	if change.Asks && e.needsLeave(t) {
 		limit = askWait
 	}
 	t.progress.Change, t.told, t.answered = &change, "", answered
@@ -51,7 +54,7 @@ func (e *Executor) announce(ctx context.Context, t *task, change api.Change) boo
 	if t.progress.Change == nil || ctx.Err() != nil {
 		return true
 	}
-	if change.Asks && t.needsLeave() {
+	if change.Asks && e.needsLeave(t) {
 		return false
 	}
 	t.progress.Change = &api.Change{Phase: change.Phase} // later polls still tell, and no longer ask
@@ -60,17 +63,18 @@ func (e *Executor) announce(ctx context.Context, t *task, change api.Change) boo
 
 // needsLeave reports whether a task must not begin its change without a node's answer. A new agent and a new
 // system image only count as working once they have reached a node. The caller holds e.mu.
-func (t *task) needsLeave() bool {
+func (e *Executor) needsLeave(t *task) bool {
+	starting := time.Now().Before(e.awaitsLink)
 	expired := t.cmd.Terms != nil && time.Now().After(t.terms.AloneUntil)
 	provesByPoll := t.terms.FetchAhead && (t.payload == api.InstallSelf || t.payload.UsesSlots())
 	asks := t.cmd.Announce == api.AnnounceAsk && !t.leave.Alone
-	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll)
+	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll || starting)
 }
 
 // askForLeave makes the polls ask whether a task that waits may begin. It returns nil once the task may.
 // The caller holds e.mu.
 func (e *Executor) askForLeave(t *task) *wait {
-	if t.irreversible || !t.needsLeave() || time.Since(t.granted) < grantLasts {
+	if t.irreversible || !e.needsLeave(t) || time.Since(t.granted) < grantLasts {
 		return nil
 	}
 	if t.progress.Change == nil || t.told != "" {
@@ -108,9 +112,9 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	news := e.unreachable
-	e.unreachable = false
+	e.unreachable, e.awaitsLink = false, time.Time{}
 	for _, p := range req.Progress {
-		if t := e.taskOf(p.CommandID); t != nil && (p.Change != nil || p.Waiting != "") {
+		if t := e.taskOf(p.CommandID); t != nil {
 			news = t.takeAnswer(p.Change, resp) || news
 		}
 	}

@@ -44,6 +44,7 @@ func TestAnnounce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMachine(t, "1.0", "2.0")
 				m.install("1.0")
+				time.Sleep(linkWait)
 				var polls atomic.Int32
 				m.requestPoll = func() { polls.Add(1) }
 				cmd := command(1)
@@ -60,4 +61,21 @@ func TestAnnounce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAgentWaitsForItsLinkAfterItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, "1.0", "2.0")
+		m.install("1.0")
+		m.requestPoll = func() {}
+		m.Unanswered()
+		cmd := command(1)
+		cmd.Kind, cmd.Version, cmd.Announce = api.KindInstall, "2.0", api.AnnounceTell
+		accept(t, m.journal, cmd)
+		go m.work()
+		time.Sleep(linkWait - time.Second)
+		require.Equal(t, "payload 1.0", running(t, m.versions.Dir))
+		time.Sleep(time.Minute + 2*time.Second)
+		require.Equal(t, "payload 2.0", running(t, m.versions.Dir))
+	})
 }

@@ -113,6 +113,7 @@ type Executor struct {
 	changes     int           // counts the changes of the machine
 	failedAt    time.Time     // when the last command failed; zero if it did not
 	unreachable bool          // the last poll has failed
+	awaitsLink  time.Time     // until when no change begins without a node; zero once one has answered
 }
 
 // Config holds what an executor needs. Only Mirror, Rebuilt, Link, Meter, Host and Settings are optional.
@@ -176,7 +177,7 @@ func New(cfg Config) *Executor {
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},
 		allowReboot: cfg.AllowReboot, windows: cfg.Windows, holds: cfg.Holds, stopFetches: cfg.StopFetches,
-		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase,
+		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase, awaitsLink: time.Now().Add(linkWait),
 	}
 }
 

@@ -51,6 +51,7 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 		case err != nil:
 			return err
 		case ok:
+			e.noteTried(ctx, t, *cur, true)
 			return e.withoutChange(ctx, t)
 		}
 	}
@@ -145,6 +146,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			t.Log = &api.ExecutionLog{}
 		}
 		t.Log.Patches = t.Install.Patches
+	}
+	if err == nil && t.cmd.Kind == api.KindInstall {
+		e.noteTried(ctx, t, r, t.Install.ForKernel)
 	}
 	stopped := err != nil && ctx.Err() != nil
 	held := err != nil && t.agent.Err() != nil

@@ -1,11 +1,14 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 
 	"redflag/agent/install"
 	"redflag/agent/process"
+	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/telemetry"
 )
 
 // prefetchPatches gets what the install of a patch set needs, and changes nothing.
@@ -38,4 +41,20 @@ func (e *Executor) rehearsePatches(ctx context.Context, t *task) error {
 		t.log.Info("patch set rehearsed", "packages", result.Installed, "kept_back", len(result.Kept))
 	}
 	return err
+}
+
+// noteTried adds to the result of a patch set whether the machine runs it, so that its wave knows whether it is proof.
+// kernel says whether a pending kernel may be that of the set.
+func (e *Executor) noteTried(ctx context.Context, t *task, r versions.Record, kernel bool) {
+	if r.Install.Kind() != api.InstallPatches {
+		return
+	}
+	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
+	t.Log.Patches = cmp.Or(t.Log.Patches, &api.PatchResult{})
+	tried, err := e.engine.RunsSet(ctx, r, kernel)
+	if err != nil { // then the nodes go by the number of installed packages
+		t.log.Warn("packages not compared with the patch set", telemetry.KeyError, err)
+		return
+	}
+	t.Log.Patches.Tried = &tried
 }

@@ -75,6 +75,20 @@ const (
 	allNew = "fragile 2.0 installed\nsolid 2.0 installed"
 )
 
+func TestMachineRunsASetIfItHasOneOfItsPackages(t *testing.T) {
+	for name, want := range map[string]bool{"absent": false, "solid": true} {
+		b := patchBox(t)
+		set := installtest.PatchSet(t, map[string]string{name: "2.0"})
+		r := recordFor(api.InstallPatches, "2026.1", set)
+		require.NoError(t, b.install(t, r, set))
+		current, err := b.engine(t).Store.Current("app")
+		require.NoError(t, err)
+		runs, err := b.engine(t).RunsSet(t.Context(), *current, true)
+		require.NoError(t, err)
+		require.Equal(t, want, runs, name)
+	}
+}
+
 // A package fails, and its next version does not. The rollback after the second try returns
 // to the versions before the first one.
 func TestPatchSetRollbackAfterASecondTry(t *testing.T) {
