@@ -44,8 +44,10 @@ type Desired struct {
 // Drift is an artifact of which an agent does not have the assigned version, or did not have
 // it recently.
 type Drift struct {
-	Artifact string    `json:"artifact"`
-	Since    time.Time `json:"since,omitzero"` // zero if the agent has the version again
+	Artifact string `json:"artifact"`
+	// Rollout is the one that has assigned the version. It is empty for a version that has to be rolled back.
+	Rollout string    `json:"rollout,omitempty"`
+	Since   time.Time `json:"since,omitzero"` // zero if the agent has the version again
 	// Tries counts the follow-ups so far. The next one is not before Next.
 	Tries int       `json:"tries,omitempty"`
 	Next  time.Time `json:"next,omitzero"`

@@ -14,9 +14,9 @@ type RolloutState string
 // The states of a rollout.
 const (
 	RolloutRunning   RolloutState = "running"
-	RolloutPaused    RolloutState = "paused"    // by an operator; no new commands are leased
+	RolloutPaused    RolloutState = "paused"    // no machine begins its change; see Rollout.Reason
 	RolloutHalted    RolloutState = "halted"    // automatically, see Rollout.Reason
-	RolloutDone      RolloutState = "done"      // every command is in a terminal state
+	RolloutDone      RolloutState = "done"      // every command is in a terminal state, and nothing stops its version
 	RolloutCancelled RolloutState = "cancelled" // by an operator; open commands are cancelled
 )
 
@@ -36,6 +36,8 @@ type Rollout struct {
 	CreatedAt     time.Time    `json:"created_at"`
 	ExpiresAt     time.Time    `json:"expires_at,omitzero"`
 	State         RolloutState `json:"state"`
+	// Renews means that ExpiresAt moves on for as long as a wave is unopened or an agent that is online has not finished.
+	Renews bool `json:"renews,omitempty"`
 	// Reason says why the rollout is paused or halted.
 	Reason string `json:"reason,omitempty"`
 	// RollbackOf is the rollout that this one undoes. RetryOf is the failed command
@@ -204,11 +206,11 @@ type Plan struct {
 	// final.
 	Retries RetryPolicy `json:"retries,omitempty" cbor:"8,keyasint,omitempty"`
 	// Timeout limits a command, from its first lease and without the time that it waits.
-	// Expiry limits the whole rollout, from its creation.
+	// Expiry limits the whole rollout, from its creation. An install without one goes on for as long as it has work.
 	Timeout Duration `json:"timeout,omitempty" cbor:"9,keyasint,omitempty"`
 	Expiry  Duration `json:"expiry,omitempty" cbor:"10,keyasint,omitempty"`
 	// Soak is how long an agent must stay well after its command before it counts as succeeded in its
-	// wave. The last of several waves has no soak, because no wave waits for it.
+	// wave. The last of several waves has no soak unless its machines take turns.
 	Soak Duration `json:"soak,omitempty" cbor:"11,keyasint,omitempty"`
 	// FetchAhead lets machines download outside of the maintenance windows, within FetchWindows if there are
 	// any, and change in their window even if they reach no node then.
@@ -224,6 +226,8 @@ type Plan struct {
 	PerLabel map[string]int `json:"per_label,omitempty" cbor:"17,keyasint,omitempty"`
 	// OverrideHoldsAfter is the age of the rollout from which machines change although they are held; 0 means never.
 	OverrideHoldsAfter Duration `json:"override_holds_after,omitempty" cbor:"18,keyasint,omitempty"`
+	// NoTurns keeps a rollback from inheriting PerSite and PerLabel from the install that it undoes.
+	NoTurns bool `json:"no_turns,omitempty" cbor:"19,keyasint,omitempty"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.

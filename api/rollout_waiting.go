@@ -8,13 +8,17 @@ import (
 // Working returns the number of agents that may have their command, have not finished it, and
 // are neither offline nor lost.
 func (r *Rollout) Working() int {
-	unfinished := 0
-	for s, n := range r.Counts {
+	return max(0, r.Unfinished()-(r.Agents-r.Released)-r.Offline-r.Lost)
+}
+
+// Unfinished returns the number of commands that are not in a terminal state. A paused or halted rollout may have none.
+func (r *Rollout) Unfinished() (n int) {
+	for s, count := range r.Counts {
 		if !s.Terminal() {
-			unfinished += n
+			n += count
 		}
 	}
-	return max(0, unfinished-(r.Agents-r.Released)-r.Offline-r.Lost)
+	return n
 }
 
 // OnlyOffline reports whether a running rollout has finished on all agents but those that are
@@ -32,6 +36,8 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 	switch {
 	case r.State.Ended():
 		return ""
+	case r.State == RolloutPaused && r.Reason != "":
+		return "an operator, because it is paused: " + r.Reason
 	case r.State == RolloutPaused:
 		return "an operator, who paused it"
 	case r.State == RolloutHalted:
@@ -40,6 +46,8 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return fmt.Sprintf("the soak of %s%s: %s", agents(r.Soaking, ""), wave, r.soakLeft(now))
 	case working == 0 && r.Offline == 0 && r.Lost > 0:
 		return agents(r.Lost, "lost ") + " to come back"
+	case working == 0 && r.Wave < r.Waves && r.Offline == 0:
+		return fmt.Sprintf("an agent to come back, to try the version in wave %d of %d", r.Wave, r.Waves)
 	case working == 0 && r.Wave < r.Waves:
 		return fmt.Sprintf("an agent to come back: all %d%s are offline", r.Offline, wave)
 	case working == 0:

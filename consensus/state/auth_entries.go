@@ -16,6 +16,9 @@ func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollou
 	return CreateRollout{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: selector, Plan: &req.Plan}, err
 }
 
+// MayRenew reports whether a requested rollout waits for as long as it has work: an install without an expiry.
+func MayRenew(e CreateRollout) bool { return e.Kind == api.KindInstall && e.plan().Expiry == 0 }
+
 // NewRollback returns a rollout that undoes another rollout on the given members, a bitmap of agents.
 func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) CreateRollout {
 	return CreateRollout{
@@ -24,7 +27,7 @@ func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) Create
 }
 
 // NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and
-// time limits of the original, and has no waves and no soak.
+// time limits of the original, and has no waves. The state machine adds the soak; see inherit.
 func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollout {
 	plan := of.Plan
 	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false

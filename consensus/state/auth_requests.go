@@ -291,6 +291,8 @@ func (r requested[B]) complete(want, got CreateRollout) CreateRollout {
 	if plan.Retries == nil {
 		plan.Retries = chosen.Retries
 	}
+	want.Renews = got.Renews && MayRenew(want) // below LevelStops, nodes leave it out
+	plan.NoTurns = plan.NoTurns && r.tx.uses(LevelStops)
 	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, chosen.Timeout), cmp.Or(plan.Expiry, chosen.Expiry)
 	want.ID, want.CreatedBy, want.CorrelationID, want.Plan = cmp.Or(want.ID, got.ID), r.by.ID, got.CorrelationID, &plan
 	return want

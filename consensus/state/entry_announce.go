@@ -108,6 +108,9 @@ func (t *tx) putLevels(row levelsRow) {
 	if before < levelTotals && row.Level >= levelTotals {
 		t.migrateTotals()
 	}
+	if before < LevelStops && row.Level >= LevelStops {
+		t.migrateStops()
+	}
 }
 
 // Level returns the entry level that the cluster uses. It is kept in memory,

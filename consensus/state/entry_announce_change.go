@@ -46,13 +46,15 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	}
 	t.seen(&row)
 	open, halted := a.row.closedAt().IsZero(), a.state == api.RolloutHalted
-	switch refused := e.Asks && ((open && t.replaced(c)) || (halted && (open || row.Waited))); {
+	switch refused := e.Asks && ((open && t.replaced(c)) || (halted && (open || row.Waited || a.row.Stops))); {
 	case refused && open && row.mayGiveBack():
 		row = t.nextTry(c, &row, tryRow{GivenBack: true})
 	case refused:
 		row.State, row.EndedAt, row.Failure = api.StateTimedOut, t.now, &api.Failure{Class: api.ErrorDeadline}
 	case e.Phase == api.PhaseQueued || e.Phase == api.PhaseWaiting:
 		e.wait(a, &row)
+	case e.Asks && a.row.Stops && t.machine.index.mayChange(nil, a, c.ordinal) != "":
+		return mustWait(e.CommandID, t.machine.index.mayChange(nil, a, c.ordinal))
 	case e.Asks && !t.takeTurn(c, &row, e.Site):
 		return noTurn(e.CommandID)
 	default:
@@ -78,7 +80,10 @@ func (e AnnounceChange) wait(a *activeRollout, row *executionRow) {
 	v.Ready = e.Phase == api.PhaseWaiting
 	v.Alone = v.Alone || (v.Ready && plan.FetchAhead && !plan.TakesTurns() && a.wave < len(a.waves))
 	if !row.triedBefore() {
-		v.Began, row.Groups = false, nil
+		v.Began = false
+	}
+	if !row.triedBefore() || a.row.Stops {
+		row.Groups = nil
 	}
 }
 

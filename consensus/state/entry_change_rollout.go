@@ -1,11 +1,15 @@
 package state
 
-import "redflag/api"
+import (
+	"slices"
+
+	"redflag/api"
+)
 
 // maxReason is the largest length of an operator's reason, in bytes.
 const maxReason = 512
 
-// ChangeRollout pauses or resumes a rollout. Resuming one that is running lets the sites go on
+// ChangeRollout pauses or resumes a rollout, and with it all others of its assignment. Resuming one that is running lets the sites go on
 // that a failed or lost machine has stopped.
 type ChangeRollout struct {
 	ID     string            `cbor:"1,keyasint"`
@@ -21,11 +25,15 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	if e.Action != api.RolloutPause && e.Action != api.RolloutResume {
 		return api.Errorf(api.CodeInvalid, "action %.32q is not known", string(e.Action))
 	}
+	var row rolloutRow
+	if !t.get(idKey(keyRollout, e.ID), &row) {
+		return api.Errorf(api.CodeNotFound, "rollout %.128q is not known", e.ID)
+	}
+	if assigned := t.machine.index.switchOf(&row); assigned != nil {
+		return e.changeSwitch(t, assigned)
+	}
 	a := t.machine.index.byID[e.ID]
 	if a == nil {
-		if !t.get(idKey(keyRollout, e.ID), &rolloutRow{}) {
-			return api.Errorf(api.CodeNotFound, "rollout %.128q is not known", e.ID)
-		}
 		return api.Errorf(api.CodeConflict, "rollout %s is finished", e.ID)
 	}
 	if a.state.Ended() {
@@ -35,13 +43,40 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	case e.Action == api.RolloutPause && a.state == api.RolloutRunning:
 		t.setState(a, t.progressOf(e.ID), api.RolloutPaused, truncate(e.Reason, maxReason))
 	case e.Action == api.RolloutPause && a.state == api.RolloutHalted:
-		return api.Errorf(api.CodeConflict, "rollout %s has already halted automatically", e.ID)
+		return e.alreadyHalted()
 	case e.Action == api.RolloutResume && a.state != api.RolloutRunning:
 		t.resume(a, t.progressOf(e.ID))
+	case e.Action == api.RolloutResume && a.row.Stops:
+		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, a)
 	case e.Action == api.RolloutResume:
 		t.forgiveTurns(a)
 	}
 	return nil
+}
+
+func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {
+	stop, batches := a.row.Stop, t.machine.index.batches(a)
+	running := slices.ContainsFunc(batches, func(r *activeRollout) bool { return r.state == api.RolloutRunning })
+	switch {
+	case e.Action == api.RolloutResume && stop == nil:
+		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, batches...)
+	case e.Action == api.RolloutResume:
+		a.restartTally()
+		t.setSwitch(a, nil)
+		p := t.progressOf(a.row.Rollout) // a finished rollout has kept its reason
+		p.Reason, p.Halt = "", nil
+	case stop == nil:
+		t.setSwitch(a, &stopRow{State: api.RolloutPaused, Reason: truncate(e.Reason, maxReason)})
+	case running: // a retry has passed the stop
+		t.setSwitch(a, stop)
+	case stop.State == api.RolloutHalted:
+		return e.alreadyHalted()
+	}
+	return nil
+}
+
+func (e ChangeRollout) alreadyHalted() *api.Error {
+	return api.Errorf(api.CodeConflict, "rollout %s has already halted automatically", e.ID)
 }
 
 // resume continues a rollout. If it had halted, failures are counted from zero and
@@ -49,12 +84,15 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 // continues with the agents that join later.
 func (t *tx) resume(a *activeRollout, p *progressRow) {
 	halted := a.state == api.RolloutHalted
+	if a.row.Stops && (halted || p.Halt != nil) {
+		p.Accepted = p.Wave
+	}
 	t.setState(a, p, api.RolloutRunning, "")
 	if !halted {
 		return
 	}
 	t.forgetFailures(p)
-	if p.Wave < len(a.waves) && a.nobodyWorks() && p.Evidence.Soaking == 0 {
+	if p.Wave < len(a.waves) && a.nobodyWorks() && p.Evidence.Soaking == 0 && (!a.row.Stops || a.row.closedAt().IsZero()) {
 		t.openNextWave(a, p)
 	}
 }

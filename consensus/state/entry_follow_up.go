@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -18,10 +19,15 @@ type FollowUp struct {
 	// Undoes is a version that the agent still has although it was rolled back for that agent. The follow-up
 	// rolls it back.
 	Undoes string `cbor:"3,keyasint,omitempty"`
+	// Rollout names the assignment, if several apply to the agent, as with patch sets. The default is the newest.
+	Rollout string `cbor:"4,keyasint,omitempty"`
 }
 
 // level implements withLevel.
 func (e FollowUp) level() int {
+	if e.Rollout != "" {
+		return LevelStops
+	}
 	if e.Undoes != "" {
 		return levelRollbacks
 	}
@@ -41,6 +47,8 @@ func (e FollowUp) follow(t *tx) *api.Error {
 	kind, a := api.KindInstall, x.assigned(ordinal, e.Artifact)
 	if e.Undoes != "" {
 		kind, a = api.KindRollback, x.undone(ordinal, e.Artifact, e.Undoes)
+	} else if e.Rollout != "" && a != nil && a.row.Rollout != e.Rollout {
+		a = x.earlierSet(a, ordinal, e.Rollout)
 	}
 	switch {
 	case a == nil && e.Undoes != "":
@@ -49,14 +57,19 @@ func (e FollowUp) follow(t *tx) *api.Error {
 		return api.Errorf(api.CodeConflict, "no version of %.128s is assigned to agent %s", e.Artifact, e.AgentID)
 	case kind == api.KindInstall && a.failed.Contains(ordinal):
 		return api.Errorf(api.CodeConflict, "%s %s failed on agent %s", e.Artifact, a.row.Version, e.AgentID)
-	case kind == api.KindInstall && x.blocked(a, &x.rows[ordinal].Agent) != "":
-		return api.Errorf(api.CodeConflict, "%s", x.blocked(a, &x.rows[ordinal].Agent))
-	case x.commanded(ordinal, e.Artifact) != nil:
+	case kind == api.KindInstall && x.mayChange(a, nil, ordinal) != "":
+		return api.Errorf(api.CodeConflict, "%s", x.mayChange(a, nil, ordinal))
+	case kind == api.KindRollback && x.undoWaits(a) != "":
+		return api.Errorf(api.CodeConflict, "%s", x.undoWaits(a))
+	case x.commanded(ordinal, a) != nil:
 		return api.Errorf(api.CodeConflict, "agent %s already has a command for %s", e.AgentID, e.Artifact)
 	}
 	r := x.byID[a.row.FollowUp]
 	if r == nil || r.row.Kind != kind || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
 		r = t.createFollowUp(a, kind)
+	}
+	if a.row.Stops && kind == api.KindInstall && a.reached.CheckedAdd(ordinal) {
+		t.putAssignment(a)
 	}
 	if t.err == nil {
 		t.addMember(r, &x.rows[ordinal].Agent, ordinal)
@@ -75,12 +88,15 @@ func (x *index) assigned(ordinal uint32, artifact string) *assignment {
 	return found
 }
 
-// commanded returns a rollout of which an agent has an unfinished command that changes the
-// version of an artifact, or nil. Later waves do not count.
-func (x *index) commanded(ordinal uint32, artifact string) *activeRollout {
+// commanded returns a rollout of which an agent has an unfinished command that must end before a follow-up of an
+// assignment, or nil. Later waves do not count. Nor does an earlier version, which the follow-up replaces, or another patch set.
+func (x *index) commanded(ordinal uint32, a *assignment) *activeRollout {
 	for _, r := range x.active {
-		changes := r.row.Artifact == artifact && (r.row.Kind == api.KindInstall || r.row.Kind == api.KindRollback)
-		if changes && (r.pending.Contains(ordinal) || r.retries.Contains(ordinal) || r.open.Contains(ordinal)) {
+		if r.row.Artifact != a.row.Artifact || (!r.pending.Contains(ordinal) && !r.retries.Contains(ordinal) && !r.open.Contains(ordinal)) {
+			continue
+		}
+		passes := a.row.Stops && r.row.Version != a.row.Version && (a.addsUp() || x.decidedAt(&r.row) < a.row.Index)
+		if r.row.Kind == api.KindRollback || (r.row.Kind == api.KindInstall && !passes) {
 			return r
 		}
 	}
@@ -99,10 +115,14 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
 	row := rolloutRow{
 		ID: id, Kind: kind, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector,
 		CorrelationID: a.row.CorrelationID, CreatedBy: a.row.CreatedBy, CreatedAt: t.now, Index: t.index,
-		Plan: a.row.Plan, FollowUpOf: a.row.Rollout,
+		Plan: a.row.Plan, FollowUpOf: a.row.Rollout, Stops: a.row.Stops, Renews: a.row.Stops && kind == api.KindInstall,
 	}
 	if kind == api.KindRollback {
 		row.Version, row.Undoes, row.PerAgent = "", a.row.Version, true
+		row.Plan = *cmp.Or(a.row.UndoPlan, &row.Plan)
+	}
+	if kind == api.KindInstall { // the tally of the assignment has the limit
+		row.Plan.MaxFailurePercent = 0
 	}
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
 	t.addRollout(row, roaring.New())

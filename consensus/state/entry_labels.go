@@ -7,7 +7,7 @@ import (
 )
 
 // LabelAgent changes the labels of an agent, as selectors see them. The agent joins
-// dynamic rollouts that it now matches, and keeps the commands that it has.
+// dynamic rollouts that it now matches, and leaves those that it no longer matches.
 type LabelAgent struct {
 	AgentID string            `cbor:"1,keyasint"`
 	Set     map[string]string `cbor:"2,keyasint,omitempty"`
@@ -43,5 +43,6 @@ func (e LabelAgent) label(t *tx) *api.Error {
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.putAgent(row)
 	t.join(&row.Agent, row.Ordinal)
+	t.leaveSelectors(&row.Agent, row.Ordinal)
 	return nil
 }

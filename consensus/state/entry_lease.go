@@ -78,13 +78,12 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 // leasable refuses a command that must not be leased now.
 func (t *tx) leasable(c *command, commandID string) *api.Error {
 	from := c.state()
-	switch {
-	case from != api.StatePending && from != api.StateLeased:
+	if from != api.StatePending && from != api.StateLeased {
 		return api.Errorf(api.CodeConflict, "command %s is %s", commandID, from)
-	case c.active.state != api.RolloutRunning && c.active.state != api.RolloutCancelled:
-		return api.Errorf(api.CodeConflict, "rollout %s is %s", c.rollout.ID, c.active.state)
-	case c.active.waiting.Contains(c.ordinal):
-		return api.Errorf(api.CodeConflict, "command %s is waiting for its wave", commandID)
+	}
+	switch why := t.machine.index.mayChange(nil, c.active, c.ordinal); {
+	case why != "":
+		return mustWait(commandID, why)
 	case t.replaced(c):
 		return api.Errorf(api.CodeConflict, "command %s is waiting for the next wave: another agent has its place", commandID)
 	case c.active.cancelRequested(c.ordinal):
@@ -97,4 +96,8 @@ func (t *tx) leasable(c *command, commandID string) *api.Error {
 		return api.Errorf(api.CodeConflict, "rollout %s has expired", c.rollout.ID)
 	}
 	return nil
+}
+
+func mustWait(commandID, why string) *api.Error {
+	return api.Errorf(api.CodeConflict, "command %s has to wait: %s", commandID, why)
 }

@@ -15,7 +15,7 @@ package state
 
 // Level is the level of this version. It is raised once for each released version, by the
 // first change that needs it.
-const Level = 10
+const Level = 11
 
 // The levels at which features take effect. Each feature has a name, so that the code shows what it checks.
 const (
@@ -41,6 +41,10 @@ const (
 	levelLongReasons = 10 // earlier tries and scans keep whole reasons
 	levelLate        = 10 // a result that comes after its command has timed out is stored beside that state
 	levelRestores    = 10 // a restored cluster catches up with what signers and agents have seen
+
+	// LevelStops is the level from which an assignment owns the switch, the plan and the tally of its rollouts, and
+	// the freezes of all layers add up; see rollout_switch.go. Rows that follow its rules have the field Stops.
+	LevelStops = 11
 
 	// LevelEvidence is the level from which a wave counts only agents that have changed and are still
 	// there, and agents check the terms of their commands; see rollout_evidence.go and rollout_turns.go.

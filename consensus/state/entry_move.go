@@ -8,8 +8,8 @@ import (
 )
 
 // MoveAgent moves an agent to another region. Selectors, settings and assigned versions use the new region
-// immediately. The agent keeps its commands, and gets a certificate for the new region during its
-// next polls.
+// immediately. The agent keeps the commands of the rollouts that still select it, and gets a certificate for
+// the new region during its next polls.
 type MoveAgent struct {
 	AgentID string `cbor:"1,keyasint"`
 	Region  string `cbor:"2,keyasint"`
@@ -44,6 +44,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.putAgent(row)
 	t.join(&row.Agent, row.Ordinal)
+	t.leaveSelectors(&row.Agent, row.Ordinal)
 	return nil
 }
 

@@ -133,8 +133,8 @@ func TestRetryOfARollout(t *testing.T) {
 	r.must(Unassign{"r1"})
 	again.ID, again.Selector, again.Members = "r4", api.Selector{All: true}, bitmapOf(2)
 	r.must(again)
-	require.Contains(t, r.desired(2, ""), "1.0.0 by r4")
-	require.Equal(t, "nothing", r.desired(0, ""), "only the agents of the retry get the version again")
+	require.Len(t, r.Pending(agentName(2), nil, 0), 1)
+	require.Empty(t, r.Assignments(), "a retry does not assign")
 	other := again
 	other.ID, other.Version = "r3", "2.0.0"
 	r.refuses(api.CodeConflict, other)

@@ -43,25 +43,25 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 	return nil
 }
 
-// endForNewer ends a command that a newer version has replaced. That is no failure, but neither does it
-// prove the version, or undo an earlier try that has failed. A rollout that has no other agent for its wave pauses.
+// endForNewer ends a command that a newer version has replaced.
 func (t *tx) endForNewer(c *command, row executionRow) {
-	a, tried := c.active, row.triedBefore()
-	if !tried {
-		row.Groups = nil
+	switch vacant := t.vacate(c, row); {
+	case c.rollout.Stops:
+		t.pauseIfReplaced(c.active, row.ReplacedBy)
+	case vacant:
+		t.pauseEmptyWave(c.active, row.ReplacedBy)
 	}
-	if !c.rollout.closedAt().IsZero() {
-		row.State, row.EndedAt = api.StateCancelled, t.now
-		t.putExecution(c, row)
-		return
-	}
-	// Drawing other agents is costly, and a newer version often replaces a whole wave.
+}
+
+// pauseIfReplaced pauses a rollout that a newer version has left without a machine to prove it: in a wave before the
+// last, or without any success. Otherwise new machines would get its version if the newer one is aborted.
+func (t *tx) pauseIfReplaced(a *activeRollout, by string) {
 	p := t.progressOf(a.row.ID)
-	if !t.leaveWave(c, row, tried) || (p.Size > 0 && !a.nobodyWorks()) {
-		return
+	if a.state != api.RolloutRunning || a.row.FollowUpOf != "" || !a.row.closedAt().IsZero() || p.Evidence.Soaking > 0 || !a.nobodyWorks() {
+		return // drawing other agents is costly, and a newer version often replaces a whole wave
 	}
-	if t.refill(a, p) && a.state != api.RolloutHalted {
-		t.setState(a, p, api.RolloutPaused, "replaced by "+row.ReplacedBy+" on all agents of its wave; to resume would skip that wave")
+	if t.refill(a, p) || (a.wave == len(a.waves) && p.good() == 0 && t.machine.index.switchOf(&a.row) != nil) {
+		t.stop(a, stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: by}})
 	}
 }
 

@@ -33,7 +33,7 @@ func TestNewerVersionReplacesCommands(t *testing.T) {
 	require.Equal(t, []any{api.StateCancelled, "2.0.0"}, []any{c.State, c.ReplacedBy})
 
 	r.must(CancelRollout{ID: "r2"})
-	require.Equal(t, "1.0.0 by r1", r.desired(0, ""), "without the newer version it is wanted again")
+	require.Equal(t, "nothing", r.desired(0, ""), "a version that was replaced does not come back by itself")
 	r.reopened()
 }
 

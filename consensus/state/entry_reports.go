@@ -94,8 +94,12 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 		t.endForNewer(c, row)
 		return nil
 	}
+	if row.State == api.StateCancelled && row.Unselected {
+		t.vacate(c, row)
+		return nil
+	}
 	t.putExecution(c, t.withRetry(c, row, r))
-	if succeeded(row.State) {
+	if succeeded(row.State) && !c.rollout.Stops {
 		t.freeTurns(c)
 	}
 	return nil
@@ -109,6 +113,10 @@ func (t *tx) putLog(c *command, r *api.Report) {
 	log := r.Log.Trim(r.State == api.StateSucceeded)
 	if !t.uses(levelPatches) {
 		log.Patches = nil
+	}
+	if log.Patches != nil && log.Patches.Tried != nil && !t.uses(LevelStops) {
+		known := *log.Patches
+		known.Tried, log.Patches = nil, &known
 	}
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
 }
@@ -125,7 +133,7 @@ func (t *tx) withRetry(c *command, row executionRow, r *api.Report) executionRow
 		return row
 	}
 	wait := backoff(rule, tries, r.CommandID, t.index)
-	if !t.now.Add(wait).Before(c.rollout.ExpiresAt) {
+	if !t.now.Add(wait).Before(c.rollout.ExpiresAt) && !c.rollout.Renews {
 		return row
 	}
 	failure := *row.Failure
@@ -148,7 +156,7 @@ func (t *tx) nextTry(c *command, row *executionRow, ended tryRow) executionRow {
 	if t.uses(LevelEvidence) {
 		next.Evidence, next.Site = row.Evidence.afterFailure(ended.Failure), row.Site
 	}
-	if next.triedBefore() {
+	if next.triedBefore() && !c.rollout.Stops {
 		next.Groups = row.Groups
 	}
 	return next
@@ -202,6 +210,7 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches && t.uses(levelPatches) {
 		row.State = api.StateKeptBack
 	}
+	noteProof(&c.rollout, &row, r.Log)
 	if row.Waited && r.State == api.StateFailed && r.Failure != nil && r.Failure.Class == api.ErrorDeadline {
 		row.State = api.StateTimedOut
 	}

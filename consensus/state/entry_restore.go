@@ -49,7 +49,7 @@ func (e RecordRestore) apply(t *tx) []*api.Error {
 	for _, a := range t.machine.index.active {
 		t.askAgain(a)
 		if pausedByRestore(a.state, a.row.Kind) {
-			t.setState(a, t.progressOf(a.row.ID), api.RolloutPaused, restoreReason)
+			t.pauseAfterRestore(a)
 		}
 	}
 	// An agent would answer a follow-up whose ID it knows with the result of the earlier one.
@@ -81,6 +81,15 @@ func (t *tx) askAgain(a *activeRollout) {
 		}
 		t.putExecution(c, row)
 	}
+}
+
+// pauseAfterRestore pauses a rollout. A retry that has passed a stop is stopped again.
+func (t *tx) pauseAfterRestore(r *activeRollout) {
+	stop := stopRow{State: api.RolloutPaused, Reason: restoreReason}
+	if a := t.machine.index.switchOf(&r.row); a != nil && a.row.Stop != nil {
+		stop = *a.row.Stop
+	}
+	t.stop(r, stop)
 }
 
 func pausedByRestore(s api.RolloutState, kind api.Kind) bool {

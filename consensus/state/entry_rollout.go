@@ -30,10 +30,15 @@ type CreateRollout struct {
 	// RetryOf is a failed or cancelled command to repeat, for its agent only, or a
 	// rollout to repeat for the agents of Members, on which it failed.
 	RetryOf string `cbor:"11,keyasint,omitempty"`
+	// Renews means that the operator has given an install no expiry, so that it waits for as long as it has work.
+	Renews bool `cbor:"12,keyasint,omitempty"`
 }
 
 // level implements withLevel.
 func (e CreateRollout) level() int {
+	if e.Renews || e.plan().NoTurns {
+		return LevelStops
+	}
 	if needsEvidence(e.plan()) {
 		return LevelEvidence
 	}
@@ -92,6 +97,10 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if err != nil {
 		return err
 	}
+	if t.uses(LevelStops) && e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
+		return api.Errorf(api.CodeConflict, "rollout %s has failed on no agent that a retry may change: the others never began, or no longer match", e.RetryOf).
+			WithHint("resume it, or create a new rollout, which has waves again")
+	}
 	switch {
 	case members.IsEmpty() && e.RollbackOf != "" && !t.uses(levelRollbacks):
 		return api.Errorf(api.CodeConflict, "no agent is left on which rollout %s succeeded", e.RollbackOf)
@@ -113,7 +122,12 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if row.Kind == api.KindRollback && !t.uses(levelRollbacks) {
 		t.rollBackAssignments(&row, members)
 	}
-	if row.PerAgent {
+	if row.Stops {
+		t.inherit(&row, members)
+	}
+	if undone := t.machine.index.decisionOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil {
+		t.abortAll(undone, true)
+	} else if row.PerAgent {
 		t.abortFollowUps(row.RollbackOf)
 	}
 	t.addRollout(row, members)
@@ -242,7 +256,7 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version,
 		Selector: e.Selector, CorrelationID: e.CorrelationID, CreatedBy: e.CreatedBy,
 		CreatedAt: t.now, Index: t.index, Agents: agents,
-		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf,
+		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.uses(LevelStops), Renews: e.Renews,
 	}
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
 	return row
@@ -250,8 +264,12 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 
 // matches reports whether row is the rollout that e creates.
 func (e CreateRollout) matches(row *rolloutRow) bool {
+	plan := e.plan()
+	if row.Stops {
+		plan = inherited(row, plan, &row.Plan)
+	}
 	return e.Kind == row.Kind && e.Artifact == row.Artifact && e.Version == row.Version && sameSelector(e.Selector, row.Selector) &&
-		e.RollbackOf == row.RollbackOf && e.RetryOf == row.RetryOf && equal(e.plan(), row.Plan)
+		e.RollbackOf == row.RollbackOf && e.RetryOf == row.RetryOf && equal(plan, row.Plan)
 }
 
 func sameSelector(a, b api.Selector) bool {
@@ -306,7 +324,8 @@ func (r *rolloutRow) deadline() position {
 func nanos(at time.Time) uint64 { return uint64(max(0, at.UnixNano())) }
 
 // CancelRollout cancels a rollout: pending commands immediately, and the others by
-// asking their agents.
+// asking their agents. For the first rollout of an assignment that includes its follow-ups and retries, also
+// after it has finished.
 type CancelRollout struct {
 	ID string `cbor:"1,keyasint"`
 }
@@ -319,6 +338,10 @@ func (e CancelRollout) cancel(t *tx) *api.Error {
 	var row rolloutRow
 	if !t.get(idKey(keyRollout, e.ID), &row) {
 		return api.Errorf(api.CodeNotFound, "rollout %q is not known", e.ID)
+	}
+	if a := t.machine.index.decisionOf(&row); a != nil && row.FollowUpOf == "" {
+		t.abortAll(a, false)
+		return nil
 	}
 	if !row.CancelledAt.IsZero() {
 		return nil // repeated

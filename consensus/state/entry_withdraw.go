@@ -31,6 +31,7 @@ func (e WithdrawAgent) withdraw(t *tx) *api.Error {
 			t.withdraw(a, agent.Ordinal)
 		}
 	}
+	t.clearDown(agent.Ordinal)
 	return nil
 }
 
@@ -50,9 +51,24 @@ func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
 	if !t.leaveWave(c, row, begun) {
 		return
 	}
-	if p := t.progressOf(a.row.ID); t.refill(a, p) && a.state == api.RolloutRunning {
+	if p := t.progressOf(a.row.ID); t.refill(a, p) && a.state == api.RolloutRunning && !a.row.Stops { // else see unproven
 		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
 	}
+}
+
+// vacate cancels a command that its machine no longer needs. That is no failure, but neither does it prove the
+// version, or undo an earlier try that has failed. It reports whether that leaves a place in a wave.
+func (t *tx) vacate(c *command, row executionRow) (vacant bool) {
+	tried := row.triedBefore()
+	if !tried {
+		row.Groups = nil
+	}
+	if c.rollout.closedAt().IsZero() {
+		return t.leaveWave(c, row, tried)
+	}
+	row.State, row.EndedAt = api.StateCancelled, t.now
+	t.putExecution(c, row)
+	return false
 }
 
 // leaveWave cancels a command without counting it against its wave. It reports whether that leaves a place

@@ -121,10 +121,8 @@ func (m *Machine) payloadLocked(c *api.Command) int64 {
 // why it has to wait.
 func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, reason string, ok bool) {
 	switch {
-	case r.pending.Contains(ordinal):
+	case r.pending.Contains(ordinal), r.waiting.Contains(ordinal):
 		c = r.row.command(agentID, region, nil)
-	case r.waiting.Contains(ordinal):
-		return r.row.command(agentID, region, nil), fmt.Sprintf("wave %d of %d is open, this agent is in a later one", r.wave, len(r.waves)), true
 	case r.retries.Contains(ordinal), r.open.Contains(ordinal) && !r.cancelRequested(ordinal):
 		var row executionRow
 		if !m.readLocked(executionKey(r.row.ID, ordinal), &row) || row.State == api.StateRunning {
@@ -137,9 +135,9 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 	default:
 		return c, "", false
 	}
-	switch {
-	case r.stopped() != "":
-		return c, r.stopped(), true
+	switch why := m.index.mayChange(nil, r, ordinal); {
+	case why != "":
+		return c, why, true
 	case m.replacedLocked(r, ordinal):
 		return c, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave), true
 	case now.Before(c.NotBefore):

@@ -20,7 +20,9 @@ func (m *Machine) Assignments() []api.Assignment {
 			artifact, rest = a.row.Artifact, m.index.all
 		}
 		agents := roaring.And(rest, m.index.covered(a))
-		rest = roaring.AndNot(rest, agents)
+		if !a.addsUp() {
+			rest = roaring.AndNot(rest, agents)
+		}
 		if !agents.IsEmpty() || m.index.awaitsAgents(a) {
 			one := a.row.public()
 			one.Agents = int(agents.GetCardinality())
@@ -32,10 +34,7 @@ func (m *Machine) Assignments() []api.Assignment {
 
 // awaitsAgents reports whether an assignment would apply to an agent that enrolled now.
 func (x *index) awaitsAgents(a *assignment) bool {
-	rolledBack := func(s api.Selector) bool { return s.Contains(a.row.Selector) }
-	return a.row.Open && !slices.ContainsFunc(a.row.Without, rolledBack) && !slices.ContainsFunc(x.assignments, func(b *assignment) bool {
-		return b.row.Open && b.row.Artifact == a.row.Artifact && b.row.Index > a.row.Index && b.row.Selector.Contains(a.row.Selector)
-	})
+	return a.inForce() && !a.rolledBack() && !x.superseded(a)
 }
 
 func (r *assignmentRow) public() api.Assignment {
@@ -73,6 +72,9 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 		if i >= 0 {
 			d.Installed, d.Damaged = installed[i].Version, installed[i].SHA256 == ""
 		}
+		if a.addsUp() && m.index.undone(ordinal, d.Artifact, d.Installed) == nil {
+			out = append(out, m.desiredSets(a, ordinal, d.Installed, differing)...)
+		}
 		if !has {
 			add(d, a)
 		} else if !differing {
@@ -98,15 +100,17 @@ func (x *index) undo(d *api.Desired, ordinal uint32) bool {
 	if d.Rollout == "" {
 		d.Rollout = a.row.Rollout
 	}
-	if r := x.commanded(ordinal, d.Artifact); r != nil {
+	if r := x.commanded(ordinal, a); r != nil {
 		d.Due, d.Command, d.Reason = false, api.CommandID(r.row.ID, x.agents[ordinal].id), "its command is not finished"
+	} else if why := x.undoWaits(a); why != "" {
+		d.Due, d.Reason = false, why
 	}
 	return true
 }
 
 // explain says why an agent does not have its assigned version.
 func (x *index) explain(d *api.Desired, a *assignment, ordinal uint32) {
-	switch r := x.commanded(ordinal, a.row.Artifact); {
+	switch r := x.commanded(ordinal, a); {
 	case r != nil:
 		d.Command, d.Reason = api.CommandID(r.row.ID, x.agents[ordinal].id), "its command is not finished"
 		if r.state != api.RolloutRunning {
@@ -114,10 +118,9 @@ func (x *index) explain(d *api.Desired, a *assignment, ordinal uint32) {
 		}
 	case a.failed.Contains(ordinal):
 		d.Failed, d.Reason = true, "the install failed"
-	case x.blocked(a, &x.rows[ordinal].Agent) != "":
-		d.Reason = x.blocked(a, &x.rows[ordinal].Agent)
 	default:
-		d.Due = true
+		d.Reason = x.mayChange(a, nil, ordinal)
+		d.Due = d.Reason == ""
 	}
 }
 
@@ -132,4 +135,12 @@ func (m *Machine) AssignedVersions(artifact string) (versions []string) {
 		}
 	}
 	return versions
+}
+
+// Steers reports whether a rollout has an assignment that still brings its version to machines, or would after a resume.
+func (m *Machine) Steers(rolloutID string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	a := m.index.switchOf(&rolloutRow{ID: rolloutID, Kind: api.KindInstall})
+	return a != nil && !m.index.superseded(a)
 }

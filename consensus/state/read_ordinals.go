@@ -69,7 +69,7 @@ func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn,
 	}
 	agent := &m.index.rows[ordinal].Agent
 	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool { // the newest assignment decides
-		return a.row.Artifact == installed.Name && a.row.Version == installed.Version && a.reaches(ordinal, agent)
+		return a.row.Artifact == installed.Name && a.row.Version == installed.Version && a.mayHaveReached(ordinal, agent)
 	})
 	if i < 0 || !slices.ContainsFunc(m.index.assignments[i].row.Without, func(s api.Selector) bool { return s.Matches(agent) }) {
 		return false, false

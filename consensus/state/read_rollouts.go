@@ -81,7 +81,7 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 	out := api.Rollout{
 		ID: row.ID, Kind: row.Kind, Artifact: row.Artifact, Version: row.Version,
 		Selector: row.Selector, CorrelationID: row.CorrelationID, CreatedBy: row.CreatedBy,
-		CreatedAt: row.CreatedAt, ExpiresAt: row.ExpiresAt, State: p.State, Reason: p.reason(),
+		CreatedAt: row.CreatedAt, ExpiresAt: row.ExpiresAt, Renews: row.Renews, State: p.State, Reason: p.reason(),
 		Plan: row.Plan, RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
 		Agents: row.Agents + p.Joined, Wave: p.Wave, Waves: len(waves(&row)), Released: p.Released, OpenWave: p.wave(),
 		Counts: map[api.State]int{}, MovedAt: p.MovedAt,
@@ -95,7 +95,11 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 	}
 	if a := m.index.byID[id]; a != nil {
 		out.Offline = a.setAside()
+		if row.closedAt().IsZero() { // a command that ends before its wave opens no longer waits for it
+			out.Released = out.Agents - int(a.waiting.GetCardinality())
+		}
 	}
+	m.index.showStop(&row, &out)
 	for _, name := range slices.Sorted(maps.Keys(p.Regions)) {
 		r := p.Regions[name]
 		out.Regions = append(out.Regions, api.RegionCounts{Region: name, Counts: r.Counts, Transfer: r.Transfer})

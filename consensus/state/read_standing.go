@@ -2,8 +2,6 @@ package state
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 
 	"redflag/api"
 )
@@ -12,15 +10,15 @@ import (
 type Standing struct {
 	// Over means that the command has finished, or is not known.
 	Over bool
-	// Stopped is set if the rollout is paused or halted, and says so.
+	// Stopped is set if the rollout is paused or halted, or no longer selects the agent, and says so.
 	Stopped string
 	Halted  bool
 	// NoTurn is set if the agent cannot take its turn, and says why. Soon means that it only waits for
 	// machines that are changing.
 	NoTurn string
 	Soon   bool
-	// Waited and Ready are what the agent has announced so far.
-	Waited, Ready bool
+	// Ready is what the agent has announced so far.
+	Ready bool
 }
 
 // Answer returns the announcement to replicate, if any, for a command that waits or has announced change. It
@@ -32,9 +30,7 @@ func (s Standing) Answer(change *api.Change) (replicate *api.Change, reason stri
 	if s.Over {
 		return nil, ""
 	}
-	if s.Waited { // a pause lets only those commands continue that have been working all the time
-		reason = s.Stopped
-	}
+	reason = s.Stopped
 	if change == nil || change.Phase == api.PhaseQueued || change.Phase == api.PhaseWaiting || s.Halted {
 		return change, reason
 	}
@@ -48,7 +44,7 @@ func (s Standing) Answer(change *api.Change) (replicate *api.Change, reason stri
 }
 
 // StandingOf returns the standing of a command of an agent in a site.
-func (m *Machine) StandingOf(commandID, site string) Standing {
+func (m *Machine) StandingOf(commandID string, site Site) Standing {
 	rolloutID, agentID, try, _ := api.SplitTryID(commandID)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -60,19 +56,22 @@ func (m *Machine) StandingOf(commandID, site string) Standing {
 	if c == nil || c.active == nil || c.state().Terminal() {
 		return Standing{Over: err == nil}
 	}
-	s := Standing{Stopped: c.active.stopped(), Halted: c.active.state == api.RolloutHalted}
+	s := Standing{Stopped: m.index.mayChange(nil, c.active, c.ordinal), Halted: c.active.state == api.RolloutHalted}
 	reason, stuck := m.index.turnWait(c.active, c.ordinal, site)
 	s.NoTurn, s.Soon = reason, reason != "" && !stuck
 	if c.row != nil {
-		s.Waited, s.Ready = c.row.Waited, c.row.Evidence.Ready
+		s.Ready = c.row.Evidence.Ready
 	}
 	return s
 }
 
-// stopped says that a rollout is paused or halted, and why. It is empty for any other.
-func (a *activeRollout) stopped() string {
-	if a.state != api.RolloutPaused && a.state != api.RolloutHalted {
-		return ""
+// Stopped says that the rollout of a command is paused or halted, or returns "". It only reads memory.
+func (m *Machine) Stopped(commandID string) string {
+	rolloutID, _, _ := api.SplitCommandID(commandID)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if a := m.index.byID[rolloutID]; a != nil {
+		return a.stopped()
 	}
-	return strings.TrimSuffix(fmt.Sprintf("the rollout is %s: %s", a.state, a.reason), ": ")
+	return ""
 }

@@ -51,10 +51,12 @@ func TestWaitBeyondTheExpiryGoesOnInAFollowUp(t *testing.T) {
 		if r.state(id) == api.StateTimedOut {
 			require.Equal(t, "1.0.0 by r1", r.desired(0, ""))
 			r.must(FollowUp{AgentID: agentName(0), Artifact: "app"})
+		}
+		if r.state(id) != api.StateRunning { // a follow-up gives the command back when it is renewed
 			id = r.queues(0)
 		}
 	}
-	require.Equal(t, "r1.2:"+agentName(0), id)
+	require.Equal(t, api.TryID("r1.1", agentName(0), 2), id)
 	require.True(t, r.asks(0, id))
 	r.reports(id, api.StateSucceeded, "")
 }

@@ -25,15 +25,16 @@ type assignmentRow struct {
 	Version       string       `cbor:"4,keyasint"`
 	Selector      api.Selector `cbor:"5,keyasint"`
 	Since         time.Time    `cbor:"6,keyasint"`
-	Plan          api.Plan     `cbor:"7,keyasint"` // the part that follow-ups keep
+	Plan          api.Plan     `cbor:"7,keyasint"` // for follow-ups: all but the waves and the urgency
 	CorrelationID string       `cbor:"8,keyasint,omitempty"`
 	CreatedBy     string       `cbor:"9,keyasint,omitempty"`
 	// Open means that all waves have opened. From then on the assignment is for every
 	// agent that matches Selector, also for those that enrol or get their labels later.
-	// Before that it is for the agents of Reached, a bitmap.
+	// Before that, and while it is stopped, it is for those in the bitmap Reached: the agents of the open waves and
+	// of follow-ups.
 	Open     bool   `cbor:"10,keyasint,omitempty"`
 	Reached  []byte `cbor:"11,keyasint,omitempty"`
-	Excluded []byte `cbor:"12,keyasint,omitempty"` // bitmap: an operator cancelled the command
+	Excluded []byte `cbor:"12,keyasint,omitempty"` // bitmap: an operator or a newer version has cancelled the command
 	Failed   []byte `cbor:"13,keyasint,omitempty"` // bitmap: the version failed, and is not installed again
 	// Without lists the selectors of later rollbacks. The next older assignment applies to
 	// the agents that they select, except for those in the bitmap Kept. Those still have the version, because
@@ -43,12 +44,42 @@ type assignmentRow struct {
 	// FollowUps counts the follow-ups, and FollowUp is the latest one.
 	FollowUps int    `cbor:"14,keyasint,omitempty"`
 	FollowUp  string `cbor:"15,keyasint,omitempty"`
+
+	// Stops means that the assignment follows the rules of LevelStops, and has the fields below. All do at that level.
+	Stops bool      `cbor:"18,keyasint,omitempty"`
+	Stop  *stopRow  `cbor:"19,keyasint,omitempty"` // nil while the switch is on
+	Late  lateTally `cbor:"20,keyasint,omitzero"`
+	// UndoPlan is the plan of the latest rollback, for its follow-ups.
+	UndoPlan *api.Plan `cbor:"21,keyasint,omitempty"`
+	// Done is a bitmap of the agents on which a finished batch has installed the version.
+	Done []byte `cbor:"22,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.
 type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
+	done, lateFailed                *roaring.Bitmap
+}
+
+// bitmaps returns where an assignment has each of its sets: decoded, and in its row.
+func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
+	return map[**roaring.Bitmap]*[]byte{
+		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
+		&a.done: &a.row.Done, &a.lateFailed: &a.row.Late.Failed,
+	}
+}
+
+// decode sets the bitmaps from the row.
+func (a *assignment) decode() (err error) {
+	for into, encoded := range a.bitmaps() {
+		if *into = roaring.New(); len(*encoded) > 0 {
+			if *into, err = decodeBitmap(*encoded); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (a *assignment) key() []byte {
@@ -62,14 +93,25 @@ func (a *assignment) covers(ordinal uint32, agent *api.Agent) bool {
 
 // reaches reports whether the rollout of the assignment has reached an agent.
 func (a *assignment) reaches(ordinal uint32, agent *api.Agent) bool {
-	return a.reached.Contains(ordinal) || (a.row.Open && a.row.Selector.Matches(agent))
+	if !a.row.Stops {
+		return a.reached.Contains(ordinal) || (a.row.Open && a.row.Selector.Matches(agent))
+	}
+	return (a.inForce() || a.reached.Contains(ordinal)) && a.row.Selector.Matches(agent)
+}
+
+// mayHaveReached reports whether an agent may have got the version from the assignment, now or earlier.
+func (a *assignment) mayHaveReached(ordinal uint32, agent *api.Agent) bool {
+	return a.reached.Contains(ordinal) || ((a.row.Open || a.row.Stop.final()) && a.row.Selector.Matches(agent))
 }
 
 // covered returns all agents for which covers returns true.
 func (x *index) covered(a *assignment) *roaring.Bitmap {
 	out := a.reached.Clone()
-	if a.row.Open {
+	if a.inForce() {
 		out.Or(x.selected(a.row.Selector))
+	}
+	if a.row.Stops {
+		out.And(x.selected(a.row.Selector))
 	}
 	out.AndNot(a.excluded)
 	for _, s := range a.row.Without {
@@ -90,18 +132,8 @@ func (x *index) loadAssignments(r pebble.Reader) error {
 		if err := unmarshal(value, &a.row); err != nil {
 			return false, err
 		}
-		for into, encoded := range map[**roaring.Bitmap][]byte{&a.reached: a.row.Reached, &a.excluded: a.row.Excluded, &a.failed: a.row.Failed, &a.kept: a.row.Kept} {
-			*into = roaring.New()
-			if len(encoded) == 0 {
-				continue
-			}
-			var err error
-			if *into, err = decodeBitmap(encoded); err != nil {
-				return false, err
-			}
-		}
 		x.assignments = append(x.assignments, a)
-		return true, nil
+		return true, a.decode()
 	})
 	slices.SortFunc(x.assignments, compareAssignments)
 	return err
@@ -133,9 +165,9 @@ func (x *index) assignmentOf(r *rolloutRow) *assignment {
 	return nil
 }
 
-// blocked returns why an agent does not get the version of an assignment now, or "".
-func (x *index) blocked(a *assignment, agent *api.Agent) string {
-	if r := x.byID[a.row.Rollout]; r != nil && r.state != api.RolloutRunning {
+// withheld returns why an agent does not get the version of an assignment although its switch is on, or "".
+func (x *index) withheld(a *assignment, agent *api.Agent) string {
+	if r := x.byID[a.row.Rollout]; !a.row.Stops && r != nil && r.state != api.RolloutRunning {
 		return "rollout " + r.row.ID + " is " + string(r.state)
 	}
 	return x.returns(a, agent)
@@ -151,20 +183,12 @@ func (t *tx) putAssignments() {
 		if !t.assigned[a] {
 			continue
 		}
-		for _, set := range []struct {
-			into *[]byte
-			set  *roaring.Bitmap
-		}{{&a.row.Reached, a.reached}, {&a.row.Excluded, a.excluded}, {&a.row.Failed, a.failed}, {&a.row.Kept, a.kept}} {
-			*set.into = nil
-			if set.set.IsEmpty() {
-				continue
-			}
-			encoded, err := encodeBitmap(set.set)
-			if err != nil {
+		for set, into := range a.bitmaps() {
+			if *into = nil; !(*set).IsEmpty() {
+				encoded, err := encodeBitmap(*set)
 				t.fail(err)
-				return
+				*into = encoded
 			}
-			*set.into = encoded
 		}
 		t.put(a.key(), a.row)
 	}
@@ -172,7 +196,7 @@ func (t *tx) putAssignments() {
 
 // assign assigns the version of a rollout to the agents of a wave that opens.
 func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
-	if r.row.Kind != api.KindInstall || r.row.FollowUpOf != "" || !t.uses(levelAssignments) {
+	if r.row.Kind != api.KindInstall || r.row.FollowUpOf != "" || !t.uses(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
 		return
 	}
 	x := t.machine.index
@@ -180,23 +204,34 @@ func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
 	if a == nil {
 		a = newAssignment(&r.row)
 		a.row.Since = t.now
-		if t.uses(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // a follow-up may wait for an allowance too
+		if r.row.Stops {
+			a.row.Stops, a.row.Plan = true, latePlan(r.row.Plan)
+		} else if t.uses(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // a follow-up may wait for an allowance too
 			a.row.Plan.Expiry = r.row.Plan.Expiry
 		}
 		x.assignments = append(x.assignments, a)
 		slices.SortFunc(x.assignments, compareAssignments)
 	}
-	if r.wave < len(r.waves) || r.row.limited() {
-		a.reached = roaring.Or(a.reached, wave)
-	} else {
-		a.row.Open, a.reached = true, roaring.New()
+	if a.reached = roaring.Or(a.reached, wave); r.wave == len(r.waves) && !r.row.limited() {
+		if a.row.Open = true; !a.row.Stops {
+			a.reached = roaring.New()
+		}
 		t.dropReplaced(a)
 	}
 	t.putAssignment(a)
 }
 
+// latePlan returns the plan for the machines that come after a rollout.
+func latePlan(plan api.Plan) api.Plan {
+	plan.Waves, plan.RegionOrder, plan.Dynamic, plan.Urgent = nil, nil, false, false
+	plan.Expiry = max(plan.Expiry, api.DefaultExpiry)
+	return plan
+}
+
+// newAssignment returns the assignment of a rollout, with the plan that follow-ups have below LevelStops.
 func newAssignment(r *rolloutRow) *assignment {
-	a := &assignment{reached: roaring.New(), excluded: roaring.New(), failed: roaring.New(), kept: roaring.New()}
+	a := &assignment{}
+	_ = a.decode() // there is nothing to decode yet
 	a.row = assignmentRow{
 		Artifact: r.Artifact, Version: r.Version, Rollout: r.ID, Index: r.Index, Selector: r.Selector,
 		CorrelationID: r.CorrelationID, CreatedBy: r.CreatedBy,
@@ -209,43 +244,18 @@ func newAssignment(r *rolloutRow) *assignment {
 	return a
 }
 
-// dropReplaced deletes old assignments whose agents all have a newer one.
+// dropReplaced deletes old assignments whose agents all have a newer one. Those to which no rollback can return do
+// not count towards keptAssignments, and patch sets go by their age.
 func (t *tx) dropReplaced(by *assignment) {
 	kept := 0
 	for _, a := range slices.Clone(t.machine.index.assignments) {
 		if a.row.Artifact != by.row.Artifact || a.row.Index >= by.row.Index || !by.row.Selector.Contains(a.row.Selector) {
 			continue
 		}
-		if kept++; kept > keptAssignments {
+		if a.addsUp() && t.now.Sub(a.row.Since) > setsAddUpFor || !a.addsUp() && kept >= keptAssignments {
 			t.deleteAssignment(a)
-		}
-	}
-}
-
-// rollBackAssignments changes the assignments when a rollback is created, as clusters below levelRollbacks
-// do. It returns all agents to the assignments that applied before the current ones. This
-// includes agents that match the rollback's selector later. An agent on which the
-// newest version failed has an older version, and the rollback replaces that older version.
-func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
-	x := t.machine.index
-	rest := members.Clone()
-	for _, a := range slices.Clone(x.assignments) {
-		if a.row.Artifact != r.Artifact {
-			continue
-		}
-		covered := x.covered(a)
-		concerned := roaring.And(rest, covered)
-		rest.AndNot(roaring.AndNot(concerned, a.failed))
-		switch all := concerned.Equals(roaring.And(members, covered)); {
-		case concerned.IsEmpty():
-		case a.row.Rollout == r.RollbackOf, all && !r.limited() && r.Selector.Contains(a.row.Selector):
-			t.deleteAssignment(a)
-		case r.limited() || !all:
-			a.excluded = roaring.Or(a.excluded, concerned)
-			t.putAssignment(a)
-		default:
-			a.row.Without = append(slices.Clip(a.row.Without), r.Selector)
-			t.putAssignment(a)
+		} else if !a.row.Stops || (a.row.Stop == nil && !a.rolledBack()) {
+			kept++
 		}
 	}
 }
@@ -255,8 +265,7 @@ func (t *tx) deleteAssignment(a *assignment) {
 	t.machine.index.assignments = slices.DeleteFunc(t.machine.index.assignments, func(b *assignment) bool { return a == b })
 }
 
-// stopAssigning limits the assignment of a rollout that is aborted to the agents on which it
-// has succeeded.
+// stopAssigning keeps the agents of a rollout that is aborted from getting a follow-up.
 func (t *tx) stopAssigning(r *activeRollout) {
 	a := t.machine.index.assignmentOf(&r.row)
 	if a == nil {
@@ -269,18 +278,9 @@ func (t *tx) stopAssigning(r *activeRollout) {
 	if r.row.FollowUpOf != "" { // otherwise the next polls would create another follow-up
 		a.excluded = roaring.FastOr(a.excluded, r.pending, r.retries, r.open)
 		t.putAssignment(a)
-		return
+	} else if !a.row.Stops {
+		t.limitToSucceeded(a, r)
 	}
-	if a.row.Open {
-		members, err := getMembers(t.batch, r.row.ID)
-		if err != nil {
-			t.fail(err)
-			return
-		}
-		a.row.Open, a.reached = false, members
-	}
-	a.reached = roaring.AndNot(a.reached, roaring.FastOr(r.pending, r.waiting, r.retries, r.open, r.outdated))
-	t.putAssignment(a)
 }
 
 // settle updates the assignment of an agent whose command has finished.
@@ -298,15 +298,19 @@ func (t *tx) settle(c *command, row *executionRow) {
 	case succeeded(row.State):
 		changed = a.failed.CheckedRemove(c.ordinal)
 		changed = a.excluded.CheckedRemove(c.ordinal) || changed
-		if !a.row.Open { // the rollout may have been aborted in the meantime
+		if !a.row.Open || a.row.Stops { // the rollout may have been aborted in the meantime
 			changed = a.reached.CheckedAdd(c.ordinal) || changed
 		}
-	case row.State == api.StateCancelled && row.ReplacedBy != "": // the version applies again if the newer one is aborted
+	case row.State == api.StateCancelled && row.Unselected: // if it returns, it is like a new machine
+		changed = a.reached.CheckedRemove(c.ordinal)
+	case row.State == api.StateCancelled && row.ReplacedBy != "" && !a.row.Stops: // the version applies again if the newer one is aborted
 		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal) // unless it is still unproven
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
 	case row.final(), t.timedOutStopped(c, row):
-		changed = a.failed.CheckedAdd(c.ordinal)
+		if changed = a.failed.CheckedAdd(c.ordinal); changed {
+			t.countLate(c, true)
+		}
 	}
 	if changed {
 		t.putAssignment(a)
@@ -328,8 +332,37 @@ func (x *executionRow) final() bool {
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
 		excluded, failed, kept := a.excluded.CheckedRemove(ordinal), a.failed.CheckedRemove(ordinal), a.kept.CheckedRemove(ordinal)
-		if excluded || failed || kept {
+		reached, done := a.row.Stops && a.reached.CheckedRemove(ordinal), a.done.CheckedRemove(ordinal)
+		if excluded || failed || kept || reached || done {
 			t.putAssignment(a)
 		}
 	}
+	for _, r := range t.machine.index.active {
+		if !r.row.Stops || !r.succeeded.Contains(ordinal) {
+			continue
+		}
+		if r.soaking.Contains(ordinal) {
+			t.endSoakUntried(r, ordinal)
+		}
+		if c := t.commandAt(r, ordinal); c.row != nil {
+			row := *c.row
+			row.Evidence.Wiped = true
+			t.putEvidence(c, row)
+		}
+	}
+	t.clearDown(ordinal)
+}
+
+// noteDone records the agents on which a rollout has installed its version, in all assignments of that version.
+func (t *tx) noteDone(r *rolloutRow, agents *roaring.Bitmap) {
+	for _, a := range t.machine.index.assignments {
+		if a.row.Stops && a.installedBy(r) && !agents.IsEmpty() {
+			a.done = roaring.Or(a.done, agents)
+			t.putAssignment(a)
+		}
+	}
+}
+
+func (a *assignment) installedBy(r *rolloutRow) bool {
+	return r.Kind == api.KindInstall && r.Artifact == a.row.Artifact && r.Version == a.row.Version
 }

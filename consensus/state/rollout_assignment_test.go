@@ -13,8 +13,13 @@ import (
 // held returns a town whose cluster uses assignments, with version 1.0.0 and 2.0.0 of app.
 func held(tb testing.TB, n int) *rig {
 	tb.Helper()
+	return heldAt(tb, Level, n)
+}
+
+func heldAt(tb testing.TB, level, n int) *rig {
+	tb.Helper()
 	r := town(tb, n)
-	r.must(firstNode, announce("n1", Level), artifact("app", "2.0.0", 2))
+	r.must(firstNode, announce("n1", level), artifact("app", "2.0.0", 2))
 	return r
 }
 

@@ -34,6 +34,12 @@ type evidence struct {
 	// may then begin without a node, so that it counts as having begun.
 	Ready bool `cbor:"9,keyasint,omitempty"`
 	Alone bool `cbor:"10,keyasint,omitempty"`
+	// Untried means that the success proves nothing; see rollout_proof.go. Unchanged means that there is nothing
+	// to soak either.
+	Untried   bool `cbor:"11,keyasint,omitempty"`
+	Unchanged bool `cbor:"12,keyasint,omitempty"`
+	// Wiped means that the success was that of a machine whose agent has enrolled again since.
+	Wiped bool `cbor:"13,keyasint,omitempty"`
 }
 
 func (e *evidence) silent() bool {
@@ -90,19 +96,20 @@ func (x *executionRow) bad() bool {
 
 // watched is the part of a rollout's index that is derived from the evidence.
 type watched struct {
-	begun    *roaring.Bitmap      // unfinished, and the machine may have begun to change
-	paused   *roaring.Bitmap      // begun, and the next step waits for a window
-	soaking  *roaring.Bitmap      // succeeded, and the soak has not ended
-	lost     *roaring.Bitmap      // silent for too long
-	silent   map[uint32]time.Time // since when; includes the lost
-	turns    map[uint32]turn      // see rollout_turns.go
-	holders  map[string][]uint32  // the members that have a turn, by group
-	outdated *roaring.Bitmap      // cancelled for a newer version
+	begun     *roaring.Bitmap      // unfinished, and the machine may have begun to change
+	paused    *roaring.Bitmap      // begun, and the next step waits for a window
+	soaking   *roaring.Bitmap      // succeeded, and the soak has not ended
+	lost      *roaring.Bitmap      // silent for too long
+	silent    map[uint32]time.Time // since when; includes the lost
+	turns     map[uint32]turn      // see rollout_turns.go
+	holders   map[string][]uint32  // the members that have a turn, by group
+	outdated  *roaring.Bitmap      // cancelled for a newer version
+	succeeded *roaring.Bitmap      // and not wiped since
 }
 
 func newWatched() watched {
 	return watched{
-		begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), outdated: roaring.New(),
+		begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), outdated: roaring.New(), succeeded: roaring.New(),
 		silent: map[uint32]time.Time{}, turns: map[uint32]turn{}, holders: map[string][]uint32{},
 	}
 }
@@ -117,6 +124,7 @@ func (a *activeRollout) watch(ordinal uint32, x *executionRow) {
 	include(a.soaking, ordinal, e.soaks())
 	include(a.lost, ordinal, e.Concern == api.ConcernLost)
 	include(a.outdated, ordinal, x.State == api.StateCancelled && x.ReplacedBy != "")
+	include(a.succeeded, ordinal, succeeded(x.State) && !e.Wiped)
 	a.watchTurn(ordinal, x)
 	if e.silent() {
 		a.silent[ordinal] = e.Since
@@ -136,17 +144,19 @@ func include(set *roaring.Bitmap, ordinal uint32, member bool) {
 // mustPoll returns the members whose silence is evidence.
 func (a *activeRollout) mustPoll() *roaring.Bitmap {
 	switch {
-	case !a.row.CancelledAt.IsZero():
+	case !a.row.CancelledAt.IsZero() && (!a.row.Stops || !a.row.Plan.TakesTurns()): // a turn outlasts an abort
 		return roaring.New()
-	case !a.row.ExpiredAt.IsZero():
+	case !a.row.closedAt().IsZero():
 		return roaring.And(a.begun, a.open)
 	}
 	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking) // some were set aside below LevelEvidence
 }
 
-// hasSoak reports whether an agent that succeeds now must soak.
+// hasSoak reports whether an agent that succeeds now must soak. In the last of several waves only its neighbours
+// could wait for that.
 func (a *activeRollout) hasSoak() bool {
-	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && (a.wave < len(a.waves) || len(a.waves) == 1)
+	awaited := a.wave < len(a.waves) || len(a.waves) == 1 || (a.row.Stops && a.row.Plan.TakesTurns())
+	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && awaited
 }
 
 // seen records that an agent polls again. The time of its silence does not count towards its soak.
@@ -170,9 +180,11 @@ func (t *tx) conclude(c *command, row *executionRow) {
 	switch {
 	case row.State == api.StateTimedOut && row.Evidence.silent():
 		row.Evidence.Concern = api.ConcernLost
+	case row.State == api.StateTimedOut && c.rollout.Stops: // for retries
+		row.Evidence = evidence{Began: c.active.begun.Contains(c.ordinal)}
 	case !succeeded(row.State): // the state says all that there is to know
 		row.Evidence = evidence{}
-	case c.active.hasSoak():
+	case c.active.hasSoak() && !row.Evidence.Unchanged:
 		row.Evidence.SoakUntil = t.now.Add(time.Duration(c.rollout.Plan.Soak))
 	}
 }
@@ -191,8 +203,16 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	if before.bad() && !row.bad() && before.Evidence.LostAt <= p.FailedAt {
 		p.Failed-- // the open wave has not counted this failure, so it must not count its end
 	}
-	if row.good() && !before.good() && !c.active.inOpenWave(c.ordinal) {
+	switch {
+	case !row.good() || before.good():
+	case !c.active.inOpenWave(c.ordinal):
 		p.Succeeded++ // an agent of an earlier wave proves nothing for this one
+	case row.Evidence.Untried:
+		c.active.discount(p)
+	}
+	if c.rollout.Stops {
+		t.watchDown(c, before, row)
+		t.countLateEvidence(c, before, row)
 	}
 	if was, is := before.Evidence.Concern, row.Evidence.Concern; was != is {
 		if was != "" {

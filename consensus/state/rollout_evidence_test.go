@@ -299,7 +299,7 @@ func TestSoak(t *testing.T) {
 		require.Equal(t, api.RolloutRunning, r.rolloutState("r1"))
 		r.must(EndSoak{AgentID: agentName(0), CommandID: "r1:" + agentName(0), Problem: "ill"})
 		got, _ := r.Rollout("r1")
-		require.Equal(t, "failed", got.Outcome())
+		require.Equal(t, []any{api.RolloutHalted, 1}, []any{got.State, got.Unwell})
 	})
 	t.Run("history is trimmed", func(t *testing.T) {
 		r, _, well := soaking(t)

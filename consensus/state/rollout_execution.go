@@ -129,6 +129,8 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	}
 	if c.active.offline.Contains(c.ordinal) {
 		t.updateOffline(c, p, &row)
+	} else if c.outlivedByRenewal(&row) {
+		row = t.nextTry(c, &row, tryRow{GivenBack: true})
 	}
 	if row.State.Terminal() {
 		t.conclude(c, &row)
@@ -146,6 +148,7 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	}
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 	c.active.update(c.ordinal, &row)
+	t.endSoaksBefore(c, &row)
 }
 
 // moveDeadline updates the index of deadlines. It contains the commands that are

@@ -6,13 +6,14 @@ import (
 	"redflag/api"
 )
 
-// haltRow says why a rollout has halted.
+// haltRow says why a rollout has stopped by itself.
 type haltRow struct {
 	Cause   haltCause `cbor:"1,keyasint"`
 	Wave    int       `cbor:"2,keyasint"` // counts from 1
 	Agents  int       `cbor:"3,keyasint"` // agents that failed or succeeded, depending on Cause
 	Of      int       `cbor:"4,keyasint"`
-	Percent int       `cbor:"5,keyasint"` // the limit of the plan
+	Percent int       `cbor:"5,keyasint"`           // the limit of the plan
+	By      string    `cbor:"6,keyasint,omitempty"` // the newer version
 }
 
 type haltCause int
@@ -21,17 +22,31 @@ type haltCause int
 const (
 	haltFailed       haltCause = 1 // more agents failed than the plan allows
 	haltUnsuccessful haltCause = 2 // the wave is finished, and too few agents succeeded
+	haltLate         haltCause = 3 // more late machines failed than the plan allows
+	haltUntried      haltCause = 4 // no machine of a named wave runs the change
+	haltReplaced     haltCause = 5 // a newer version came before any machine had proved this one; the rollout pauses
 )
 
 const (
 	textFailed       = "wave %d: %d of %d finished agents failed, more than %d %%"
 	textFailedOld    = "wave %d: %d of %d ended agents failed, more than %d %%" // below levelHaltWords
 	textUnsuccessful = "wave %d ended with %d of %d agents succeeded, %d %% are needed"
+	textLate         = "%d of %d late machines failed within a week, more than %d %%"
+	textUntried      = "wave %d has proved nothing, because none of its machines runs the change; resume to go on without proof, or start again with other canaries"
+	textReplaced     = "replaced by %s before it was proved; to resume would go on without proof"
 )
 
 func (h *haltRow) format(failed string) string {
-	if h.Cause == haltUnsuccessful {
+	switch h.Cause {
+	case haltLate:
+		return fmt.Sprintf(textLate, h.Agents, h.Of, h.Percent)
+	case haltUntried:
+		return fmt.Sprintf(textUntried, h.Wave)
+	case haltReplaced:
+		return fmt.Sprintf(textReplaced, h.By)
+	case haltUnsuccessful:
 		failed = textUnsuccessful
+	case haltFailed:
 	}
 	return fmt.Sprintf(failed, h.Wave, h.Agents, h.Of, h.Percent)
 }
@@ -47,9 +62,8 @@ func (p *progressRow) reason() string {
 // halt halts a rollout. Nodes of earlier versions store the reason as text.
 func (t *tx) halt(a *activeRollout, p *progressRow, why haltRow) {
 	switch {
-	case t.uses(levelCodes):
-		t.setState(a, p, api.RolloutHalted, "")
-		p.Halt, a.reason = &why, why.format(textFailed)
+	case t.uses(levelCodes) || a.row.Stops:
+		t.stop(a, stopRow{State: api.RolloutHalted, Halt: &why})
 	case t.uses(levelHaltWords):
 		t.setState(a, p, api.RolloutHalted, why.format(textFailed))
 	default:

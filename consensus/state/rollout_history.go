@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2"
-
 	"redflag/api"
 )
 
@@ -148,6 +146,10 @@ func (t *tx) deleteRollout(p position) {
 	if !t.get(idKey(keyRollout, p.rollout), &row) {
 		return
 	}
+	if row.FollowUpOf == "" && t.machine.index.decisionOf(&row) != nil { // operators steer the assignment through it
+		t.put(position{order: t.index, rollout: p.rollout, whole: true}.key(keyEnded), endedRow{At: t.now})
+		return
+	}
 	t.delete(idKey(keyRollout, p.rollout))
 	t.delete(idKey(keyMembers, p.rollout))
 	t.delete(idKey(keyProgress, p.rollout))
@@ -158,76 +160,4 @@ func (t *tx) deleteRollout(p position) {
 			t.fail(t.batch.DeleteRange(prefix, prefixEnd(prefix), nil))
 		}
 	}
-}
-
-// expire ends commands and rollouts whose deadline has passed, earliest first. It
-// returns what is left of the budget.
-func (t *tx) expire(budget int) int {
-	if t.err != nil {
-		return 0
-	}
-	var due []position
-	from, _ := kindSpan(keyDeadline)
-	to := position{order: nanos(t.now) + 1}.key(keyDeadline)[:9]
-	t.fail(scanRows(t.batch, from, to, func(key, _ []byte) (bool, error) {
-		p, ok := parsePosition(key)
-		if ok {
-			due = append(due, p)
-		}
-		return len(due) < budget, nil
-	}))
-	for _, p := range due {
-		t.delete(p.key(keyDeadline))
-		t.expirePosition(p)
-	}
-	return budget - len(due)
-}
-
-func (t *tx) expirePosition(p position) {
-	a := t.machine.index.byID[p.rollout]
-	if a == nil || t.err != nil {
-		return
-	}
-	if p.whole {
-		t.expireRollout(a)
-		return
-	}
-	c := t.commandAt(a, p.ordinal)
-	if c.row == nil || c.row.State.Terminal() {
-		return
-	}
-	ended := *c.row
-	ended.State, ended.EndedAt = api.StateTimedOut, t.now
-	ended.Failure = &api.Failure{Class: api.ErrorDeadline}
-	if !t.uses(levelCodes) { // earlier versions store exactly this text
-		ended.Failure.Message = "deadline passed: the agent took it and never began"
-		if c.row.State == api.StateRunning {
-			ended.Failure.Message = "deadline passed: it had not ended"
-		}
-	}
-	t.putExecution(c, ended)
-}
-
-// expireRollout ends the commands that were never leased.
-func (t *tx) expireRollout(a *activeRollout) {
-	if !a.row.closedAt().IsZero() {
-		return
-	}
-	row := a.row
-	row.ExpiredAt = t.now
-	p := t.progressOf(row.ID)
-	if t.uses(LevelEvidence) && row.Kind.ChangesMachine() && a.isFull(p) {
-		t.endReplaced(a)
-	}
-	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice
-		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
-	}
-	stopped := t.stoppedWithoutCommand(a)
-	t.preventFollowUps(&row, stopped)
-	p.endPending(api.StateTimedOut)
-	if row.PerAgent && row.FollowUpOf == "" {
-		// A follow-up rolls these agents back once they are online.
-		t.leave(&row, roaring.AndNot(roaring.FastOr(a.pending, a.waiting, a.retries), stopped))
-	}
-	t.closeRollout(a, row)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 )
 
@@ -53,6 +55,10 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 	t.putScan(c.agentID, r, known)
 	if timedOut := as.Failure != nil && as.Failure.Class == api.ErrorDeadline; as.final() && !timedOut && c.rollout.Kind == api.KindInstall {
 		t.settle(c, &as) // no follow-up may install the version again
+	}
+	if succeeded(as.State) && t.uses(LevelStops) {
+		t.setDown(c.rollout.Artifact, c.ordinal, nil)
+		t.noteDone(&c.rollout, roaring.BitmapOf(c.ordinal))
 	}
 	return nil
 }

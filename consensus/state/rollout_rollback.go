@@ -21,6 +21,11 @@ func (a *assignment) left(ordinal uint32, agent *api.Agent) bool {
 	return !a.kept.Contains(ordinal) && slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Matches(agent) })
 }
 
+// rolledBack reports whether a rollback has taken all agents off the assignment's version.
+func (a *assignment) rolledBack() bool {
+	return slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Contains(a.row.Selector) })
+}
+
 // undoes returns the version that a rollback removes, or "" if it removes whichever version each agent
 // has.
 func (e CreateRollout) undoes(t *tx) string {
@@ -41,15 +46,6 @@ func (t *tx) undoneWith(id string) string {
 		return cmp.Or(of.FollowUpOf, id)
 	}
 	return id
-}
-
-// abortFollowUps stops follow-ups that would bring the version of a rollout to more agents.
-func (t *tx) abortFollowUps(of string) {
-	for _, a := range slices.Clone(t.machine.index.active) {
-		if of != "" && a.row.FollowUpOf == of && a.row.Kind == api.KindInstall && !a.state.Ended() {
-			t.abort(a, a.row)
-		}
-	}
 }
 
 // mayHave returns the agents on which a rollout may have installed its version.
@@ -245,6 +241,9 @@ func (a *assignment) assigns(r *rolloutRow) bool {
 // rolled back yet.
 func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	t.putAssignment(a)
+	if a.row.Stops && r.RetryOf == "" {
+		a.row.UndoPlan = undoPlan(r)
+	}
 	if slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return sameSelector(s, r.Selector) }) {
 		return
 	}
@@ -255,6 +254,13 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	}
 	a.row.Without = append(slices.Clip(a.row.Without), r.Selector)
 	a.kept = roaring.Or(a.kept, members)
+}
+
+// undoPlan returns the plan for the machines that come after a rollback.
+func undoPlan(r *rolloutRow) *api.Plan {
+	plan := latePlan(r.Plan)
+	plan.Urgent = r.Plan.Urgent
+	return &plan
 }
 
 // keep lets agents keep the version that a rollback should have undone.
@@ -268,15 +274,15 @@ func (t *tx) keep(r *rolloutRow, agents *roaring.Bitmap) {
 }
 
 // undone returns the assignment of a version that an agent still has although it was rolled back for
-// that agent, or nil. A newer assignment takes precedence, unless its version failed.
+// that agent, or nil. A newer assignment takes precedence, unless its version failed or is another patch set.
 func (x *index) undone(ordinal uint32, artifact, version string) *assignment {
 	agent := &x.rows[ordinal].Agent
 	for _, a := range x.assignments {
 		switch {
-		case a.row.Artifact != artifact:
+		case a.row.Artifact != artifact, a.addsUp() && a.row.Version != version:
 		case a.covers(ordinal, agent) && !a.failed.Contains(ordinal):
 			return nil
-		case a.row.Version == version && a.reaches(ordinal, agent) && !a.excluded.Contains(ordinal) && a.left(ordinal, agent):
+		case a.row.Version == version && a.mayHaveReached(ordinal, agent) && !a.excluded.Contains(ordinal) && a.left(ordinal, agent):
 			return a
 		}
 	}
@@ -296,10 +302,20 @@ func (x *index) returnTo(r *rolloutRow, ordinal uint32) string {
 		if leaves == "" && works {
 			leaves = a.row.Version
 		}
-		if older && works && a.row.Version != leaves {
+		if older && works && a.row.Version != leaves && a.row.Stop == nil {
 			return a.row.Version
 		}
 		older = older || (leaves != "" && a.row.Version == leaves)
+	}
+	return ""
+}
+
+// undoWaits returns why the follow-up of a rollback must wait, or "": the rollback or another follow-up is stopped.
+func (x *index) undoWaits(a *assignment) string {
+	for _, r := range x.active {
+		if a.row.Stops && r.row.Kind == api.KindRollback && a.assigns(&r.row) && r.stopped() != "" {
+			return "rollout " + r.row.ID + " is " + string(r.state)
+		}
 	}
 	return ""
 }

@@ -68,9 +68,8 @@ func TestRollbackReachesLaterMachines(t *testing.T) {
 	require.Equal(t, "2.0.0", due[0].Undoes)
 	require.Equal(t, "1.0.0", r.returnsTo("b1", 1))
 	r.must(enrol(agentName(2), "eu", "t1", nil))
-	require.Equal(t, "2.0.0 by r2: rollout b1 rolls it back", r.desired(2, ""), "no other machine gets the version meanwhile")
+	require.Equal(t, "1.0.0 by r1", r.desired(2, ""), "no other machine gets the version")
 	r.finishes("b1", 1, api.StateSucceeded, "")
-	require.Equal(t, "1.0.0 by r1", r.desired(2, ""))
 	require.Contains(t, r.desired(0, "2.0.0"), "2.0.0 by r2", "it has not returned yet")
 	r.reopened()
 	r.finishes("b1", 0, api.StateSucceeded, "")
@@ -79,10 +78,9 @@ func TestRollbackReachesLaterMachines(t *testing.T) {
 	r.reopened()
 }
 
-// If no rollback is possible, the machines keep their version, and it stays assigned: they
-// get it again if they lose it.
+// If no rollback is possible, the machines keep their version. The rollback of a rollout has still aborted it.
 func TestRollbackOfTheFirstVersion(t *testing.T) {
-	for _, of := range []string{"r1", ""} {
+	for of, desired := range map[string][2]string{"r1": {"1.0.0 by r1: rollout r1 was aborted", "nothing"}, "": {"1.0.0 by r1", "1.0.0 by r1"}} {
 		r := held(t, 2)
 		r.must(version("r1", "1.0.0"))
 		r.finishes("r1", 0, api.StateSucceeded, "")
@@ -97,10 +95,9 @@ func TestRollbackOfTheFirstVersion(t *testing.T) {
 		require.Empty(t, r.returnsTo("b1", 0))
 		r.finishes("b1", 0, api.StateFailed, api.ErrorNoPrevious)
 		r.finishes("b1", 1, api.StateFailed, api.ErrorNoPrevious)
-		require.Equal(t, "1.0.0 by r1", r.desired(0, ""))
 		require.Empty(t, r.returns(0, "1.0.0"))
 		r.must(enrol(agentName(2), "eu", "t1", nil))
-		require.Equal(t, "1.0.0 by r1", r.desired(2, ""))
+		require.Equal(t, desired, [2]string{r.desired(0, ""), r.desired(2, "")})
 		r.reopened()
 	}
 }

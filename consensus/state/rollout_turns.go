@@ -5,26 +5,37 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/RoaringBitmap/roaring/v2"
+	"strings"
 
 	"redflag/api"
 )
 
 // A plan can limit how many machines of a group change at a time. A group is a site, or the machines
 // with one value of a label. An agent takes the turn of all its groups before it begins, and keeps it until
-// it has succeeded. A machine that fails or falls silent meanwhile stops its groups: the other till of
-// that shop must stay up.
+// it has succeeded and soaked. A machine that fails or is lost meanwhile is down, and stops its groups: the other
+// till of that shop must stay up. See rollout_down.go.
 
 // maxSite is the largest length of a site's name, in bytes.
 const maxSite = 128
+
+// Site is the site of an agent, as its node knows it.
+type Site struct {
+	// Name is empty while the node has not put the agent into a site.
+	Name string
+	// Machines has the agents of a site that is not named by a label. Its name changes with its address, so the
+	// groups in earlier rows may have another.
+	Machines []string
+}
+
+const siteGroup = "site "
 
 // turn is what an agent has of the groups of its execution row.
 type turn struct {
 	groups []string
 	// changing means that the agent has its command, and silent that it does not poll meanwhile.
 	changing, silent bool
-	// stuck says why the agent stops its groups until somebody acts. It is empty while the agent may still succeed.
+	soaking, lost    bool
+	// stuck says why the agent stops its groups below LevelStops. It is empty while the agent may still succeed.
 	stuck string
 }
 
@@ -37,14 +48,17 @@ func (a *activeRollout) watchTurn(ordinal uint32, x *executionRow) {
 	}
 	delete(a.turns, ordinal)
 	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.silent()}
+	held.soaking, held.lost = a.row.Stops && x.Evidence.soaks(), x.Evidence.Concern == api.ConcernLost
 	replaced := x.State == api.StateCancelled && x.ReplacedBy != "" // it has kept its groups only after a failed try
 	switch {
+	case a.row.Stops:
+		held.silent = held.silent && (held.changing || held.soaking)
 	case x.State.Failed() || x.State == api.StatePending || replaced || x.Evidence.Concern == api.ConcernUnwell:
 		held.stuck = "has failed"
 	case x.Evidence.Concern == api.ConcernLost:
 		held.stuck = "is lost"
 	}
-	if len(x.Groups) == 0 || (!held.changing && !held.silent && held.stuck == "") {
+	if len(x.Groups) == 0 || (!held.changing && !held.soaking && !held.silent && held.stuck == "") {
 		return
 	}
 	a.turns[ordinal] = held
@@ -53,64 +67,106 @@ func (a *activeRollout) watchTurn(ordinal uint32, x *executionRow) {
 	}
 }
 
-// limitsOf returns the groups of an agent in a plan, with the number of machines that each lets change at a time.
-func (x *index) limitsOf(plan *api.Plan, ordinal uint32, site string) map[string]int {
-	limits := map[string]int{}
+// limitsOf returns the groups of an agent in a rollout, with the number of machines that each lets change at a time.
+// What an agent claims about its network cannot free it from the site of its label.
+func (x *index) limitsOf(r *rolloutRow, ordinal uint32, site string) map[string]int {
+	limits, plan, labels := map[string]int{}, &r.Plan, x.rows[ordinal].Agent.Labels
 	for key, n := range plan.PerLabel {
-		if value, ok := x.rows[ordinal].Agent.Labels[key]; ok {
+		if value, ok := labels[key]; ok {
 			limits[key+" "+value] = n
 		}
 	}
 	if plan.PerSite > 0 {
-		limits["site "+truncate(site, maxSite)] = plan.PerSite
+		limits[siteGroup+truncate(site, maxSite)] = plan.PerSite
+		if label, ok := labels["site"]; ok && r.Stops {
+			limits[siteGroup+label] = plan.PerSite
+		}
 	}
 	return limits
 }
 
 // turnWait returns why an agent cannot take its turn now, or "". stuck is true if that needs an operator.
-// Machines that are changing count in all rollouts; a failure stops the rollouts of its own version.
-func (x *index) turnWait(a *activeRollout, ordinal uint32, site string) (reason string, stuck bool) {
-	if _, has := a.turns[ordinal]; has || !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
+func (x *index) turnWait(a *activeRollout, ordinal uint32, site Site) (reason string, stuck bool) {
+	switch {
+	case !a.row.Stops:
+		return x.oldTurnWait(a, ordinal, site.Name)
+	case !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() || a.turns[ordinal].changing:
 		return "", false
+	case a.row.Plan.PerSite > 0 && site.Name == "":
+		return "its site is not known yet", false
 	}
-	limits, repairs := x.limitsOf(&a.row.Plan, ordinal, site), x.hasFailed(a, ordinal)
+	limits := x.limitsOf(&a.row, ordinal, site.Name)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
-		var changing, silent, failed []string
-		for _, r := range x.active {
-			for _, other := range r.holders[group] {
-				switch held, id := r.turns[other], x.agents[other].id; {
-				case other == ordinal || !r.affects(held, a):
-				case held.stuck != "" && !repairs:
-					failed = append(failed, fmt.Sprintf("%s of %s %s", id, group, held.stuck))
-				case held.silent:
-					silent = append(silent, id)
-				case held.changing:
-					changing = append(changing, id)
-				}
-			}
+		var neighbours []uint32
+		if group == siteGroup+site.Name {
+			neighbours = x.ordinalsOf(site.Machines)
 		}
-		slices.Sort(changing)
-		switch changing = slices.Compact(changing); {
-		case len(failed) > 0:
-			return slices.Min(failed) + "; to go on without it: redflag rollout resume " + a.row.ID, true
-		case len(silent) > 0:
-			reason = fmt.Sprintf("%s of %s has the turn, and is silent", slices.Min(silent), group)
-		case len(changing) >= limits[group]:
-			reason = cmp.Or(reason, fmt.Sprintf("%s of %s has the turn", changing[0], group))
+		switch in := x.lookAt(a, ordinal, group, neighbours); {
+		case len(in.broken) > 0:
+			return slices.Min(in.broken) + "; to go on without it: redflag rollout resume " + a.row.ID, true
+		case len(in.silent) > 0:
+			reason = fmt.Sprintf("%s of %s has the turn, and is silent", slices.Min(in.silent), group)
+		case len(in.busy) >= limits[group]:
+			reason = cmp.Or(reason, fmt.Sprintf("%s of %s has the turn", slices.Min(slices.Collect(maps.Keys(in.busy))), group))
 		}
 	}
 	return reason, false
 }
 
-// affects reports whether a turn that is held in rollout a counts for another rollout, or for a itself.
-func (a *activeRollout) affects(held turn, other *activeRollout) bool {
-	return held.changing || a.row.sameWork(&other.row)
+// groupState has the other machines of a group that an agent waits for.
+type groupState struct {
+	broken []string // with what has happened to each
+	silent []string
+	busy   map[string]bool
 }
 
-// hasFailed reports whether an agent keeps a turn from a failure at the same work. It may try again although
-// others of its group have failed too.
-func (x *index) hasFailed(a *activeRollout, ordinal uint32) bool {
-	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.turns[ordinal].stuck != "" && r.row.sameWork(&a.row) })
+// lookAt returns the state of a group for an agent of a rollout. neighbours are further machines of a site.
+//
+// A machine that is changing counts in all rollouts, and one in its soak only for its own version. An agent that is
+// down itself does not wait for others that are, and a rollback only for those that it is meant to repair.
+func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
+	in, artifact := groupState{busy: map[string]bool{}}, a.row.Artifact
+	_, repairs := x.down.rows[artifact][ordinal]
+	inGroup := func(groups []string) bool {
+		return slices.ContainsFunc(groups, func(g string) bool {
+			return g == group || (len(neighbours) > 0 && strings.HasPrefix(g, siteGroup))
+		})
+	}
+	broken := func(other uint32, d downRow) {
+		if !repairs && (a.row.Kind != api.KindRollback || d.Rollback || a.unfinished(other)) {
+			in.broken = append(in.broken, fmt.Sprintf("%s of %s %s", x.agents[other].id, group, d.words()))
+		}
+	}
+	for _, other := range slices.Concat(x.down.inGroup(artifact, group), neighbours) {
+		if d := x.down.rows[artifact][other]; inGroup(d.Groups) {
+			broken(other, d)
+		}
+	}
+	for _, r := range x.active {
+		soaks := r.row.sameWork(&a.row) && r.row.closedAt().IsZero()
+		for _, other := range slices.Concat(r.holders[group], neighbours) {
+			switch held, id := r.turns[other], x.agents[other].id; {
+			case other == ordinal || !inGroup(held.groups):
+			case held.lost && held.changing: // also if it is down for another artifact
+				broken(other, downRow{Lost: true})
+			case held.lost || (!held.changing && !soaks):
+			case held.silent:
+				in.silent = append(in.silent, id)
+			default:
+				in.busy[id] = true
+			}
+		}
+	}
+	return in
+}
+
+func (x *index) ordinalsOf(ids []string) (all []uint32) {
+	for _, id := range ids {
+		if ordinal, ok := x.ordinals[id]; ok {
+			all = append(all, ordinal)
+		}
+	}
+	return all
 }
 
 func (r *rolloutRow) sameWork(o *rolloutRow) bool {
@@ -120,111 +176,17 @@ func (r *rolloutRow) sameWork(o *rolloutRow) bool {
 // takeTurn gives the agent of a command its turn, in row. It reports whether the agent may begin.
 func (t *tx) takeTurn(c *command, row *executionRow, site string) bool {
 	x := t.machine.index
-	if reason, _ := x.turnWait(c.active, c.ordinal, site); reason != "" {
+	if reason, _ := x.turnWait(c.active, c.ordinal, Site{Name: site}); reason != "" {
 		return false
 	}
 	if len(row.Groups) == 0 && c.rollout.Plan.TakesTurns() && c.rollout.Kind.ChangesMachine() {
-		row.Groups = slices.Sorted(maps.Keys(x.limitsOf(&c.rollout.Plan, c.ordinal, site)))
+		row.Groups = slices.Sorted(maps.Keys(x.limitsOf(&c.rollout, c.ordinal, site)))
 	}
 	return true
 }
 
 func noTurn(commandID string) *api.Error {
 	return api.Errorf(api.CodeConflict, "command %s is waiting for its turn", commandID)
-}
-
-// freeTurns frees the turns that an agent has kept after a failure, now that the same command of another
-// rollout has succeeded on it.
-func (t *tx) freeTurns(c *command) {
-	for _, a := range t.machine.index.active {
-		if held := a.turns[c.ordinal]; held.stuck != "" && !held.changing && a.row.sameWork(&c.rollout) && a != c.active {
-			t.freeTurn(a, c.ordinal)
-		}
-	}
-}
-
-// forgiveTurns frees the turns of the failed and lost agents that can stop a rollout.
-func (t *tx) forgiveTurns(stopped *activeRollout) {
-	if !stopped.row.Plan.TakesTurns() {
-		return
-	}
-	for _, a := range t.machine.index.active {
-		for _, ordinal := range slices.Sorted(maps.Keys(a.turns)) {
-			if held := a.turns[ordinal]; held.stuck != "" && a.affects(held, stopped) {
-				t.freeTurn(a, ordinal)
-			}
-		}
-	}
-}
-
-// stoppedGroups returns the groups in which a failed machine stops a rollout.
-func (x *index) stoppedGroups(a *activeRollout) map[string]bool {
-	stopped := map[string]bool{}
-	if !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
-		return stopped
-	}
-	for _, r := range x.active {
-		for _, held := range r.turns {
-			if held.stuck != "" && r.affects(held, a) {
-				for _, group := range held.groups {
-					stopped[group] = true
-				}
-			}
-		}
-	}
-	return stopped
-}
-
-// isNeighbour reports whether an agent is in one of the stopped groups, and has not failed itself. site is
-// empty if the agent has never waited for its turn; then only its label says where it is.
-func (x *index) isNeighbour(stopped map[string]bool, a *activeRollout, ordinal uint32, site string) bool {
-	if _, has := a.turns[ordinal]; has || len(stopped) == 0 || x.hasFailed(a, ordinal) {
-		return false
-	}
-	for group := range x.limitsOf(&a.row.Plan, ordinal, cmp.Or(site, x.rows[ordinal].Agent.Labels["site"])) {
-		if stopped[group] {
-			return true
-		}
-	}
-	return false
-}
-
-// timedOutStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
-// then change the agent's version: only an operator decides that.
-func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
-	x := t.machine.index
-	return row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isNeighbour(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
-}
-
-// stoppedWithoutCommand returns the agents of stopped sites that do not have their command.
-func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
-	x, agents := t.machine.index, roaring.New()
-	stopped := x.stoppedGroups(a)
-	if len(stopped) == 0 {
-		return agents
-	}
-	for _, ordinal := range roaring.FastOr(a.pending, a.waiting, a.retries).ToArray() {
-		var row executionRow
-		if a.retries.Contains(ordinal) { // the others have no row
-			t.get(executionKey(a.row.ID, ordinal), &row)
-		}
-		if x.isNeighbour(stopped, a, ordinal, row.Site) {
-			agents.Add(ordinal)
-		}
-	}
-	return agents
-}
-
-// preventFollowUps leaves agents with the version that they have, although a rollout was to change it.
-func (t *tx) preventFollowUps(r *rolloutRow, agents *roaring.Bitmap) {
-	switch assigned := t.machine.index.assignmentOf(r); {
-	case agents.IsEmpty():
-	case r.Kind == api.KindRollback:
-		t.keep(r, agents)
-	case assigned != nil:
-		assigned.failed.Or(agents)
-		t.putAssignment(assigned)
-	}
 }
 
 func (t *tx) freeTurn(a *activeRollout, ordinal uint32) {

@@ -12,7 +12,12 @@ import (
 // shop returns n agents that have their commands of a rollout with one turn for each site.
 func shop(t *testing.T, n int, plan api.Plan) (r *rig, ids []string) {
 	t.Helper()
-	r, plan.PerSite = held(t, n), 1
+	return shopAt(t, Level, n, plan)
+}
+
+func shopAt(t *testing.T, level, n int, plan api.Plan) (r *rig, ids []string) {
+	t.Helper()
+	r, plan.PerSite = heldAt(t, level, n), 1
 	r.must(planned(version("r1", "1.0.0"), plan))
 	for i := range n {
 		ids = append(ids, r.downloads(i))
@@ -23,7 +28,7 @@ func shop(t *testing.T, n int, plan api.Plan) (r *rig, ids []string) {
 // noTurn returns why a command cannot take the turn of the site berlin.
 func (r *rig) noTurn(commandID string) string {
 	r.reopened()
-	return r.StandingOf(commandID, "berlin").NoTurn
+	return r.StandingOf(commandID, Site{Name: "berlin"}).NoTurn
 }
 
 func begins(commandID string) AnnounceChange {
@@ -88,7 +93,7 @@ func TestTroubleStopsTheSite(t *testing.T) {
 		r.must(begins(ids[0]))
 		cause(r, ids[0])
 		require.Contains(t, r.noTurn(ids[1]), agentName(0)+" of site berlin "+trouble)
-		require.False(t, r.StandingOf(ids[1], "berlin").Soon)
+		require.False(t, r.StandingOf(ids[1], Site{Name: "berlin"}).Soon)
 		r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
 		require.Empty(t, r.noTurn(ids[1]), "the operator goes on without it")
 	}
@@ -102,40 +107,23 @@ func TestResumeLeavesTheTurnOfAMachineThatReboots(t *testing.T) {
 	require.Equal(t, agentName(0)+" of site berlin has the turn, and is silent", r.noTurn(ids[1]))
 }
 
-func TestFailureDoesNotStopTheCorrection(t *testing.T) {
-	r, ids := shop(t, 2, api.Plan{Retries: api.DefaultRetries()})
+// A site without a label is named after its address.
+func TestDownMachineStopsItsSiteAtANewAddress(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{})
 	r.must(begins(ids[0]))
-	r.reports(ids[0], api.StateFailed, api.ErrorInstall)
-	r.must(planned(version("r2", "2.0.0"), api.Plan{PerSite: 1}))
-	require.Empty(t, r.noTurn("r2:"+agentName(1)))
-	r.must(ReplaceCommand{AgentID: agentName(0), CommandID: api.TryID("r1", agentName(0), 2), By: "r2"})
-	require.Contains(t, r.noTurn(ids[1]), "has failed", "the replacement does not undo the failure")
-}
-
-func TestNoFollowUpInAStoppedSite(t *testing.T) {
-	r, ids := shop(t, 3, api.Plan{})
-	r.must(begins(ids[0]), waits(ids[1]))
-	r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}}) // it is switched off during the download
-	r.must(enrol("late", "eu", "t1", nil), LabelAgent{AgentID: "late", Set: map[string]string{"site": "berlin"}})
-	r.must(FollowUp{AgentID: "late", Artifact: "app"}) // it never gets its command
 	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
-	require.Equal(t, api.RolloutDone, r.after(time.Duration(api.DefaultExpiry+api.DefaultTimeout), 2).State)
-	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(1), Artifact: "app"})
-	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(2), Artifact: "app"})
-	r.refuses(api.CodeConflict, FollowUp{AgentID: "late", Artifact: "app"})
+	moved := Site{Name: "198.51.100.7", Machines: []string{agentName(0), agentName(1)}}
+	require.Contains(t, r.StandingOf(ids[1], moved).NoTurn, agentName(0)+" of site 198.51.100.7 has failed")
+	require.Empty(t, r.StandingOf(ids[1], Site{Name: moved.Name, Machines: moved.Machines[1:]}).NoTurn)
+	require.Equal(t, "its site is not known yet", r.StandingOf(ids[1], Site{}).NoTurn)
 }
 
-func TestNoFollowUpForARetryInAStoppedSite(t *testing.T) {
-	r, ids := shop(t, 3, api.Plan{Retries: api.DefaultRetries()})
-	elsewhere := waits(ids[2])
+func TestNoClaimFreesAMachineFromTheSiteOfItsLabel(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{})
+	r.must(LabelAgent{AgentID: agentName(1), Set: map[string]string{"site": "berlin"}}, begins(ids[0]))
+	elsewhere := begins(ids[1])
 	elsewhere.Site = "paris"
-	r.must(begins(ids[0]), waits(ids[1]), elsewhere)
-	r.reports(ids[1], api.StateFailed, api.ErrorNetwork)
-	r.reports(ids[2], api.StateFailed, api.ErrorNetwork)
-	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
-	require.Equal(t, api.RolloutDone, r.after(time.Duration(api.DefaultExpiry+api.DefaultTimeout), 2).State)
-	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(1), Artifact: "app"})
-	r.must(FollowUp{AgentID: agentName(2), Artifact: "app"})
+	r.refuses(api.CodeConflict, elsewhere)
 }
 
 func TestRepairedMachineFreesItsSite(t *testing.T) {
@@ -161,14 +149,14 @@ func TestWaitingStopsTheTimeout(t *testing.T) {
 	require.Equal(t, []any{api.RolloutDone, 0, 3}, []any{got.State, got.Ready, got.Counts[api.StateTimedOut]})
 }
 
-func TestPauseStopsCommandsThatHaveWaited(t *testing.T) {
+func TestPauseStopsCommandsThatHaveNotBegun(t *testing.T) {
 	r, ids := shop(t, 2, api.Plan{})
 	r.must(waits(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	asks := &api.Change{Phase: api.PhaseInstalling, Asks: true}
-	replicate, reason := r.StandingOf(ids[0], "").Answer(asks)
+	replicate, reason := r.StandingOf(ids[0], Site{}).Answer(asks)
 	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason})
-	replicate, reason = r.StandingOf(ids[1], "").Answer(asks)
-	require.Equal(t, []any{asks, ""}, []any{replicate, reason})
+	replicate, reason = r.StandingOf(ids[1], Site{}).Answer(asks)
+	require.Equal(t, []any{&api.Change{Phase: api.PhaseWaiting, Asks: true}, "the rollout is paused"}, []any{replicate, reason})
 }
 
 // A canary that may install without a node must keep its place while it is at sea.
@@ -210,49 +198,4 @@ func TestFailedHookDoesNotBringTheBadVersionBack(t *testing.T) {
 	r.stopsBerlin()
 	r.must(CancelRollout{"b1"})
 	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"))
-}
-
-// Agents 0 to 2 are in Berlin, and agent 2 is off. So is agent 3, in another site.
-func TestNoFollowUpRollsBackAStoppedSite(t *testing.T) {
-	canary := map[string]string{"canary": "yes"}
-	expire := func(r *rig) {
-		for range 2 {
-			r.wait(time.Duration(api.DefaultExpiry + api.DefaultTimeout))
-		}
-	}
-	for name, begin := range map[string]func(r *rig){
-		"one wave":   func(r *rig) { r.rollsBack("b1", 4, api.Plan{}) },
-		"later wave": func(r *rig) { r.rollsBack("b1", 4, api.Plan{Waves: []api.Wave{{Labels: canary}}}) },
-		"rolled back before": func(r *rig) {
-			r.rollsBack("b0", 4, api.Plan{})
-			expire(r)
-			r.rollsBack("b1", 4, api.Plan{})
-		},
-		"follow-up": func(r *rig) {
-			r.rollsBack("b0", 4, api.Plan{})
-			expire(r)
-			for i := range 4 {
-				r.must(FollowUp{AgentID: agentName(i), Artifact: "app", Undoes: "2.0.0"})
-			}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := held(t, 4)
-			for _, e := range []CreateRollout{version("r1", "1.0.0"), version("r2", "2.0.0")} {
-				r.must(planned(e, api.Plan{PerSite: 1})) // follow-ups have this plan
-				for i := range 4 {
-					r.finishes(e.ID, i, api.StateSucceeded, "")
-				}
-			}
-			r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}})
-			r.must(LabelAgent{AgentID: agentName(0), Set: canary}, LabelAgent{AgentID: agentName(1), Set: canary})
-			begin(r)
-			r.stopsBerlin()
-			expire(r)
-			r.reopened()
-			require.Empty(t, r.returns(1, "2.0.0"), "the agent that waited")
-			require.Empty(t, r.returns(2, "2.0.0"), "the agent without a command")
-			require.NotEmpty(t, r.returns(3, "2.0.0"), "the agent of another site")
-		})
-	}
 }

@@ -234,6 +234,7 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 		t.setState(a, p, api.RolloutDone, p.Reason)
 		p.Halt = halt
 	}
+	t.noteDone(&a.row, a.succeeded)
 	t.delete(idKey(keyOffline, id))
 	t.delete(idKey(keyWave, id))
 	t.delete(a.row.deadline().key(keyDeadline))
@@ -266,9 +267,13 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	if p.Size == 0 && p.Offline > 0 {
 		return false // nobody has tried the version yet
 	}
-	if p.Size == 0 || (good > 0 && good*100 >= plan.SuccessNeeded()*p.Size) {
+	if a.unproven(p) {
+		return t.drawAgain(a, p)
+	}
+	ended := func() bool { return p.Evidence.Soaking == 0 && a.nobodyWorks() }
+	if p.Size == 0 || (good > 0 && good*100 >= plan.SuccessNeeded()*p.Size) || (p.Accepted == p.Wave && bad == 0 && ended()) {
 		size := p.Size
-		if !a.outdated.IsEmpty() { // their places are only refilled when that matters
+		if !a.outdated.IsEmpty() && p.Accepted != p.Wave { // their places are only refilled when that matters
 			t.replaceOffline(a, p)
 		}
 		if p.Size == size {
@@ -276,7 +281,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		}
 		return true
 	}
-	if a.nobodyWorks() && p.Evidence.Soaking == 0 {
+	if ended() {
 		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
 	}
 	return false

@@ -30,6 +30,7 @@ type index struct {
 
 	coordinators map[string]api.Coordinator // by region
 	assignments  []*assignment              // by artifact, the newest first
+	down         *downIndex
 	shared       *sharedIndex
 
 	active []*activeRollout // in order of creation
@@ -139,6 +140,7 @@ func newIndex() *index {
 		revoked:      map[string]struct{}{},
 		coordinators: map[string]api.Coordinator{},
 		settings:     newSettingsIndex(),
+		down:         newDownIndex(),
 		shared:       newSharedIndex(),
 		all:          roaring.New(),
 		byRegion:     map[string]*roaring.Bitmap{},
@@ -197,6 +199,9 @@ func loadIndex(r pebble.Reader) (*index, error) {
 		return nil, err
 	}
 	if err := x.loadAssignments(r); err != nil {
+		return nil, err
+	}
+	if err := x.down.load(r); err != nil {
 		return nil, err
 	}
 	if err := x.shared.load(r); err != nil {

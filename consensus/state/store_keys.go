@@ -34,6 +34,7 @@ const (
 	keyOffline         = 0x66 // rollout id: bitmap of the members that are offline
 	keyWave            = 0x67 // rollout id: bitmap of the members of the open wave
 	keyConcern         = 0x68 // rollout id, rank of the concern, agent ordinal
+	keyDown            = 0x69 // artifact, agent ordinal: a machine that a change has broken
 	keyEvent           = 0x6E // position in the feed
 	keyUnresolved      = 0x6F // event id: its position
 	keyLastEvent       = 0x70 // kind, subject: the position of its newest event

@@ -94,6 +94,12 @@ type rolloutRow struct {
 	Undoes string `cbor:"20,keyasint,omitempty"`
 	// PerAgent means that a rollback changes each agent's assignment once that agent has rolled back.
 	PerAgent bool `cbor:"21,keyasint,omitempty"`
+	// Stops means that the rollout follows the rules of LevelStops. All do that are unfinished at that level.
+	Stops bool `cbor:"22,keyasint,omitempty"`
+	// Renews means that the rollout gets another period instead of expiring, for as long as it has work. RenewedAt
+	// is when it last did.
+	Renews    bool      `cbor:"23,keyasint,omitempty"`
+	RenewedAt time.Time `cbor:"24,keyasint,omitzero"`
 }
 
 // limited reports whether the rollout is only for its members, and not for others that match its
@@ -133,14 +139,16 @@ type progressRow struct {
 	Offline int       `cbor:"10,keyasint,omitempty"`
 	MovedAt time.Time `cbor:"11,keyasint,omitzero"`  // when anything last changed
 	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why the rollout halted
-	// Revoked is the number of released agents that were revoked, or got a newer version, before they began.
-	// Others can take their places.
+	// Revoked is the number of released agents that have left their wave without trying the version: they
+	// were revoked, left the selector, got a newer version or were untried. Others can take their places.
 	Revoked int `cbor:"13,keyasint,omitempty"`
 	// Evidence counts the agents that a wave does not judge by the state of their command.
 	Evidence  tally     `cbor:"14,keyasint,omitzero"`
 	SoakUntil time.Time `cbor:"15,keyasint,omitzero"` // the latest end of a soak
 	// FailedAt is the log index at which Failed was set.
 	FailedAt uint64 `cbor:"16,keyasint,omitempty"`
+	// Accepted is the last wave that an operator has resumed after it had stopped by itself.
+	Accepted int `cbor:"17,keyasint,omitempty"`
 }
 
 // wave returns the progress of the open wave.
@@ -234,6 +242,8 @@ type executionRow struct {
 	ReplacedBy string `cbor:"22,keyasint,omitempty"`
 	// Late is the agent's result, if that came after the command had timed out; see rollout_late.go.
 	Late *lateRow `cbor:"24,keyasint,omitempty"`
+	// Unselected means that the command is cancelled, or is to be, because its machine has left the selector.
+	Unselected bool `cbor:"25,keyasint,omitempty"`
 }
 
 // tryRow is a try that failed and was retried.
@@ -314,7 +324,7 @@ func (r *rolloutRow) earlier(agentID, region string, x *executionRow, n int) api
 	if e.GivenBack {
 		c.Failure = &api.Failure{
 			Class:   api.ErrorRefused,
-			Message: "nothing was changed: the agent was offline, another agent had its place in the wave, or the rollout had halted",
+			Message: "nothing was changed: the agent was offline, another agent had its place in the wave, the rollout had halted, or the command was renewed",
 		}
 	}
 	return c
@@ -347,7 +357,7 @@ func (r *rolloutRow) stateOf(x *executionRow) api.State {
 	switch {
 	case x != nil && x.State != api.StatePending:
 		return x.State
-	case !r.CancelledAt.IsZero():
+	case !r.CancelledAt.IsZero() && (!r.Stops || r.ExpiredAt.IsZero()):
 		return api.StateCancelled
 	case !r.ExpiredAt.IsZero():
 		return api.StateTimedOut

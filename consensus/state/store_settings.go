@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -214,11 +215,34 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	for k, v := range best {
 		out.Values[k] = v.Value
 	}
+	if _, frozen := best[api.SettingFreeze]; frozen && m.Level() >= LevelStops {
+		out.Values[api.SettingFreeze] = allFreezes(layers)
+	}
 	return out
 }
 
+// allFreezes joins the freezes of all layers. A value that names no day drops those of wider layers.
+func allFreezes(layers []layerRow) string {
+	var values []api.SettingValue
+	for _, l := range layers {
+		if v, ok := l.row.Values[api.SettingFreeze]; ok {
+			values = append(values, api.SettingValue{Layer: l.layer, Value: v, Change: l.row.Details[api.SettingFreeze].Change})
+		}
+	}
+	slices.SortFunc(values, narrower)
+	var all []string
+	for _, v := range values {
+		if strings.Trim(v.Value, "; \t") == "" {
+			all = nil
+		} else {
+			all = append(all, v.Value)
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
 // ExplainSettings returns all values that apply to the target, by key. The last
-// value of each key wins.
+// value of each key wins, but freezes add up.
 func (m *Machine) ExplainSettings(t api.SettingsTarget) map[api.SettingKey][]api.SettingValue {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -105,8 +105,9 @@ func (t *tx) finish() error {
 		t.putOffline(a)
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.progress)) { // one rollout can drop another one's assignment
-		p := t.progress[id]
-		t.updateRollout(id, p)
+		t.updateRollout(id, t.progress[id])
+	}
+	for id, p := range t.progress { // a halt has also stopped the other batches of its assignment
 		t.put(idKey(keyProgress, id), p)
 	}
 	t.putAssignments()

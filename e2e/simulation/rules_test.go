@@ -54,9 +54,7 @@ var rules = map[rule]string{
 
 // broken lists the rules that the product breaks. Seeds ignore their breaches, and testdata/broken has a
 // scenario for each that must show one.
-var broken = []rule{
-	ruleFollowUps, ruleStop, ruleWaves, ruleLate, rulePatience, ruleSelector, ruleSite, ruleRollback, ruleAddUp, ruleStart, ruleEnd,
-}
+var broken = []rule{}
 
 // breach is one violation of a rule.
 type breach struct {

@@ -103,7 +103,7 @@ func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence) {
 	if !d.Differs() {
 		return
 	}
-	drift := presence.DriftOf(seen.Drift, d.Artifact)
+	drift := presence.DriftOf(seen.Drift, d)
 	d.DiffersSince = drift.Since
 	switch {
 	case d.Failed:

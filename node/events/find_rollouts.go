@@ -77,8 +77,13 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 			out = append(out, f)
 		}
 		switch {
-		case r.State == api.RolloutHalted:
-			out = append(out, ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, r.Failures(), Finished(r)))
+		case r.State == api.RolloutHalted && r.FollowUpOf == "":
+			out = append(out, findHalt(r, all))
+		case r.State == api.RolloutHalted: // its original has the event
+		case r.State == api.RolloutPaused && r.Unfinished()+r.Soaking == 0 && r.FollowUpOf == "": // it looks finished, and keeps its version from new machines
+			f := ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, 0, 0)
+			f.Time = latest(r.CreatedAt, r.MovedAt)
+			out = append(out, f)
 		case Failing(st, r) && now.Sub(r.CreatedAt) >= failingAfter:
 			out = append(out, ofRollout(api.EventRolloutFailing, api.SeverityWarning, r, r.Failures(), Finished(r)))
 		case Stalled(st, r, now) && now.Sub(w.activities[r.ID].moved) > patience(st):
@@ -90,6 +95,17 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 		}
 	}
 	return out, err
+}
+
+// findHalt returns the finding about a halted rollout. It counts the machines of its follow-ups too, which can halt it.
+func findHalt(r *api.Rollout, all []api.Rollout) state.Finding {
+	failed, finished := r.Failures(), Finished(r)
+	for i := range all {
+		if late := &all[i]; late.FollowUpOf == r.ID && late.Kind == r.Kind && late.RetryOf == "" {
+			failed, finished = failed+late.Failures(), finished+Finished(late)
+		}
+	}
+	return ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, failed, finished)
 }
 
 // findHarm returns the finding about agents that a rollout has lost, or that have failed their soak. The

@@ -92,7 +92,9 @@ func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 func wordsFor(e *api.FleetEvent) wording {
 	subject, _, _ := strings.Cut(e.Subject, "/")
 	if words, ok := rolloutWords[e.Kind]; ok {
-		e.Rollout = subject
+		if e.Rollout = subject; e.Kind == api.EventRolloutHalted && e.Count == 0 {
+			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", "see why: redflag rollout show {subject}; then resume or abort the rollout"}
+		}
 		return words
 	}
 	if words, ok := regionWords[e.Kind]; ok {

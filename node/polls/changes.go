@@ -14,19 +14,29 @@ import (
 // maxChanges is the number of announcements that one poll can replicate. The others follow with the next.
 const maxChanges = 8
 
-// turnSite returns the site in which an agent takes turns: its label, or else the network that it polls from.
-// Unlike package sites it trusts no claim of the agent, and all nodes agree on it at all times.
-func turnSite(agent *api.Agent, addr string) string {
+// turnSite returns the site in which an agent takes turns: that of package sites, or where that knows no network,
+// the address that it polls from. Below state.LevelStops it is its label or else its network, on all nodes alike.
+func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
 	host, _, _ := net.SplitHostPort(addr)
-	return cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)
+	byAddress := state.Site{Name: cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)}
+	if pl.replica.State().Level() < state.LevelStops {
+		return byAddress
+	}
+	if site, located := pl.sites.ForTurns(agent); located {
+		return site
+	}
+	return byAddress
 }
 
 // takeChanges replicates the announcements of an agent, and tells it which commands may proceed, must
 // wait or are over. soon is true if a command waits for a turn that will be free soon.
-func (pl *Polls) takeChanges(ctx context.Context, agentID, site string, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
+func (pl *Polls) takeChanges(ctx context.Context, agentID string, site state.Site, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
 	budget := maxChanges
 	for _, p := range progress {
-		if p.Change == nil && p.Waiting == "" {
+		if p.Change == nil && p.Waiting == "" { // one that is downloading must know of a stop before it loses its link
+			if why := pl.replica.State().Stopped(p.CommandID); why != "" {
+				resp.Waiting = append(resp.Waiting, api.Waiting{CommandID: p.CommandID, Reason: why})
+			}
 			continue
 		}
 		s := pl.replica.State().StandingOf(p.CommandID, site)
@@ -34,7 +44,7 @@ func (pl *Polls) takeChanges(ctx context.Context, agentID, site string, progress
 		soon = soon || (s.Soon && reason == s.NoTurn)
 		if change != nil && budget > 0 {
 			budget--
-			entry := state.AnnounceChange{AgentID: agentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site}
+			entry := state.AnnounceChange{AgentID: agentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site.Name}
 			res, err := pl.replica.Cluster.Propose(ctx, state.TypeAnnounceChange, entry)
 			if err != nil {
 				return false, err
@@ -44,7 +54,7 @@ func (pl *Polls) takeChanges(ctx context.Context, agentID, site string, progress
 			if s = pl.replica.State().StandingOf(p.CommandID, site); !change.Asks || (res.Err() == nil && change == p.Change && !s.Over) {
 				resp.Proceed = append(resp.Proceed, p.CommandID)
 			} else if reason == "" {
-				reason, soon = s.NoTurn, soon || s.Soon
+				reason, soon = cmp.Or(s.Stopped, s.NoTurn), soon || s.Soon
 			}
 		}
 		if s.Over {
@@ -57,7 +67,7 @@ func (pl *Polls) takeChanges(ctx context.Context, agentID, site string, progress
 }
 
 // holdForTurns removes the commands whose turn has not come, for an agent that does not ask before it changes.
-func (pl *Polls) holdForTurns(due []api.Command, site string) (sent []api.Command, waiting []api.Waiting) {
+func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Command, waiting []api.Waiting) {
 	for _, c := range due {
 		if reason := pl.replica.State().StandingOf(c.ID, site).NoTurn; reason != "" {
 			waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reason})

@@ -2,6 +2,7 @@ package polls
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -10,7 +11,7 @@ import (
 	"redflag/node/presence"
 )
 
-// Time between two follow-ups for the same artifact on the same agent. The first one comes at
+// Time between two follow-ups for the same assignment on the same agent. The first one comes at
 // once. The wait doubles while the agent still differs, so that a machine on which the version
 // never stays does not install it with every poll.
 const (
@@ -26,7 +27,7 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) 
 		before = last.Drift
 	}
 	for _, d := range pl.replica.State().Desired(seen.AgentID, seen.Installed, true) {
-		drift := presence.DriftOf(before, d.Artifact)
+		drift := presence.DriftOf(before, &d)
 		if drift.Since.IsZero() {
 			drift.Since = seen.LastPoll
 		}
@@ -36,7 +37,7 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) 
 		seen.Drift = append(seen.Drift, drift)
 	}
 	for _, b := range before { // the wait still counts if the agent loses the version again
-		if seen.LastPoll.Before(b.Next) && presence.DriftOf(seen.Drift, b.Artifact).Since.IsZero() {
+		if seen.LastPoll.Before(b.Next) && !slices.ContainsFunc(seen.Drift, func(d api.Drift) bool { return presence.SameDrift(d, b) }) {
 			b.Since = time.Time{}
 			seen.Drift = append(seen.Drift, b)
 		}
@@ -48,6 +49,8 @@ func (pl *Polls) followUp(ctx context.Context, seen *api.Presence, d *api.Desire
 	entry := state.FollowUp{AgentID: seen.AgentID, Artifact: d.Artifact}
 	if d.Undo {
 		entry.Undoes = d.Installed
+	} else if pl.replica.State().Level() >= state.LevelStops {
+		entry.Rollout = d.Rollout
 	}
 	if _, err := pl.replica.Propose(ctx, state.TypeFollowUp, entry); err != nil {
 		log.Warn("follow-up not created", telemetry.KeyError, err) // the next poll tries again

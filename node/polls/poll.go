@@ -158,7 +158,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	announces := req.announces && pl.replica.State().Level() >= state.LevelEvidence
-	site, turnSoon := turnSite(&self, r.RemoteAddr), false
+	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, id.ID, site, req.Progress, &resp); err != nil {
 			return nil, err
@@ -184,7 +184,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, errNeedsTLS
 	}
 	seen.Waiting = slices.Concat(waiting, heldBack)
-	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site}, due, &resp); err != nil {
+	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name}, due, &resp); err != nil {
 		return nil, err
 	}
 	resp.Cancel = pl.replica.State().Cancels(id.ID, maxCancels)

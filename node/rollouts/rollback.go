@@ -37,6 +37,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if of, err = ro.replica.Rollout(ro.replica.State().UndoneWith(of.ID)); err != nil {
 		return nil, err
 	}
+	steers := ro.replica.State().Steers(of.ID) // then the rollback at least keeps the version from further machines
 	if !of.State.Ended() {
 		if _, err := ro.replica.Propose(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
 			return nil, err
@@ -50,7 +51,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err != nil {
 		return nil, err
 	}
-	if agents == 0 && !busy {
+	if agents == 0 && !busy && !steers {
 		return nil, api.Errorf(api.CodeConflict, "no agent has %s %s of rollout %s: there is nothing to roll back", of.Artifact, of.Version, of.ID)
 	}
 	created, err := ro.addRollout(r.Context(), state.NewRollback(req, of, members))

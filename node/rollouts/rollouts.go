@@ -95,6 +95,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err != nil {
 		return nil, err
 	}
+	entry.Renews = state.MayRenew(entry) && ro.replica.State().Level() >= state.LevelStops
 	warnings := ro.planForAllowances(r.Context(), entry)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
@@ -137,6 +138,7 @@ func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (
 	if plan.Retries == nil {
 		plan.Retries = api.DefaultRetries()
 	}
+	plan.NoTurns = plan.NoTurns && ro.replica.State().Level() >= state.LevelStops // no rollback inherits turns below it
 	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, api.DefaultTimeout), cmp.Or(plan.Expiry, api.DefaultExpiry)
 	entry.CorrelationID, entry.CreatedBy = api.Correlation(ctx), access.OperatorOf(ctx).ID
 	res, err := ro.replica.Propose(ctx, state.TypeCreateRollout, entry)
@@ -181,7 +183,7 @@ func (ro *Rollouts) Show(r *http.Request) (any, error) {
 	return rollout, nil
 }
 
-// Cancel aborts a rollout.
+// Cancel aborts a rollout, with its follow-ups and retries.
 func (ro *Rollouts) Cancel(r *http.Request) (any, error) {
 	id := r.PathValue("id")
 	known, err := ro.replica.Rollout(id)
@@ -198,7 +200,7 @@ func (ro *Rollouts) Cancel(r *http.Request) (any, error) {
 	return ro.replica.Rollout(id)
 }
 
-// Pause pauses a rollout: agents get no more commands of it.
+// Pause pauses a rollout: no further machine begins its change.
 func (ro *Rollouts) Pause(r *http.Request) (any, error) {
 	return ro.changeRollout(r, api.RolloutPause)
 }

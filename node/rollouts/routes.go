@@ -38,11 +38,11 @@ func (ro *Rollouts) Routes() []web.Route {
 			Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/cancel", Caller: web.Operators, Handler: ro.Cancel, Doc: web.Doc{
-			ID: "abortRollout", Summary: "Abort a rollout: cancel waiting commands, and request agents to stop running ones",
+			ID: "abortRollout", Summary: "Abort a rollout for good, with its follow-ups: cancel waiting commands, and request agents to stop running ones",
 			Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/pause", Caller: web.Operators, Handler: ro.Pause, Doc: web.Doc{
-			ID: "pauseRollout", Summary: "Pause a rollout: no agent receives a new command",
+			ID: "pauseRollout", Summary: "Pause a rollout, with its follow-ups: no further machine begins its change",
 			In: api.ChangeRolloutRequest{}, Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/resume", Caller: web.Operators, Handler: ro.Resume, Doc: web.Doc{

@@ -29,6 +29,7 @@ type layout struct {
 type site struct {
 	name      string
 	machines  []*machine // sorted by ID; never empty
+	agents    []string   // their IDs
 	hostIndex int
 	nodes     []string
 	// stays are those of its machines and nodes, and of the machines that have left.
@@ -51,9 +52,7 @@ func nodeAccount(id string) string { return "node:" + id }
 
 // accounts returns the names of the accounts of those that are in the site now.
 func (st *site) accounts() (names []string) {
-	for _, m := range st.machines {
-		names = append(names, m.Agent)
-	}
+	names = slices.Clone(st.agents)
 	for _, id := range st.nodes {
 		names = append(names, nodeAccount(id))
 	}
@@ -143,7 +142,7 @@ func (l *layout) add(m *machine) {
 		st = &site{name: m.site}
 		l.sites[m.site] = st
 	}
-	l.machines[m.Agent], st.machines = m, append(st.machines, m)
+	l.machines[m.Agent], st.machines, st.agents = m, append(st.machines, m), append(st.agents, m.Agent)
 	if host := st.host(); host.visits() || host.label() == "" && m.label() == st.name {
 		st.hostIndex = len(st.machines) - 1
 	}

@@ -58,7 +58,7 @@ func (s *Sites) siteOf(agent *api.Agent) (_ *site, grouped bool) {
 	if m := l.machines[agent.ID]; m != nil {
 		return l.sites[m.site], true
 	}
-	return &site{name: agent.ID, machines: []*machine{{SettingsTarget: agent.Target()}}}, false
+	return &site{name: agent.ID, machines: []*machine{{SettingsTarget: agent.Target()}}, agents: []string{agent.ID}}, false
 }
 
 func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {

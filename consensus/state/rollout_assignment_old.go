@@ -1,0 +1,72 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+)
+
+// Logs of released versions are applied with these rules, which LevelStops or an earlier level has replaced.
+
+// rollBackAssignments changes the assignments when a rollback is created, as clusters below levelRollbacks
+// do. It returns all agents to the assignments that applied before the current ones. This
+// includes agents that match the rollback's selector later. An agent on which the
+// newest version failed has an older version, and the rollback replaces that older version.
+func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
+	x := t.machine.index
+	rest := members.Clone()
+	for _, a := range slices.Clone(x.assignments) {
+		if a.row.Artifact != r.Artifact {
+			continue
+		}
+		covered := x.covered(a)
+		concerned := roaring.And(rest, covered)
+		rest.AndNot(roaring.AndNot(concerned, a.failed))
+		switch all := concerned.Equals(roaring.And(members, covered)); {
+		case concerned.IsEmpty():
+		case a.row.Rollout == r.RollbackOf, all && !r.limited() && r.Selector.Contains(a.row.Selector):
+			t.deleteAssignment(a)
+		case r.limited() || !all:
+			a.excluded = roaring.Or(a.excluded, concerned)
+			t.putAssignment(a)
+		default:
+			a.row.Without = append(slices.Clip(a.row.Without), r.Selector)
+			t.putAssignment(a)
+		}
+	}
+}
+
+// limitToSucceeded limits the assignment of a rollout that is aborted to the agents on which it has succeeded.
+func (t *tx) limitToSucceeded(a *assignment, r *activeRollout) {
+	if a.row.Open {
+		members, err := getMembers(t.batch, r.row.ID)
+		if err != nil {
+			t.fail(err)
+			return
+		}
+		a.row.Open, a.reached = false, members
+	}
+	a.reached = roaring.AndNot(a.reached, roaring.FastOr(r.pending, r.waiting, r.retries, r.open, r.outdated))
+	t.putAssignment(a)
+}
+
+// abortFollowUps stops follow-ups that would bring the version of a rollout to more agents.
+func (t *tx) abortFollowUps(of string) {
+	for _, a := range slices.Clone(t.machine.index.active) {
+		if of != "" && a.row.FollowUpOf == of && a.row.Kind == api.KindInstall && !a.state.Ended() {
+			t.abort(a, a.row)
+		}
+	}
+}
+
+// pauseEmptyWave pauses a rollout whose wave a newer version has emptied. The state has the sentence.
+func (t *tx) pauseEmptyWave(a *activeRollout, by string) {
+	p := t.progressOf(a.row.ID)
+	if (p.Size <= 0 || a.nobodyWorks()) && t.refill(a, p) && a.state != api.RolloutHalted {
+		t.setState(a, p, api.RolloutPaused, "replaced by "+by+replacedWave)
+	}
+}
+
+const replacedWave = " on all agents of its wave; to resume would skip that wave"

@@ -1,0 +1,142 @@
+package state
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redflag/api"
+)
+
+// A machine that fails, is lost or is unwell while it has a turn is down. That outlasts its rollout, and stops its
+// groups for the artifact, in all rollouts that take turns. A later success on the machine ends it, and so do its
+// revocation and a resume.
+
+// downRow is a machine that is down.
+type downRow struct {
+	Groups   []string `cbor:"1,keyasint"`
+	Lost     bool     `cbor:"2,keyasint,omitempty"`
+	Rollback bool     `cbor:"3,keyasint,omitempty"` // the change was one
+}
+
+func (d downRow) words() string {
+	if d.Lost {
+		return "is lost"
+	}
+	return "has failed"
+}
+
+func downKey(artifact string, ordinal uint32) []byte {
+	return binary.BigEndian.AppendUint32(append(idKey(keyDown, artifact), 0), ordinal)
+}
+
+// downIndex has the machines that are down in memory, because each poll of their neighbours needs them.
+type downIndex struct {
+	rows    map[string]map[uint32]downRow // by artifact and agent
+	byGroup map[[2]string][]uint32        // by artifact and group
+}
+
+func newDownIndex() *downIndex {
+	return &downIndex{rows: map[string]map[uint32]downRow{}, byGroup: map[[2]string][]uint32{}}
+}
+
+func (x *downIndex) load(r pebble.Reader) error {
+	from, to := kindSpan(keyDown)
+	return scanRows(r, from, to, func(key, value []byte) (bool, error) {
+		var row downRow
+		err := unmarshal(value, &row)
+		x.set(string(key[1:len(key)-5]), ordinalOf(key), &row)
+		return true, err
+	})
+}
+
+// set replaces the row of a machine, or removes it if row is nil.
+func (x *downIndex) set(artifact string, ordinal uint32, row *downRow) {
+	for _, group := range x.rows[artifact][ordinal].Groups {
+		key := [2]string{artifact, group}
+		if x.byGroup[key] = slices.DeleteFunc(x.byGroup[key], func(o uint32) bool { return o == ordinal }); len(x.byGroup[key]) == 0 {
+			delete(x.byGroup, key)
+		}
+	}
+	if delete(x.rows[artifact], ordinal); row == nil {
+		return
+	}
+	if x.rows[artifact] == nil {
+		x.rows[artifact] = map[uint32]downRow{}
+	}
+	x.rows[artifact][ordinal] = *row
+	for _, group := range row.Groups {
+		key := [2]string{artifact, group}
+		x.byGroup[key] = append(x.byGroup[key], ordinal)
+	}
+}
+
+func (x *downIndex) inGroup(artifact, group string) []uint32 {
+	return x.byGroup[[2]string{artifact, group}]
+}
+
+// setDown records that a machine is down for an artifact, or with nil that it is not.
+func (t *tx) setDown(artifact string, ordinal uint32, row *downRow) {
+	down := t.machine.index.down
+	if _, is := down.rows[artifact][ordinal]; row != nil {
+		t.put(downKey(artifact, ordinal), row)
+	} else if is {
+		t.delete(downKey(artifact, ordinal))
+	}
+	down.set(artifact, ordinal, row)
+}
+
+// clearDown forgets that a machine is down, for all artifacts.
+func (t *tx) clearDown(ordinal uint32) {
+	for artifact := range t.machine.index.down.rows {
+		t.setDown(artifact, ordinal, nil)
+	}
+}
+
+// watchDown notes whether a machine is down when its command changes from before to row.
+func (t *tx) watchDown(c *command, before, row *executionRow) {
+	retried := row.try() > before.try() && !leavesUnchanged(row.Earlier[len(row.Earlier)-1].Failure)
+	well := (succeeded(row.State) && !succeeded(before.State)) || (row.good() && !before.good() && !row.Evidence.Untried)
+	switch {
+	case !c.rollout.Kind.ChangesMachine():
+	case well:
+		t.setDown(c.rollout.Artifact, c.ordinal, nil)
+	case len(before.Groups) == 0 || !t.machine.index.all.Contains(c.ordinal):
+	case retried || (row.bad() && (!before.bad() || row.State != before.State || row.Evidence.Concern != before.Evidence.Concern)):
+		d := downRow{Groups: before.Groups, Lost: row.Evidence.Concern == api.ConcernLost, Rollback: c.rollout.Kind == api.KindRollback}
+		t.setDown(c.rollout.Artifact, c.ordinal, &d)
+	}
+}
+
+// reopenSites lets the groups of some batches go on without their machines that are down or lost. It leaves
+// other machines alone, which may be those of another operator.
+func (t *tx) reopenSites(artifact string, selector api.Selector, plan *api.Plan, batches ...*activeRollout) {
+	if !plan.TakesTurns() {
+		return
+	}
+	x, waiting := t.machine.index, map[string]int{}
+	for _, a := range batches {
+		sites := map[uint32]string{}
+		t.eachExecution(a.row.ID, func(ordinal uint32, row *executionRow) { sites[ordinal] = row.Site })
+		for _, ordinal := range a.unfinishedSet().ToArray() {
+			maps.Copy(waiting, x.limitsOf(&a.row, ordinal, sites[ordinal]))
+		}
+	}
+	concerns := func(ordinal uint32, groups []string) bool {
+		return selector.Matches(&x.rows[ordinal].Agent) || slices.ContainsFunc(groups, func(g string) bool { return waiting[g] > 0 })
+	}
+	for ordinal, d := range x.down.rows[artifact] {
+		if concerns(ordinal, d.Groups) {
+			t.setDown(artifact, ordinal, nil)
+		}
+	}
+	for _, a := range x.active {
+		for _, ordinal := range slices.Sorted(maps.Keys(a.turns)) {
+			if held := a.turns[ordinal]; held.lost && held.changing && concerns(ordinal, held.groups) {
+				t.freeTurn(a, ordinal)
+			}
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package state
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+)
+
+// migrateStops moves the switch, the plan and the broken machines from the rollouts to where LevelStops has them.
+func (t *tx) migrateStops() {
+	x := t.machine.index
+	rollouts, pauses := t.storedRollouts(), t.pausesInAudit()
+	for _, a := range x.active {
+		t.migrateRollout(a)
+	}
+	for _, a := range x.assignments {
+		t.migrateAssignment(a, rollouts, pauses)
+	}
+	t.migrateSets()
+	for _, a := range x.active {
+		if a.row.followsSelector() {
+			for _, ordinal := range roaring.AndNot(roaring.Or(a.unfinishedSet(), a.waiting), x.selected(a.row.Selector)).ToArray() {
+				t.leaveSelector(a, ordinal)
+			}
+		}
+	}
+	t.migrateFreezes()
+}
+
+// storedRollout is a rollout in the state, finished or not.
+type storedRollout struct {
+	rolloutRow
+	progress progressRow
+}
+
+// storedRollouts returns all rollouts, the oldest first.
+func (t *tx) storedRollouts() (all []*storedRollout) {
+	t.eachRow(keyOrder, func(_, id []byte) error {
+		all = append(all, &storedRollout{rolloutRow: rolloutRow{ID: string(id)}})
+		return nil
+	})
+	for _, r := range all {
+		t.get(idKey(keyRollout, r.ID), &r.rolloutRow)
+		t.get(idKey(keyProgress, r.ID), &r.progress)
+	}
+	return all
+}
+
+// pausesInAudit returns the rollouts that an operator has paused and not resumed. A rollout that has finished since
+// shows its pause only if that had a reason.
+func (t *tx) pausesInAudit() map[string]bool {
+	paused := map[string]bool{}
+	t.eachRow(keyAudit, func(_, value []byte) error {
+		var r api.AuditRecord
+		err := unmarshal(value, &r)
+		for action, pauses := range map[api.RolloutAction]bool{api.RolloutPause: true, api.RolloutResume: false} {
+			path, _, _ := strings.Cut(r.Target, "?")
+			if r.Signed && r.Action == "POST /v1/rollouts/{id}/"+string(action) {
+				id, _ := url.PathUnescape(strings.TrimSuffix(strings.TrimPrefix(path, "/v1/rollouts/"), "/"+string(action)))
+				paused[id] = pauses
+			}
+		}
+		return err
+	})
+	return paused
+}
+
+// migrateRollout gives an unfinished rollout the rules of LevelStops. The machines that stop its sites are down.
+func (t *tx) migrateRollout(a *activeRollout) {
+	const withAllowance = api.Duration(45 * 24 * time.Hour) // nodes chose this or the default if the request had no expiry
+	row, turns := &a.row, maps.Clone(a.turns)
+	chosen := row.Plan.Expiry == api.DefaultExpiry || row.Plan.Expiry == withAllowance
+	row.Stops, row.Renews = true, row.Kind == api.KindInstall && (chosen || (row.FollowUpOf != "" && row.RetryOf == ""))
+	t.put(idKey(keyRollout, row.ID), row)
+	for ordinal, held := range turns {
+		if held.stuck != "" && t.machine.index.all.Contains(ordinal) {
+			t.setDown(row.Artifact, ordinal, &downRow{Groups: held.groups, Lost: held.lost, Rollback: row.Kind == api.KindRollback})
+		}
+	}
+	var retried []uint32
+	t.eachExecution(row.ID, func(ordinal uint32, x *executionRow) {
+		if a.watch(ordinal, x); x.State == api.StatePending && len(x.Groups) > 0 {
+			retried = append(retried, ordinal)
+		}
+	})
+	for _, ordinal := range retried { // each try takes its turn anew
+		t.freeTurn(a, ordinal)
+	}
+}
+
+// migrateAssignment completes an assignment from its rollouts, and stops it if one of them was stopped.
+func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses map[string]bool) {
+	x := t.machine.index
+	var first *storedRollout
+	var stop *stopRow
+	members, replaced, replacedBy, rolledBack := roaring.New(), roaring.New(), "", false
+	for _, r := range rollouts {
+		if r.Kind == api.KindRollback && r.FollowUpOf == "" && r.RetryOf == "" && (a.assigns(&r.rolloutRow) || r.Undoes == "") && r.Artifact == a.row.Artifact && r.Index > a.row.Index {
+			a.row.UndoPlan, rolledBack = undoPlan(&r.rolloutRow), rolledBack || r.RollbackOf == a.row.Rollout
+		}
+		if r.Kind != api.KindInstall || x.assignmentOf(&r.rolloutRow) != a {
+			continue
+		}
+		if r.FollowUpOf == "" {
+			first = r
+		}
+		if stop == nil && (r == first || r.ID == a.row.FollowUp || x.byID[r.ID] != nil) {
+			stop = r.stop(pauses[r.ID])
+		}
+		some, err := getMembers(t.batch, r.ID)
+		if t.fail(err); err != nil {
+			return
+		}
+		members.Or(some)
+		t.eachExecution(r.ID, func(ordinal uint32, row *executionRow) {
+			if succeeded(row.State) && !row.EndedAt.Before(x.rows[ordinal].Agent.EnrolledAt) {
+				a.done.Add(ordinal)
+			} else if row.State == api.StateCancelled && row.ReplacedBy != "" {
+				replaced.Add(ordinal)
+				replacedBy = row.ReplacedBy
+			}
+		})
+	}
+	if first == nil { // the history has lost it
+		members.Or(x.covered(a))
+		a.done.Or(members)
+		t.restoreRollout(a)
+	} else {
+		a.row.Plan = latePlan(first.Plan)
+	}
+	if a.row.Open {
+		a.reached = members
+	}
+	a.row.Stops, a.excluded = true, roaring.Or(a.excluded, roaring.AndNot(replaced, a.done))
+	t.putAssignment(a)
+	working := x.byID[a.row.Rollout] != nil && !x.byID[a.row.Rollout].nobodyWorks()
+	if stop == nil && replacedBy != "" && a.done.IsEmpty() && !working {
+		stop = &stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: replacedBy}}
+	}
+	t.migrateBatches(a, stop, rolledBack)
+}
+
+// stop returns why a rollout was stopped, or nil. paused is what the audit log says.
+func (r *storedRollout) stop(paused bool) *stopRow {
+	switch p := &r.progress; {
+	case p.State == api.RolloutCancelled && r.FollowUpOf == "":
+		return &stopRow{State: p.State}
+	case p.State == api.RolloutCancelled || p.State == api.RolloutRunning:
+	case p.Halt != nil || p.State == api.RolloutHalted:
+		return &stopRow{State: api.RolloutHalted, Reason: p.Reason, Halt: p.Halt}
+	case strings.HasSuffix(p.Reason, replacedWave):
+		by := strings.TrimPrefix(strings.TrimSuffix(p.Reason, replacedWave), "replaced by ")
+		return &stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: by}}
+	case p.State == api.RolloutPaused || p.Reason != "" || paused:
+		return &stopRow{State: api.RolloutPaused, Reason: p.Reason}
+	}
+	return nil
+}
+
+// migrateBatches gives the unfinished follow-ups and retries of an assignment its soak, and sets its switch. That
+// stops the retries too: they may include machines whose wave has never opened.
+func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
+	for _, r := range t.machine.index.batches(a) {
+		r.row.Plan.Soak = a.row.Plan.Soak
+		t.put(idKey(keyRollout, r.row.ID), r.row)
+	}
+	if rolledBack || stop.final() {
+		t.abortAll(a, rolledBack)
+	} else if stop != nil {
+		t.setSwitch(a, stop)
+	}
+}
+
+// restoreRollout adds the rollout of an assignment as one without agents, so that operators can stop it.
+func (t *tx) restoreRollout(a *assignment) {
+	row := rolloutRow{
+		ID: a.row.Rollout, Kind: api.KindInstall, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector, Plan: a.row.Plan,
+		CorrelationID: a.row.CorrelationID, CreatedBy: a.row.CreatedBy, CreatedAt: a.row.Since, ExpiresAt: a.row.Since, Index: a.row.Index,
+	}
+	if t.get(idKey(keyRollout, row.ID), &rolloutRow{}) { // an operator has used the ID again
+		return
+	}
+	t.put(idKey(keyRollout, row.ID), row)
+	t.put(idKey(keyProgress, row.ID), progressRow{State: api.RolloutDone, Wave: 1})
+	t.putBytes(orderKey(row.Index), []byte(row.ID))
+	t.put(position{order: t.index, rollout: row.ID, whole: true}.key(keyEnded), endedRow{At: t.now})
+}
+
+// migrateSets counts each patch set as done on the machines that have a newer one assigned, so that none goes back to it.
+func (t *tx) migrateSets() {
+	x, newer := t.machine.index, roaring.New()
+	for _, a := range x.assignments {
+		if a.addsUp() {
+			a.done = roaring.Or(a.done, newer)
+			newer.Or(x.covered(a))
+		}
+	}
+}
+
+// migrateFreezes makes agents fetch their settings again if freezes may add up for them.
+func (t *tx) migrateFreezes() {
+	x := t.machine.index.settings
+	if slices.ContainsFunc(x.names(), func(name string) bool {
+		return name != string(api.LayerCluster) && x.rows[name].row.Values[api.SettingFreeze] != ""
+	}) {
+		cluster := x.rows[string(api.LayerCluster)].row
+		cluster.Version = t.index
+		t.putLayer(api.SettingsLayer{}, cluster)
+	}
+}
