@@ -79,6 +79,7 @@ func newRolloutCreate() *cobra.Command {
 			if req.Plan, err = plan.plan(); err != nil {
 				return err
 			}
+			req.Plan.NoTurns = req.Plan.NoTurns && req.Kind == api.KindRollback // nothing else inherits turns
 			if req.ID == "" {
 				req.ID = "r-" + ulid.Make().String()
 			}
@@ -197,8 +198,8 @@ func getForecast(ctx context.Context, client *api.Client, id string) string {
 	return s.Forecast.Summary
 }
 
-// watchRollout shows progress until the rollout has finished or halted, or only offline or
-// lost agents are left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
+// watchRollout shows progress until the rollout has finished or halted, is paused without a command
+// left, or has only offline or lost agents left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
 func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 	defer func() {
 		if cmd.Context().Err() != nil {
@@ -225,7 +226,7 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 				screen.forecast = getForecast(cmd.Context(), client, id)
 			}
 			screen.Draw(r)
-			if r.State.Ended() || r.State == api.RolloutHalted || r.OnlyOffline() {
+			if r.State.Ended() || r.State == api.RolloutHalted || r.OnlyOffline() || r.Unfinished()+r.Soaking == 0 && r.State == api.RolloutPaused {
 				if err := printRollout(cmd, r); err != nil {
 					return err
 				}
@@ -275,6 +276,8 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	}
 	if r.State == api.RolloutHalted || r.State == api.RolloutPaused {
 		fmt.Fprintf(out, "  next: redflag rollout resume %s, or abort or rollback instead of resume\n", r.ID)
+	} else if r.State == api.RolloutDone && r.Wave < r.Waves && r.Counts[api.StateTimedOut] > 0 {
+		fmt.Fprintln(out, "  next: it has expired before its last wave, so create a new rollout")
 	} else if r.Lost+r.Unwell > 0 && len(r.Concerns) > 0 {
 		fmt.Fprintf(out, "  next: redflag agents show %s\n", r.Concerns[0].AgentID)
 	} else if r.Failures() > 0 {
@@ -388,7 +391,7 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 	if r.RetryOf != "" {
 		fmt.Fprintf(out, "retry of %s\n", r.RetryOf)
 	}
-	if !r.State.Ended() {
+	if !r.State.Ended() && r.Unfinished()+r.Soaking > 0 && !r.Renews {
 		fmt.Fprintf(out, "expires %s\n", cli.Stamp(r.ExpiresAt))
 	}
 }

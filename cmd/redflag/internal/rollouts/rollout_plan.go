@@ -50,7 +50,7 @@ func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f.BoolVar(&p.noRetry, "no-retry", false, "disable automatic retries")
 	f.DurationVar(&p.timeout, "timeout", time.Duration(api.DefaultTimeout), "time that an agent has from receiving the command to finishing it, without the time that the command waits")
 	p.addOld(f)
-	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "time after which commands that no agent has received time out; the default is 31 days longer for downloads to sites with an allowance")
+	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "time after which commands that no agent has received time out, and waves no longer open; without this flag an install goes on for as long as its waves, windows and freezes need")
 }
 
 func (p *planFlags) plan() (api.Plan, error) {
@@ -89,6 +89,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 	if err := cmp.Or(p.addRetries(&plan), p.terms.fill(&plan)); err != nil {
 		return plan, err
 	}
+	plan.NoTurns = p.cmd.Flags().Changed("per-site") && plan.PerSite == 0
 	if err := plan.Validate(); err != nil {
 		return plan, err
 	}

@@ -11,16 +11,16 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// newRolloutSteer returns the commands that change a running rollout.
+// newRolloutSteer returns the commands that steer a rollout.
 func newRolloutSteer() []*cobra.Command {
 	var reason string
-	pause := rolloutAction("pause ID", "Pause a rollout: no agent receives a new command, commands that agents have continue",
+	pause := rolloutAction("pause ID", "Pause a rollout, also a finished one: no further machine begins to install its version",
 		"  redflag rollout pause r-01K9 --reason \"store opens\"", "pause",
 		func(string) any { return api.ChangeRolloutRequest{Reason: reason} })
 	pause.Flags().StringVar(&reason, "reason", "", "reason, shown with the rollout")
-	resume := rolloutAction("resume ID", "Resume a paused or halted rollout; the count of failures restarts",
+	resume := rolloutAction("resume ID", "Resume a paused or halted rollout, or let the sites of a running one go on without their broken machines",
 		"  redflag rollout resume r-01K9", "resume", func(string) any { return api.ChangeRolloutRequest{} })
-	abort := rolloutAction("abort ID", "Abort a rollout: cancel waiting commands, and request agents to stop running ones",
+	abort := rolloutAction("abort ID", "Abort a rollout for good, also a finished one: machines keep what they have, and no further one gets its version",
 		"  redflag rollout abort r-01K9", "cancel", func(string) any { return nil })
 	abort.Aliases = []string{"cancel"}
 
@@ -35,7 +35,10 @@ func newRolloutSteer() []*cobra.Command {
 This includes agents that got the version later, and those that turn up with it after the rollback,
 for example because they were off. An agent that never had the previous version downloads it. Where no
 earlier version is known, agents keep what they have. "redflag rollout show" lists the agents that
-still have the version.`
+still have the version.
+
+The rollback keeps the rollout's --per-site and --per-label, unless you give others or --per-site 0.
+It keeps nothing else of its plan, such as its windows.`
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
 	rollback.Flags().Bool("watch", false, watchHelp)
 	rollback.PreRunE = func(*cobra.Command, []string) (err error) {
