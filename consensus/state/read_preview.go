@@ -1,0 +1,174 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+)
+
+// These reads tell a node how a rollout would go, before it proposes the rollout. They only read memory.
+
+// Selected returns the agents that a selector matches.
+func (m *Machine) Selected(s api.Selector) *roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.index.selected(s)
+}
+
+// PlannedWave is a wave of a rollout that does not exist yet. It gets Size agents of Candidates, which has more than
+// that if the rollout draws them.
+type PlannedWave struct {
+	Size       int
+	Candidates *roaring.Bitmap
+}
+
+// PlannedWaves returns the waves that a plan gives the members, or why a rollout with that plan is refused.
+func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) (out []PlannedWave, _ error) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	row := rolloutRow{Plan: *plan, Agents: int(members.GetCardinality())}
+	var refused *api.Error
+	if row.Steps, _, refused = m.index.labelSteps(plan, members); refused != nil {
+		return nil, refused
+	}
+	if row.Steps == nil {
+		row.Steps = m.index.regionSteps(plan, members)
+	}
+	var order []api.Selector // as in pick
+	for _, w := range plan.Waves {
+		if len(w.Labels) > 0 {
+			order = append(order, api.Selector{Labels: w.Labels})
+		}
+	}
+	for _, region := range plan.RegionOrder {
+		order = append(order, api.Selector{Regions: []string{region}})
+	}
+	order = append(order, api.Selector{All: true})
+	reached, taken, released := roaring.New(), roaring.New(), 0
+	for _, total := range waves(&row) {
+		for ; int(reached.GetCardinality()) < total && len(order) > 0; order = order[1:] {
+			if int(reached.GetCardinality()) <= released {
+				taken = reached.Clone()
+			}
+			reached.Or(roaring.And(members, m.index.selected(order[0])))
+		}
+		out, released = append(out, PlannedWave{total - released, roaring.AndNot(reached, taken)}), total
+	}
+	return out, nil
+}
+
+// Maintenance is a group of agents with the same windows and freezes. Settings has only these two values.
+type Maintenance struct {
+	Settings api.Settings
+	Agents   *roaring.Bitmap
+}
+
+// ByMaintenance groups agents by their effective windows and freezes. Unlike SettingsFor for each agent, it does not
+// compare each agent with each layer.
+func (m *Machine) ByMaintenance(agents *roaring.Bitmap) []Maintenance {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	groups, known := map[[2]string]Maintenance{}, map[*layerChain][2]string{}
+	chains := m.index.maintenanceLayers(agents)
+	for it := agents.Iterator(); it.HasNext(); {
+		ordinal := it.Next()
+		values, ok := known[chains[ordinal]]
+		if !ok {
+			values = chains[ordinal].maintenance(m.Level())
+			known[chains[ordinal]] = values
+		}
+		if groups[values].Agents == nil {
+			settings := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: values[0], api.SettingFreeze: values[1]}}
+			groups[values] = Maintenance{settings, roaring.New()}
+		}
+		groups[values].Agents.Add(ordinal)
+	}
+	return slices.Collect(maps.Values(groups))
+}
+
+// layerChain is a list of layers. Agents with the same layers share it.
+type layerChain struct {
+	layerRow
+	rest *layerChain
+}
+
+// maintenance returns the windows and the freezes that follow from the layers.
+func (c *layerChain) maintenance(level int) [2]string {
+	var layers []layerRow
+	best := map[api.SettingKey]api.SettingValue{}
+	for ; c != nil; c = c.rest {
+		layers = append(layers, c.layerRow)
+		for _, v := range c.values() {
+			if have, ok := best[v.Key]; !ok || narrower(have, v) < 0 {
+				best[v.Key] = v
+			}
+		}
+	}
+	if level < LevelStops {
+		return [2]string{best[api.SettingWindows].Value, best[api.SettingFreeze].Value}
+	}
+	return [2]string{best[api.SettingWindows].Value, allFreezes(layers)}
+}
+
+// maintenanceLayers returns, by ordinal, the layers that give the agents windows or freezes.
+func (x *index) maintenanceLayers(agents *roaring.Bitmap) map[uint32]*layerChain {
+	chains := map[uint32]*layerChain{}
+	for _, l := range x.settings.rows {
+		if l.row.Values[api.SettingWindows] == "" && l.row.Values[api.SettingFreeze] == "" {
+			continue
+		}
+		covered := api.Selector{All: l.layer.Name == "", Labels: l.layer.Labels}
+		if l.layer.Kind == api.LayerRegion {
+			covered.Regions = []string{l.layer.Name}
+		}
+		if l.layer.Kind == api.LayerAgent {
+			covered.Agents = []string{l.layer.Name}
+		}
+		longer := map[*layerChain]*layerChain{}
+		for it := roaring.And(agents, x.selected(covered)).Iterator(); it.HasNext(); {
+			ordinal := it.Next()
+			rest := chains[ordinal]
+			if longer[rest] == nil {
+				longer[rest] = &layerChain{l, rest}
+			}
+			chains[ordinal] = longer[rest]
+		}
+	}
+	return chains
+}
+
+// LabelKeys returns the sorted keys of the labels that agents have.
+func (m *Machine) LabelKeys() []string {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	keys := map[string]bool{}
+	for label, agents := range m.index.byLabel {
+		if key, _, _ := strings.Cut(label, "="); !keys[key] && agents.Intersects(m.index.all) {
+			keys[key] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(keys))
+}
+
+// AssignedAmong groups agents by the version of an artifact that is assigned to them.
+func (m *Machine) AssignedAmong(artifact string, agents *roaring.Bitmap) map[string]*roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	out, rest := map[string]*roaring.Bitmap{}, agents.Clone()
+	for _, a := range m.index.assignments {
+		if a.row.Artifact != artifact {
+			continue
+		}
+		covered := roaring.And(rest, m.index.covered(a))
+		if rest.AndNot(covered); out[a.row.Version] != nil {
+			out[a.row.Version].Or(covered)
+		} else if !covered.IsEmpty() {
+			out[a.row.Version] = covered
+		}
+	}
+	return out
+}
