@@ -53,14 +53,23 @@ func checkFreezes(value string) error {
 // Frozen returns why SettingFreeze keeps a command from changing its machine now, or "". Rollbacks and
 // urgent commands pass a freeze.
 func (s Settings) Frozen(kind Kind, urgent bool, now time.Time) string {
-	if urgent || kind == KindRollback || !kind.ChangesMachine() {
+	until := s.FrozenUntil(kind, urgent, now)
+	if until.IsZero() {
 		return ""
+	}
+	return "changes are frozen through " + until.AddDate(0, 0, -1).Format(time.DateOnly)
+}
+
+// FrozenUntil returns the end of the freeze that Frozen names, or the zero time. Another freeze may follow at once.
+func (s Settings) FrozenUntil(kind Kind, urgent bool, now time.Time) time.Time {
+	if urgent || kind == KindRollback || !kind.ChangesMachine() {
+		return time.Time{}
 	}
 	all, _ := parseFreezes(s.Get(SettingFreeze)) // the form of a newer version would block the machine for ever
 	for _, f := range all {
 		if !now.Before(f.from) && now.Before(f.until) {
-			return "changes are frozen through " + f.until.AddDate(0, 0, -1).Format(time.DateOnly)
+			return f.until
 		}
 	}
-	return ""
+	return time.Time{}
 }

@@ -8,7 +8,8 @@ type Price struct {
 	Bytes    int64 `json:"bytes"` // of all sites
 	// Sites begins with those that cannot afford the rollout. Among equals the most expensive comes first.
 	Sites []SitePrice `json:"sites"`
-	// Summary, Warnings and Notes are for people. Warnings are about allowances, and Notes say what the figures leave out.
+	// Summary, Warnings and Notes are for people. Warnings are about allowances and, if the request has a plan, about
+	// what cannot work. Notes say what the figures leave out.
 	Summary  string   `json:"summary"`
 	Warnings []string `json:"warnings,omitempty"`
 	Notes    []string `json:"notes,omitempty"`

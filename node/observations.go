@@ -54,9 +54,9 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	n.mirror.Pin(n.patchsets.Pinned)
 	n.prices = &prices.Prices{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
-		Sites: n.sites.All,
+		Sites: n.sites.All, Preview: n.rollouts.Preview,
 	}
-	n.rollouts.Allowances = n.prices.Allowances
+	n.rollouts.Allowances, n.rollouts.PatchSet, n.rollouts.Installed = n.prices.Allowances, n.patchsets.Approved, n.inventory.Each
 	if err := errors.Join(n.inventory.Load(ctx), n.sites.Open(ctx, store)); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -50,4 +51,37 @@ func TestPriceOfARollout(t *testing.T) {
 	require.Contains(t, strings.Join(warnings, "\n"), "can never afford this")
 	require.Equal(t, 1, days("chosen", "ship", api.Plan{Expiry: api.Duration(24 * time.Hour)}))
 	require.Equal(t, 14, days("before", "ship", api.Plan{}), "a repeated request has no effect")
+}
+
+// A dry run, a new rollout and a rollback get the same warnings and refusals.
+func TestWhatCannotWorkIsNamed(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, patient)
+	r.publish("1.0.0", 1000)
+	r.publish("2.0.0", 1000)
+	r.member("till")
+	r.member("office")
+	r.do("/v1/rollouts", api.CreateRolloutRequest{
+		ID: "r2", Kind: api.KindInstall, Artifact: "app", Version: "2.0.0", Selector: api.Selector{Agents: []string{"till"}},
+	}, nil)
+	var price api.Price
+	dryRun := func(plan string) error {
+		return r.operator.Do(t.Context(), http.MethodGet, "/v1/price?artifact=app&version=1.0.0&plan="+url.QueryEscape(plan), nil, &price)
+	}
+	for _, plan := range []string{`{"per_label":{"pair":1}}`, `{"waves":[{"labels":{"a":"b"}}]}`, `{"region_order":["mars"]}`, `{"per_site":-1}`, `{"x":1}`, ""} {
+		require.Equal(t, api.CodeInvalid, api.CodeOf(dryRun(plan)), plan)
+	}
+	require.NoError(t, dryRun("{}"))
+	require.Len(t, price.Warnings, 1)
+	require.Contains(t, price.Warnings[0], "app 1.0.0 is below the version that is assigned to 1 machine (till), which is 2.0.0")
+
+	var warnings []string
+	r.operator.OnWarning = func(text string) { warnings = append(warnings, text) }
+	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "r1", Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: api.Selector{All: true}}, nil)
+	require.Equal(t, price.Warnings, warnings)
+
+	back := api.RollbackRequest{ID: "back", Plan: api.Plan{PerLabel: map[string]int{"pair": 1}}}
+	require.ErrorContains(t, r.operator.Do(t.Context(), http.MethodPost, "/v1/rollouts/r1/rollback", back, nil), "no machine has such a label")
+	refused, _ := r.node.replica.State().Rollout("r1")
+	require.Equal(t, api.RolloutRunning, refused.State, "a refused rollback aborts nothing")
 }

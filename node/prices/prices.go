@@ -9,6 +9,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,8 @@ type Prices struct {
 	Deltas    *deltas.Deltas
 	// Sites returns all sites with their machines.
 	Sites func(context.Context) []api.SiteDetail
+	// Preview returns the warnings that creating a rollout would give, or its refusal. limited is that of Allowances.
+	Preview func(req api.CreateRolloutRequest, limited bool) ([]string, error)
 }
 
 // Routes returns the routes of this package.
@@ -43,7 +46,7 @@ func (p *Prices) Routes() []web.Route {
 		{Pattern: "POST " + pathFacts, Caller: web.Nodes, Handler: web.WithBody(p.meshFacts), MaxBody: api.MaxPatchSet},
 		{Pattern: "GET /v1/price", Caller: web.Operators, Handler: web.With(web.SelectorOf, p.show), Doc: web.Doc{
 			ID: "getPrice", Summary: "What a rollout would cost the link of each site, and which sites cannot afford it",
-			Out: api.Price{}, Query: []string{"select", "kind", "artifact", "version", "proposal", "urgent"},
+			Out: api.Price{}, Query: []string{"select", "kind", "artifact", "version", "proposal", "urgent", "plan"},
 		}},
 	}
 }
@@ -75,6 +78,14 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 	if o.Plan.Urgent, err = api.ParseBool(cmp.Or(q.Get("urgent"), "false")); err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "urgent must be true or false")
 	}
+	if q.Has("plan") {
+		if err := api.Decode(strings.NewReader(q.Get("plan")), &o.Plan); err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "the parameter plan is not understood: %v", err).WithHint("write the plan of a rollout as JSON")
+		}
+		if err := o.Plan.Validate(); err != nil {
+			return nil, err
+		}
+	}
 	if o.Selector, err = selector.Within(access.OperatorOf(r.Context()).Scope); err != nil {
 		return nil, err
 	}
@@ -91,7 +102,18 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 		return nil, api.Errorf(api.CodeInvalid, "no agent matches %q", o.Selector.String()).WithHint("redflag agents shows their regions and labels")
 	}
 	web.Warn(r.Context(), p.Replica.Unknown(o.Selector)...)
+	if q.Has("plan") {
+		warnings, err := p.Preview(o.CreateRolloutRequest, downloads(o.Kind) && hasAllowance(&price))
+		if err != nil {
+			return nil, err
+		}
+		price.Warnings = append(price.Warnings, warnings...)
+	}
 	return price, nil
+}
+
+func hasAllowance(price *api.Price) bool {
+	return slices.ContainsFunc(price.Sites, func(s api.SitePrice) bool { return s.Allowance != "" })
 }
 
 // warningTime is how long a new rollout waits for each survey of the other nodes.
@@ -109,7 +131,7 @@ func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (
 		return true, []string{"whether all sites can afford this is not known: " + err.Error()}
 	}
 	price := p.estimate(ctx, o)
-	return slices.ContainsFunc(price.Sites, func(s api.SitePrice) bool { return s.Allowance != "" }), price.Warnings
+	return hasAllowance(&price), price.Warnings
 }
 
 // downloads reports whether a kind of command has a price.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -37,6 +38,9 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if of, err = ro.replica.Rollout(ro.replica.State().UndoneWith(of.ID)); err != nil {
 		return nil, err
 	}
+	if err := ro.checkPlan(state.NewRollback(req, of, nil)); err != nil { // a refusal must not abort the rollout
+		return nil, err
+	}
 	steers := ro.replica.State().Steers(of.ID) // then the rollback at least keeps the version from further machines
 	if !of.State.Ended() {
 		if _, err := ro.replica.Propose(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
@@ -54,12 +58,18 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if agents == 0 && !busy && !steers {
 		return nil, api.Errorf(api.CodeConflict, "no agent has %s %s of rollout %s: there is nothing to roll back", of.Artifact, of.Version, of.ID)
 	}
-	created, err := ro.addRollout(r.Context(), state.NewRollback(req, of, members))
+	holders, err := state.DecodeAgents(members)
+	if err != nil {
+		return nil, err
+	}
+	entry := state.NewRollback(req, of, members)
+	warnings := ro.foresee(entry, holders, time.Now())
+	created, err := ro.addRollout(r.Context(), entry)
 	if err != nil {
 		return nil, err
 	}
 	ro.addRemaining(r.Context(), &created)
-	web.Warn(r.Context(), ro.stillInstalling(of)...)
+	web.Warn(r.Context(), append(warnings, ro.stillInstalling(of)...)...)
 	return created, nil
 }
 

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,7 +12,6 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
-	"redflag/internal/text"
 	"redflag/node/access"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
@@ -28,6 +25,10 @@ type Rollouts struct {
 	// Allowances reports whether a new rollout downloads to a site with an allowance, and warns about the sites that
 	// cannot afford it. Set it before the first request.
 	Allowances func(context.Context, api.CreateRolloutRequest) (limited bool, warnings []string)
+	// PatchSet reads an approved set, and Installed calls each with the packages of the selected machines. Set them
+	// before the first request too.
+	PatchSet  func(api.Artifact) (*api.PatchSet, error)
+	Installed func(selected func(agent string) bool, each func(*api.Package))
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
@@ -95,8 +96,12 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err != nil {
 		return nil, err
 	}
-	entry.Renews = state.MayRenew(entry) && ro.replica.State().Level() >= state.LevelStops
+	if err := ro.checkPlan(entry); err != nil {
+		return nil, err
+	}
+	entry.Renews = ro.renews(entry)
 	warnings := ro.planForAllowances(r.Context(), entry)
+	warnings = append(warnings, ro.foresee(entry, ro.replica.State().Selected(entry.Selector), time.Now())...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
 		web.Warn(r.Context(), append(ro.replica.Unknown(entry.Selector), warnings...)...)
@@ -104,37 +109,15 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	return created, err
 }
 
-// checkRegionOrder refuses a region order that would release all agents of a rollout at once, because
-// none of the agents is in the regions that it names.
-func (ro *Rollouts) checkRegionOrder(plan *api.Plan, selector api.Selector) error {
-	ofNodes, ofAgents := ro.replica.State().RegionNames()
-	known := append(ofNodes, ofAgents...)
-	agents, first := ro.replica.CountAgents(selector), 0
-	for _, region := range plan.RegionOrder {
-		first += agents[region]
-		if slices.Contains(known, region) {
-			continue
-		}
-		hint := "redflag regions lists them"
-		if similar := text.Similar(region, known); similar != "" {
-			hint = "did you mean " + similar + "? " + hint
-		}
-		return api.Errorf(api.CodeInvalid, "the region order names %s, and there is no such region", region).WithHint("%s", hint)
-	}
-	if len(plan.RegionOrder) > 0 && first == 0 {
-		return api.Errorf(api.CodeInvalid, "no agent of the rollout is in %s", strings.Join(plan.RegionOrder, " or ")).
-			WithHint("name regions of these agents in the region order, or leave it out")
-	}
-	return nil
+// renews reports whether a new rollout waits for as long as it has work.
+func (ro *Rollouts) renews(e state.CreateRollout) bool {
+	return state.MayRenew(e) && ro.replica.State().Level() >= state.LevelStops
 }
 
 // addRollout proposes a rollout. It replaces zero values in the plan by the defaults, so that
 // nodes of other versions apply the same entry with the same result.
 func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (api.Rollout, error) {
 	plan := entry.Plan
-	if err := ro.checkRegionOrder(plan, entry.Selector); err != nil {
-		return api.Rollout{}, err
-	}
 	if plan.Retries == nil {
 		plan.Retries = api.DefaultRetries()
 	}

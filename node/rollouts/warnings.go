@@ -1,0 +1,229 @@
+package rollouts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/trust"
+)
+
+// A warning names its first machines, and its first packages.
+const (
+	namedMachines = 3
+	namedPackages = 10
+)
+
+// Preview returns the warnings that Create would give about a valid request, or its refusal. limited says whether the
+// rollout downloads to a site with an allowance.
+func (ro *Rollouts) Preview(req api.CreateRolloutRequest, limited bool) ([]string, error) {
+	e, err := state.NewRollout(req, nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := ro.checkPlan(e); err != nil {
+		return nil, err
+	}
+	members := ro.replica.State().Selected(e.Selector)
+	if _, err := ro.replica.State().PlannedWaves(e.Plan, members); err != nil {
+		return nil, err
+	}
+	if e.Renews = ro.renews(e); limited && e.Plan.Expiry == 0 {
+		e.Plan.Expiry = allowanceExpiry
+	}
+	return ro.foresee(e, members, time.Now()), nil
+}
+
+// foresee returns warnings about all that cannot work in a new rollout. They are no refusals, because the operator
+// may be about to change a setting or a label, and scripts must go on.
+func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now time.Time) []string {
+	st := ro.replica.State()
+	waves, err := st.PlannedWaves(e.Plan, members)
+	if err != nil || members.IsEmpty() { // the state machine says why
+		return nil
+	}
+	deadline := now.Add(e.Plan.RolloutExpiry())
+	if e.Renews {
+		deadline = now.Add(time.Duration(api.DefaultExpiry))
+	}
+	s := newSchedule(e.Plan, waves, calendarsOf(st, &e, members), now, deadline)
+	warnings := []string{
+		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
+	}
+	for _, key := range slices.Sorted(maps.Keys(e.Plan.PerLabel)) {
+		warnings = append(warnings, ro.withoutLabel(key, members))
+	}
+	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+}
+
+func (ro *Rollouts) neverOpen(s *schedule) string {
+	if s.never.IsEmpty() {
+		return ""
+	}
+	effect := "never starts there"
+	if s.blocked > 0 {
+		effect += fmt.Sprintf(", and never gets past wave %d", s.blocked)
+	}
+	return fmt.Sprintf("the rollout's windows never meet the maintenance.windows of %s, so it %s; use another --window, or change the setting: %s",
+		ro.machines(s.never), effect, ro.explainOne(s.never))
+}
+
+func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now time.Time) string {
+	if s.late.IsEmpty() {
+		return ""
+	}
+	who := ro.machines(s.late)
+	if s.drawn {
+		who = fmt.Sprintf("up to %s (such as %s)", counted(min(s.atMost, int(s.late.GetCardinality())), "machine"), strings.Join(ro.names(s.late), ", "))
+	}
+	if s.lateWave > 0 {
+		who = fmt.Sprintf("wave %d of %d and %s", s.lateWave, waves, who)
+	}
+	held := strings.Replace(strings.Join(s.causes, " and "), " and ", ", ", max(0, len(s.causes)-2)) + " hold back " + who
+	if e.Renews {
+		return fmt.Sprintf("%s for more than %d days: the rollout waits, so expect its last change not before %s; if that is too late, change the plan or the settings: %s",
+			held, time.Duration(api.DefaultExpiry)/day, stamp(s.last), ro.explainOne(s.late))
+	}
+	days := (s.last.Sub(now) + day) / day
+	advice := fmt.Sprintf("use --expires %dd or more", days+1) // the change itself takes time too
+	if days >= horizon/day {
+		advice = "change the plan or the settings"
+	}
+	if ro.renews(state.CreateRollout{Kind: e.Kind}) {
+		advice += ", or leave --expires out"
+	}
+	return fmt.Sprintf("%s until the rollout has expired on %s: its last change would come not before %s; %s",
+		held, stamp(now.Add(e.Plan.RolloutExpiry())), stamp(s.last), advice)
+}
+
+// lowersAssignment warns that an install takes the place of higher versions. Patch sets have no order.
+func (ro *Rollouts) lowersAssignment(e *state.CreateRollout, members *roaring.Bitmap) string {
+	if e.Kind != api.KindInstall || e.Artifact == api.PatchesArtifact {
+		return ""
+	}
+	var versions []string
+	ahead := roaring.New()
+	for version, agents := range ro.replica.State().AssignedAmong(e.Artifact, members) {
+		if order, err := trust.CompareVersions(version, e.Version); err == nil && order > 0 {
+			versions = append(versions, version)
+			ahead.Or(agents)
+		}
+	}
+	if len(versions) == 0 {
+		return ""
+	}
+	slices.Sort(versions)
+	return fmt.Sprintf("%s %s is below the version that is assigned to %s, which is %s: machines that have the higher one refuse it, "+
+		"and new ones get %[2]s; leave them out of --to, or use redflag rollout rollback to go back",
+		e.Artifact, e.Version, ro.machines(ahead), listed(versions, len(versions), namedMachines))
+}
+
+func (ro *Rollouts) withoutLabel(key string, members *roaring.Bitmap) string {
+	lacking := roaring.New()
+	for ordinal, agent := range ro.replica.State().AgentsOf(members) {
+		if _, ok := agent.Labels[key]; !ok {
+			lacking.Add(ordinal)
+		}
+	}
+	if lacking.IsEmpty() {
+		return ""
+	}
+	return fmt.Sprintf("--per-label %s does not limit %s without that label; to add it: redflag agents label %s %[1]s=VALUE",
+		key, ro.machines(lacking), ro.names(lacking)[0])
+}
+
+// unproven names the packages of a patch set that only machines after a first wave of canaries have. A package that
+// no member has yet, such as a new kernel, comes with the update of another.
+func (ro *Rollouts) unproven(e *state.CreateRollout, waves []state.PlannedWave, members *roaring.Bitmap) string {
+	if e.Kind != api.KindInstall || e.Artifact != api.PatchesArtifact || !e.Plan.HasLabelWaves() || len(waves) < 2 {
+		return ""
+	}
+	artifact, _ := ro.replica.State().Artifact(e.Artifact, e.Version)
+	set, err := ro.PatchSet(artifact)
+	if err != nil {
+		return "whether the first wave has the packages of the set is not known: " + err.Error()
+	}
+	untried, canaries := map[string]bool{}, waves[0].Candidates
+	for _, p := range set.Packages {
+		untried[p.Name] = true
+	}
+	if !ro.eachPackage(canaries, func(name string) { delete(untried, name) }) {
+		return fmt.Sprintf("whether the first wave can prove the set is not known: there is no list of packages for its %s; "+
+			"to get one: redflag rollout create --kind scan --to %s", ro.machines(canaries), e.Plan.Waves[0])
+	}
+	var names []string
+	if len(untried) > 0 {
+		ro.eachPackage(roaring.AndNot(members, canaries), func(name string) {
+			if untried[name] {
+				names = append(names, name)
+				delete(untried, name)
+			}
+		})
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("the first wave, with %s, lacks %s of the set that later machines have (%s), and cannot prove what it lacks; give %s to a machine that has more",
+		ro.machines(canaries), counted(len(names), "package"), listed(names, len(names), namedPackages), e.Plan.Waves[0])
+}
+
+// eachPackage calls f with the names of the system packages that some machines have, and reports whether there are any.
+func (ro *Rollouts) eachPackage(machines *roaring.Bitmap, f func(name string)) (found bool) {
+	ids := map[string]bool{}
+	for _, agent := range ro.replica.State().AgentsOf(machines) {
+		ids[agent.ID] = true
+	}
+	ro.Installed(func(id string) bool { return ids[id] }, func(p *api.Package) {
+		if p.Kind != api.PackageImage && p.Kind != api.PackagePayload && p.Kind != api.PackageSource {
+			found = true
+			f(p.Name)
+		}
+	})
+	return found
+}
+
+// machines renders a set of machines: "5 machines (a, b, c and 2 more)".
+func (ro *Rollouts) machines(set *roaring.Bitmap) string {
+	n := int(set.GetCardinality())
+	return fmt.Sprintf("%s (%s)", counted(n, "machine"), listed(ro.names(set), n, namedMachines))
+}
+
+// names returns the IDs of the first machines of a set.
+func (ro *Rollouts) names(set *roaring.Bitmap) (ids []string) {
+	for _, agent := range ro.replica.State().AgentsOf(set) {
+		if ids = append(ids, agent.ID); len(ids) == namedMachines {
+			break
+		}
+	}
+	return ids
+}
+
+// explainOne returns the command that shows where the first machine of a set has its settings from.
+func (ro *Rollouts) explainOne(set *roaring.Bitmap) string {
+	return "redflag settings explain --agent " + ro.names(set)[0]
+}
+
+// listed joins at most the first few of a total number of names.
+func listed(names []string, total, most int) string {
+	names = names[:min(len(names), most)]
+	if total > len(names) {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
+	}
+	return strings.Join(names, ", ")
+}
+
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
