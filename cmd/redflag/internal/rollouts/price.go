@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -20,7 +21,7 @@ import (
 // maxPriced is the number of sites in the table of a price.
 const maxPriced = 20
 
-// dryRun prints the price of a rollout, and creates nothing.
+// dryRun prints the price of a rollout and what cannot work in it, and creates nothing.
 func dryRun(cmd *cobra.Command, req api.CreateRolloutRequest, to []string) error {
 	if err := req.Validate(); err != nil {
 		return err
@@ -29,8 +30,13 @@ func dryRun(cmd *cobra.Command, req api.CreateRolloutRequest, to []string) error
 	if err != nil {
 		return err
 	}
+	plan, err := json.Marshal(req.Plan)
+	if err != nil {
+		return err
+	}
 	price, err := GetPrice(cmd.Context(), client, url.Values{
 		"select": to, "kind": {string(req.Kind)}, "artifact": {req.Artifact}, "version": {req.Version}, "urgent": {strconv.FormatBool(req.Plan.Urgent)},
+		"plan": {string(plan)}, // nodes of earlier versions ignore it, and only read urgent
 	})
 	switch {
 	case err != nil:

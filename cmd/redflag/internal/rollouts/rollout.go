@@ -102,7 +102,7 @@ func newRolloutCreate() *cobra.Command {
 	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
 	f.BoolVar(&rollback, "rollback", false, "return to the previously installed version")
 	f.BoolVar(&watch, "watch", false, watchHelp)
-	f.BoolVar(&dry, "dry-run", false, "show what it would cost each site, how long it would take and which sites cannot afford it, and create nothing")
+	f.BoolVar(&dry, "dry-run", false, "show what it would cost each site, how long it would take, which sites cannot afford it and what cannot work, and create nothing")
 	f.BoolVar(&yes, "yes", false, yesRebootHelp)
 	plan.add(cmd)
 	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)

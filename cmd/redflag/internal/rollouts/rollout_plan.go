@@ -90,36 +90,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 		return plan, err
 	}
 	plan.NoTurns = p.cmd.Flags().Changed("per-site") && plan.PerSite == 0
-	if err := plan.Validate(); err != nil {
-		return plan, err
-	}
-	now := time.Now()
-	if opens := firstOpening(plan.Windows, now); opens.Sub(now) > time.Duration(cmp.Or(plan.Expiry, api.DefaultExpiry)) {
-		cli.PrintWarning(p.cmd, "--window first opens on "+opens.Format("2006-01-02 15:04 MST")+", after the rollout's end: use a longer --expires")
-	}
-	return plan, nil
-}
-
-// firstOpening returns the first time from now on at which one of the windows, which are valid, is open.
-func firstOpening(windows []api.Window, now time.Time) time.Time {
-	if api.WindowsOpen(windows, now) {
-		return now
-	}
-	const days = 70 // two months, as a change of the clocks can skip one opening
-	first := now.AddDate(0, 0, days)
-	for _, w := range windows {
-		zone, _ := time.LoadLocation(w.Zone)
-		year, month, today := now.In(zone).Date()
-		for day := range days {
-			start := time.Date(year, month, today+day, 0, w.From, 0, 0, zone)
-			for _, t := range []time.Time{start, start.Add(time.Hour)} { // the clocks may skip the start
-				if t.After(now) && t.Before(first) && w.Open(t) {
-					first = t
-				}
-			}
-		}
-	}
-	return first
+	return plan, plan.Validate()
 }
 
 func (p *planFlags) addGate(g *api.Gates, s string) error {
