@@ -13,7 +13,7 @@ import (
 )
 
 // With the setting node.cache_quota a node evicts payloads when they exceed the quota,
-// the least recently used first. It never evicts a payload that is needed now or that
+// the least recently used first and assigned versions last. It never evicts a payload that is needed now or that
 // no other living node has. It fetches an evicted payload again when it is needed.
 
 const (
@@ -63,14 +63,17 @@ func (p *Store) requested(now time.Time) map[string]bool {
 	return out
 }
 
-// neededNow returns the payloads that running rollouts install, and those that were
-// requested recently.
+// neededNow returns the payloads that running rollouts install, those that were requested recently, and those of
+// assigned patch sets: they list the files that the node must keep.
 func (p *Store) neededNow(now time.Time) map[string]bool {
 	running := map[string]bool{}
 	for _, r := range p.replica.State().Rollouts() {
 		if !r.State.Ended() && r.Artifact != "" {
 			running[api.TargetPath(r.Artifact, r.Version)] = true
 		}
+	}
+	for _, version := range p.replica.State().AssignedVersions(api.PatchesArtifact) {
+		running[api.TargetPath(api.PatchesArtifact, version)] = true
 	}
 	out := p.requested(now)
 	p.mu.Lock()
@@ -163,7 +166,7 @@ func (p *Store) keepQuota(ctx context.Context, quota int64, needed map[string]bo
 	}
 	slices.SortFunc(spare, func(a, b string) int { return p.Swarm.LastUse(a).Compare(p.Swarm.LastUse(b)) })
 	if len(spare) > 0 {
-		over -= p.evict(ctx, spare, over)
+		over -= p.evict(ctx, p.assignedLast(spare), over)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,6 +174,23 @@ func (p *Store) keepQuota(ctx context.Context, quota int64, needed map[string]bo
 	if over > 0 {
 		p.cache.failed = now
 	}
+}
+
+// assignedLast moves the payloads of assigned versions to the end: a new machine may need them at any time.
+func (p *Store) assignedLast(hashes []string) []string {
+	assigned := map[string]bool{}
+	for _, a := range p.replica.State().Assignments() {
+		assigned[api.TargetPath(a.Artifact, a.Version)] = true
+	}
+	var first, last []string
+	for _, hash := range hashes {
+		if a := p.Artifact(hash); assigned[api.TargetPath(a.Name, a.Version)] {
+			last = append(last, hash)
+		} else {
+			first = append(first, hash)
+		}
+	}
+	return append(first, last...)
 }
 
 // evict removes payloads in the given order until the given number of bytes is free.

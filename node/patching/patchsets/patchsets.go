@@ -30,8 +30,7 @@ import (
 )
 
 const (
-	// The nodes keep the files of a set for keptFor, and those of the last keptSets for as
-	// long as there is no newer one.
+	// The nodes keep the files of a set for keptFor, and for as long as it is assigned or one of the last keptSets.
 	keptFor  = 30 * 24 * time.Hour
 	keptSets = 2
 	// lookInterval is the time between two looks for new sets and missing files.
@@ -166,17 +165,14 @@ func (p *PatchSets) problemOf(c api.Content) string {
 	return p.problems[c.SHA256]
 }
 
-// refresh reads the newest approved sets whose payloads are on this node. It reports whether one could not be read.
+// refresh reads the sets to keep whose payloads are on this node. It reports whether one could not be read.
 func (p *PatchSets) refresh() (unread bool) {
 	known := map[string]*keptSet{}
 	for _, k := range p.sets() {
 		known[k.artifact.SHA256] = k
 	}
 	var kept []*keptSet
-	for i, a := range p.approved() {
-		if i >= keptSets && time.Since(a.PublishedAt) > keptFor {
-			break
-		}
+	for i, a := range toKeep(p.approved(), p.Replica.State().AssignedVersions(api.PatchesArtifact), time.Now()) {
 		k := known[a.SHA256]
 		if k == nil {
 			var err error
@@ -203,6 +199,17 @@ func (p *PatchSets) refresh() (unread bool) {
 	p.kept, p.pinned = kept, pinned
 	maps.DeleteFunc(p.problems, func(sha256, _ string) bool { return !pinned[sha256] })
 	return unread
+}
+
+// toKeep returns the approved sets whose files the nodes keep, in the same order. A machine may enrol months after
+// a set was assigned, and its package sources no longer have the files then.
+func toKeep(approved []api.Artifact, assigned []string, now time.Time) (kept []api.Artifact) {
+	for i, a := range approved {
+		if i < keptSets || now.Sub(a.PublishedAt) <= keptFor || slices.Contains(assigned, a.Version) {
+			kept = append(kept, a)
+		}
+	}
+	return kept
 }
 
 // approved returns the published sets, the last one first.
