@@ -179,7 +179,8 @@ type SettingExplained struct {
 	Value string     `json:"value"`
 	// Default reports whether no layer sets the key.
 	Default bool `json:"default"`
-	// Layers holds the values that apply to the target. The last one wins.
+	// Layers holds the values that apply to the target. The last one wins, but freezes add up: Value
+	// joins those after the last that names no day.
 	Layers []SettingValue `json:"layers"`
 }
 

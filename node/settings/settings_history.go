@@ -25,15 +25,15 @@ func (st *Settings) Explain(r *http.Request) (any, error) {
 	if _, ok := api.Spec(only); only != "" && !ok {
 		return nil, api.Errorf(api.CodeNotFound, "setting %q is not known", string(only)).WithHint("list the settings: redflag settings")
 	}
-	layers := st.replica.State().ExplainSettings(target)
+	layers, effective := st.replica.State().ExplainSettings(target), st.replica.State().SettingsFor(target)
 	out := []api.SettingExplained{}
 	for _, spec := range api.SettingSpecs {
 		if only != "" && only != spec.Key {
 			continue
 		}
 		e := api.SettingExplained{Key: spec.Key, Value: spec.Default, Default: true, Layers: layers[spec.Key]}
-		if k := len(e.Layers); k > 0 {
-			e.Value, e.Default = e.Layers[k-1].Value, false
+		if len(e.Layers) > 0 {
+			e.Value, e.Default = effective.Get(spec.Key), false
 		} else {
 			e.Layers = []api.SettingValue{}
 		}

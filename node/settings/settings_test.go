@@ -132,3 +132,22 @@ func TestNewFormsWaitForOldNodes(t *testing.T) {
 	_, err = checkForms(change, state.LevelForms)
 	require.NoError(t, err)
 }
+
+func TestExplainAddsUpFreezes(t *testing.T) {
+	r, client := serve(t)
+	r.Enrol("a1")
+	r.Must(state.TypeLabelAgent, state.LabelAgent{AgentID: "a1", Set: map[string]string{"role": "lab"}})
+	for _, c := range []struct{ layer, value, want string }{
+		{"cluster", "2027-01-01", "2027-01-01"},
+		{"region:eu", "2027-02-02", "2027-01-01; 2027-02-02"},
+		{"label:role=lab", ";", ""},
+		{"agent:a1", "2027-03-03", "2027-03-03"},
+	} {
+		require.NoError(t, client.Do(t.Context(), http.MethodPatch, "/v1/settings",
+			api.SettingsChange{Values: map[api.SettingKey]string{api.SettingFreeze: c.value}, Layer: layer(t, c.layer)}, nil))
+		var explained []api.SettingExplained
+		require.NoError(t, client.Do(t.Context(), http.MethodGet, "/v1/settings/explain?agent=a1&key=maintenance.freeze", nil, &explained))
+		require.Equal(t, c.want, explained[0].Value, c.layer)
+		require.Equal(t, c.value, explained[0].Layers[len(explained[0].Layers)-1].Value)
+	}
+}

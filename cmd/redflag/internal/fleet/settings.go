@@ -27,7 +27,10 @@ func newSettingsCommand() *cobra.Command {
 
 A setting can have a value for the whole cluster, a region, the agents with a label, one
 agent or one node. The most specific layer takes precedence:
-cluster < region < label < agent, and cluster < region < node.`,
+cluster < region < label < agent, and cluster < region < node.
+
+The freezes of all layers add up instead. To exempt machines from those of less specific
+layers, give them the value ";": redflag settings set 'maintenance.freeze=;' --label role=lab`,
 		Example: `  redflag settings
   redflag settings --agent kiosk-17
   redflag settings set agent.download_limit=8mbit

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -49,9 +50,10 @@ func printExplained(cmd *cobra.Command, all []api.SettingExplained) error {
 		if spec, ok := api.Spec(e.Key); ok {
 			def = cli.SettingText(e.Key, spec.Default)
 		}
+		first := firstEffective(e)
 		for i, v := range slices.Backward(e.Layers) {
 			mark := "overridden"
-			if i == len(e.Layers)-1 {
+			if i >= first {
 				mark = "effective"
 			}
 			rows = append(rows, append([]string{mark}, layerRow(v)...))
@@ -64,6 +66,22 @@ func printExplained(cmd *cobra.Command, all []api.SettingExplained) error {
 	}
 	return cli.PrintTable(cmd.OutOrStdout(), "No settings.",
 		[]string{"", "LAYER", "SETTING", "VALUE", "SET BY", "SET", "EXPIRES"}, rows)
+}
+
+// firstEffective returns the index of the widest layer that determines a setting's value. Only freezes have several,
+// and only if the node has joined them: those of earlier versions do not.
+func firstEffective(e api.SettingExplained) int {
+	var joined []string
+	for i, v := range slices.Backward(e.Layers) {
+		if joined = slices.Insert(joined, 0, v.Value); strings.Join(joined, "; ") != e.Value {
+			continue
+		}
+		if e.Key == api.SettingFreeze && i > 0 && strings.Trim(e.Layers[i-1].Value, "; \t") == "" {
+			return i - 1 // it drops the freezes of wider layers
+		}
+		return i
+	}
+	return len(e.Layers) - 1
 }
 
 func newSettingsHistory() *cobra.Command {
