@@ -27,6 +27,7 @@ import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { LogTable } from './Logs';
+import { effective } from './settings/layers';
 
 export function AgentPage() {
   const { id } = agentRoute.useParams();
@@ -77,7 +78,7 @@ function Differing({ id }: { id: string }) {
   return (
     <Card title="Does not have its assigned version" flush>
       <Table
-        label="Missing versions" rows={rows} rowKey={(d) => d.artifact}
+        label="Missing versions" rows={rows} rowKey={(d) => `${d.artifact} ${d.rollout}`}
         columns={[
           { name: 'Assigned', cell: (d) => <b>{d.artifact} {d.version}</b> },
           { name: 'Installed', cell: (d) => (d.damaged ? `${d.installed ?? ''}, incomplete` : d.installed ?? <span className="rf-calm">nothing</span>) },
@@ -269,10 +270,10 @@ function AgentSettings({ id }: { id: string }) {
               label="Settings of this agent" rows={set} rowKey={(e) => e.key}
               columns={[
                 { name: 'Setting', cell: (e) => <span className="rf-mono">{e.key}</span> },
-                { name: 'Value', cell: (e) => <b className="rf-mono">{e.value}</b> },
-                { name: 'Layer', cell: (e) => <span className="rf-mono">{e.layers.at(-1)?.layer}</span> },
-                { name: 'Overrides', wide: true, cell: (e) => e.layers.slice(0, -1).map((l) => `${l.layer} (${l.value})`).join(', ') },
-                { name: 'Expires', right: true, cell: (e) => <Ago at={e.layers.at(-1)?.expires} /> },
+                { name: 'Value', cell: (e) => <b className="rf-mono">{e.value || 'none'}</b> },
+                { name: 'Layer', cell: (e) => <span className="rf-mono">{effective(e).map((l) => l.layer).join(' + ')}</span> },
+                { name: 'Overrides', wide: true, cell: (e) => e.layers.slice(0, -effective(e).length).map((l) => `${l.layer} (${l.value})`).join(', ') },
+                { name: 'Expires', right: true, cell: (e) => <Ago at={effective(e).flatMap((l) => l.expires ?? []).toSorted()[0]} /> },
               ]}
             />
           );

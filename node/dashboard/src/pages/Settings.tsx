@@ -15,8 +15,9 @@ import { Page } from '../ui/Page';
 import { Settled } from '../ui/Settled';
 import { Table } from '../ui/Table';
 import { About, Field, range, written } from './settings/Field';
+import { Freezes } from './settings/Freezes';
 import { History } from './settings/History';
-import { cluster, elsewhere, holds, reach, valuesOf } from './settings/layers';
+import { cluster, elsewhere, freeze, holds, reach, valuesOf } from './settings/layers';
 import { Pending, type Changes } from './settings/Pending';
 
 const titles: Record<string, string> = {
@@ -75,7 +76,7 @@ function Values({ layer }: { layer: string }) {
             </Group>
             {layer !== cluster && (
               <Alert color="blue" variant="outline" icon={<IconStack2 size={18} />} title={`Values for ${reach(layer)}`}>
-                <Text size="sm">A more specific layer overrides a less specific one: cluster, region, label, then agent or node. Settings without a value here show the value of less specific layers.</Text>
+                <Text size="sm">A more specific layer overrides a less specific one: cluster, region, label, then agent or node. Settings without a value here show the value of less specific layers. Only freezes add up.</Text>
               </Alert>
             )}
             <Pending settings={s} layer={layer} changes={changes} base={base} rebase={() => setBase(undefined)} clear={() => setChanges({})} />
@@ -120,6 +121,7 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
   const here = valuesOf(settings, layer);
   const set = specs.filter((spec) => here[spec.key] !== undefined).length;
   const wider = (spec: SettingSpec) => {
+    if (spec.key === freeze) return ''; // those of other layers apply besides this one's, and are listed below it
     const known = explained.get(spec.key);
     if (known === undefined) return settings.values?.[spec.key] ?? spec.default;
     return known.layers.findLast((l) => l.layer !== layer)?.value ?? spec.default;
@@ -134,7 +136,14 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
         label={title} rows={specs} rowKey={(spec) => spec.key} stack
         columns={[
           { name: 'Setting', width: '46%', cell: (spec) => <About spec={spec} also={elsewhere(settings, spec.key, layer)} /> },
-          { name: 'Value', width: 240, cell: (spec) => <Field spec={spec} now={here[spec.key] ?? (layer === cluster ? spec.default : undefined)} changed={changes[spec.key] !== undefined} shown={shown(spec)} change={(v) => change(spec.key, v)} disabled={!may} /> },
+          {
+            name: 'Value', width: 240, cell: (spec) => (
+              <div>
+                <Field spec={spec} now={here[spec.key] ?? (layer === cluster ? spec.default : undefined)} changed={changes[spec.key] !== undefined} shown={shown(spec)} change={(v) => change(spec.key, v)} disabled={!may} />
+                {spec.key === freeze && layer !== cluster && <Freezes settings={settings} layer={layer} own={shown(spec)} explained={explained.get(freeze)} />}
+              </div>
+            ),
+          },
           { name: 'Range', wide: true, cell: (spec) => <Text size="xs" c="dimmed">{range(spec)}</Text> },
           {
             name: layer === cluster ? 'Default' : 'This layer', right: true, cell: (spec) => (here[spec.key] === undefined || changes[spec.key] === '' || !may

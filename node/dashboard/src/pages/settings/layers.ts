@@ -1,4 +1,4 @@
-import type { Settings, SettingSpec } from '../../api/types';
+import type { SettingExplained, Settings, SettingSpec, SettingValue } from '../../api/types';
 import { shellQuote } from '../../ui/format';
 
 /** A layer is where a value is set: "cluster", "region:eu", "label:site=berlin", "agent:kiosk-17" or "node:eu1". */
@@ -38,4 +38,16 @@ export function reach(layer: string): string {
   if (layer.startsWith('agent:')) return `agent ${name}`;
   if (layer.startsWith('node:')) return `node ${name}`;
   return 'all nodes at once, and all agents after their next poll';
+}
+
+/** freeze is the one setting whose values add up. A value that names no day drops those of less specific layers. */
+export const freeze = 'maintenance.freeze';
+
+export const namesNoDay = (value: string) => /^[;\s]*$/.test(value);
+
+/** effective returns the layers that make up the value of a setting. Only freezes have several, which the node has joined. */
+export function effective(e: SettingExplained): SettingValue[] {
+  const first = e.layers.findLastIndex((_, i) => e.layers.slice(i).map((l) => l.value).join('; ') === e.value);
+  const exempts = e.key === freeze && first > 0 && namesNoDay(e.layers[first - 1]?.value ?? '');
+  return e.layers.slice(exempts ? first - 1 : first); // the last one if there is no match
 }
