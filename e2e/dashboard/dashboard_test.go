@@ -47,6 +47,8 @@ func TestDashboard(t *testing.T) {
 	b.failsAndRetries(m)
 	b.failsForAll()
 	b.rollsBack(m)
+	b.stopsWhatHasFinished(m)
+	b.addsUpFreezes(m)
 	b.debugsOne(m)
 	b.paints(m)
 	b.outlivesItsSession(m)

@@ -79,9 +79,9 @@ export const queries = {
   site: (name: string) => query<T.SiteDetail>(`/v1/sites/${enc(name)}`, 15_000),
   artifacts: () => all<T.Artifact>('/v1/artifacts', 15_000),
   rollouts: () => all<T.Rollout>('/v1/rollouts', 4000),
-  /** A price asks all nodes, so it is seldom refreshed. */
-  price: (select: string[], { kind, artifact, version, plan }: T.CreateRollout, enabled: boolean) =>
-    query<T.Price>(`/v1/price${search({ select, kind, artifact, version, urgent: plan?.urgent ? 'true' : undefined })}`, 120_000, enabled),
+  /** A price asks all nodes, so it is seldom refreshed. Its warnings include what cannot work in the plan, which is JSON. */
+  price: (select: string[], { kind, artifact, version }: T.CreateRollout, plan: string, enabled: boolean) =>
+    query<T.Price>(`/v1/price${search({ select, kind, artifact, version, plan })}`, 120_000, enabled),
   rollout: (id: string) => query<T.Rollout>(`/v1/rollouts/${enc(id)}`, 1500),
   commands: (f: CommandFilter) => ({
     ...list<T.Page<T.Command>>(`/v1/commands${search(stateOf(f))}`, 3000),

@@ -96,7 +96,7 @@ export interface Rollout {
   id: string; kind: string; artifact?: string; version?: string; selector: Selector; correlation_id: string;
   created_by?: string; created_at: string; state: string; agents: number; counts: Counts;
   regions?: RegionCounts[]; transfer: Transfer;
-  plan: Plan; expires_at?: string; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
+  plan: Plan; expires_at?: string; renews?: boolean; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
   offline?: number; waiting?: string; lost?: number; unwell?: number; soaking?: number; soak_until?: string; ready?: number; concerns?: Concern[];
   wave: number; waves: number; released: number; open_wave: WaveCounts;
 }
@@ -110,7 +110,7 @@ export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
   windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
   fetch_ahead?: boolean; fetch_windows?: Window[]; keep_earlier?: boolean; urgent?: boolean;
-  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string;
+  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;

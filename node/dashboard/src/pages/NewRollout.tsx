@@ -15,7 +15,7 @@ import { plural, sentence } from '../ui/format';
 import { newRolloutID } from '../ui/ids';
 import { Page } from '../ui/Page';
 import { termTexts, thresholds, waveRows } from '../ui/Plan';
-import { PriceSummary, SitePrices } from '../ui/Price';
+import { PriceSummary, SitePrices, Warnings } from '../ui/Price';
 import { parseTerms, terms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { windowText } from '../ui/window';
@@ -46,7 +46,8 @@ export function NewRollout() {
   const artifact = artifacts.data?.find((a) => a.name === req.artifact && a.version === req.version);
   const ready = isComplete(draft) && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
   const priced = ready && artifact !== undefined;
-  const price = useQuery(queries.price(parseTerms(chosen), req, priced));
+  const [planned] = useDebouncedValue(JSON.stringify(plan), 500);
+  const price = useQuery(queries.price(parseTerms(chosen), req, planned, ready && planned === JSON.stringify(plan)));
   const cli = commandOf(req);
   const question = [kinds.find((k) => k.value === req.kind)?.label, req.artifact ?? plural(settledHit?.agents ?? 0, 'machine'), req.version].filter(Boolean).join(' ');
 
@@ -74,8 +75,17 @@ export function NewRollout() {
             </Settled>
           )}
           <Stack gap="sm" mt="md">
-            {priced && <Title order={3} size="sm">Cost for the sites</Title>}
-            {priced && <Settled query={price} what="the cost">{(p) => <SitePrices price={p} />}</Settled>}
+            {ready && (
+              <Settled query={price} what="the cost and the warnings">
+                {(p) => (
+                  <>
+                    <Warnings price={p} />
+                    {priced && <Title order={3} size="sm">Cost for the sites</Title>}
+                    {priced && <SitePrices price={{ ...p, warnings: undefined }} />}
+                  </>
+                )}
+              </Settled>
+            )}
             <Command>{cli}</Command>
             <Group justify="flex-end">
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>
@@ -89,8 +99,10 @@ export function NewRollout() {
                       {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
                       {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
                       {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}
+                      {req.kind === 'rollback' && !plan.no_turns && ' It keeps the turns of the install, unless it has its own.'}
+                      {plan.expiry && ` It expires after ${plan.expiry}.`}
                     </Text>
-                    {priced && price.data && <PriceSummary price={price.data} />}
+                    {price.data && (priced ? <PriceSummary price={price.data} /> : <Warnings price={price.data} />)}
                   </Stack>
                 )}
               >

@@ -3,7 +3,6 @@ import { IconAlertTriangle } from '@tabler/icons-react';
 import { useQueries, useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
-import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Command, Rollout } from '../api/types';
 import { rolloutRoute } from '../router';
@@ -12,20 +11,20 @@ import { countText, CountsBar, PartBar } from '../ui/Bar';
 import { Card, Facts, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { CommandTable } from '../ui/CommandTable';
-import { ConfirmButton } from '../ui/Confirm';
 import { Correlation } from '../ui/Correlation';
 import { Empty } from '../ui/Empty';
 import { bytes, count, fromNodes, isTime, percent, plural, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
-import { changed, failedCommands, failures, finished, goesOn, judged, outcome, rolloutName } from '../ui/RolloutTable';
+import { failedCommands, failures, finished, isStopped, judged, outcome, rolloutName, works } from '../ui/RolloutTable';
 import { Savings } from '../ui/Savings';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { windowText } from '../ui/window';
+import { Actions } from './rollout/Actions';
 import { Concerns } from './rollout/Concerns';
 
 const states = ['pending', 'leased', 'running', 'succeeded', 'failed', 'timed_out', 'cancelled', 'rolled_back', 'kept_back'];
@@ -42,7 +41,7 @@ export function RolloutPage() {
     <Page
       name={name}
       title={<Group gap="sm">{name}{rollout.data && <Text span size="sm"><Status state={outcome(rollout.data)} /></Text>}</Group>}
-      actions={<><CopyCli command={`redflag rollout show ${id} --watch`} />{rollout.data && <Actions rollout={rollout.data} />}</>}
+      actions={<><CopyCli command={`redflag rollout show ${id} --watch`} />{rollout.data && <Actions key={id} rollout={rollout.data} />}</>}
     >
       <Settled query={rollout} what="this rollout">{(r) => <Progress rollout={r} />}</Settled>
       <Card
@@ -76,9 +75,13 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
   const got = t.from_peers + fromNodes(t);
   return (
     <Stack gap="md">
-      {(r.state === 'paused' || r.state === 'halted') && (
+      {isStopped(r) && (
         <Alert color={r.state === 'halted' ? 'red' : 'yellow'} variant="outline" icon={<IconAlertTriangle size={18} />} title={r.state === 'halted' ? 'The rollout has halted' : 'The rollout is paused'} role="alert">
-          <Text size="sm">{r.reason !== undefined && `${sentence(r.reason)} `}{r.state === 'halted' ? 'Find out why agents failed, then resume or abort it.' : 'No agent receives a new command until you resume it.'}</Text>
+          <Text size="sm">
+            {r.reason !== undefined && `${sentence(r.reason)} `}
+            {works(r) ? 'No further machine begins its change.' : 'Its commands have finished, and no new or returning machine gets its version.'}
+            {r.state === 'halted' ? ' Find out why, then resume it, abort it or roll it back.' : ' Resume it to go on.'}
+          </Text>
         </Alert>
       )}
       {r.concerns && <Concerns concerns={r.concerns} />}
@@ -127,7 +130,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ...(termTexts(r.plan).length > 0 ? [['Timing', termTexts(r.plan).join('; ')] as [string, ReactNode]] : []),
             ...(r.ready ? [['Ready to change', `${count(r.ready)} of ${plural(r.agents, 'agent')}`] as [string, ReactNode]] : []),
             ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
-            ...(isTime(r.expires_at) && goesOn(r) ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
+            ...(isTime(r.expires_at) && works(r) && !r.renews ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
             ['Correlation', <Correlation short key="o" id={r.correlation_id} />],
           ]}
           />
@@ -166,82 +169,5 @@ function Failures({ id }: { id: string }) {
         ]}
       />
     </Card>
-  );
-}
-
-function Actions({ rollout: r }: { rollout: Rollout }) {
-  const navigate = useNavigate();
-  const regions = (r.regions ?? []).map((g) => g.region).join(', ');
-  const open = r.counts.pending ?? 0;
-  const busy = (r.counts.leased ?? 0) + (r.counts.running ?? 0);
-  const change = (action: string) => call('POST', `/v1/rollouts/${r.id}/${action}`, action === 'cancel' ? undefined : {});
-  const rollBack = async (id: string) => {
-    await call('POST', `/v1/rollouts/${r.id}/rollback`, { id, plan: {} });
-    await navigate({ to: '/rollouts/$id', params: { id }, search: {} });
-  };
-  return (
-    <>
-      {r.state === 'running' && (
-        <ConfirmButton
-          title={`Pause ${rolloutName(r)}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
-          body={<Fates fates={[[open, 'waiting: no command until you resume the rollout'], [busy, 'with a command: continue'], [finished(r), 'finished: not affected']]} />}
-        >
-          Pause…
-        </ConfirmButton>
-      )}
-      {(r.state === 'paused' || r.state === 'halted') && (
-        <ConfirmButton
-          variant="filled" title={`Resume ${rolloutName(r)}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
-          body={<Fates fates={[[open, `waiting in ${regions}: get their commands, wave by wave`], [failures(r), 'failed: not retried']]} />}
-        >
-          Resume…
-        </ConfirmButton>
-      )}
-      {goesOn(r) && (
-        <ConfirmButton
-          bounded title={`Abort ${rolloutName(r)}?`} action={`Abort for ${plural(open + busy, 'agent')}`} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
-          body={<Fates fates={[[open, `waiting in ${regions}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: not affected']]} />}
-        >
-          Abort…
-        </ConfirmButton>
-      )}
-      {failedCommands(r) > 0 && !goesOn(r) && <RetryFailed rollout={r} />}
-      {r.kind === 'install' && changed(r) > 0 && (
-        <ConfirmButton
-          title={`Roll ${rolloutName(r)} back?`} action={`Roll back ${plural(changed(r), 'agent')}`} danger
-          cli={`redflag rollout rollback ${r.id}`} onConfirm={rollBack}
-          body={<Text size="sm">{goesOn(r) && 'The rollout is aborted first. '}<b>{plural(changed(r), 'agent')}</b> in {regions} {changed(r) === 1 ? 'returns' : 'return'} to the version before {r.version}. On agents without a previous version the rollback fails, and the current version stays.</Text>}
-        >
-          Roll back…
-        </ConfirmButton>
-      )}
-    </>
-  );
-}
-
-/** Fates lists what happens to the agents in each state. */
-function Fates({ fates }: { fates: [number, string][] }) {
-  return (
-    <Text size="sm" component="ul" my={0} pl="md">
-      {fates.map(([n, what]) => <li key={what}>{plural(n, 'agent')} {what}</li>)}
-    </Text>
-  );
-}
-
-/** RetryFailed creates a new rollout for the agents that failed. */
-function RetryFailed({ rollout: r }: { rollout: Rollout }) {
-  const navigate = useNavigate();
-  const retry = async (id: string) => {
-    await call('POST', `/v1/rollouts/${r.id}/retry`, { id });
-    await navigate({ to: '/rollouts/$id', params: { id }, search: {} });
-  };
-  return (
-    <ConfirmButton
-      title="Retry the agents that failed?" action={`Retry ${plural(failedCommands(r), 'agent')}`} onConfirm={retry}
-      cli={`redflag rollout retry ${r.id}`}
-      body={<Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]} />}
-    >
-      Retry failed…
-    </ConfirmButton>
   );
 }

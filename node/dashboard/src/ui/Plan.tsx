@@ -1,7 +1,7 @@
 import type { Gates, Plan, Rollout, Wave } from '../api/types';
 import { GaugeBar } from './Bar';
 import { bytes, count } from './format';
-import { goesOn } from './RolloutTable';
+import { works } from './RolloutTable';
 import { Status } from './Status';
 import { Table } from './Table';
 import { windowText } from './window';
@@ -52,13 +52,16 @@ export function waveRows(plan: Plan, total: number, inRegion: (region: string) =
 /** short renders a duration such as 2h0m0s as 2h. */
 const short = (duration: string) => duration.replace(/(?<=\D)0[ms]/g, '');
 
+/** turnTexts describes how many machines of a plan change at a time. */
+export const turnTexts = (p: Plan) => [...(p.per_site ? [['site', p.per_site]] : []), ...Object.entries(p.per_label ?? {})].map(([key, n]) => `${n} per ${key} at a time`);
+
 /** termTexts describes when the machines of a plan fetch and change, where that differs from the default. */
 export function termTexts(p: Plan): string[] {
   return [
     p.urgent && 'urgent',
     p.fetch_ahead && (p.fetch_windows ? `fetches ahead within ${p.fetch_windows.map(windowText).join(' or ')}` : 'fetches ahead'),
-    p.per_site && `${p.per_site} per site at a time`,
-    ...Object.entries(p.per_label ?? {}).map(([key, n]) => `${n} per ${key} at a time`),
+    ...turnTexts(p),
+    p.no_turns && turnTexts(p).length === 0 && 'without the turns of the install',
     p.keep_earlier && 'keeps earlier versions',
     p.override_holds_after && `overrides holds after ${short(p.override_holds_after)}`,
   ].filter((t) => typeof t === 'string');
@@ -84,9 +87,9 @@ export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates =
 
 function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
   if (wave === r.wave && r.state === 'done' && r.open_wave.failed > 0) return <Status state="warn" label={`finished, ${count(r.open_wave.failed)} failed`} />;
-  if (wave < r.wave || r.state === 'done') return <Status state="done" label="finished" />;
+  if (wave < r.wave || (wave === r.wave && r.state === 'done')) return <Status state="done" label="finished" />;
   if (wave === r.wave) return <Status state={r.state} label={r.state === 'running' ? (r.soaking ? 'soaking' : 'open') : undefined} />;
-  return <Status state="pending" label={goesOn(r) ? 'waiting' : 'not opened'} />;
+  return <Status state="pending" label={works(r) ? 'waiting' : 'not opened'} />;
 }
 
 /** WaveTable shows which agents are released, wave by wave. */

@@ -9,17 +9,22 @@ import { Table } from './Table';
 /** most is the number of sites in the table. */
 const most = 8;
 
-/** PriceSummary shows the total of a price, and which sites cannot afford it. */
+/** PriceSummary shows the total of a price, and its warnings. */
 export function PriceSummary({ price }: { price: Price }) {
   return (
     <>
       <Text size="sm">{sentence(price.summary)}</Text>
-      {price.warnings && (
-        <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />}>
-          <Stack gap={6}>{price.warnings.map((w) => <Text key={w} size="sm">{sentence(w)}</Text>)}</Stack>
-        </Alert>
-      )}
+      <Warnings price={price} />
     </>
+  );
+}
+
+/** Warnings shows which sites cannot afford a rollout, and what cannot work in its plan. */
+export function Warnings({ price }: { price: Price }) {
+  return price.warnings && (
+    <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />}>
+      <Stack gap={6}>{price.warnings.map((w) => <Text key={w} size="sm" className="rf-break">{sentence(w)}</Text>)}</Stack>
+    </Alert>
   );
 }
 

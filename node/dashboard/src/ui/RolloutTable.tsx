@@ -16,8 +16,13 @@ export function rolloutName(r: Pick<Rollout, 'kind' | 'artifact' | 'version'>): 
 export const finished = (r: Rollout) =>
   (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0) + (r.counts.failed ?? 0) + (r.counts.cancelled ?? 0) + (r.counts.rolled_back ?? 0) + (r.counts.timed_out ?? 0);
 
-/** goesOn reports whether a rollout has not finished. */
-export const goesOn = (r: Pick<Rollout, 'state'>) => ['running', 'paused', 'halted'].includes(r.state);
+export const isStopped = (r: Pick<Rollout, 'state'>) => r.state === 'paused' || r.state === 'halted';
+
+/** goesOn reports whether a rollout runs, or waits for an operator. */
+export const goesOn = (r: Pick<Rollout, 'state'>) => r.state === 'running' || isStopped(r);
+
+/** works reports whether a rollout has a command or a soak left. One that is paused or halted may have none. */
+export const works = (r: Rollout) => goesOn(r) && (r.counts.pending ?? 0) + (r.counts.leased ?? 0) + (r.counts.running ?? 0) + (r.soaking ?? 0) > 0;
 
 /** failedCommands counts the agents that a retry would be for. */
 export const failedCommands = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?? 0) + (r.counts.timed_out ?? 0) + (r.counts.rolled_back ?? 0);

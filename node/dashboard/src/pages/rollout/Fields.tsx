@@ -58,6 +58,11 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
           data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`, `second tue 02:00-05:00 ${zone}`]} value={draft.windows} error={badWindows(draft.windows)}
           onChange={(windows) => set({ windows })} splitChars={[';']} clearable clearButtonProps={{ 'aria-label': 'Clear windows' }} comboboxProps={{ keepMounted: false }}
         />
+        <TextInput
+          label="Expires after" placeholder={draft.kind === 'install' ? 'Never' : '14d'}
+          description={`Then waves no longer open, and commands that no agent has received time out. Empty: ${draft.kind === 'install' ? 'the install waits as long as its waves, windows and freezes need' : '14 days'}.`}
+          value={draft.expiry} onChange={(e) => set({ expiry: e.currentTarget.value.trim() })} error={badDuration(draft.expiry)}
+        />
         <Checkbox label="Retry failures automatically" checked={draft.retry} onChange={() => set({ retry: !draft.retry })} />
         {inWaves(planOf(draft)) && (
           <Group grow align="flex-end">

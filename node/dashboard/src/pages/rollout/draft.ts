@@ -9,6 +9,7 @@ export interface Draft {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
   waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; soak: string; gates: Gates; retry: boolean;
   fetchAhead: boolean; fetchWindows: string[]; urgent: boolean; keepEarlier: boolean; perSite: number; perLabel: string[]; overrideHolds: string;
+  noTurns: boolean; expiry: string;
 }
 
 /** Fields are the properties of a part of the form. */
@@ -25,7 +26,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
     waves: '', order: [], windows: [], success: 100, halt: 10, soak: '', gates: {}, retry: true,
-    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '',
+    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', noTurns: false, expiry: '',
   };
 }
 
@@ -38,6 +39,9 @@ function selectorOf(d: Draft, scope: Selector | undefined): Selector {
 }
 
 export const changesMachines = (d: Draft) => d.kind !== 'scan';
+
+/** inHours converts the days of a duration, which the API does not read. */
+const inHours = (duration: string) => duration.replace(/(\d+)d/g, (_, days: string) => `${24 * Number(days)}h`);
 
 const perLabelForm = /^([^=\s]+)=([1-9]\d*)$/;
 
@@ -53,7 +57,8 @@ function termsOf(d: Draft): Plan {
     ...(d.keepEarlier && d.kind === 'install' && { keep_earlier: true }),
     ...(d.perSite > 0 && { per_site: d.perSite }),
     ...(perLabel.length > 0 && { per_label: Object.fromEntries(perLabel.map(([, key = '', n]) => [key, Number(n)])) }),
-    ...(d.overrideHolds !== '' && { override_holds_after: d.overrideHolds }),
+    ...(d.noTurns && d.kind === 'rollback' && d.perSite === 0 && { no_turns: true }),
+    ...(d.overrideHolds !== '' && { override_holds_after: inHours(d.overrideHolds) }),
   };
 }
 
@@ -64,9 +69,10 @@ export function planOf(d: Draft): Plan {
   return {
     ...(waves.length > 0 && { waves }),
     ...(d.order.length > 0 && { region_order: d.order }),
-    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt), soak: d.soak || undefined }),
+    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt), soak: inHours(d.soak) || undefined }),
     ...(windows.length > 0 && { windows }),
     ...(changesMachines(d) && termsOf(d)),
+    ...(d.expiry !== '' && { expiry: inHours(d.expiry) }), // an install only renews itself without one
     ...(!d.retry && { retries: { none: { tries: 1 } } }), // an empty policy would mean the defaults
     gates: { ...d.gates, battery: d.gates.power ? d.gates.battery : undefined },
   };
@@ -85,16 +91,17 @@ function planFlags(p: Plan): string {
     flags('fetch-window', (p.fetch_windows ?? []).map(windowText)),
     p.urgent ? ' --urgent' : '',
     p.keep_earlier ? ' --keep-earlier' : '',
-    flags('per-site', [p.per_site?.toString()]),
+    flags('per-site', [p.no_turns ? '0' : p.per_site?.toString()]),
     flags('per-label', Object.entries(p.per_label ?? {}).map(([key, n]) => `${key}=${n}`)),
     flags('override-holds-after', [p.override_holds_after]),
+    flags('expires', [p.expiry]),
     flags('gate', gateTerms(p.gates)),
     p.retries ? ' --no-retry' : '',
   ].join('');
 }
 
 /** badDuration returns an error message for a text that is neither empty nor a duration. */
-export const badDuration = (text: string) => (/^(\d+[hms])*$/.test(text) ? undefined : 'Use a duration such as 30m or 48h');
+export const badDuration = (text: string) => (/^(\d+[dhms])*$/.test(text) ? undefined : 'Use a duration such as 30m, 48h or 30d');
 
 /** badPerLabel returns an error message for limits that are not KEY=N. */
 export const badPerLabel = (limits: string[]) => (limits.every((text) => perLabelForm.test(text)) ? undefined : 'Use the key of a label and a number, such as pair=1');
@@ -122,5 +129,5 @@ export function commandOf(r: CreateRollout & { plan: Plan }): string {
 
 /** isComplete reports whether all fields of a draft are filled in and valid. */
 export const isComplete = (d: Draft) => (d.artifact !== null || !needsArtifact(d))
-  && parseWaves(d.waves) !== undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && (d.halt === '' || badDuration(d.soak) !== undefined))
+  && parseWaves(d.waves) !== undefined && badDuration(d.expiry) === undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && (d.halt === '' || badDuration(d.soak) !== undefined))
   && (!changesMachines(d) || (badPerLabel(d.perLabel) ?? badDuration(d.overrideHolds) ?? badWindows(d.fetchAhead && needsArtifact(d) ? d.fetchWindows : [])) === undefined);

@@ -1,0 +1,150 @@
+import { Checkbox, Stack, Text } from '@mantine/core';
+import { useQuery } from '@tanstack/react-query';
+import { useNavigate } from '@tanstack/react-router';
+import { useState, type ReactNode } from 'react';
+import { call } from '../../api/client';
+import { queries } from '../../api/queries';
+import type { Rollout } from '../../api/types';
+import { ConfirmButton } from '../../ui/Confirm';
+import { plural } from '../../ui/format';
+import { turnTexts } from '../../ui/Plan';
+import { changed, failedCommands, failures, finished, goesOn, isStopped, rolloutName, works } from '../../ui/RolloutTable';
+
+const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
+
+/** Actions steers a rollout. An install can be steered for as long as its version is assigned, also after it has finished. */
+export function Actions({ rollout: r }: { rollout: Rollout }) {
+  const installs = r.kind === 'install';
+  const desired = useQuery({ ...queries.desired(), enabled: installs && r.state === 'done' });
+  const assigned = r.state === 'done' && (desired.data ?? []).some((a) => a.rollout === r.id);
+  const live = r.state === 'running' || assigned;
+  const original = installs && r.follow_up_of === undefined;
+  const name = rolloutName(r);
+  const open = r.counts.pending ?? 0;
+  const busy = (r.counts.leased ?? 0) + (r.counts.running ?? 0);
+  const change = (action: string) => call('POST', `/v1/rollouts/${r.id}/${action}`, action === 'cancel' ? undefined : {});
+  const together = r.follow_up_of === undefined ? 'its follow-ups and retries' : `rollout ${r.follow_up_of} and its other follow-ups`;
+  return (
+    <>
+      {live && (
+        <ConfirmButton
+          title={`Pause ${name}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
+          body={(
+            <Fates fates={[[open, 'waiting: no command'], [busy, 'with a command: only a change that has begun goes on'], [finished(r), 'finished: not affected']]}>
+              {installs ? `No further machine begins to install ${name} until you resume, and new machines get the version before. This also pauses ${together}.` : 'No further machine begins until you resume.'}
+            </Fates>
+          )}
+        >
+          Pause…
+        </ConfirmButton>
+      )}
+      {isStopped(r) && (
+        <ConfirmButton
+          variant="filled" title={`Resume ${name}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
+          body={(
+            <Fates fates={[[open, `waiting in ${regionsOf(r)}: get their commands, wave by wave`], [busy, 'with a command: may begin'], [failures(r), 'failed: not retried']]}>
+              {r.state === 'halted' && 'You accept the open wave as it is, and the count of failures restarts. '}
+              {installs ? `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.` : 'The rollout goes on.'}
+            </Fates>
+          )}
+        >
+          Resume…
+        </ConfirmButton>
+      )}
+      {live && turnTexts(r.plan).length > 0 && (
+        <ConfirmButton
+          title={`Resume the stopped sites of ${name}?`} action="Resume sites" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
+          body={<Text size="sm">A machine that fails or falls silent in its turn stops its site, or the machines with its label. The others then change again, although that machine may still be broken.</Text>}
+        >
+          Resume sites…
+        </ConfirmButton>
+      )}
+      {(goesOn(r) || assigned) && (
+        <ConfirmButton
+          bounded title={`Abort ${name}?`} action={open + busy > 0 ? `Abort for ${plural(open + busy, 'agent')}` : 'Abort'} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
+          body={(
+            <Fates fates={[[open, `waiting in ${regionsOf(r)}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: keep what they have']]}>
+              {original && `No further machine gets ${name} from this rollout, its follow-ups or its retries, and new machines get the version before. `}
+              {installs && !original && `This only ends the commands on this page. To stop ${name} for all machines, abort rollout ${r.follow_up_of}. `}
+              An aborted rollout cannot be resumed.
+            </Fates>
+          )}
+        >
+          Abort…
+        </ConfirmButton>
+      )}
+      {failedCommands(r) > 0 && !works(r) && <RetryFailed rollout={r} />}
+      {installs && (changed(r) > 0 || assigned || isStopped(r)) && <RollBack rollout={r} />}
+    </>
+  );
+}
+
+/** Fates says what happens, and lists what that means for the agents in each state. */
+function Fates({ fates, children }: { fates: [number, string][]; children: ReactNode }) {
+  return (
+    <Stack gap="xs">
+      <Text size="sm">{children}</Text>
+      <Text size="sm" component="ul" my={0} pl="md">
+        {fates.filter(([n]) => n > 0).map(([n, what]) => <li key={what}>{plural(n, 'agent')} {what}</li>)}
+      </Text>
+    </Stack>
+  );
+}
+
+/** useFollow returns a function that posts a request for a new rollout, and opens its page. */
+function useFollow(r: Rollout, action: string) {
+  const navigate = useNavigate();
+  return async (request: { id: string; plan?: Rollout['plan'] }) => {
+    await call('POST', `/v1/rollouts/${r.id}/${action}`, request);
+    await navigate({ to: '/rollouts/$id', params: { id: request.id }, search: {} });
+  };
+}
+
+/** RollBack creates a rollout that undoes an install. */
+function RollBack({ rollout: r }: { rollout: Rollout }) {
+  const rollBack = useFollow(r, 'rollback');
+  const [atOnce, setAtOnce] = useState(false);
+  const turns = turnTexts(r.plan);
+  return (
+    <ConfirmButton
+      title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'agent')}` : 'Roll back'} danger
+      cli={`redflag rollout rollback ${r.id}${atOnce ? ' --per-site 0' : ''}`} onConfirm={(id) => rollBack({ id, plan: atOnce ? { no_turns: true } : {} })}
+      body={(
+        <Stack gap="sm">
+          <Text size="sm">
+            No further machine gets {rolloutName(r)} from this rollout.{' '}
+            {changed(r) > 0
+              ? <><b>{plural(changed(r), 'agent')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
+              : 'Each agent that got it later returns to the version before.'}
+            {' '}On agents without a previous version the rollback fails, and the current version stays.
+            {r.plan.windows && ' The rollback does not wait for the windows of this rollout.'}
+          </Text>
+          {turns.length > 0 && <Text size="sm">The rollback keeps the turns: {turns.join(', ')}.</Text>}
+          {turns.length > 0 && <Checkbox label="Drop the turns" description="All machines of a site roll back at once." checked={atOnce} onChange={() => setAtOnce(!atOnce)} />}
+        </Stack>
+      )}
+    >
+      Roll back…
+    </ConfirmButton>
+  );
+}
+
+/** RetryFailed creates a new rollout for the agents that failed. */
+function RetryFailed({ rollout: r }: { rollout: Rollout }) {
+  const retry = useFollow(r, 'retry');
+  const stopped = r.state !== 'done' || r.wave < r.waves;
+  return (
+    <ConfirmButton
+      title="Retry the agents that failed?" action={`Retry ${plural(failedCommands(r), 'agent')}`} onConfirm={(id) => retry({ id })}
+      cli={`redflag rollout retry ${r.id}`}
+      body={(
+        <Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]}>
+          The retry keeps the windows, gates, soak and turns, and has no waves.
+          {stopped && ' It runs although this rollout has stopped, and leaves out the agents that timed out before they began.'}
+        </Fates>
+      )}
+    >
+      Retry failed…
+    </ConfirmButton>
+  );
+}
