@@ -65,11 +65,19 @@ func TestTermsOfAPlan(t *testing.T) {
 	for want, plan := range map[string]Plan{
 		"fetches ahead":             {FetchWindows: []Window{{Days: []int{1}, Zone: "UTC"}}},
 		"is not understood":         {FetchAhead: true, FetchWindows: []Window{{Days: []int{1}, Zone: "UTC", Week: 5}}},
-		"the rollout expires after": {OverrideHoldsAfter: DefaultExpiry},
+		"the rollout expires after": {OverrideHoldsAfter: DefaultExpiry, Expiry: DefaultExpiry},
 		"is negative":               {OverrideHoldsAfter: -1},
 		"per site is out of range":  {PerSite: -1},
 		"per label are not valid":   {PerLabel: map[string]int{"pair": 0}},
 	} {
 		require.ErrorContains(t, plan.Validate(), want)
 	}
+}
+
+func TestDefaultExpiryLeavesRoomForSoaks(t *testing.T) {
+	p := Plan{Waves: []Wave{{Agents: 1}, {Percent: 50}}, Soak: DefaultExpiry / 2}
+	require.NoError(t, p.Validate())
+	require.Equal(t, 2*time.Duration(DefaultExpiry), p.RolloutExpiry())
+	p.Expiry = DefaultExpiry
+	require.ErrorContains(t, p.Validate(), "the soaks take")
 }

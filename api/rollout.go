@@ -251,12 +251,17 @@ func (p *Plan) CommandTimeout() time.Duration {
 	return time.Duration(p.Timeout)
 }
 
-// RolloutExpiry returns Expiry or its default.
+// RolloutExpiry returns Expiry or its default. Soaks or holds that would use up the default come on top of it.
 func (p *Plan) RolloutExpiry() time.Duration {
-	if p.Expiry == 0 {
-		return time.Duration(DefaultExpiry)
+	expiry := cmp.Or(p.Expiry, DefaultExpiry)
+	if waits := max(p.allSoaks(), p.OverrideHoldsAfter); p.Expiry == 0 && waits >= expiry {
+		expiry += min(waits, maxExpiry-expiry)
 	}
-	return time.Duration(p.Expiry)
+	return time.Duration(expiry)
+}
+
+func (p *Plan) allSoaks() Duration {
+	return p.Soak * Duration(cmp.Or(len(p.Waves), len(p.RegionOrder), 1))
 }
 
 // SuccessNeeded returns SuccessPercent or its default.
@@ -360,7 +365,7 @@ func (p *Plan) validateSoak() error {
 	if p.Soak != 0 && (p.Soak < leastExpiry || p.Soak > maxTimeout) {
 		return Errorf(CodeInvalid, "a soak of %s is out of range", p.Soak).WithHint("use %s to %s", leastExpiry, maxTimeout)
 	}
-	if all := p.Soak * Duration(cmp.Or(len(p.Waves), len(p.RegionOrder), 1)); time.Duration(all) >= p.RolloutExpiry() {
+	if all := p.allSoaks(); time.Duration(all) >= p.RolloutExpiry() {
 		return Errorf(CodeInvalid, "the soaks take %s, and the rollout expires after %s", all, Duration(p.RolloutExpiry())).
 			WithHint("use a shorter --soak, or a longer --expires")
 	}

@@ -19,8 +19,14 @@ func (ro *Rollouts) planForAllowances(ctx context.Context, e state.CreateRollout
 	if earlier, ok := ro.replica.State().Rollout(e.ID); ok { // a repeated request must give the same entry
 		limited = earlier.Plan.Expiry == allowanceExpiry
 	}
-	if limited && e.Plan.Expiry == 0 {
-		e.Plan.Expiry = allowanceExpiry
+	if limited {
+		awaitAllowance(e.Plan)
 	}
 	return warnings
+}
+
+func awaitAllowance(plan *api.Plan) {
+	if plan.Expiry == 0 {
+		plan.Expiry = max(allowanceExpiry, api.Duration(plan.RolloutExpiry()))
+	}
 }

@@ -122,7 +122,7 @@ func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (
 		plan.Retries = api.DefaultRetries()
 	}
 	plan.NoTurns = plan.NoTurns && ro.replica.State().Level() >= state.LevelStops // no rollback inherits turns below it
-	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, api.DefaultTimeout), cmp.Or(plan.Expiry, api.DefaultExpiry)
+	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, api.DefaultTimeout), api.Duration(plan.RolloutExpiry())
 	entry.CorrelationID, entry.CreatedBy = api.Correlation(ctx), access.OperatorOf(ctx).ID
 	res, err := ro.replica.Propose(ctx, state.TypeCreateRollout, entry)
 	if err != nil {

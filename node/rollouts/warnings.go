@@ -34,8 +34,8 @@ func (ro *Rollouts) Preview(req api.CreateRolloutRequest, limited bool) ([]strin
 	if _, err := ro.replica.State().PlannedWaves(e.Plan, members); err != nil {
 		return nil, err
 	}
-	if e.Renews = ro.renews(e); limited && e.Plan.Expiry == 0 {
-		e.Plan.Expiry = allowanceExpiry
+	if e.Renews = ro.renews(e); limited {
+		awaitAllowance(e.Plan)
 	}
 	return ro.foresee(e, members, time.Now()), nil
 }
