@@ -29,10 +29,13 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	if !t.get(idKey(keyRollout, e.ID), &row) {
 		return api.Errorf(api.CodeNotFound, "rollout %.128q is not known", e.ID)
 	}
-	if assigned := t.machine.index.switchOf(&row); assigned != nil {
+	if assigned := t.machine.index.switchOf(&row); assigned != nil && (e.Action == api.RolloutPause || assigned.resumesWith(&row)) {
 		return e.changeSwitch(t, assigned)
 	}
 	a := t.machine.index.byID[e.ID]
+	if aborted := t.machine.index.decisionOf(&row); a == nil && aborted != nil && aborted.row.Stop.final() {
+		return api.Errorf(api.CodeConflict, "%s", aborted.stopped()).WithHint("to install its version again, create a new rollout")
+	}
 	if a == nil {
 		return api.Errorf(api.CodeConflict, "rollout %s is finished", e.ID)
 	}
@@ -54,6 +57,13 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	return nil
 }
 
+// resumesWith reports whether the resume of a batch is meant for its assignment. That of a retry only ends a
+// pause that came after the retry: to try again on a few machines must not release a version to all.
+func (a *assignment) resumesWith(r *rolloutRow) bool {
+	stop := a.row.Stop
+	return r.RetryOf == "" || stop == nil || (stop.Index > r.Index && stop.Halt == nil)
+}
+
 func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {
 	stop, batches := a.row.Stop, t.machine.index.batches(a)
 	running := slices.ContainsFunc(batches, func(r *activeRollout) bool { return r.state == api.RolloutRunning })
@@ -63,8 +73,10 @@ func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {
 	case e.Action == api.RolloutResume:
 		a.restartTally()
 		t.setSwitch(a, nil)
-		p := t.progressOf(a.row.Rollout) // a finished rollout has kept its reason
-		p.Reason, p.Halt = "", nil
+		if first := (rolloutRow{}); t.get(idKey(keyRollout, a.row.Rollout), &first) && first.Index == a.row.Index {
+			p := t.progressOf(first.ID) // a finished rollout has kept its reason
+			p.Reason, p.Halt = "", nil
+		}
 	case stop == nil:
 		t.setSwitch(a, &stopRow{State: api.RolloutPaused, Reason: truncate(e.Reason, maxReason)})
 	case running: // a retry has passed the stop

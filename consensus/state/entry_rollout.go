@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -125,7 +126,7 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if row.Stops {
 		t.inherit(&row, members)
 	}
-	if undone := t.machine.index.decisionOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil {
+	if undone := t.machine.index.decisionOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil && (members.IsEmpty() || !t.machine.index.onlyVersion(undone)) {
 		t.abortAll(undone, true)
 	} else if row.PerAgent {
 		t.abortFollowUps(row.RollbackOf)
@@ -149,6 +150,7 @@ func (e CreateRollout) validate() *api.Error {
 		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version, Selector: e.Selector, Plan: e.plan(),
 		AllowUnknownKind: true, // the proposing node may have a newer version
 	}
+	asked.Plan.Expiry = cmp.Or(asked.Plan.Expiry, api.DefaultExpiry) // only the proposing node may choose a longer default
 	if err := checkRollout(&asked); err != nil {
 		return refusal(err)
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -14,15 +15,15 @@ func (m *Machine) Assignments() []api.Assignment {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var out []api.Assignment
-	artifact, rest := "", m.index.all
+	taken := map[[2]string]*roaring.Bitmap{} // the agents of newer assignments, by artifact, and for patch sets by version
 	for _, a := range m.index.assignments {
-		if a.row.Artifact != artifact {
-			artifact, rest = a.row.Artifact, m.index.all
+		key := [2]string{a.row.Artifact}
+		if a.addsUp() {
+			key[1] = a.row.Version
 		}
-		agents := roaring.And(rest, m.index.covered(a))
-		if !a.addsUp() {
-			rest = roaring.AndNot(rest, agents)
-		}
+		taken[key] = cmp.Or(taken[key], roaring.New())
+		agents := roaring.AndNot(roaring.And(m.index.all, m.index.covered(a)), taken[key])
+		taken[key].Or(agents)
 		if !agents.IsEmpty() || m.index.awaitsAgents(a) {
 			one := a.row.public()
 			one.Agents = int(agents.GetCardinality())

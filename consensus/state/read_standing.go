@@ -65,6 +65,21 @@ func (m *Machine) StandingOf(commandID string, site Site) Standing {
 	return s
 }
 
+// Blocked names the broken machine that keeps a command of an agent in a site from its turn, or returns "". It only
+// reads memory.
+func (m *Machine) Blocked(commandID string, site Site) string {
+	rolloutID, agentID, _ := api.SplitCommandID(commandID)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, known := m.index.ordinals[agentID]
+	if a := m.index.byID[rolloutID]; a != nil && known && m.index.mayChange(nil, a, ordinal) == "" {
+		if reason, stuck := m.index.turnWait(a, ordinal, site); stuck {
+			return reason
+		}
+	}
+	return ""
+}
+
 // Stopped says that the rollout of a command is paused or halted, or returns "". It only reads memory.
 func (m *Machine) Stopped(commandID string) string {
 	rolloutID, _, _ := api.SplitCommandID(commandID)

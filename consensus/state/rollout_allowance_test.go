@@ -57,6 +57,6 @@ func TestWaitBeyondTheExpiryGoesOnInAFollowUp(t *testing.T) {
 		}
 	}
 	require.Equal(t, api.TryID("r1.1", agentName(0), 2), id)
-	require.True(t, r.asks(0, id))
+	r.must(begins(id))
 	r.reports(id, api.StateSucceeded, "")
 }

@@ -21,11 +21,15 @@ type downRow struct {
 	Rollback bool     `cbor:"3,keyasint,omitempty"` // the change was one
 }
 
-func (d downRow) words() string {
-	if d.Lost {
+// wordsFor says what has happened to a machine that is down.
+func (x *index) wordsFor(ordinal uint32, d downRow) string {
+	switch {
+	case !d.Lost:
+		return "has failed"
+	case slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.lost.Contains(ordinal) }):
 		return "is lost"
 	}
-	return "has failed"
+	return "was lost during its turn"
 }
 
 func downKey(artifact string, ordinal uint32) []byte {

@@ -68,7 +68,7 @@ func (t *tx) expireRollout(a *activeRollout) {
 		return
 	}
 	row := a.row
-	row.ExpiredAt = t.now
+	row.ExpiredAt, row.ExpiredStopped = t.now, row.Stops && a.stopped() != ""
 	p := t.progressOf(row.ID)
 	if t.uses(LevelEvidence) && row.Kind.ChangesMachine() && a.isFull(p) {
 		t.endReplaced(a)
@@ -83,7 +83,7 @@ func (t *tx) expireRollout(a *activeRollout) {
 	p.endPending(api.StateTimedOut)
 	switch {
 	case !row.PerAgent:
-	case row.Stops && a.stopped() != "":
+	case row.ExpiredStopped:
 		t.keep(&row, rest)
 	case row.FollowUpOf == "": // a follow-up rolls these agents back once they are online
 		t.leave(&row, rest)

@@ -58,7 +58,11 @@ func (t *tx) narrowRetry(id string, members *roaring.Bitmap) bool {
 	}
 	x := t.machine.index
 	members.And(x.selected(of.Selector))
-	if a := x.decisionOf(&of); p.Wave < len(waves(&of)) || p.Halt != nil || (a != nil && !a.inForce()) {
+	stopped := of.ExpiredStopped || p.Halt != nil
+	if a := x.decisionOf(&of); a != nil {
+		stopped = !a.inForce()
+	}
+	if stopped || p.Wave < len(waves(&of)) {
 		tried := roaring.New()
 		t.eachExecution(id, func(ordinal uint32, row *executionRow) {
 			v := &row.Evidence

@@ -33,15 +33,17 @@ func (a *activeRollout) discount(p *progressRow) {
 	}
 }
 
-// unproven reports whether all agents have left the open wave, and others still wait for its proof.
+// unproven reports whether all agents have left the open wave. It needs no proof if every agent has had the
+// command without a change.
 func (a *activeRollout) unproven(p *progressRow) bool {
-	return a.row.Stops && p.Size == 0 && p.Accepted != p.Wave && a.current != nil && !a.current.IsEmpty() && !a.waiting.IsEmpty()
+	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
+	return a.row.Stops && left && p.Accepted != p.Wave && (!a.waiting.IsEmpty() || a.succeeded.IsEmpty())
 }
 
 // drawAgain gives an unproven wave other agents, and reports whether it has found any that are online. A wave
-// that the operator has named halts instead.
+// that the operator has named halts instead, and so does one that has nobody to draw.
 func (t *tx) drawAgain(a *activeRollout, p *progressRow) bool {
-	if a.named() {
+	if a.named() || a.waiting.IsEmpty() {
 		t.halt(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
 		return false
 	}

@@ -26,6 +26,14 @@ func (a *assignment) rolledBack() bool {
 	return slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Contains(a.row.Selector) })
 }
 
+// onlyVersion reports whether an assignment has finished its rollout, and has no earlier one to return to. A rollback
+// does not abort it: if no machine can roll back, new ones need the version that all others have.
+func (x *index) onlyVersion(a *assignment) bool {
+	return a.inForce() && !a.addsUp() && x.byID[a.row.Rollout] == nil && !slices.ContainsFunc(x.assignments, func(b *assignment) bool {
+		return b.row.Artifact == a.row.Artifact && b.row.Index < a.row.Index && b.row.Version != a.row.Version
+	})
+}
+
 // undoes returns the version that a rollback removes, or "" if it removes whichever version each agent
 // has.
 func (e CreateRollout) undoes(t *tx) string {

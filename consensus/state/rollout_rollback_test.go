@@ -78,9 +78,10 @@ func TestRollbackReachesLaterMachines(t *testing.T) {
 	r.reopened()
 }
 
-// If no rollback is possible, the machines keep their version. The rollback of a rollout has still aborted it.
+// If no rollback is possible, the machines keep their version, and it stays assigned: they
+// get it again if they lose it.
 func TestRollbackOfTheFirstVersion(t *testing.T) {
-	for of, desired := range map[string][2]string{"r1": {"1.0.0 by r1: rollout r1 was aborted", "nothing"}, "": {"1.0.0 by r1", "1.0.0 by r1"}} {
+	for _, of := range []string{"r1", ""} {
 		r := held(t, 2)
 		r.must(version("r1", "1.0.0"))
 		r.finishes("r1", 0, api.StateSucceeded, "")
@@ -95,9 +96,10 @@ func TestRollbackOfTheFirstVersion(t *testing.T) {
 		require.Empty(t, r.returnsTo("b1", 0))
 		r.finishes("b1", 0, api.StateFailed, api.ErrorNoPrevious)
 		r.finishes("b1", 1, api.StateFailed, api.ErrorNoPrevious)
+		require.Equal(t, "1.0.0 by r1", r.desired(0, ""))
 		require.Empty(t, r.returns(0, "1.0.0"))
 		r.must(enrol(agentName(2), "eu", "t1", nil))
-		require.Equal(t, desired, [2]string{r.desired(0, ""), r.desired(2, "")})
+		require.Equal(t, "1.0.0 by r1", r.desired(2, ""))
 		r.reopened()
 	}
 }

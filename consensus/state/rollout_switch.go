@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,7 +55,7 @@ func (x *index) batches(a *assignment) []*activeRollout {
 // Only an operator's entry may pass nil.
 func (t *tx) setSwitch(a *assignment, stop *stopRow) {
 	if a.row.Stop = stop; stop != nil {
-		stop.Index = t.index
+		stop.Index = cmp.Or(stop.Index, t.index)
 	}
 	t.putAssignment(a)
 	for _, r := range t.machine.index.batches(a) {

@@ -58,7 +58,7 @@ func TestStolenNodeCannotEndAStop(t *testing.T) {
 	g.reopened()
 	require.Equal(t, api.RolloutPaused, g.rolloutState("r2"))
 	require.NoError(t, g.proposes(g.steers(api.RolloutResume, "r2")))
-	g.must(FollowUp{AgentID: "a2", Artifact: "app"})
+	require.Len(t, g.Pending("a2", nil, 0), 1)
 }
 
 func TestRolloutWritesNoRowForEachAgent(t *testing.T) {
@@ -89,5 +89,33 @@ func TestIdlePollReadsOnlyMemory(t *testing.T) {
 		require.Empty(t, r.Rivals(agent))
 		require.Empty(t, r.Soaks(agent))
 		require.Empty(t, r.Cancels(agent, 0))
+	}
+}
+
+func TestResumeOfARetryLeavesTheHalt(t *testing.T) {
+	r, ids := shop(t, 2, api.Plan{MaxFailurePercent: 20})
+	r.must(begins(ids[0]))
+	r.reports(ids[1], api.StateFailed, api.ErrorDisk)
+	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
+	of, _ := r.Rollout("r1")
+	r.must(NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0, 1)))
+	require.Contains(t, r.noTurn("again:"+agentName(1)), "redflag rollout resume again")
+	for _, action := range []api.RolloutAction{api.RolloutResume, api.RolloutPause, api.RolloutResume} {
+		r.must(ChangeRollout{ID: "again", Action: action})
+		require.Equal(t, api.RolloutHalted, r.rolloutState("r1"))
+	}
+	require.Equal(t, api.RolloutRunning, r.rolloutState("again"))
+	require.Empty(t, r.noTurn("again:"+agentName(1)))
+}
+
+func TestRetryLeavesOutMachinesThatAPauseHasKeptFromBeginning(t *testing.T) {
+	for _, kind := range []api.Kind{api.KindInstall, api.KindUpdateAgent} {
+		r, e := held(t, 2), version("r1", "1.0.0")
+		e.Kind = kind
+		r.must(planned(e, api.Plan{Expiry: api.Duration(time.Hour)}), ChangeRollout{ID: "r1", Action: api.RolloutPause})
+		r.wait(2 * time.Hour)
+		r.apply(Unassign{"r1"})
+		of, _ := r.Rollout("r1")
+		r.refuses(api.CodeConflict, NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0, 1)))
 	}
 }

@@ -134,7 +134,7 @@ func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbour
 	}
 	broken := func(other uint32, d downRow) {
 		if !repairs && (a.row.Kind != api.KindRollback || d.Rollback || a.unfinished(other)) {
-			in.broken = append(in.broken, fmt.Sprintf("%s of %s %s", x.agents[other].id, group, d.words()))
+			in.broken = append(in.broken, fmt.Sprintf("%s of %s %s", x.agents[other].id, group, x.wordsFor(other, d)))
 		}
 	}
 	for _, other := range slices.Concat(x.down.inGroup(artifact, group), neighbours) {

@@ -143,7 +143,7 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 	if stop == nil && replacedBy != "" && a.done.IsEmpty() && !working {
 		stop = &stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: replacedBy}}
 	}
-	t.migrateBatches(a, stop, rolledBack)
+	t.migrateBatches(a, stop, rolledBack && !x.onlyVersion(a))
 }
 
 // stop returns why a rollout was stopped, or nil. paused is what the audit log says.

@@ -91,3 +91,23 @@ func TestInstallWithTheDefaultExpiryRenewsAfterTheUpgrade(t *testing.T) {
 		require.Equal(t, want, r.after(pastExpiry, 2).State)
 	}
 }
+
+func TestAssignmentOutlivesTheHistoryOfItsRollout(t *testing.T) {
+	const forgotten = 100 * 24 * time.Hour
+	for id, reused := range map[string]bool{"r1": false, "r1.1": true} {
+		r := heldAt(t, LevelEvidence, 1)
+		r.must(version("r1", "1.0.0"))
+		r.finishes("r1", 0, api.StateSucceeded, "")
+		r.wait(forgotten)
+		if reused {
+			r.must(CreateRollout{ID: "r1", Kind: api.KindReboot, Selector: everybody})
+			r.finishes("r1", 0, api.StateSucceeded, "")
+		}
+		r.upgrade()
+		r.wait(forgotten)
+		r.must(FollowUp{AgentID: agentName(0), Artifact: "app"}, ChangeRollout{ID: id, Action: api.RolloutPause})
+		require.Empty(t, r.due(1))
+		r.must(ChangeRollout{ID: id, Action: api.RolloutResume})
+		require.Len(t, r.due(1), 1)
+	}
+}

@@ -100,6 +100,8 @@ type rolloutRow struct {
 	// is when it last did.
 	Renews    bool      `cbor:"23,keyasint,omitempty"`
 	RenewedAt time.Time `cbor:"24,keyasint,omitzero"`
+	// ExpiredStopped means that the rollout was paused or halted when it expired.
+	ExpiredStopped bool `cbor:"25,keyasint,omitempty"`
 }
 
 // limited reports whether the rollout is only for its members, and not for others that match its

@@ -77,13 +77,11 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 			out = append(out, f)
 		}
 		switch {
-		case r.State == api.RolloutHalted && r.FollowUpOf == "":
+		case r.State == api.RolloutHalted && (r.FollowUpOf == "" || r.Kind != api.KindInstall):
 			out = append(out, findHalt(r, all))
 		case r.State == api.RolloutHalted: // its original has the event
 		case r.State == api.RolloutPaused && r.Unfinished()+r.Soaking == 0 && r.FollowUpOf == "": // it looks finished, and keeps its version from new machines
-			f := ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, 0, 0)
-			f.Time = latest(r.CreatedAt, r.MovedAt)
-			out = append(out, f)
+			out = append(out, ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, r.Agents, r.Agents))
 		case Failing(st, r) && now.Sub(r.CreatedAt) >= failingAfter:
 			out = append(out, ofRollout(api.EventRolloutFailing, api.SeverityWarning, r, r.Failures(), Finished(r)))
 		case Stalled(st, r, now) && now.Sub(w.activities[r.ID].moved) > patience(st):

@@ -92,8 +92,12 @@ func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 func wordsFor(e *api.FleetEvent) wording {
 	subject, _, _ := strings.Cut(e.Subject, "/")
 	if words, ok := rolloutWords[e.Kind]; ok {
-		if e.Rollout = subject; e.Kind == api.EventRolloutHalted && e.Count == 0 {
-			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", "see why: redflag rollout show {subject}; then resume or abort the rollout"}
+		const decide = "see why: redflag rollout show {subject}; then resume or abort the rollout"
+		switch e.Rollout = subject; {
+		case e.Kind == api.EventRolloutHalted && e.Count == 0:
+			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", decide}
+		case e.Kind == api.EventRolloutWaiting && e.Count > 0: // only a paused one has a count
+			return wording{"{rollout} is paused, so no further machine gets its version", decide}
 		}
 		return words
 	}
