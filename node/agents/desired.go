@@ -109,6 +109,11 @@ func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence) {
 	case d.Failed:
 		ag.explainFailure(d, agentID)
 	case d.Command != "":
+		for _, p := range seen.Progress {
+			if p.CommandID == d.Command && p.Waiting != "" {
+				d.Reason = p.Waiting
+			}
+		}
 		for _, w := range seen.Waiting {
 			if w.CommandID == d.Command {
 				d.Reason = w.Reason

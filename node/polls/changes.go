@@ -77,3 +77,17 @@ func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Co
 	}
 	return sent, waiting
 }
+
+// explainWaits returns why the commands of an agent wait, for operators. waiting has the reasons of the node. A
+// broken neighbour comes before those and before the agent's own, because a window opens by itself.
+func (pl *Polls) explainWaits(waiting []api.Waiting, progress []api.Progress, site state.Site) []api.Waiting {
+	for i, w := range waiting {
+		waiting[i].Reason = cmp.Or(pl.replica.State().Blocked(w.CommandID, site), w.Reason)
+	}
+	for _, p := range progress {
+		if reason := pl.replica.State().Blocked(p.CommandID, site); p.Waiting != "" && reason != "" {
+			waiting = append(waiting, api.Waiting{CommandID: p.CommandID, Reason: reason})
+		}
+	}
+	return waiting
+}

@@ -183,7 +183,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if req.sealed && len(due) > 0 {
 		return nil, errNeedsTLS
 	}
-	seen.Waiting = slices.Concat(waiting, heldBack)
+	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack), req.Progress, site)
 	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name}, due, &resp); err != nil {
 		return nil, err
 	}

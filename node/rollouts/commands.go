@@ -169,14 +169,14 @@ func (ro *Rollouts) addProgress(r *http.Request, commands []api.Command) {
 			continue
 		}
 		c.Waiting = ro.ahead(p, c)
-		for _, w := range p.Waiting {
-			if w.CommandID == c.ID {
-				c.Waiting = w.Reason
-			}
-		}
 		for _, progress := range p.Progress {
 			if progress.CommandID == c.ID && c.State == api.StateRunning {
 				c.Phase, c.Transfer, c.Waiting = progress.Phase, &progress.Transfer, progress.Waiting
+			}
+		}
+		for _, w := range p.Waiting {
+			if w.CommandID == c.ID {
+				c.Waiting = w.Reason
 			}
 		}
 	}

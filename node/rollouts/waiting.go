@@ -48,11 +48,11 @@ func (ro *Rollouts) reasonOf(p *api.Presence, rolloutID string) string {
 		of, _, _ := api.SplitCommandID(commandID)
 		return of == rolloutID
 	}
-	if i := slices.IndexFunc(p.Progress, func(x api.Progress) bool { return ours(x.CommandID) }); i >= 0 {
-		return cmp.Or(p.Progress[i].Waiting, string(p.Progress[i].Phase))
-	}
 	if i := slices.IndexFunc(p.Waiting, func(w api.Waiting) bool { return ours(w.CommandID) }); i >= 0 {
 		return p.Waiting[i].Reason
+	}
+	if i := slices.IndexFunc(p.Progress, func(x api.Progress) bool { return ours(x.CommandID) }); i >= 0 {
+		return cmp.Or(p.Progress[i].Waiting, string(p.Progress[i].Phase))
 	}
 	if c, ok := ro.replica.State().Command(api.CommandID(rolloutID, p.AgentID)); ok {
 		return ro.ahead(p, &c)
