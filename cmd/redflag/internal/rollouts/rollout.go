@@ -251,7 +251,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	out := cmd.OutOrStdout()
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
 	fmt.Fprintf(out, "%s  %s  to %s\n%s: %s\n", r.ID, what, r.Selector, r.Outcome(), countText(r))
-	printReasons(cmd, r)
+	failures := printReasons(cmd, r)
 	printReplaced(cmd, r)
 	for _, c := range r.Concerns {
 		fmt.Fprintf(out, "  %s\n", cli.Plain(c.Summary))
@@ -274,21 +274,33 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	if r.Waiting != "" && r.State == api.RolloutRunning { // the reason for a halt or pause is printed above
 		fmt.Fprintf(out, "waiting for %s\n", cli.Plain(r.Waiting))
 	}
-	if r.State == api.RolloutHalted || r.State == api.RolloutPaused {
-		fmt.Fprintf(out, "  next: redflag rollout resume %s, or abort or rollback instead of resume\n", r.ID)
-	} else if r.State == api.RolloutDone && r.Wave < r.Waves && r.Counts[api.StateTimedOut] > 0 {
-		fmt.Fprintln(out, "  next: it has expired before its last wave, so create a new rollout")
-	} else if r.Lost+r.Unwell > 0 && len(r.Concerns) > 0 {
-		fmt.Fprintf(out, "  next: redflag agents show %s\n", r.Concerns[0].AgentID)
-	} else if r.Failures() > 0 {
-		fmt.Fprintf(out, "  next: redflag commands --failed --rollout %s, then redflag rollout retry %s\n", r.ID, r.ID)
-	} else if r.State == api.RolloutRunning {
-		fmt.Fprintf(out, "  next: redflag rollout show %s --watch\n", r.ID)
+	if next := nextStep(r, failures); next != "" {
+		fmt.Fprintf(out, "  next: %s\n", next)
 	}
 	if r.Counts[api.StateKeptBack] > 0 {
 		fmt.Fprintf(out, "  what was kept back, and why: redflag commands --state kept_back --rollout %s\n", r.ID)
 	}
 	return nil
+}
+
+// nextStep returns what an operator can do about a rollout, or "". failures has the classes of its errors.
+func nextStep(r api.Rollout, failures []api.ErrorClass) string {
+	failed := "redflag commands --failed --rollout " + r.ID
+	switch {
+	case r.State == api.RolloutHalted || r.State == api.RolloutPaused:
+		return "redflag rollout resume " + r.ID + ", or abort or rollback instead of resume"
+	case r.State == api.RolloutDone && r.Wave < r.Waves && r.Counts[api.StateTimedOut] > 0:
+		return "it has expired before its last wave, so create a new rollout"
+	case r.Lost+r.Unwell > 0 && len(r.Concerns) > 0:
+		return "redflag agents show " + r.Concerns[0].AgentID
+	case r.Failures() > 0 && (r.State == api.RolloutCancelled || slices.Equal(failures, []api.ErrorClass{api.ErrorDowngrade})):
+		return failed
+	case r.Failures() > 0:
+		return failed + ", then redflag rollout retry " + r.ID
+	case r.State == api.RolloutRunning:
+		return "redflag rollout show " + r.ID + " --watch"
+	}
+	return ""
 }
 
 // remainingText says which agents still have the version that a rollback undoes.
@@ -342,10 +354,10 @@ func printReplaced(cmd *cobra.Command, r api.Rollout) {
 // maxReasons is the number of different reasons to print for a failed rollout.
 const maxReasons = 5
 
-// printReasons says why agents failed, the most frequent class of errors first.
-func printReasons(cmd *cobra.Command, r api.Rollout) {
+// printReasons says why agents failed, the most frequent class of errors first, and returns the classes.
+func printReasons(cmd *cobra.Command, r api.Rollout) []api.ErrorClass {
 	if r.Failures() == 0 {
-		return
+		return nil
 	}
 	byClass := map[api.ErrorClass][]api.Command{}
 	for _, c := range someCommands(cmd, r.ID, "failed", "true") {
@@ -360,6 +372,7 @@ func printReasons(cmd *cobra.Command, r api.Rollout) {
 		first := byClass[class][0]
 		fmt.Fprintf(cmd.OutOrStdout(), "  %d failed, such as %s: %s\n", len(byClass[class]), first.AgentID, cli.Plain(first.Failure))
 	}
+	return classes
 }
 
 // printPlan prints the parts of a rollout's plan that differ from the defaults.
@@ -406,6 +419,9 @@ func soakText(r api.Rollout) string {
 
 // countText renders "3 succeeded, 1 running of 4".
 func countText(r api.Rollout) string {
+	if r.Agents == 0 {
+		return "no agents"
+	}
 	var parts []string
 	for _, s := range api.States {
 		if n := r.Counts[s]; n > 0 {
