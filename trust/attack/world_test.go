@@ -351,7 +351,9 @@ func (l tlsListener) Accept() (net.Conn, error) {
 func (w *world) kill(stop func()) {
 	w.t.Helper()
 	image := filepath.Join(w.t.TempDir(), "agent")
-	require.NoError(w.t, os.RemoveAll(mirror.Socket(w.dataDir)))
+	for _, socket := range []string{mirror.Socket(w.dataDir), filepath.Join(w.dataDir, "images", "address.sock")} { // CopyFS refuses them
+		require.NoError(w.t, os.RemoveAll(socket))
+	}
 	require.NoError(w.t, os.CopyFS(image, os.DirFS(w.dataDir)))
 	require.NoError(w.t, os.Chmod(filepath.Join(image, "identity", pki.KeyFile), 0o600))
 	stop()
