@@ -48,12 +48,13 @@ func rollsOutAndBack(you, kiosk *machine) {
 for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --watch; done
 redflag artifacts show app 1.4.0`)
 	p := you.open("rollouts.md")
-	p.with("sat,sun", "sun-sat") // later pages give the kiosk the label of the tills, on any day of the week
 	tonight := rolloutIn(p.with("mon-fri", closedDay()).through("--window", you))
 	require.Contains(you.t, p.through("--dry-run", you), "nothing was created")
-	p.with("2026-12-15..2027-01-06", "2020-12-15..2021-01-06").through("maintenance.freeze", you)
+	m := you.open("maintenance.md").with("mon-fri", closedDay())
+	m.with("sat,sun", "sun-sat") // later pages give the kiosk the label of the tills, on any day of the week
+	m.with("2026-12-15..2027-01-06", "2020-12-15..2021-01-06").through("maintenance.freeze", you)
 	you.run("redflag publish app.bin --name charts --version 7")
-	charts := rolloutIn(p.with("role=ship", "role=kiosk").with("sun 02", closedDay()+" 02").through("--fetch-ahead", you))
+	charts := rolloutIn(m.with("role=ship", "role=kiosk").with("sun 02", closedDay()+" 02").through("--fetch-ahead", you))
 	you.await("redflag rollout show "+charts, "ready to change: 1 of 1")
 	kiosk.run(`sudo redflag agent hold --for 2h --reason "stocktaking"`)
 	you.await("redflag agents show kiosk-17", "stocktaking")
