@@ -41,6 +41,7 @@ func (e LabelAgent) label(t *tx) *api.Error {
 	x.removeAgent(&row.Agent, row.Ordinal)
 	row.Agent.Labels = labels
 	x.addAgent(&row.Agent, row.Ordinal)
+	t.renewSettings(&row)
 	t.putAgent(row)
 	t.join(&row.Agent, row.Ordinal)
 	t.leaveSelectors(&row.Agent, row.Ordinal)

@@ -42,6 +42,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	x.agents = slices.Clone(x.agents) // a rolloutView may be reading the old slice
 	x.agents[row.Ordinal] = member{}
 	x.addAgent(&row.Agent, row.Ordinal)
+	t.renewSettings(&row)
 	t.putAgent(row)
 	t.join(&row.Agent, row.Ordinal)
 	t.leaveSelectors(&row.Agent, row.Ordinal)

@@ -40,6 +40,8 @@ type agentRow struct {
 	// Issuer the key id of the authority that issued its certificate.
 	Confirmed uint64 `cbor:"40,keyasint,omitempty"`
 	Issuer    string `cbor:"41,keyasint,omitempty"`
+	// Settings is the lowest version of the agent's settings: the log index at which its labels or its region changed.
+	Settings uint64 `cbor:"42,keyasint,omitempty"`
 }
 
 type settingsRow struct {

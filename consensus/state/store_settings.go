@@ -177,6 +177,13 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []api.SettingEdit, reco
 	return record.Change
 }
 
+// renewSettings makes an agent fetch its settings again, because other layers may apply to it.
+func (t *tx) renewSettings(row *agentRow) {
+	if t.uses(LevelStops) {
+		row.Settings = t.index
+	}
+}
+
 // cloneMap returns a copy of m that is not nil.
 func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	out := make(map[K]V, len(m)+1)
@@ -198,9 +205,12 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	x := m.index.settings
-	layers := x.covering(t)
+	layers, version := x.covering(t), x.version()
+	if ordinal, ok := m.index.ordinals[t.Agent]; ok {
+		version = max(version, m.index.rows[ordinal].Settings)
+	}
 	if len(layers) == 1 { // only the cluster layer, as for nearly every agent
-		return api.Settings{Version: x.version(), Values: layers[0].row.Values}
+		return api.Settings{Version: version, Values: layers[0].row.Values}
 	}
 	best := map[api.SettingKey]api.SettingValue{}
 	for _, l := range layers {
@@ -211,7 +221,7 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 			}
 		}
 	}
-	out := api.Settings{Version: x.version(), Values: make(map[api.SettingKey]string, len(best))}
+	out := api.Settings{Version: version, Values: make(map[api.SettingKey]string, len(best))}
 	for k, v := range best {
 		out.Values[k] = v.Value
 	}
