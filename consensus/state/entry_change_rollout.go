@@ -29,7 +29,7 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	if !t.get(idKey(keyRollout, e.ID), &row) {
 		return api.Errorf(api.CodeNotFound, "rollout %.128q is not known", e.ID)
 	}
-	if assigned := t.machine.index.switchOf(&row); assigned != nil && (e.Action == api.RolloutPause || assigned.resumesWith(&row)) {
+	if assigned := t.machine.index.switchOf(&row); assigned != nil && e.meansAll(&row, assigned) {
 		return e.changeSwitch(t, assigned)
 	}
 	a := t.machine.index.byID[e.ID]
@@ -57,11 +57,18 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	return nil
 }
 
-// resumesWith reports whether the resume of a batch is meant for its assignment. That of a retry only ends a
-// pause that came after the retry: to try again on a few machines must not release a version to all.
-func (a *assignment) resumesWith(r *rolloutRow) bool {
-	stop := a.row.Stop
-	return r.RetryOf == "" || stop == nil || (stop.Index > r.Index && stop.Halt == nil)
+// meansAll reports whether the change of a batch is meant for its assignment. To try again on a few machines must not
+// release a version to all, so the resume of a retry only ends a pause that came after it. The retry of one command
+// stands alone: its operator's scope may have no other machine.
+func (e ChangeRollout) meansAll(r *rolloutRow, a *assignment) bool {
+	switch stop := a.row.Stop; {
+	case r.RetryOf == "":
+		return true
+	case !sameSelector(r.Selector, a.row.Selector):
+		return false
+	default:
+		return e.Action == api.RolloutPause || stop == nil || (stop.Index > r.Index && stop.Halt == nil)
+	}
 }
 
 func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {

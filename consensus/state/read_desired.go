@@ -75,6 +75,9 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 		}
 		if a.addsUp() && m.index.undone(ordinal, d.Artifact, d.Installed) == nil {
 			out = append(out, m.desiredSets(a, ordinal, d.Installed, differing)...)
+			if !has && i >= 0 && !d.Damaged && a.overlaid.Contains(ordinal) {
+				has, d.Installed = true, d.Version
+			}
 		}
 		if !has {
 			add(d, a)
@@ -143,5 +146,5 @@ func (m *Machine) Steers(rolloutID string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	a := m.index.switchOf(&rolloutRow{ID: rolloutID, Kind: api.KindInstall})
-	return a != nil && !m.index.superseded(a)
+	return a != nil && !m.index.superseded(a) && !a.rolledBack()
 }

@@ -53,20 +53,22 @@ type assignmentRow struct {
 	UndoPlan *api.Plan `cbor:"21,keyasint,omitempty"`
 	// Done is a bitmap of the agents on which a finished batch has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
+	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one back.
+	Overlaid []byte `cbor:"23,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.
 type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
-	done, lateFailed                *roaring.Bitmap
+	done, overlaid, lateFailed      *roaring.Bitmap
 }
 
 // bitmaps returns where an assignment has each of its sets: decoded, and in its row.
 func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
 	return map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
-		&a.done: &a.row.Done, &a.lateFailed: &a.row.Late.Failed,
+		&a.done: &a.row.Done, &a.overlaid: &a.row.Overlaid, &a.lateFailed: &a.row.Late.Failed,
 	}
 }
 
@@ -285,6 +287,9 @@ func (t *tx) stopAssigning(r *activeRollout) {
 
 // settle updates the assignment of an agent whose command has finished.
 func (t *tx) settle(c *command, row *executionRow) {
+	if succeeded(row.State) {
+		t.overlaySets(&c.rollout, c.ordinal)
+	}
 	if c.rollout.Kind == api.KindRollback {
 		t.settleRollback(c, row)
 		return
@@ -333,7 +338,7 @@ func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
 		excluded, failed, kept := a.excluded.CheckedRemove(ordinal), a.failed.CheckedRemove(ordinal), a.kept.CheckedRemove(ordinal)
 		reached, done := a.row.Stops && a.reached.CheckedRemove(ordinal), a.done.CheckedRemove(ordinal)
-		if excluded || failed || kept || reached || done {
+		if a.overlaid.CheckedRemove(ordinal) || excluded || failed || kept || reached || done {
 			t.putAssignment(a)
 		}
 	}

@@ -1,8 +1,11 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
 )
@@ -49,6 +52,22 @@ func (x *index) hasSet(a *assignment, ordinal uint32) bool {
 	})
 }
 
+// overlaySets notes the sets that an agent keeps although it now reports another one. To install them again would
+// change nothing, and so would the rollback of that install.
+func (t *tx) overlaySets(r *rolloutRow, ordinal uint32) {
+	x := t.machine.index
+	for _, a := range x.assignments {
+		if !a.addsUp() || r.Artifact != a.row.Artifact || !r.Kind.ChangesMachine() {
+			continue
+		}
+		other := a.row.Version != cmp.Or(r.Version, r.Undoes)
+		overlays := other && (r.Kind == api.KindRollback || x.decidedAt(r) < a.row.Index) && x.hasSet(a, ordinal)
+		if (overlays && a.overlaid.CheckedAdd(ordinal)) || (!other && a.overlaid.CheckedRemove(ordinal)) {
+			t.putAssignment(a)
+		}
+	}
+}
+
 // desiredSets is Desired for the sets before an agent's newest one. installed is the set that it has installed last.
 func (m *Machine) desiredSets(newest *assignment, ordinal uint32, installed string, differing bool) (out []api.Desired) {
 	for _, a := range m.index.earlierSets(newest, ordinal) {
@@ -65,4 +84,21 @@ func (m *Machine) desiredSets(newest *assignment, ordinal uint32, installed stri
 		}
 	}
 	return out
+}
+
+// KeepersOf returns the number of agents that have the patch set of a rollout and are not among its holders: they
+// have installed another set since, and an agent can only roll back its last one.
+func (m *Machine) KeepersOf(rolloutID string, holders *roaring.Bitmap) (agents int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	a := m.index.assignmentOf(&rolloutRow{ID: rolloutID})
+	if a == nil || !a.addsUp() {
+		return 0
+	}
+	for it := roaring.AndNot(roaring.And(m.index.covered(a), m.index.all), holders).Iterator(); it.HasNext(); {
+		if m.index.hasSet(a, it.Next()) {
+			agents++
+		}
+	}
+	return agents
 }

@@ -157,6 +157,7 @@ func (x *index) showStop(row *rolloutRow, out *api.Rollout) {
 	}
 	switch stop := a.row.Stop; {
 	case stop.RolledBack:
+		out.Reason = "it was rolled back"
 	case stop.final() || !x.superseded(a):
 		out.State, out.Reason = stop.State, stop.reason()
 	case stop.State == api.RolloutPaused:

@@ -64,21 +64,29 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	}
 	entry := state.NewRollback(req, of, members)
 	warnings := ro.foresee(entry, holders, time.Now())
+	if n := ro.replica.State().KeepersOf(of.ID, holders); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d of the machines with the set %s keep its packages: they have installed another set since, and only the last one can be rolled back", n, of.Version))
+	}
 	created, err := ro.addRollout(r.Context(), entry)
 	if err != nil {
 		return nil, err
 	}
 	ro.addRemaining(r.Context(), &created)
-	web.Warn(r.Context(), append(warnings, ro.stillInstalling(of)...)...)
+	web.Warn(r.Context(), append(warnings, ro.stillInstalling(of, "abort")...)...)
 	return created, nil
 }
 
-// stillInstalling warns about other rollouts of the version being rolled back, such as a rollout that waits
-// for the night. They are not aborted: they may be for other agents, or belong to another operator.
-func (ro *Rollouts) stillInstalling(of api.Rollout) (warnings []string) {
-	for _, r := range ro.replica.State().Rollouts() {
-		if r.Kind == of.Kind && r.Artifact == of.Artifact && r.Version == of.Version && !r.State.Ended() && len(warnings) < maxWarnings {
-			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout abort %s", r.Artifact, r.Version, r.ID))
+// stillInstalling warns about other rollouts that bring machines the version of one that was stopped: such as one that
+// waits for the night, or a finished one for new machines. They are not stopped with it: they may be for other agents,
+// or belong to another operator.
+func (ro *Rollouts) stillInstalling(of api.Rollout, verb string) (warnings []string) {
+	st := ro.replica.State()
+	for _, r := range st.Rollouts() {
+		goesOn := r.State == api.RolloutRunning || (verb == "abort" && !r.State.Ended())
+		assigns := r.State == api.RolloutDone && st.Steers(r.ID)
+		same := r.Kind == api.KindInstall && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
+		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings {
+			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout %s %s", r.Artifact, r.Version, verb, r.ID))
 		}
 	}
 	return warnings

@@ -180,6 +180,7 @@ func (ro *Rollouts) Cancel(r *http.Request) (any, error) {
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout aborted", "rollout", id)
+	web.Warn(r.Context(), ro.stillInstalling(known, "abort")...)
 	return ro.replica.Rollout(id)
 }
 
@@ -204,5 +205,9 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout changed", "rollout", id, "action", string(action), "reason", req.Reason)
-	return ro.replica.Rollout(id)
+	changed, err := ro.replica.Rollout(id)
+	if err == nil && action == api.RolloutPause {
+		web.Warn(r.Context(), ro.stillInstalling(changed, "pause")...)
+	}
+	return changed, err
 }

@@ -285,15 +285,17 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 
 // nextStep returns what an operator can do about a rollout, or "". failures has the classes of its errors.
 func nextStep(r api.Rollout, failures []api.ErrorClass) string {
-	failed := "redflag commands --failed --rollout " + r.ID
+	failed, stopped := "redflag commands --failed --rollout "+r.ID, r.State == api.RolloutHalted || r.State == api.RolloutPaused
 	switch {
-	case r.State == api.RolloutHalted || r.State == api.RolloutPaused:
+	case stopped && r.Kind != api.KindInstall:
+		return "redflag rollout resume " + r.ID + ", or abort instead of resume"
+	case stopped:
 		return "redflag rollout resume " + r.ID + ", or abort or rollback instead of resume"
 	case r.State == api.RolloutDone && r.Wave < r.Waves && r.Counts[api.StateTimedOut] > 0:
 		return "it has expired before its last wave, so create a new rollout"
 	case r.Lost+r.Unwell > 0 && len(r.Concerns) > 0:
 		return "redflag agents show " + r.Concerns[0].AgentID
-	case r.Failures() > 0 && (r.State == api.RolloutCancelled || slices.Equal(failures, []api.ErrorClass{api.ErrorDowngrade})):
+	case r.Failures() > 0 && (r.State == api.RolloutCancelled || r.Reason != "" || slices.Equal(failures, []api.ErrorClass{api.ErrorDowngrade})):
 		return failed
 	case r.Failures() > 0:
 		return failed + ", then redflag rollout retry " + r.ID
@@ -307,6 +309,9 @@ func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 func remainingText(r api.Rollout) string {
 	const most = 10
 	version := artifactText(r.Artifact, r.Undoes)
+	if r.Remaining.Agents == 0 && r.Artifact == api.PatchesArtifact {
+		return "no agent has " + version + " any more as the set that it installed last"
+	}
 	if r.Remaining.Agents == 0 {
 		return "no agent has " + version + " any more"
 	}
