@@ -25,8 +25,18 @@ func TestMain(m *testing.M) {
 }
 
 // TestScenarios plays the files in testdata. The flag -rewrite writes their output again.
-func TestScenarios(t *testing.T) {
-	for _, file := range must(filepath.Glob("testdata/*.txt")) {
+func TestScenarios(t *testing.T) { playFiles(t, "testdata/*.txt") }
+
+func TestLongScenarios(t *testing.T) {
+	tier.Release(t, "simulates months")
+	playFiles(t, "testdata/long/*.txt")
+}
+
+func playFiles(t *testing.T, pattern string) {
+	t.Helper()
+	files := must(filepath.Glob(pattern))
+	require.NotEmpty(t, files)
+	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			for _, b := range playFile(t, file) {
 				require.True(t, b.known(), "%s\n%s", b, rules[b.rule])
@@ -49,9 +59,6 @@ func TestBrokenRulesAreBroken(t *testing.T) {
 // playFile plays a scenario file, compares its output, and returns its breaches.
 func playFile(t *testing.T, file string) (all []breach) {
 	t.Helper()
-	if strings.Contains(string(must(os.ReadFile(file))), "\n# long\n") {
-		tier.CI(t, "simulates weeks")
-	}
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		s, printed := newStory(f), map[string]bool{}
 		datadriven.RunTest(f.T, file, func(t *testing.T, block *datadriven.TestData) string {
