@@ -81,7 +81,11 @@ func (e *Executor) askForLeave(t *task) *wait {
 		t.progress.Change, t.told = &api.Change{Phase: firstStep(t.cmd.Kind), Asks: true}, ""
 		e.requestPoll()
 	}
-	return &wait{reason: cmp.Or(t.leave.Refusal, "it needs the answer of a node before it begins"), until: nextMinute(time.Now()), asks: true}
+	until := nextMinute(time.Now())
+	if time.Now().Before(e.awaitsLink) && e.awaitsLink.Before(until) {
+		until = e.awaitsLink
+	}
+	return &wait{reason: cmp.Or(t.leave.Refusal, "it needs the answer of a node before it begins"), until: until, asks: true}
 }
 
 func firstStep(kind api.Kind) api.Phase {

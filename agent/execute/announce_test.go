@@ -75,7 +75,7 @@ func TestAgentWaitsForItsLinkAfterItsStart(t *testing.T) {
 		go m.work()
 		time.Sleep(linkWait - time.Second)
 		require.Equal(t, "payload 1.0", running(t, m.versions.Dir))
-		time.Sleep(time.Minute + 2*time.Second)
+		time.Sleep(2 * time.Second)
 		require.Equal(t, "payload 2.0", running(t, m.versions.Dir))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -230,7 +231,10 @@ func TestSiteBehindRouter(t *testing.T) {
 	require.NoError(t, os.RemoveAll(m.Path("shop2", "trust")))
 	m.machines["shop2"].Start()
 	require.NoError(t, wake())
-	m.Eventually("the others get it from the first", func() bool { return m.has(payload, m.of("shop")...) })
+	m.Eventually("the others get it from the first", func() bool { return m.has(payload, "shop3", "shop4", "shop5") })
+	m.Eventually("so does the one that has restarted, and now waits for its link", func() bool {
+		return regexp.MustCompile(`"payload downloaded".*"version":"3.0.0"`).MatchString(m.Log("shop2"))
+	})
 }
 
 // TestIsolatedSiteIsNamed has two machines that cannot reach each other. Each downloads its own copy,
