@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -36,8 +37,8 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 	switch {
 	case r.State.Ended():
 		return ""
-	case r.State == RolloutPaused && r.Reason != "":
-		return "an operator, because it is paused: " + r.Reason
+	case r.State == RolloutPaused && strings.HasPrefix(r.Reason, "replaced by "): // it has paused by itself
+		return "an operator, because it was " + r.Reason
 	case r.State == RolloutPaused:
 		return "an operator, who paused it"
 	case r.State == RolloutHalted:

@@ -65,7 +65,7 @@ func (t *tx) setSwitch(a *assignment, stop *stopRow) {
 			t.resume(r, t.progressOf(r.row.ID))
 		case stop.final():
 			t.abort(r, r.row)
-		default:
+		case r.state != stop.State || r.reason != stop.reason():
 			t.stopBatch(r, stop)
 		}
 	}

@@ -124,6 +124,7 @@ func TestReleasedVersions(t *testing.T) {
 			r.checkListings(true)
 			r.openAgents()
 			r.checkListings(false)
+			r.checkStops()
 			r.checkMetrics()
 			r.checkFiles()
 			r.replayRequests(shift)
@@ -191,6 +192,21 @@ func (r released) checkListings(beforeAgents bool) {
 		})
 	}
 	all.Wait()
+}
+
+// checkStops requires that the rollouts which had expired under a stop are stopped again, with an event.
+func (r released) checkStops() {
+	for id, state := range map[string]api.RolloutState{"r-halted-expired": api.RolloutHalted, "r-paused-expired": api.RolloutPaused} {
+		if _, _, err := r.Try("rollout", "show", id); err != nil && r.version != "b90709c" {
+			continue // only that recording has them
+		}
+		var rollout api.Rollout
+		r.RunJSON(&rollout, "rollout", "show", id)
+		require.Equal(r.T, state, rollout.State)
+		r.Eventually("an event says that "+id+" is "+string(state), func() bool {
+			return regexp.MustCompile(`rollout ` + id + ` \(.*\) (has|is) ` + string(state)).MatchString(r.Run("events"))
+		})
+	}
 }
 
 var (
