@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -158,7 +159,8 @@ func TestPatchSetInstallsWithoutANode(t *testing.T) {
 	node.Kill()
 	require.NoError(t, os.Remove(s.Pool("charts", "2.0")))
 	r.Must("kill -9 $(cat /run/agent.pid); redflag agent hold --release")
-	m.Eventually("the package is upgraded", func() bool { return r.Dpkg("charts") == "2.0 install ok installed" })
+	const linkWait = 2 * time.Minute // after its start, an agent tries that long to reach a node
+	m.Within(linkWait+harness.Patience, "the package is upgraded", func() bool { return r.Dpkg("charts") == "2.0 install ok installed" })
 	node.Start()
 	m.Retry("the node is back", "rollout", "show", "r1")
 	require.Equal(t, 1, m.AwaitRollout("r1").Counts["succeeded"])

@@ -12,6 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
@@ -47,6 +48,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			r.First = nodes[0]
 			r.First.Runtime.Mesh = r.nodes[0].mesh
 			r.rollOutTwice(1, old)
+			r.leaveUnderWay()
 			r.patchMachine("new agent with old nodes", "2026.1", today, old)
 			for i, n := range nodes {
 				n.Stop()
@@ -66,8 +68,28 @@ func TestUpgradeNodeByNode(t *testing.T) {
 				a.Start()
 			}
 			r.rollOutTwice(9, today)
+			r.checkUnderWay()
 			r.checkEqualStates()
 		})
+	}
+}
+
+// underWay has rollouts that outlast the upgrade, with their states.
+var underWay = map[string]api.RolloutState{"waits": api.RolloutRunning, "rests": api.RolloutPaused}
+
+func (r released) leaveUnderWay() {
+	for id := range underWay {
+		r.Run("publish", r.Path("upgrade.txt"), "--name", id, "--version", "1", "--deltas", "0")
+		r.Run("rollout", "create", id, "--version", "1", "--to", "label:site=lab", "--wave", "1", "--gate", "disk=900TiB", "--rollout-id", id)
+	}
+	r.Run("rollout", "pause", "rests")
+}
+
+func (r released) checkUnderWay() {
+	for id, want := range underWay {
+		var got api.Rollout
+		r.RunJSON(&got, "rollout", "show", id)
+		require.Equal(r.T, []any{want, 1, 2}, []any{got.State, got.Wave, got.Counts[api.StatePending]}, id)
 	}
 }
 
