@@ -102,7 +102,8 @@ func (t *tx) clearDown(ordinal uint32) {
 // watchDown notes whether a machine is down when its command changes from before to row.
 func (t *tx) watchDown(c *command, before, row *executionRow) {
 	retried := row.try() > before.try() && !leavesUnchanged(row.Earlier[len(row.Earlier)-1].Failure)
-	well := (succeeded(row.State) && !succeeded(before.State)) || (row.good() && !before.good() && !row.Evidence.Untried)
+	lost := t.machine.index.down.rows[c.rollout.Artifact][c.ordinal].Lost // a soak undoes no failure of a later patch set
+	well := (succeeded(row.State) && !succeeded(before.State)) || (lost && row.good() && !before.good() && !row.Evidence.Untried)
 	switch {
 	case !c.rollout.Kind.ChangesMachine():
 	case well:

@@ -21,6 +21,8 @@ var (
 	tries     = flag.Int("shrink", 120, "how many shorter forms of a failed scenario to play")
 )
 
+const shrinkFor = 5 * time.Minute
+
 // fixedSeeds are those of make test. In this order they notice if an agent ignores a hold, a freeze or a window, and if
 // a node ignores a turn. After a change of draw, break each of these on purpose and choose the seeds again.
 var fixedSeeds = []uint64{1145, 2011, 2932, 1878}
@@ -64,7 +66,12 @@ func playSeed(t *testing.T, seed uint64) bool {
 		if found == nil {
 			return
 		}
+		t.Logf("%s; looking for a shorter scenario for up to %s", found, shrinkFor)
+		end := time.Now().Add(shrinkFor)
 		steps = shrink(steps, *tries, func(steps []string) bool {
+			if time.Now().After(end) {
+				return false
+			}
 			all, _ := playSteps(t, steps) // a step may have lost its machine
 			b := firstOf(all, func(b breach) bool { return b.rule == found.rule })
 			if b != nil {
