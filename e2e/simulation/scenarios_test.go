@@ -27,6 +27,11 @@ func TestMain(m *testing.M) {
 // TestScenarios plays the files in testdata. The flag -rewrite writes their output again.
 func TestScenarios(t *testing.T) { playFiles(t, "testdata/*.txt") }
 
+func TestSlowScenarios(t *testing.T) {
+	tier.CI(t, "simulates weeks, or a large download")
+	playFiles(t, "testdata/slow/*.txt")
+}
+
 func TestLongScenarios(t *testing.T) {
 	tier.Release(t, "simulates months")
 	playFiles(t, "testdata/long/*.txt")
