@@ -17,10 +17,11 @@ func crowd(b *testing.B, n int) *rig {
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, m.Close()) })
 	r := &rig{TB: b, Machine: m, now: epoch}
-	r.must(token("t1", api.TokenAgent, 100_000, nil), artifact("app", "1.0.0", 1), firstNode, announce("n1", Level))
+	r.must(token("t1", api.TokenAgent, 100_000, nil), artifact("app", "1.0.0", 1))
 	for i := range n {
 		r.must(enrol(agentName(i), fmt.Sprintf("region-%d", i%4), "t1", map[string]string{"role": "kiosk"}))
 	}
+	r.must(firstNode, announce("n1", Level))
 	return r
 }
 
