@@ -110,6 +110,7 @@ func TestNotify(t *testing.T) {
 	mailed("critical: node " + leader)
 
 	t.Log("Alertmanager restarts and forgets everything")
+	m.AwaitLog("follow", "critical: node") // it prints the state that an event has when it looks
 	var open []api.FleetEvent
 	m.RunJSON(&open, "events")
 	m.Run("events", "ack", fmt.Sprint(open[0].ID), fmt.Sprint(open[1].ID))

@@ -155,6 +155,10 @@ func TestPatchSetInstallsWithoutANode(t *testing.T) {
 	m.Run("rollout", "create", "2026.9", "--to", "all", "--fetch-ahead", "--rollout-id", "r1")
 	m.Eventually("the machine is ready", func() bool { return strings.Contains(m.Run("rollout", "show", "r1"), "ready to change: 1 of 1") })
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("charts"))
+	// The node counts the machine as ready before its answer has arrived there.
+	m.Eventually("the agent has stored that it may begin alone", func() bool {
+		return strings.Contains(r.Read("var/lib/redflag-agent/journal.db"), `"alone":true`)
+	})
 
 	node.Kill()
 	require.NoError(t, os.Remove(s.Pool("charts", "2.0")))
