@@ -147,7 +147,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		OnListen: pollCfg.Requests.Poll, Metered: metered, Allowance: pollCfg.Link.Terms, Meter: a.meter,
 	})
 	p.onClose(func() { _ = peers.Close() })
-	targets.Neighbours = peers.MetadataSources
+	targets.Neighbours, pollCfg.Signed = peers.MetadataSources, targets.Seen
 	if err := resumeSwarm(ctx, peers, store, commands); err != nil {
 		return err
 	}

@@ -53,6 +53,8 @@ type Presence struct {
 	// Copies has the addresses of the processes that poll with the identity of this
 	// agent, if there are several: its data directory was copied.
 	Copies []string `json:"copies,omitempty"`
+	// Signed is TrustSeen.Signed.
+	Signed SignedVersions `json:"signed,omitzero"`
 }
 
 // Process identifies a process of an agent by a random name.

@@ -200,6 +200,9 @@ type TrustStatus struct {
 	// CA is set until an operator has resolved the event of a restore. It is the public key of the
 	// cluster's CA, for the next root to name: agents may only trust a CA that the backup did not have.
 	CA []byte `json:"ca,omitempty"`
+	// Seen is set from a restore until targets is signed again. It has the agents that claim the newest root and
+	// the newest targets, with their versions.
+	Seen map[string]SignedVersions `json:"seen,omitempty"`
 }
 
 // TrustUpdate is offline-signed metadata from an operator. Root may be sent alone.

@@ -35,6 +35,14 @@ type TrustSeen struct {
 	Region string `json:"region,omitempty"`
 	// CSR requests a new certificate for the enrolled key (PKCS #10, DER).
 	CSR []byte `json:"csr,omitempty"`
+	// Signed is the newest metadata that the agent has verified.
+	Signed SignedVersions `json:"signed,omitzero"`
+}
+
+// SignedVersions are versions of the metadata that says which keys are valid.
+type SignedVersions struct {
+	Root    int64 `json:"root,omitempty"`
+	Targets int64 `json:"targets,omitempty"`
 }
 
 // TrustNews is the trust data that an agent does not have yet. Empty fields have

@@ -227,7 +227,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Gate: n.gate, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
 		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Download: n.download, Upload: n.upload},
 	})
-	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.log)
+	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.presence, n.log)
 	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,

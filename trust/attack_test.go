@@ -252,7 +252,7 @@ func TestFilesAreStoredInOrder(t *testing.T) {
 	dir := t.TempDir()
 	seen := map[string]int{}
 	_, err := open(t, dir, r.Root()).Target(t.Context(), func(ctx context.Context, name string, limit int64) ([]byte, error) {
-		files, err := filepath.Glob(filepath.Join(dir, "*"))
+		files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 		require.NoError(t, err)
 		seen[name] = len(files)
 		return r.Fetch(ctx, name, limit)

@@ -42,6 +42,7 @@ type session struct {
 	up      *updater.Updater
 	last    string // the file that go-tuf is processing
 	pending *download
+	revoked revocations
 }
 
 // download is a file that go-tuf has not accepted yet.
@@ -65,7 +66,7 @@ func (s *session) lookup(path string) (file *metadata.TargetFiles, err error) {
 		}
 		// go-tuf may have accepted the last delegated role although that does not
 		// list the path.
-		return errors.Join(err, s.storeAccepted())
+		return errors.Join(err, s.storeAccepted(), s.checkRevoked())
 	})
 	return file, err
 }
@@ -74,6 +75,9 @@ func (s *session) refresh() error {
 	root, err := os.ReadFile(filepath.Join(s.dir, fileOf(metadata.ROOT)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errStore, err)
+	}
+	if s.revoked, err = readRevocations(s.dir); err != nil {
+		return err
 	}
 	s.up, err = updater.New(&config.UpdaterConfig{
 		MaxRootRotations:   maxRootRotations,
@@ -171,6 +175,9 @@ func (s *session) storeAccepted() error {
 	s.pending = nil
 	if p == nil || s.accepted(p.role) == p.before {
 		return nil
+	}
+	if err := s.admit(p.role); err != nil {
+		return err
 	}
 	if err := durable.WriteFile(filepath.Join(s.dir, fileOf(p.role)), p.data, 0o600); err != nil {
 		return fmt.Errorf("%w: %w", errStore, err)

@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 
+	"redflag/api"
 	"redflag/trust"
 )
 
@@ -27,17 +29,44 @@ func (s *Targets) Stored(name string) ([]byte, error) {
 	if err != nil || parts[1] == "" {
 		return b, err
 	}
-	var file struct{ Signed struct{ Version json.Number } }
-	if json.Unmarshal(b, &file) != nil || file.Signed.Version.String() != parts[1] {
+	if strconv.FormatInt(versionOf(b), 10) != parts[1] {
 		return nil, fs.ErrNotExist
 	}
 	return b, nil
+}
+
+// versionOf returns the version of a metadata file, or -1.
+func versionOf(data []byte) int64 {
+	var file struct{ Signed struct{ Version int64 } }
+	if json.Unmarshal(data, &file) != nil {
+		return -1
+	}
+	return file.Signed.Version
+}
+
+// Seen returns the versions of the metadata that this machine trusts.
+func (s *Targets) Seen() api.SignedVersions {
+	s.seenMu.Lock()
+	defer s.seenMu.Unlock()
+	if s.seen == nil {
+		root, _ := s.Stored("root.json") // missing before the first look-up
+		targets, _ := s.Stored("targets.json")
+		s.seen = &api.SignedVersions{Root: max(0, versionOf(root)), Targets: max(0, versionOf(targets))}
+	}
+	return *s.seen
+}
+
+func (s *Targets) forgetSeen() {
+	s.seenMu.Lock()
+	defer s.seenMu.Unlock()
+	s.seen = nil
 }
 
 // lookUp calls find with the nodes' metadata or, if that is unavailable, with each neighbour's metadata
 // in turn. Data from a neighbour never makes a command fail: if no neighbour helps, lookUp returns the
 // error from the nodes.
 func lookUp[T any](ctx context.Context, s *Targets, find func(*trust.Verifier, trust.FetchFunc) (T, error)) (T, error) {
+	defer s.forgetSeen()
 	try := func(fetch trust.FetchFunc) (found T, err error) {
 		v, err := s.open(ctx, fetch)
 		if err != nil {

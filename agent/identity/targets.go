@@ -29,6 +29,9 @@ type Targets struct {
 
 	mu       sync.Mutex
 	verifier *trust.Verifier
+
+	seenMu sync.Mutex          // mu is held while the first root is fetched
+	seen   *api.SignedVersions // nil until Seen reads them, and after each look-up
 }
 
 // NewTargets returns the targets for the root that was pinned in dataDir. It gets

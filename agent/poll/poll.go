@@ -65,6 +65,8 @@ type Config struct {
 	OnFirstPoll func()
 	// OnAnswer is called with each answer, for work that rides on polls. It must not block, and is optional.
 	OnAnswer func(*api.PollResponse)
+	// Signed returns the versions of the metadata that the agent trusts. It is optional.
+	Signed func() api.SignedVersions
 	// Seeding is optional. It returns the info hashes each time.
 	Seeding func() *api.Seeding
 	// Windows are the machine's own maintenance windows, if it has any.
@@ -389,6 +391,9 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 	seen, err := p.membership.TrustSeen()
 	if err != nil {
 		return nil, false, err
+	}
+	if p.cfg.Signed != nil {
+		seen.Signed = p.cfg.Signed()
 	}
 	here, err := p.cfg.Machine()
 	if err != nil { // until then the agent refuses targets with constraints

@@ -30,12 +30,18 @@ type Metadata struct {
 
 	replica *replica.Replica
 	sealer  func(keyID string) (*pki.Sealer, error) // encrypts the online key
+	agents  Agents
 	log     hclog.Logger
 }
 
+// Agents tells which metadata the agents have seen.
+type Agents interface {
+	NewestSigned(context.Context) map[string]api.SignedVersions
+}
+
 // New returns Metadata. sealer returns the Sealer for a key of the cluster.
-func New(r *replica.Replica, sealer func(keyID string) (*pki.Sealer, error), log hclog.Logger) *Metadata {
-	return &Metadata{replica: r, sealer: sealer, log: log}
+func New(r *replica.Replica, sealer func(keyID string) (*pki.Sealer, error), agents Agents, log hclog.Logger) *Metadata {
+	return &Metadata{replica: r, sealer: sealer, agents: agents, log: log}
 }
 
 // SignedMetadata is a snapshot, and the timestamp that names it.

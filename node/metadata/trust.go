@@ -21,12 +21,16 @@ import (
 )
 
 // Status returns the online keys and the current versions of the metadata.
-func (md *Metadata) Status(*http.Request) (any, error) {
+func (md *Metadata) Status(r *http.Request) (any, error) {
 	cluster, err := md.replica.Founded()
 	if err != nil {
 		return nil, err
 	}
-	return md.statusOf(cluster), nil
+	status := md.statusOf(cluster)
+	if status.Versions[state.RoleTargets] < status.MinVersion {
+		status.Seen = md.agents.NewestSigned(r.Context())
+	}
+	return status, nil
 }
 
 func (md *Metadata) statusOf(c state.Cluster) api.TrustStatus {

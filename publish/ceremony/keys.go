@@ -29,6 +29,7 @@ type Keys struct {
 	Repo   *signing.Repository
 	Dir    string          // directory of the keys
 	New    signing.Options // for keys that a ceremony creates
+	Force  bool            // sign with a copy that is older than what agents have seen
 }
 
 // Sync updates the local metadata from the cluster: other operators may have changed it.
@@ -227,6 +228,11 @@ func (k *Keys) stageRoot(c signing.RootChange) (signing.Staged, error) {
 
 // submit keeps staged metadata for the next signer, or sends it if enough keys have signed.
 func (k *Keys) submit(ctx context.Context, staged signing.Staged) (Result, error) {
+	if staged.Root != nil || staged.Targets != nil {
+		if err := k.checkCopy(ctx); err != nil {
+			return Result{}, err
+		}
+	}
 	dir := signing.StagedDir(k.Dir)
 	if err := staged.Write(dir); err != nil {
 		return Result{}, err

@@ -8,9 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/theupdateframework/go-tuf/v2/metadata"
+
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/trust"
+	"redflag/trust/internal/grants"
 )
 
 // A cluster that was restored from a backup lacks what was signed since. The directory of keys has it.
@@ -76,4 +79,35 @@ func (r *Repository) KeepRoots(fetch func(version int64) ([]byte, error)) error 
 		previous = root
 	}
 	return nil
+}
+
+// recordGrants returns the unrecognized fields of a new root or targets, with the record of package grants if the
+// cluster was ever restored.
+func (r *Repository) recordGrants(fields map[string]any, version int64, before, after map[string]bool) map[string]any {
+	if r.least == 0 && grants.Of(fields) == nil {
+		return fields
+	}
+	return grants.Record(fields, version, before, after)
+}
+
+func rootGrants(root *metadata.RootType) map[string]bool {
+	all := map[string]bool{}
+	for _, role := range []string{metadata.ROOT, metadata.TARGETS} {
+		for _, key := range root.Roles[role].KeyIDs {
+			all[grants.Name(role, key)] = true
+		}
+	}
+	return all
+}
+
+func delegatedGrants(targets *metadata.TargetsType) map[string]bool {
+	all := map[string]bool{}
+	if targets.Delegations != nil {
+		for _, role := range targets.Delegations.Roles {
+			for _, key := range role.KeyIDs {
+				all[grants.Name(role.Name, key)] = true
+			}
+		}
+	}
+	return all
 }

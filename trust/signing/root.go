@@ -38,9 +38,11 @@ func (r *Repository) ChangeRoot(c RootChange, now time.Time) ([]byte, error) {
 	}
 	m.Signed.Version++
 	m.Signed.Expires = expiry(now, RootLifetime)
+	before := rootGrants(&m.Signed)
 	if err := c.apply(&m.Signed); err != nil {
 		return nil, fmt.Errorf("change root: %w", err)
 	}
+	m.Signed.UnrecognizedFields = r.recordGrants(m.Signed.UnrecognizedFields, m.Signed.Version, before, rootGrants(&m.Signed))
 	m.ClearSignatures()
 	return r.signRoot(m)
 }

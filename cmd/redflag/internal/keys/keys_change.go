@@ -134,17 +134,27 @@ raised them.`,
 }
 
 func newKeysRenew() *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use:   "renew ROLE",
 		Short: "Extend the expiry of root, targets or a delegated role",
+		Long: `Extend the expiry of root, targets or a delegated role.
+
+After a restore, this also returns to the cluster what you have signed since its backup. Use
+the copy of the keys that was used last: one that is older than what agents have seen is refused.`,
 		Example: `  redflag keys renew targets
   redflag keys renew root
   redflag keys renew app`,
 		Args: cli.ExactArgs("ROLE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) { return k.Renew(ctx, args[0]) })
+			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) {
+				k.Force = force
+				return k.Renew(ctx, args[0])
+			})
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "after a restore, sign with an old copy of the keys because the newest is lost")
+	return cmd
 }
 
 // changeKeys opens the keys of this machine with the cluster's metadata, changes them, and prints
