@@ -85,7 +85,7 @@ func (r *CreateOperatorRequest) Validate() error {
 	if err := CheckID("operator", r.ID); err != nil {
 		return err
 	}
-	if r.ID == Founder {
+	if r.ID == Founder && !r.Renew {
 		return Errorf(CodeConflict, "%s is the operator that founded the cluster", Founder).WithHint("choose another name")
 	}
 	if r.Role.Rank() < 0 {

@@ -42,6 +42,8 @@ const (
 	levelLate        = 10 // a result that comes after its command has timed out is stored beside that state
 	levelRestores    = 10 // a restored cluster catches up with what signers and agents have seen
 
+	levelFounder = 11 // the founder's key can be renewed
+
 	// LevelStops is the level from which an assignment owns the switch, the plan and the tally of its rollouts, and
 	// the freezes of all layers add up; see rollout_switch.go. Rows that follow its rules have the field Stops.
 	LevelStops = 11

@@ -33,6 +33,9 @@ type Operator struct {
 func (PutOperator) entryType() EntryType { return TypePutOperator }
 
 func (e PutOperator) level() int {
+	if e.Operator.ID == api.Founder && e.Renew {
+		return levelFounder
+	}
 	if e.Operator.Scope != nil && e.Operator.Scope.HasAlternatives() {
 		return levelAlternatives
 	}
@@ -48,14 +51,16 @@ func (e PutOperator) put(t *tx) *api.Error {
 	if err := checkID("operator", e.Operator.ID); err != nil {
 		return refusal(err)
 	}
-	if e.Operator.Role.Rank() < 0 || e.Operator.ID == api.Founder || (len(e.SecretHash) != sha256.Size && len(e.PublicKey) != ed25519.PublicKeySize) {
+	var have Operator
+	live := t.get(idKey(keyOperator, e.Operator.ID), &have) && have.Live(t.now)
+	reserved := e.Operator.ID == api.Founder && (!e.Renew || !live || !t.uses(levelFounder))
+	if e.Operator.Role.Rank() < 0 || reserved || (len(e.SecretHash) != sha256.Size && len(e.PublicKey) != ed25519.PublicKeySize) {
 		return api.Errorf(api.CodeInvalid, "the operator has no role, no key or a reserved name")
 	}
 	if e.Operator.Token && e.Operator.Role == api.OperatorAdmin {
 		return api.Errorf(api.CodeInvalid, "an API token cannot have the role %s", api.OperatorAdmin)
 	}
-	var have Operator
-	if t.get(idKey(keyOperator, e.Operator.ID), &have) && have.Live(t.now) {
+	if live {
 		if subtle.ConstantTimeCompare(have.SecretHash, e.SecretHash) == 1 && bytes.Equal(have.PublicKey, e.PublicKey) {
 			return nil
 		}
@@ -66,8 +71,16 @@ func (e PutOperator) put(t *tx) *api.Error {
 	}
 	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey}
 	row.CreatedAt, row.RevokedAt = t.now, time.Time{}
+	if row.ID == api.Founder {
+		row.ExpiresAt = time.Time{}
+	}
 	t.put(idKey(keyOperator, row.ID), row)
 	return nil
+}
+
+// HasFirstKey reports whether op is the founder, with the key that the first node has on its disk and in its backups.
+func HasFirstKey(op *api.Operator) bool {
+	return op.ID == api.Founder && op.CreatedBy == "" && op.RevokedAt.IsZero()
 }
 
 // lacksKey reports whether the operator can make changes at the time now, and has only an API

@@ -211,6 +211,10 @@ func (g *Gate) authenticate(r *http.Request) (api.Operator, *replica.Request, er
 	}
 	op, _ := g.replica.State().Operator(request.Operator)
 	if err := state.CheckRequest(&request, cluster.ID, op.Operator, op.PublicKey, time.Now()); err != nil {
+		if api.CodeOf(err) == api.CodeUnauthenticated && op.ID == api.Founder && op.CreatedBy != "" && op.Live(time.Now()) {
+			err = api.Errorf(api.CodeUnauthenticated, "%s", err.Message).
+				WithHint("operator.json of the first node works only until redflag keys init; use the file of the computer that ran it")
+		}
 		return api.Operator{}, nil, err
 	}
 	if isRead(r) {

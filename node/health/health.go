@@ -361,6 +361,7 @@ func (mon *Monitor) Full(*http.Request) (any, error) { return mon.Report(), nil 
 
 // Cluster returns the health of all nodes. A node that does not answer is critical.
 func (mon *Monitor) Cluster(r *http.Request) (any, error) {
+	mon.warnOfFirstKey(r)
 	all := []api.Health{mon.Report()}
 	for _, a := range nodes.Ask[api.Health](r.Context(), mon.nodes, nodes.Request{Path: "/v1/mesh/health", Quiet: true}) {
 		all = append(all, a.Value)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 )
 
 // maxTheftChanges is the largest number of changes that are listed after a theft. Revoking
@@ -43,7 +44,7 @@ func (m *Members) theftChanges(theft *api.Theft, now time.Time) []api.TheftChang
 		case recent(op.RevokedAt):
 			add("operator", op.ID, op.RevokedAt, "revoked since", op.RenewCommand())
 		case !op.Live(now):
-		case op.ID == api.Founder && len(op.PublicKey) > 0:
+		case state.HasFirstKey(&op.Operator) && len(op.PublicKey) > 0:
 			add("operator", op.ID, op.CreatedAt, "the thief knows the key if operator.json was on "+theft.Node, revoke)
 		case recent(op.CreatedAt):
 			add("operator", op.ID, op.CreatedAt, "created since by "+op.CreatedBy, revoke)

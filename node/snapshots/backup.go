@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"time"
 
@@ -75,23 +76,41 @@ func (b *Backup) Write(ctx context.Context, dataDir string, payloads bool) (Cont
 		return Contents{}, err
 	}
 	defer data.Close() //nolint:errcheck // it was only read
-	work, err := os.MkdirTemp("", "redflag-backup-*")
+	work, err := makeWorkDir("redflag-backup-*")
 	if err != nil {
 		return Contents{}, err
 	}
 	defer os.RemoveAll(work) //nolint:errcheck // the system cleans up its temporary directory
 	s, err := b.fetchSnapshot(ctx, client, filepath.Join(work, snapshotName))
 	if err != nil {
-		return Contents{}, err
+		return Contents{}, explainFull(err, work)
 	}
 	files, err := collect(ctx, data, work, payloads)
 	if err != nil {
-		return Contents{}, err
+		return Contents{}, explainFull(err, work)
 	}
 	if err := b.replaceFile(ctx, files); err != nil {
 		return Contents{}, err
 	}
 	return b.contents(s)
+}
+
+// makeWorkDir creates a directory for the state and the histories. It avoids /tmp, which is often kept in the
+// memory that the node needs.
+func makeWorkDir(pattern string) (string, error) {
+	if os.Getenv("TMPDIR") == "" && runtime.GOOS == "linux" {
+		if dir, err := os.MkdirTemp("/var/tmp", pattern); err == nil {
+			return dir, nil
+		}
+	}
+	return os.MkdirTemp("", pattern)
+}
+
+func explainFull(err error, workDir string) error {
+	if !durable.IsFull(err) {
+		return err
+	}
+	return api.Errorf(api.CodeInvalid, "%s has no room for the state and the histories", filepath.Dir(workDir)).WithHint("name another directory in TMPDIR")
 }
 
 // RecordBackup tells the cluster of the running node of dataDir that a backup was written.

@@ -121,8 +121,18 @@ func (c *counter) Write(b []byte) (int, error) {
 	return len(b), c.stopped()
 }
 
-// unpack writes the files of a backup into the new directory dir.
-func unpack(file, passphrase, dir string, count *counter) error {
+// sink takes one file of a backup.
+type sink func(name string, content io.Reader) error
+
+// into returns the sink that writes files below dir.
+func into(dir string) sink {
+	return func(name string, content io.Reader) error {
+		return extractFile(content, filepath.Join(dir, filepath.FromSlash(name)))
+	}
+}
+
+// unpack passes each file of a backup to take.
+func unpack(file, passphrase string, take sink, count *counter) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "cannot read the backup: %v", err)
@@ -148,15 +158,15 @@ func unpack(file, passphrase, dir string, count *counter) error {
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%s is not a backup", file).WithHint("nothing was changed; a snapshot is restored with: redflag snapshot restore")
 	}
-	err = extract(plain, dir, info.Size())
+	err = extract(plain, take, info.Size())
 	if _, disk := errors.AsType[*fs.PathError](err); err != nil && !disk {
 		return count.unlessStopped(api.Errorf(api.CodeInvalid, "%s is not a complete backup: %v", file, err).WithHint("nothing was changed; use another file"))
 	}
 	return err
 }
 
-// extract writes the files of an archive, at most limit bytes, into dir.
-func extract(r io.Reader, dir string, limit int64) error {
+// extract passes the files of an archive, at most limit bytes, to take.
+func extract(r io.Reader, take sink, limit int64) error {
 	archive := tar.NewReader(r)
 	for {
 		h, err := archive.Next()
@@ -167,10 +177,13 @@ func extract(r io.Reader, dir string, limit int64) error {
 		if err != nil {
 			return err
 		}
-		if limit -= h.Size; limit < 0 || h.Typeflag != tar.TypeReg || !belongsInBackup(h.Name) {
+		if h.Typeflag != tar.TypeReg || !belongsInBackup(h.Name) {
 			return fmt.Errorf("it has the entry %.80q, which this version does not write", h.Name)
 		}
-		if err := extractFile(archive, filepath.Join(dir, filepath.FromSlash(h.Name))); err != nil {
+		if limit -= h.Size; limit < 0 {
+			return fmt.Errorf("it is cut short, within %.80q", h.Name)
+		}
+		if err := take(h.Name, archive); err != nil {
 			return err
 		}
 	}
@@ -178,8 +191,11 @@ func extract(r io.Reader, dir string, limit int64) error {
 
 func belongsInBackup(name string) bool {
 	known := slices.Concat([]string{snapshotName}, keyFiles, databases, payloadFiles)
-	return filepath.IsLocal(name) && name == path.Clean(name) && !strings.Contains(name, `\`) &&
-		slices.ContainsFunc(known, func(k string) bool { return name == k || strings.HasPrefix(name, k+"/") })
+	return filepath.IsLocal(name) && name == path.Clean(name) && !strings.Contains(name, `\`) && isBelow(known, name)
+}
+
+func isBelow(paths []string, name string) bool {
+	return slices.ContainsFunc(paths, func(p string) bool { return name == p || strings.HasPrefix(name, p+"/") })
 }
 
 func extractFile(r io.Reader, to string) error {

@@ -28,17 +28,21 @@ var foreignEntries = []tar.Header{
 	{Name: "/escaped"},
 	{Name: "cluster/state"},
 	{Name: "identity/key.pem", Typeflag: tar.TypeSymlink, Linkname: "../../escaped"},
-	{Name: "swarm/large", Size: 2000},
 }
 
 func TestExtractRefusesForeignEntries(t *testing.T) {
 	for _, h := range foreignEntries {
 		dir := t.TempDir()
-		require.ErrorContains(t, extract(bytes.NewReader(archiveOf(t, h)), filepath.Join(dir, "unpacked"), 1000), "does not write", h.Name)
+		require.ErrorContains(t, extract(bytes.NewReader(archiveOf(t, h)), into(filepath.Join(dir, "unpacked")), 1000), "does not write", h.Name)
 		written, err := os.ReadDir(dir)
 		require.NoError(t, err)
 		require.Empty(t, written, h.Name)
 	}
+}
+
+func TestExtractNamesACut(t *testing.T) {
+	archive := archiveOf(t, tar.Header{Name: "swarm/large", Size: 2000})
+	require.ErrorContains(t, extract(bytes.NewReader(archive[:1000]), into(t.TempDir()), 1000), "cut short")
 }
 
 func FuzzExtract(f *testing.F) {
@@ -48,7 +52,7 @@ func FuzzExtract(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		dir := t.TempDir()
-		_ = extract(bytes.NewReader(archive), filepath.Join(dir, "unpacked"), 1000)
+		_ = extract(bytes.NewReader(archive), into(filepath.Join(dir, "unpacked")), 1000)
 		require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
 				require.True(t, d.Type().IsRegular(), name)

@@ -2,11 +2,14 @@ package snapshots
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"time"
 
@@ -14,7 +17,6 @@ import (
 	"redflag/internal/durable"
 	"redflag/internal/durable/sqlite"
 	"redflag/node/identity"
-	"redflag/trust"
 	"redflag/trust/pki"
 )
 
@@ -23,7 +25,12 @@ const unpackedDir = "backup.unpacked"
 
 // PrepareRestore checks whether the backup can be restored in dataDir, which may be new. A node whose
 // identity is still there keeps it, because that knows the newest CA. addr is as in the function PrepareRestore.
-func (b *Backup) PrepareRestore(ctx context.Context, dataDir, addr string) (r *Restoring, err error) {
+func (b *Backup) PrepareRestore(ctx context.Context, dataDir, addr string) (*Restoring, error) {
+	return b.prepareRestore(ctx, dataDir, addr, into)
+}
+
+// prepareRestore gives the files of the backup to the sink that sinkFor returns for their directory.
+func (b *Backup) prepareRestore(ctx context.Context, dataDir, addr string, sinkFor func(dir string) sink) (r *Restoring, err error) {
 	r = &Restoring{dataDir: dataDir}
 	defer func() {
 		if err != nil {
@@ -40,7 +47,7 @@ func (b *Backup) PrepareRestore(ctx context.Context, dataDir, addr string) (r *R
 	if err := os.RemoveAll(r.unpacked); err != nil {
 		return r, err
 	}
-	if err := unpack(b.File, b.Passphrase, r.unpacked, b.counter(ctx, "reading")); err != nil {
+	if err := unpack(b.File, b.Passphrase, sinkFor(r.unpacked), b.counter(ctx, "reading")); err != nil {
 		return r, err
 	}
 	if r.file, r.Snapshot, err = OpenSnapshot(filepath.Join(r.unpacked, snapshotName), b.progressOf("checking")); err != nil {
@@ -86,19 +93,20 @@ func (r *Restoring) moveUnpacked() error {
 	})
 }
 
-// Verify restores the backup in a temporary directory, and reads the databases and payloads there.
+// Verify restores the backup in a temporary directory, and reads the databases there. It only hashes the payloads.
 func (b *Backup) Verify(ctx context.Context) (c Contents, err error) {
-	dir, err := os.MkdirTemp("", "redflag-verify-*")
+	dir, err := makeWorkDir("redflag-verify-*")
 	if err != nil {
 		return c, err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the system cleans up its temporary directory
-	r, err := b.PrepareRestore(ctx, dir, "")
+	sums := payloadSums{}
+	r, err := b.prepareRestore(ctx, dir, "", sums.instead)
 	if err != nil {
-		return c, err
+		return c, explainFull(err, dir)
 	}
 	if err := errors.Join(r.Do(), r.Close()); err != nil { //nolint:contextcheck // a swap of files is not given up half-way
-		return c, err
+		return c, explainFull(err, dir)
 	}
 	for _, name := range databases {
 		if file := filepath.Join(dir, name); exists(file) {
@@ -110,27 +118,39 @@ func (b *Backup) Verify(ctx context.Context) (c Contents, err error) {
 	if c, err = b.contents(r.Snapshot); err != nil {
 		return c, err
 	}
-	return c, verifyPayloads(dir, r.artifacts, &c, b.counter(ctx, "hashing"))
+	return c, sums.compare(r.artifacts, &c)
 }
 
-func verifyPayloads(dir string, artifacts []api.Artifact, c *Contents, count *counter) error {
-	for _, a := range artifacts {
-		count.total += a.Length
+// payloadSums has the SHA-256 of each payload in a backup, by the name of its file.
+type payloadSums map[string]string
+
+// instead returns a sink that writes all files below dir but payloads, packages and images.
+func (sums payloadSums) instead(dir string) sink {
+	return func(name string, content io.Reader) error {
+		if !isBelow(payloadFiles, name) {
+			return into(dir)(name, content)
+		}
+		if isPayload, _ := path.Match("swarm/*/data", name); !isPayload {
+			return nil
+		}
+		sum := sha256.New()
+		_, err := io.Copy(sum, content)
+		sums[name] = hex.EncodeToString(sum.Sum(nil))
+		return err
 	}
+}
+
+func (sums payloadSums) compare(artifacts []api.Artifact, c *Contents) error {
 	for _, a := range artifacts {
-		f, err := os.Open(filepath.Join(dir, "swarm", filepath.Base(a.InfoHash), "data"))
-		if errors.Is(err, fs.ErrNotExist) {
+		switch sum, ok := sums["swarm/"+a.InfoHash+"/data"]; {
+		case !ok:
 			c.Missing = append(c.Missing, api.TargetPath(a.Name, a.Version))
-			continue
+		case sum != a.SHA256:
+			return api.Errorf(api.CodeInvalid, "%s %s in the backup is damaged: its hash is %s instead of %s", a.Name, a.Version, sum, a.SHA256).
+				WithHint("the rest can be restored; make a backup on another node")
+		default:
+			c.Payloads++
 		}
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(trust.CopyVerified(io.Discard, io.TeeReader(f, count), a.Length, a.SHA256), f.Close()); err != nil {
-			return count.unlessStopped(api.Errorf(api.CodeInvalid, "%s %s in the backup is damaged: %v", a.Name, a.Version, err).
-				WithHint("the rest can be restored; make a backup on another node"))
-		}
-		c.Payloads++
 	}
 	return nil
 }

@@ -55,6 +55,9 @@ publish compressed it. They verify pieces against the file, but no signature.`,
 			if out == "" {
 				out = a.Name + "-" + a.Version + ".torrent"
 			}
+			if err := cli.MayReplace(out, "a torrent", "d"); err != nil {
+				return err
+			}
 			if err := durable.WriteFile(out, b, 0o644); err != nil {
 				return api.Errorf(api.CodeInvalid, "cannot write the torrent: %v", err).WithHint("choose another file with --out")
 			}

@@ -24,7 +24,7 @@ import (
 
 // AddClientFlags adds the flags that Connect needs.
 func AddClientFlags(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("credential", defaultCredential(), "credential file; the first node writes one to operator.json in its data directory")
+	cmd.PersistentFlags().String("credential", DefaultCredential(), "credential file; the first node writes one to operator.json in its data directory")
 	cmd.PersistentFlags().StringSlice("server", nil, "API address to use instead of those in the credential, http(s)://host:port")
 }
 
@@ -37,7 +37,8 @@ func ConfigDir() string {
 	return filepath.Join(dir, "redflag")
 }
 
-func defaultCredential() string { return filepath.Join(ConfigDir(), "operator.json") }
+// DefaultCredential returns the default of --credential.
+func DefaultCredential() string { return filepath.Join(ConfigDir(), "operator.json") }
 
 type socketsKey struct{}
 

@@ -1,9 +1,7 @@
 package daemon
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,18 +9,13 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
-	"redflag/node"
 	"redflag/node/snapshots"
 )
 
-const (
-	theBackup = "the backup"
-	// serviceDataDir is the data directory of redflag-node.service.
-	serviceDataDir = "/var/lib/redflag-node"
-)
+const theBackup = "the backup"
 
 func newBackupCommand() *cobra.Command {
-	var dataDir string
+	var dataDir func() string
 	var noPayloads bool
 	cmd := &cobra.Command{
 		Use:     "backup FILE",
@@ -32,16 +25,17 @@ func newBackupCommand() *cobra.Command {
 
 Run it as root or as the node's user; it needs no credential. The file has the replicated state, the
 cluster's own keys, the history and the payloads, and is encrypted with a passphrase. It does not have
-your signing keys. FILE is replaced only when the new backup is complete.
+your signing keys. An earlier backup in FILE is replaced when the new one is complete.
 
 Once a cluster has a backup, redflag health warns when the last one is too old.`,
 		Example: `  redflag backup /backup/redflag.backup
   redflag backup /backup/small.backup --no-payloads --passphrase-file /etc/redflag/backup.passphrase`,
 		Args: cli.ExactArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !cmd.Flags().Changed("data-dir") && isMissing(dataDir) && !isMissing(serviceDataDir) {
-				dataDir = serviceDataDir
+			if err := cli.MayReplace(args[0], "a backup", "age-encryption.org/"); err != nil {
+				return err
 			}
+			dataDir := dataDir()
 			c, err := withBackup(cmd, args[0], true, func(b *snapshots.Backup) (snapshots.Contents, error) {
 				return b.Write(cmd.Context(), dataDir, !noPayloads)
 			})
@@ -56,17 +50,12 @@ Once a cluster has a backup, redflag health warns when the last one is too old.`
 			})
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node; if the default does not exist, "+serviceDataDir)
+	dataDir = addNodeDirFlag(cmd)
 	cmd.Flags().BoolVar(&noPayloads, "no-payloads", false, "leave out payloads, packages and images")
 	keys.AddPassphraseFlagFor(cmd, theBackup)
 	cli.AddJSONFlag(cmd)
 	cmd.AddCommand(newBackupVerify())
 	return cmd
-}
-
-func isMissing(path string) bool {
-	_, err := os.Lstat(path)
-	return errors.Is(err, os.ErrNotExist)
 }
 
 func newBackupVerify() *cobra.Command {
@@ -75,8 +64,8 @@ func newBackupVerify() *cobra.Command {
 		Short: "Prove a backup by restoring it in a temporary directory, without a cluster",
 		Long: `Prove a backup by restoring it in a temporary directory, without a cluster.
 
-The command also compares each payload with its signed hash. It needs the size of the backup in the
-temporary directory, which TMPDIR can name.`,
+The command also compares each payload with its signed hash. It needs room for the state and the
+histories in /var/tmp, or in TMPDIR.`,
 		Example: "  redflag backup verify /backup/redflag.backup",
 		Args:    cli.ExactArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

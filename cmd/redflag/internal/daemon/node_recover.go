@@ -9,12 +9,11 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/node"
 	"redflag/node/snapshots"
 )
 
 func newNodeRecoverCommand() *cobra.Command {
-	var dataDir string
+	var dataDir func() string
 	var yes, force bool
 	cmd := &cobra.Command{
 		Use:   "recover",
@@ -31,7 +30,7 @@ directories and new tokens.`,
 		Example: "  redflag node recover --data-dir /var/lib/redflag-node",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := snapshots.PrepareRecovery(cmd.Context(), dataDir)
+			r, err := snapshots.PrepareRecovery(cmd.Context(), dataDir())
 			if err != nil {
 				return err
 			}
@@ -39,7 +38,7 @@ directories and new tokens.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node")
+	dataDir = addNodeDirFlag(cmd)
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&force, "force", false, "continue even if another node seems to be running")
 	return cmd

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
-	"redflag/node"
 	"redflag/node/snapshots"
 )
 
@@ -61,31 +61,36 @@ Stop every node first, then run this on the host of one of them.
 
 // restoring completes a command that restores what prepare has checked.
 func restoring(cmd *cobra.Command, prepare func(file, dataDir, addr string) (*snapshots.Restoring, error)) *cobra.Command {
-	var dataDir, addr string
+	var addr string
+	dataDir := addNodeDirFlag(cmd)
 	var yes, force bool
 	cmd.Args = cli.ExactArgs("FILE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r, err := prepare(args[0], dataDir, addr)
+		dir, err := filepath.Abs(dataDir())
 		if err != nil {
 			return err
 		}
-		return errors.Join(restore(cmd, r, yes, force), r.Close())
+		r, err := prepare(args[0], dir, addr)
+		if err != nil {
+			return err
+		}
+		return errors.Join(restore(cmd, r, dir, yes, force), r.Close())
 	}
 	f := cmd.Flags()
-	f.StringVar(&dataDir, "data-dir", node.Defaults().DataDir, "data directory of the node")
 	f.StringVar(&addr, "mesh-advertise", "", "host:port at which agents and nodes will reach the node (default: the last one)")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&force, "force", false, "continue even if another node seems to be running")
 	return cmd
 }
 
-func restore(cmd *cobra.Command, r *snapshots.Restoring, yes, force bool) error {
+func restore(cmd *cobra.Command, r *snapshots.Restoring, dir string, yes, force bool) error {
 	out := cmd.OutOrStdout()
+	fmt.Fprintf(out, "directory  %s\n", dir)
 	printConsequences(out, r)
 	if err := refuseRunning(r.Running, force); err != nil {
 		return err
 	}
-	if err := cli.Confirm(cmd, yes, "Restore this?", "nothing was changed"); err != nil {
+	if err := cli.Confirm(cmd, yes, "Restore this into "+dir+"?", "nothing was changed"); err != nil {
 		return err
 	}
 	if err := r.Do(); err != nil {
@@ -93,13 +98,13 @@ func restore(cmd *cobra.Command, r *snapshots.Restoring, yes, force bool) error 
 	}
 	_, err := fmt.Fprintf(out, `
 restored
-  next: start the node with --id %s --region %s
+  next: start the node with --id %s --region %s --data-dir %s
         revoke again what was revoked since %s; for a stolen node: redflag nodes remove ID --stolen
         if the CA or the online key was rotated since: redflag keys rotate online
         with the signing keys that were used last: redflag keys renew targets
         let the other nodes join with empty data directories: redflag token create --kind node
         see what is left: redflag health
-`, r.Node.ID, r.Node.Region, cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
+`, r.Node.ID, r.Node.Region, dir, cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
 	return err
 }
 

@@ -58,6 +58,9 @@ contains the hashes of all tokens.`,
 }
 
 func saveSnapshot(cmd *cobra.Command, path string) (err error) {
+	if err := cli.MayReplace(path, "a snapshot", "RFSNAP"); err != nil {
+		return err
+	}
 	client, err := cli.Connect(cmd)
 	if err != nil {
 		return err

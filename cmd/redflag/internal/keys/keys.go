@@ -65,7 +65,10 @@ directory offline: with it you can replace lost keys, and create an admin if non
 
 With several keys, move each file of KEYS/keys to the machine of the person who will
 hold it, together with 1.root.json, root.json and targets.json. Keep backups: with
-fewer keys than the threshold nothing can be published any more.`,
+fewer keys than the threshold nothing can be published any more.
+
+If you have copied operator.json of the first node to its default place, that copy gets a
+new key. The node's own file then no longer works, so a thief of the node is no admin.`,
 		Example: `  redflag keys init
   redflag keys init --root-keys 3 --root-threshold 2 --targets-keys 3 --targets-threshold 2`,
 		Args: cli.ExactArgs(),
@@ -86,6 +89,9 @@ fewer keys than the threshold nothing can be published any more.`,
 				}
 				keep = "a backup of " + Dir(cmd) + ", and the passphrase: you need both to publish\n" +
 					"  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
+			}
+			if err := takeFirstKey(cmd, client); err != nil {
+				cli.Warn(cmd, "the first node still has your admin's key: "+cli.Plain(err), "redflag operator renew")
 			}
 			return cli.Printf(cmd, "the signing keys are in %s; the cluster trusts root %s\n  keep: %s\n  next: redflag token create\n",
 				Dir(cmd), trust.RootHash(repo.First()), keep)

@@ -117,31 +117,45 @@ a program. The key is created by this command; the cluster only gets its public 
 // createOperator creates a key for an operator. It writes the key to the credential file out,
 // or prints it as an API token if out is "".
 func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req api.CreateOperatorRequest, out string) error {
-	key := api.NewOperatorKey(cluster, req.ID)
-	req.PublicKey = key.Public()
-	if out != "" { // first, because a key that cannot be written would be lost
-		if err := writeNewCredential(cmd, out, key); err != nil {
-			return err
-		}
-	}
-	var made api.Operator
-	err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/operators", req, &made)
+	made, key, err := registerKey(cmd, client, cluster, req, out)
 	switch {
-	case out == "" && err != nil:
-		return err
-	case api.CodeOf(err) == api.CodeIndeterminate:
-		return fmt.Errorf("%w\n  the key is in %s; delete the file if this refuses it: redflag operator whoami --credential %s", err, out, out)
 	case err != nil:
-		_ = os.Remove(out)
 		return err
 	case out != "":
-		return cli.Printf(cmd, "wrote the credential of %s to %s; it is valid until %s\n", made.ID, out, cli.Stamp(made.ExpiresAt))
+		return cli.Printf(cmd, "wrote the credential of %s to %s%s\n", made.ID, out, validity(&made))
 	case cli.WantsJSON(cmd):
 		return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"operator": made, "token": key.APIToken()})
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "the token is valid until %s; after that, programs that use it need a new one (--ttl changes the lifetime)\n", cli.Stamp(made.ExpiresAt))
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), key.APIToken())
 	return err
+}
+
+// registerKey creates a key, writes it to the credential file out unless that is "", and sends its public half.
+func registerKey(cmd *cobra.Command, client *api.Client, cluster string, req api.CreateOperatorRequest, out string) (made api.Operator, key api.OperatorKey, err error) {
+	key = api.NewOperatorKey(cluster, req.ID)
+	req.PublicKey = key.Public()
+	if out != "" { // first, because a key that cannot be written would be lost
+		if err := writeNewCredential(cmd, out, key); err != nil {
+			return made, key, err
+		}
+	}
+	err = client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/operators", req, &made)
+	switch {
+	case out == "" || err == nil:
+	case api.CodeOf(err) == api.CodeIndeterminate:
+		err = fmt.Errorf("%w\n  the key is in %s; delete the file if this refuses it: redflag operator whoami --credential %s", err, out, out)
+	default:
+		_ = os.Remove(out)
+	}
+	return made, key, err
+}
+
+func validity(op *api.Operator) string {
+	if op.ExpiresAt.IsZero() {
+		return ""
+	}
+	return "; it is valid until " + cli.Stamp(op.ExpiresAt)
 }
 
 // writeNewCredential writes a credential file for a new operator, with the servers and

@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/consensus/state"
 )
 
 func newOperatorRenew() *cobra.Command {
@@ -45,7 +46,9 @@ ends at the time that an admin chose.`,
 			if err != nil {
 				return err
 			}
-			if ttl != 0 {
+			if ttl != 0 && name == api.Founder {
+				return cli.Usagef("the key of %s does not expire, so it takes no --ttl", name)
+			} else if ttl != 0 {
 				req.TTL = api.Duration(ttl)
 			}
 			if name != self.ID || out != "" {
@@ -55,20 +58,53 @@ ends at the time that an admin chose.`,
 				return createOperator(cmd, client, self.ClusterID, req, out)
 			}
 			path, _ := cmd.Flags().GetString("credential")
-			if err := createOperator(cmd, client, self.ClusterID, req, path+".new"); err != nil {
+			made, err := renewOwn(cmd, client, self.ClusterID, req)
+			if err != nil {
 				return err
 			}
-			cmd.PostRun = nil // the client has the old key
-			if err := os.Rename(path+".new", path); err != nil {
-				return fmt.Errorf("replace credential: %w", err)
-			}
-			return cli.Printf(cmd, "moved it to %s; replace all copies of that file\n", path)
+			return cli.Printf(cmd, "wrote the credential of %s to %s%s; replace all copies of that file\n", made.ID, path, validity(&made))
 		}),
 	}
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new key or token (default: that of the old one)")
 	cmd.Flags().StringVar(&out, "out", "", "credential file for the new key")
 	cli.AddJSONFlag(cmd)
 	return cmd
+}
+
+// renewOwn replaces the caller's key, also in the credential file. The client keeps the old one.
+func renewOwn(cmd *cobra.Command, client *api.Client, cluster string, req api.CreateOperatorRequest) (api.Operator, error) {
+	path, _ := cmd.Flags().GetString("credential")
+	made, _, err := registerKey(cmd, client, cluster, req, path+".new")
+	if err != nil {
+		return made, err
+	}
+	cmd.PostRun = nil // it would use the client
+	if err := os.Rename(path+".new", path); err != nil {
+		return made, fmt.Errorf("replace credential: %w", err)
+	}
+	return made, nil
+}
+
+// takeFirstKey replaces the key that the first node has created, if the caller has copied its credential to the
+// usual place on their computer. Scripts that use the node's own file, or further copies, name that with --credential.
+func takeFirstKey(cmd *cobra.Command, client *api.Client) error {
+	path, _ := cmd.Flags().GetString("credential")
+	if info, err := os.Lstat(path); path != cli.DefaultCredential() || err != nil || !info.Mode().IsRegular() {
+		return nil //nolint:nilerr // it is not a copy
+	}
+	self, err := cli.Whoami(cmd, client)
+	if err != nil || !state.HasFirstKey(&self.Operator) {
+		return err
+	}
+	req, err := renewalOf(cmd, client, self.ID)
+	if err == nil {
+		_, err = renewOwn(cmd, client, self.ClusterID, req)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(cmd.ErrOrStderr(), "%s has a new key, so the one on the first node no longer works\n", path)
+	return err
 }
 
 // renewalOf returns the request for a new key that has the role, scope and lifetime of an
@@ -82,7 +118,7 @@ func renewalOf(cmd *cobra.Command, client *api.Client, name string) (req api.Cre
 	switch {
 	case i < 0:
 		return req, api.Errorf(api.CodeNotFound, "there is no operator %q", name).WithHint("list them: redflag operator list")
-	case ops[i].ExpiresAt.IsZero():
+	case ops[i].ExpiresAt.IsZero() && name != api.Founder:
 		return req, api.Errorf(api.CodeConflict, "the key of %s does not expire", name).
 			WithHint("create an admin with another name, and revoke %s: redflag operator create NAME --role admin --out FILE", name)
 	}

@@ -1,0 +1,33 @@
+package daemon
+
+import (
+	"errors"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"redflag/node"
+)
+
+// The data directory of redflag-node.service, and the file without which it does not start.
+const (
+	serviceDataDir = "/var/lib/redflag-node"
+	serviceConfig  = "/etc/redflag/node.yaml"
+)
+
+// addNodeDirFlag adds --data-dir to a command that works on the files of this host's node. The result returns the
+// directory: by default that of the service, unless the current directory has a node.
+func addNodeDirFlag(cmd *cobra.Command) func() string {
+	dir := cmd.Flags().String("data-dir", node.Defaults().DataDir, "data directory of the node; if the default does not exist, that of the service")
+	return func() string {
+		if !cmd.Flags().Changed("data-dir") && !exists(*dir) && (exists(serviceDataDir) || exists(serviceConfig)) {
+			return serviceDataDir
+		}
+		return *dir
+	}
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, os.ErrNotExist)
+}
