@@ -334,7 +334,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 		n.health.Run, n.rollouts.KeepHistory,
 		n.logs.Run, n.logs.KeepOwn, n.logs.Trim,
 		n.members.KeepIdentity, n.members.ProposeConfirmations,
-		n.audit.Run, n.export.Run, n.metrics.Run,
+		n.audit.Run, n.audit.LogApplied, n.export.Run, n.metrics.Run,
 	} {
 		g.Go(func() error { return part(ctx) })
 	}

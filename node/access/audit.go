@@ -46,10 +46,14 @@ type Audit struct {
 	log     hclog.Logger
 	queue   auditQueue
 	events  eventRates
+	started time.Time
+	logged  logMark // only LogApplied uses it, and Flush after it
 }
 
 // NewAudit returns an Audit. Events are only replicated while Run runs.
-func NewAudit(r *replica.Replica, log hclog.Logger) *Audit { return &Audit{replica: r, log: log} }
+func NewAudit(r *replica.Replica, log hclog.Logger) *Audit {
+	return &Audit{replica: r, log: log, started: time.Now()}
+}
 
 // record runs h and records the request. A signed change records itself. Any other request is recorded
 // first, and h does not run if recording fails. An error from h is recorded too.
@@ -109,18 +113,13 @@ func cut(s string, limit int) string {
 	return strings.ToValidUTF8(s[:limit], "") + "…"
 }
 
-// write appends records to the replicated audit log, and logs them on this node, because
-// the log can be exported to other machines.
+// write appends records to the replicated audit log. If that fails, it logs them on this node.
 func (a *Audit) write(ctx context.Context, records ...api.AuditRecord) error {
-	a.logRecords(ctx, records)
 	_, err := a.replica.Propose(ctx, state.TypeAudit, state.Audit{Records: records})
-	return err
-}
-
-func (a *Audit) logRecords(ctx context.Context, records []api.AuditRecord) {
-	for _, r := range records {
-		telemetry.For(ctx, a.log).Info("audit", "who", r.Who, "action", r.Action, "target", r.Target, "from", r.From, "detail", r.Detail)
+	if err != nil {
+		a.logRecords(ctx, records)
 	}
+	return err
 }
 
 // auditQueue contains the events that are not replicated yet.
@@ -247,6 +246,7 @@ func (a *Audit) Run(ctx context.Context) error {
 // Flush replicates the rest of the queue. Call it when no more events can occur. A node
 // that has long been without a leader only logs the events.
 func (a *Audit) Flush(ctx context.Context) error {
+	defer a.logNew(ctx)
 	if a.replica.Leaderless() {
 		a.logRecords(ctx, a.queue.unlogged())
 		return nil
