@@ -36,6 +36,9 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if err := e.takeMachine(t); err != nil { // the answer, a scan and the hooks have taken time
 		return err
 	}
+	if held := e.takeLocks(t); held && !t.overridesHolds() {
+		return e.changeLater(t)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if ctx.Err() != nil {
@@ -43,6 +46,20 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	}
 	t.irreversible = true
 	return nil
+}
+
+// takeLocks keeps the machine's applications from beginning their work until freeLocks, at the latest until the
+// attempt ends. It reports whether something holds the machine.
+func (e *Executor) takeLocks(t *task) (held bool) {
+	t.hasLocks = true
+	return len(e.holds.Take()) > 0
+}
+
+func (e *Executor) freeLocks(t *task) {
+	if t.hasLocks {
+		t.hasLocks = false
+		e.holds.Free()
+	}
 }
 
 const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")

@@ -331,17 +331,31 @@ func TestHooks(t *testing.T) {
 	require.Equal(t, api.ErrorHook, en.Final.Failure.Class, "so that nodes do not install 2.0 again")
 }
 
-func TestHookFailsAfterARollbackThatCannotBeRepeated(t *testing.T) {
+func TestRetryOfARollbackWhoseHookHasFailed(t *testing.T) {
+	t.Parallel()
+	m := newTill(t, api.InstallFile)
+	next := func(cmd api.Command) string {
+		require.NoError(t, os.RemoveAll(m.Path("journal.db")))
+		m.send(cmd)
+		return m.agent()
+	}
+	rollback := api.Command{Kind: api.KindRollback, Artifact: "app"}
+	require.Equal(t, "ended: succeeded", next(api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0"}))
+	m.write("hooks/drain", "#!/bin/sh\ntest $1 = before\n")
+	require.Equal(t, "ended: failed", next(rollback))
+	require.Equal(t, "ended: failed", next(rollback))
+	m.write("hooks/drain", "#!/bin/sh\n")
+	require.Equal(t, "ended: succeeded", next(rollback))
+	require.Equal(t, "1.0", m.read("artifacts/app/current/app.bin"))
+	require.Equal(t, "ended: failed", next(rollback), "this one is new, and there is no earlier version")
+}
+
+func TestHookFailsAfterAChangeWasPutOff(t *testing.T) {
 	t.Parallel()
 	m := newTill(t, api.InstallFile)
 	m.send(api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0"})
-	require.Equal(t, "ended: succeeded", m.agent())
-	require.NoError(t, os.Remove(m.Path("journal.db")))
-
-	m.write("hooks/drain", "#!/bin/sh\ntest $1 = before || { echo no pool; exit 1; }\n")
-	m.send(api.Command{Kind: api.KindRollback, Artifact: "app"})
-	require.Equal(t, "ended: succeeded", m.agent())
-	en, err := testJournal(t, m.Path("journal.db")).Get("r:a")
-	require.NoError(t, err)
-	require.Contains(t, en.Final.Log.Stderr, "no pool")
+	m.write("hooks/10-drain", "#!/bin/sh\ntest $1 = before\n")
+	m.write("hooks/20-busy", "#!/bin/sh\nexit 75\n")
+	require.Equal(t, "ended: failed", m.agent(), "the machine is out of service")
+	require.Equal(t, "1.0", m.read("artifacts/app/current/app.bin"))
 }

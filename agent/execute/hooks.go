@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/agent/holds"
+	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -53,30 +54,62 @@ func (e *Executor) withoutChange(ctx context.Context, t *task) error {
 	return e.beforeChange(ctx, t, api.PhaseInstalling)
 }
 
-// afterChange calls the hooks after a change that has ended with err, or was put off. It returns the
-// command's result: a machine that a hook could not put back into service has not succeeded.
+// afterChange calls the hooks after a change that has ended with err. It returns the command's result: a
+// machine that a hook could not put back into service has not succeeded.
 func (e *Executor) afterChange(t *task, err error) error {
-	if !t.Hooked {
-		return err
+	failed := e.afterHooks(t, string(cmp.Or(stateOf(t, err), api.StateCancelled)))
+	if failed == nil && t.HookFailure != "" {
+		failed = errors.New(t.HookFailure)
 	}
-	result := string(cmp.Or(stateOf(t, err), api.StateCancelled))
-	if errors.Is(err, errLater) {
-		result = "later"
+	if err == nil && t.cmd.Kind == api.KindRollback && t.cmd.Undoes == "" {
+		e.noteRollback(t, failed != nil)
 	}
-	failed := e.holds.After(context.WithoutCancel(t.agent), &t.cmd, result)
-	t.Hooked, t.prepared = false, false
-	if failed == nil {
-		return err
-	}
-	t.log.Warn("hook failed", telemetry.KeyError, failed)
 	switch {
-	case err != nil:
-		return err
-	case t.cmd.Kind != api.KindRollback || t.cmd.Undoes != "":
+	case failed == nil:
+	case err == nil:
 		return api.Failf(api.ErrorHook, "%w", failed)
+	default:
+		t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
+		t.Log.Stderr += failed.Error() + "\n"
 	}
-	// A retry of this rollback would go back one more version.
-	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
-	t.Log.Stderr += failed.Error() + "\n"
+	return err
+}
+
+// afterPutOff calls the hooks after a change that has to wait. If one fails, so does the command: at once, or
+// when the install that it has begun is complete.
+func (e *Executor) afterPutOff(t *task) error {
+	failed := e.afterHooks(t, holds.ResultLater)
+	switch {
+	case failed == nil:
+	case t.Irreversible():
+		t.HookFailure = install.Clip(failed.Error(), maxWaiting)
+	default:
+		return api.Failf(api.ErrorHook, "the change was put off, and %w", failed)
+	}
 	return nil
+}
+
+func (e *Executor) afterHooks(t *task, result string) error {
+	if !t.Hooked {
+		return nil
+	}
+	err := e.holds.After(context.WithoutCancel(t.agent), &t.cmd, result)
+	t.Hooked, t.prepared = false, false
+	if err != nil {
+		t.log.Warn("hook failed", telemetry.KeyError, err)
+	}
+	return err
+}
+
+// noteRollback records whether a rollback that names no version has failed in its hooks. Its retry must then only
+// run those, and not go back one more version.
+func (e *Executor) noteRollback(t *task, failed bool) {
+	cur, err := e.versions.Current(t.cmd.Artifact)
+	if err == nil && cur != nil && cur.AwaitsHooks != failed {
+		cur.AwaitsHooks = failed
+		err = e.versions.SaveRecord(*cur)
+	}
+	if err != nil {
+		t.log.Warn("result of the rollback's hooks not recorded", telemetry.KeyError, err)
+	}
 }

@@ -125,6 +125,11 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		Watch: func(s install.Stage) {
 			t.log.Debug("install stage", "stage", string(s))
 			e.setPhase(t, phaseOf(s))
+			if s == install.StageApplying || s == install.StageReverting { // neither waits for an application
+				e.takeLocks(t)
+			} else if phaseOf(s) == api.PhaseChecking { // a check may need the application at work
+				e.freeLocks(t)
+			}
 		},
 		BeforeRestart: func(ctx context.Context, undo bool) error {
 			if undo {
@@ -183,6 +188,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		err := e.beforeChange(ctx, t, api.PhaseInstalling)
 		if job.Stage != install.StageStaged { // for a repair, after which the command can still be stopped
 			e.update(func() { t.irreversible = false })
+			e.freeLocks(t) // a download of hours may follow
 		}
 		return err
 	}

@@ -32,6 +32,10 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
 		return e.withoutChange(ctx, t)
 	}
+	if cur != nil && cur.AwaitsHooks && t.cmd.Undoes == "" && cmp.Or(t.cmd.Version, cur.Version) == cur.Version {
+		t.Log = &api.ExecutionLog{Stdout: "the last rollback, to " + cur.Version + ", had failed in a hook: this one only runs the hooks again\n"}
+		return e.beforeChange(ctx, t, api.PhaseInstalling)
+	}
 	prev, err := e.versions.Previous(name)
 	if err != nil {
 		return err
@@ -51,7 +55,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 			return fmt.Errorf("version %s has been changed on this machine's disk, and downloading it again failed: %w", prev.Version, err)
 		}
 	}
-	prev.Newest = newestOf(cur)
+	prev.Newest, prev.AwaitsHooks = newestOf(cur), false
 	t.Install = &install.Progress{New: *prev, Old: cur, Kept: true}
 	return e.continueInstall(ctx, t)
 }

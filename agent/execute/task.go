@@ -36,6 +36,7 @@ type task struct {
 	restartWaits bool            // the install is done, and the restart has had to wait
 	lacksParts   bool            // packages or images are still to be fetched
 	prepared     bool            // the hooks have agreed to the change
+	hasLocks     bool            // the task has taken the locks of the applications
 	hookPause    backoff.Backoff // between two calls of hooks that put the change off
 	fullPause    backoff.Backoff // between two attempts on a full disk
 	fullSince    time.Time
@@ -165,7 +166,9 @@ func (e *Executor) work(t *task) error {
 		if err := e.attempt(t); !e.goesOnLater(t, err) {
 			return err
 		}
-		_ = e.afterChange(t, errLater)
+		if err := e.afterPutOff(t); err != nil {
+			return err
+		}
 		if t.Install != nil && !t.Install.Begun() {
 			t.Install = nil
 			e.pruneVersions(t)
@@ -189,6 +192,7 @@ func (e *Executor) save(t *task) {
 func (e *Executor) attempt(t *task) error {
 	ctx, pause := context.WithCancelCause(t.ctx)
 	defer pause(nil)
+	defer e.freeLocks(t)
 	if timeout := time.Duration(t.terms.Timeout); timeout > 0 && !t.Irreversible() {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeoutCause(ctx, timeout-t.Worked, errDeadline)

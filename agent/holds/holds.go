@@ -102,23 +102,42 @@ func needsRoot(err error) error {
 }
 
 // Current returns the holds that are in force. A file that cannot be read counts as one.
-func (m Machine) Current() (all []Hold) {
+func (m Machine) Current() []Hold { return m.look(nil, false) }
+
+// locks are the lock files that this process has locked, by name.
+type locks map[string]*os.File
+
+// look returns the holds in the files that are not among taken. With keep it adds the free locks to taken.
+func (m Machine) look(taken locks, keep bool) (all []Hold) {
+	probing.Lock()
+	defer probing.Unlock()
 	dir := filepath.Join(m.dataDir, dirHolds)
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return []Hold{unreadable(dirHolds, err)}
 	}
 	for _, f := range files {
-		read := readLock
-		if f.Name() == fileAdministrator {
-			read = readAdministrator
+		var hold Hold
+		var held bool
+		var lock *os.File
+		switch path := filepath.Join(dir, f.Name()); {
+		case taken[f.Name()] != nil:
+			continue
+		case f.Name() == fileAdministrator:
+			hold, held, err = readAdministrator(path)
+		default:
+			hold, held, lock, err = readLock(path)
 		}
-		switch hold, held, err := read(filepath.Join(dir, f.Name())); {
+		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			all = append(all, unreadable(f.Name(), err))
 		case held:
 			all = append(all, hold)
+		case lock != nil && keep:
+			taken[f.Name()] = lock
+		case lock != nil:
+			dropLock(lock)
 		}
 	}
 	return all
@@ -136,20 +155,20 @@ func readAdministrator(path string) (hold Hold, held bool, err error) {
 // probing is held while this process tries a lock. Otherwise one look could take the other for a holder.
 var probing sync.Mutex
 
-// readLock reports whether a program has locked a file. The file's first line is the reason. Only a
-// regular file counts: through a link, an application could make the agent report the text of any file.
-func readLock(path string) (hold Hold, held bool, err error) {
+// readLock reports whether a program has locked a file, and otherwise returns it locked. The file's first line is
+// the reason. Only a regular file counts: through a link, an application could make the agent report the text of any file.
+func readLock(path string) (hold Hold, held bool, lock *os.File, err error) {
 	hold.By = filepath.Base(path)
 	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
-		return hold, false, err
+		return hold, false, nil, err
 	}
-	f, held, err := openLock(path)
-	if f == nil {
-		return hold, held, err
+	f, held, err := takeLock(path)
+	if f == nil || (!held && err == nil) {
+		return hold, held, f, err
 	}
-	defer f.Close()
+	defer dropLock(f)
 	b, _ := io.ReadAll(io.LimitReader(f, maxReason)) // on Windows the lock may cover the text
 	line, _, _ := strings.Cut(string(b), "\n")
 	hold.Reason = strings.TrimSpace(line)
-	return hold, held, err
+	return hold, held, nil, err
 }

@@ -76,3 +76,55 @@ func TestHookThatFailsOrIsOverridden(t *testing.T) {
 	require.Nil(t, hold)
 	require.EqualError(t, err, "a hook failed before the change: 2-broken: exit status 1: no disk")
 }
+
+func TestTakenLockKeepsApplicationsOut(t *testing.T) {
+	w := &Watch{Machine: newMachine(t)}
+	path := filepath.Join(w.dataDir, dirHolds, "till.lock")
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	require.NoError(t, os.Chmod(path, 0o666))
+	java, err := os.OpenFile(path, os.O_RDWR, 0)
+	require.NoError(t, err)
+	defer java.Close()
+	free := func() []bool {
+		record := unix.Flock_t{Type: unix.F_WRLCK}
+		require.NoError(t, unix.FcntlFlock(java.Fd(), unix.F_OFD_GETLK, &record))
+		return []bool{exec.Command("flock", "--nonblock", "--shared", path, "true").Run() == nil, record.Type == unix.F_UNLCK}
+	}
+	require.Empty(t, w.Take())
+	require.Empty(t, w.Current(), "the agent does not hold itself up")
+	require.Equal(t, []bool{false, false}, free())
+	w.Free()
+	require.Equal(t, []bool{true, true}, free())
+
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	require.EqualValues(t, 0o660, info.Mode().Perm(), "other users cannot lock it")
+}
+
+func TestHooksAsPeopleSaveThem(t *testing.T) {
+	for content, want := range map[string]string{
+		"#!/bin/sh\r\nexit 0\r\n":         "(CRLF)",
+		"#!/usr/bin/env sh\r\nexit 0\r\n": "(CRLF)",
+		"\uFEFF#!/bin/sh\nexit 0\n":       "byte order mark",
+		"exit 0\n":                        "#!/bin/sh",
+		"#!/bin/fish4\n":                  "needs /bin/fish4",
+		"#!/bin/sh\n":                     "chmod +x",
+	} {
+		m, mode := newMachine(t), os.FileMode(0o700)
+		if want == "chmod +x" {
+			mode = 0o600
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(m.dataDir, dirHooks, "10-till"), []byte(content), mode))
+		require.NoError(t, os.WriteFile(filepath.Join(m.dataDir, dirHooks, "README"), []byte("Hooks of the till.\n"), mode))
+		hooks, err := m.Hooks()
+		require.NoError(t, err)
+		require.Len(t, hooks, 1)
+		_, err = Before(t.Context(), hooks, &api.Command{}, false)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestHooksGetNoFreeTextOfANode(t *testing.T) {
+	require.Equal(t, []string{"REDFLAG_KIND=reboot", "REDFLAG_NAME=", "REDFLAG_VERSION="},
+		env(&api.Command{Kind: api.KindReboot, Artifact: "x & calc", Version: "../../etc"}))
+}

@@ -23,6 +23,8 @@ import (
 const (
 	// exitLater is the exit code with which a hook puts the change off: EX_TEMPFAIL.
 	exitLater = 75
+	// ResultLater is the result of a change that was put off.
+	ResultLater = "later"
 	// hookTime limits one run of a hook, which may make a backup.
 	hookTime = time.Hour
 	// fileAfterFailed marks in the data directory that AfterFailed is true.
@@ -30,7 +32,7 @@ const (
 )
 
 // Hooks returns the programs in the folder of hooks, sorted by name. It leaves out what editors and package
-// managers leave behind.
+// managers leave behind, and notes.
 func (m Machine) Hooks() (programs []string, err error) {
 	dir := filepath.Join(m.dataDir, dirHooks)
 	files, err := os.ReadDir(dir)
@@ -40,11 +42,22 @@ func (m Machine) Hooks() (programs []string, err error) {
 	for _, f := range files {
 		name, extension := f.Name(), filepath.Ext(f.Name())
 		leftover := strings.HasPrefix(name, ".") || strings.HasSuffix(name, "~") || strings.HasPrefix(extension, ".dpkg-") || strings.HasPrefix(extension, ".rpm")
-		if !leftover && !f.IsDir() && (runtime.GOOS != "windows" || slices.Contains(api.WindowsStepExtensions, strings.ToLower(extension))) {
+		if !leftover && !f.IsDir() && !isNote(filepath.Join(dir, name)) && (runtime.GOOS != "windows" || slices.Contains(api.WindowsStepExtensions, strings.ToLower(extension))) {
 			programs = append(programs, filepath.Join(dir, name))
 		}
 	}
 	return programs, err
+}
+
+// isNote reports whether a file is named like a text for people, and is no script.
+func isNote(path string) bool {
+	name := strings.ToLower(filepath.Base(path))
+	return (strings.HasPrefix(name, "readme") || strings.HasSuffix(name, ".md") || strings.HasSuffix(name, ".txt")) && !process.IsScript(path)
+}
+
+func putsOff(err error) bool {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	return ok && exit.ExitCode() == exitLater
 }
 
 // Before runs hooks with the argument "before", until one fails or puts the change off. It returns the hold
@@ -52,7 +65,7 @@ func (m Machine) Hooks() (programs []string, err error) {
 func Before(ctx context.Context, hooks []string, cmd *api.Command, insist bool) (*Hold, error) {
 	for _, hook := range hooks {
 		output, err := run(ctx, hook, "before", env(cmd))
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitLater {
+		if putsOff(err) {
 			if insist {
 				continue
 			}
@@ -70,7 +83,8 @@ func (m Machine) After(ctx context.Context, cmd *api.Command, result string) err
 	hooks, err := m.Hooks()
 	errs := []error{err}
 	for _, hook := range slices.Backward(hooks) {
-		if output, err := run(ctx, hook, "after", append(env(cmd), "REDFLAG_RESULT="+result)); err != nil {
+		output, err := run(ctx, hook, "after", append(env(cmd), "REDFLAG_RESULT="+result))
+		if err != nil && (result != ResultLater || !putsOff(err)) { // a hook that ignores its argument says "later" again
 			errs = append(errs, failed("after", output, err))
 		}
 	}
@@ -93,8 +107,15 @@ func (m Machine) AfterFailed() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// env describes a command to a hook. A node has chosen these texts, and hooks run as root, so each is a valid ID or empty.
 func env(cmd *api.Command) []string {
-	return []string{"REDFLAG_KIND=" + string(cmd.Kind), "REDFLAG_NAME=" + cmd.Artifact, "REDFLAG_VERSION=" + cmd.Version}
+	safe := func(text string) string {
+		if !api.ValidID(text) {
+			return ""
+		}
+		return text
+	}
+	return []string{"REDFLAG_KIND=" + safe(string(cmd.Kind)), "REDFLAG_NAME=" + safe(cmd.Artifact), "REDFLAG_VERSION=" + safe(cmd.Version)}
 }
 
 // run runs a hook, and returns the end of its output in one line.

@@ -120,6 +120,9 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 		if err == nil {
 			err = job.begin()
 		}
+		if b, ok := how.(beginner); ok && err == nil {
+			err = b.begun(ctx, job)
+		}
 		if err != nil {
 			if !held(ctx) {
 				// Journalled first: the next start must not apply deleted files.

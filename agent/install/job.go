@@ -200,6 +200,11 @@ type installer interface {
 	cleanup(ctx context.Context, job *Job) error
 }
 
+// beginner is an installer that looks at the machine again after Job.Begin, which runs the owner's hooks.
+type beginner interface {
+	begun(ctx context.Context, job *Job) error
+}
+
 // rebooter is an installer that restarts what it owns.
 type rebooter interface {
 	reboot(ctx context.Context, job *Job) error

@@ -38,6 +38,8 @@ const (
 type running struct {
 	BootID  string                    `json:"boot_id"`
 	Daemons map[string]system.Service `json:"daemons"`
+	// Drained lists the daemons that the hooks have stopped. Only a restart starts them before the checks.
+	Drained []string `json:"drained,omitempty"`
 }
 
 // recordServices records which services run before the install. If the last install has failed, its
@@ -69,6 +71,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 			case s.Enabled && !services[name].Enabled: // an administrator has given it up
 				stopped = append(stopped, name)
 			case job.Old.Version == job.New.Version && (s.Enabled || before.BootID == now.BootID):
+				s.Running = services[name].Running
 				now.Daemons[name] = s
 			}
 		}
@@ -77,6 +80,28 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 		durable.WriteJSON(p.store.Files(&job.New, fileRunning), now),
 		durable.WriteFile(p.store.Files(&job.New, fileStopped), []byte(strings.Join(stopped, "\n")), 0o600),
 	)
+}
+
+// begun records which services have stopped since recordServices, while the owner's hooks ran.
+func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
+	file := p.store.Files(&job.New, fileRunning)
+	before, _, err := p.recorded(file, p.store.Files(&job.New, fileStopped))
+	if err != nil || len(before.Daemons) == 0 {
+		return err
+	}
+	now, _, err := p.services(ctx)
+	if err != nil {
+		return err
+	}
+	for name, was := range before.Daemons {
+		if was.Running && !now[name].Running && !now[name].Retrying {
+			before.Drained = append(before.Drained, name)
+		}
+	}
+	if len(before.Drained) == 0 {
+		return nil
+	}
+	return durable.WriteJSON(file, before)
 }
 
 // recorded reads the files of recordServices. One that is missing gives a zero value.
@@ -115,6 +140,10 @@ func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 	w := serviceWait{
 		before: before.Daemons, stopped: stopped, rebooted: before.BootID != "" && boot != before.BootID,
 		within: cmp.Or(time.Duration(job.how().CheckWithin), gateWithin), since: time.Now(),
+	}
+	if !w.rebooted {
+		maps.DeleteFunc(w.before, func(name string, _ system.Service) bool { return slices.Contains(before.Drained, name) })
+		w.stopped = append(w.stopped, before.Drained...)
 	}
 	for deadline := time.Now().Add(job.timeout()); ; backoff.Sleep(ctx, servicesPause) {
 		now, failed, err := p.services(ctx, slices.Collect(maps.Keys(before.Daemons))...)

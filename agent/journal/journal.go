@@ -58,6 +58,8 @@ type Entry struct {
 	Leave  Leave         `json:"leave,omitzero"`
 	// Hooked says that the hooks have been called before the change, and not yet after it.
 	Hooked bool `json:"hooked,omitempty"`
+	// HookFailure says how a hook has failed while the restart of an install was put off.
+	HookFailure string `json:"hook_failure,omitempty"`
 	// Soak is set before a change that may be followed by a soak.
 	Soak *soak.Record `json:"soak,omitempty"`
 	// Final is the report of the terminal state.

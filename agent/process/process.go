@@ -88,7 +88,7 @@ func Run(ctx context.Context, c Command) error {
 	defer runtime.UnlockOSThread()
 	cmd, err := c.start(ctx, stdout, stderr)
 	if err != nil {
-		return err
+		return explainStart(c.Argv[0], err)
 	}
 	if c.Started != nil {
 		defer c.Started()()
@@ -98,7 +98,7 @@ func Run(ctx context.Context, c Command) error {
 		return fmt.Errorf("%s took longer than %s", filepath.Base(c.Argv[0]), c.Timeout)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", filepath.Base(c.Argv[0]), err)
+		return explainStart(c.Argv[0], fmt.Errorf("%s: %w", filepath.Base(c.Argv[0]), err)) // env finds no "bash\r"
 	}
 	return nil
 }

@@ -66,6 +66,8 @@ type Record struct {
 	// Unproven is set until an install of this version has succeeded. The current version is
 	// unproven during its install, and after one that failed without a rollback.
 	Unproven bool `json:"unproven,omitempty"`
+	// AwaitsHooks is set while the last rollback, to this version, has failed in a hook.
+	AwaitsHooks bool `json:"awaits_hooks,omitempty"`
 }
 
 // again ends the name of a version's second directory. No version has such a name.
