@@ -32,6 +32,10 @@ type PatchResult struct {
 	// Tried says whether the machine runs the set: it has one of its packages at the set's version, and has not left
 	// out a restart for its kernel. Agents of earlier versions do not say.
 	Tried *bool `json:"tried,omitempty" cbor:"9,keyasint,omitempty"`
+	// Saves says that the machine saves the packages that it replaces, for a rollback. Unsaved are those that it
+	// cannot save; their Version is the installed one. Other packages return only if a source still has them.
+	Saves   bool          `json:"saves,omitempty" cbor:"10,keyasint,omitempty"`
+	Unsaved []KeptPackage `json:"unsaved,omitempty" cbor:"11,keyasint,omitempty"`
 }
 
 // KeptPackage is an update that a machine did not install.
@@ -111,8 +115,8 @@ func (p *PatchResult) Trim() *PatchResult {
 		return nil
 	}
 	out := *p
-	out.Cut = p.Cut || max(len(p.Kept), len(p.Failed), len(p.Companions), len(p.Removals), len(p.Unused), len(p.Sources)) > MaxPatchNotes
-	out.Kept, out.Failed = trimKept(p.Kept), trimKept(p.Failed)
+	out.Cut = p.Cut || max(len(p.Kept), len(p.Failed), len(p.Companions), len(p.Removals), len(p.Unused), len(p.Unsaved), len(p.Sources)) > MaxPatchNotes
+	out.Kept, out.Failed, out.Unsaved = trimKept(p.Kept), trimKept(p.Failed), trimKept(p.Unsaved)
 	out.Companions, out.Removals, out.Unused = trimChanges(p.Companions), trimChanges(p.Removals), trimChanges(p.Unused)
 	out.Sources = nil
 	for _, s := range p.Sources[:min(len(p.Sources), MaxPatchNotes)] {

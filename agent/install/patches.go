@@ -22,6 +22,9 @@ import (
 const (
 	// dirPatches is the directory of the package manager's files during the install of a patch set.
 	dirPatches = "packages"
+	// dirSaved holds the packages that a rollback installs, and fileSaved names those of one record.
+	dirSaved  = "saved"
+	fileSaved = "saved.json"
 	// fileHistory lists the versions of packages that patch sets have installed.
 	fileHistory = "history.json"
 )
@@ -29,7 +32,7 @@ const (
 // patchInstaller installs a patch set. Packages that were replaced without a problem stay,
 // also when another one fails: an older version of a whole system is a larger risk than one
 // package that does not work. A failed health check and an operator's rollback return to
-// the versions before, as far as the machine's sources still have them.
+// the versions before, as far as the package manager has saved them or the sources still have them.
 type patchInstaller struct {
 	fileInstaller
 	host *Host
@@ -53,6 +56,7 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 	return &patchset.Job{
 		Set: set, File: file, Back: back, Dir: p.store.Path(job.New.Name, dirPatches), Binary: p.host.Executable, Socket: p.host.Contents,
 		Ahead: job.ahead, Afford: job.Afford, Stop: job.Stop, ScriptTime: job.timeout(), History: p.store.Path(job.New.Name, fileHistory),
+		Saved: p.store.Path(job.New.Name, dirSaved),
 	}, nil
 }
 
@@ -103,12 +107,12 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		return err
 	}
 	if !job.Kept {
-		return p.recordBefore(job, work.Set, changes)
+		return p.recordBefore(job, work.Set, plan)
 	}
 	if missing := len(work.Set.Packages) - len(changes); missing > 0 {
-		fmt.Fprintf(&job.out, "%d of %d packages stay: the sources no longer have the versions before\n", missing, len(work.Set.Packages))
+		fmt.Fprintf(&job.out, "%d of %d packages stay: the versions before were not saved, and the sources no longer have them\n", missing, len(work.Set.Packages))
 		if len(changes) == 0 {
-			return api.Failf(api.ErrorNoPrevious, "the machine's package sources have none of the versions before the patch set")
+			return api.Failf(api.ErrorNoPrevious, "the machine has saved none of the versions before the patch set, and its package sources have none")
 		}
 	}
 	return nil
@@ -316,7 +320,11 @@ func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
 }
 
 func (p *patchInstaller) cleanup(_ context.Context, job *Job) error {
-	return errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.transactionDir(job)))
+	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.transactionDir(job)))
+	if job.Stage == StageCleaning { // a change that is put off keeps its copies
+		err = errors.Join(err, p.pruneSaved(job.New.Name))
+	}
+	return err
 }
 
 func (p *patchInstaller) transactionDir(job *Job) string {

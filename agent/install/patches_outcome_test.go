@@ -32,10 +32,10 @@ func TestInterruptedDpkgUndoesNothing(t *testing.T) {
 	require.Equal(t, allNew, b.packages(t))
 }
 
-// Both packages are broken, and the source has the previous version of only one.
+// Both packages are broken, and only one can return to its previous version.
 func TestReportNamesWhatWasReallyUndone(t *testing.T) {
 	b := patchBox(t)
-	require.NoError(t, os.Remove(b.Path("pool", "solid_1.0.deb")))
+	b.cannotReturn(t, "solid")
 	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "exit 1"))
 	b.Offer(t, "solid", "2.0", namedDeb(t, "solid", "2.0", "exit 1"))
 	r, set := patchSet(t)

@@ -100,7 +100,7 @@ func TestPatchSetFailsAgainWhileAPackageIsBroken(t *testing.T) {
 
 func TestPatchSetThatIsPartlyUndoneIsNotRolledBack(t *testing.T) {
 	b := patchBox(t)
-	require.NoError(t, os.Remove(b.Path("pool", "fragile_1.0.deb")))
+	b.cannotReturn(t, "fragile")
 	r, set := patchSet(t)
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
 	require.ErrorContains(t, b.install(t, r, set), "could not be restored: fragile 1.0")

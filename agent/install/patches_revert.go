@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,9 +23,9 @@ import (
 // recordBefore makes job.Old a patch set of the versions that the install will replace. If the
 // same set is current already, as in a retry, this install replaces only what the last one has
 // left: then the record of the last one is continued.
-func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, changes []api.PackageChange) error {
-	before := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}
-	for _, c := range changes {
+func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
+	before, saved := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}, plan.Saved
+	for _, c := range plan.Changes {
 		if c.Installed != "" && c.Version != "" {
 			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
 		}
@@ -42,6 +43,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, changes []api
 				return slices.ContainsFunc(old.Set.Indexes, func(o api.FrozenIndex) bool { return o.Origins[0] == i.Origins[0] })
 			}))
 			if again {
+				saved = slices.Concat(saved, p.savedFor(last))
 				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
 					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
 				})...)
@@ -57,7 +59,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, changes []api
 		Install: &api.Install{Type: api.InstallPatches},
 	}
 	err = p.store.Put(&old, func(dir string) error {
-		return durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate)
+		return errors.Join(durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate), durable.WriteJSON(filepath.Join(dir, fileSaved), saved))
 	})
 	if err != nil {
 		return err
@@ -70,6 +72,30 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, changes []api
 	}
 	job.Old, job.New.Previous = &old, old.FolderName()
 	return p.store.SaveRecord(job.New)
+}
+
+// savedFor returns the files in dirSaved that a rollback to a record needs.
+func (p *patchInstaller) savedFor(before *versions.Record) (names []string) {
+	if before != nil {
+		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // an earlier agent has saved none
+	}
+	return names
+}
+
+// pruneSaved removes the saved packages that the rollback of the current set does not need.
+func (p *patchInstaller) pruneSaved(name string) error {
+	before, err := p.store.Previous(name)
+	if err != nil {
+		return err
+	}
+	needed := p.savedFor(before)
+	files, _ := os.ReadDir(p.store.Path(name, dirSaved)) // only apt has the directory
+	for _, f := range files {
+		if !slices.Contains(needed, f.Name()) {
+			err = errors.Join(err, os.Remove(p.store.Path(name, dirSaved, f.Name())))
+		}
+	}
+	return err
 }
 
 // revert returns to the versions before after a failed health check. After another failure
@@ -288,7 +314,7 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 			return nil // an earlier run of the agent has returned to them
 		}
 		if len(plan.Changes) == 0 {
-			return errors.New("the machine's package sources no longer have the versions before")
+			return errors.New("the versions before were not saved, and the machine's package sources no longer have them")
 		}
 	}
 	command, err := manager.Command(work, job.timeout())

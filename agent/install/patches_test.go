@@ -35,6 +35,15 @@ func patchBox(t *testing.T) box {
 	return b
 }
 
+// cannotReturn makes version 1.0 of a package too large for a copy, and takes it from the source.
+func (b box) cannotReturn(t *testing.T, name string) {
+	t.Helper()
+	control := "Package: " + name + "\nVersion: 1.0\nArchitecture: all\nMaintainer: m\nDescription: d\nInstalled-Size: 2000000000\n"
+	b.Offer(t, name, "1.0", installtest.DebNamed(t, name, "1.0", map[string]string{"DEBIAN/control": control}))
+	b.Dpkg(t, "--install", b.Path("pool", name+"_1.0.deb"))
+	require.NoError(t, os.Remove(b.Path("pool", name+"_1.0.deb")))
+}
+
 // namedDeb is a package whose installation ends with a script.
 func namedDeb(t *testing.T, name, version, postinst string) []byte {
 	t.Helper()
@@ -89,6 +98,27 @@ func TestMachineRunsASetIfItHasOneOfItsPackages(t *testing.T) {
 	}
 }
 
+// A distribution offers only the newest version, and a ship may have no link.
+func TestPatchSetRollbackWithoutItsSource(t *testing.T) {
+	b := patchBox(t)
+	for _, name := range []string{"fragile", "solid"} {
+		require.NoError(t, os.Remove(b.Path("pool", name+"_1.0.deb")))
+	}
+	r, set := patchSet(t)
+	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
+	require.ErrorAs(t, b.install(t, r, set), new(*RolledBackError))
+	require.Equal(t, allOld, b.packages(t))
+
+	r.Install.Checks = nil
+	require.NoError(t, b.install(t, r, set))
+	require.NoError(t, os.RemoveAll(b.Path("pool")))
+	require.NoError(t, b.rollBack(t))
+	require.Equal(t, allOld, b.packages(t))
+	left, err := os.ReadDir(b.engine(t).Store.Path("app", dirSaved))
+	require.NoError(t, err)
+	require.Empty(t, left)
+}
+
 // A package fails, and its next version does not. The rollback after the second try returns
 // to the versions before the first one.
 func TestPatchSetRollbackAfterASecondTry(t *testing.T) {
@@ -130,7 +160,8 @@ func TestPatchSetRollbackAfterARollback(t *testing.T) {
 func TestPatchSetRollbackOverARestart(t *testing.T) {
 	b := patchBox(t)
 	r, set := patchSet(t)
-	b.Offer(t, "fragile", "1.0", namedDeb(t, "fragile", "1.0", ": > "+b.Path("returning")+"; until test -e "+b.Path("restarted")+"; do sleep 0.05; done; sleep 0.5"))
+	b.Offer(t, "fragile", "1.0", namedDeb(t, "fragile", "1.0", `test "$2" = 2.0 || exit 0; : > `+b.Path("returning")+"; until test -e "+b.Path("restarted")+"; do sleep 0.05; done; sleep 0.5"))
+	b.Dpkg(t, "--install", b.Path("pool", "fragile_1.0.deb"))
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
 	stop := make(chan struct{})
 	go func() {

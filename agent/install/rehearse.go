@@ -31,7 +31,7 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 		return nil, err
 	}
 	job := &patchset.Job{Rehearsal: true, File: dir + "/set.json", Dir: dir + "/" + dirPatches, Binary: e.Host.Executable, Socket: e.Host.Contents}
-	job.History = e.Store.Path(api.PatchesArtifact, fileHistory)
+	job.History, job.Saved = e.Store.Path(api.PatchesArtifact, fileHistory), e.Store.Path(api.PatchesArtifact, dirSaved)
 	if err := local.New(job.Socket).Get(ctx, proposal, job.File, func(int64) {}); err != nil {
 		return nil, api.Failf(api.ErrorNetwork, "fetch the proposed patch set: %w", err)
 	}

@@ -114,9 +114,9 @@ func (t *tx) putLog(c *command, r *api.Report) {
 	if !t.uses(levelPatches) {
 		log.Patches = nil
 	}
-	if log.Patches != nil && log.Patches.Tried != nil && !t.uses(LevelStops) {
+	if log.Patches != nil && !t.uses(LevelStops) {
 		known := *log.Patches
-		known.Tried, log.Patches = nil, &known
+		known.Tried, known.Saves, known.Unsaved, log.Patches = nil, false, nil, &known
 	}
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
 }

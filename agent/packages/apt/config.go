@@ -92,6 +92,7 @@ func (j *job) config() []byte {
 	}
 	if j.Back {
 		set("APT::Get::allow-downgrades", "true")
+		j.writeSavedConfig(&b)
 	}
 	set("DPkg::Lock::Timeout", fmt.Sprint(int(patchset.LockTime.Seconds())))
 	b.WriteString("Dpkg::Options { \"--force-confdef\"; \"--force-confold\"; };\n")

@@ -66,6 +66,9 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 			return nil, j.unrepaired(ctx, err)
 		}
 	}
+	if err := j.save(ctx); err != nil {
+		return nil, err
+	}
 	return j.plan, of.Keep(j.plan)
 }
 
@@ -119,7 +122,11 @@ func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transacti
 		return transaction.Command{}, err
 	}
 	j := &job{Manager: m, Job: of, plan: plan}
-	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, quiet, "--yes", "--no-download")...), Env: env, Timeout: scriptTime}
+	options := []string{quiet, "--yes", "--no-download"}
+	if of.Back { // with --no-download, apt does not find the saved packages
+		options = options[:2]
+	}
+	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, options...)...), Env: env, Timeout: scriptTime}
 	if len(plan.Kernels) > 0 {
 		c.Before = append(j.argv(quiet, "--yes", "--no-download", "remove"), qualified(plan.Kernels)...)
 	}

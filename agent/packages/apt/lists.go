@@ -20,6 +20,9 @@ import (
 // update has apt fetch the frozen indexes, and finds out which of the machine's package sources it
 // can use. It returns an error if none is left, or if a file of the set could not be fetched.
 func (j *job) update(ctx context.Context) error {
+	if j.allSaved() {
+		return nil
+	}
 	output := &process.Tail{Keep: maxOutput}
 	// apt fails if any source fails. The other sources are still usable, so check the lists instead.
 	if err := j.apt(ctx, output, "update"); err != nil {

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"redflag/internal/durable"
@@ -46,6 +47,13 @@ func (d Database) Repack(ctx context.Context, p Package, to string) error {
 		return fmt.Errorf("rebuild files of %s: %w", p.Name, err)
 	}
 	return durable.WriteSynced(to, 0o600, func(w io.Writer) error { return writeDeb(w, control, data) })
+}
+
+// InstalledSize returns the bytes that a package says that it takes, or 0.
+func (d Database) InstalledSize(ctx context.Context, p Package) int64 {
+	text, _ := d.query(ctx, "--show", "--showformat=${Installed-Size}", "--", p.Qualified())
+	kib, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
+	return kib << 10
 }
 
 // writeDeb writes the archive that holds the parts of a package, see deb(5).

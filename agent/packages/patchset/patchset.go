@@ -46,6 +46,8 @@ type Job struct {
 	Begun []api.PackageChange
 	// History is the file with the versions that patch sets have installed on this machine.
 	History string
+	// Saved is the directory with the packages that patch sets have replaced, for their rollback.
+	Saved string
 	// Dir is a directory that only this job uses.
 	Dir string
 	// Binary is the path of redflag on this machine, and Socket that of its agent.

@@ -21,6 +21,8 @@ type Plan struct {
 	// the replaced versions needed; they are removed once the machine has passed its checks.
 	Kernels  []api.PackageChange `json:"kernels,omitempty"`
 	Unneeded []api.PackageChange `json:"unneeded,omitempty"`
+	// Saved are the files in Job.Saved that a rollback of the plan needs.
+	Saved []string `json:"saved,omitempty"`
 	// Result has what is left out, and why.
 	Result api.PatchResult `json:"result"`
 	// Used are the URLs of the sources that apt has read. Only the planning needs them.

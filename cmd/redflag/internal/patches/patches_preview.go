@@ -195,6 +195,10 @@ func (p *preview) planLines(r *api.PatchResult) []string {
 			lines = append(lines, "to remove "+c.Name+" for "+c.For+": --allow-remove "+c.Name)
 		}
 	}
+	lines = append(lines, rollouts.KeptLines("cannot save for a rollback: ", r.Unsaved)...)
+	if !r.Saves && r.Installed > 0 {
+		lines = append(lines, "cannot save any package for a rollback, which takes apt and a current agent: only versions that the sources still have can return")
+	}
 	return append(lines, rollouts.RemovedLines("would remove unused ", r.Unused)...)
 }
 

@@ -17,7 +17,7 @@ func printPatchResult(out io.Writer, r *api.PatchResult) {
 	}
 	lines := slices.Concat(
 		[]string{fmt.Sprintf("packages installed: %d", r.Installed)}, KeptLines("kept back ", r.Kept), KeptLines("failed ", r.Failed),
-		RemovedLines("removed ", r.Removals), RemovedLines("removed unused ", r.Unused),
+		RemovedLines("removed ", r.Removals), RemovedLines("removed unused ", r.Unused), KeptLines("not saved for a rollback: ", r.Unsaved),
 	)
 	for _, s := range r.Sources {
 		lines = append(lines, "source not used: "+s.URL+": "+s.Reason)
