@@ -53,6 +53,8 @@ type Presence struct {
 	// Copies has the addresses of the processes that poll with the identity of this
 	// agent, if there are several: its data directory was copied.
 	Copies []string `json:"copies,omitempty"`
+	// Legacy is true for an agent of 1fa3513 or earlier.
+	Legacy bool `json:"legacy,omitempty"`
 	// Signed is TrustSeen.Signed.
 	Signed SignedVersions `json:"signed,omitzero"`
 }

@@ -63,7 +63,7 @@ func (i *Inventory) Caveat() Caveat {
 		return Caveat{CaveatScanFailed, i.Problem}
 	case i.Manager == "":
 		return Caveat{CaveatNoManager, "the machine has no supported package manager"}
-	case i.Blind.Cause.Blind():
+	case i.Blind.Cause.Blind() || i.Blind.Cause == CaveatNoScan:
 		return i.Blind
 	case i.Blind.Cause != "": // of a later agent, or one that is not for an agent to state
 		return Caveat{CaveatScanFailed, i.Blind.Cause.Words() + ": " + i.Blind.Reason}
@@ -71,6 +71,19 @@ func (i *Inventory) Caveat() Caveat {
 		return Caveat{CaveatOldLists, "the package lists were last refreshed on " + i.Refreshed.UTC().Format(time.DateOnly)}
 	case i.Restart() != "":
 		return Caveat{CaveatRestart, i.Restart()}
+	}
+	return Caveat{}
+}
+
+// BlindAt returns why, at a time, the machine may lack security updates that the scan does not list. That includes
+// the age of the scan. A machine without a package manager has no such caveat.
+func (i *Inventory) BlindAt(now time.Time) Caveat {
+	switch c := i.Caveat(); {
+	case c.Cause == CaveatNoManager:
+	case !i.Unknown() && now.Sub(i.At) > EvidenceLife:
+		return Caveat{CaveatNoScan, "the last scan was on " + i.At.UTC().Format(time.DateOnly)}
+	case c.Cause.Blind() || c.Cause == CaveatNoScan:
+		return c
 	}
 	return Caveat{}
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -98,6 +99,7 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 			last = c.tryKnown(ctx, method, path, receiver{server, reflect.TypeOf(in)}, body, out)
 		default:
 			last = c.try(ctx, method, server+path, bytes.NewReader(body), int64(len(body)), out)
+			last = asTooOld(last, server)
 		}
 		return ctx.Err() != nil || !tryNext(last, method)
 	})
@@ -146,6 +148,9 @@ func (c *Client) explain(method string, err error) error {
 	}
 	servers := strings.Join(c.Servers, ", ")
 	e := Errorf(CodeUnavailable, "no server answers: %v", u).WithHint("check that %s is running, and can be reached from this machine", servers)
+	if _, unknown := errors.AsType[x509.UnknownAuthorityError](u.cause); unknown {
+		return c.withOperatorHint(e, "if the cluster's CA was rotated, copy identity/ca.pem from a node's data directory, and run redflag ca status --ca ca.pem")
+	}
 	return c.withOperatorHint(e, "is a node running at "+servers+"? ask another with --server, or list several in REDFLAG_SERVER")
 }
 

@@ -71,6 +71,17 @@ func (r receiver) remember(fields []string) {
 
 var unknownField = regexp.MustCompile(`json: unknown field "(\w{1,64})"$`)
 
+// asTooOld explains the refusal of a field that this version has sent. It returns other errors as they are.
+func asTooOld(err error, server string) error {
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == CodeInvalid {
+		if named := unknownField.FindStringSubmatch(e.Message); named != nil {
+			return Errorf(CodeInvalid, "the node at %s runs an earlier version, which does not know %q", server, named[1]).
+				WithHint("upgrade the nodes, or leave that option out")
+		}
+	}
+	return err
+}
+
 // tryKnown sends body, the JSON of a request, without the fields that the receiver refuses. A node decodes
 // a request before it acts, so repeating a refused one is safe.
 func (c *Client) tryKnown(ctx context.Context, method, path string, to receiver, body []byte, out any) error {

@@ -81,6 +81,6 @@ func TestWhatCannotBeLeftOutIsAnError(t *testing.T) {
 	err := MemberClient(h, "https://older").Do(t.Context(), http.MethodPost, "/announce", AnnounceRequest{}, nil)
 	require.ErrorContains(t, err, "the node runs an earlier version")
 	err = (&Client{HTTP: h, Servers: []string{"https://older"}}).Do(t.Context(), http.MethodPost, "/revoke", RevokeRequest{Reason: "stolen"}, nil)
-	require.ErrorContains(t, err, `unknown field "reason"`, "an operator gets what was asked for, or an error")
+	require.ErrorContains(t, err, `runs an earlier version, which does not know "reason"`, "an operator gets what was asked for, or an error")
 	require.Equal(t, 2, node.requests)
 }

@@ -362,7 +362,7 @@ type CommandList struct {
 	Artifact    string     `json:"artifact,omitempty"`
 	Correlation string     `json:"correlation,omitempty"`
 	State       State      `json:"state,omitempty"`
-	Failed      bool       `json:"failed,omitempty"` // only commands for which State.Failed holds, except repeated ones
+	Failed      bool       `json:"failed,omitempty"` // only commands for which State.Failed holds, except repeated ones and late successes
 	Class       ErrorClass `json:"class,omitempty"`  // of the failure
 	Since       time.Time  `json:"since,omitzero"`   // created at or after it
 	Until       time.Time  `json:"until,omitzero"`   // created before it
@@ -375,7 +375,7 @@ func (l *CommandList) Matches(c *Command) bool {
 		(l.Artifact == "" || l.Artifact == c.Artifact) &&
 		(l.Correlation == "" || l.Correlation == c.CorrelationID) &&
 		(l.State == "" || l.State == c.State) &&
-		(!l.Failed || (c.State.Failed() && !c.Repeated)) &&
+		(!l.Failed || (c.State.Failed() && !c.Repeated && (c.Late == nil || c.Late.State.Failed()))) &&
 		(l.Class == "" || (c.Failure != nil && l.Class == c.Failure.Class)) &&
 		(l.Since.IsZero() || !c.CreatedAt.Before(l.Since)) &&
 		(l.Until.IsZero() || c.CreatedAt.Before(l.Until))

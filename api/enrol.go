@@ -203,6 +203,8 @@ type TrustStatus struct {
 	// Seen is set from a restore until targets is signed again. It has the agents that claim the newest root and
 	// the newest targets, with their versions.
 	Seen map[string]SignedVersions `json:"seen,omitempty"`
+	// FirstLevel is the level of the cluster's log when it got its first root, or 0 if that was 10 or less.
+	FirstLevel int `json:"first_level,omitempty"`
 }
 
 // TrustUpdate is offline-signed metadata from an operator. Root may be sent alone.

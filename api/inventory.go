@@ -96,6 +96,10 @@ type Inventory struct {
 	// Blind says why the package manager cannot see all security updates, although it has answered. Nodes
 	// of entry level 10 and higher keep it.
 	Blind Caveat `json:"blind,omitzero" cbor:"23,keyasint,omitzero"`
+	// ImagesUnknown says that a container engine has not answered, so Images may lack some. ServicesUnknown says that
+	// the agent may not examine all services, so Services may lack some. Nodes of entry level 11 and higher keep both.
+	ImagesUnknown   bool `json:"images_unknown,omitempty" cbor:"24,keyasint,omitempty"`
+	ServicesUnknown bool `json:"services_unknown,omitempty" cbor:"25,keyasint,omitempty"`
 }
 
 // Unknown reports whether the machine may lack updates that i does not list, because its

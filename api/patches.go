@@ -29,6 +29,8 @@ type PatchList struct {
 	// Unread counts those among them whose changelog the nodes have not read yet.
 	Unsure int `json:"unsure,omitempty"`
 	Unread int `json:"unread,omitempty"`
+	// NotRunning counts the machines that have installed the fix of a requested CVE, and have to restart since.
+	NotRunning int `json:"not_running,omitempty"`
 	// Items is sorted: security updates first, then those that most agents lack.
 	Items []Patch `json:"items"`
 	Next  string  `json:"next,omitempty"`
@@ -39,6 +41,7 @@ type PatchCounts struct {
 	Agents   int `json:"agents"`   // selected
 	Scanned  int `json:"scanned"`  // selected agents with a successful scan
 	Unknown  int `json:"unknown"`  // selected agents whose last scan failed
+	Current  int `json:"current"`  // of the scanned ones, those without a pending update and without a caveat
 	Outdated int `json:"outdated"` // of the scanned ones, with an update that they lack
 	Insecure int `json:"insecure"` // of these, with a security update that they lack
 	// InsecureSince is when a scan first found the oldest of these security updates.
@@ -76,4 +79,6 @@ type PatchAgent struct {
 	Fixing string `json:"fixing,omitempty"`
 	// NamedAgain says that these updates only name the CVEs again, see Fixes.NamedAgain.
 	NamedAgain bool `json:"named_again,omitempty"`
+	// NotRunning says that these updates are installed, and that the machine or a service has to restart since.
+	NotRunning bool `json:"not_running,omitempty"`
 }

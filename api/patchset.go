@@ -178,6 +178,8 @@ type PatchDraft struct {
 	// that install updates without approval.
 	Failed        []string `json:"failed,omitempty"`
 	SelfUpgrading []string `json:"self_upgrading,omitempty"`
+	// Blind lists some of the machines that may lack updates which their scans do not show, each with the cause.
+	Blind []string `json:"blind,omitempty"`
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.
 	Superseded []string `json:"superseded,omitempty"`

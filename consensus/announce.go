@@ -11,8 +11,11 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// announcePause is the delay between two attempts to announce.
-const announcePause = time.Second
+// announcePause is the delay between two attempts to announce. After refusals it grows to longestAnnouncePause.
+const (
+	announcePause        = time.Second
+	longestAnnouncePause = 10 * time.Minute
+)
 
 // announce tells the cluster the newest entry level that this node knows, as soon
 // as the node belongs to a cluster. If the cluster already uses newer entries, it
@@ -21,6 +24,7 @@ func (c *Cluster) announce() {
 	if c.cfg.Level > state.LevelUnproven {
 		c.awaitEnrolment()
 	}
+	refused := backoff.Backoff{Base: announcePause, Limit: longestAnnouncePause}
 	for c.ctx.Err() == nil {
 		if c.State().LevelOfNode(c.cfg.NodeID) == c.cfg.Level {
 			return
@@ -38,7 +42,7 @@ func (c *Cluster) announce() {
 			return
 		case result.Err() != nil:
 			c.cfg.Logger.Error("the cluster has refused the level of this node", "level", c.cfg.Level, telemetry.KeyError, result.Err())
-			return
+			backoff.Sleep(c.ctx, refused.Next()) // the next leader may accept it
 		default:
 			return
 		}

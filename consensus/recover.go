@@ -16,7 +16,8 @@ import (
 // Recover makes a stopped node the only voter of its cluster, with everything in
 // its own log. Use it when the majority of the nodes is lost for good. Changes that
 // only the lost nodes had are lost, and entries that were never acknowledged may
-// take effect. The lost nodes must not return with their old data.
+// take effect. It revokes the keys of the other nodes: with their old data they would be
+// the majority of a second cluster.
 func Recover(cfg Config) (err error) {
 	return offline(cfg, func(cfg Config, s *storage, alone raft.Configuration) error {
 		failed := make(chan error, 1)
@@ -27,7 +28,21 @@ func Recover(cfg Config) (err error) {
 		if err := raft.RecoverCluster(cfg.raft(nil), f, s.log, s.log, s.snapshots, transport, alone); err != nil {
 			return err
 		}
-		return f.failure()
+		if err := f.failure(); err != nil {
+			return err
+		}
+		f.release()
+		var changes []Change
+		for _, n := range s.machine.Nodes() {
+			if n.ID != cfg.NodeID {
+				changes = append(changes, Change{state.TypeRemoveNode, state.RemoveNode{ID: n.ID, KeyOnly: true}})
+			}
+		}
+		term, err := s.log.GetUint64([]byte(keyTerm))
+		if err != nil {
+			return fmt.Errorf("read term: %w", err)
+		}
+		return beginEpoch(cfg, s, alone, term, changes)
 	})
 }
 
@@ -47,6 +62,7 @@ func (r *releasing) Snapshot() (s raft.FSMSnapshot, err error) {
 func (r *releasing) release() {
 	if r.taken != nil {
 		r.taken.Release()
+		r.taken = nil
 	}
 }
 
@@ -69,31 +85,38 @@ func Restore(cfg Config, stream io.Reader, changes ...Change) error {
 		if err := s.machine.Restore(stream); err != nil {
 			return err
 		}
-		if err := applyChanges(s.machine, cfg.Now(), changes); err != nil {
-			return err
-		}
-		index, err := s.machine.BeginEpoch()
-		if err != nil {
-			return err
-		}
-		const term = 1
-		if err := s.log.SetUint64([]byte("CurrentTerm"), term); err != nil {
-			return fmt.Errorf("set term: %w", err)
-		}
-		_, transport := raft.NewInmemTransport(raft.ServerAddress(cfg.Addr))
-		defer func() { _ = transport.Close() }()
-		sink, err := s.snapshots.Create(raft.SnapshotVersionMax, index, term, alone, 1, transport)
-		if err != nil {
-			return fmt.Errorf("create snapshot: %w", err)
-		}
-		taken, err := s.machine.Snapshot()
-		if err != nil {
-			return errors.Join(err, sink.Cancel())
-		}
-		whole := &snapshot{machine: s.machine, state: taken}
-		defer whole.Release()
-		return whole.Persist(sink)
+		return beginEpoch(cfg, s, alone, 1, changes)
 	})
+}
+
+// keyTerm is where Raft stores its term.
+const keyTerm = "CurrentTerm"
+
+// beginEpoch applies changes to the state of a node whose log is empty, and makes the result its snapshot.
+func beginEpoch(cfg Config, s *storage, alone raft.Configuration, term uint64, changes []Change) error {
+	if err := applyChanges(s.machine, cfg.Now(), changes); err != nil {
+		return err
+	}
+	index, err := s.machine.BeginEpoch()
+	if err != nil {
+		return err
+	}
+	if err := s.log.SetUint64([]byte(keyTerm), term); err != nil {
+		return fmt.Errorf("set term: %w", err)
+	}
+	_, transport := raft.NewInmemTransport(raft.ServerAddress(cfg.Addr))
+	defer func() { _ = transport.Close() }()
+	sink, err := s.snapshots.Create(raft.SnapshotVersionMax, index, term, alone, 1, transport)
+	if err != nil {
+		return fmt.Errorf("create snapshot: %w", err)
+	}
+	taken, err := s.machine.Snapshot()
+	if err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	whole := &snapshot{machine: s.machine, state: taken}
+	defer whole.Release()
+	return whole.Persist(sink)
 }
 
 // applyChanges applies changes that are in no log. The new epoch that follows ensures that

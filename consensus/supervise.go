@@ -301,7 +301,14 @@ func (p *pilot) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.Sta
 		}
 		return out
 	}
-	return &autopilot.FailedServers{FailedNonVoters: dead(failed.FailedNonVoters), FailedVoters: dead(failed.FailedVoters)}
+	return &autopilot.FailedServers{FailedNonVoters: slices.DeleteFunc(dead(failed.FailedNonVoters), p.mayBeCutOff), FailedVoters: dead(failed.FailedVoters)}
+}
+
+// mayBeCutOff reports whether a silent node is one that never votes, in a region without a living node, such as a ship.
+// It costs no majority, and its machines need it.
+func (p *pilot) mayBeCutOff(srv *autopilot.Server) bool {
+	m, ok := srv.Ext.(Member)
+	return ok && m.NonVoter && !slices.ContainsFunc(p.Members(), func(o Member) bool { return o.Alive && o.Region == m.Region })
 }
 
 // probeFailed records which nodes respond although gossip considers them dead.

@@ -167,6 +167,23 @@ func TestDeadNodesAreRemovedButNotTheQuorum(t *testing.T) {
 	write(t, f.Node(leader), 1) // two of three are a majority
 }
 
+func TestOnlyNodeOfARegionMayBeCutOff(t *testing.T) {
+	t.Parallel()
+	f := supervised(t, 3, consensus.Policy{RemoveDeadAfter: time.Second, MinVoters: 3})
+	ship, spare := f.Add(), f.Add()
+	for _, i := range []int{ship, spare} {
+		f.enrol(i, true)
+		require.NoError(t, f.Node(f.Leader()).JoinNonVoter(t.Context(), consensustest.Name(i), consensustest.Name(i)))
+		f.change(i, func(m *consensus.Member) { m.Alive = false })
+		f.Kill(i)
+	}
+	f.change(spare, func(m *consensus.Member) { m.Region = consensustest.Name(0) })
+	removed := func() []string { f.mu.Lock(); defer f.mu.Unlock(); return slices.Clone(f.removed) }
+	f.eventually(func() bool { return len(removed()) > 0 }, "the spare node stays")
+	f.look()
+	require.NotContains(t, removed(), consensustest.Name(ship))
+}
+
 // A non-voter replicates the state, answers reads and forwards changes. It is never
 // promoted and never leads.
 func TestNonVoterServesAndNeverVotes(t *testing.T) {

@@ -115,6 +115,8 @@ type RemoveNode struct {
 	Stolen bool   `cbor:"2,keyasint,omitempty"`
 	// Since is when the thief may have had the node first; zero means now.
 	Since time.Time `cbor:"3,keyasint,omitzero"`
+	// KeyOnly revokes the node's key, and leaves the rest to an operator. It counts only in Machine.Amend.
+	KeyOnly bool `cbor:"4,keyasint,omitempty"`
 }
 
 func (RemoveNode) entryType() EntryType { return TypeRemoveNode }
@@ -135,6 +137,10 @@ func (e RemoveNode) apply(t *tx) []*api.Error {
 			return single(nil)
 		}
 		return single(api.Errorf(api.CodeNotFound, "node %q is not known", e.ID))
+	}
+	if e.KeyOnly && t.machine.amends {
+		t.revoke(n.KeyID, time.Time{})
+		return single(nil)
 	}
 	if e.Stolen {
 		t.recordTheft(e)

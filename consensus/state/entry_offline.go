@@ -21,7 +21,7 @@ func (e SetOffline) apply(t *tx) []*api.Error { return single(e.set(t)) }
 
 func (e SetOffline) set(t *tx) *api.Error {
 	a := t.machine.index.byID[e.Rollout]
-	if a == nil || a.state != api.RolloutRunning {
+	if a == nil || !a.notesOffline() {
 		return api.Errorf(api.CodeConflict, "rollout %.128q is not running", e.Rollout)
 	}
 	offline, err := decodeBitmap(e.Agents)
@@ -50,6 +50,12 @@ func (e SetOffline) set(t *tx) *api.Error {
 	t.offline[a.row.ID] = a
 	t.replaceOffline(a, p)
 	return nil
+}
+
+// notesOffline reports whether a rollout has to know which agents are offline. The timeouts of the commands that
+// agents have keep running while it is stopped, and a lost link is no failure then either.
+func (a *activeRollout) notesOffline() bool {
+	return a.state == api.RolloutRunning || (a.row.Stops && a.row.closedAt().IsZero() && !a.open.IsEmpty())
 }
 
 // replaceOffline releases other agents in place of those of the open wave that are offline, so
@@ -188,7 +194,7 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 	defer m.mu.RUnlock()
 	var out []SetOffline
 	for _, a := range m.index.active {
-		if a.state != api.RolloutRunning {
+		if !a.notesOffline() {
 			continue
 		}
 		released := a.unfinishedSet()
@@ -246,7 +252,7 @@ func (m *Machine) HasRunning() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.index.active {
-		if a.state == api.RolloutRunning || len(a.silent) > 0 || !a.mustPoll().IsEmpty() {
+		if a.notesOffline() || len(a.silent) > 0 || !a.mustPoll().IsEmpty() {
 			return true
 		}
 	}

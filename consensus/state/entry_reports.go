@@ -34,6 +34,8 @@ type AgentReports struct {
 	// Known names the parts of the inventory in the first report that the state already has,
 	// see Machine.Abbreviate. It needs levelShared.
 	Known *KnownParts `cbor:"3,keyasint,omitempty"`
+	// Earlier says that the agent does not announce its changes. It needs LevelStops.
+	Earlier bool `cbor:"4,keyasint,omitempty"`
 }
 
 func (Reports) entryType() EntryType { return TypeReports }
@@ -45,6 +47,10 @@ func (e Reports) apply(t *tx) []*api.Error {
 			known := a.Known
 			if i > 0 {
 				known = nil
+			}
+			if a.Earlier && t.uses(LevelStops) && t.takeBack(a.AgentID, &a.Reports[i]) {
+				errs = append(errs, nil)
+				continue
 			}
 			errs = append(errs, t.report(a.AgentID, &a.Reports[i], known))
 		}

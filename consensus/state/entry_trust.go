@@ -169,7 +169,16 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 		}
 	}
 	t.put(keyTrust, versions)
+	if level := t.levels().Level; before[RoleRoot] == 0 && level >= LevelStops {
+		t.put(keyFirstLevel, level)
+	}
 	return nil
+}
+
+// FirstLevel returns the level at which the cluster got its first root, or 0 if that was below LevelStops.
+func (m *Machine) FirstLevel() (level int) {
+	m.read(keyFirstLevel, &level)
+	return level
 }
 
 // trustVersions returns the current version of each role that has one.

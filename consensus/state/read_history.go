@@ -125,7 +125,7 @@ func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, wan
 		if err := unmarshal(it.Value(), &x); err != nil {
 			return nil, err
 		}
-		if want(r.stateOf(&x)) {
+		if want(r.result(&x)) {
 			set.Add(ordinalOf(it.Key()))
 		} else {
 			set.Remove(ordinalOf(it.Key()))

@@ -102,8 +102,9 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 	m.index.showStop(&row, &out)
 	for _, name := range slices.Sorted(maps.Keys(p.Regions)) {
 		r := p.Regions[name]
-		out.Regions = append(out.Regions, api.RegionCounts{Region: name, Counts: r.Counts, Transfer: r.Transfer})
-		for state, n := range r.Counts {
+		counts := r.results()
+		out.Regions = append(out.Regions, api.RegionCounts{Region: name, Counts: counts, Transfer: r.Transfer})
+		for state, n := range counts {
 			out.Counts[state] += n
 		}
 		out.Transfer.Add(r.Transfer)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -16,6 +17,43 @@ type lateRow struct {
 	Failure *api.Failure `cbor:"3,keyasint,omitempty"`
 }
 
+// result returns the state by which a command counts for its rollout: a late success is a success.
+func (r *rolloutRow) result(x *executionRow) api.State {
+	if x.Late != nil && succeeded(x.Late.State) {
+		return x.Late.State
+	}
+	return r.stateOf(x)
+}
+
+// countLateSuccess adds a late success to the progress of its rollout. The waves have gone on without it.
+func (t *tx) countLateSuccess(c *command, state api.State) {
+	p, changed := t.progress[c.rollout.ID]
+	if !changed {
+		if p = new(progressRow); !t.get(idKey(keyProgress, c.rollout.ID), p) {
+			return
+		}
+		defer t.put(idKey(keyProgress, c.rollout.ID), p)
+	}
+	if region := p.Regions[c.region]; region != nil {
+		if region.Late == nil {
+			region.Late = map[api.State]int{}
+		}
+		region.Late[state]++
+	}
+}
+
+// results returns the counts of a region by the result of each command.
+func (r *regionRow) results() map[api.State]int {
+	counts := maps.Clone(r.Counts)
+	for state, n := range r.Late {
+		counts[state] += n
+		if counts[api.StateTimedOut] -= n; counts[api.StateTimedOut] <= 0 {
+			delete(counts, api.StateTimedOut)
+		}
+	}
+	return counts
+}
+
 // isLate reports whether r is the first result of a command that its agent has received, and whose time is over.
 func (t *tx) isLate(c *command, r *api.Report) bool {
 	if !t.uses(levelLate) || !r.State.Terminal() || c.row == nil || c.superseded() || c.row.LeasedAt.IsZero() || c.row.Late != nil { // a trimmed row has no lease
@@ -27,9 +65,8 @@ func (t *tx) isLate(c *command, r *api.Report) bool {
 	return c.row.State != api.StatePending && !t.now.Before(c.row.Deadline)
 }
 
-// lateReport stores what a machine did while its agent could not report. The command stays timed out, and
-// the counts of its rollout stay as they are. The command moves to the end of the history, so that archives
-// get the result too.
+// lateReport stores what a machine did while its agent could not report. The command stays timed out. It
+// moves to the end of the history, so that archives get the result too.
 func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error {
 	if err := t.checkKnown(known); err != nil {
 		return err
@@ -57,6 +94,7 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 		t.settle(c, &as) // no follow-up may install the version again
 	}
 	if succeeded(as.State) && t.uses(LevelStops) {
+		t.countLateSuccess(c, as.State)
 		t.setDown(c.rollout.Artifact, c.ordinal, nil)
 		t.noteDone(&c.rollout, roaring.BitmapOf(c.ordinal))
 	}

@@ -46,7 +46,10 @@ func TestLateResult(t *testing.T) {
 			inv, _ := r.Inventory(agent)
 			require.Equal(t, "apt", inv.Manager)
 			got, _ := r.Rollout("r1")
-			require.Equal(t, map[api.State]int{api.StateTimedOut: 1}, got.Counts)
+			require.Equal(t, map[api.State]int{api.StateSucceeded: 1}, got.Counts)
+			_, failed, err := r.FailedOf("r1")
+			require.NoError(t, err)
+			require.Zero(t, failed)
 			r.reopened()
 		})
 	}

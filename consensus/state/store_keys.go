@@ -57,6 +57,7 @@ var (
 	keyBackup      = metaKey("backup")
 	keyCluster     = metaKey("cluster")
 	keyEventHead   = metaKey("event_head")
+	keyFirstLevel  = metaKey("first_level")
 	keyLevels      = metaKey("levels")
 	keyOrdinal     = metaKey("next_ordinal")
 	keyNextShared  = metaKey("next_shared")

@@ -184,6 +184,8 @@ func (p *progressRow) count(want func(api.State) bool) int {
 type regionRow struct {
 	Counts   map[api.State]int `cbor:"1,keyasint"`
 	Transfer api.Transfer      `cbor:"2,keyasint"`
+	// Late counts the commands that have timed out and then succeeded, by their late result.
+	Late map[api.State]int `cbor:"3,keyasint,omitempty"`
 }
 
 // open returns the number of unfinished commands.

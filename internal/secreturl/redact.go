@@ -11,7 +11,7 @@ var inText = regexp.MustCompile(`://(?:\\.|[^\s"])+`)
 // Redact removes the user, the password and the query from each address in a text, such as the output
 // of another program. It also accepts malformed addresses.
 func Redact(text string) string {
-	if !strings.Contains(text, "://") {
+	if text = withoutSecretPaths(text); !strings.Contains(text, "://") {
 		return text
 	}
 	return inText.ReplaceAllStringFunc(text, func(match string) string {

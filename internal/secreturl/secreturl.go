@@ -1,4 +1,5 @@
-// Package secreturl holds addresses that may carry a secret: a user, a password or a query.
+// Package secreturl holds addresses that may carry a secret: a user, a password, a query, or a part of the path
+// that [HidePaths] has named.
 //
 // No printed form of an address may ever contain these parts. Only [URL.Reveal] returns them.
 package secreturl
@@ -48,7 +49,12 @@ func (u URL) Reveal() *url.URL {
 // Public returns the scheme, the host and the path.
 func (u URL) Public() *url.URL {
 	full := u.Reveal()
-	return &url.URL{Scheme: full.Scheme, Host: full.Host, Path: full.Path, RawPath: full.RawPath}
+	public := &url.URL{Scheme: full.Scheme, Host: full.Host, Path: full.Path, RawPath: full.RawPath}
+	if HasSecretPath(public.String()) {
+		public.RawPath = strings.TrimPrefix(withoutSecretPaths(full.Host+full.EscapedPath()), full.Host)
+		public.Path, _ = url.PathUnescape(public.RawPath) // it was escaped correctly
+	}
+	return public
 }
 
 // String returns the scheme, the host and the path.
@@ -57,10 +63,10 @@ func (u URL) String() string { return u.Public().String() }
 // MarshalText implements encoding.TextMarshaler with the result of String.
 func (u URL) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
 
-// HasSecret reports whether the address has a user, a password or a query.
+// HasSecret reports whether Public leaves out a secret.
 func (u URL) HasSecret() bool {
 	full := u.Reveal()
-	return full.User != nil || full.RawQuery != ""
+	return full.User != nil || full.RawQuery != "" || HasSecretPath(full.String())
 }
 
 // IsHTTP reports whether the scheme is http or https.
