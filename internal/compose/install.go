@@ -18,8 +18,8 @@ const stepTime = time.Hour
 // Complete checks the parameters for the bundle in dir, and fills in what operators sign with the bundle: its
 // images, and a timeout that suits the parameters.
 func Complete(how *api.Install, dir string) error {
-	for _, name := range []string{"takeover", "remove"} {
-		if value, set := how.Params[name]; set && value != "yes" && value != "no" {
+	for _, name := range []string{"takeover", "remove", "detach"} {
+		if value, set := how.Params[name]; set && value != "yes" && value != "no" && name+"="+value != "takeover=volumes" {
 			return api.Errorf(api.CodeInvalid, "the parameter %s is %.40q", name, value).WithHint("write --param %s=yes, or leave it out", name)
 		}
 	}

@@ -388,6 +388,15 @@ func TestPodmanCompose(t *testing.T) {
 	require.NotContains(t, err.Error(), "secret")
 	require.Equal(t, "shop_db_1", m.running("shop"))
 	require.Equal(t, "start\nstart", m.Podman("exec", "shop_db_1", "cat", "/data/log")) //nolint:dupword // a line for each start
+
+	m.Podman("rm", "--force", "--time", "0", "shop_db_1") // as if the image had a VOLUME
+	m.Podman("run", "--detach", "--name", "shop_db_1", "--network", "host", "--volume", "/orders", "--label", "com.docker.compose.project=shop",
+		"--label", "com.docker.compose.service=db", "--label", "redflag.artifact=shop", m.image, "sh", "-c", "trap exit TERM; sleep 1000000 & wait")
+	m.Podman("exec", "shop_db_1", "touch", "/orders/1")
+	next := version("always", "trap exit TERM; sleep 1000000 & wait")
+	m.rolledBack(m.install("3", next, nil), "would detach the anonymous volume")
+	m.Podman("exec", "shop_db_1", "cat", "/orders/1")
+	require.NoError(t, m.install("4", next, map[string]string{"detach": "yes"}))
 }
 
 // podmanUnits makes systemctl work on a root directory with Podman's unit, and returns the directory of units.
