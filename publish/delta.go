@@ -118,7 +118,8 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 0, 1)
 	made := work + ".delta"
-	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1)); err != nil {
+	allowed := func() bool { return slices.Contains(p.DeltaFrom, old.Custom.Version) || p.allCanRebuild(ctx, old) }
+	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1), allowed); err != nil {
 		return part{}, err
 	}
 	p.progress(StepDelta, 1, 1)
@@ -128,6 +129,22 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 		Method: api.CodingDelta, Length: toLength, SHA256: toSum,
 		From: &api.CodingFrom{Version: old.Custom.Version, Length: fromLength, SHA256: fromSum},
 	})
+}
+
+// allCanRebuild reports whether the agents that have a version can apply a delta of its uncompressed content, and warns
+// if not. The others would download such a delta, and then the whole payload.
+func (p *Publisher) allCanRebuild(ctx context.Context, old trust.Target) bool {
+	name, version := old.Custom.Name, old.Custom.Version
+	agents, _ := api.List[api.Agent](ctx, p.Client, "/v1/agents", nil, 0) // the delta does no harm to a machine
+	agents = slices.DeleteFunc(agents, func(a api.Agent) bool {
+		return a.Presence == nil || !a.Presence.Legacy ||
+			!slices.ContainsFunc(a.Presence.Installed, func(in api.Installed) bool { return in.Name == name && in.Version == version })
+	})
+	if len(agents) > 0 {
+		p.warn(fmt.Sprintf("a short delta from %s is left out: agents of 1fa3513 or earlier have that version and cannot apply it (%d, such as %s)", version, len(agents), agents[0].ID),
+			"upgrade these agents and publish again, or add --delta-from "+version+": they then download the delta and the whole payload")
+	}
+	return len(agents) == 0
 }
 
 // fetch downloads a published payload and decompresses it. It verifies the bytes against

@@ -246,7 +246,7 @@ func (p *Publisher) sign(ctx context.Context, ts []trust.Target) (api.Artifact, 
 		}
 		targets, err := p.signed(current, ts)
 		if try == 1 && (err == nil || errors.Is(err, signing.ErrIncomplete)) {
-			p.warnOfType(current, ts[0])
+			p.warnOfType(current, ts[0], func() bool { return p.mayHaveOldCLIs(ctx) })
 		}
 		if errors.Is(err, signing.ErrIncomplete) {
 			return api.Artifact{}, p.stage(targets, ts, err)

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -37,8 +38,8 @@ func formOf(how *api.Install) (form, last string) {
 }
 
 // warnOfType warns if t is the first target of a type that a released CLI cannot read. current is the role's
-// metadata without t, or nil.
-func (p *Publisher) warnOfType(current []byte, t trust.Target) {
+// metadata without t, or nil. concerns says whether such a CLI may be in use.
+func (p *Publisher) warnOfType(current []byte, t trust.Target, concerns func() bool) {
 	form, last := formOf(t.Custom.Install)
 	if last == "" {
 		return
@@ -49,6 +50,15 @@ func (p *Publisher) warnOfType(current []byte, t trust.Target) {
 			return
 		}
 	}
+	if !concerns() {
+		return
+	}
 	p.warn(fmt.Sprintf("this is the first payload of type %s: from now on a CLI of %s or earlier cannot publish, renew keys or export bundles", form, last),
 		"this CLI is new enough; upgrade older ones with which operators or CI jobs sign")
+}
+
+// mayHaveOldCLIs is false for a cluster that got its keys after all versions that lastWithout names.
+func (p *Publisher) mayHaveOldCLIs(ctx context.Context) bool {
+	status, err := trustStatus(ctx, p.Client)
+	return err != nil || status.FirstLevel == 0
 }

@@ -20,7 +20,8 @@ func TestFirstPayloadOfANewTypeWarns(t *testing.T) {
 	} {
 		target := trusttest.Target("app", strings.Repeat("1", i+1), "app", []byte("payload"), "0123456789abcdef0123456789abcdef01234567", 1<<18)
 		target.Custom.Install = &how
-		p.warnOfType(repo.Targets(), target)
+		p.warnOfType(repo.Targets(), target, func() bool { return false })
+		p.warnOfType(repo.Targets(), target, func() bool { return true })
 		repo.PublishTarget(target)
 	}
 	require.Len(t, warnings, 3)

@@ -40,8 +40,9 @@ func Make(ctx context.Context, path string, base Base, result *io.SectionReader,
 // MakeFiles is Make for a delta between two files that is going to be signed, and that earlier agents download too.
 //
 // These know only the plain patch, which also takes less time and space. So the flat form is used only if the plain
-// patch is more than a tenth of the result, if it halves that, and if it gives the result on this machine.
-func MakeFiles(ctx context.Context, path, base, result string, level int) error {
+// patch is more than a tenth of the result, if it halves that, and if it gives the result on this machine. allowed
+// has the last word.
+func MakeFiles(ctx context.Context, path, base, result string, level int, allowed func() bool) error {
 	plain, err := create(path, func(w io.Writer) error { return delta.MakeFiles(w, base, result, level) })
 	if err != nil {
 		return err
@@ -56,7 +57,7 @@ func MakeFiles(ctx context.Context, path, base, result string, level int) error 
 			if _, err := Make(ctx, other, File(from), to, level); err != nil {
 				return err
 			}
-			if ok, err := gives(ctx, other, plain/2, from, to); !ok {
+			if ok, err := gives(ctx, other, plain/2, from, to); !ok || !allowed() {
 				return err
 			}
 			return os.Rename(other, path)

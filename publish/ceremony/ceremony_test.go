@@ -64,6 +64,16 @@ func TestChangesOfKeys(t *testing.T) {
 	require.NoError(t, err)
 	_, err = k.Push(t.Context(), staged, r.Dir)
 	require.Equal(t, api.CodeConflict, api.CodeOf(err))
+
+	other := filepath.Join(r.Dir, "notes.txt")
+	require.NoError(t, os.WriteFile(other, nil, 0o600))
+	r, err = k.Renew(t.Context(), trust.RoleTargets)
+	require.NoError(t, err)
+	require.True(t, r.Sent)
+	require.FileExists(t, other, "a push removes only what it has sent")
+	aside, err := signing.ReadStaged(r.SetAside)
+	require.NoError(t, err)
+	require.Equal(t, staged, aside, "the change that waited for alice")
 }
 
 // The ceremony for a stolen node replaces every key that the node could decrypt. If it is

@@ -46,6 +46,7 @@ type Result struct {
 	Dir       string
 	Standings []signing.Standing
 	Sent      bool
+	SetAside  string         // the directory of an unfinished change that this one has replaced, if any
 	CA        *trust.NamedCA // the one that the change names, if any
 }
 
@@ -234,13 +235,38 @@ func (k *Keys) submit(ctx context.Context, staged signing.Staged) (Result, error
 		}
 	}
 	dir := signing.StagedDir(k.Dir)
-	if err := staged.Write(dir); err != nil {
+	aside, err := k.setAside(dir)
+	if err == nil {
+		err = staged.Write(dir)
+	}
+	if err != nil {
 		return Result{}, err
 	}
-	if r, err := Standing(k.Repo, staged, dir); err != nil || !r.Complete() {
-		return r, err
+	r, err := Standing(k.Repo, staged, dir)
+	if err == nil && r.Complete() {
+		r, err = k.Push(ctx, staged, dir)
 	}
-	return k.Push(ctx, staged, dir)
+	r.SetAside = aside
+	return r, err
+}
+
+// setAside moves staged metadata that waits for a signer out of the way, and returns where it is now. A refusal
+// could hold up a revocation.
+func (k *Keys) setAside(dir string) (string, error) {
+	waiting, _ := signing.ReadStaged(dir) // what cannot be read cannot be signed either
+	standings, _ := k.Repo.Standings(waiting)
+	inForce, err := k.Repo.Standings(signing.Staged{Root: k.Repo.Root(), Targets: k.Repo.Targets()})
+	waits := func(s signing.Standing) bool { // unless another signer has pushed a copy
+		return !s.Complete() && !slices.ContainsFunc(inForce, func(o signing.Standing) bool { return o.File == s.File && o.Version >= s.Version })
+	}
+	if err != nil || !slices.ContainsFunc(standings, waits) {
+		return "", err
+	}
+	aside, err := os.MkdirTemp(k.Dir, "staged.replaced-")
+	if err != nil {
+		return "", err
+	}
+	return aside, waiting.Write(aside)
 }
 
 // Standing reports which keys have signed staged metadata, and which can still sign.
@@ -249,7 +275,7 @@ func Standing(repo *signing.Repository, staged signing.Staged, dir string) (Resu
 	return Result{Dir: dir, Standings: standings}, err
 }
 
-// Push sends the staged metadata of a directory to the cluster, and removes the directory. If not
+// Push sends the staged metadata of a directory to the cluster, and removes it there. If not
 // enough keys have signed, it returns the result of Standing and an error.
 func (k *Keys) Push(ctx context.Context, staged signing.Staged, dir string) (Result, error) {
 	r, err := Standing(k.Repo, staged, dir)
@@ -263,7 +289,7 @@ func (k *Keys) Push(ctx context.Context, staged signing.Staged, dir string) (Res
 		return r, err
 	}
 	r.Sent = true
-	return r, os.RemoveAll(dir)
+	return r, signing.RemoveStaged(dir)
 }
 
 // restoredCA returns the CA that a restored cluster asks the root to name, or nil. It is named as of the

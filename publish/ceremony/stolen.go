@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -170,7 +169,7 @@ func (s *Stolen) finish(ctx context.Context, keys *Keys, staged signing.Staged, 
 			return false, err
 		}
 		if theirs <= current { // the cluster has already accepted this root, or another one
-			return true, os.RemoveAll(dir)
+			return true, signing.RemoveStaged(dir)
 		}
 	}
 	r, err := Standing(keys.Repo, staged, dir)

@@ -70,6 +70,15 @@ func (s Staged) Write(dir string) error {
 	return nil
 }
 
+// RemoveStaged removes the staged metadata of a directory, and the directory if it has nothing else.
+func RemoveStaged(dir string) error {
+	if err := (Staged{}).write(dir); err != nil {
+		return fmt.Errorf("remove staged metadata: %w", err)
+	}
+	_, _ = os.Remove(filepath.Dir(rolePath(dir, "*"))), os.Remove(dir) // both fail unless they are empty
+	return nil
+}
+
 func (s Staged) write(dir string) error {
 	files := map[string][]byte{filepath.Join(dir, "root.json"): s.Root, filepath.Join(dir, "targets.json"): s.Targets}
 	old, err := filepath.Glob(rolePath(dir, "*"))
