@@ -111,7 +111,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	id, commands, member, limits, client := creds.Identity(), pollCfg.Journal, pollCfg.Membership, pollCfg.Limits, pollCfg.Client
 	machine := a.cfg.Machine
 	machine.KeepListsIn(filepath.Join(a.cfg.DataDir, "lists"))
-	if err := a.addMarkGood(commands, p); err != nil {
+	if err := a.addMarkGood(commands, pollCfg.Settings.Version != 0, p); err != nil {
 		return err
 	}
 	if commands.ReadOnly() {

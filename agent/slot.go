@@ -2,33 +2,95 @@ package agent
 
 import (
 	"context"
+	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/agent/holds"
+	"redflag/agent/install"
 	"redflag/agent/install/slots"
 	"redflag/agent/journal"
+	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 )
 
-// addMarkGood adds the part that marks the booted slot of a RAUC device as good, because the bootloader
-// uses up an attempt with every boot. Only an enrolled agent gets here: one without an identity may be in a
-// new system that has failed to mount the data directory, and the bootloader has to leave that system.
-func (a *Agent) addMarkGood(commands *journal.Journal, p *parts) error {
+// fileSlots holds the slotRecord.
+const fileSlots = "slots.json"
+
+// slotRecord is what the agent of a RAUC device remembers about its slots.
+type slotRecord struct {
+	// Foreign says that the device managed its slots before its agent could mark them, and that RedFlag has
+	// installed no bundle since.
+	Foreign bool `json:"foreign,omitempty"`
+	// Boot is the last boot whose slot was marked good. An administrator may have marked it bad since.
+	Boot string `json:"boot,omitempty"`
+	// Stuck is the slot that has failed its install, and that the rollback could not leave.
+	Stuck string `json:"stuck,omitempty"`
+}
+
+// slotMarker marks the booted slot of a RAUC device as good, because the bootloader uses up an attempt with every boot.
+type slotMarker struct {
+	slotRecord
+	file string
+	rauc *slots.RAUC
+	log  hclog.Logger
+}
+
+// addMarkGood adds the part that marks the slot. Only an enrolled agent gets here: one without an identity may be in a
+// new system that has failed to mount the data directory, and the bootloader has to leave that system. polled
+// says whether the agent has ever polled.
+func (a *Agent) addMarkGood(commands *journal.Journal, polled bool, p *parts) error {
 	if a.cfg.NoMarkGood || !slots.HasRAUC() {
 		return nil
 	}
+	m := &slotMarker{file: filepath.Join(a.cfg.DataDir, fileSlots), rauc: &slots.RAUC{Timeout: time.Minute}, log: a.log}
+	_ = durable.ReadJSON(m.file, 1<<10, &m.slotRecord) // it is missing at first
+	// The agents that mark no slot have no folder for holds either.
+	foreign := (m.Foreign || (polled && holds.Of(a.cfg.DataDir).Check() != nil)) && !hasInstalledBundle(a.cfg.DataDir)
+	if foreign != m.Foreign {
+		m.Foreign = foreign
+		m.save()
+	}
+	if foreign {
+		return nil
+	}
+	boot, _ := (&install.Host{BootIDFile: a.cfg.BootIDFile}).BootID() // without one, each start marks
 	trials, err := openTrials(commands)
 	p.loops = append(p.loops, func(ctx context.Context) error {
 		for _, id := range trials {
-			if good, err := awaitTrial(ctx, commands, id); !good {
+			e, err := awaitTrial(ctx, commands, id)
+			if err != nil || ctx.Err() != nil {
 				return err
 			}
+			m.noteTrial(ctx, e)
 		}
-		a.markGood(ctx)
+		if boot == "" || boot != m.Boot {
+			m.markGood(ctx, boot)
+		}
 		return nil
 	})
 	return err
+}
+
+// hasInstalledBundle reports whether the current version of an artifact is a RAUC bundle.
+func hasInstalledBundle(dataDir string) bool {
+	store := &versions.Store{Dir: filepath.Join(dataDir, dirArtifacts)}
+	installed, _ := store.Installed() // a new agent has no store yet
+	return slices.ContainsFunc(installed, func(in api.Installed) bool {
+		r, err := store.Current(in.Name)
+		return err == nil && r != nil && r.Install.Kind() == api.InstallRAUC
+	})
+}
+
+func (m *slotMarker) save() {
+	if err := durable.WriteJSON(m.file, m.slotRecord); err != nil {
+		m.log.Warn("state of the slots not recorded", telemetry.KeyError, err)
+	}
 }
 
 // openTrials returns the unfinished commands that may have booted a new system. An update module may call RAUC too.
@@ -49,35 +111,63 @@ func openTrials(commands *journal.Journal) (ids []string, err error) {
 	return ids, err
 }
 
-// awaitTrial waits for the end of a command, and reports whether the running system is to stay.
-// It is not if the rollback of a system image has failed.
-func awaitTrial(ctx context.Context, commands *journal.Journal, id string) (good bool, err error) {
+// awaitTrial waits for the end of a command. The entry is nil if the command was dropped, or if ctx ends first.
+func awaitTrial(ctx context.Context, commands *journal.Journal, id string) (e *journal.Entry, err error) {
 	for backoff.Sleep(ctx, time.Second) {
-		switch e, err := commands.Get(id); {
-		case err != nil || e == nil:
-			return err == nil, err
-		case e.Final != nil:
-			return e.Install == nil || e.Install.Origin == nil || e.Install.Stuck == "", nil
+		if e, err = commands.Get(id); err != nil || e == nil || e.Final != nil {
+			return e, err
 		}
 	}
-	return false, nil
+	return nil, nil //nolint:nilnil // documented
+}
+
+// noteTrial remembers whether the install of a system image has left the device in a slot that has failed.
+func (m *slotMarker) noteTrial(ctx context.Context, e *journal.Entry) {
+	if e == nil || e.Install == nil || e.Install.Origin == nil {
+		return
+	}
+	if e.Install.Cause == nil {
+		m.Stuck = ""
+	} else if now, err := m.rauc.Origin(ctx); err == nil && e.Install.Stuck != "" && now.Slot != e.Install.Origin.Slot {
+		m.Stuck = now.Slot
+	}
+	m.save()
 }
 
 // markGood tries until it succeeds: RAUC's service may start after the agent, or be busy.
-func (a *Agent) markGood(ctx context.Context) {
+func (m *slotMarker) markGood(ctx context.Context, boot string) {
 	const warnAt = 5 // tries
 	wait := backoff.Backoff{Base: time.Second, Limit: time.Hour}
 	for try := 1; ; try++ {
-		err := (&slots.RAUC{Timeout: time.Minute}).Confirm(ctx)
+		err := m.mark(ctx, boot)
 		if err == nil {
-			a.log.Info("booted slot marked good")
 			return
 		}
 		if try == warnAt {
-			a.log.Warn("booted slot not marked good, so a reboot may start the other one; check rauc status, or set no-mark-good", telemetry.KeyError, err)
+			m.log.Warn("booted slot not marked good, so a reboot may start the other one; check rauc status, or set no-mark-good", telemetry.KeyError, err)
 		}
 		if !backoff.Sleep(ctx, wait.Next()) {
 			return
 		}
 	}
+}
+
+func (m *slotMarker) mark(ctx context.Context, boot string) error {
+	if m.Stuck != "" {
+		now, err := m.rauc.Origin(ctx)
+		if err != nil {
+			return err
+		}
+		if now.Slot == m.Stuck {
+			m.log.Warn("booted slot not marked good: its install and its rollback have failed", "slot", now.Slot)
+			return nil
+		}
+	}
+	if err := m.rauc.Confirm(ctx); err != nil {
+		return err
+	}
+	m.log.Info("booted slot marked good")
+	m.Boot, m.Stuck = boot, ""
+	m.save()
+	return nil
 }

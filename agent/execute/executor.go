@@ -98,6 +98,7 @@ type Executor struct {
 	windows     []api.Window
 	readiness   func() *api.Readiness
 	settings    func() api.Settings
+	pins        *pins
 	scans       schedule
 
 	networkTimeout, staleNodeTimeout time.Duration
@@ -170,7 +171,7 @@ func New(cfg Config) *Executor {
 		cfg.Mirror = noMirror{}
 	}
 	return &Executor{
-		mirror: cfg.Mirror, link: cfg.Link, meter: cfg.Meter, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
+		mirror: cfg.Mirror, pins: loadPins(cfg.Journal), link: cfg.Link, meter: cfg.Meter, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,

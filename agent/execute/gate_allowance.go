@@ -8,6 +8,7 @@ import (
 
 	"redflag/agent/link"
 	"redflag/agent/mirror"
+	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/meter"
 	"redflag/trust"
@@ -118,19 +119,31 @@ func (e *Executor) payFor(ctx context.Context, t *task, target trust.Target) (*l
 	return ticket, err
 }
 
-// affordPackages is an install.Job.Afford.
-func (e *Executor) affordPackages(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, deltas bool) error {
-	if !e.link.Limited() {
-		return nil
-	}
-	var files []mirror.Needed
-	for _, c := range changes {
-		same := func(p api.PatchPackage) bool { return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version }
-		if i := slices.IndexFunc(set.Packages, same); i >= 0 {
-			files = append(files, mirror.Needed{Content: set.Packages[i].Content, HasBase: deltas && c.Installed != ""})
+// affordPackages returns the install.Job.Afford of a task. It also makes sure that the mirror keeps what the task
+// fetches for later.
+func (e *Executor) affordPackages(t *task) patchset.Afford {
+	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, deltas bool) error {
+		var files []mirror.Needed
+		var size int64
+		for _, c := range changes {
+			same := func(p api.PatchPackage) bool { return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version }
+			if i := slices.IndexFunc(set.Packages, same); i >= 0 {
+				files = append(files, mirror.Needed{Content: set.Packages[i].Content, HasBase: deltas && c.Installed != ""})
+				size += set.Packages[i].Size
+			}
 		}
+		if t.cmd.Kind == api.KindPrefetchPatches {
+			if quota := e.settings().Bytes(api.SettingAgentMirror); size > quota {
+				return api.Failf(api.ErrorDisk, "the packages need %s, but the mirror of this machine is limited to %s; raise the setting %s, or use redflag rollout create --fetch-ahead", api.Bytes(size), api.Bytes(quota), api.SettingAgentMirror)
+			}
+		} else if t.terms.FetchAhead {
+			e.pin(t, set, files)
+		}
+		if !e.link.Limited() {
+			return nil
+		}
+		return e.mirror.Afford(ctx, meter.Packages, files)
 	}
-	return e.mirror.Afford(ctx, meter.Packages, files)
 }
 
 // affordImages ends the attempt of a task with errLater if the images of its version do not fit.

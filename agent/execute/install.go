@@ -106,7 +106,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseInstalling)
 	r := t.Install.New
 	job := &install.Job{
-		Progress: *t.Install, Log: t.log, Afford: e.affordPackages,
+		Progress: *t.Install, Log: t.log, Afford: e.affordPackages(t),
 		Fill: func(w io.Writer) error { return e.copyPayload(w, &r) },
 		Save: func(p *install.Progress) error {
 			progress, before := *p, t.Install
@@ -221,7 +221,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 func (e *Executor) stageAhead(ctx context.Context, t *task, p install.Progress) error {
 	e.setPhase(t, api.PhaseDownloading)
 	return e.withLink(ctx, t, func() error {
-		job := &install.Job{Progress: p, Log: t.log, Afford: e.affordPackages, Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }}
+		job := &install.Job{Progress: p, Log: t.log, Afford: e.affordPackages(t), Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }}
 		err := e.engine.Prefetch(ctx, job)
 		t.Skipped = job.Skipped
 		return err

@@ -22,6 +22,8 @@ type Mirror interface {
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
 	// Afford returns an error if files do not fit into the site's allowance.
 	Afford(context.Context, meter.Purpose, []mirror.Needed) error
+	// Has reports whether the machine has a file.
+	Has(api.Content) bool
 	// Savings returns what deltas have saved since the start.
 	Savings() api.Transfer
 }
@@ -32,6 +34,7 @@ type noMirror struct{}
 func (noMirror) Pays(int64, int64, bool) error                                  { return nil }
 func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error { return f() }
 func (noMirror) Afford(context.Context, meter.Purpose, []mirror.Needed) error   { return nil }
+func (noMirror) Has(api.Content) bool                                           { return false }
 func (noMirror) Savings() api.Transfer                                          { return api.Transfer{} }
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported

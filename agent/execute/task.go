@@ -144,6 +144,7 @@ func (e *Executor) removeTask(t *task) {
 		e.release(t)
 		e.tasks = slices.DeleteFunc(e.tasks, func(o *task) bool { return o == t })
 	})
+	e.pins.set(t.cmd.ID, nil)
 	t.cancel(nil)
 	e.Wake()
 }

@@ -152,6 +152,9 @@ func (c *Config) enrol(ctx context.Context) error {
 	if err := nodes.RememberUnlisted(c.DataDir, c.Nodes); err != nil {
 		return err
 	}
+	if err := api.CheckLabels(resp.Labels); err != nil { // scripts that run as root get them
+		return fmt.Errorf("the node has sent labels that are not valid: %w", err)
+	}
 	if err := saveLabels(c.DataDir, resp.Labels); err != nil {
 		return err
 	}

@@ -88,6 +88,9 @@ func (h *Host) Reboot(ctx context.Context) error {
 	return err
 }
 
+// closesPrograms reports whether Reboot would close the programs of a user by force.
+func (h *Host) closesPrograms() bool { return len(h.RebootCommand) == 0 && userLoggedOn() }
+
 // GoesDownWithin is how long a machine may take to stop after Reboot.
 func (h *Host) GoesDownWithin() time.Duration {
 	if h.DownWithin > 0 {
@@ -100,7 +103,14 @@ func (h *Host) labels() (map[string]string, error) {
 	if h.Labels == nil {
 		return nil, nil
 	}
-	return h.Labels()
+	labels, err := h.Labels()
+	if err != nil {
+		return nil, err
+	}
+	if err := api.CheckLabels(labels); err != nil { // earlier versions took them from a node as they came
+		return nil, api.Failf(api.ErrorRefused, "%w; remove it on the machine: redflag agent label KEY-", err)
+	}
+	return labels, nil
 }
 
 func (h *Host) pause() time.Duration {

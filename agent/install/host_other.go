@@ -17,3 +17,6 @@ func systemReboot() []string {
 
 // noteRestart does nothing: package managers record a pending restart themselves.
 func noteRestart(string) error { return nil }
+
+// userLoggedOn only matters on Windows.
+func userLoggedOn() bool { return false }

@@ -57,3 +57,27 @@ func openBootKey() (key registry.Key, err error) {
 	}
 	return key, nil
 }
+
+// userLoggedOn reports whether a session has a user, whose unsaved work a restart would lose. In doubt it has.
+func userLoggedOn() bool {
+	var list *windows.WTS_SESSION_INFO
+	var count uint32
+	if windows.WTSEnumerateSessions(0, 0, 1, &list, &count) != nil {
+		return true
+	}
+	defer windows.WTSFreeMemory(uintptr(unsafe.Pointer(list)))
+	for _, s := range unsafe.Slice(list, count) {
+		if s.SessionID == 0 || (s.State != windows.WTSActive && s.State != windows.WTSDisconnected) { // 0 has the services
+			continue
+		}
+		var user windows.Token
+		err := windows.WTSQueryUserToken(s.SessionID, &user)
+		if err == nil {
+			_ = user.Close()
+		}
+		if !errors.Is(err, windows.ERROR_NO_TOKEN) {
+			return true
+		}
+	}
+	return false
+}

@@ -55,6 +55,9 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	if policy == api.RebootAlways || job.ForKernel || last.Refused != "" || (why != nil && *why != "") {
 		return RestartSystem, nil
 	}
+	if why == nil {
+		fmt.Fprintln(&job.out, "The package manager has not said whether the machine needs a restart; dnf needs the package dnf-utils for that.")
+	}
 	return RestartNone, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
+	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 )
@@ -140,6 +141,9 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if job.resumed && job.BootID != "" && boot != job.BootID {
 		return e.rebooted(job, next)
 	}
+	if job.how().Kind().IsSetup() && job.how().Reboot != api.RebootAlways && job.Tries == 0 && e.Host.closesPrograms() {
+		return e.leavePending(job, next)
+	}
 	if job.Tries >= maxTries {
 		return e.stayedUp(how, job, next, job.notRebooted())
 	}
@@ -183,6 +187,16 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.stayedUp(how, job, next, err)
 	}
 	return nil // tried again, or given up
+}
+
+// leavePending continues without the restart that a Windows installer has asked for, and reports it as pending.
+func (e *Engine) leavePending(job *Job, next Stage) error {
+	fmt.Fprintln(&job.out.all, "the machine should restart, and has not because a user is logged on")
+	if err := noteRestart("the installer of " + job.New.Name + " needs it, and a user was logged on"); err != nil {
+		job.Log.Warn("pending restart not recorded", telemetry.KeyError, err)
+	}
+	job.Restart, job.BootID = RestartNone, ""
+	return e.to(job, next)
 }
 
 // notRebooted returns the error of a job whose reboot commands have had no effect.

@@ -118,7 +118,7 @@ func (s *setupInstaller) revert(ctx context.Context, job *Job) error {
 // undo returns the product to the state in which the job found it.
 func (s *setupInstaller) undo(ctx context.Context, job *Job) (restart bool, err error) {
 	switch old := job.oldSetup(); {
-	case job.Found == setup.Installed:
+	case job.Found == setup.Installed && s.holds(ctx, job) == nil: // a rollback by command may have removed it
 		return false, nil
 	case old != nil:
 		if restart, err = s.replace(ctx, job, &job.New, old); err != nil {

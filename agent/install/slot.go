@@ -36,6 +36,9 @@ func (s *slotInstaller) stage(ctx context.Context, job *Job) error {
 	if _, err := s.updater(job).Origin(ctx); err != nil {
 		return err
 	}
+	if job.how().Kind() == api.InstallRAUC && slots.MarksItself(ctx) { // the image that removes the unit must get through
+		fmt.Fprintln(&job.out.all, "rauc-mark-good.service is enabled: if the new image has it too, the bootloader keeps a system in which the agent does not start")
+	}
 	return s.fileInstaller.stage(ctx, job)
 }
 

@@ -51,6 +51,8 @@ type Entry struct {
 	// Fetched is set once the payload is verified and on disk, and Prefetched once its packages or images are too.
 	Fetched    *Fetched `json:"fetched,omitempty"`
 	Prefetched bool     `json:"prefetched,omitempty"`
+	// Pinned has the sizes of the packages and lists that the mirror keeps for the command, by SHA-256.
+	Pinned map[string]int64 `json:"pinned,omitempty"`
 	// Skipped is install.Job.Skipped of that fetch.
 	Skipped int `json:"skipped,omitempty"`
 	// Worked is how much of its timeout the command had used up when it last began to wait.
@@ -66,7 +68,7 @@ type Entry struct {
 	Final *api.Report `json:"final,omitempty"`
 	// Refused is the report that the command continues although an operator cancelled it.
 	Refused *api.Report `json:"refused,omitempty"`
-	// Deadline is the command's deadline by this machine's clock.
+	// Deadline is the command's deadline by this machine's clock. It does not count if the command has terms.
 	Deadline time.Time         `json:"deadline,omitzero"`
 	Log      *api.ExecutionLog `json:"log,omitempty"`
 
@@ -290,7 +292,15 @@ func getEntry(tx *bolt.Tx, id string) (*Entry, error) {
 }
 
 func putEntry(tx *bolt.Tx, e *Entry) error {
-	b, err := json.Marshal(e)
+	// Agents up to 1fa3513 know no terms, and would carry out at once a command that waits. If the machine returns
+	// to one, that must find the deadline passed. The nodes then send the command again, when it may run.
+	stored := *e
+	if e.Command.Terms != nil && !e.Irreversible() {
+		stored.Deadline = time.Unix(1, 0).UTC()
+	} else if e.Command.Terms != nil {
+		stored.Deadline = e.Command.Deadline
+	}
+	b, err := json.Marshal(&stored)
 	if err != nil {
 		return err
 	}

@@ -20,21 +20,50 @@ type Commands interface {
 	Priority(meter.Purpose) (link.Priority, bool)
 	// Hold tells them that a download does not fit. All wait for it, except for the urgent ones.
 	Hold(meter.Purpose, *link.HeldError)
+	// Pinned reports whether one of them needs a file to stay, and PinnedBytes the size of all such files.
+	Pinned(sha256 string) bool
+	PinnedBytes() int64
 }
 
 // ServeCommands tells the mirror for whom it fetches.
 func (m *Mirror) ServeCommands(c Commands) { m.commands.Store(&c) }
 
-func (m *Mirror) priority(purpose meter.Purpose) link.Priority {
+// room returns how many bytes the store may use: pinned files do not count against the quota.
+func (m *Mirror) room() int64 {
+	if c := m.commands.Load(); c != nil {
+		return m.Quota() + (*c).PinnedBytes()
+	}
+	return m.Quota()
+}
+
+func (m *Mirror) pinned(sha256 string) bool {
+	c := m.commands.Load()
+	return c != nil && (*c).Pinned(sha256)
+}
+
+// rank returns the place of a file in the queue, and false if no command needs files of its kind.
+func (m *Mirror) rank(purpose meter.Purpose) (link.Priority, bool) {
 	if c := m.commands.Load(); c != nil {
 		if p, ok := (*c).Priority(purpose); ok {
-			return p
+			return p, true
 		}
 	}
-	if purpose == meter.Images { // an engine would go to the registry, where nothing is shared or counted
+	return link.Normal, false
+}
+
+// priority returns how a file competes for the allowance.
+func (m *Mirror) priority(purpose meter.Purpose) link.Priority {
+	p, commanded := m.rank(purpose)
+	if !commanded && purpose == meter.Images { // an engine would go to the registry, where nothing is shared or counted
 		return link.Urgent
 	}
-	return link.Normal
+	return p
+}
+
+// inSwarmOfSite reports whether a neighbour seeds large content.
+func (m *Mirror) inSwarmOfSite(ctx context.Context, c api.Content) bool {
+	s := m.survey(ctx, c, nil)
+	return s.holder != "" && s.role == ""
 }
 
 // hold makes commands wait, and returns the error for package managers.
@@ -53,7 +82,7 @@ func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(con
 		return max(0, c.Size-m.cfg.Swarm.Stored(item.InfoHash))
 	}}
 	if !h.secret && c.Size > api.SmallContent { // small content would have come from the neighbour
-		d.InSite = func(ctx context.Context) bool { s := m.survey(ctx, c, nil); return s.holder != "" && s.role == "" }
+		d.InSite = func(ctx context.Context) bool { return m.inSwarmOfSite(ctx, c) }
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

@@ -103,7 +103,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m.http.Transport = watched{m.http.Transport, m.pause}
 	var err error
 	m.store, err = contentstore.Open(contentstore.Config{
-		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: shared{cfg.Swarm}, Quota: func() int64 { return cfg.Limits.Settings().Bytes(api.SettingAgentMirror) },
+		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: shared{cfg.Swarm}, Quota: m.room, Pinned: m.pinned,
 		Free: cfg.Free, Logger: m.log,
 		IsBase: func(sha256 string) bool { is := m.isBase.Load(); return is != nil && (*is)(sha256) },
 	})
@@ -170,7 +170,10 @@ func (m *Mirror) purposeOf(infoHash string) meter.Purpose {
 
 // fromNode gets content from a node of the region, or with its help from the swarm.
 func (m *Mirror) fromNode(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
-	turn := func(ctx context.Context) (func(), error) { return m.queue.turn(ctx, c.Size, m.priority(h.purpose(c))) }
+	turn := func(ctx context.Context) (func(), error) {
+		rank := func() link.Priority { p, _ := m.rank(h.purpose(c)); return p }
+		return m.queue.turn(ctx, c.Size, rank, func() bool { return !h.secret && m.inSwarmOfSite(ctx, c) })
+	}
 	err = m.errNoNode()
 	for id, addr := range m.usableNodes() {
 		var got api.Transfer

@@ -23,6 +23,8 @@ const (
 	overdueTime = 10 * time.Minute
 	// queueInterval is how often a waiting file checks the speed and the time.
 	queueInterval = 250 * time.Millisecond
+	// siteInterval is how often it asks whether a neighbour has it by now.
+	siteInterval = 5 * time.Second
 )
 
 // queue limits the downloads that run at the same time. The smallest file is next, so that the machines of a site
@@ -32,40 +34,46 @@ type queue struct {
 
 	mu      sync.Mutex
 	running []*waiter
-	waiting []*waiter // by priority, then by size
+	waiting []*waiter
 }
 
 type waiter struct {
 	size     int64
-	priority link.Priority
+	priority func() link.Priority // changes with the commands
+	rank     link.Priority        // its last result
 	since    time.Time
 	admitted chan struct{}
 }
 
-// turn waits until a file may be downloaded. Unless it fails, the caller must call done.
-func (q *queue) turn(ctx context.Context, size int64, priority link.Priority) (done func(), _ error) {
-	w := &waiter{size, priority, time.Now(), make(chan struct{})}
-	q.enter(w)
-	for {
+// turn waits until a file may be downloaded. One that is in the site does not cross the link, and needs no turn.
+// Unless turn fails, the caller must call done.
+func (q *queue) turn(ctx context.Context, size int64, priority func() link.Priority, inSite func() bool) (done func(), _ error) {
+	w := &waiter{size: size, priority: priority, since: time.Now(), admitted: make(chan struct{})}
+	q.mu.Lock()
+	q.waiting = append(q.waiting, w)
+	q.mu.Unlock()
+	done = func() { q.leave(w) }
+	for asked := (time.Time{}); ; {
 		q.admit()
 		select {
 		case <-w.admitted:
-			return func() { q.leave(w) }, nil
+			return done, nil
+		default:
+		}
+		if time.Since(asked) >= siteInterval {
+			if asked = time.Now(); inSite() {
+				done()
+				return func() {}, nil
+			}
+		}
+		select {
+		case <-w.admitted:
 		case <-ctx.Done():
-			q.leave(w)
+			done()
 			return nil, context.Cause(ctx)
 		case <-time.After(queueInterval):
 		}
 	}
-}
-
-func (q *queue) enter(w *waiter) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.waiting = append(q.waiting, w)
-	slices.SortStableFunc(q.waiting, func(a, b *waiter) int {
-		return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.size, b.size))
-	})
 }
 
 func (q *queue) leave(w *waiter) {
@@ -80,6 +88,12 @@ func (q *queue) admit() {
 	turns := 1 + int(q.speed()/ratePerTurn)
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	for _, w := range slices.Concat(q.running, q.waiting) {
+		w.rank = w.priority()
+	}
+	slices.SortStableFunc(q.waiting, func(a, b *waiter) int {
+		return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(a.size, b.size))
+	})
 	var still []*waiter
 	for _, w := range q.waiting {
 		if q.ahead(w) >= turns+int(time.Since(w.since)/overdueTime) {
@@ -95,7 +109,7 @@ func (q *queue) admit() {
 // ahead counts the running downloads for which a file has to wait. The caller holds mu.
 func (q *queue) ahead(w *waiter) (n int) {
 	for _, other := range q.running {
-		if other.priority >= w.priority && other.size/muchLarger < w.size {
+		if other.rank >= w.rank && other.size/muchLarger < w.size {
 			n++
 		}
 	}

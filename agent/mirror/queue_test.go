@@ -13,6 +13,8 @@ import (
 	"redflag/api"
 )
 
+func always[T any](v T) func() T { return func() T { return v } }
+
 func TestLargeFilesWaitForTheirTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var speed atomic.Int64
@@ -22,7 +24,7 @@ func TestLargeFilesWaitForTheirTurn(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			end[size] = cancel
 			go func() {
-				if done, err := q.turn(ctx, size, link.Normal); err == nil {
+				if done, err := q.turn(ctx, size, always(link.Normal), always(false)); err == nil {
 					began <- size
 					<-ctx.Done()
 					done()
@@ -55,7 +57,7 @@ func TestNoFileWaitsForEver(t *testing.T) {
 		q := &queue{speed: func() api.Rate { return 0 }}
 		wait := func(p link.Priority) time.Duration { // the download never ends
 			began := time.Now()
-			_, err := q.turn(t.Context(), 5<<20, p)
+			_, err := q.turn(t.Context(), 5<<20, always(p), always(false))
 			require.NoError(t, err)
 			return time.Since(began)
 		}
@@ -63,5 +65,32 @@ func TestNoFileWaitsForEver(t *testing.T) {
 		require.Zero(t, wait(link.Normal))
 		require.Equal(t, overdueTime, wait(link.Normal))
 		require.Zero(t, wait(link.Urgent))
+	})
+}
+
+func TestWaitEndsWithItsReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &queue{speed: always(api.Rate(0))}
+		wait := func(priority func() link.Priority, inSite func() bool) time.Duration {
+			began := time.Now()
+			_, err := q.turn(t.Context(), 5<<20, priority, inSite)
+			require.NoError(t, err)
+			return time.Since(began)
+		}
+		inAMinute := func() func() bool {
+			at := time.Now().Add(time.Minute)
+			return func() bool { return !time.Now().Before(at) }
+		}
+		require.Zero(t, wait(always(link.Normal), always(false)))
+		require.Zero(t, wait(always(link.Normal), always(true)), "a copy from a neighbour")
+		require.Equal(t, time.Minute, wait(always(link.Normal), inAMinute()), "a neighbour has it by now")
+		require.Len(t, q.running, 1, "copies take no turn")
+		hurries := inAMinute()
+		require.Equal(t, time.Minute, wait(func() link.Priority {
+			if hurries() {
+				return link.Urgent
+			}
+			return link.Normal
+		}, always(false)), "an urgent command needs it by now")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/secreturl"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
@@ -81,6 +83,10 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
+		return
+	}
+	if slices.ContainsFunc(c.Origins, secreturl.HasSecretPath) { // the package manager then fetches it itself
+		answer(w, nil, api.Errorf(api.CodeDenied, "the address has a secret, which nodes must not get"))
 		return
 	}
 	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))

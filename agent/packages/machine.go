@@ -61,7 +61,9 @@ type partlySupported interface {
 // nothing, does not wait long for a lock, and fetches nothing: it knows what the machine's last refresh of
 // its lists knew.
 func (m *Machine) Scan(ctx context.Context) *api.Inventory {
-	inv := &api.Inventory{At: time.Now().UTC(), OS: m.Facts(), Services: m.OutdatedServices(), Images: m.Images(ctx)}
+	inv := &api.Inventory{At: time.Now().UTC(), OS: m.Facts()}
+	inv.Services, inv.ServicesUnknown = m.OutdatedServices()
+	inv.Images, inv.ImagesUnknown = m.Images(ctx)
 	if why := m.rebootReason(ctx); why != nil {
 		inv.Reboot = *why
 	}

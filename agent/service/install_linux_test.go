@@ -26,6 +26,12 @@ func TestFiles(t *testing.T) {
 			require.NoError(t, err)
 			require.Contains(t, string(text), "/data/redflag")
 			require.NotRegexp(t, "/var/lib|StateDirectory|/usr/bin/redflag", string(text))
+			require.NoError(t, os.WriteFile(files[0], append(text, "# edited\n"...), 0o600))
+			again, err := Install(t.Context(), Options{Init: manager, Dir: dir, NoStart: true})
+			require.NoError(t, err)
+			require.Contains(t, again.Done, files[0]+".bak")
+			rewritten, _ := os.ReadFile(files[0])
+			require.Equal(t, string(text), string(rewritten), "the data directory stays")
 			if check[0] != "sh" {
 				tier.Programs(t, check[0])
 			}

@@ -52,24 +52,39 @@ func Install(ctx context.Context, o Options) (Result, error) {
 		return Result{}, api.Errorf(api.CodeInvalid, "RedFlag cannot install a service on %s", runtime.GOOS).
 			WithHint("configure the system's own service manager to run: redflag agent")
 	}
-	o.DataDir = cmp.Or(o.DataDir, DefaultDataDir)
 	p, err := planFor(cmp.Or(o.Init, detect()), o.Dir)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := p.write(ctx, o); err != nil {
+	o.DataDir = cmp.Or(o.DataDir, p.dataDir(), DefaultDataDir)
+	kept, err := p.write(ctx, o)
+	if err != nil {
 		return Result{}, err
 	}
 	if err := configure(o.Config); err != nil {
 		return Result{}, err
 	}
 	if o.NoStart {
-		return Result{"wrote " + p.path, shellLine(append(p.enable, p.start)...)}, nil
+		return Result{kept + "wrote " + p.path, shellLine(append(p.enable, p.start)...)}, nil
 	}
 	if o.System || len(o.Config) > 0 { // a running agent does not have the new settings yet
 		p.start[slices.Index(p.start, "start")] = "restart"
 	}
-	return p.activate(ctx)
+	r, err := p.activate(ctx)
+	r.Done = kept + r.Done
+	return r, err
+}
+
+// namedDataDir matches the data directory in a unit or a script.
+var namedDataDir = regexp.MustCompile(`(?m)(?:^[^#]*?--data-dir |^data=)(/[^\s"]+)`)
+
+// dataDir returns the data directory of the service as it is installed, or "". The agent's identity is there.
+func (p plan) dataDir() string {
+	text, _ := os.ReadFile(p.path) // there may be no service yet
+	if m := namedDataDir.FindSubmatch(text); m != nil {
+		return string(m[1])
+	}
+	return ""
 }
 
 // detect prefers a running service manager to one that is only installed, as in the root of
@@ -115,22 +130,23 @@ func planFor(init, dir string) (plan, error) {
 	}
 }
 
-// write writes the unit or the script for this binary.
-func (p plan) write(ctx context.Context, o Options) error {
+// write writes the unit or the script for this binary. It keeps a copy of each file that was different, and
+// returns a line about each copy.
+func (p plan) write(ctx context.Context, o Options) (kept string, _ error) {
 	binary, err := executable()
 	if err != nil {
-		return fmt.Errorf("find own binary: %w", err)
+		return "", fmt.Errorf("find own binary: %w", err)
 	}
 	for _, path := range []string{binary, o.DataDir} {
 		if !plainPath.MatchString(path) {
-			return api.Errorf(api.CodeInvalid, "a service cannot use the path %q", path).WithHint("use an absolute path without spaces and special characters")
+			return "", api.Errorf(api.CodeInvalid, "a service cannot use the path %q", path).WithHint("use an absolute path without spaces and special characters")
 		}
 	}
 	files := map[string]string{p.path: p.source}
 	if o.KeepUnit && run(ctx, []string{"systemctl", "cat", Name}) == nil {
 		delete(files, p.path)
 	} else if err := p.checkVisible(binary, o); err != nil {
-		return err
+		return "", err
 	}
 	if o.System && p.source == packaging.AgentUnit {
 		files[p.dropIn()] = packaging.AgentSystem
@@ -138,16 +154,23 @@ func (p plan) write(ctx context.Context, o Options) error {
 	for path, source := range files {
 		text, err := packaging.Unit(source, binary)
 		if err != nil {
-			return err
+			return "", err
 		}
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return err
+			return "", err
 		}
-		if err := durable.WriteFile(path, []byte(withDataDir(text, o.DataDir)), p.mode); err != nil {
-			return err
+		text = withDataDir(text, o.DataDir)
+		if old, err := os.ReadFile(path); err == nil && string(old) != text {
+			if err := durable.WriteFile(path+".bak", old, 0o644); err != nil { // no service manager reads such a file
+				return "", err
+			}
+			kept += "replaced " + path + ", and kept it as " + path + ".bak\n"
+		}
+		if err := durable.WriteFile(path, []byte(text), p.mode); err != nil {
+			return "", err
 		}
 	}
-	return nil
+	return kept, nil
 }
 
 // dropIn returns the path of the file that lifts the sandbox of a unit.

@@ -23,7 +23,8 @@ type Container struct {
 // for example because a container was removed meanwhile.
 func (s *System) Containers(ctx context.Context, expected ...string) (map[string]Container, error) {
 	all := map[string]Container{}
-	for _, program := range s.engines(ctx) {
+	programs, _ := s.engines(ctx)
+	for _, program := range programs {
 		engine := filepath.Base(program)
 		if used, err := exec.LookPath(engine); err == nil { // the one that bundles run
 			program = used

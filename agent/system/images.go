@@ -18,32 +18,37 @@ import (
 // engineTime is how long a container engine may take to answer.
 const engineTime = 20 * time.Second
 
-// engines returns the paths of the engines that can be asked. A Docker that is switched off is left out:
-// its socket would start it, and it would then rewrite the firewall.
-func (s *System) engines(ctx context.Context) (programs []string) {
+// engines returns the paths of the engines that can be asked, and whether these are all. A Docker that is switched
+// off is left out: its socket would start it, and it would then rewrite the firewall.
+func (s *System) engines(ctx context.Context) (programs []string, all bool) {
+	all = true
 	for _, engine := range []string{"docker", "podman"} { // they have the same options
-		if program := s.Program(engine); program != "" && (engine != "docker" || !s.startsOnUse(ctx, engine)) {
+		switch program := s.Program(engine); {
+		case program == "":
+		case engine == "docker" && s.startsOnUse(ctx, engine):
+			all = false
+		default:
 			programs = append(programs, program)
 		}
 	}
-	return programs
+	return programs, all
 }
 
 func askEngine(ctx context.Context, argv ...string) (string, error) {
 	return process.Ask(ctx, process.Question{Argv: argv, Timeout: engineTime})
 }
 
-// Images lists the container images of the machine. An engine that does not answer is skipped: it
-// may be stopped, or not allowed for the agent.
-func (s *System) Images(ctx context.Context) []api.MachineImage {
-	var found []api.MachineImage
-	for _, program := range s.engines(ctx) {
+// Images lists the container images of the machine. unknown is true if an engine has not answered: it may be
+// stopped, or not allowed for the agent.
+func (s *System) Images(ctx context.Context) (found []api.MachineImage, unknown bool) {
+	programs, all := s.engines(ctx)
+	for _, program := range programs {
 		out, err := askEngine(ctx, program, "images", "--digests", "--format", "{{.Repository}}:{{.Tag}}\t{{.Digest}}")
-		if err == nil {
+		if all = all && err == nil; err == nil {
 			found = append(found, parseImages(out)...)
 		}
 	}
-	return sortedImages(found)
+	return sortedImages(found), !all
 }
 
 func sortedImages(images []api.MachineImage) []api.MachineImage {

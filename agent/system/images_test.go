@@ -22,7 +22,9 @@ func TestImagesOfTheEngines(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(root, "usr/bin", engine), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 	}
 	s := &System{Root: root}
-	require.Equal(t, []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: digest}, {Name: "quay.io/a/b", Digest: digest}}, s.Images(t.Context()))
+	images, unknown := s.Images(t.Context())
+	require.Equal(t, []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: digest}, {Name: "quay.io/a/b", Digest: digest}}, images)
+	require.True(t, unknown, "Docker has not answered")
 	require.Equal(t, []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: digest}}, parseImages("debian:12\t"+digest+"\n"), "as Docker prints it")
 }
 

@@ -2,7 +2,9 @@ package system
 
 import (
 	"bufio"
+	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,11 +19,11 @@ const (
 )
 
 // OutdatedServices returns the system services, sorted, that run a program or library whose
-// file has been replaced, until they restart. Processes that the agent may not examine are left
-// out: it needs to run as root.
-func (s *System) OutdatedServices() []string {
-	processes, _ := filepath.Glob(s.Path("proc/[0-9]*")) // the pattern is valid
-	var found []string
+// file has been replaced, until they restart. unknown is true if some processes were not examined: that
+// takes root with the right to trace them, which only the service with --system has.
+func (s *System) OutdatedServices() (found []string, unknown bool) {
+	processes, _ := filepath.Glob(s.Path("proc/[0-9]*"))                                                             // the pattern is valid
+	unknown = len(processes) > maxProcesses || (len(processes) > 0 && !slices.Contains(processes, s.Path("proc/1"))) // /proc can hide them
 	for _, dir := range processes[:min(len(processes), maxProcesses)] {
 		groups, err := os.ReadFile(filepath.Join(dir, "cgroup"))
 		if err != nil {
@@ -33,6 +35,7 @@ func (s *System) OutdatedServices() []string {
 		}
 		maps, err := os.Open(filepath.Join(dir, "maps"))
 		if err != nil {
+			unknown = unknown || errors.Is(err, fs.ErrPermission)
 			continue
 		}
 		if runsReplaced(io.LimitReader(maps, maxMaps)) {
@@ -41,7 +44,7 @@ func (s *System) OutdatedServices() []string {
 		_ = maps.Close() // it was read only
 	}
 	slices.Sort(found)
-	return found
+	return found, unknown
 }
 
 // serviceOf returns the system service of a process, "" if it belongs to none. The lines of

@@ -63,7 +63,12 @@ func TestOutdatedServices(t *testing.T) {
 		"proc/24/cgroup": "0::/system.slice/jit.service\n", "proc/24/maps": "7f00-7f01 r-xp 00000000 00:01 7 /memfd:jit (deleted)\n",
 		"proc/25/cgroup": "0::/user.slice/user-0.slice/session-1.scope\n", "proc/25/maps": libssl + " (deleted)\n",
 	})
-	require.Equal(t, []string{"getty@tty1.service", "ssh.service"}, s.OutdatedServices())
+	found, unknown := s.OutdatedServices()
+	require.Equal(t, []string{"getty@tty1.service", "ssh.service"}, found)
+	require.False(t, unknown)
+	require.NoError(t, os.RemoveAll(s.Path("proc/1")))
+	_, unknown = s.OutdatedServices()
+	require.True(t, unknown, "/proc is mounted with hidepid")
 }
 
 func TestLinkMetered(t *testing.T) {

@@ -136,7 +136,7 @@ func TestPatchSetRollback(t *testing.T) {
 }
 
 // TestPatchSetInstallsWithoutANode fetches ahead while an application holds the machine. When it lets go, the
-// agent has restarted, and neither the node nor the package is to be had.
+// agent has restarted, and neither the node nor the package is to be had. The package is larger than the mirror.
 func TestPatchSetInstallsWithoutANode(t *testing.T) {
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
@@ -147,7 +147,8 @@ func TestPatchSetInstallsWithoutANode(t *testing.T) {
 	s.Release("1.0", harness.Deb{Name: "charts"})
 	s.Use(r)
 	r.Must("apt-get -q update && apt-get -qy install charts")
-	s.Release("2.0", harness.Deb{Name: "charts"})
+	s.Release("2.0", harness.Deb{Name: "charts", Files: map[string]string{"usr/share/charts/data": string(harness.Random(1, 3<<20))}})
+	m.Run("settings", "set", "agent.mirror_quota=1MiB")
 	r.Must("apt-get -q update")
 	r.Scan()
 	s.Approve("2026.9", "--to", "agent:"+r.Agent, "--rehearse-within", "0s")

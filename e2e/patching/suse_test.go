@@ -3,6 +3,7 @@
 package patching
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -61,6 +62,17 @@ func TestPatchDayOnSUSE(t *testing.T) {
 	require.Equal(t, []string{"redflag"}, open.Requests(open.RPM("open", "2.0")), "only the node has fetched it")
 	rollBackPatches(r)
 	require.Equal(t, "open-1.0 paid-1.0", rpms(r))
+
+	t.Log("a power cut has left two versions")
+	file, err := os.ReadFile(open.Dir + "/www" + open.RPM("open", "2.0"))
+	require.NoError(t, err)
+	r.Write("/etc/open.rpm", string(file), 0o644)
+	r.Must("rpm --install --nosignature --replacefiles /etc/open.rpm")
+	twice := r.RollOut("patches", "2029.7")
+	r.WantState("failed", twice)
+	require.Contains(t, twice.Failure.Message, "zypper install --force open")
+	r.Must(patient + "zypper -n install --force open && rpm --erase paid && zypper -n install --oldpackage paid=1.0")
+	require.Equal(t, "open-2.0 paid-1.0", rpms(r))
 
 	t.Log("a machine whose token has expired says so, without the token")
 	paid.RequireToken("another")

@@ -26,6 +26,12 @@ type RAUC struct {
 // HasRAUC reports whether the machine has RAUC.
 func HasRAUC() bool { return need("rauc") == nil }
 
+// MarksItself reports whether the running system has RAUC's own unit confirm the slot at boot.
+func MarksItself(ctx context.Context) bool {
+	_, err := process.Ask(ctx, process.Question{Argv: []string{"systemctl", "is-enabled", "rauc-mark-good.service"}})
+	return err == nil
+}
+
 // Origin returns the running slot.
 func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
 	if err := need("rauc"); err != nil {

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"redflag/agent/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
@@ -26,6 +28,9 @@ import (
 
 // frozenHost is the host in the URLs of frozen repositories. No DNS has it.
 const frozenHost = "redflag.invalid"
+
+// maxFetches is the number of packages that are fetched at a time, as dnf does by default.
+const maxFetches = 3
 
 // FrozenURL returns the URL of a repository that Frozen serves.
 func FrozenURL(id string) string { return "http://" + frozenHost + "/" + url.PathEscape(id) }
@@ -44,6 +49,7 @@ type Frozen struct {
 
 	mu      sync.Mutex
 	problem error
+	ahead   map[string]string // the results of FetchAhead, by checksum; "" once the package manager has had it
 }
 
 // frozenFile is a package, or a file of the metadata, whose name is empty.
@@ -53,12 +59,14 @@ type frozenFile struct {
 	from repomd.Address // the repository
 }
 
+func (f *frozenFile) checksum() string { return cmp.Or(f.SHA256, f.SHA512) }
+
 // NewFrozen returns a Frozen without repositories. It keeps files in the job's directory while
 // the package manager copies them.
 func NewFrozen(job *patchset.Job) (*Frozen, error) {
 	f := &Frozen{
 		job: job, agent: local.New(job.Socket), dir: filepath.Join(job.Dir, "files"),
-		approved: map[string][]api.PatchPackage{}, files: map[string]*frozenFile{}, packages: map[string][]*frozenFile{},
+		approved: map[string][]api.PatchPackage{}, files: map[string]*frozenFile{}, packages: map[string][]*frozenFile{}, ahead: map[string]string{},
 	}
 	for _, p := range job.Set.Packages {
 		f.approved[p.Name] = append(f.approved[p.Name], p)
@@ -167,13 +175,8 @@ func (f *Frozen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this file is not part of the patch set", http.StatusNotFound)
 		return
 	}
-	name, err := f.fetch(r.Context(), file)
+	name, err := f.take(r.Context(), file)
 	if err != nil {
-		f.mu.Lock()
-		if f.problem == nil { // dnf cancels its other requests then
-			f.problem = fmt.Errorf("%s: %w", path.Base(file.Path), err)
-		}
-		f.mu.Unlock()
 		http.Error(w, err.Error(), http.StatusNotFound) // after 502, zypper tries again for minutes
 		return
 	}
@@ -185,6 +188,54 @@ func (f *Frozen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer content.Close()
 	http.ServeContent(w, r, "", time.Time{}, content)
+}
+
+// take returns the path of a verified copy of a file, which the caller removes.
+func (f *Frozen) take(ctx context.Context, file *frozenFile) (name string, err error) {
+	f.mu.Lock()
+	name, f.ahead[file.checksum()] = f.ahead[file.checksum()], ""
+	f.mu.Unlock()
+	if name == "" {
+		name, err = f.fetch(ctx, file)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil && f.problem == nil { // the other requests are cancelled then
+		f.problem = fmt.Errorf("%s: %w", path.Base(file.Path), err)
+	}
+	return name, err
+}
+
+// FetchAhead gets the packages of changes before the package manager asks for them: zypper would keep its lock
+// for the whole download. A version of which the repositories have several files is left to the package manager.
+func (f *Frozen) FetchAhead(ctx context.Context, changes []api.PackageChange) error {
+	files := map[string][]*frozenFile{}
+	for _, inRepository := range f.packages {
+		for _, file := range inRepository {
+			files[file.Spec()] = append(files[file.Spec()], file)
+		}
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxFetches)
+	for _, c := range changes {
+		found := slices.CompactFunc(files[Spec(c)], func(a, b *frozenFile) bool { return a.checksum() == b.checksum() })
+		if len(found) != 1 {
+			continue
+		}
+		f.mu.Lock()
+		_, fetched := f.ahead[found[0].checksum()]
+		f.mu.Unlock()
+		if !fetched {
+			group.Go(func() error {
+				name, err := f.take(ctx, found[0])
+				f.mu.Lock()
+				defer f.mu.Unlock()
+				f.ahead[found[0].checksum()] = name
+				return err
+			})
+		}
+	}
+	return group.Wait()
 }
 
 // Problem returns why the package manager did not get a file that the patch set has, or nil.

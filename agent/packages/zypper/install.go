@@ -45,6 +45,11 @@ type job struct {
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
 	z := &job{Job: of, plan: &patchset.Plan{}}
+	if !of.Rehearsal && !of.Ahead && !of.Back {
+		if err := z.findDuplicates(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return z.plan, rpm.Prepare(ctx, of, z.plan, z, rpm.Repositories(ctx, m.System, folders))
 }
 

@@ -55,3 +55,11 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlySomePackagesHaveSeveralVersions(t *testing.T) {
+	const conf = "# multiversion = bash\nmultiversion = provides:multiversion(kernel), jdk,provides:driver\nmultiversion.kernels = latest,running\n"
+	require.True(t, multiversion("", "kernel-default", "kernel = 6.4\nmultiversion(kernel)\n"))
+	require.True(t, multiversion(conf, "jdk", "jdk = 21\n"))
+	require.True(t, multiversion(conf, "nvidia", "driver = 2\n"))
+	require.False(t, multiversion(conf, "bash", "bash = 5\n"))
+}
