@@ -97,6 +97,10 @@ func TestThreeDaysCutOff(t *testing.T) {
 
 	ship = ship.again()
 	ship.awaitCluster()
+	require.True(t, eventually(func() bool {
+		ship.node.polls.HandOver(t.Context())
+		return shore.show("held:a1").Late != nil
+	}), "the result arrives without the machine")
 	for _, m := range agents {
 		for range 2 { // the first answer gets lost
 			require.Contains(t, poll(m, requests[m.id]).Accepted, "p2")

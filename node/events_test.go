@@ -113,7 +113,8 @@ func TestOverdueSecurityUpdate(t *testing.T) {
 	}
 	scans("s1", api.PackageUpdate{Name: "libssl3", Installed: "1", Candidate: "2", Security: true})
 	clock.by.Store(int64(8 * day))
-	require.Regexp(t, "^1 agent in eu has overdue security updates, .*: a1$", r.becomes("patches", api.StatusWarn).Detail)
+	r.event(api.EventSecurityOverdue, api.EventOpen)
+	require.Regexp(t, "^1 agent in eu has overdue security updates, .*: a1", r.becomes("patches", api.StatusWarn).Detail)
 	scans("s2")
 	r.event(api.EventSecurityOverdue, api.EventResolved)
 }

@@ -262,7 +262,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.health = health.New(health.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Gate: n.gate, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
 		Credentials: n.identity.Credentials(), RaftTimeout: n.cfg.RaftTimeout, StartedAt: n.startedAt, Clock: n.cfg.Clock, Unreachable: n.mirror.Unreachable,
-		UnknownAgents: n.members.UnknownHere,
+		UnknownAgents: n.members.UnknownHere, ImagesLeftOut: n.images.LeftOut,
 		SaveVotingTerms: func() {
 			others := n.nodes.KnownAddresses(func(id string) bool { return id != n.cfg.ID })
 			n.identity.SaveVotingTerms(n.replica.Settings().Duration(api.SettingClusterRaftTimeout), others)

@@ -52,6 +52,7 @@ import (
 	"redflag/p2p/tracker"
 	"redflag/ratelimit"
 	"redflag/regions/gossip"
+	"redflag/trust/pki"
 )
 
 // Node is the server of one region. It connects the parts, each of which has a package of its
@@ -141,6 +142,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.meter.Load(filepath.Join(n.cfg.DataDir, meter.File)); err != nil {
 		n.log.Warn("the count of traffic begins again", telemetry.KeyError, err)
 	}
+	if _, err := pki.LoadCredentials(n.cfg.path("identity")); errors.Is(err, pki.ErrNotEnrolled) && n.cfg.foundsByMistake() {
+		return errTokenWithoutJoin
+	}
 	meshLn, apiLn, err := n.listen(ctx)
 	if err != nil {
 		return err
@@ -211,6 +215,7 @@ func (n *Node) sweep(ctx context.Context) error {
 		n.swarms.Sweep(time.Now())
 		n.presence.Sweep(time.Now())
 		n.polls.Sweep(time.Now())
+		n.polls.HandOver(ctx)
 		n.payloads.SweepUploads(time.Now())
 		if !backoff.Sleep(ctx, time.Minute) {
 			return nil

@@ -35,15 +35,15 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	fixes := advisories.New(n.replica, store)
 	n.copier = observed.NewCopier(store, n.nodes.Follow)
 	n.inventory = inventory.New(n.replica, store, n.copier.Copied)
-	n.patches = patches.New(n.replica, fixes)
 	n.changelogs = &advisories.Reader{Advisories: fixes, Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Logger: n.log}
 	n.compliance = &compliance.Compliance{
 		Replica: n.replica, Store: store, Inventory: n.inventory, Advisories: fixes, Commands: n.rollouts.EachCommand, Logger: n.log,
 		Current: n.hasObservations,
 	}
+	n.patches = patches.New(n.replica, fixes, n.compliance)
 	n.events.Lacking = n.compliance.Lacking
 	n.deltas = deltas.New(deltas.Config{
-		Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Installed: n.inventory.Each, Metered: n.cfg.NonVoter, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Installed: n.inventory.Each, SiteOf: n.sites.Of, Metered: n.cfg.NonVoter, Logger: n.log,
 	})
 	n.mirror.KeepBases(n.deltas.IsBase)
 	n.images.OnLayers(n.deltas.PrepareLayer)

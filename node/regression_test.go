@@ -246,8 +246,8 @@ func TestAgentCannotCompleteAnothersCommand(t *testing.T) {
 	require.Nil(t, a.reports("p1", "r1:a1", api.StateSucceeded))
 }
 
-// A result after the deadline changes neither the command's state nor its rollout: it is stored beside
-// that state. The agent gets an answer, so that it does not send the report again.
+// A result after the deadline is stored beside the command's state, and a success counts for the
+// rollout. The agent gets an answer, so that it does not send the report again.
 func TestReportAfterDeadline(t *testing.T) {
 	t.Parallel()
 	r, advance := startWithClock(t)
@@ -268,7 +268,7 @@ func TestReportAfterDeadline(t *testing.T) {
 	var ro api.Rollout
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/rollouts/r1", nil, &ro))
 	require.Equal(t, api.RolloutDone, ro.State)
-	require.Equal(t, map[api.State]int{api.StateTimedOut: 1}, ro.Counts)
+	require.Equal(t, map[api.State]int{api.StateSucceeded: 1}, ro.Counts)
 }
 
 // Pausing, resuming and aborting a rollout take effect with the next poll.

@@ -88,6 +88,9 @@ func (c Config) validateIdentity() health.Finding {
 		if len(c.Join) > 0 && c.JoinToken == "" {
 			return health.Critical("not enrolled yet, and there is no token to join the cluster", "create one with redflag token create --kind node, and pass it with --token")
 		}
+		if c.foundsByMistake() {
+			return health.Critical(errTokenWithoutJoin.Message, errTokenWithoutJoin.Hint)
+		}
 		if len(c.Join) > 0 {
 			return health.OK("not enrolled yet: the node will join a cluster")
 		}
@@ -147,4 +150,14 @@ func (c Config) validateRaftTimeout(ctx context.Context) health.Finding {
 		return health.Critical(e.Message, e.Hint)
 	}
 	return health.OK("the Raft timeout does not contradict the settings of the cluster")
+}
+
+var errTokenWithoutJoin = api.Errorf(api.CodeInvalid, "this node has a token but no --join, so it would create a second cluster").
+	WithHint("add --join with the mesh address of a running node; to create a cluster, remove --token and unset REDFLAG_TOKEN")
+
+// foundsByMistake reports whether a node that is not enrolled is meant to join a cluster, and would create one. A node on
+// loopback is a trial, whose shell may still have the token of the last one.
+func (c Config) foundsByMistake() bool {
+	host, _, _ := net.SplitHostPort(c.MeshListen)
+	return len(c.Join) == 0 && c.JoinToken != "" && host != "localhost" && !net.ParseIP(host).IsLoopback()
 }

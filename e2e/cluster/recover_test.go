@@ -45,6 +45,7 @@ func TestRecoveredNodeServes(t *testing.T) {
 	})
 
 	require.Equal(t, "succeeded", m.CommandOf(before, "a1").State, "the old command is there")
+	m.AwaitLog("a1", "revocation list changed") // it would obey the lost nodes if they returned
 	for _, lost := range []string{"n2", "n3"} {
 		m.Run("nodes", "remove", lost)
 	}

@@ -14,10 +14,13 @@ import (
 // signatureSuffix is appended to the URL of an index to get its signature. Not all repositories are signed.
 const signatureSuffix = ".asc"
 
+// ZypperLists stands, among the lists in use, for all those that zypper reads and dnf does not.
+const ZypperLists = "susedata"
+
 func rpmRoot(index string) string { return strings.TrimSuffix(index, repomd.IndexPath) }
 
 // freezeRPM fetches as much of the metadata as dnf and zypper need. The signature is stored as the last list.
-func freezeRPM(ctx context.Context, m Mirror, url string, _ map[string][]string) (out api.FrozenIndex, _ []api.SkippedSource, err error) {
+func freezeRPM(ctx context.Context, m Mirror, url string, lists map[string][]string) (out api.FrozenIndex, _ []api.SkippedSource, err error) {
 	if out.Content, err = m.Latest(ctx, url); err != nil {
 		return out, nil, err
 	}
@@ -31,7 +34,7 @@ func freezeRPM(ctx context.Context, m Mirror, url string, _ map[string][]string)
 	}
 	for i, f := range slices.Concat(files, index.ForZypper()) {
 		list, err := keepRPMList(ctx, m, f, rpmRoot(url))
-		if i >= len(files) && api.CodeOf(err) == api.CodeNotFound { // a mirror for dnf may leave it out
+		if i >= len(files) && lists[ZypperLists] == nil && api.CodeOf(err) == api.CodeNotFound { // a mirror for dnf may leave it out
 			continue
 		}
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/api"
 	"redflag/node/web"
@@ -72,10 +73,10 @@ func (ag *Agents) addScans(agents []api.Agent) {
 	}
 }
 
-// blindness returns Inventory.Blind, also for an earlier agent that does not set it.
+// blindness returns Inventory.Blind, also for an old scan, and for an earlier agent that does not set it.
 func blindness(inv *api.Inventory) api.Caveat {
-	if c := inv.Caveat(); c.Cause.Blind() && !inv.Unknown() {
-		return c
+	if inv.Unknown() { // Problem says so
+		return api.Caveat{}
 	}
-	return api.Caveat{}
+	return inv.BlindAt(time.Now())
 }

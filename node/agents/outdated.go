@@ -3,6 +3,7 @@ package agents
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/nodes"
+	"redflag/node/web"
 	"redflag/trust"
 )
 
@@ -19,7 +21,24 @@ const maxOutdated = 1000
 // SummarizeUpdates returns the artifacts that are outdated on the machines that match a selector,
 // according to their last polls.
 func (ag *Agents) SummarizeUpdates(r *http.Request, selector api.Selector) (any, error) {
+	ag.warnOfOffline(r.Context(), selector)
 	return ag.outdatedArtifacts(r.Context(), selector), nil
+}
+
+// warnOfOffline says how many of the selected agents are missing from a summary of their last polls.
+func (ag *Agents) warnOfOffline(ctx context.Context, selector api.Selector) {
+	offline := 0
+	for _, n := range ag.replica.CountAgents(selector) {
+		offline += n
+	}
+	for _, region := range ag.presence.CountEverywhere(ctx, selector) {
+		for _, n := range region {
+			offline -= n
+		}
+	}
+	if offline > 0 {
+		web.Warn(ctx, fmt.Sprintf("agents that are offline, and not counted: %d", offline))
+	}
 }
 
 // outdatedArtifacts returns the installed artifacts for which a newer version is published, with

@@ -21,6 +21,7 @@ func (c conditions) add(region, condition string, n int) {
 
 // SummarizeReadiness counts the machines that match a selector by their readiness.
 func (ag *Agents) SummarizeReadiness(r *http.Request, selector api.Selector) (any, error) {
+	ag.warnOfOffline(r.Context(), selector)
 	all := ag.readinessHere(selector)
 	for _, a := range nodes.Ask[conditions](r.Context(), ag.nodes, nodes.Request{Path: "/v1/mesh/readiness", Body: selector}) {
 		for region, counts := range a.Value {

@@ -17,7 +17,6 @@ import (
 	"redflag/internal/debbase"
 	"redflag/internal/deltaproto"
 	"redflag/internal/registry"
-	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
@@ -49,6 +48,8 @@ type Config struct {
 	Mirror  *mirror.Mirror
 	// Installed calls each with the packages of the selected machines, each at least once.
 	Installed func(selected func(agent string) bool, each func(*api.Package))
+	// SiteOf returns the site of an agent, or "" if it is not known.
+	SiteOf func(agent string) string
 	// Metered says that the node's own link may cost money.
 	Metered bool
 	Logger  hclog.Logger
@@ -138,6 +139,9 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 	if req.Failed {
 		return deltaproto.Answer{Outcome: deltaproto.Failed}, d.fail(ctx, &req)
 	}
+	if r, _ := d.records.get(req.Key()); d.failedFor(&r, caller.ID) {
+		return deltaproto.Answer{Outcome: deltaproto.Failed}, nil
+	}
 	if a, ok := d.known(&req); ok {
 		return a, nil
 	}
@@ -168,18 +172,10 @@ func (d *Deltas) known(req *deltaproto.Request) (deltaproto.Answer, bool) {
 	if !ok || r.Restricted && !req.Result.Restricted() || r.RestrictedBase && !req.Base.Restricted() {
 		return deltaproto.Answer{}, false
 	}
-	return r.Answer, r.Outcome != deltaproto.Ready || d.cfg.Mirror.Complete(r.Delta)
-}
-
-// fail takes a delta back that has not given its result on a machine. The report is a claim, but costs only bytes.
-func (d *Deltas) fail(ctx context.Context, req *deltaproto.Request) error {
-	r, ok := d.records.get(req.Key())
-	if !ok || r.Outcome != deltaproto.Ready {
-		return nil
+	if d.failedFor(&r, "") {
+		return deltaproto.Answer{Outcome: deltaproto.Failed}, true
 	}
-	telemetry.For(ctx, d.log).Warn("delta no longer offered: a machine could not rebuild the file", "result", req.Result.SHA256, telemetry.KeyAgent, access.Identity(ctx).ID)
-	r.Answer = deltaproto.Answer{Outcome: deltaproto.Failed}
-	return d.records.put(req.Key(), r)
+	return r.Answer, r.Outcome != deltaproto.Ready || d.cfg.Mirror.Complete(r.Delta)
 }
 
 // keeper fetches a file to this node.

@@ -21,6 +21,8 @@ type record struct {
 	// Restricted and RestrictedBase say that a registry decides who may have the result, and the base.
 	Restricted     bool `json:"restricted,omitempty"`
 	RestrictedBase bool `json:"restricted_base,omitempty"`
+	// FailedOn has the agents that could not rebuild the result.
+	FailedOn []string `json:"failed_on,omitempty"`
 }
 
 // records keeps each record in a file that is named by the key of its pair.

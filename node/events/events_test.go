@@ -208,6 +208,16 @@ func TestBrokenAgents(t *testing.T) {
 	f.tells(time.Minute)
 }
 
+func TestMachineWithoutARecentScanIsUnknown(t *testing.T) {
+	f := newFleet(t, 1)
+	f.Scan("scanned", api.Inventory{Manager: "apt"})
+	require.Empty(t, findBlind(f.State(), f.now))
+	found := findBlind(f.State(), f.now.Add(2*api.EvidenceLife))
+	require.Len(t, found, 1)
+	require.Equal(t, "eu/"+string(api.CaveatNoScan), found[0].Subject)
+	require.EqualValues(t, 2, decode(found[0].Agents).GetCardinality())
+}
+
 func TestOnlyALongHoldIsAnEvent(t *testing.T) {
 	f := newFleet(t, 2)
 	f.polls["a0"].Progress = []api.Progress{{CommandID: "r1:a0", Phase: api.PhaseHeld, Waiting: "held by till.lock"}}

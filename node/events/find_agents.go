@@ -140,14 +140,26 @@ func findOverdue(st *state.Machine, lacking map[string]time.Time, now time.Time)
 	return found
 }
 
-// findBlind finds the machines that cannot see all of their security updates, by region and cause.
-func findBlind(st *state.Machine) (all []state.Finding) {
+// findBlind finds the machines that cannot see all of their security updates, by region and cause. A missing or old
+// scan counts only where the machine should scan by itself.
+func findBlind(st *state.Machine, now time.Time) (all []state.Finding) {
+	causes := map[string]api.CaveatCause{}
+	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) { causes[id] = inv.BlindAt(now).Cause })
+	var unscanned []*api.Agent
 	ids := map[api.CaveatCause][]string{}
-	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
-		if cause := inv.Caveat().Cause; cause.Blind() {
-			ids[cause] = append(ids[cause], id)
+	st.EachAgent(func(a *api.Agent) {
+		switch cause, scanned := causes[a.ID]; {
+		case cause == api.CaveatNoScan || (!scanned && now.Sub(a.EnrolledAt) > api.EvidenceLife):
+			unscanned = append(unscanned, new(*a))
+		case cause != "":
+			ids[cause] = append(ids[cause], a.ID)
 		}
 	})
+	for _, a := range unscanned {
+		if every := st.SettingsFor(a.Target()).Duration(api.SettingAgentScan); every > 0 && every < api.EvidenceLife {
+			ids[api.CaveatNoScan] = append(ids[api.CaveatNoScan], a.ID)
+		}
+	}
 	for _, cause := range slices.Sorted(maps.Keys(ids)) {
 		for _, f := range byRegion(st.EnrolledByRegion(), api.EventSecurityUnknown, decode(encode(st, ids[cause]))) {
 			f.Subject += "/" + string(cause)

@@ -21,13 +21,13 @@ type results struct {
 }
 
 type result struct {
-	finished          int
-	failed, succeeded *roaring.Bitmap
+	finished, failures int
+	failed, succeeded  *roaring.Bitmap
 }
 
 func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 	res := cmp.Or(rs.this[r.ID], rs.last[r.ID])
-	if res.failed == nil || res.finished != Finished(r) {
+	if res.failed == nil || res.finished != Finished(r) || res.failures != r.Failures() {
 		failed, _, err := st.FailedOf(r.ID)
 		if err != nil {
 			return res, err
@@ -36,7 +36,7 @@ func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 		if err != nil {
 			return res, err
 		}
-		res = result{Finished(r), decode(failed), decode(good)}
+		res = result{Finished(r), r.Failures(), decode(failed), decode(good)}
 	}
 	rs.this[r.ID] = res
 	return res, nil

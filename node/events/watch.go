@@ -64,7 +64,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			if lacking, err := ev.Lacking(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
-			found, _ := blind.Get(st.Applied(), now, func() ([]state.Finding, error) { return findBlind(st), nil })
+			found, _ := blind.Get(st.Applied(), now, func() ([]state.Finding, error) { return findBlind(st, ev.cfg.Clock()), nil })
 			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown}, found)
 		}
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))

@@ -163,6 +163,8 @@ type Config struct {
 	Clock func() time.Time
 	// Unreachable returns the origins of packages and images that this node cannot reach.
 	Unreachable func() []mirror.Outage
+	// ImagesLeftOut returns the number of images that this node should keep, and has no room for.
+	ImagesLeftOut func() int
 	// UnknownAgents returns the machines that poll this node in vain.
 	UnknownAgents func() []api.UnknownAgent
 	// SaveVotingTerms saves what the node has to check before it votes after its next start. It is

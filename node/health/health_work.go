@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/text"
 	"redflag/node/payloads"
 )
@@ -17,6 +18,10 @@ func checkVersion(mon *Monitor, v *healthView) Finding {
 	byVersion := map[string][]string{mon.replica.Version: {mon.replica.ID}}
 	for id, p := range v.probes {
 		byVersion[p.Version] = append(byVersion[p.Version], id)
+	}
+	if behind := mon.unannounced(); len(byVersion) == 1 && len(behind) > 0 {
+		return Warn("the cluster keeps to the rules of an earlier version, because it has not recorded the upgrade of "+strings.Join(behind, ", "),
+			"start and upgrade these nodes, or remove them; if they run this version, their logs say why the cluster refuses their level")
 	}
 	if len(byVersion) == 1 {
 		return OK("all nodes that answer run " + mon.replica.Version)
@@ -27,6 +32,17 @@ func checkVersion(mon *Monitor, v *healthView) Finding {
 		parts = append(parts, version+" on "+strings.Join(byVersion[version], " and "))
 	}
 	return Warn("nodes run different versions: "+strings.Join(parts, ", "), "finish the upgrade: one node after another, when redflag health is ok again")
+}
+
+// unannounced returns the nodes that keep the cluster below this version's level.
+func (mon *Monitor) unannounced() (ids []string) {
+	st := mon.replica.State()
+	for _, n := range st.Nodes() {
+		if st.Level() < state.Level && st.LevelOfNode(n.ID) < state.Level {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }
 
 // checkConfig compares the Raft timeouts of the nodes with each other and with the settings. A node
@@ -100,6 +116,10 @@ func checkSwarm(mon *Monitor, v *healthView) Finding {
 	if over > 0 {
 		return Warn(fmt.Sprintf("payloads take %s more than node.cache_quota allows, which is %s", api.Bytes(over), api.Bytes(quota)),
 			"raise node.cache_quota, or cancel rollouts that are no longer wanted: a node does not evict payloads that a rollout needs or that no other node has")
+	}
+	if n := mon.cfg.ImagesLeftOut(); n > 0 {
+		return Warn(fmt.Sprintf("images of assigned or newest versions that do not fit into half of node.mirror_quota: %d", n),
+			"raise node.mirror_quota: machines cannot get these images once their registry has deleted them")
 	}
 	if missing == 0 {
 		return OK(fmt.Sprintf("seeding %d payloads", len(mon.payloads.Swarm.Complete())))

@@ -80,6 +80,13 @@ func (k *Keeper) Pinned(sha256 string) bool {
 	return k.plan.pinned[sha256]
 }
 
+// LeftOut returns the number of images of published versions for which the quota has no room.
+func (k *Keeper) LeftOut() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.plan.leftOut
+}
+
 // Published returns a part of a kept image, looked up by the name that the published version uses for it.
 func (k *Keeper) Published(o api.ImageObject) (mirror.PublishedPart, bool) {
 	k.mu.Lock()

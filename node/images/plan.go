@@ -23,6 +23,8 @@ type plan struct {
 	pinned map[string]bool // by SHA-256
 	// layers has those of each image, the most important first, by its repository and platform.
 	layers map[string][][]api.Content
+	// leftOut is the number of images that do not fit.
+	leftOut int
 }
 
 // part is a manifest or a blob. The size of an image's first manifest is 0 until this node has it.
@@ -74,7 +76,7 @@ func (p *planner) next() plan {
 	if leftOut > p.leftOut {
 		p.cfg.Logger.Warn("images of published versions are not kept: raise the quota", "images", leftOut, "setting", api.SettingNodeMirror)
 	}
-	p.manifests, p.leftOut = read, leftOut
+	p.manifests, p.leftOut, out.leftOut = read, leftOut, leftOut
 	return out
 }
 

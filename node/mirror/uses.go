@@ -2,11 +2,14 @@ package mirror
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 
 	"redflag/api"
+	"redflag/node/web"
 )
 
 const (
@@ -17,10 +20,12 @@ const (
 )
 
 // Images returns the container images of machines, as their last scans have found them; the most
-// used first. With the parameter image it returns those whose name begins with it and, without
-// a digest, the machines with images that do not have it.
+// used first. With the parameter image it returns those whose name begins with it, or is it if it has
+// a tag, and, without a digest, the machines with images that do not have it.
 func (m *Mirror) Images(r *http.Request) (any, error) {
 	wanted := r.URL.Query().Get("image")
+	_, tag, _ := strings.Cut(path.Base(wanted), ":")
+	exact := tag != "" && strings.Contains(wanted, "/") // without a slash the colon is that of a port
 	found := map[api.MachineImage]*api.ImageUse{}
 	add := func(image api.MachineImage, agent string) {
 		use := found[image]
@@ -33,10 +38,17 @@ func (m *Mirror) Images(r *http.Request) (any, error) {
 			use.Agents = append(use.Agents, agent)
 		}
 	}
+	unknown := 0
+	defer func() {
+		if unknown > 0 {
+			web.Warn(r.Context(), fmt.Sprintf("machines whose container engine has not answered the last scan, and may have more images: %d", unknown))
+		}
+	}()
 	m.replica.State().EachInventory(func(agent string, inv *api.Inventory) {
 		has := false
+		unknown += web.Btoi(inv.ImagesUnknown)
 		for _, image := range inv.Images {
-			if strings.HasPrefix(image.Name, wanted) {
+			if image.Name == wanted || (!exact && strings.HasPrefix(image.Name, wanted)) {
 				has = true
 				add(image, agent)
 			}

@@ -65,6 +65,7 @@ type Polls struct {
 	starts   starts
 
 	repeatable repeatable
+	kept       kept
 }
 
 // Config configures Polls. Every field is required.
@@ -97,7 +98,7 @@ func New(cfg Config) *Polls {
 	return &Polls{
 		replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, members: cfg.Members, metadata: cfg.Metadata,
 		payloads: cfg.Payloads, swarms: cfg.Swarms, sites: cfg.Sites, gate: cfg.Gate, port: cfg.Port, observe: cfg.Observe,
-		log: cfg.Logger, pace: newPace(),
+		log: cfg.Logger, pace: newPace(), kept: kept{written: map[string][]string{}},
 	}
 }
 
@@ -130,7 +131,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	seen := &api.Presence{
 		AgentID: id.ID, Node: pl.replica.ID, LastPoll: time.Now().UTC(), Activity: req.Activity,
 		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: req.Readiness, Machine: req.Machine,
-		Signed: req.Trust.Signed,
+		Signed: req.Trust.Signed, Legacy: !req.announces,
 	}
 	resp := api.PollResponse{Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
 	self, confirmed, _ := pl.replica.State().Member(id.ID)
@@ -152,7 +153,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if stale {
 		return &resp, pl.withoutLeader(ctx, seen, &self, req, &resp)
 	}
-	if err := pl.takeReports(ctx, id.ID, req.Reports, &resp); err != nil {
+	if err := pl.takeReports(ctx, id.ID, req, &resp); err != nil {
 		return nil, err
 	}
 	if err := pl.replaceEarlier(ctx, seen); err != nil {
@@ -290,19 +291,16 @@ func (pl *Polls) catchUp(ctx context.Context, index uint64) error {
 }
 
 // takeReports replicates the reports of an agent. resp tells the agent which were accepted.
-func (pl *Polls) takeReports(ctx context.Context, agentID string, reports []api.Report, resp *api.PollResponse) error {
+func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, resp *api.PollResponse) error {
+	reports := req.Reports
 	if len(reports) == 0 {
 		return nil
 	}
-	for i := range reports { // the state machine would do the same, but the log would have all of it
-		r := &reports[i]
-		dropSecrets(r.Inventory)
-		r.Inventory, r.Log = r.Inventory.Trim(), r.Log.Trim(r.State == api.StateSucceeded)
-		if r.Inventory != nil && pl.replica.State().Level() < state.LevelSources {
-			r.Inventory.Sources = nil
-		}
+	for i := range reports {
+		pl.trim(&reports[i])
 	}
 	propose := func(of state.AgentReports) (state.Result, error) {
+		of.Earlier = !req.announces && pl.replica.State().Level() >= state.LevelStops
 		return pl.replica.Cluster.Propose(ctx, state.TypeReports, state.Reports{Agents: []state.AgentReports{of}})
 	}
 	res, err := propose(pl.replica.State().Abbreviate(agentID, reports))
@@ -330,6 +328,15 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, reports []api.
 		resp.Accepted = append(resp.Accepted, rep.ID)
 	}
 	return nil
+}
+
+// trim cuts a report to its limits. The state machine would do the same, but the log would have all of it.
+func (pl *Polls) trim(r *api.Report) {
+	dropSecrets(r.Inventory)
+	r.Inventory, r.Log = r.Inventory.Trim(), r.Log.Trim(r.State == api.StateSucceeded)
+	if r.Inventory != nil && pl.replica.State().Level() < state.LevelSources {
+		r.Inventory.Sources = nil
+	}
 }
 
 // logReport writes a line for each finished command and each refused report. Lines for all steps

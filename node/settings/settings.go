@@ -2,6 +2,7 @@ package settings
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -108,11 +109,24 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
 			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version cannot read %q", key, value).WithHint("write %s", portable)
 		}
+		if level < state.LevelEvidence && ignoredByEarlierNodes(key, value) {
+			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version would ignore %q", key, value).
+				WithHint("upgrade all nodes first: redflag nodes shows their versions")
+		}
 		if text := spec.Warning(value); text != "" {
 			warnings = append(warnings, text)
 		}
 	}
 	return warnings, nil
+}
+
+// ignoredByEarlierNodes reports whether a value protects machines or links in a way that nodes up to 1fa3513 do not know.
+func ignoredByEarlierNodes(key api.SettingKey, value string) bool {
+	if key == api.SettingWindows {
+		windows, _ := api.Settings{Values: map[api.SettingKey]string{key: value}}.Windows(key) // the change is valid
+		return slices.ContainsFunc(windows, func(w api.Window) bool { return w.Week != 0 })
+	}
+	return value != "" && slices.Contains([]api.SettingKey{api.SettingFreeze, api.SettingSiteMonthlyLimit, api.SettingSiteBillingDay, api.SettingSiteByLabel}, key)
 }
 
 // unknown returns a warning if a layer applies to no member. The cluster refuses unknown agents and nodes.

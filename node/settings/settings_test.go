@@ -133,6 +133,20 @@ func TestNewFormsWaitForOldNodes(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestWhatEarlierNodesWouldIgnoreIsRefused(t *testing.T) {
+	for key, value := range map[api.SettingKey]string{
+		api.SettingFreeze: "2027-01-01", api.SettingSiteMonthlyLimit: "1GB", api.SettingWindows: "sat 02:00-03:00; second tuesday 02:00-05:00",
+	} {
+		change := api.SettingsChange{Values: map[api.SettingKey]string{key: value}}
+		_, err := checkForms(change, state.LevelEvidence-1)
+		require.ErrorContains(t, err, "would ignore", key)
+		_, err = checkForms(change, state.LevelEvidence)
+		require.NoError(t, err, key)
+	}
+	_, err := checkForms(api.SettingsChange{Values: map[api.SettingKey]string{api.SettingFreeze: "", api.SettingWindows: "sat 02:00-03:00"}}, state.LevelEvidence-1)
+	require.NoError(t, err)
+}
+
 func TestExplainAddsUpFreezes(t *testing.T) {
 	r, client := serve(t)
 	r.Enrol("a1")

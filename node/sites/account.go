@@ -71,6 +71,9 @@ func newAccount(first report) *account {
 
 // take books the difference between a report and the one before.
 func (a *account) take(r report) {
+	if a.Opened != 0 && r.Opened > a.Opened { // the agent was revoked, and its name is enrolled again
+		a.Entries = slices.DeleteFunc(a.Entries, func(e entry) bool { return e.Day <= dayOf(time.UnixMicro(r.Opened)) })
+	}
 	before := a.Meter
 	if before.Epoch != r.Meter.Epoch {
 		before = api.LinkMeter{}

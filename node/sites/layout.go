@@ -22,6 +22,7 @@ type layout struct {
 	sites    map[string]*site    // by name
 	nodes    map[string]*site    // by node, for those inside a site
 	settings uint64              // the version from which it was made
+	revoked  uint64              // likewise, of the list of revoked keys
 	made     time.Time
 }
 
@@ -78,7 +79,8 @@ func (s *Sites) current() *layout {
 }
 
 func (s *Sites) outdated(l *layout) bool {
-	return s.moved.Load() || l.settings != s.cfg.Replica.State().Settings().Version
+	st := s.cfg.Replica.State()
+	return s.moved.Load() || l.settings != st.Settings().Version || l.revoked != st.RevocationVersion()
 }
 
 // regroup replaces the layout.
@@ -92,7 +94,7 @@ func (s *Sites) regroup() *layout {
 	s.moved.Store(false)
 	l := &layout{
 		machines: map[string]*machine{}, sites: map[string]*site{}, nodes: map[string]*site{},
-		settings: s.cfg.Replica.State().Settings().Version, made: time.Now(),
+		settings: s.cfg.Replica.State().Settings().Version, revoked: s.cfg.Replica.State().RevocationVersion(), made: time.Now(),
 	}
 	machines := s.enrolled()
 	group(machines)
@@ -152,7 +154,7 @@ func (l *layout) add(m *machine) {
 }
 
 // addStays gives the stays of an account to their sites. If the site of an earlier stay is gone, it has most likely
-// got another name, so the stay follows its machine.
+// got another name, so the stay follows its machine. The counts of a revoked agent are no longer believed.
 func (l *layout) addStays(name string, a *account) {
 	var present *site
 	if m := l.machines[name]; m != nil {
@@ -160,7 +162,9 @@ func (l *layout) addStays(name string, a *account) {
 		if m.spot == a.Place.spot {
 			a.Stays[a.Stay].Site = m.site
 		}
-	} else if id, ok := strings.CutPrefix(name, nodeAccount("")); ok && l.nodes[id] != nil {
+	} else if id, ok := strings.CutPrefix(name, nodeAccount("")); !ok {
+		return
+	} else if l.nodes[id] != nil {
 		a.Stays[a.Stay].Site = l.nodes[id].name
 	}
 	for i, past := range a.Stays {

@@ -66,7 +66,7 @@ func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {
 		if at.Node == "" && at.Router == r.Place.Router { // its node is down, and still a part of the site
 			at.Node = r.Place.Node
 		}
-		r.Place, r.Downloads = at, nil
+		r.Place, r.Downloads, r.Opened = at, nil, agent.EnrolledAt.UnixMicro()
 		if link == nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/meter"
 	"redflag/node/observed"
 	"redflag/node/replica/replicatest"
@@ -118,6 +119,21 @@ func TestTrafficStaysWhereItCrossed(t *testing.T) {
 
 	b.poll("till1", 3, mb, 0)
 	require.EqualValues(t, mb, b.shop(3).Bill.Total, "a new router and address do not begin a new bill")
+}
+
+func TestRevocationDropsTheCountsOfAnAgent(t *testing.T) {
+	b := newBooks(t, "till", "liar")
+	b.poll("till", 1, mb, 0)
+	b.poll("liar", 1, 900*mb, 0)
+	require.EqualValues(t, 901*mb, b.shop(1).Bill.Total)
+	b.replica.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "liar"})
+	require.EqualValues(t, mb, b.shop(1).Bill.Total)
+
+	a := b.accounts["liar"]
+	again := a.report
+	again.Opened, again.At = b.now.UnixMicro(), again.At+1
+	a.take(again)
+	require.Empty(t, a.Entries, "they do not return with the name")
 }
 
 func TestMeterThatBeginsAgain(t *testing.T) {

@@ -38,6 +38,8 @@ type Restoring struct {
 	Running  []string   // addresses of other nodes that still accept connections
 	Kept     string     // directory to which the present state is moved, empty if there is none
 	Paused   []string   // rollouts that were running, and wait for an operator after the restore
+	// Revived has the commands that repeat the revocations which only the present state has.
+	Revived []string
 	// KeptIdentity is the directory to which the node's identity is moved, if a backup replaces it.
 	KeptIdentity string
 
@@ -158,6 +160,7 @@ func (r *Restoring) inspect(ctx context.Context, identityDir, addr string) error
 	}))
 	if exists(r.path("cluster")) {
 		r.Kept = keptState(r.dataDir)
+		readSaved(r.dataDir, func(present *state.Machine) { r.Revived = revived(m, present) })
 	}
 	return nil
 }
@@ -235,17 +238,21 @@ func answering(ctx context.Context, nodes []api.Node) []string {
 }
 
 // savedNodes returns the nodes in the present state of a stopped node; none if it is damaged.
-func savedNodes(dataDir string) []api.Node {
+func savedNodes(dataDir string) (nodes []api.Node) {
+	readSaved(dataDir, func(m *state.Machine) { nodes = m.Nodes() })
+	return nodes
+}
+
+// readSaved calls read with the present state of a stopped node, unless that is missing or damaged.
+func readSaved(dataDir string, read func(*state.Machine)) {
 	dir := filepath.Join(dataDir, "cluster", "state")
 	if !exists(dir) {
-		return nil
+		return
 	}
-	m, err := state.Open(dir)
-	if err != nil {
-		return nil
+	if m, err := state.Open(dir); err == nil {
+		read(m)
+		_ = m.Close() // it was only read
 	}
-	defer func() { _ = m.Close() }() // it was only read
-	return m.Nodes()
 }
 
 func exists(path string) bool {

@@ -72,6 +72,12 @@ func (c *Compliance) awaitTurn(ctx context.Context) (done func(), err error) {
 	}
 }
 
+func (c *Compliance) warnUnlessCurrent(ctx context.Context) {
+	if !c.Current() {
+		web.Warn(ctx, "node "+c.Replica.ID+" is still copying the history, so earlier fixes may be missing: ask another node with --server")
+	}
+}
+
 // Routes returns the routes of this package.
 func (c *Compliance) Routes() []web.Route {
 	return []web.Route{

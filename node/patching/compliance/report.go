@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/node/web"
 )
 
@@ -36,7 +35,7 @@ type failure struct {
 // restart is a machine that has installed updates which take effect only after a restart, such as a kernel.
 type restart struct {
 	Agent, Region, Reason string
-	At                    int64 // of the scan
+	At                    int64 // since when
 }
 
 // finding is an update that a machine installed during the period, or still lacks at the end of the period.
@@ -107,25 +106,22 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	rep.acceptances = slices.DeleteFunc(c.Replica.State().Acceptances(), func(a api.Acceptance) bool {
 		return a.From.Unix() > q.to || a.Until.Unix() < q.from || !slices.ContainsFunc(rep.machines, func(m machine) bool { return a.Selector.Matches(m.Agent) })
 	})
-	rep.restarts = c.restarts(rep)
+	rep.restarts = rep.restartsDue()
 	rep.failures, err = c.failures(ctx, q)
 	return rep, err
 }
 
-// restarts returns the machines that should restart. Only their last scans say so, which may be later
-// than the period.
-func (c *Compliance) restarts(rep *report) (all []restart) {
-	last := map[string]restart{}
-	c.Replica.State().EachScan(func(agentID string, inv *api.Inventory, _ []*state.Patch) {
-		if why := inv.Restart(); why != "" {
-			last[agentID] = restart{Agent: agentID, Reason: why, At: inv.At.Unix()}
-		}
-	})
+// restartsDue returns the machines that had to restart at the end of the period.
+func (rep *report) restartsDue() (all []restart) {
 	for _, m := range rep.machines {
-		if r, ok := last[m.ID]; ok && m.RevokedAt.IsZero() {
-			r.Region = m.Region
-			all = append(all, r)
+		if s, _, _ := m.at(rep.to, rep.limitDays); s == absent || m.restartAt(rep.to) == 0 {
+			continue
 		}
+		r := restart{Agent: m.ID, Region: m.Region, Reason: api.CaveatRestart.Meaning(), At: m.restartAt(rep.to)}
+		if sp := m.spellAt(rep.to); sp.Cause == api.CaveatRestart {
+			r.Reason, r.At = sp.Reason, sp.Since
+		}
+		all = append(all, r)
 	}
 	return all
 }

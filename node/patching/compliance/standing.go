@@ -170,7 +170,7 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 			case lacks && offered: // a newer update does not reset the clock
 				next.Open = addFix(next.Open, o.continuing(f, now), g.Since, 0)
 				delete(offers, key)
-			case lacks || !sc.answered:
+			case lacks || !sc.answered || (installed == "" && sc.caveat.Cause.Blind()): // lost lists offer nothing either
 				next.Open, next.Doubt = addFix(next.Open, f, g.Since, 0), next.Doubt || lacks
 				delete(offers, key)
 			default:

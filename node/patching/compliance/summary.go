@@ -3,11 +3,13 @@ package compliance
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/web"
 )
 
@@ -22,6 +24,10 @@ const (
 // machines returns the selected machines, sorted by agent. It includes the scans that the leader has
 // not recorded yet.
 func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err error) {
+	c.warnUnlessCurrent(ctx)
+	if n := c.unexamined(q.selector); n > 0 {
+		web.Warn(ctx, fmt.Sprintf("machines that cannot tell whether their services run replaced code, which takes an agent with --system: %d", n))
+	}
 	h, err := c.load(ctx, utc(q.from))
 	if err != nil {
 		return nil, err
@@ -34,6 +40,18 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 		}
 	}
 	return all, nil
+}
+
+// unexamined counts the selected machines whose last scan has not looked at all services.
+func (c *Compliance) unexamined(selector api.Selector) (n int) {
+	st := c.Replica.State()
+	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
+		if inv.ServicesUnknown && inv.Manager != "" {
+			a, _, ok := st.Member(id)
+			n += web.Btoi(ok && a.RevokedAt.IsZero() && selector.Matches(&a))
+		}
+	})
+	return n
 }
 
 func (q query) groupOf(a *api.Agent) string {

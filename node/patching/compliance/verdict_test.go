@@ -139,3 +139,16 @@ func TestSpellsAreLimited(t *testing.T) {
 	require.Len(t, s.Spells, maxSpells)
 	require.Empty(t, s.Known)
 }
+
+func TestRestartIsDueSinceTheFirstScanThatSaidSo(t *testing.T) {
+	t.Parallel()
+	due := func(date int) *scan { return found(date, "2", "").with(api.CaveatRestart) }
+	for want, scans := range map[int][]*scan{
+		3:  {found(1, "1", "2"), due(3), due(5)},
+		7:  {due(3), found(5, "2", ""), due(7)},
+		10: {due(3), found(5, "2", "")},
+	} {
+		m := scanned(standing{}, nil, scans...)
+		require.Equal(t, on(want), m.restartDueSince(on(10)), want)
+	}
+}

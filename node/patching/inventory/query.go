@@ -31,6 +31,8 @@ type query struct {
 // The keys of api.PackageList.Incomplete.
 const (
 	notScanned      = "not_scanned"
+	noManager       = "no_package_manager"
+	noRecentScan    = "no_recent_scan"
 	cut             = "cut"
 	noSourceVersion = "no_source_version"
 	noTag           = "no_tag"
@@ -149,6 +151,10 @@ func (q *query) bySource(kind api.PackageKind) bool {
 // wantsImages reports whether images are a part of the answer. They are not built from source packages.
 func (q *query) wantsImages() bool {
 	return q.kind == api.PackageImage || q.kind == "" && q.source == ""
+}
+
+func (q *query) wantsPackages() bool {
+	return q.kind != api.PackageImage && q.kind != api.PackagePayload
 }
 
 func (q *query) comparesVersions() bool { return q.version != "" || q.below != "" }

@@ -74,11 +74,14 @@ func TestAnswerCountsWhatItCannotSee(t *testing.T) {
 	}
 	r := replicatest.New(t)
 	ask := serve(t, r, map[string]api.PackageLines{
-		"full": full, "unscanned": {"sed 1   deb"}, "many": {"docker.io/library/nginx:1.27 sha256:1   image"}, "pinned": {"docker.io/library/nginx sha256:2   image"},
+		"odd": {"app 1   payload"}, "full": full, "unscanned": {"sed 1   deb"}, "many": {"docker.io/library/nginx:1.27 sha256:1   image"}, "pinned": {"docker.io/library/nginx sha256:2   image"},
 	})
 	r.Enrol("silent")
-	for agent, images := range map[string]int{"full": 0, "many": api.MaxImages + 1, "pinned": 1} {
-		scan := &api.Inventory{At: time.Now().UTC(), Images: make([]api.MachineImage, images)}
+	for agent, images := range map[string]int{"full": 0, "many": api.MaxImages + 1, "pinned": 1, "odd": 0} {
+		scan := &api.Inventory{At: time.Now().UTC(), Manager: "apt", Images: make([]api.MachineImage, images)}
+		if agent == "odd" {
+			scan.Manager, scan.ImagesUnknown = "", true
+		}
 		command := api.CommandID("scan-"+agent, agent)
 		r.Must(state.TypeCreateRollout, state.CreateRollout{ID: "scan-" + agent, Kind: api.KindScan, Selector: api.Selector{Agents: []string{agent}}})
 		r.Must(state.TypeLease, state.Lease{AgentID: agent, CommandIDs: []string{command}, NodeID: r.ID, Duration: time.Minute})
@@ -86,10 +89,10 @@ func TestAnswerCountsWhatItCannotSee(t *testing.T) {
 		r.Must(state.TypeReports, state.Reports{Agents: []state.AgentReports{{AgentID: agent, Reports: []api.Report{report}}}})
 	}
 	for query, want := range map[string]map[string]int{
-		"name=nginx":                     {notScanned: 2, cut: 2},
-		"name=nginx&version=1.27":        {notScanned: 2, cut: 2, noTag: 1},
-		"name=nginx&version=sha256:2":    {notScanned: 2, cut: 2},
-		"name=sed&kind=deb":              {cut: 1},
+		"name=nginx":                     {notScanned: 3, noManager: 1, cut: 2},
+		"name=nginx&version=1.27":        {notScanned: 3, noManager: 1, cut: 2, noTag: 1},
+		"name=nginx&version=sha256:2":    {notScanned: 3, noManager: 1, cut: 2},
+		"name=sed&kind=deb":              {noManager: 1, cut: 1},
 		"name=nginx&select=agent:pinned": {},
 	} {
 		_, list := ask(query)

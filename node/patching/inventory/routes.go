@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -63,10 +64,7 @@ func (inv *Inventory) List(r *http.Request) (any, error) {
 // count adds the selected machines to q.found, and returns a list with their totals.
 func (inv *Inventory) count(q *query) api.PackageList {
 	out := api.PackageList{Items: []api.PackageUse{}, Incomplete: map[string]int{}}
-	var images map[string]int
-	if q.wantsImages() {
-		images = inv.imageCounts()
-	}
+	scans := inv.lastScans()
 	doubt := func(reason string, applies bool) {
 		if applies {
 			out.Incomplete[reason]++
@@ -89,24 +87,33 @@ func (inv *Inventory) count(q *query) api.PackageList {
 			out.Reported++
 			out.Matching += web.Btoi(has)
 		}
-		count, scanned := images[a.ID]
-		doubt(notScanned, q.wantsImages() && !scanned)
-		doubt(cut, d.cut || count >= api.MaxImages)
+		scan := scans[a.ID]
+		doubt(notScanned, q.wantsImages() && !scan.hasImages)
+		doubt(noManager, q.wantsPackages() && scan.noManager)
+		doubt(noRecentScan, scan.old)
+		doubt(cut, d.cut || (q.wantsImages() && scan.images >= api.MaxImages))
 		doubt(noSourceVersion, d.noSourceVersion)
 		doubt(noTag, d.noTag)
 	})
 	return out
 }
 
-// imageCounts returns the number of images of each machine that has had a successful scan.
-func (inv *Inventory) imageCounts() map[string]int {
-	counts := map[string]int{}
+// lastScan is what the last scan of a machine says about how complete its list is.
+type lastScan struct {
+	images         int
+	hasImages      bool // all engines have answered
+	noManager, old bool
+}
+
+// lastScans returns the last scan of each machine that has had a successful one.
+func (inv *Inventory) lastScans() map[string]lastScan {
+	all := map[string]lastScan{}
 	inv.replica.State().EachScan(func(agent string, scan *api.Inventory, _ []*state.Patch) {
 		if !scan.At.IsZero() {
-			counts[agent] = len(scan.Images)
+			all[agent] = lastScan{len(scan.Images), !scan.ImagesUnknown, scan.Manager == "", time.Since(scan.At) > api.EvidenceLife}
 		}
 	})
-	return counts
+	return all
 }
 
 // ListAgents returns a page of the machines that have a selected package, sorted by agent.

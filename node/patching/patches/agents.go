@@ -17,7 +17,7 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := p.filterOf(r.URL.Query())
+	wanted, err := p.filterOf(r.Context(), r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +46,23 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 				m.Installed, m.Candidate = u.Installed, u.Candidate
 			}
 		}
-		if found {
+		if installed := wanted.notRunning[a.ID]; len(fixing) == 0 && len(installed) > 0 {
+			fixing, fixed, found, m.NotRunning = installed, true, true, true
+		}
+		if found || isCut(inv, lacks) {
 			slices.Sort(fixing)
 			m.Fixing, m.NamedAgain = strings.Join(slices.Compact(fixing), ", "), len(fixing) > 0 && !fixed
 			out = append(out, m)
 		}
 	})
 	return web.NewPage(out, limit, func(a api.PatchAgent) string { return a.Agent }), nil
+}
+
+// isCut reports whether a scan has found more updates than it lists.
+func isCut(inv *api.Inventory, lacks []*state.Patch) bool {
+	listed := 0
+	for _, u := range lacks {
+		listed += web.Btoi(!u.New())
+	}
+	return listed < inv.Pending
 }

@@ -20,6 +20,8 @@ type filter struct {
 	below    string   // selects machines whose installed version is lower
 	cves     []string // selects updates that fix one of these CVEs
 
+	notRunning map[string][]string // see History
+
 	advisories *advisories.Advisories
 	verdicts   map[judged]*verdict
 }
@@ -39,8 +41,8 @@ type verdict struct {
 	fixesWanted bool
 }
 
-func (p *Patches) filterOf(q url.Values) (*filter, error) {
-	f := &filter{
+func (p *Patches) filterOf(ctx context.Context, q url.Values) (f *filter, err error) {
+	f = &filter{
 		security: q.Get("security") == "true", name: q.Get("package"), below: q.Get("below"),
 		advisories: p.advisories, verdicts: map[judged]*verdict{},
 	}
@@ -53,6 +55,11 @@ func (p *Patches) filterOf(q url.Values) (*filter, error) {
 			return nil, err
 		}
 		f.cves = append(f.cves, id)
+	}
+	if len(f.cves) > 0 {
+		if f.notRunning, err = p.history.NotRunning(ctx, f.cves); err != nil {
+			return nil, err
+		}
 	}
 	if f.below == "" {
 		return f, nil

@@ -20,10 +20,19 @@ import (
 type Patches struct {
 	replica    *replica.Replica
 	advisories *advisories.Advisories
+	history    History
+}
+
+// History knows which updates machines have installed.
+type History interface {
+	// NotRunning returns, by agent, the installed packages that fix one of the CVEs and wait for a restart.
+	NotRunning(ctx context.Context, cves []string) (map[string][]string, error)
 }
 
 // New returns Patches of a node.
-func New(rp *replica.Replica, a *advisories.Advisories) *Patches { return &Patches{rp, a} }
+func New(rp *replica.Replica, a *advisories.Advisories, h History) *Patches {
+	return &Patches{rp, a, h}
+}
 
 // missing is a patch that some machines lack, whatever version they have installed.
 type missing struct {
@@ -45,7 +54,7 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := p.filterOf(r.URL.Query())
+	wanted, err := p.filterOf(r.Context(), r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +68,8 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	}
 	tallies := map[*verdict]*tally{}
 	found := map[[2]string]*missing{} // by name and candidate
-	p.each(selector, func(_ *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
+	p.each(selector, func(a *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
+		out.NotRunning += web.Btoi(len(wanted.notRunning[a.ID]) > 0)
 		count(&out.PatchCounts, inv, p.caveat(r.Context(), inv, lacks))
 		security := inv.Security
 		for _, u := range lacks {
@@ -115,8 +125,8 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 
 // caveat returns why a machine would not be compliant now, even with all listed updates.
 func (p *Patches) caveat(ctx context.Context, inv *api.Inventory, lacks []*state.Patch) api.Caveat {
-	if !inv.Unknown() && time.Since(inv.At) > api.EvidenceLife {
-		return api.Caveat{Cause: api.CaveatNoScan, Reason: "the last scan was on " + inv.At.UTC().Format(time.DateOnly)}
+	if c := inv.BlindAt(time.Now()); c.Cause != "" {
+		return c
 	}
 	return p.advisories.Caveat(ctx, inv, lacks)
 }
@@ -150,6 +160,7 @@ func count(c *api.PatchCounts, inv *api.Inventory, caveat api.Caveat) {
 		return
 	}
 	c.Scanned++
+	c.Current += web.Btoi(inv.Pending == 0 && caveat.Cause == "")
 	c.Outdated += web.Btoi(inv.Pending > 0)
 	if caveat.Cause != "" && caveat.Cause != api.CaveatRestart {
 		c.Blind, c.BlindOnly = c.Blind+1, c.BlindOnly+web.Btoi(inv.Pending == 0)

@@ -1,6 +1,7 @@
 package patches
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -17,12 +18,19 @@ import (
 	"redflag/node/web"
 )
 
+// history is a History in which the machine "unrestarted" has installed the fix of every CVE.
+type history struct{}
+
+func (history) NotRunning(context.Context, []string) (map[string][]string, error) {
+	return map[string][]string{"unrestarted": {"linux-image"}}, nil
+}
+
 func serve(tb testing.TB, logs ...observed.Entry) (*replicatest.Replica, *api.Client) {
 	tb.Helper()
 	r := replicatest.New(tb)
 	store := r.Observed()
 	require.NoError(tb, store.Put(tb.Context(), logs...))
-	p := New(r.Replica, advisories.New(r.Replica, store))
+	p := New(r.Replica, advisories.New(r.Replica, store), history{})
 	return r, replicatest.Serve(tb, map[string]web.Handler{"GET /v1/patches": web.With(web.SelectorOf, p.List), "GET /v1/patches/agents": web.With(web.SelectorOf, p.ListAgents)})
 }
 
@@ -143,4 +151,15 @@ func TestFixOfACVEIsASecurityUpdate(t *testing.T) {
 	}})
 	require.Equal(t, 1, get[api.PatchList](t, c, "/v1/patches?security=true").Unread, "its changelog cannot change the result")
 	require.Equal(t, 2, get[api.PatchList](t, c, "/v1/patches?security=true&cve="+cve).Unread)
+}
+
+func TestFixThatIsNotRunningLeavesAMachineAffected(t *testing.T) {
+	r, c := serve(t)
+	r.Scan("unrestarted", api.Inventory{Manager: "apt", Reboot: "a new kernel"})
+	r.Scan("restarted", api.Inventory{Manager: "apt"})
+	list := get[api.PatchList](t, c, "/v1/patches?cve=CVE-2026-1001")
+	require.Equal(t, []int{1, 1}, []int{list.NotRunning, list.Current})
+	listed := get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents?cve=CVE-2026-1001").Items
+	require.Len(t, listed, 1)
+	require.Equal(t, []any{"unrestarted", "linux-image", true}, []any{listed[0].Agent, listed[0].Fixing, listed[0].NotRunning})
 }

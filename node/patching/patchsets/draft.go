@@ -98,7 +98,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 	lacks := p.lacking(req.Selector)
 	out := api.PatchDraft{
 		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
-		Failed: lacks.failed, SelfUpgrading: lacks.selfUpgrading,
+		Failed: lacks.failed, Blind: lacks.blind, SelfUpgrading: lacks.selfUpgrading,
 	}
 	if req.Tested != nil {
 		if err := p.markUntested(lacks, *req.Tested); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -17,6 +18,7 @@ import (
 type lacking struct {
 	agents, scanned       int
 	failed, selfUpgrading []string           // some of the agents
+	blind                 []string           // likewise, with the cause
 	sources               map[string]*source // by the URL of the index
 	updates               map[string]*update // by key
 	groups                map[string]*group
@@ -117,12 +119,17 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 	}
 	if inv.Unknown() {
 		l.failed = some(l.failed, id)
+	} else if c := inv.BlindAt(time.Now()); c.Cause != "" {
+		l.blind = some(l.blind, id+" ("+c.Cause.Words()+")")
 	}
 	if inv.SelfUpgrades != "" {
 		l.selfUpgrading = some(l.selfUpgrading, id)
 	}
 	l.join(id, inv, patches)
 	for _, i := range inv.Indexes {
+		if inv.Manager == "zypper" {
+			i.Lists = []string{sources.ZypperLists}
+		}
 		l.addSource(id, i)
 	}
 	var more addition

@@ -3,6 +3,7 @@ package patchsets
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -22,10 +23,12 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 	}
 	scans := map[string]api.Inventory{}
 	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
-		if silent[id] == "" || inv.Unknown() {
+		if silent[id] == "" || inv.Unknown() || inv.BlindAt(time.Now()).Cause == api.CaveatNoScan {
 			return
 		}
-		delete(silent, id)
+		if delete(silent, id); inv.Manager == "" {
+			return
+		}
 		scans[id] = *inv
 		for _, lacked := range patches {
 			for _, u := range byName[lacked.Name] {
@@ -38,11 +41,14 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 	for id, inv := range scans {
 		p.markOlder(lacks, id, &inv)
 	}
+	if len(silent)+len(scans) == 0 {
+		return api.Errorf(api.CodeConflict, "no machine in --from has a supported package manager, so nothing is tested").WithHint("choose other canaries")
+	}
 	if len(silent) == 0 {
 		return nil
 	}
 	first := slices.Min(slices.Collect(maps.Keys(silent)))
-	return api.Errorf(api.CodeConflict, "it is unknown what %d of the machines in --from have tested, such as %s: they have no scan, or the last one failed", len(silent), first).
+	return api.Errorf(api.CodeConflict, "it is unknown what %d of the machines in --from have tested, such as %s: they have no recent scan, or the last one failed", len(silent), first).
 		WithHint("redflag agents show %s says why; scan them again, or leave them out of --from", first)
 }
 

@@ -73,7 +73,7 @@ export interface Agent {
 /** The fields of a scan that pages use. */
 export interface Inventory {
   at: string; os: { name?: string; kernel?: string }; manager?: string; refreshed?: string; pending: number; security: number;
-  problem?: string; reboot?: string; services?: string[]; blind?: Caveat;
+  problem?: string; reboot?: string; services?: string[]; services_unknown?: boolean; blind?: Caveat;
 }
 export interface Caveat { cause: string; reason: string }
 
@@ -183,11 +183,11 @@ export interface Patch {
 }
 export interface PatchList extends Page<Patch> {
   agents: number; scanned: number; outdated: number; insecure: number; insecure_since?: string; reboot: number;
-  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number; unread?: number; blind?: number; blind_only?: number;
+  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number; unread?: number; blind?: number; current: number; not_running?: number;
 }
 export interface PatchAgent {
   agent: string; region: string; outdated: number; security: number; since?: string; reboot?: string; scanned: string;
-  installed?: string; candidate?: string; fixing?: string; problem?: string; named_again?: boolean; caveat?: Caveat;
+  installed?: string; candidate?: string; fixing?: string; problem?: string; named_again?: boolean; not_running?: boolean; caveat?: Caveat;
 }
 export interface PatchPackage { name: string; arch: string; version: string; security?: boolean; size?: number }
 export interface PatchPending { agents: number; since?: string; for?: string }

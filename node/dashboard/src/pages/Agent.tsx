@@ -102,6 +102,7 @@ function Scan({ agent }: { agent: Agent }) {
         ['Updates', <span key="u"><Missing agent={agent} />{i.problem && `: ${i.problem}`}</span>],
         ...(i.reboot ? [['Should restart', i.reboot] as [string, ReactNode]] : []),
         ...(i.services?.length ? [['Services with replaced code', i.services.join(', ')] as [string, ReactNode]] : []),
+        ...(i.services_unknown ? [['Not examined', 'whether services run replaced code; that takes an agent with --system'] as [string, ReactNode]] : []),
         [i.problem ? 'Last good scan' : 'Scanned', <><Ago at={i.at} />{isTime(i.at) && isTime(i.refreshed) && <>, with package lists from <Ago at={i.refreshed} /></>}</>],
       ]}
       />

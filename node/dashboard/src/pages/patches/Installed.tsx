@@ -15,7 +15,8 @@ import { Table } from '../../ui/Table';
 import { useView } from './view';
 
 const unseen: Record<string, string | undefined> = {
-  not_scanned: 'no scan has listed the images', cut: 'the list has reached its limit', no_tag: 'an image has no tag',
+  not_scanned: 'no scan has listed all images', cut: 'the list has reached its limit', no_tag: 'an image has no tag',
+  no_package_manager: 'no supported package manager', no_recent_scan: 'no scan for 8 days',
 };
 
 /** Installed answers which machines have a package, an image or an artifact. */

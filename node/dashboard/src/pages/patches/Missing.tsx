@@ -52,6 +52,7 @@ export function Updates() {
 function Nothing({ list }: { list: PatchList }) {
   const { cve, package: name } = useView();
   if (list.scanned === 0) return <Empty title="No machine has been scanned">A scan finds the updates that machines lack.</Empty>;
+  if (list.not_running) return <Empty title={`The fix is installed, but waits for a restart on ${plural(list.not_running, 'machine')}`} />;
   if (cve) return <Empty title="No missing update names this CVE">That does not prove that machines are safe: the distribution may have no fix yet.</Empty>;
   if (name) return <Empty title={`No machine lacks an update of ${name}`}>The name must be complete. The tab Installed shows which machines have a package.</Empty>;
   return <Empty title="No scanned machine lacks such a package" />;
@@ -99,7 +100,7 @@ export function Machines() {
   const { filter, named, cve, after, change } = useView();
   const agents = useQuery(queries.patchAgents(filter, after));
   const lacks = (a: PatchAgent) => (named
-    ? <span className="rf-mono rf-break">{a.fixing ?? `${a.installed ?? 'new'} → ${a.candidate}`}{a.named_again && ' (named again)'}</span>
+    ? <span className="rf-mono rf-break">{a.fixing ?? `${a.installed ?? 'new'} → ${a.candidate}`}{a.named_again && ' (named again)'}{a.not_running && ' (installed, needs a restart)'}</span>
     : <><Link to="/patches" search={{ select: `agent:${a.agent}` }} className="rf-link">{plural(a.outdated, 'package')}</Link> {a.security > 0 && <Status state="warn" label={`${count(a.security)} security`} />}</>);
   const columns: Column<PatchAgent>[] = [
     { name: 'Agent', cell: (a) => <AgentLink id={a.agent} /> },

@@ -1,0 +1,34 @@
+package snapshots
+
+import (
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// revived returns the commands that revoke again what a restored state accepts and the present one does not. A restore
+// does not run them: the present state may be the work of a thief, or of the mistake that it is to undo.
+func revived(restored, present *state.Machine) (commands []string) {
+	restored.EachAgent(func(a *api.Agent) {
+		if present.Revoked(a.KeyID) {
+			commands = append(commands, "redflag agents revoke "+a.ID)
+		}
+	})
+	for _, op := range restored.Operators() {
+		if now, ok := present.Operator(op.ID); ok && op.Live(time.Now()) && !now.RevokedAt.IsZero() {
+			commands = append(commands, "redflag operator revoke "+op.ID)
+		}
+	}
+	for _, token := range restored.Tokens() {
+		if now, ok := present.Token(token.ID); ok && now.Revoked && !token.Revoked {
+			commands = append(commands, "redflag token revoke "+token.ID)
+		}
+	}
+	for _, theft := range present.Thefts() {
+		if before, ok := restored.Theft(theft.Node); !ok || before.RemovedAt.Before(theft.RemovedAt) {
+			commands = append(commands, "redflag nodes remove "+theft.Node+" --stolen")
+		}
+	}
+	return commands
+}
