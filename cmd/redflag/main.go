@@ -12,6 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	_ "golang.org/x/crypto/x509roots/fallback" // Mozilla's root certificates, for a system without any, such as the container image
+
 	"redflag/cmd/redflag/command"
 	"redflag/internal/durable"
 )

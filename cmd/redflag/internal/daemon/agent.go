@@ -16,13 +16,14 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/outbound"
+	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 )
 
 func newAgentCommand() *cobra.Command {
 	var cfg agent.Config
 	var down, up, budget, metered, reboot string
-	var windows []string
+	var windows, secretPaths []string
 	cmd := &cobra.Command{
 		Use:     "agent",
 		GroupID: "run",
@@ -43,6 +44,9 @@ It listens on one port, for swarm peers only.`,
 			// path would lead elsewhere.
 			if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
 				return fmt.Errorf("find the data directory: %w", err)
+			}
+			if err := secreturl.HidePaths(secretPaths); err != nil {
+				return cli.Usagef("--secret-path: %w", err)
 			}
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
 			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
@@ -102,8 +106,9 @@ It listens on one port, for swarm peers only.`,
 	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; may be repeated")
 	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages through the mesh")
+	f.StringArrayVar(&secretPaths, "secret-path", nil, "package source whose path has a token that nodes must not get, with * in its place, such as https://dl.example.com/*; may be repeated")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow redflag agents reboot and patch sets to restart this machine")
-	f.BoolVar(&cfg.NoMarkGood, "no-mark-good", false, "do not mark the booted RAUC slot as good at the start, because another updater manages the slots")
+	f.BoolVar(&cfg.NoMarkGood, "no-mark-good", false, "do not mark the booted RAUC slot as good after a boot, because another updater manages the slots")
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")

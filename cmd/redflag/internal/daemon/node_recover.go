@@ -50,7 +50,7 @@ func recoverNode(cmd *cobra.Command, r *snapshots.Recovering, yes, force bool) e
 	fmt.Fprintf(out, "copied     the current state to %s\n", r.Kept)
 	fmt.Fprintln(out, "lost       all changes that only the other nodes have")
 	for _, n := range r.Others {
-		fmt.Fprintf(out, "excluded   %s at %s: it must be lost for good, and never start with its old data\n", n.ID, n.MeshAddr)
+		fmt.Fprintf(out, "excluded   %s at %s: it must be lost for good, and its key is revoked\n", n.ID, n.MeshAddr)
 	}
 	if err := refuseRunning(r.Running, force); err != nil {
 		return err

@@ -119,6 +119,9 @@ func printConsequences(out io.Writer, r *snapshots.Restoring) {
 		fmt.Fprintf(out, "moved      this node's identity, which does not open the backup, to %s\n", r.KeptIdentity)
 	}
 	fmt.Fprintln(out, "lost       all later revocations: machines, operators and tokens that were revoked since are accepted again")
+	for _, command := range r.Revived {
+		fmt.Fprintf(out, "             to repeat one that this node knows of: %s\n", command)
+	}
 	fmt.Fprintln(out, "lost       keys that were replaced since, also after the theft of a node: the thief's keys are valid again")
 	fmt.Fprintln(out, "lost       later rollouts, rollbacks, labels, settings, operators and tokens")
 	fmt.Fprintln(out, "returns    later publications and signing keys, with the next signature; later machines, with redflag agents admit")

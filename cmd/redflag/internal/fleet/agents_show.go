@@ -158,9 +158,12 @@ func showInventory(id string, inv *api.Inventory, line func(name, value string))
 	line("packages", text)
 	line("upgraded by", inv.SelfUpgrades)
 	line("problem", inv.Problem)
-	if c := inv.Caveat(); c.Cause.Blind() && !inv.Unknown() {
+	if c := inv.Blind; c.Cause != "" {
 		line("may lack more", c.Cause.Words()+": "+c.Reason)
 	}
 	line("restart due", inv.Reboot)
 	line("old code in", strings.Join(inv.Services, ", "))
+	if inv.ServicesUnknown {
+		line("not examined", "whether services run replaced code; that takes an agent with --system")
+	}
 }

@@ -50,6 +50,9 @@ time. The keys reach neither the browser nor a node.`,
 				}
 			}
 			l, err := (&net.ListenConfig{}).Listen(cmd.Context(), "tcp", listen)
+			if err != nil && !cmd.Flag("listen").Changed { // another dashboard has the port, or the swarm of an agent
+				l, err = (&net.ListenConfig{}).Listen(cmd.Context(), "tcp", "127.0.0.1:0")
+			}
 			if err != nil {
 				return api.Errorf(api.CodeInvalid, "cannot listen: %v", err).WithHint("choose another address with --listen 127.0.0.1:PORT")
 			}
@@ -60,7 +63,7 @@ time. The keys reach neither the browser nor a node.`,
 			return serveDashboard(cmd.Context(), l, client, patches.Approver(client, keysAt, role, keyrings))
 		}),
 	}
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser; if the default port is taken, a free one")
 	cmd.Flags().StringVar(&keysAt, "keys", keys.DefaultDir(), "directory of the signing keys, for approving patches")
 	cmd.Flags().StringVar(&role, "role", "", "delegated role to sign patch sets as (default: targets)")
 	cmd.Flags().StringArrayVar(&keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, for approving patches; may be repeated")

@@ -10,6 +10,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/textfile"
+	"redflag/trust/pki"
 )
 
 func newCACommand() *cobra.Command {
@@ -45,10 +47,20 @@ nodes and agents, and asks first.`,
 	}
 	advance.Flags().BoolVar(&force, "force", false, "do not wait for nodes and agents that have not confirmed; they have to enrol again")
 	advance.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation with --force")
-	for _, c := range []*cobra.Command{{
+	var ca string
+	status := &cobra.Command{
 		Use: "status", Short: "Show the authorities, and which nodes and agents a rotation waits for", Example: "  redflag ca status --json", Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error { return caDo(cmd, http.MethodGet, "/v1/ca", nil) },
-	}, {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if ca != "" {
+				if err := trustCA(cmd, ca); err != nil {
+					return err
+				}
+			}
+			return caDo(cmd, http.MethodGet, "/v1/ca", nil)
+		},
+	}
+	status.Flags().StringVar(&ca, "ca", "", "put this CA into a credential that has missed a rotation: identity/ca.pem in the data directory of any node")
+	for _, c := range []*cobra.Command{status, {
 		Use: "rotate", Short: "Start a rotation of the authority", Example: "  redflag ca rotate", Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return caDo(cmd, http.MethodPost, "/v1/ca/rotate", nil) },
 	}, advance} {
@@ -118,4 +130,32 @@ func refreshCredential(cmd *cobra.Command, bundle []byte) error {
 	}
 	cred.Authorities = string(bundle)
 	return cli.WriteCredential(path, cred)
+}
+
+// trustCA replaces the CA in the credential file with another of the same cluster.
+func trustCA(cmd *cobra.Command, file string) error {
+	bundle, cluster, err := readCA(file)
+	if err != nil {
+		return err
+	}
+	cred, err := cli.ReadCredential(cmd.Flag("credential").Value.String())
+	if err != nil {
+		return err
+	}
+	if own, err := pki.Bundle([]byte(cred.Authorities)); err == nil && own[0].ClusterID != cluster {
+		return api.Errorf(api.CodeInvalid, "%s is the CA of cluster %s, and the credential is for %s", file, cluster, own[0].ClusterID)
+	}
+	return refreshCredential(cmd, bundle)
+}
+
+// readCA returns a file of CA certificates, and the ID of their cluster.
+func readCA(file string) (bundle []byte, cluster string, err error) {
+	if bundle, err = textfile.Read(file, textfile.MaxSize); err != nil {
+		return nil, "", api.Errorf(api.CodeInvalid, "cannot read the CA: %v", err)
+	}
+	authorities, err := pki.Bundle(bundle)
+	if err != nil {
+		return nil, "", api.Errorf(api.CodeInvalid, "%s: %v", file, err).WithHint("pass identity/ca.pem from the data directory of a node")
+	}
+	return bundle, authorities[0].ClusterID, nil
 }

@@ -105,6 +105,9 @@ func newKeysPush() *cobra.Command {
 // printResult prints the outcome of a change to the signed metadata.
 func printResult(cmd *cobra.Command, r ceremony.Result) error {
 	out := cmd.OutOrStdout()
+	if r.SetAside != "" {
+		cli.PrintWarning(cmd, "this replaces a change that was waiting for signatures, and is now in "+r.SetAside+": make that change again if it is still wanted")
+	}
 	if r.CA != nil {
 		fmt.Fprintf(out, "the root names the CA of the restored cluster, with the key %x: agents that trust a lost one accept it\n", []byte(r.CA.Key))
 	}

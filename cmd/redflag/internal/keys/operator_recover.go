@@ -9,10 +9,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/textfile"
 	"redflag/node/identity"
 	"redflag/publish/ceremony"
-	"redflag/trust/pki"
 	"redflag/trust/signing"
 )
 
@@ -96,16 +94,9 @@ func lostCredential(cmd *cobra.Command, ca string) (cred identity.Credential, er
 	if cred.Servers, _ = cmd.Flags().GetStringSlice("server"); len(cred.Servers) == 0 {
 		return cred, cli.WrongUsage(errors.New("--ca needs the address of a node too: --server https://HOST:7421"))
 	}
-	bundle, err := textfile.Read(ca, textfile.MaxSize)
-	if err != nil {
-		return cred, api.Errorf(api.CodeInvalid, "cannot read the CA: %v", err)
-	}
-	authorities, err := pki.Bundle(bundle)
-	if err != nil {
-		return cred, api.Errorf(api.CodeInvalid, "%s: %v", ca, err).WithHint("pass identity/ca.pem from the data directory of a node")
-	}
-	cred.Authorities, cred.Key = string(bundle), &api.OperatorKey{Cluster: authorities[0].ClusterID}
-	return cred, nil
+	bundle, cluster, err := readCA(ca)
+	cred.Authorities, cred.Key = string(bundle), &api.OperatorKey{Cluster: cluster}
+	return cred, err
 }
 
 func printRecovered(cmd *cobra.Command, op api.Operator, err error) error {

@@ -45,7 +45,8 @@ these machines have, "-" if an update of another package needs a new one.
 
 FIXES and SEVERITY are what the changelog and the advisories of an update say about the
 versions after the installed one. --package lists all CVEs of an update, and --cve the
-machines that lack a fix. Neither says whether a machine is vulnerable.
+machines that lack a fix or have yet to restart for it. Neither says
+whether a machine is vulnerable.
 
 A security update comes from a security source, has a security advisory, or fixes a CVE.
 A CVE that the installed version names already is "named again", and does not count.
@@ -74,10 +75,20 @@ openssl 3.0.17, see the examples.`,
 			default:
 				err = cli.Usagef("--by %s is not known\n  next: use --by package or --by machine", flags.by)
 			}
-			if err != nil || len(flags.cves) == 0 {
+			if err != nil || (len(flags.cves) == 0 && flags.by == "package") {
 				return err
 			}
-			return explainCVEs(cmd, client, flags)
+			var totals api.PatchList
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/patches?"+flags.query().Encode(), nil, &totals); err != nil {
+				return err
+			}
+			if len(flags.cves) > 0 {
+				err = explainCVEs(cmd, &totals, flags.cves)
+			}
+			if n := totals.Agents - totals.Scanned; n > 0 {
+				cli.Warn(cmd, fmt.Sprintf("machines without a successful scan: %d", n), "redflag rollout create --kind scan --to all")
+			}
+			return err
 		},
 	}
 	f := cmd.Flags()
@@ -156,7 +167,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		return err
 	}
 	printFixes(cmd.OutOrStdout(), list.Items)
-	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated-list.BlindOnly, list.Scanned, list.Insecure)
+	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Current, list.Scanned, list.Insecure)
 	if !list.InsecureSince.IsZero() {
 		text += ", the oldest known for " + strings.TrimSuffix(cli.Ago(list.InsecureSince), " ago")
 	}
@@ -227,6 +238,9 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 		if len(flags.cves) > 0 {
 			if a.NamedAgain {
 				a.Fixing += namedAgain
+			}
+			if a.NotRunning {
+				a.Fixing += " (installed, not running)"
 			}
 			row = append(row, cli.OrDash(a.Fixing))
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -93,25 +92,25 @@ func onlyNamedAgain(patches []api.Patch, cves []string) bool {
 }
 
 // explainCVEs says what the answer to --cve does not prove.
-func explainCVEs(cmd *cobra.Command, client *api.Client, flags patchesFlags) error {
-	var list api.PatchList
-	if err := client.Do(cmd.Context(), http.MethodGet, "/v1/patches?"+flags.query().Encode(), nil, &list); err != nil {
-		return err
-	}
+func explainCVEs(cmd *cobra.Command, list *api.PatchList, cves []string) error {
 	w := cmd.ErrOrStderr()
+	if list.NotRunning > 0 {
+		fmt.Fprintf(w, "\nThe fix is installed on %s, but the old code may run until a restart.\n  next: redflag rollout create --kind reboot --to agent:ID\n", machines(list.NotRunning))
+	}
 	switch {
+	case len(list.Items) == 0 && list.NotRunning > 0:
 	case len(list.Items) == 0:
 		fmt.Fprintln(w, "This does not prove that the machines are safe: they may have the fix, or their distribution has released none.")
 	case list.Items[0].CVECount == 0:
 		return api.Errorf(api.CodeInvalid, "this node does not know CVEs, and has ignored --cve").WithHint("upgrade the node")
-	case onlyNamedAgain(list.Items, flags.cves):
+	case onlyNamedAgain(list.Items, cves):
 		fmt.Fprintln(w, "\nThe installed versions name it already. The updates name it again: they may repair, complete or revert the fix.")
 	default:
-		fmt.Fprintf(w, "\nThese machines lack an update that fixes it. A changelog does not say whether they are vulnerable.\n  next: redflag patches approve VERSION --cve %s\n", strings.Join(flags.cves, ","))
+		fmt.Fprintf(w, "\nThese machines lack an update that fixes it. A changelog does not say whether they are vulnerable.\n  next: redflag patches approve VERSION --cve %s\n", strings.Join(cves, ","))
 	}
 	warnUnsure(cmd, list.Unsure)
-	if n := list.Agents - list.Scanned; n > 0 {
-		cli.Warn(cmd, fmt.Sprintf("machines without a successful scan: %d", n), "redflag rollout create --kind scan --to all")
+	if n := list.Reboot - list.NotRunning; n > 0 {
+		cli.Warn(cmd, fmt.Sprintf("other machines that should restart, and may run old code: %d", n), "redflag patches --by machine")
 	}
 	return nil
 }

@@ -67,6 +67,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 		{p.NoFix, "a scan calls it a security update, and no package source of the set does: %s", "to approve it anyway, use --only without --security"},
 		{p.Unsure, "left out, but may be a security update, because its changelog is not fully known: %s", "redflag patches says why; to approve it, use --only without --security"},
 		{p.Failed, "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
+		{p.Blind, "these machines may lack updates that their scans do not show: %s", "redflag patches --by machine says why"},
 		{p.SelfUpgrading, "automatic updates install versions other than the approved ones on %s", "switch them off there; redflag agents show names the program"},
 	} {
 		if len(w.names) > 0 {

@@ -40,7 +40,7 @@ machine. Months are in UTC, and the nodes keep 400 days.`,
 			for _, format := range []string{"html", "csv"} {
 				q.Set("format", format)
 				files[format] = filepath.Join(dir, "redflag-report-"+q.Get("month")+"."+format)
-				err := client.Download(cmd.Context(), "/v1/report?"+q.Encode(), func(body io.Reader, _ int64) error { return saveReport(files[format], body) })
+				err := client.Download(cmd.Context(), "/v1/report?"+q.Encode(), func(body io.Reader, _ int64) error { return saveReport(cmd, files[format], body) })
 				if err != nil {
 					return err
 				}
@@ -57,8 +57,8 @@ machine. Months are in UTC, and the nodes keep 400 days.`,
 	return cmd
 }
 
-// saveReport replaces a file only with a complete report.
-func saveReport(path string, body io.Reader) error {
+// saveReport replaces a file only with a complete report. It keeps the earlier one, which may be about other machines.
+func saveReport(cmd *cobra.Command, path string, body io.Reader) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
@@ -67,6 +67,9 @@ func saveReport(path string, body io.Reader) error {
 	if err := durable.WriteSynced(partial, 0o644, func(w io.Writer) error { _, err := io.Copy(w, body); return err }); err != nil {
 		_ = os.Remove(partial)
 		return fmt.Errorf("write %s: %w", path, err)
+	}
+	if durable.Rename(path, path+".previous") == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "the earlier report is in %s.previous\n", path)
 	}
 	return durable.Rename(partial, path)
 }
