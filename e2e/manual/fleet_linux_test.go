@@ -63,6 +63,8 @@ func newFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	f.you.write("copied.json", server.run("cat "+firstCredential))
 	f.you.run("export REDFLAG_PASSPHRASE=only-an-example")
 	f.with("ssh root@eu1.example.org cat "+firstCredential, "cat copied.json").through("keys init", f.you)
+	_, works := server.try("redflag nodes --credential " + firstCredential)
+	require.False(r.t, works, "the node's disk, and so its backups, have a key of the admin")
 	return f
 }
 
