@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -56,10 +57,12 @@ func (p *parts) run(ctx context.Context) error {
 	return group.Wait()
 }
 
+const fileJournal = "journal.db"
+
 // polling opens what every poll needs, and writes nothing that a read-only disk would refuse. The caller
 // adds Versions, Swarms and Readiness.
 func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err error) {
-	commands, err := journal.Open(filepath.Join(a.cfg.DataDir, "journal.db"))
+	commands, err := journal.Open(filepath.Join(a.cfg.DataDir, fileJournal))
 	if err != nil {
 		return cfg, err
 	}
@@ -104,6 +107,7 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 
 // build opens the agent's files and adds its parts to p. The caller closes p, even after an error.
 func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) error {
+	_, neverRan := os.Stat(filepath.Join(a.cfg.DataDir, fileJournal))
 	pollCfg, err := a.polling(creds, p)
 	if err != nil {
 		return err
@@ -111,7 +115,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	id, commands, member, limits, client := creds.Identity(), pollCfg.Journal, pollCfg.Membership, pollCfg.Limits, pollCfg.Client
 	machine := a.cfg.Machine
 	machine.KeepListsIn(filepath.Join(a.cfg.DataDir, "lists"))
-	if err := a.addMarkGood(commands, pollCfg.Settings.Version != 0, p); err != nil {
+	if err := a.addMarkGood(commands, neverRan == nil, p); err != nil {
 		return err
 	}
 	if commands.ReadOnly() {

@@ -29,8 +29,8 @@ type slotRecord struct {
 	Foreign bool `json:"foreign,omitempty"`
 	// Boot is the last boot whose slot was marked good. An administrator may have marked it bad since.
 	Boot string `json:"boot,omitempty"`
-	// Stuck is the slot that has failed its install, and that the rollback could not leave.
-	Stuck string `json:"stuck,omitempty"`
+	// Wanted is the slot to which a rollback could not return. The other one has failed its install.
+	Wanted string `json:"wanted,omitempty"`
 }
 
 // slotMarker marks the booted slot of a RAUC device as good, because the bootloader uses up an attempt with every boot.
@@ -42,16 +42,16 @@ type slotMarker struct {
 }
 
 // addMarkGood adds the part that marks the slot. Only an enrolled agent gets here: one without an identity may be in a
-// new system that has failed to mount the data directory, and the bootloader has to leave that system. polled
-// says whether the agent has ever polled.
-func (a *Agent) addMarkGood(commands *journal.Journal, polled bool, p *parts) error {
+// new system that has failed to mount the data directory, and the bootloader has to leave that system. ranBefore
+// says whether an agent has run here before.
+func (a *Agent) addMarkGood(commands *journal.Journal, ranBefore bool, p *parts) error {
 	if a.cfg.NoMarkGood || !slots.HasRAUC() {
 		return nil
 	}
 	m := &slotMarker{file: filepath.Join(a.cfg.DataDir, fileSlots), rauc: &slots.RAUC{Timeout: time.Minute}, log: a.log}
 	_ = durable.ReadJSON(m.file, 1<<10, &m.slotRecord) // it is missing at first
 	// The agents that mark no slot have no folder for holds either.
-	foreign := (m.Foreign || (polled && holds.Of(a.cfg.DataDir).Check() != nil)) && !hasInstalledBundle(a.cfg.DataDir)
+	foreign := (m.Foreign || (ranBefore && holds.Of(a.cfg.DataDir).Check() != nil)) && !hasInstalledBundle(a.cfg.DataDir)
 	if foreign != m.Foreign {
 		m.Foreign = foreign
 		m.save()
@@ -67,7 +67,7 @@ func (a *Agent) addMarkGood(commands *journal.Journal, polled bool, p *parts) er
 			if err != nil || ctx.Err() != nil {
 				return err
 			}
-			m.noteTrial(ctx, e)
+			m.noteTrial(e)
 		}
 		if boot == "" || boot != m.Boot {
 			m.markGood(ctx, boot)
@@ -122,14 +122,14 @@ func awaitTrial(ctx context.Context, commands *journal.Journal, id string) (e *j
 }
 
 // noteTrial remembers whether the install of a system image has left the device in a slot that has failed.
-func (m *slotMarker) noteTrial(ctx context.Context, e *journal.Entry) {
+func (m *slotMarker) noteTrial(e *journal.Entry) {
 	if e == nil || e.Install == nil || e.Install.Origin == nil {
 		return
 	}
 	if e.Install.Cause == nil {
-		m.Stuck = ""
-	} else if now, err := m.rauc.Origin(ctx); err == nil && e.Install.Stuck != "" && now.Slot != e.Install.Origin.Slot {
-		m.Stuck = now.Slot
+		m.Wanted = ""
+	} else if e.Install.Stuck != "" {
+		m.Wanted = e.Install.Origin.Slot
 	}
 	m.save()
 }
@@ -153,12 +153,12 @@ func (m *slotMarker) markGood(ctx context.Context, boot string) {
 }
 
 func (m *slotMarker) mark(ctx context.Context, boot string) error {
-	if m.Stuck != "" {
+	if m.Wanted != "" {
 		now, err := m.rauc.Origin(ctx)
 		if err != nil {
 			return err
 		}
-		if now.Slot == m.Stuck {
+		if now.Slot != m.Wanted {
 			m.log.Warn("booted slot not marked good: its install and its rollback have failed", "slot", now.Slot)
 			return nil
 		}
@@ -167,7 +167,7 @@ func (m *slotMarker) mark(ctx context.Context, boot string) error {
 		return err
 	}
 	m.log.Info("booted slot marked good")
-	m.Boot, m.Stuck = boot, ""
+	m.Boot, m.Wanted = boot, ""
 	m.save()
 	return nil
 }

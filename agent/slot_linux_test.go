@@ -29,8 +29,8 @@ func TestWhenTheSlotIsMarked(t *testing.T) {
 	}{
 		"once in each boot":         {boots: "112", marks: 2},
 		"under another updater":     {upgraded: true, boots: "12"},
-		"a rollback has failed":     {record: slotRecord{Stuck: "A"}, boots: "12"},
-		"the bootloader has left B": {record: slotRecord{Stuck: "B"}, boots: "1", marks: 1},
+		"a rollback has failed":     {record: slotRecord{Wanted: "B"}, boots: "12"},
+		"the bootloader has left B": {record: slotRecord{Wanted: "A"}, boots: "1", marks: 1},
 	} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "rauc"), []byte(rauc), 0o700))

@@ -38,12 +38,13 @@ type PatchList struct {
 
 // PatchCounts says how many machines are up to date.
 type PatchCounts struct {
-	Agents   int `json:"agents"`   // selected
-	Scanned  int `json:"scanned"`  // selected agents with a successful scan
-	Unknown  int `json:"unknown"`  // selected agents whose last scan failed
-	Current  int `json:"current"`  // of the scanned ones, those without a pending update and without a caveat
-	Outdated int `json:"outdated"` // of the scanned ones, with an update that they lack
-	Insecure int `json:"insecure"` // of these, with a security update that they lack
+	Agents  int `json:"agents"`  // selected
+	Scanned int `json:"scanned"` // selected agents with a successful scan
+	Unknown int `json:"unknown"` // selected agents whose last scan failed
+	// RestartOnly counts the scanned ones that lack nothing but a restart.
+	RestartOnly int `json:"restart_only,omitempty"`
+	Outdated    int `json:"outdated"` // of the scanned ones, with an update that they lack
+	Insecure    int `json:"insecure"` // of these, with a security update that they lack
 	// InsecureSince is when a scan first found the oldest of these security updates.
 	InsecureSince time.Time `json:"insecure_since,omitzero"`
 	Reboot        int       `json:"reboot"` // agents whose machine, or a service on it, should restart

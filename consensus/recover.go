@@ -17,7 +17,7 @@ import (
 // its own log. Use it when the majority of the nodes is lost for good. Changes that
 // only the lost nodes had are lost, and entries that were never acknowledged may
 // take effect. It revokes the keys of the other nodes: with their old data they would be
-// the majority of a second cluster.
+// the majority of a second cluster. If it does not finish, the directory must not be used.
 func Recover(cfg Config) (err error) {
 	return offline(cfg, func(cfg Config, s *storage, alone raft.Configuration) error {
 		failed := make(chan error, 1)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os/exec"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -101,10 +103,15 @@ func (e *Executor) startInstall(ctx context.Context, t *task, record versions.Re
 	return e.continueInstall(ctx, t)
 }
 
+// containersStop is how long the change of a Compose project keeps the applications' locks. Its script also waits for the new
+// containers, and one of them may need its lock to start.
+const containersStop = time.Minute
+
 // continueInstall continues the install from its recorded progress until it finishes.
 func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseInstalling)
-	r := t.Install.New
+	r, freeing := t.Install.New, time.AfterFunc(math.MaxInt64, e.holds.Free)
+	defer freeing.Stop()
 	job := &install.Job{
 		Progress: *t.Install, Log: t.log, Afford: e.affordPackages(t),
 		Fill: func(w io.Writer) error { return e.copyPayload(w, &r) },
@@ -127,6 +134,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			e.setPhase(t, phaseOf(s))
 			if s == install.StageApplying || s == install.StageReverting { // neither waits for an application
 				e.takeLocks(t)
+				if r.Install != nil && len(r.Install.Images) > 0 {
+					freeing.Reset(containersStop)
+				}
 			} else if phaseOf(s) == api.PhaseChecking { // a check may need the application at work
 				e.freeLocks(t)
 			}

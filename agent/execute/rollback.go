@@ -32,7 +32,11 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
 		return e.withoutChange(ctx, t)
 	}
-	if cur != nil && cur.AwaitsHooks && t.cmd.Undoes == "" && cmp.Or(t.cmd.Version, cur.Version) == cur.Version {
+	if cur != nil && (cur.AwaitsHooks || t.OnlyHooks) && t.cmd.Undoes == "" && cmp.Or(t.cmd.Version, cur.Version) == cur.Version {
+		t.OnlyHooks = true
+		if err := e.journal.Save(t.Entry); err != nil {
+			return err
+		}
 		t.Log = &api.ExecutionLog{Stdout: "the last rollback, to " + cur.Version + ", had failed in a hook: this one only runs the hooks again\n"}
 		return e.beforeChange(ctx, t, api.PhaseInstalling)
 	}

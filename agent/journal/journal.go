@@ -51,6 +51,8 @@ type Entry struct {
 	// Fetched is set once the payload is verified and on disk, and Prefetched once its packages or images are too.
 	Fetched    *Fetched `json:"fetched,omitempty"`
 	Prefetched bool     `json:"prefetched,omitempty"`
+	// OnlyHooks is set for a rollback that has found the one before it done, except for its hooks.
+	OnlyHooks bool `json:"only_hooks,omitempty"`
 	// Pinned has the sizes of the packages and lists that the mirror keeps for the command, by SHA-256.
 	Pinned map[string]int64 `json:"pinned,omitempty"`
 	// Skipped is install.Job.Skipped of that fetch.

@@ -161,7 +161,7 @@ func (p plan) write(ctx context.Context, o Options) (kept string, _ error) {
 		}
 		text = withDataDir(text, o.DataDir)
 		if old, err := os.ReadFile(path); err == nil && string(old) != text {
-			if err := durable.WriteFile(path+".bak", old, 0o644); err != nil { // no service manager reads such a file
+			if err := durable.WriteFile(path+".bak", old, configMode); err != nil { // no service manager reads such a file
 				return "", err
 			}
 			kept += "replaced " + path + ", and kept it as " + path + ".bak\n"

@@ -227,7 +227,7 @@ func (t *tx) allIn(rollout string, agents []byte, want func(api.State) bool) boo
 		t.fail(err)
 		return false
 	}
-	found, err := row.membersIn(it, members, want)
+	found, err := row.membersIn(it, members, t.levels().Level, want)
 	if err := errors.Join(err, it.Close()); err != nil {
 		t.fail(err)
 		return false

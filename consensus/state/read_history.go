@@ -83,7 +83,7 @@ func (m *Machine) membersIn(rolloutID string, want func(api.State) bool) (member
 		return nil, 0, err
 	}
 	defer func() { m.fail(it.Close()) }()
-	set, err := row.membersIn(it.Iterator, rest, want)
+	set, err := row.membersIn(it.Iterator, rest, m.Level(), want)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -115,8 +115,11 @@ func (m *Machine) executions(rolloutID string) (*rows, *rolloutRow, *roaring.Bit
 
 // membersIn returns the members whose command is in a state for which want returns true. it
 // iterates over the executions of the rollout.
-func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, want func(api.State) bool) (*roaring.Bitmap, error) {
-	set := roaring.New()
+func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, level int, want func(api.State) bool) (*roaring.Bitmap, error) {
+	set, result := roaring.New(), r.result
+	if level < LevelStops {
+		result = r.stateOf
+	}
 	if want(r.stateOf(nil)) { // members without an execution
 		set.Or(members)
 	}
@@ -125,7 +128,7 @@ func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, wan
 		if err := unmarshal(it.Value(), &x); err != nil {
 			return nil, err
 		}
-		if want(r.result(&x)) {
+		if want(result(&x)) {
 			set.Add(ordinalOf(it.Key()))
 		} else {
 			set.Remove(ordinalOf(it.Key()))

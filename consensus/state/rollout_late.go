@@ -26,19 +26,27 @@ func (r *rolloutRow) result(x *executionRow) api.State {
 }
 
 // countLateSuccess adds a late success to the progress of its rollout. The waves have gone on without it.
-func (t *tx) countLateSuccess(c *command, state api.State) {
-	p, changed := t.progress[c.rollout.ID]
+func (t *tx) countLateSuccess(rollout, region string, state api.State) {
+	p, changed := t.progress[rollout]
 	if !changed {
-		if p = new(progressRow); !t.get(idKey(keyProgress, c.rollout.ID), p) {
+		if p = new(progressRow); !t.get(idKey(keyProgress, rollout), p) {
 			return
 		}
-		defer t.put(idKey(keyProgress, c.rollout.ID), p)
+		defer t.put(idKey(keyProgress, rollout), p)
 	}
-	if region := p.Regions[c.region]; region != nil {
-		if region.Late == nil {
-			region.Late = map[api.State]int{}
+	p.countLate(region, state)
+}
+
+// countLate books a late success in the agent's region. If the agent has moved since its timeout, that is another one.
+func (p *progressRow) countLate(region string, state api.State) {
+	for _, name := range append([]string{region}, slices.Sorted(maps.Keys(p.Regions))...) {
+		if r := p.Regions[name]; r != nil && r.results()[api.StateTimedOut] > 0 {
+			if r.Late == nil {
+				r.Late = map[api.State]int{}
+			}
+			r.Late[state]++
+			return
 		}
-		region.Late[state]++
 	}
 }
 
@@ -94,7 +102,7 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 		t.settle(c, &as) // no follow-up may install the version again
 	}
 	if succeeded(as.State) && t.uses(LevelStops) {
-		t.countLateSuccess(c, as.State)
+		t.countLateSuccess(c.rollout.ID, c.region, as.State)
 		t.setDown(c.rollout.Artifact, c.ordinal, nil)
 		t.noteDone(&c.rollout, roaring.BitmapOf(c.ordinal))
 	}

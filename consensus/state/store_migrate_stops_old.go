@@ -15,6 +15,7 @@ import (
 // migrateStops moves the switch, the plan and the broken machines from the rollouts to where LevelStops has them.
 func (t *tx) migrateStops() {
 	x := t.machine.index
+	t.migrateLate()
 	rollouts, pauses := t.storedRollouts(), t.pausesInAudit()
 	for _, a := range x.active {
 		t.migrateRollout(a)
@@ -31,6 +32,25 @@ func (t *tx) migrateStops() {
 		}
 	}
 	t.migrateFreezes()
+}
+
+// migrateLate counts the late successes that the state has.
+func (t *tx) migrateLate() {
+	for _, r := range t.storedRollouts() {
+		late := map[uint32]api.State{}
+		prefix := executionPrefix(r.ID)
+		t.fail(scanRows(t.batch, prefix, prefixEnd(prefix), func(key, value []byte) (bool, error) {
+			var x executionRow
+			err := unmarshal(value, &x)
+			if x.Late != nil && succeeded(x.Late.State) {
+				late[ordinalOf(key)] = x.Late.State
+			}
+			return true, err
+		}))
+		for _, ordinal := range slices.Sorted(maps.Keys(late)) {
+			t.countLateSuccess(r.ID, t.machine.index.agents[ordinal].region, late[ordinal])
+		}
+	}
 }
 
 // storedRollout is a rollout in the state, finished or not.

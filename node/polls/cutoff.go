@@ -15,7 +15,7 @@ func (pl *Polls) withoutLeader(ctx context.Context, seen *api.Presence, self *ap
 	if !pl.nodes.CutOff() {
 		return pl.outOfDate()
 	}
-	pl.keep(ctx, seen.AgentID, req.Reports)
+	pl.keep(ctx, seen.AgentID, req)
 	if !req.announces {
 		if err := pl.steerEarlierAgent(ctx, seen, &req.PollRequest, len(resp.Nodes)); err != nil {
 			return err

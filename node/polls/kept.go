@@ -29,8 +29,11 @@ type kept struct {
 func (pl *Polls) keptDir() string { return pl.replica.Path("reports") }
 
 // keep stores the reports of a poll, unless they are those of the last one.
-func (pl *Polls) keep(ctx context.Context, agentID string, reports []api.Report) {
-	reports = slices.DeleteFunc(slices.Clone(reports), func(r api.Report) bool { return r.CommandID == "" }) // scans are repeated
+func (pl *Polls) keep(ctx context.Context, agentID string, req *request) {
+	reports := slices.DeleteFunc(slices.Clone(req.Reports), func(r api.Report) bool {
+		givesBack := !req.announces && r.Failure != nil && r.Failure.Class == api.ErrorDeadline // see state.AgentReports.Earlier
+		return r.CommandID == "" || givesBack                                                   // scans are repeated
+	})
 	var ids []string
 	for i := range reports {
 		ids = append(ids, reports[i].ID)
@@ -64,7 +67,6 @@ func (pl *Polls) HandOver(ctx context.Context) {
 		var req request
 		err := durable.ReadJSON(path, maxKept, &req.Reports)
 		if agent, ok := pl.replica.State().Agent(agentID); err == nil && ok && agent.RevokedAt.IsZero() {
-			req.announces = true // what an earlier agent gives back is its own business
 			if pl.takeReports(ctx, agentID, &req, &api.PollResponse{}) != nil {
 				return // the next call tries again
 			}

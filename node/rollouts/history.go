@@ -79,7 +79,7 @@ func (ro *Rollouts) archived(ctx context.Context, q commandarchive.Query) (found
 	}
 	records, bound, more := mergeArchives(pages)
 	for _, r := range records {
-		if c, ok := ro.replica.State().Command(r.Command.ID); !ok || c.Archived {
+		if c, ok := ro.replica.State().Command(r.Command.ID); (!ok || c.Archived) && q.Filter.Matches(&r.Command) {
 			r.Command.Archived = true
 			found = append(found, r.Command)
 		}

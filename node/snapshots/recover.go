@@ -24,7 +24,7 @@ type Recovering struct {
 	Node    identity.Runtime
 	Others  []api.Node // the other nodes in the state
 	Running []string   // addresses of other nodes that accept connections
-	Kept    string     // directory to which Do copies the present state
+	Kept    string     // directory to which Do moves the present state
 
 	dataDir string
 	lock    *flock.Flock
@@ -50,20 +50,29 @@ func PrepareRecovery(ctx context.Context, dataDir string) (*Recovering, error) {
 	return r, nil
 }
 
-// Do copies the state of the node to Kept, and makes the node the only voter. After a crash it
+// Do makes the node the only voter in a copy of its state, and then moves the present state to Kept. After a crash it
 // can be repeated.
 func (r *Recovering) Do() error {
-	dir, partial := filepath.Join(r.dataDir, "cluster"), filepath.Join(r.dataDir, "cluster.copy")
-	if err := os.RemoveAll(partial); err != nil {
+	dir, fresh := filepath.Join(r.dataDir, "cluster"), filepath.Join(r.dataDir, "cluster.copy")
+	if exists(dir) || !exists(fresh) { // otherwise only the last step is left
+		if err := r.recoverCopy(dir, fresh); err != nil {
+			return errors.Join(err, os.RemoveAll(fresh))
+		}
+		if err := durable.Rename(dir, r.Kept); err != nil {
+			return err
+		}
+	}
+	return durable.Rename(fresh, dir)
+}
+
+func (r *Recovering) recoverCopy(dir, fresh string) error {
+	if err := os.RemoveAll(fresh); err != nil {
 		return err
 	}
-	if err := copyDir(dir, partial); err != nil {
-		return errors.Join(fmt.Errorf("copy the state: %w", err), os.RemoveAll(partial))
+	if err := copyDir(dir, fresh); err != nil {
+		return fmt.Errorf("copy the state: %w", err)
 	}
-	if err := durable.Rename(partial, r.Kept); err != nil {
-		return err
-	}
-	return consensus.Recover(consensus.Config{NodeID: r.Node.ID, Addr: r.Node.Mesh, Dir: dir})
+	return consensus.Recover(consensus.Config{NodeID: r.Node.ID, Addr: r.Node.Mesh, Dir: fresh})
 }
 
 // Close unlocks the data directory.

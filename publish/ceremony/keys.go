@@ -46,6 +46,7 @@ type Result struct {
 	Dir       string
 	Standings []signing.Standing
 	Sent      bool
+	Unchecked bool           // the cluster is restored, and no agent has confirmed that the keys are the newest copy
 	SetAside  string         // the directory of an unfinished change that this one has replaced, if any
 	CA        *trust.NamedCA // the one that the change names, if any
 }
@@ -229,8 +230,10 @@ func (k *Keys) stageRoot(c signing.RootChange) (signing.Staged, error) {
 
 // submit keeps staged metadata for the next signer, or sends it if enough keys have signed.
 func (k *Keys) submit(ctx context.Context, staged signing.Staged) (Result, error) {
+	var unchecked bool
 	if staged.Root != nil || staged.Targets != nil {
-		if err := k.checkCopy(ctx); err != nil {
+		var err error
+		if unchecked, err = k.checkCopy(ctx); err != nil {
 			return Result{}, err
 		}
 	}
@@ -246,7 +249,7 @@ func (k *Keys) submit(ctx context.Context, staged signing.Staged) (Result, error
 	if err == nil && r.Complete() {
 		r, err = k.Push(ctx, staged, dir)
 	}
-	r.SetAside = aside
+	r.SetAside, r.Unchecked = aside, unchecked
 	return r, err
 }
 

@@ -13,11 +13,19 @@ import (
 
 // checkCopy refuses a key directory that is older than what an agent of a restored cluster has seen: its
 // signature would undo the later changes. The agents' versions are claims, so Keys.Force passes the check.
-func (k *Keys) checkCopy(ctx context.Context) error {
+// unchecked is true if the cluster is restored and no agent has said what it has seen.
+func (k *Keys) checkCopy(ctx context.Context) (unchecked bool, _ error) {
 	var status api.TrustStatus
-	if err := k.Client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil || len(status.Seen) == 0 || k.Force {
-		return err
+	if err := k.Client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil || k.Force {
+		return false, err
 	}
+	if len(status.Seen) == 0 {
+		return status.Versions[trust.RoleTargets] < status.MinVersion, nil
+	}
+	return false, k.compareCopy(&status)
+}
+
+func (k *Keys) compareCopy(status *api.TrustStatus) error {
 	root, err := trust.RootVersion(k.Repo.Root())
 	if err != nil {
 		return err

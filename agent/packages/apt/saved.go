@@ -49,7 +49,7 @@ func (j *job) save(ctx context.Context) error {
 			largest = max(largest, size)
 		}
 	}
-	room -= largest // dpkg unpacks a package beside the one that it replaces
+	room -= largest + j.growth() // dpkg unpacks a package beside the one that it replaces
 	for i, c := range replaced {
 		name := savedName(c.Name, c.Installed, c.Arch)
 		size, err := j.saveOne(ctx, j.installed[j.key(c.Name, c.Arch)], filepath.Join(j.Saved, name), sizes[i], room)
@@ -65,6 +65,17 @@ func (j *job) save(ctx context.Context) error {
 		})
 	}
 	return nil
+}
+
+// growth estimates the bytes that the new packages of the plan take, such as a kernel with its initial RAM disk.
+func (j *job) growth() (sum int64) {
+	const unpacked = 8 // times the size of a package
+	for _, p := range j.Set.Packages {
+		if slices.ContainsFunc(j.plan.Changes, func(c api.PackageChange) bool { return c.Installed == "" && c.Name == p.Name && c.Version == p.Version }) {
+			sum += unpacked * p.Size
+		}
+	}
+	return sum
 }
 
 func (j *job) roomForCopies() int64 {

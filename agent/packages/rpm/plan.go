@@ -44,8 +44,10 @@ func (j *job) solve(ctx context.Context) error {
 // fetch downloads the packages of the plan. If it keeps some packages back, it returns the rest, which
 // need a new plan.
 func (j *job) fetch(ctx context.Context) (others []api.PackageChange, err error) {
-	if err := j.frozen.FetchAhead(ctx, j.plan.Changes); err != nil {
-		return nil, err
+	if len(j.Begun) == 0 { // after an interruption the solver has them
+		if err := j.frozen.FetchAhead(ctx, j.plan.Changes); err != nil {
+			return nil, err
+		}
 	}
 	out := &process.Tail{Keep: maxOutput}
 	err = j.solver.Fetch(ctx, out)

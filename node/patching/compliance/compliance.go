@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -52,8 +53,9 @@ type Compliance struct {
 	counts       []Count
 	countedUntil time.Time
 
-	once    sync.Once
-	readers chan struct{} // one element for each request that reads the history
+	once       sync.Once
+	readers    chan struct{} // one element for each request that reads the history
+	notRunning atomic.Pointer[notRunning]
 }
 
 // readerPatience is how long a request waits for its turn.

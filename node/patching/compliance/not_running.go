@@ -2,6 +2,7 @@ package compliance
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -9,6 +10,27 @@ import (
 // NotRunning returns, by agent, the packages with a fix of one of the CVEs that a machine has installed since it has
 // had to restart. A scan cannot tell which updates wait for the restart, so all of that time count.
 func (c *Compliance) NotRunning(ctx context.Context, cves []string) (map[string][]string, error) {
+	key := fmt.Sprint(c.Replica.State().Applied(), cves)
+	if last := c.notRunning.Load(); last != nil && last.key == key && time.Since(last.at) < answerLife {
+		return last.machines, nil
+	}
+	machines, err := c.findNotRunning(ctx, cves)
+	if err == nil {
+		c.notRunning.Store(&notRunning{key, time.Now(), machines})
+	}
+	return machines, err
+}
+
+// answerLife is how long an answer of NotRunning is used again while the state is the same: for the pages of one listing.
+const answerLife = 2 * time.Second
+
+type notRunning struct {
+	key      string
+	at       time.Time
+	machines map[string][]string
+}
+
+func (c *Compliance) findNotRunning(ctx context.Context, cves []string) (map[string][]string, error) {
 	done, err := c.awaitTurn(ctx)
 	if err != nil {
 		return nil, err

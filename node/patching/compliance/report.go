@@ -168,7 +168,7 @@ func (rep *report) findings() iter.Seq[finding] {
 func (c *Compliance) failures(ctx context.Context, q query) (all []failure, err error) {
 	add := func(cmd *api.Command) {
 		a, _, _ := c.Replica.State().Member(cmd.AgentID)
-		if !q.has(cmd.EndedAt.Unix()) || !q.selector.Matches(&a) || cmd.Kind != api.KindInstall {
+		if !q.has(cmd.EndedAt.Unix()) || !q.selector.Matches(&a) || cmd.Kind != api.KindInstall || (cmd.Late != nil && !cmd.Late.State.Failed()) {
 			return
 		}
 		f := failure{Agent: cmd.AgentID, Region: a.Region, Set: cmd.Version, Command: cmd.ID, State: cmd.State, At: cmd.EndedAt.Unix()}

@@ -160,7 +160,7 @@ func count(c *api.PatchCounts, inv *api.Inventory, caveat api.Caveat) {
 		return
 	}
 	c.Scanned++
-	c.Current += web.Btoi(inv.Pending == 0 && caveat.Cause == "")
+	c.RestartOnly += web.Btoi(inv.Pending == 0 && caveat.Cause == api.CaveatRestart)
 	c.Outdated += web.Btoi(inv.Pending > 0)
 	if caveat.Cause != "" && caveat.Cause != api.CaveatRestart {
 		c.Blind, c.BlindOnly = c.Blind+1, c.BlindOnly+web.Btoi(inv.Pending == 0)

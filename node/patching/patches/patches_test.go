@@ -158,7 +158,7 @@ func TestFixThatIsNotRunningLeavesAMachineAffected(t *testing.T) {
 	r.Scan("unrestarted", api.Inventory{Manager: "apt", Reboot: "a new kernel"})
 	r.Scan("restarted", api.Inventory{Manager: "apt"})
 	list := get[api.PatchList](t, c, "/v1/patches?cve=CVE-2026-1001")
-	require.Equal(t, []int{1, 1}, []int{list.NotRunning, list.Current})
+	require.Equal(t, []int{1, 1}, []int{list.NotRunning, list.RestartOnly})
 	listed := get[web.Page[api.PatchAgent]](t, c, "/v1/patches/agents?cve=CVE-2026-1001").Items
 	require.Len(t, listed, 1)
 	require.Equal(t, []any{"unrestarted", "linux-image", true}, []any{listed[0].Agent, listed[0].Fixing, listed[0].NotRunning})

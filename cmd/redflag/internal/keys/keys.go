@@ -3,6 +3,7 @@ package keys
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -91,6 +92,9 @@ new key. The node's own file then no longer works, so a thief of the node is no 
 					"  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
 			}
 			if err := takeFirstKey(cmd, client); err != nil {
+				if _, missing := os.Stat(cli.DefaultCredential() + ".new"); missing == nil { // the old key may no longer work
+					return fmt.Errorf("the signing keys are in %s, but your credential is not replaced: %w", Dir(cmd), err)
+				}
 				cli.Warn(cmd, "the first node still has your admin's key: "+cli.Plain(err), "redflag operator renew")
 			}
 			return cli.Printf(cmd, "the signing keys are in %s; the cluster trusts root %s\n  keep: %s\n  next: redflag token create\n",

@@ -108,6 +108,10 @@ func printResult(cmd *cobra.Command, r ceremony.Result) error {
 	if r.SetAside != "" {
 		cli.PrintWarning(cmd, "this replaces a change that was waiting for signatures, and is now in "+r.SetAside+": make that change again if it is still wanted")
 	}
+	if r.Unchecked {
+		cli.Warn(cmd, "no agent of this version has polled since the restore, so nothing shows that this is the newest copy of the keys",
+			"redflag keys status: revoke again any key that you had revoked and that is listed")
+	}
 	if r.CA != nil {
 		fmt.Fprintf(out, "the root names the CA of the restored cluster, with the key %x: agents that trust a lost one accept it\n", []byte(r.CA.Key))
 	}

@@ -80,7 +80,7 @@ func renewOwn(cmd *cobra.Command, client *api.Client, cluster string, req api.Cr
 	}
 	cmd.PostRun = nil // it would use the client
 	if err := os.Rename(path+".new", path); err != nil {
-		return made, fmt.Errorf("replace credential: %w", err)
+		return made, fmt.Errorf("only the key in %s.new works from now on, so move that file to %[1]s: %w", path, err)
 	}
 	return made, nil
 }

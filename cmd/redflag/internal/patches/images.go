@@ -25,7 +25,7 @@ func newImagesCommand() *cobra.Command {
 
 The list comes from the last scan of each machine, and shows the images of Docker and
 Podman, if the agent may query them. With an IMAGE it shows every digest under that
-name, and the machines that have images but not this one. Images of Compose projects have
+name, or with a tag under exactly that tag, and the machines that have images but not this one. Images of Compose projects have
 the tags that their Compose files name.`,
 		Example: `  redflag rollout create --kind scan --to all --watch
   redflag images

@@ -167,7 +167,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		return err
 	}
 	printFixes(cmd.OutOrStdout(), list.Items)
-	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Current, list.Scanned, list.Insecure)
+	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated-list.BlindOnly-list.RestartOnly, list.Scanned, list.Insecure)
 	if !list.InsecureSince.IsZero() {
 		text += ", the oldest known for " + strings.TrimSuffix(cli.Ago(list.InsecureSince), " ago")
 	}

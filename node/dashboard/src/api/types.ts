@@ -183,7 +183,7 @@ export interface Patch {
 }
 export interface PatchList extends Page<Patch> {
   agents: number; scanned: number; outdated: number; insecure: number; insecure_since?: string; reboot: number;
-  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number; unread?: number; blind?: number; current: number; not_running?: number;
+  oldest_scan?: string; oldest_lists?: string; unknown?: number; unsure?: number; unread?: number; blind?: number; blind_only?: number; restart_only?: number; not_running?: number;
 }
 export interface PatchAgent {
   agent: string; region: string; outdated: number; security: number; since?: string; reboot?: string; scanned: string;

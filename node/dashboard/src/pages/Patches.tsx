@@ -57,11 +57,12 @@ export function Patches() {
 }
 
 function Figures({ list: l }: { list: PatchList }) {
+  const current = l.scanned - l.outdated - (l.blind_only ?? 0) - (l.restart_only ?? 0);
   const failed = <Link to="/patches" search={(s) => ({ select: s.select, by: 'machine' })} className="rf-link rf-bad">scan failed on {count(l.unknown ?? 0)}</Link>;
   return (
     <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
       <Insecure list={l} />
-      <Stat label="Up to date" value={l.scanned > 0 ? `${count(l.current)} of ${count(l.scanned)}` : 'unknown'} note={l.scanned > 0 && `${percent(l.current, l.scanned)} of the scanned`} />
+      <Stat label="Up to date" value={l.scanned > 0 ? `${count(current)} of ${count(l.scanned)}` : 'unknown'} note={l.scanned > 0 && `${percent(current, l.scanned)} of the scanned`} />
       <Stat label="Should restart" value={count(l.reboot)} note="to use their updates" />
       <Stat label="Not scanned" value={count(l.agents - l.scanned)} note={l.unknown ? failed : l.scanned > 0 && <>oldest scan <Ago at={l.oldest_scan} /></>} />
     </SimpleGrid>
