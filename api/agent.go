@@ -23,6 +23,8 @@ type Agent struct {
 	Presence *Presence `json:"presence,omitempty" cbor:"-"`
 	// Inventory is the result of the last scan. Listings omit it.
 	Inventory *Inventory `json:"inventory,omitempty" cbor:"-"`
+	// Commands are the unfinished ones. Listings omit them.
+	Commands []Command `json:"commands,omitempty" cbor:"-"`
 }
 
 // MoveRequest moves an agent to another region.
@@ -53,8 +55,10 @@ type Presence struct {
 	// Copies has the addresses of the processes that poll with the identity of this
 	// agent, if there are several: its data directory was copied.
 	Copies []string `json:"copies,omitempty"`
-	// Legacy is true for an agent of 1fa3513 or earlier.
-	Legacy bool `json:"legacy,omitempty"`
+	// Protocol is that of PollRequest, also for earlier agents. It is 0 if the node is of an earlier version.
+	Protocol int `json:"protocol,omitempty"`
+	// SettingsVersion is that of the settings that the agent had.
+	SettingsVersion uint64 `json:"settings_version,omitempty"`
 	// Signed is TrustSeen.Signed.
 	Signed SignedVersions `json:"signed,omitzero"`
 }
@@ -78,6 +82,10 @@ type Machine struct {
 	// machine itself since. Selectors use the cluster's labels of the agent, which
 	// may differ.
 	Labels map[string]string `json:"labels,omitempty"`
+	// Zone is the machine's time zone, such as Europe/Berlin, and Windows are those of its own configuration, in
+	// the format of ParseWindows.
+	Zone    string `json:"zone,omitempty"`
+	Windows string `json:"windows,omitempty"`
 }
 
 // Validate returns a CodeInvalid error for a value that no machine can report.
@@ -89,6 +97,9 @@ func (m *Machine) Validate() error {
 			}
 		}
 	}
+	if len(m.Zone) > maxZone || len(m.Windows) > MaxWindows*2*maxZone {
+		return Errorf(CodeInvalid, "the time zone or the windows of the machine are too long")
+	}
 	return CheckLabels(m.Labels)
 }
 
@@ -96,6 +107,8 @@ func (m *Machine) Validate() error {
 type Waiting struct {
 	CommandID string `json:"command_id"`
 	Reason    string `json:"reason"`
+	// Code is empty if the node is of an earlier version.
+	Code WaitCode `json:"code,omitempty"`
 }
 
 // Activity is what an agent is doing. It decides how soon the agent polls again.
@@ -128,6 +141,8 @@ type Progress struct {
 	Transfer  Transfer `json:"transfer"`
 	// Waiting says why the command cannot continue at the moment, such as a full disk.
 	Waiting string `json:"waiting,omitempty"`
+	// Code is that of Waiting. Earlier agents send none.
+	Code WaitCode `json:"code,omitempty"`
 	// Change is an announcement that no node has answered yet; see Command.Announce.
 	Change *Change `json:"change,omitempty"`
 }
@@ -157,6 +172,8 @@ const MaxReports = 64
 
 // PollRequest is everything that an agent tells a node, in one request.
 type PollRequest struct {
+	// Protocol says what the agent can do. It rises with each release that adds to that; earlier agents send none.
+	Protocol     int         `json:"protocol,omitempty"`
 	AgentVersion string      `json:"agent_version"`
 	Activity     Activity    `json:"activity"`
 	Installed    []Installed `json:"installed,omitempty"`
@@ -205,6 +222,8 @@ type RejectedReport struct {
 
 // PollResponse is everything that a node tells an agent.
 type PollResponse struct {
+	// Protocol is that of PollRequest, for the node.
+	Protocol int              `json:"protocol,omitempty"`
 	Commands []Command        `json:"commands,omitempty"`
 	Accepted []string         `json:"accepted,omitempty"`
 	Rejected []RejectedReport `json:"rejected,omitempty"`

@@ -46,7 +46,7 @@ func TestFreeze(t *testing.T) {
 		require.Equal(t, want, s.Frozen(KindReboot, false, at), stamp)
 		require.Empty(t, s.Frozen(KindInstall, true, at)+s.Frozen(KindRollback, false, at)+s.Frozen(KindScan, false, at)+s.Frozen(KindPrefetchImage, false, at))
 	}
-	for _, bad := range []string{"2027-01-06..2026-12-15", "2027-02-30", "15.12.2026", "2026-12-15..", "2026-12-15 Mars/Olympus", "2026-12-15 Local"} {
+	for _, bad := range []string{"2027-01-06..2026-12-15", "2027-02-30", "15.12.2026", "2026-12-15..", "2026-12-15 Mars/Olympus", "2026-12-15 Nowhere"} {
 		require.ErrorContains(t, CheckSetting(SettingFreeze, bad), "is not understood", bad)
 	}
 }
@@ -80,4 +80,43 @@ func TestDefaultExpiryLeavesRoomForSoaks(t *testing.T) {
 	require.Equal(t, 2*time.Duration(DefaultExpiry), p.RolloutExpiry())
 	p.Expiry = DefaultExpiry
 	require.ErrorContains(t, p.Validate(), "the soaks take")
+}
+
+func TestWindowsAsPeopleTypeThem(t *testing.T) {
+	for typed, want := range map[string]string{
+		"2nd Tuesday 02:00-05:00":                     "second tue 02:00-05:00 UTC",
+		"sat 2am-5am":                                 "sat 02:00-05:00 UTC",
+		"Sat and Sun 10:30 PM to 2 a.m. Local":        "sun,sat 22:30-02:00 local",
+		"every saturday 22h – 2h Europe/Paris":        "sat 22:00-02:00 Europe/Paris",
+		"sat 22.30-midnight":                          "sat 22:30-24:00 UTC",
+		"3 days after the second tuesday 02:00-05:00": "second tue +3 02:00-05:00 UTC",
+		"saturday after 2nd tue 02:00-05:00":          "second tue +4 02:00-05:00 UTC",
+		"last fri of the month +1d 12am-12pm":         "last fri +1 00:00-12:00 UTC",
+		"2027-01-09 22:00-04:00 Asia/Tokyo":           "2027-01-09 22:00-04:00 Asia/Tokyo",
+	} {
+		w, err := ParseWindow(typed)
+		require.NoError(t, err, typed)
+		require.Equal(t, want, w.String())
+		again, err := ParseWindow(want)
+		require.NoError(t, err)
+		require.Equal(t, w, again)
+	}
+	for _, ambiguous := range []string{"sat 2-5", "sat 10:00-2am", "tuesday +3 02:00-05:00", "second tue +28 02:00-05:00", "2027-02-30 02:00-05:00", "sat 13pm-14pm"} {
+		_, err := ParseWindow(ambiguous)
+		require.Error(t, err, ambiguous)
+	}
+}
+
+func TestNextOpening(t *testing.T) {
+	for window, want := range map[string]string{
+		"second tue +21 02:00-05:00":           "2027-03-30T02:00:00Z",
+		"last sun 02:30-04:00 Europe/Berlin":   "2027-03-28T01:00:00Z", // the clocks skip its start
+		"2027-03-19 22:00-04:00":               "2027-03-20T00:00:00Z", // it is open
+		"2028-07-01 02:00-05:00 Europe/Berlin": "2028-07-01T00:00:00Z",
+		"2027-03-19 02:00-05:00":               "0001-01-01T00:00:00Z",
+	} {
+		w, err := ParseWindow(window)
+		require.NoError(t, err)
+		require.Equal(t, want, w.Next(time.Date(2027, 3, 20, 0, 0, 0, 0, time.UTC)).UTC().Format(time.RFC3339), window)
+	}
 }

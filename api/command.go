@@ -292,9 +292,10 @@ type Command struct {
 	Log        *ExecutionLog `json:"log,omitempty"`
 	// Late is what the machine did, if its agent has reported that after the command had timed out.
 	Late *LateResult `json:"late,omitempty"`
-	// Phase and Waiting come from the last poll and are not replicated.
+	// Phase and Wait come from the last poll and are not replicated. Waiting is Wait as a sentence, in UTC.
 	Phase   Phase  `json:"phase,omitempty"`
-	Waiting string `json:"waiting,omitempty"` // why the command is not leased yet, or cannot continue
+	Wait    *Wait  `json:"wait,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
 	// Repeated reports whether the command failed and was retried.
 	Repeated bool `json:"repeated,omitempty"`
 	// Archived reports whether the command was read from a node's archive.

@@ -39,6 +39,8 @@ type Desired struct {
 	Failed  bool   `json:"failed,omitempty"`
 	Command string `json:"command,omitempty"`
 	Reason  string `json:"reason,omitempty"`
+	// Wait is that of Command.
+	Wait *Wait `json:"wait,omitempty"`
 }
 
 // Drift is an artifact of which an agent does not have the assigned version, or did not have

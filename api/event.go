@@ -34,6 +34,8 @@ type FleetEvent struct {
 	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
 	ResolvedAt     time.Time `json:"resolved_at,omitzero"`
 	ResolvedBy     string    `json:"resolved_by,omitempty"` // empty if the cause went away
+	// Wait is that of the rollout, while an event of the kind EventRolloutWaiting is unresolved.
+	Wait *Wait `json:"wait,omitempty" cbor:"-"`
 }
 
 // Title returns the summary, prefixed with the severity or, if the problem is no longer open,

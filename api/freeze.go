@@ -10,10 +10,18 @@ import (
 const unitOfFreeze = "ranges of days, such as 2026-12-15..2027-01-06 Europe/Berlin; 2027-03-31"
 
 // freezeForm captures the first day, the last day and the zone of a freeze.
-var freezeForm = regexp.MustCompile(`^\s*(\d{4}-\d\d-\d\d)(?:\s*\.\.\s*(\d{4}-\d\d-\d\d))?(?:\s+([A-Za-z]\S*))?\s*$`)
+var freezeForm = regexp.MustCompile(`^\s*(\d{4}-\d\d?-\d\d?)(?:\s*(?:\.\.\.?|[-–—/]|(?i:to|until|through))\s*(\d{4}-\d\d?-\d\d?))?(?:\s+([A-Za-z]\S*))?\s*$`)
 
 // freeze is a range of whole days.
-type freeze struct{ from, until time.Time }
+type freeze struct {
+	from, until time.Time
+	zone        string // as it was written
+}
+
+// String returns the freeze in the form that all versions with freezes read.
+func (f freeze) String() string {
+	return strings.TrimSpace(f.from.Format(time.DateOnly) + ".." + f.until.AddDate(0, 0, -1).Format(time.DateOnly) + " " + f.zone)
+}
 
 // parseFreezes parses the value of SettingFreeze.
 func parseFreezes(value string) (all []freeze, err error) {
@@ -33,16 +41,20 @@ func parseFreezes(value string) (all []freeze, err error) {
 
 func parseFreeze(s string) (f freeze, ok bool) {
 	m := freezeForm.FindStringSubmatch(s)
-	if m == nil || m[3] == "Local" {
+	if m == nil {
 		return f, false
 	}
-	zone, err := time.LoadLocation(m[3])
+	if strings.EqualFold(m[3], ZoneLocal) {
+		m[3] = ZoneLocal
+	}
+	const day = "2006-1-2"
+	zone, err := loadZone(cmp.Or(m[3], "UTC"))
 	if err != nil {
 		return f, false
 	}
-	first, errFirst := time.ParseInLocation(time.DateOnly, m[1], zone)
-	last, errLast := time.ParseInLocation(time.DateOnly, cmp.Or(m[2], m[1]), zone)
-	return freeze{first, last.AddDate(0, 0, 1)}, errFirst == nil && errLast == nil && !last.Before(first)
+	first, errFirst := time.ParseInLocation(day, m[1], zone)
+	last, errLast := time.ParseInLocation(day, cmp.Or(m[2], m[1]), zone)
+	return freeze{first, last.AddDate(0, 0, 1), m[3]}, errFirst == nil && errLast == nil && !last.Before(first)
 }
 
 func checkFreezes(value string) error {

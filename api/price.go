@@ -13,6 +13,9 @@ type Price struct {
 	Summary  string   `json:"summary"`
 	Warnings []string `json:"warnings,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	// Waves and End, the earliest time of the last change, are set if the request has a plan. End is zero for never.
+	Waves []WaveForecast `json:"waves,omitempty"`
+	End   time.Time      `json:"end,omitzero"`
 }
 
 // SitePrice is the part of a Price that one site pays.

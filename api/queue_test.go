@@ -51,7 +51,7 @@ func TestWindows(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, w, again)
 	}
-	for _, bad := range []string{"", "mon", "mon 9-17", "someday 09:00-17:00", "mon 09:00-25:00", "mon 09:00-17:00 Mars/Base", "mon 09:00-17:00 Local", "mon 09:60-17:00"} {
+	for _, bad := range []string{"", "mon", "mon 9-17", "someday 09:00-17:00", "mon 09:00-25:00", "mon 09:00-17:00 Mars/Base", "mon 09:60-17:00"} {
 		_, err := ParseWindow(bad)
 		require.Equal(t, CodeInvalid, CodeOf(err), bad)
 	}

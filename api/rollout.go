@@ -75,7 +75,9 @@ type Rollout struct {
 	// MovedAt is when the rollout last made progress; zero in rollouts of earlier versions.
 	MovedAt time.Time `json:"moved_at,omitzero"`
 	// Waiting says in one line what an unfinished rollout is waiting for.
-	Waiting  string         `json:"waiting,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
+	// Wait is that of most of the commands in question. Listings omit it.
+	Wait     *Wait          `json:"wait,omitempty"`
 	Regions  []RegionCounts `json:"regions,omitempty"`
 	Transfer Transfer       `json:"transfer"`
 	// Remaining is set for a rollback of a specific version, and lists the agents that still have that version.

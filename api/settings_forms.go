@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -14,6 +15,7 @@ var (
 	portableBytes = regexp.MustCompile(`(?i)^\s*[\d.e+-]+\s*([kmgt]ib|b)?\s*$`)
 	portableHours = regexp.MustCompile(`^\s*(daily|(?i:[a-z]{3}([,-][a-z]{3})*))\s+\d+:\d\d-\d+:\d\d(\s+[^\s=]+)?` +
 		`(\s+(down|up)=(?i:unlimited|0|[\d.]+[kmg]?bit(/s)?))*\s*$`)
+	portableFreeze   = regexp.MustCompile(`^\s*\d{4}-\d\d-\d\d(\s*\.\.\s*\d{4}-\d\d-\d\d)?(\s+[A-Za-z]\S*)?\s*$`)
 	portableSelector = regexp.MustCompile(`^((^|\s+)(all|(region|agent):[^\s:=]+|label:[^\s:=]+=[^\s:=]+))+\s*$`)
 )
 
@@ -41,9 +43,16 @@ func (s SettingSpec) Portable(value string) string {
 			return strings.Replace(Duration(n).String(), "h0m0s", "h", 1)
 		}
 	case s.Unit == unitOfWindows:
-		return portableParts(value, ParseWindow)
+		return portableParts(value, portableHours, ParseWindow)
+	case s.Unit == unitOfFreeze:
+		return portableParts(value, portableFreeze, func(part string) (freeze, error) {
+			if f, ok := parseFreeze(part); ok {
+				return f, nil
+			}
+			return freeze{}, errors.ErrUnsupported
+		})
 	case s.Unit == unitOfSchedule:
-		return portableParts(value, parseHours)
+		return portableParts(value, portableHours, parseHours)
 	case s.Key == SettingPoolMembers && !portableSelector.MatchString(value):
 		if selector, err := ParseSelector(value); err == nil {
 			return selector.String()
@@ -52,11 +61,11 @@ func (s SettingSpec) Portable(value string) string {
 	return value
 }
 
-// portableParts rewrites the parts of a schedule, or of a list of windows.
-func portableParts[T fmt.Stringer](value string, parse func(string) (T, error)) string {
+// portableParts rewrites the parts of a schedule, or of a list of windows or freezes.
+func portableParts[T fmt.Stringer](value string, portable *regexp.Regexp, parse func(string) (T, error)) string {
 	parts := strings.Split(value, ";")
 	for i, part := range parts {
-		if portableHours.MatchString(part) {
+		if portable.MatchString(part) && (strings.HasSuffix(strings.TrimSpace(part), ZoneLocal) || !strings.Contains(strings.ToLower(part), " "+ZoneLocal)) {
 			continue
 		}
 		if parsed, err := parse(part); err == nil {

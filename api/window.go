@@ -3,15 +3,15 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"regexp"
+	"path"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 	_ "time/tzdata" // machines without a time zone database must agree on windows
 )
 
-// Window is a weekly or monthly period in which machines may be changed. If To is not after
+// Window is a weekly, monthly or single period in which machines may be changed. If To is not after
 // From, the window runs past midnight and belongs to the day on which it starts.
 // Times are wall-clock times of Zone, so that a window is an hour shorter or longer
 // on the night of a clock change.
@@ -19,48 +19,48 @@ type Window struct {
 	Days []int  `json:"days" cbor:"1,keyasint"` // 0 is Sunday
 	From int    `json:"from" cbor:"2,keyasint"` // minutes since midnight
 	To   int    `json:"to" cbor:"3,keyasint"`   // minutes since midnight, up to 24:00
-	Zone string `json:"zone" cbor:"4,keyasint"` // such as Europe/Berlin
+	Zone string `json:"zone" cbor:"4,keyasint"` // such as Europe/Berlin, or ZoneLocal
 	// Week limits the window to the first to fourth of each of its days in a month, or with -1 to the last.
 	// 0 means every week.
 	Week int `json:"week,omitempty" cbor:"5,keyasint,omitempty"`
+	// After moves a monthly window by so many days.
+	After int `json:"after,omitempty" cbor:"6,keyasint,omitempty"`
+	// Date limits the window to one day, such as 2027-01-09. Days then has the day of the week.
+	Date string `json:"date,omitempty" cbor:"7,keyasint,omitempty"`
 }
+
+// ZoneLocal stands for each machine's own time zone, in a window or a freeze.
+const ZoneLocal = "local"
+
+const (
+	maxZone  = 64 // bytes
+	maxAfter = 27 // days
+)
+
+// loadZone returns a zone by its name. ZoneLocal is that of this process.
+func loadZone(name string) (*time.Location, error) {
+	if name == ZoneLocal {
+		return time.Local, nil
+	}
+	if zone, ok := zones.Load(name); ok {
+		return zone.(*time.Location), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		return nil, Errorf(CodeInvalid, "time zone %.64q is not known", name).WithHint("use a name such as Europe/Berlin or UTC, or local for that of each machine")
+	}
+	if path.Clean(name) == name { // so that their number is bounded
+		zones.Store(name, zone)
+	}
+	return zone, nil
+}
+
+// zones has the zones that were loaded, each from a file.
+var zones sync.Map
 
 var weekNames = map[int]string{1: "first", 2: "second", 3: "third", 4: "fourth", -1: "last"}
 
 var dayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
-
-// windowForm captures the days, the start, the end and the zone of a window.
-var windowForm = regexp.MustCompile(`^(\D*)(\d+:\d+)-(\d+:\d+)(?:\s+(\S+))?\s*$`)
-
-var (
-	// rangeMark matches the separator between the two days or times of a range.
-	rangeMark = regexp.MustCompile(`\s*[-–]\s*|\s+to\s+`)
-	// listMark matches the separator between two days of a list.
-	listMark = regexp.MustCompile(`\s*,\s*|\s+`)
-)
-
-// ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin", "saturday 02:00-05:00",
-// "second tuesday 02:00-05:00" or "22:00-06:00". The default is every day, in UTC.
-func ParseWindow(s string) (Window, error) {
-	m := windowForm.FindStringSubmatch(rangeMark.ReplaceAllString(s, "-"))
-	if m == nil {
-		return Window{}, badWindow(s)
-	}
-	w, from, to := Window{Zone: cmp.Or(m[4], "UTC")}, m[2], m[3]
-	var err error
-	week, days := cutWeek(m[1])
-	w.Week = week
-	if w.Days, err = parseDays(days); err != nil {
-		return Window{}, badWindow(s)
-	}
-	if w.From, err = parseClock(from); err != nil {
-		return Window{}, badWindow(s)
-	}
-	if w.To, err = parseClock(to); err != nil {
-		return Window{}, badWindow(s)
-	}
-	return w, w.Validate()
-}
 
 // ParseWindows parses windows separated by semicolons. Empty text is no window.
 func ParseWindows(s string) ([]Window, error) {
@@ -82,66 +82,7 @@ func ParseWindows(s string) ([]Window, error) {
 
 func badWindow(s string) error {
 	return Errorf(CodeInvalid, "window %.100q is not understood", s).
-		WithHint(`write times, with days and a zone if needed: 22:00-06:00, "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00"; a semicolon separates windows`)
-}
-
-// cutWeek splits "second tuesday" into 2 and "tuesday". Without a week it returns 0 and s.
-func cutWeek(s string) (week int, days string) {
-	if words := strings.Fields(s); len(words) > 1 {
-		for week, name := range weekNames {
-			if strings.EqualFold(words[0], name) {
-				return week, strings.Join(words[1:], " ")
-			}
-		}
-	}
-	return 0, s
-}
-
-// dayGroups maps names such as "weekend" to ranges of days.
-var dayGroups = map[string]string{"daily": "sun-sat", "weekdays": "mon-fri", "weekend": "sat-sun", "weekends": "sat-sun"}
-
-// dayOf returns the number of a day, such as "sa", "sat", "saturday" or "saturdays", or -1.
-func dayOf(name string) int {
-	for d := range len(dayNames) {
-		if len(name) >= 2 && strings.HasPrefix(strings.ToLower(time.Weekday(d).String())+"s", name) {
-			return d
-		}
-	}
-	return -1
-}
-
-func parseDays(s string) ([]int, error) {
-	var days []int
-	for _, part := range listMark.Split(cmp.Or(strings.ToLower(strings.TrimSpace(s)), "daily"), -1) {
-		first, last, span := strings.Cut(cmp.Or(dayGroups[part], part), "-")
-		if !span {
-			last = first
-		}
-		a, b := dayOf(first), dayOf(last)
-		if a < 0 || b < 0 {
-			return nil, fmt.Errorf("day %q", part)
-		}
-		for d := a; ; d = (d + 1) % 7 {
-			if !slices.Contains(days, d) {
-				days = append(days, d)
-			}
-			if d == b {
-				break
-			}
-		}
-	}
-	slices.Sort(days)
-	return days, nil
-}
-
-func parseClock(s string) (int, error) {
-	h, m, ok := strings.Cut(s, ":")
-	hour, err1 := strconv.ParseUint(h, 10, 8)
-	minute, err2 := strconv.ParseUint(m, 10, 8)
-	if !ok || err1 != nil || err2 != nil || minute > 59 || len(m) != 2 || hour*60+minute > 24*60 {
-		return 0, fmt.Errorf("time %q", s)
-	}
-	return int(hour*60 + minute), nil
+		WithHint(`write times, with days and a zone if needed: 22:00-06:00, "mon-fri 10pm-4am Europe/Berlin", "second tuesday +3 02:00-05:00 local" or "2027-01-09 02:00-05:00"; a semicolon separates windows`)
 }
 
 // Validate returns a CodeInvalid error if the window is malformed, or if this
@@ -150,10 +91,8 @@ func (w Window) Validate() error {
 	if err := w.validateForm(); err != nil {
 		return err
 	}
-	if _, err := time.LoadLocation(w.Zone); err != nil {
-		return Errorf(CodeInvalid, "time zone %.64q is not known", w.Zone).WithHint("use a name such as Europe/Berlin or UTC")
-	}
-	return nil
+	_, err := loadZone(w.Zone)
+	return err
 }
 
 func (w Window) validateForm() error {
@@ -165,7 +104,13 @@ func (w Window) validateForm() error {
 			return badWindow(w.String())
 		}
 	}
-	if len(w.Zone) > 64 || w.Zone == "Local" || (w.Week != 0 && weekNames[w.Week] == "") {
+	if len(w.Zone) > maxZone || w.Zone == "Local" || (w.Week != 0 && weekNames[w.Week] == "") {
+		return badWindow(w.String())
+	}
+	if w.After < 0 || w.After > maxAfter || (w.After > 0 && w.Week == 0) {
+		return badWindow(w.String())
+	}
+	if date, err := time.Parse(time.DateOnly, w.Date); w.Date != "" && (err != nil || w.Week != 0 || !slices.Equal(w.Days, []int{int(date.Weekday())})) {
 		return badWindow(w.String())
 	}
 	return nil
@@ -173,11 +118,12 @@ func (w Window) validateForm() error {
 
 // Open reports whether the window is open at t.
 func (w Window) Open(t time.Time) bool {
-	zone, err := time.LoadLocation(w.Zone)
-	if err != nil {
-		return false
-	}
-	t = t.In(zone)
+	zone, err := loadZone(w.Zone)
+	return err == nil && w.openAt(t.In(zone))
+}
+
+// openAt is Open for a time in the window's zone.
+func (w Window) openAt(t time.Time) bool {
 	minute := t.Hour()*60 + t.Minute()
 	today := time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC) // so that every day has 24 hours
 	if w.From < w.To {
@@ -186,7 +132,43 @@ func (w Window) Open(t time.Time) bool {
 	return (minute >= w.From && w.startsOn(today)) || (minute < w.To && w.startsOn(today.AddDate(0, 0, -1)))
 }
 
+// Next returns the first time from t on at which the window is open, or the zero time if it never opens again.
+func (w Window) Next(t time.Time) time.Time {
+	zone, err := loadZone(w.Zone)
+	if err != nil || w.validateForm() != nil {
+		return time.Time{}
+	}
+	const day = 24 * time.Hour
+	for { // between two changes of the clocks at a time: a change can skip the window's start, or repeat its end
+		local := t.In(zone)
+		if w.openAt(local) {
+			return t
+		}
+		_, offset := local.Zone()
+		wall := t.UTC().Add(time.Duration(offset) * time.Second)
+		start := wall.Truncate(day)
+		if date, err := time.Parse(time.DateOnly, w.Date); err == nil {
+			start = date
+		}
+		for start = start.Add(time.Duration(w.From) * time.Minute); !start.After(wall) || !w.openAt(start); start = start.Add(day) {
+			if w.Date != "" {
+				return time.Time{}
+			}
+		}
+		opens := t.Add(start.Sub(wall))
+		_, change := local.ZoneBounds()
+		if !change.After(t) || opens.Before(change) {
+			return opens
+		}
+		t = change
+	}
+}
+
 func (w Window) startsOn(day time.Time) bool {
+	if w.Date != "" {
+		return day.Format(time.DateOnly) == w.Date
+	}
+	day = day.AddDate(0, 0, -w.After)
 	last := day.AddDate(0, 0, 7).Month() != day.Month()
 	return slices.Contains(w.Days, int(day.Weekday())) && (w.Week == 0 || w.Week == (day.Day()+6)/7 || (w.Week == -1 && last))
 }
@@ -199,11 +181,14 @@ func (w Window) String() string {
 			days = append(days, dayNames[d])
 		}
 	}
-	text := fmt.Sprintf("%s %02d:%02d-%02d:%02d %s", strings.Join(days, ","), w.From/60, w.From%60, w.To/60, w.To%60, w.Zone)
+	when := cmp.Or(w.Date, strings.Join(days, ","))
 	if w.Week != 0 {
-		return weekNames[w.Week] + " " + text
+		when = weekNames[w.Week] + " " + when
 	}
-	return text
+	if w.After != 0 {
+		when += fmt.Sprintf(" +%d", w.After)
+	}
+	return fmt.Sprintf("%s %02d:%02d-%02d:%02d %s", when, w.From/60, w.From%60, w.To/60, w.To%60, w.Zone)
 }
 
 // MaxWindows is the largest number of windows in a list.

@@ -37,7 +37,7 @@ func serveHandlers(t *testing.T) *handlers {
 	r, log := replicatest.New(t), hclog.NewNullLogger()
 	srv := web.NewServer(r.ID, log, func(string, int, time.Duration) {})
 	key := pki.GenerateSealingKey()
-	gate := access.NewGate(access.Config{
+	gate := access.NewGuard(access.Config{
 		Replica: r.Replica, Web: srv, Audit: access.NewAudit(r.Replica, log), SealingKey: func() ([]byte, error) { return key, nil },
 		Guesses: &web.Guesses{}, Logger: log,
 	})

@@ -220,11 +220,11 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Meter: n.meter, NonVoter: n.cfg.NonVoter,
 		Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
 	})
-	n.gate = access.NewGate(access.Config{
+	n.guard = access.NewGuard(access.Config{
 		Replica: n.replica, Web: n.web, Audit: n.audit, SealingKey: n.sealingKey, Guesses: guesses, Logger: n.log,
 	})
 	n.members = members.New(members.Config{
-		Replica: n.replica, Nodes: n.nodes, Gate: n.gate, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
 		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Download: n.download, Upload: n.upload},
 	})
 	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.presence, n.log)
@@ -249,18 +249,18 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.agents = agents.New(agents.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Logger: n.log})
 	n.polls = polls.New(polls.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Members: n.members, Metadata: n.metadata, Payloads: n.payloads, Swarms: n.swarms,
-		Sites: n.sites, Gate: n.gate, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
+		Sites: n.sites, Guard: n.guard, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
 	})
 	n.port.AnswerSealed(n.polls.Sealed)
 	n.rollouts = rollouts.New(rollouts.Config{
-		Replica: n.replica, Nodes: n.nodes, Gate: n.gate, Presence: n.presence, Archive: history, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Presence: n.presence, Archive: history, Logger: n.log,
 	})
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
 	n.events = events.New(events.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Clock: n.cfg.Clock, Logger: n.log,
 	})
 	n.health = health.New(health.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Gate: n.gate, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Guard: n.guard, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
 		Credentials: n.identity.Credentials(), RaftTimeout: n.cfg.RaftTimeout, StartedAt: n.startedAt, Clock: n.cfg.Clock, Unreachable: n.mirror.Unreachable,
 		UnknownAgents: n.members.UnknownHere, ImagesLeftOut: n.images.LeftOut,
 		SaveVotingTerms: func() {

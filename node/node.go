@@ -80,7 +80,7 @@ type Node struct {
 	nodes     *nodes.Nodes
 	presence  *presence.Registry
 	audit     *access.Audit
-	gate      *access.Gate
+	guard     *access.Guard
 	members   *members.Members
 	metadata  *metadata.Metadata
 	payloads  *payloads.Store

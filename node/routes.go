@@ -15,7 +15,7 @@ func (n *Node) routes() []web.Route {
 	all := slices.Concat(
 		n.health.Routes(), n.events.Routes(), n.logs.Routes(), n.metrics.Routes(), n.nodes.Routes(), n.leader.Routes(), n.presence.Routes(),
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
-		n.metadata.Routes(), n.members.Routes(), n.gate.Routes(), n.audit.Routes(), n.snapshots.Routes(),
+		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.audit.Routes(), n.snapshots.Routes(),
 		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.deltas.Routes(), n.prices.Routes(),
 		n.copier.Routes(), n.inventory.Routes(), n.compliance.Routes(), n.sites.Routes(),
 		[]web.Route{{Pattern: "GET /v1/openapi.json", Caller: web.Anybody, Doc: web.Doc{
@@ -55,17 +55,17 @@ func (n *Node) apiRoutes() http.Handler {
 func (n *Node) admit(r web.Route) web.Handler {
 	switch r.Caller {
 	case web.Agents:
-		return n.replica.AfterReplay(n.startedAt, n.members.NoteUnknown(n.gate.AsMember(r.Handler, pki.RoleAgent)))
+		return n.replica.AfterReplay(n.startedAt, n.members.NoteUnknown(n.guard.AsMember(r.Handler, pki.RoleAgent)))
 	case web.Members:
-		return n.gate.AsMember(r.Handler, pki.RoleAgent, pki.RoleNode)
+		return n.guard.AsMember(r.Handler, pki.RoleAgent, pki.RoleNode)
 	case web.Nodes:
-		return n.gate.AsMember(r.Handler, pki.RoleNode)
+		return n.guard.AsMember(r.Handler, pki.RoleNode)
 	case web.Operators: // the requests of consensus/state say which role may make a change
-		return n.replica.Traced(n.gate.AsOperator(r.Handler))
+		return n.replica.Traced(n.guard.AsOperator(r.Handler))
 	case web.Runners:
-		return n.gate.AsRole(api.OperatorRuns, r.Handler)
+		return n.guard.AsRole(api.OperatorRuns, r.Handler)
 	case web.Admins:
-		return n.gate.AsRole(api.OperatorAdmin, r.Handler)
+		return n.guard.AsRole(api.OperatorAdmin, r.Handler)
 	case web.Strangers, web.Anybody:
 		return r.Handler
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/node/held"
+	"redflag/node/longpoll"
 	"redflag/node/web"
 	"redflag/trust/pki"
 )
@@ -39,7 +39,7 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 	srv := &http.Server{
 		Handler: h, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: web.BodyTimeout, IdleTimeout: 10 * time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog:    n.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
-		BaseContext: func(net.Listener) context.Context { return held.UntilDone(ctx) },
+		BaseContext: func(net.Listener) context.Context { return longpoll.UntilDone(ctx) },
 		ConnContext: web.WithWire,
 		ConnState: func(c net.Conn, s http.ConnState) {
 			if s == http.StateNew {

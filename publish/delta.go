@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/internal/rebuild"
 	"redflag/payload/pack"
 	"redflag/trust"
@@ -137,7 +138,7 @@ func (p *Publisher) allCanRebuild(ctx context.Context, old trust.Target) bool {
 	name, version := old.Custom.Name, old.Custom.Version
 	agents, _ := api.List[api.Agent](ctx, p.Client, "/v1/agents", nil, 0) // the delta does no harm to a machine
 	agents = slices.DeleteFunc(agents, func(a api.Agent) bool {
-		return a.Presence == nil || !a.Presence.Legacy ||
+		return a.Presence == nil || a.Presence.Protocol != protocol.First ||
 			!slices.ContainsFunc(a.Presence.Installed, func(in api.Installed) bool { return in.Name == name && in.Version == version })
 	})
 	if len(agents) > 0 {

@@ -52,24 +52,24 @@ func (e *Executor) Priority(purpose meter.Purpose) (highest link.Priority, ok bo
 	return highest, ok
 }
 
-// Hold implements mirror.Commands.
-func (e *Executor) Hold(purpose meter.Purpose, held *link.HeldError) {
+// Postpone implements mirror.Commands.
+func (e *Executor) Postpone(purpose meter.Purpose, held *link.OverAllowanceError) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, t := range e.tasks {
 		if t.uses(purpose) {
-			t.hold(held)
+			t.postpone(held)
 		}
 	}
 }
 
-// hold ends the attempt of a task whose download does not fit, unless it is urgent. The caller holds e.mu.
-func (t *task) hold(held *link.HeldError) {
+// postpone ends the attempt of a task whose download does not fit, unless it is urgent. The caller holds e.mu.
+func (t *task) postpone(held *link.OverAllowanceError) {
 	switch {
 	case t.priority() == link.Urgent:
 		t.overdrawn = true
-	case t.held == nil && t.pause != nil && held.Download.Priority != link.Urgent:
-		t.held, t.needs = held, needsLink
+	case t.overAllowance == nil && t.pause != nil && held.Download.Priority != link.Urgent:
+		t.overAllowance, t.needs = held, needsLink
 		t.pause(errLater)
 	}
 }
@@ -77,8 +77,8 @@ func (t *task) hold(held *link.HeldError) {
 // allowanceGate returns why a task waits for the allowance, or nil. Only the task's goroutine calls it.
 func (e *Executor) allowanceGate(t *task) *wait {
 	e.mu.Lock()
-	held := t.held
-	t.held = nil
+	held := t.overAllowance
+	t.overAllowance = nil
 	e.mu.Unlock()
 	if held != nil {
 		t.endTicket()
@@ -107,12 +107,12 @@ func (e *Executor) payFor(ctx context.Context, t *task, target trust.Target) (*l
 		InSite:  func(ctx context.Context) bool { return e.payloads.InSite(ctx, hash) },
 	}
 	e.update(func() { d.Priority = t.priority() })
-	hold := func(held *link.HeldError) { e.update(func() { t.hold(held) }) }
+	hold := func(held *link.OverAllowanceError) { e.update(func() { t.postpone(held) }) }
 	if held := e.link.Afford(d); held != nil && d.Priority == link.Urgent && !d.InSite(ctx) {
 		hold(held)
 	}
 	ticket, err := e.link.Begin(ctx, d, hold)
-	if held, ok := errors.AsType[*link.HeldError](err); ok {
+	if held, ok := errors.AsType[*link.OverAllowanceError](err); ok {
 		hold(held)
 		return nil, errLater
 	}

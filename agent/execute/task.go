@@ -44,20 +44,20 @@ type task struct {
 	ticketEnds   time.Time
 
 	// Executor.mu guards these.
-	progress     api.Progress
-	steps        stopwatch
-	needs        need                    // what the last attempt has lacked
-	pause        context.CancelCauseFunc // ends the running attempt
-	payload      api.InstallType         // empty until the command has one
-	pulls        bool                    // its version has container images
-	held         *link.HeldError         // why the last attempt has ended, until there is a ticket
-	overdrawn    bool                    // a download has not waited for the allowance
-	running      bool                    // an attempt is running, and owns the files of the artifact
-	fetching     bool                    // the attempt uses the link
-	changing     bool                    // the attempt has the machine to itself
-	irreversible bool                    // the command is past the point of no return
-	restarts     bool                    // the agent has started while the command was at its restart
-	behind       *task                   // the only thing that the task waits for
+	progress      api.Progress
+	steps         stopwatch
+	needs         need                     // what the last attempt has lacked
+	pause         context.CancelCauseFunc  // ends the running attempt
+	payload       api.InstallType          // empty until the command has one
+	pulls         bool                     // its version has container images
+	overAllowance *link.OverAllowanceError // why the last attempt has ended, until there is a ticket
+	overdrawn     bool                     // a download has not waited for the allowance
+	running       bool                     // an attempt is running, and owns the files of the artifact
+	fetching      bool                     // the attempt uses the link
+	changing      bool                     // the attempt has the machine to itself
+	irreversible  bool                     // the command is past the point of no return
+	restarts      bool                     // the agent has started while the command was at its restart
+	behind        *task                    // the only thing that the task waits for
 	announcement
 }
 

@@ -176,7 +176,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 		return w
 	}
 	t.running, t.changing = true, needs == needsChange || t.irreversible
-	t.needs, t.held, t.progress.Waiting = needsNothing, nil, ""
+	t.needs, t.overAllowance, t.progress.Waiting = needsNothing, nil, ""
 	return nil
 }
 

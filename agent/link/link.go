@@ -92,8 +92,8 @@ func (l *Link) save() {
 
 func (l *Link) downloaded() int64 { return meter.Counts(l.cfg.Meter.Read().Bytes).Downloads() }
 
-// Terms returns what a node has last said about the allowance. Its Limit is 0 if none applies now.
-func (l *Link) Terms() api.Allowance {
+// Current returns what a node has last said about the allowance. Its Limit is 0 if none applies now.
+func (l *Link) Current() api.Allowance {
 	if l == nil {
 		return api.Allowance{}
 	}
@@ -103,7 +103,7 @@ func (l *Link) Terms() api.Allowance {
 }
 
 // Limited reports whether the site has an allowance.
-func (l *Link) Limited() bool { return l.Terms().Limit > 0 }
+func (l *Link) Limited() bool { return l.Current().Limit > 0 }
 
 // locate looks which router the machine is behind, and reports whether that is news. A machine forgets its
 // router's hardware address after a silence, so the last one counts until another is known.

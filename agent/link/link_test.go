@@ -114,7 +114,7 @@ func TestUndecidedIsNotFull(t *testing.T) {
 	<-polls
 	answer.Undecided = true
 	l.Answered(l.Report(), &answer)
-	var held *HeldError
+	var held *OverAllowanceError
 	require.ErrorAs(t, <-refused, &held)
 	require.ErrorContains(t, held, "cannot tell yet")
 	ticket := l.Wait(held)

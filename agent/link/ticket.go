@@ -36,15 +36,15 @@ type Download struct {
 	InSite func(context.Context) bool
 }
 
-// HeldError says that a download does not fit into the allowance, or that this is not known yet.
-type HeldError struct {
+// OverAllowanceError says that a download does not fit into the allowance, or that this is not known yet.
+type OverAllowanceError struct {
 	Download  Download
 	reason    string
 	undecided bool
 }
 
 // Error implements error.
-func (e *HeldError) Error() string { return e.reason }
+func (e *OverAllowanceError) Error() string { return e.reason }
 
 // state is the stage of a Ticket.
 type state int
@@ -62,7 +62,7 @@ type Ticket struct {
 	link *Link
 	of   Download
 	key  string
-	stop func(*HeldError)
+	stop func(*OverAllowanceError)
 
 	// Link.mu guards these.
 	state     state
@@ -83,9 +83,9 @@ func (l *Link) add(d Download, s state) *Ticket {
 	return t
 }
 
-// Begin returns a ticket, which the caller must end, or a *HeldError. It calls stop if the allowance runs out
+// Begin returns a ticket, which the caller must end, or a *OverAllowanceError. It calls stop if the allowance runs out
 // before the download is complete.
-func (l *Link) Begin(ctx context.Context, d Download, stop func(*HeldError)) (*Ticket, error) {
+func (l *Link) Begin(ctx context.Context, d Download, stop func(*OverAllowanceError)) (*Ticket, error) {
 	if l == nil {
 		return nil, nil //nolint:nilnil // see Ticket
 	}
@@ -127,7 +127,7 @@ func (t *Ticket) await(ctx context.Context) error {
 
 // Afford returns nil unless the last answer of a node has no room for a download, whatever its priority. It
 // reserves nothing: it is for a sum of files, each of which gets a ticket.
-func (l *Link) Afford(d Download) *HeldError {
+func (l *Link) Afford(d Download) *OverAllowanceError {
 	if !l.Limited() {
 		return nil
 	}
@@ -151,28 +151,28 @@ func (l *Link) left() int64 {
 }
 
 // held says why a download waits. The text has no figure that changes meanwhile, or each poll would carry it.
-func (l *Link) held(d Download) *HeldError {
+func (l *Link) held(d Download) *OverAllowanceError {
 	a, price := &l.Allowance, meter.Price(d.Missing())
 	then := "it continues on " + a.Until.UTC().Format(time.DateOnly) + " if it fits then, or when"
 	if price > a.Limit {
 		then = "it continues when"
 	}
-	return &HeldError{Download: d, reason: fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised",
+	return &OverAllowanceError{Download: d, reason: fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised",
 		a.Site, meter.Format(a.Limit), meter.Format(price), then, api.SettingSiteMonthlyLimit)}
 }
 
 // held says why the ticket was not granted. The caller holds Link.mu.
-func (t *Ticket) held() *HeldError {
+func (t *Ticket) held() *OverAllowanceError {
 	if !t.undecided {
 		return t.link.held(t.of)
 	}
 	const reason = "the node cannot tell yet what is left of the site's allowance, because it is catching up or this machine is new: " +
 		"commands ask again with each poll; repeat anything else in a minute"
-	return &HeldError{Download: t.of, reason: reason, undecided: true}
+	return &OverAllowanceError{Download: t.of, reason: reason, undecided: true}
 }
 
 // Wait returns a ticket that asks for room with each poll. The caller ends it before it tries the download again.
-func (l *Link) Wait(held *HeldError) *Ticket {
+func (l *Link) Wait(held *OverAllowanceError) *Ticket {
 	defer l.cfg.RequestPoll()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 type Commands interface {
 	// Priority returns the highest priority among them, and false if there is none.
 	Priority(meter.Purpose) (link.Priority, bool)
-	// Hold tells them that a download does not fit. All wait for it, except for the urgent ones.
-	Hold(meter.Purpose, *link.HeldError)
+	// Postpone tells them that a download does not fit. All wait for it, except for the urgent ones.
+	Postpone(meter.Purpose, *link.OverAllowanceError)
 	// Pinned reports whether one of them needs a file to stay, and PinnedBytes the size of all such files.
 	Pinned(sha256 string) bool
 	PinnedBytes() int64
@@ -66,10 +66,10 @@ func (m *Mirror) inSwarmOfSite(ctx context.Context, c api.Content) bool {
 	return s.holder != "" && s.role == ""
 }
 
-// hold makes commands wait, and returns the error for package managers.
-func (m *Mirror) hold(purpose meter.Purpose, held *link.HeldError) error {
+// postpone makes commands wait, and returns the error for package managers.
+func (m *Mirror) postpone(purpose meter.Purpose, held *link.OverAllowanceError) error {
 	if c := m.commands.Load(); c != nil {
-		(*c).Hold(purpose, held)
+		(*c).Postpone(purpose, held)
 	}
 	return fmt.Errorf("%w: %w", contentstore.ErrHeld, held)
 }
@@ -86,13 +86,13 @@ func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(con
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	ticket, err := m.cfg.Link.Begin(ctx, d, func(held *link.HeldError) { stop(held) })
+	ticket, err := m.cfg.Link.Begin(ctx, d, func(held *link.OverAllowanceError) { stop(held) })
 	if err == nil {
 		defer ticket.End()
 		err = fetch(ctx)
 	}
-	if held, ok := errors.AsType[*link.HeldError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
-		return m.hold(purpose, held)
+	if held, ok := errors.AsType[*link.OverAllowanceError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
+		return m.postpone(purpose, held)
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (m *Mirror) Afford(ctx context.Context, purpose meter.Purpose, files []Need
 	if held == nil {
 		return nil
 	}
-	if err := m.hold(purpose, held); d.Priority != link.Urgent {
+	if err := m.postpone(purpose, held); d.Priority != link.Urgent {
 		return err
 	}
 	return nil

@@ -104,7 +104,7 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 	switch {
 	case mode == api.DeltasNever:
 		return errOff
-	case m.cfg.Link.Terms().NodeInside: // the node would fetch the whole file before anybody has paid for it
+	case m.cfg.Link.Current().NodeInside: // the node would fetch the whole file before anybody has paid for it
 		return errFastLink
 	case mode != api.DeltasAlways && !m.cfg.Metered() && float64(saving) < float64(m.cfg.Limits.Speed())/8*perMB.Seconds()*float64(size)/1e6:
 		return errFastLink

@@ -45,9 +45,9 @@ type waiter struct {
 	admitted chan struct{}
 }
 
-// turn waits until a file may be downloaded. One that is in the site does not cross the link, and needs no turn.
-// Unless turn fails, the caller must call done.
-func (q *queue) turn(ctx context.Context, size int64, priority func() link.Priority, inSite func() bool) (done func(), _ error) {
+// wait returns when a file may be downloaded. One that is in the site does not cross the link, and needs no turn.
+// Unless it fails, the caller must call done.
+func (q *queue) wait(ctx context.Context, size int64, priority func() link.Priority, inSite func() bool) (done func(), _ error) {
 	w := &waiter{size: size, priority: priority, since: time.Now(), admitted: make(chan struct{})}
 	q.mu.Lock()
 	q.waiting = append(q.waiting, w)

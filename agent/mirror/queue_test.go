@@ -24,7 +24,7 @@ func TestLargeFilesWaitForTheirTurn(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			end[size] = cancel
 			go func() {
-				if done, err := q.turn(ctx, size, always(link.Normal), always(false)); err == nil {
+				if done, err := q.wait(ctx, size, always(link.Normal), always(false)); err == nil {
 					began <- size
 					<-ctx.Done()
 					done()
@@ -57,7 +57,7 @@ func TestNoFileWaitsForEver(t *testing.T) {
 		q := &queue{speed: func() api.Rate { return 0 }}
 		wait := func(p link.Priority) time.Duration { // the download never ends
 			began := time.Now()
-			_, err := q.turn(t.Context(), 5<<20, always(p), always(false))
+			_, err := q.wait(t.Context(), 5<<20, always(p), always(false))
 			require.NoError(t, err)
 			return time.Since(began)
 		}
@@ -73,7 +73,7 @@ func TestWaitEndsWithItsReason(t *testing.T) {
 		q := &queue{speed: always(api.Rate(0))}
 		wait := func(priority func() link.Priority, inSite func() bool) time.Duration {
 			began := time.Now()
-			_, err := q.turn(t.Context(), 5<<20, priority, inSite)
+			_, err := q.wait(t.Context(), 5<<20, priority, inSite)
 			require.NoError(t, err)
 			return time.Since(began)
 		}

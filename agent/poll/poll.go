@@ -21,6 +21,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/protocol"
 	"redflag/internal/shortpoll"
 	"redflag/internal/telemetry"
 	"redflag/trust/pki"
@@ -286,7 +287,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	if !p.cfg.Link.Terms().Low {
+	if !p.cfg.Link.Current().Low {
 		p.cfg.Logs.wake()
 	}
 	if p.cfg.OnAnswer != nil {
@@ -410,7 +411,7 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 		activity = api.ActivityDegraded
 	}
 	return &api.PollRequest{
-		AgentVersion: p.cfg.Version, Activity: activity, Installed: installed, Readiness: readiness, Machine: here,
+		Protocol: protocol.Current, AgentVersion: p.cfg.Version, Activity: activity, Installed: installed, Readiness: readiness, Machine: here,
 		Held: held, Reports: reports, Progress: progress,
 		LastIndex: p.lastIndex, SettingsVersion: p.settings.Version,
 		Trust: seen, Incidents: p.membership.Incidents(), Swarms: p.cfg.Swarms(), Soaks: p.Executor.Soaks(),

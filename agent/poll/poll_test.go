@@ -37,7 +37,7 @@ func TestEarlierNodeErasesNoAllowance(t *testing.T) {
 		require.False(t, l.Limited(), "that node would grant nothing")
 	}
 	l.Unanswered()
-	require.EqualValues(t, 10, l.Terms().Share)
+	require.EqualValues(t, 10, l.Current().Share)
 
 	p.takeAllowance(req, &api.PollResponse{})
 	p.takeAllowance(req, &api.PollResponse{Repeat: "a1"})

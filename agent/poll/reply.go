@@ -8,13 +8,14 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/internal/telemetry"
 )
 
 // takeAllowance passes on what a reply says about the site's allowance. Nodes up to 1fa3513 know neither
-// allowances nor short polls, so only a reply that offers a short poll can say that there is no allowance.
+// allowances nor short polls, so their replies cannot say that there is no allowance.
 func (p *Poller) takeAllowance(req *api.PollRequest, resp *api.PollResponse) {
-	if resp.Allowance == nil && resp.Repeat == "" {
+	if protocol.Of(resp.Protocol, resp.Allowance != nil || resp.Repeat != "") < protocol.Terms {
 		p.cfg.Link.AnsweredByEarlier()
 		return
 	}

@@ -46,7 +46,7 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	}
 	t.seen(&row)
 	open, halted := a.row.closedAt().IsZero(), a.state == api.RolloutHalted
-	switch refused := e.Asks && ((open && t.replaced(c)) || (halted && (open || row.Waited || a.row.Stops))); {
+	switch refused := e.Asks && ((open && t.displaced(c)) || (halted && (open || row.Waited || a.row.Stops))); {
 	case refused && open && row.mayGiveBack():
 		row = t.nextTry(c, &row, tryRow{GivenBack: true})
 	case refused:

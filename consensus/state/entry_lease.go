@@ -84,7 +84,7 @@ func (t *tx) leasable(c *command, commandID string) *api.Error {
 	switch why := t.machine.index.mayChange(nil, c.active, c.ordinal); {
 	case why != "":
 		return mustWait(commandID, why)
-	case t.replaced(c):
+	case t.displaced(c):
 		return api.Errorf(api.CodeConflict, "command %s is waiting for the next wave: another agent has its place", commandID)
 	case c.active.cancelRequested(c.ordinal):
 		return api.Errorf(api.CodeConflict, "command %s is to be cancelled", commandID)

@@ -84,14 +84,14 @@ func (a *activeRollout) isFull(p *progressRow) bool {
 	return p.Wave < len(a.waves) && !a.named() && p.Size > 0 && a.vacancies(p) <= 0
 }
 
-// replaced reports whether an agent must wait for the next wave, because another one took its place
+// displaced reports whether an agent must wait for the next wave, because another one took its place
 // while it was offline. Otherwise more machines would try the version than the wave has.
-func (a *activeRollout) replaced(ordinal uint32, p *progressRow) bool {
+func (a *activeRollout) displaced(ordinal uint32, p *progressRow) bool {
 	return a.row.Kind.ChangesMachine() && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
 }
 
 // replaced is activeRollout.replaced for a command. It does not count as progress of the rollout.
-func (t *tx) replaced(c *command) bool {
+func (t *tx) displaced(c *command) bool {
 	if !t.uses(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
 		return false
 	}
@@ -99,7 +99,7 @@ func (t *tx) replaced(c *command) bool {
 	if !changed {
 		p = &progressRow{}
 	}
-	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && c.active.replaced(c.ordinal, p)
+	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && c.active.displaced(c.ordinal, p)
 }
 
 // updateOffline decides whether the wave counts an offline agent whose command changes to row. A lost
@@ -116,7 +116,7 @@ func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 		p.Offline, p.Failed = max(0, p.Offline-1), p.Failed+1
 	case row.lostLink() && row.CancelAt.IsZero() && row.mayGiveBack():
 		*row = t.nextTry(c, row, tryRow{GivenBack: true})
-	case row.State.Terminal() || row.Evidence.Began || !a.replaced(c.ordinal, p):
+	case row.State.Terminal() || row.Evidence.Began || !a.displaced(c.ordinal, p):
 		t.countAgain(a, p, c.ordinal)
 	}
 }

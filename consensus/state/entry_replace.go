@@ -135,7 +135,7 @@ func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
 			}
 			rivals = append(rivals, Rival{
 				Command: a.row.command(agentID, m.index.agents[ordinal].region, row),
-				Reaches: a.reaches(ordinal) && !m.replacedLocked(a, ordinal), Replaceable: replaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
+				Reaches: a.reaches(ordinal) && !m.displacedLocked(a, ordinal), Replaceable: replaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
 			})
 		}
 		byArtifact = append(byArtifact, rivals)

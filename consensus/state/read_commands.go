@@ -138,7 +138,7 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 	switch why := m.index.mayChange(nil, r, ordinal); {
 	case why != "":
 		return c, why, true
-	case m.replacedLocked(r, ordinal):
+	case m.displacedLocked(r, ordinal):
 		return c, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave), true
 	case now.Before(c.NotBefore):
 		return c, "it failed and will be retried at " + c.NotBefore.UTC().Format(time.RFC3339), true
@@ -146,9 +146,9 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 	return c, "", true
 }
 
-func (m *Machine) replacedLocked(r *activeRollout, ordinal uint32) bool {
+func (m *Machine) displacedLocked(r *activeRollout, ordinal uint32) bool {
 	var p progressRow
-	return r.offline.Contains(ordinal) && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, r.row.ID), &p) && r.replaced(ordinal, &p)
+	return r.offline.Contains(ordinal) && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, r.row.ID), &p) && r.displaced(ordinal, &p)
 }
 
 // Cancels returns the commands that the agent should be asked to cancel.

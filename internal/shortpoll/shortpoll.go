@@ -45,7 +45,7 @@ func Repeatable(req *api.PollRequest) api.PollRequest {
 func Lasting(resp *api.PollResponse) api.PollResponse {
 	return api.PollResponse{
 		Nodes: resp.Nodes, StartSpread: resp.StartSpread, CutOff: resp.CutOff, Waiting: resp.Waiting, Soak: resp.Soak,
-		Index: resp.Index, Repeat: resp.Repeat, Allowance: resp.Allowance,
+		Index: resp.Index, Repeat: resp.Repeat, Allowance: resp.Allowance, Protocol: resp.Protocol,
 	}
 }
 
@@ -53,7 +53,7 @@ func Lasting(resp *api.PollResponse) api.PollResponse {
 func HasNews(resp *api.PollResponse) bool {
 	rest := *resp
 	rest.Nodes, rest.StartSpread, rest.CutOff, rest.Waiting, rest.Soak = nil, 0, false, nil, nil
-	rest.Index, rest.Repeat, rest.NextPoll, rest.Now, rest.Allowance = 0, "", 0, time.Time{}, nil
+	rest.Index, rest.Repeat, rest.NextPoll, rest.Now, rest.Allowance, rest.Protocol = 0, "", 0, time.Time{}, nil, 0
 	for _, field := range reflect.ValueOf(&rest).Elem().Fields() { // so that a new field cannot be forgotten
 		if !field.IsZero() && (field.Kind() != reflect.Slice || field.Len() > 0) {
 			return true

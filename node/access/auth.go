@@ -18,10 +18,10 @@ import (
 	"redflag/trust/pki"
 )
 
-// Gate authenticates and authorizes callers: members of the cluster by their
+// Guard authenticates and authorizes callers: members of the cluster by their
 // certificate, operators by their signature or API token. It records every change of an
 // operator in the audit log. It is safe for concurrent use.
-type Gate struct {
+type Guard struct {
 	replica    *replica.Replica
 	web        *web.Server
 	audit      *Audit
@@ -30,7 +30,7 @@ type Gate struct {
 	guesses    *web.Guesses
 }
 
-// Config is what a Gate needs. Every field is required.
+// Config is what a Guard needs. Every field is required.
 type Config struct {
 	Replica *replica.Replica
 	Web     *web.Server
@@ -43,9 +43,9 @@ type Config struct {
 	Logger  hclog.Logger
 }
 
-// NewGate returns a Gate.
-func NewGate(cfg Config) *Gate {
-	return &Gate{
+// NewGuard returns a Guard.
+func NewGuard(cfg Config) *Guard {
+	return &Guard{
 		replica: cfg.Replica, web: cfg.Web, audit: cfg.Audit, log: cfg.Logger,
 		sealingKey: cfg.SealingKey, guesses: cfg.Guesses,
 	}
@@ -60,7 +60,7 @@ func Identity(ctx context.Context) pki.Identity {
 }
 
 // AsMember admits callers whose certificate has one of roles.
-func (g *Gate) AsMember(h web.Handler, roles ...pki.Role) web.Handler {
+func (g *Guard) AsMember(h web.Handler, roles ...pki.Role) web.Handler {
 	return func(r *http.Request) (any, error) {
 		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 			return nil, api.Errorf(api.CodeUnauthenticated, "this needs a client certificate of the cluster").
@@ -85,7 +85,7 @@ func (g *Gate) AsMember(h web.Handler, roles ...pki.Role) web.Handler {
 }
 
 // AsHolder returns a context with the Identity of a caller that has proved to hold a certificate for this key.
-func (g *Gate) AsHolder(ctx context.Context, id pki.Identity, keyID string) (context.Context, error) {
+func (g *Guard) AsHolder(ctx context.Context, id pki.Identity, keyID string) (context.Context, error) {
 	if err := g.checkMember(id, keyID); err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (g *Gate) AsHolder(ctx context.Context, id pki.Identity, keyID string) (con
 
 // checkMember refuses a certificate whose key is not the one that the member enrolled
 // with, and those of revoked agents.
-func (g *Gate) checkMember(id pki.Identity, keyID string) error {
+func (g *Guard) checkMember(id pki.Identity, keyID string) error {
 	var enrolled string
 	if id.Role == pki.RoleAgent {
 		if a, ok := g.replica.State().Agent(id.ID); ok {
@@ -129,7 +129,7 @@ func OperatorOf(ctx context.Context) api.Operator {
 
 // AsOperator admits viewers to read, and to a change the operators that may request it (see
 // state.RequestRule). Every change is in the audit log.
-func (g *Gate) AsOperator(h web.Handler) web.Handler {
+func (g *Guard) AsOperator(h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
 		if isRead(r) {
 			return g.AsRole(api.OperatorViewer, h)(r)
@@ -143,7 +143,7 @@ func (g *Gate) AsOperator(h web.Handler) web.Handler {
 }
 
 // AsRole admits operators whose role is at least least, and audits their changes.
-func (g *Gate) AsRole(least api.OperatorRole, h web.Handler) web.Handler {
+func (g *Guard) AsRole(least api.OperatorRole, h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
 		op, request, err := g.caller(r)
 		if err != nil {
@@ -172,7 +172,7 @@ func (g *Gate) AsRole(least api.OperatorRole, h web.Handler) web.Handler {
 
 // caller returns the operator that has sent a request, by its signature or API token. For a
 // change it returns the signed request too, except for API tokens of versions without keys.
-func (g *Gate) caller(r *http.Request) (api.Operator, *replica.Request, error) {
+func (g *Guard) caller(r *http.Request) (api.Operator, *replica.Request, error) {
 	if r.Header.Get("Authorization") == "" {
 		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "this needs an operator's signature or API token").
 			WithHint("pass --credential FILE; the first node wrote operator.json in its data directory")
@@ -185,7 +185,7 @@ func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Metho
 
 // failed counts and audits err if it says that a caller is not an operator. It returns the
 // error for the caller.
-func (g *Gate) failed(r *http.Request, err error, action, target string) error {
+func (g *Guard) failed(r *http.Request, err error, action, target string) error {
 	if api.CodeOf(err) != api.CodeUnauthenticated {
 		return err
 	}
@@ -197,7 +197,7 @@ func (g *Gate) failed(r *http.Request, err error, action, target string) error {
 }
 
 // authenticate verifies the Authorization header of a request.
-func (g *Gate) authenticate(r *http.Request) (api.Operator, *replica.Request, error) {
+func (g *Guard) authenticate(r *http.Request) (api.Operator, *replica.Request, error) {
 	cluster, err := g.replica.Founded()
 	if err != nil {
 		return api.Operator{}, nil, err

@@ -21,7 +21,7 @@ const maxIdempotencyKey = 255
 type OnceKey struct{ ID, Secret string }
 
 // Once returns the request's OnceKey, or nil without an Idempotency-Key.
-func (g *Gate) Once(r *http.Request) (*OnceKey, error) {
+func (g *Guard) Once(r *http.Request) (*OnceKey, error) {
 	key := r.Header.Get(web.HeaderIdempotency)
 	if key == "" {
 		return nil, nil //nolint:nilnil // no key is no error

@@ -13,7 +13,7 @@ import (
 )
 
 // ListOperators answers all operators.
-func (g *Gate) ListOperators(*http.Request) (any, error) {
+func (g *Guard) ListOperators(*http.Request) (any, error) {
 	out := []api.Operator{}
 	for _, op := range g.replica.State().Operators() {
 		out = append(out, op.Operator)
@@ -22,13 +22,13 @@ func (g *Gate) ListOperators(*http.Request) (any, error) {
 }
 
 // Whoami answers the caller of the request.
-func (g *Gate) Whoami(r *http.Request) (any, error) {
+func (g *Guard) Whoami(r *http.Request) (any, error) {
 	cluster, err := g.replica.Founded()
 	return api.Whoami{Operator: OperatorOf(r.Context()), ClusterID: cluster.ID}, err
 }
 
 // CreateOperator creates an operator with the public key in the request.
-func (g *Gate) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (any, error) {
+func (g *Guard) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (any, error) {
 	key := g.withoutKey(r, &req)
 	if err := req.Validate(); err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (g *Gate) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (a
 
 // RecoverOperator creates an admin that the offline root keys have signed. The caller needs no
 // credential: this is for a cluster whose operators are all revoked or have expired.
-func (g *Gate) RecoverOperator(r *http.Request, req api.RecoverOperatorRequest) (any, error) {
+func (g *Guard) RecoverOperator(r *http.Request, req api.RecoverOperatorRequest) (any, error) {
 	if refused := g.replica.State().CheckRecovery(&req, time.Now()); refused != nil {
 		g.audit.Event(r, Stranger, "denied: "+r.Pattern, r.URL.Path, refused.Message)
 		if limited := g.guesses.Failed(r); limited != nil {
@@ -73,7 +73,7 @@ func (g *Gate) RecoverOperator(r *http.Request, req api.RecoverOperatorRequest) 
 
 // UpgradeOperator replaces the caller's API token, which a version without keys has made, by a
 // key.
-func (g *Gate) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest) (any, error) {
+func (g *Guard) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest) (any, error) {
 	id := OperatorOf(r.Context()).ID
 	if replica.RequestOf(r.Context()) != nil {
 		return nil, api.Errorf(api.CodeConflict, "operator %s has a key already", id)
@@ -86,7 +86,7 @@ func (g *Gate) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest) 
 }
 
 // RevokeOperator makes an operator's key or token invalid.
-func (g *Gate) RevokeOperator(r *http.Request) (any, error) {
+func (g *Guard) RevokeOperator(r *http.Request) (any, error) {
 	_, err := g.replica.Propose(r.Context(), state.TypeRevokeOperator, state.RevokeOperator{ID: r.PathValue("id")})
 	return nil, err
 }

@@ -10,7 +10,7 @@ import (
 // withoutKey completes a request from a version whose callers had no keys: the node creates the key and
 // returns it as an API token. The node sees such a token with each request anyway. withoutKey
 // returns nil for all other requests.
-func (g *Gate) withoutKey(r *http.Request, req *api.CreateOperatorRequest) *api.OperatorKey {
+func (g *Guard) withoutKey(r *http.Request, req *api.CreateOperatorRequest) *api.OperatorKey {
 	if len(req.PublicKey) > 0 || req.Role == api.OperatorAdmin || replica.RequestOf(r.Context()) != nil {
 		return nil
 	}

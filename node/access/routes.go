@@ -6,7 +6,7 @@ import (
 )
 
 // Routes returns the routes of operators.
-func (g *Gate) Routes() []web.Route {
+func (g *Guard) Routes() []web.Route {
 	return []web.Route{
 		{Pattern: "POST /v1/operators/recover", Caller: web.Anybody, Handler: web.WithBody(g.RecoverOperator), Doc: web.Doc{
 			ID: "recoverOperator", Summary: "Create an admin that the offline root keys have signed, if no other admin is left",

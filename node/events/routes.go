@@ -2,14 +2,14 @@ package events
 
 import (
 	"redflag/api"
-	"redflag/node/held"
+	"redflag/node/longpoll"
 	"redflag/node/web"
 )
 
 // Routes returns the routes of this package.
 func (ev *Events) Routes() []web.Route {
 	return []web.Route{
-		web.On("GET "+pathObservation, web.Nodes, held.Changed(ev.lookPause, ev.MeshObservation)),
+		web.On("GET "+pathObservation, web.Nodes, longpoll.Changed(ev.lookPause, ev.MeshObservation)),
 		{Pattern: "GET /v1/events", Caller: web.Operators, Handler: ev.List, Doc: web.Doc{
 			ID: "listEvents", Summary: "A page of events, the newest first. To follow them, send oldest=true, and the last seq as after.",
 			Out: api.EventList{}, Query: web.Paged("state", "severity", "since", "oldest"),

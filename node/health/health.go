@@ -113,7 +113,7 @@ type Monitor struct {
 	cfg      Config
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
-	gate     *access.Gate
+	guard    *access.Guard
 	metadata *metadata.Metadata
 	payloads *payloads.Store
 	logs     *logs.Logs
@@ -149,7 +149,7 @@ type Config struct {
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
 	Presence *presence.Registry
-	Gate     *access.Gate
+	Guard    *access.Guard
 	Metadata *metadata.Metadata
 	Payloads *payloads.Store
 	Logs     *logs.Logs
@@ -176,7 +176,7 @@ type Config struct {
 // New returns a Monitor without results. Run starts the checks.
 func New(cfg Config) *Monitor {
 	return &Monitor{
-		cfg: cfg, replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, metadata: cfg.Metadata, payloads: cfg.Payloads, logs: cfg.Logs,
+		cfg: cfg, replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, metadata: cfg.Metadata, payloads: cfg.Payloads, logs: cfg.Logs,
 		creds: cfg.Credentials, log: cfg.Logger, created: time.Now(),
 	}
 }
@@ -355,7 +355,7 @@ func (mon *Monitor) Own(r *http.Request) (any, error) {
 	if r.Header.Get("Authorization") == "" {
 		return mon.Public(r)
 	}
-	return mon.gate.AsOperator(mon.Full)(r)
+	return mon.guard.AsOperator(mon.Full)(r)
 }
 
 // Full returns the health of this node with all details.

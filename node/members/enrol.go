@@ -26,7 +26,7 @@ import (
 type Members struct {
 	replica *replica.Replica
 	nodes   *nodes.Nodes
-	gate    *access.Gate
+	guard   *access.Guard
 	audit   *access.Audit
 	guesses *web.Guesses
 	port    *mesh.Port
@@ -49,7 +49,7 @@ type Members struct {
 type Config struct {
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
-	Gate     *access.Gate
+	Guard    *access.Guard
 	Audit    *access.Audit
 	Guesses  *web.Guesses
 	Port     *mesh.Port
@@ -61,7 +61,7 @@ type Config struct {
 // New returns Members.
 func New(cfg Config) *Members {
 	return &Members{
-		replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, audit: cfg.Audit, guesses: cfg.Guesses, port: cfg.Port,
+		replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, audit: cfg.Audit, guesses: cfg.Guesses, port: cfg.Port,
 		creds: cfg.Identity.Credentials(), sealing: cfg.Identity.SealingKeys(), binaries: cfg.Binaries, log: cfg.Logger,
 	}
 }
@@ -284,7 +284,7 @@ func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any,
 	if err != nil {
 		return nil, err
 	}
-	once, err := m.gate.Once(r)
+	once, err := m.guard.Once(r)
 	if err != nil {
 		return nil, err
 	}

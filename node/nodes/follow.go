@@ -13,7 +13,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
-	"redflag/node/held"
+	"redflag/node/longpoll"
 	"redflag/regions/gossip"
 )
 
@@ -97,7 +97,7 @@ func (n *Nodes) follow(ctx context.Context, p process, f func(context.Context, s
 	}
 }
 
-// Watched has the present answer of each other node on a route that held.Changed serves. It replaces asking
+// Watched has the present answer of each other node on a route that longpoll.Changed serves. It replaces asking
 // them by a timer, and is safe for concurrent use.
 type Watched[T any] struct {
 	nodes *Nodes
@@ -121,7 +121,7 @@ func Watch[T any](ctx context.Context, n *Nodes, route string, pause func() time
 			defer w.set(id, nil)
 			for have := json.RawMessage(nil); ; backoff.Sleep(ctx, pause()) {
 				var value T
-				if have, err = held.Next(ctx, client, route, have); err != nil {
+				if have, err = longpoll.Next(ctx, client, route, have); err != nil {
 					return err
 				}
 				if err := json.Unmarshal(have, &value); err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/node/held"
+	"redflag/node/longpoll"
 )
 
 const (
@@ -87,7 +87,7 @@ func (c *Copier) follow(ctx context.Context, node string, client *api.Client) er
 	}
 	for {
 		var page changes
-		if err := post(ctx, client, held.Path(pathChanges), at, &page, at.Wait); err != nil {
+		if err := post(ctx, client, longpoll.Path(pathChanges), at, &page, at.Wait); err != nil {
 			return err
 		}
 		if err := c.fetch(ctx, client, page.Records); err != nil {
@@ -107,9 +107,9 @@ func (c *Copier) follow(ctx context.Context, node string, client *api.Client) er
 
 // post sends a request. waits says that the other node may hold it.
 func post(ctx context.Context, client *api.Client, path string, in, out any, waits bool) error {
-	within := held.Transfer
+	within := longpoll.Transfer
 	if waits {
-		within += held.Longest
+		within += longpoll.Longest
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"redflag/node/held"
+	"redflag/node/longpoll"
 	"redflag/node/web"
 )
 
@@ -48,7 +48,7 @@ func (c *Copier) listChanges(r *http.Request, after position) (any, error) {
 	}
 	c.noteCopied(after.Seq)
 	if after.Seq == head && after.Wait {
-		waiting, cancel := held.Hold(r.Context(), r, holdFor)
+		waiting, cancel := longpoll.Hold(r.Context(), r, holdFor)
 		defer cancel()
 		select {
 		case <-changed:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 )
 
 // withoutLeader answers a poll while this node's state is out of date. Even if it refuses, the node shows the
@@ -16,7 +17,7 @@ func (pl *Polls) withoutLeader(ctx context.Context, seen *api.Presence, self *ap
 		return pl.outOfDate()
 	}
 	pl.keep(ctx, seen.AgentID, req)
-	if !req.announces {
+	if req.protocol() < protocol.Terms {
 		if err := pl.steerEarlierAgent(ctx, seen, &req.PollRequest, len(resp.Nodes)); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/protocol"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
 )
@@ -31,8 +32,8 @@ func (pl *Polls) keptDir() string { return pl.replica.Path("reports") }
 // keep stores the reports of a poll, unless they are those of the last one.
 func (pl *Polls) keep(ctx context.Context, agentID string, req *request) {
 	reports := slices.DeleteFunc(slices.Clone(req.Reports), func(r api.Report) bool {
-		givesBack := !req.announces && r.Failure != nil && r.Failure.Class == api.ErrorDeadline // see state.AgentReports.Earlier
-		return r.CommandID == "" || givesBack                                                   // scans are repeated
+		givesBack := req.protocol() < protocol.Terms && r.Failure != nil && r.Failure.Class == api.ErrorDeadline // see state.AgentReports.Earlier
+		return r.CommandID == "" || givesBack                                                                    // scans are repeated
 	})
 	var ids []string
 	for i := range reports {

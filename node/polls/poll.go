@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/protocol"
 	"redflag/internal/shortpoll"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
@@ -56,7 +57,7 @@ type Polls struct {
 	payloads *payloads.Store
 	swarms   *swarms.Tracker
 	sites    *sites.Sites
-	gate     *access.Gate
+	guard    *access.Guard
 	port     Port
 	observe  func(pattern string, status int, took time.Duration)
 	log      hclog.Logger
@@ -78,7 +79,7 @@ type Config struct {
 	Payloads *payloads.Store
 	Swarms   *swarms.Tracker
 	Sites    *sites.Sites
-	Gate     *access.Gate
+	Guard    *access.Guard
 	Port     Port
 	// Observe counts a sealed poll, as web.Server counts the others.
 	Observe func(pattern string, status int, took time.Duration)
@@ -97,7 +98,7 @@ type Port interface {
 func New(cfg Config) *Polls {
 	return &Polls{
 		replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, members: cfg.Members, metadata: cfg.Metadata,
-		payloads: cfg.Payloads, swarms: cfg.Swarms, sites: cfg.Sites, gate: cfg.Gate, port: cfg.Port, observe: cfg.Observe,
+		payloads: cfg.Payloads, swarms: cfg.Swarms, sites: cfg.Sites, guard: cfg.Guard, port: cfg.Port, observe: cfg.Observe,
 		log: cfg.Logger, pace: newPace(), kept: kept{written: map[string][]string{}},
 	}
 }
@@ -131,9 +132,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	seen := &api.Presence{
 		AgentID: id.ID, Node: pl.replica.ID, LastPoll: time.Now().UTC(), Activity: req.Activity,
 		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: req.Readiness, Machine: req.Machine,
-		Signed: req.Trust.Signed, Legacy: !req.announces,
+		Signed: req.Trust.Signed, Protocol: req.protocol(), SettingsVersion: req.SettingsVersion,
 	}
-	resp := api.PollResponse{Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
+	resp := api.PollResponse{Protocol: protocol.Current, Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
 	self, confirmed, _ := pl.replica.State().Member(id.ID)
 	if err := pl.members.TellTrust(r, &self, confirmed, req.issuer.Value(), &req.PollRequest, &resp); err != nil {
 		return nil, err // before presence.Put: a clone of the agent must not replace its presence
@@ -159,7 +160,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.replaceEarlier(ctx, seen); err != nil {
 		return nil, err
 	}
-	announces := req.announces && pl.replica.State().Level() >= state.LevelEvidence
+	announces := req.protocol() >= protocol.Terms && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, id.ID, site, req.Progress, &resp); err != nil {
@@ -300,7 +301,7 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, 
 		pl.trim(&reports[i])
 	}
 	propose := func(of state.AgentReports) (state.Result, error) {
-		of.Earlier = !req.announces && pl.replica.State().Level() >= state.LevelStops
+		of.Earlier = req.protocol() < protocol.Terms && pl.replica.State().Level() >= state.LevelStops
 		return pl.replica.Cluster.Propose(ctx, state.TypeReports, state.Reports{Agents: []state.AgentReports{of}})
 	}
 	res, err := propose(pl.replica.State().Abbreviate(agentID, reports))

@@ -60,7 +60,7 @@ func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedP
 	if err != nil || !shortpoll.Names(name, last.number) {
 		return nil, false
 	}
-	if ctx, err = pl.gate.AsHolder(ctx, p.holder, p.keyID); err != nil {
+	if ctx, err = pl.guard.AsHolder(ctx, p.holder, p.keyID); err != nil {
 		return nil, false
 	}
 	req := *last

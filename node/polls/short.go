@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/protocol"
 	"redflag/internal/shortpoll"
 	"redflag/node/access"
 	"redflag/node/web"
@@ -190,3 +191,6 @@ func lastingHash(resp *api.PollResponse) uint32 {
 	}
 	return uint32(sum) // any 32 bits of a hash will do
 }
+
+// protocol returns what the agent can do.
+func (r *request) protocol() int { return protocol.Of(r.Protocol, r.announces) }

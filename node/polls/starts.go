@@ -55,7 +55,7 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 	// their order matters.
 	sent := 0
 	for i := range due {
-		if due[i].State == api.StateLeased || pressure < urgentPressure && pl.urgent(&due[i]) {
+		if due[i].State == api.StateLeased || pressure < urgentPressure && pl.overtakes(&due[i]) {
 			sent = i + 1
 		}
 	}
@@ -91,7 +91,7 @@ func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w waits, re
 	switch {
 	case sent:
 	case w.heldBack > 0:
-		if wait, ok := pl.starts.turn(usual, pl.spareRate(budget)/startCost, seen.LastPoll); ok {
+		if wait, ok := pl.starts.place(usual, pl.spareRate(budget)/startCost, seen.LastPoll); ok {
 			seen.NextPoll = api.Duration(wait)
 		}
 	case seen.Activity == api.ActivityIdle && len(seen.Waiting) == 0 && pl.pace.load(budget) > crowdedLoad:
@@ -117,8 +117,8 @@ func (pl *Polls) pressure() float64 {
 	return max(pl.gauge.pressure(), log, pl.pace.pressure(pl.replica.PollBudget()))
 }
 
-// urgent reports whether a command overtakes those of large rollouts.
-func (pl *Polls) urgent(c *api.Command) bool {
+// overtakes reports whether a command passes those of large rollouts.
+func (pl *Polls) overtakes(c *api.Command) bool {
 	return c.Kind == api.KindRollback || pl.replica.State().RolloutSize(c.RolloutID) <= smallRollout
 }
 
@@ -183,10 +183,10 @@ func (s *starts) inPaceLocked(busy bool, now time.Time) bool {
 	return true
 }
 
-// turn returns when an agent that was not admitted should poll again, or false if the line is too long. For
+// place returns when an agent that was not admitted should poll again, or false if the line is too long. For
 // one poll interval after a rush begins, the node is busy with agents that poll anyway. Turns start
 // after that interval, at a rate of perSecond, or at that of the last starts if it is higher.
-func (s *starts) turn(interval time.Duration, perSecond float64, now time.Time) (time.Duration, bool) {
+func (s *starts) place(interval time.Duration, perSecond float64, now time.Time) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	gap := time.Second / time.Duration(max(perSecond, s.rate, leastStarts))

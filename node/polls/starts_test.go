@@ -33,7 +33,7 @@ func TestHeldBackAgentsGetTurns(t *testing.T) {
 		if s.admit(ms%1000 >= 500, began.Add(at)) {
 			continue
 		}
-		wait, ok := s.turn(time.Minute, 500, began.Add(at))
+		wait, ok := s.place(time.Minute, 500, began.Add(at))
 		require.True(t, ok)
 		require.Greater(t, at+wait, max(last, time.Minute), "in the order of their arrival")
 		last = at + wait
@@ -41,7 +41,7 @@ func TestHeldBackAgentsGetTurns(t *testing.T) {
 	}
 	require.InDelta(t, 500, returns[80*time.Second], 10)
 	require.Equal(t, last, s.line(began))
-	_, ok := s.turn(10*time.Second, 500, began.Add(time.Minute))
+	_, ok := s.place(10*time.Second, 500, began.Add(time.Minute))
 	require.False(t, ok, "an agent with a short interval does not stay away for so long")
 }
 

@@ -1,7 +1,7 @@
 package presence
 
 import (
-	"redflag/node/held"
+	"redflag/node/longpoll"
 	"redflag/node/web"
 )
 
@@ -11,7 +11,7 @@ func (g *Registry) Routes() []web.Route {
 		web.On("POST /v1/mesh/presence", web.Nodes, web.WithBody(g.MeshFind)),
 		web.On("POST "+pathOnlineCounts, web.Nodes, web.WithBody(g.MeshOnline)),
 		web.On("POST "+pathOnlineCountsOld, web.Nodes, web.WithBody(g.MeshOnline)),
-		web.On("GET "+pathOnlineSet, web.Nodes, held.Changed(lookPause, g.MeshOnlineSet)),
+		web.On("GET "+pathOnlineSet, web.Nodes, longpoll.Changed(lookPause, g.MeshOnlineSet)),
 		web.On("GET /v1/mesh/online-ids", web.Nodes, g.MeshOnlineIDs),
 		web.On("GET "+pathNewestSigned, web.Nodes, g.MeshNewestSigned),
 		web.On("POST /v1/mesh/holders", web.Nodes, web.WithBody(g.MeshHolders)),

@@ -32,7 +32,7 @@ type Rollouts struct {
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
-	gate     *access.Gate
+	guard    *access.Guard
 	presence *presence.Registry
 	archive  *commandarchive.Archive
 	log      hclog.Logger
@@ -42,7 +42,7 @@ type Rollouts struct {
 type Config struct {
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
-	Gate     *access.Gate
+	Guard    *access.Guard
 	Presence *presence.Registry
 	Archive  *commandarchive.Archive
 	Logger   hclog.Logger
@@ -51,7 +51,7 @@ type Config struct {
 // New returns Rollouts.
 func New(cfg Config) *Rollouts {
 	return &Rollouts{
-		replica: cfg.Replica, nodes: cfg.Nodes, gate: cfg.Gate, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger,
+		replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger,
 		Allowances: func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
 	}
 }
@@ -82,7 +82,7 @@ func (ro *Rollouts) List(r *http.Request) (any, error) {
 
 // Create creates a rollout.
 func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, error) {
-	once, err := ro.gate.Once(r)
+	once, err := ro.guard.Once(r)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func serve(t *testing.T) *gated {
 	srv := web.NewServer(r.ID, log, func(string, int, time.Duration) {})
 	s := &gated{Replica: r, t: t, audit: NewAudit(r.Replica, log)}
 	key := pki.GenerateSealingKey()
-	gate := NewGate(Config{
+	gate := NewGuard(Config{
 		Replica: r.Replica, Web: srv, Audit: s.audit, SealingKey: func() ([]byte, error) { return key, nil }, Guesses: &web.Guesses{}, Logger: log,
 	})
 	mux := http.NewServeMux()

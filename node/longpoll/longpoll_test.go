@@ -1,4 +1,4 @@
-package held_test
+package longpoll_test
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/memnet"
-	"redflag/node/held"
+	"redflag/node/longpoll"
 	"redflag/node/web"
 	"redflag/ratelimit"
 )
@@ -34,7 +34,7 @@ func TestRequestIsHeldUntilItsAnswerChanges(t *testing.T) {
 		ln, err := there.Listen(t.Context(), &net.ListenConfig{}, "tcp", ":80")
 		require.NoError(t, err)
 		var value atomic.Int64
-		handler := held.Changed(func() time.Duration { return time.Second }, func(*http.Request) (any, error) {
+		handler := longpoll.Changed(func() time.Duration { return time.Second }, func(*http.Request) (any, error) {
 			return map[string]int64{"<n>": value.Load()}, nil
 		})
 		running, stop := context.WithCancel(t.Context())
@@ -42,7 +42,7 @@ func TestRequestIsHeldUntilItsAnswerChanges(t *testing.T) {
 		srv := &http.Server{
 			Handler:     web.NewServer("n1", hclog.NewNullLogger(), func(string, int, time.Duration) {}).Serve(api.MaxBody, handler),
 			ReadTimeout: web.BodyTimeout, ConnContext: web.WithWire,
-			BaseContext: func(net.Listener) context.Context { return held.UntilDone(running) },
+			BaseContext: func(net.Listener) context.Context { return longpoll.UntilDone(running) },
 		}
 		go srv.Serve(wired{ln})
 		defer srv.Close()
@@ -51,12 +51,12 @@ func TestRequestIsHeldUntilItsAnswerChanges(t *testing.T) {
 		var have []byte
 		next := func() time.Duration {
 			began := time.Now()
-			have, err = held.Next(t.Context(), client, "/", have)
+			have, err = longpoll.Next(t.Context(), client, "/", have)
 			require.NoError(t, err)
 			return time.Since(began)
 		}
 		require.Zero(t, next(), "the first answer")
-		require.Equal(t, held.Longest, next(), "no change")
+		require.Equal(t, longpoll.Longest, next(), "no change")
 		time.AfterFunc(5*time.Minute, func() { value.Store(7) })
 		require.InDelta(t, 5*time.Minute, next(), float64(time.Second))
 		require.JSONEq(t, `{"<n>": 7}`, string(have))

@@ -1,9 +1,9 @@
-// Package held holds a request of another node back until its answer has changed, so that nodes need not
+// Package longpoll holds a request of another node back until its answer has changed, so that nodes need not
 // poll each other. A node of an earlier version ignores the wish and answers at once, so callers must pause
 // between two requests.
 //
 // It must never know what the answers mean.
-package held
+package longpoll
 
 import (
 	"context"

@@ -1,0 +1,31 @@
+// Package protocol numbers what agents and nodes can do in a poll. Each side sends its number, and the other compares
+// it with these constants.
+//
+// A feature must never be guessed from the absence of a field.
+package protocol
+
+// The history of the number.
+const (
+	// First is that of agents up to 1fa3513. They work on one command at a time, begin it at once, and count no traffic.
+	First = 1
+	// Terms is that of b90709c. Such an agent announces its changes, follows api.Terms, applies deltas of compressed
+	// files, and knows monthly windows and freezes. It says so with api.QueryAnnounces.
+	Terms = 2
+	// Calendars is the first number that is sent. Such an agent names the codes of its waits, its time zone and its own
+	// windows. It knows windows on a date, after a monthly day, and in its own zone.
+	Calendars = 3
+
+	// Current is the number of this version.
+	Current = Calendars
+)
+
+// Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
+func Of(sent int, terms bool) int {
+	switch {
+	case sent >= Calendars:
+		return sent
+	case terms:
+		return Terms
+	}
+	return First
+}
