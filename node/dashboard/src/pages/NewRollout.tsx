@@ -41,7 +41,8 @@ export function NewRollout() {
   const { selector, plan } = req;
   const [chosen] = useDebouncedValue(terms(selector).join(' '), 300);
   const hit = useQuery(queries.agentSummary(parseTerms(chosen), chosen !== ''));
-  const settledHit = chosen === terms(selector).join(' ') && !hit.isPlaceholderData ? hit.data : undefined;
+  // Without a selection the query has the key, and so the data, of the whole fleet.
+  const settledHit = chosen !== '' && chosen === terms(selector).join(' ') && !hit.isPlaceholderData ? hit.data : undefined;
 
   const artifact = artifacts.data?.find((a) => a.name === req.artifact && a.version === req.version);
   const ready = isComplete(draft) && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;

@@ -8,11 +8,12 @@ import { windowText } from './window';
 
 export const waveText = (w: Wave) => (w.labels ? Object.entries(w.labels).map(([k, v]) => `label:${k}=${v}`).join(' ') : w.percent ? `${w.percent}%` : String(w.agents ?? 0));
 
-/** parseWaves parses "label:ring=canary, 10, 25%": the total number of agents that are released once each wave is open. */
+/** parseWaves parses "ring=canary, 10, 25%": the total number of agents that are released once each wave is open. */
 export function parseWaves(text: string): Wave[] | undefined {
   const waves: Wave[] = [];
-  for (const part of text.split(/[\s,]+/).filter((t) => t !== '')) {
-    const label = /^label:([^=]+)=(.+)$/.exec(part);
+  // A comma before a word separates the values of one label: site=berlin,paris.
+  for (const part of text.replace(/\s*=\s*/g, '=').replace(/\s+%/g, '%').split(/\s*,\s+|\s+|,(?=[^,\s]*=|\d+%?(?:[,\s]|$)|$)/).filter((t) => t !== '')) {
+    const label = /^(?:label:|(?!region=|agent=))([^=:]+)=([^=]+)$/.exec(part);
     if (label?.[1] && label[2]) {
       waves.push({ labels: { [label[1]]: label[2] } });
       continue;

@@ -84,7 +84,7 @@ function Sign({ approval: { id, request }, packages }: { approval: Approval; pac
     gcTime: 0,
     onError: () => setPassphrase(''),
     onSuccess: async () => {
-      await navigate({ to: '/patches', search: { tab: 'sets', select: request.flags.to?.join(' ') }, replace: true });
+      await navigate({ to: '/patches', search: { tab: 'sets', select: request.flags.to?.join(' ') || 'all' }, replace: true });
       await client.invalidateQueries({ predicate: (q) => q.queryKey[0] !== 'approvals' });
     },
   });

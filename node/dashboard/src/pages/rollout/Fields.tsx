@@ -45,8 +45,8 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
     <Card title="Plan">
       <Stack gap="sm">
         <TextInput
-          label="Waves" description="Total number or share of agents that each wave releases. Empty: all agents at once." placeholder="label:ring=canary, 10%, 50%"
-          value={draft.waves} onChange={(e) => set({ waves: e.currentTarget.value })} error={parseWaves(draft.waves) === undefined && 'Use numbers of agents or percentages, such as 1, 10%, 50%'}
+          label="Waves" description="A label, or the total number or share of agents that each wave releases. Empty: all agents at once." placeholder="ring=canary, 10%, 50%"
+          value={draft.waves} onChange={(e) => set({ waves: e.currentTarget.value })} error={parseWaves(draft.waves) === undefined && 'Use labels, numbers of agents or percentages, such as ring=canary, 10, 50%'}
         />
         <MultiSelect
           label="Order of regions" description="Regions to update first, in this order. Without waves, each region is a wave." placeholder={draft.order.length > 0 ? '' : 'Any order'}
