@@ -16,7 +16,7 @@ import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, fromNodes, isTime, words } from '../ui/format';
+import { bytes, fromNodes, isTime, plain, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
@@ -81,7 +81,7 @@ function Differing({ id }: { id: string }) {
         label="Missing versions" rows={rows} rowKey={(d) => `${d.artifact} ${d.rollout}`}
         columns={[
           { name: 'Assigned', cell: (d) => <b>{d.artifact} {d.version}</b> },
-          { name: 'Installed', cell: (d) => (d.damaged ? `${d.installed ?? ''}, incomplete` : d.installed ?? <span className="rf-calm">nothing</span>) },
+          { name: 'Installed', cell: (d) => (d.damaged ? `${plain(d.installed ?? '')}, incomplete` : plain(d.installed ?? '') || <span className="rf-calm">nothing</span>) },
           { name: 'By', cell: (d) => <Link to="/rollouts/$id" params={{ id: d.rollout }} className="rf-link rf-mono">{d.rollout}</Link> },
           { name: 'Since', cell: (d) => <Ago at={d.differs_since} /> },
           { name: 'Why', cell: (d) => <span className="rf-break">{d.due ? 'it gets a command with its next poll' : d.reason}</span> },
@@ -150,8 +150,8 @@ function InstalledTable({ agent }: { agent: Agent }) {
       label="Installed" rows={agent.presence?.installed ?? []} rowKey={(i) => i.name}
       columns={[
         { name: 'Artifact', cell: (i) => <b>{i.name}</b> },
-        { name: 'Version', cell: (i) => (i.sha256 === '' ? <Status state="failed" label={`${i.version}, incomplete`} /> : i.version) },
-        { name: 'Previous', cell: (i) => i.previous ?? <span className="rf-calm">none</span> },
+        { name: 'Version', cell: (i) => (i.sha256 === '' ? <Status state="failed" label={`${plain(i.version)}, incomplete`} /> : plain(i.version)) },
+        { name: 'Previous', cell: (i) => plain(i.previous ?? '') || <span className="rf-calm">none</span> },
         { name: 'SHA-256', wide: true, cell: (i) => i.sha256 && <span className="rf-mono">{i.sha256.slice(0, 12)}…</span> },
         { name: 'Action', right: true, cell: (i) => i.previous !== undefined && <RollBack agent={agent} installed={i} /> },
       ]}
@@ -165,7 +165,7 @@ function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed 
     <ConfirmButton
       bounded size="compact-xs" title={`Roll back ${i.name} on ${agent.id}?`} action="Roll back 1 agent" danger
       cli={`redflag rollout create ${i.name} --rollback --to agent:${agent.id}`}
-      body={<Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {i.version} to {i.previous} after its next poll.</Text>}
+      body={<Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {plain(i.version)} to “{plain(i.previous ?? '')}” after its next poll.</Text>}
       onConfirm={async (id) => {
         await call('POST', '/v1/rollouts', { id, kind: 'rollback', artifact: i.name, selector: { agents: [agent.id] } });
         await navigate({ to: '/rollouts/$id', params: { id } });
@@ -228,7 +228,7 @@ const events = 12;
 function Timeline({ agent: a, commands }: { agent: Agent; commands: Command[] }) {
   const all = commands.flatMap((c) => {
     const what = <><Link to="/commands/$id" params={{ id: c.id }} className="rf-link">{rolloutName(c)}</Link> </>;
-    const steps: [string, string, string | undefined][] = [['leased', 'leased', c.leased_at], [c.state, words(c.state), c.ended_at]];
+    const steps: [string, string, string | undefined][] = [['leased', 'sent', c.leased_at], [c.state, words(c.state), c.ended_at]];
     return steps.filter((s): s is [string, string, string] => isTime(s[2])).map(([state, label, at]) => ({ key: `${c.id}-${label}`, state, at, text: <>{what}{label}</> }));
   });
   const told = [...all.toSorted((x, y) => y.at.localeCompare(x.at)), { key: 'enrolled', state: 'active', at: a.enrolled_at, text: <>enrolled</> }];

@@ -62,7 +62,7 @@ export function Audit() {
                   { name: 'Time', cell: (r) => <Ago at={r.at} /> },
                   { name: 'What', fill: true, cell: (r) => (
                     <details>
-                      <summary className="rf-break"><b>{r.who}</b> {r.summary}</summary>
+                      <summary className="rf-break"><b>{r.who}</b> {plain(r.summary ?? '')}</summary>
                       <Request record={r} />
                     </details>
                   ) },

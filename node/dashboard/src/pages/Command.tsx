@@ -14,7 +14,7 @@ import { CopyCli } from '../ui/Cli';
 import { took } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Correlation } from '../ui/Correlation';
-import { bytes, exactSpan, fromNodes, isTime, percent, plural, sentence, words } from '../ui/format';
+import { bytes, exactSpan, fromNodes, isTime, percent, plain, plural, proposal, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Retry } from '../ui/Retry';
 import { rolloutName } from '../ui/RolloutTable';
@@ -42,7 +42,7 @@ function Detail({ command: c }: { command: Command }) {
     <Stack gap="md">
       {c.failure && (
         <Card title={<span className="rf-bad">Why it failed: {words(c.failure.class)}</span>} label="Why it failed">
-          <pre className="rf-code">{c.failure.message}</pre>
+          <pre className="rf-code">{plain(c.failure.message)}</pre>
         </Card>
       )}
       {c.log?.patches && <NotInstalled result={c.log.patches} />}
@@ -56,10 +56,10 @@ function Detail({ command: c }: { command: Command }) {
             ['Region', c.region ?? ''],
             ['Rollout', <Link key="r" to="/rollouts/$id" params={{ id: c.rollout_id }} className="rf-link rf-mono">{c.rollout_id}</Link>],
             ['Kind', words(c.kind)],
-            ['Artifact', c.artifact === undefined ? 'none' : `${c.artifact} ${c.version ?? ''}`],
+            ['Artifact', c.artifact === undefined || c.artifact === proposal ? 'none' : `${c.artifact} ${plain(c.version ?? '')}`],
             ...(c.replaced_by ? [['Replaced by', c.replaced_by] as [string, ReactNode]] : []),
             ...(c.late ? [['Late result', `${words(c.late.state)} ${c.late.failure?.message ?? ''}`] as [string, ReactNode]] : []),
-            ['Leased', plural(c.attempt ?? 0, 'time')],
+            ['Sent', plural(c.attempt ?? 0, 'time')],
             ['Duration', took(c) || 'not finished'],
             ...(c.retry_of ? [['Retry of', <Link key="y" to="/commands/$id" params={{ id: c.retry_of }} className="rf-link rf-mono">{c.retry_of}</Link>] as [string, ReactNode]] : []),
             ...(isTime(c.not_before) && !isTime(c.ended_at) ? [['Next try', <Ago key="n" at={c.not_before} />] as [string, ReactNode]] : []),
@@ -119,7 +119,7 @@ function ExecutionLogCard({ log }: { log: ExecutionLog }) {
 
 function Timeline({ command: c }: { command: Command }) {
   const steps: [string, string, string | undefined][] = [
-    ['pending', 'created', c.created_at], ['leased', 'leased', c.leased_at], ['running', 'started', c.started_at], [c.state, words(c.state), c.ended_at],
+    ['pending', 'created', c.created_at], ['leased', 'sent', c.leased_at], ['running', 'started', c.started_at], [c.state, words(c.state), c.ended_at],
   ];
   if (isTime(c.cancel_at)) steps.splice(3, 0, ['cancel_requested', 'cancel requested', c.cancel_at]);
   const taken = steps.filter((s): s is [string, string, string] => isTime(s[2]));

@@ -9,7 +9,7 @@ import { Card, Stat } from '../ui/Card';
 import { Columns, type Column } from '../ui/Chart';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { bytes, count, exactSpan, isTime, percent, words } from '../ui/format';
+import { bytes, count, exactSpan, isTime, percent, words, plain, proposal } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Settled } from '../ui/Settled';
 import { Table } from '../ui/Table';
@@ -148,7 +148,7 @@ function Counted({ metrics, span, shown }: { metrics: UpdateMetrics; span: strin
 
 function Example({ command: c }: { command: Command | undefined }) {
   if (!c) return <span className="rf-calm">not among the latest commands</span>;
-  return <Link to="/commands/$id" params={{ id: c.id }} className="rf-link rf-break">{c.failure?.message}</Link>;
+  return <Link to="/commands/$id" params={{ id: c.id }} className="rf-link rf-break">{plain(c.failure?.message ?? '')}</Link>;
 }
 
 function ByName({ rows, name }: { rows: Sums[]; name: string }) {
@@ -156,7 +156,7 @@ function ByName({ rows, name }: { rows: Sums[]; name: string }) {
     <Table
       label={`By ${name.toLowerCase()}`} rows={rows} rowKey={(s) => s.name}
       columns={[
-        { name, cell: (s) => <b className="rf-nowrap">{s.name}</b> },
+        { name, cell: (s) => <b className="rf-nowrap">{name === 'Artifact' && s.name === proposal ? 'rehearsals' : s.name}</b> },
         { name: 'Commands', width: '20%', cell: (s) => <CountsBar counts={s.counts} total={s.ended} /> },
         { name: 'Succeeded', right: true, cell: (s) => percent(s.good, s.good + s.bad) },
         { name: 'Failed', right: true, cell: (s) => (s.bad > 0 ? <span className="rf-bad">{count(s.bad)}</span> : 0) },

@@ -13,7 +13,7 @@ import { CopyCli } from '../ui/Cli';
 import { CommandTable } from '../ui/CommandTable';
 import { Correlation } from '../ui/Correlation';
 import { Empty } from '../ui/Empty';
-import { bytes, count, fromNodes, isTime, percent, plural, sentence, words } from '../ui/format';
+import { bytes, count, fromNodes, isTime, percent, plain, plural, sentence, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
@@ -165,7 +165,7 @@ function Failures({ id }: { id: string }) {
         columns={[
           { name: 'Class', cell: ([k]) => <b className="rf-nowrap">{words(k)}</b> },
           { name: 'Agents', right: true, cell: ([k, list]) => <Link to="/commands" search={{ rollout: id, class: k }} className="rf-link">{count(list.length)}</Link> },
-          { name: 'Example', cell: ([, list]) => list[0] && <Link to="/commands/$id" params={{ id: list[0].id }} className="rf-link rf-break">{list[0].failure?.message ?? list[0].id}</Link> },
+          { name: 'Example', cell: ([, list]) => list[0] && <Link to="/commands/$id" params={{ id: list[0].id }} className="rf-link rf-break">{plain(list[0].failure?.message ?? list[0].id)}</Link> },
         ]}
       />
     </Card>

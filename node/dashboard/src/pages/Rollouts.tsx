@@ -8,7 +8,7 @@ import { rolloutsRoute } from '../router';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { plural, words } from '../ui/format';
+import { plural, proposal, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { failures, RolloutTable } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
@@ -41,7 +41,7 @@ export function Rollouts() {
         />
         <Select
           aria-label="Artifact" placeholder="Every artifact" clearable w={180} value={artifact ?? null} clearButtonProps={{ 'aria-label': 'Every artifact' }}
-          data={unique(all.map((r) => r.artifact))}
+          data={unique(all.map((r) => r.artifact)).filter((name) => name !== proposal)}
           onChange={(v) => void navigate({ search: (s) => ({ ...s, artifact: v ?? undefined }) })}
         />
         {rollouts.data !== undefined && <Text size="sm" c="dimmed" ml="auto">{plural(shown.length, 'rollout')}</Text>}

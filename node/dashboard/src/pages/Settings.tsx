@@ -21,13 +21,22 @@ import { cluster, elsewhere, freeze, holds, reach, valuesOf } from './settings/l
 import { Pending, type Changes } from './settings/Pending';
 
 const titles: Record<string, string> = {
-  general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
+  common: 'Most fleets need only these', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
   retention: 'Retention', swarm: 'Swarm', retry: 'Retry', rollout: 'Rollouts', metrics: 'Metrics', trust: 'Trust', command: 'Commands', cluster: 'Cluster',
   maintenance: 'Maintenance windows', site: 'Sites', pool: 'Pool tasks', enrol: 'Enrolment', history: 'History of commands', publish: 'Publishing', otlp: 'OpenTelemetry', region: 'Regions', mirror: 'Mirror of packages and images',
 };
 
-/** groupOf returns the group of a setting: the part of its key before the first dot. */
-const groupOf = (key: string) => (key.includes('.') ? key.slice(0, key.indexOf('.')) : 'general');
+/** common are the ten settings to know, as in docs/operations/settings.md. */
+const common = [
+  'mirror.origins', 'maintenance.windows', 'maintenance.freeze', 'site.download_limit', 'site.monthly_limit',
+  'poll.idle', 'rollout.lost_after', 'agent.mirror_quota', 'node.cache_quota', 'debug',
+];
+
+/** groupOf returns the group of a setting: unless it is common, the part of its key before the first dot. */
+const groupOf = (key: string) => (common.includes(key) ? 'common' : key.includes('.') ? key.slice(0, key.indexOf('.')) : 'general');
+
+/** commonFirst puts the common settings first, in their order. */
+const commonFirst = (specs: SettingSpec[]) => [...common.flatMap((key) => specs.filter((spec) => spec.key === key)), ...specs.filter((spec) => !common.includes(spec.key))];
 
 export function Settings() {
   const { tab = 'values', layer = cluster } = settingsRoute.useSearch();
@@ -64,7 +73,7 @@ function Values({ layer }: { layer: string }) {
   return (
     <Settled query={settings} what="settings">
       {(s) => {
-        const specs = s.specs.filter((spec) => holds(spec, layer) && `${spec.key} ${spec.description}`.toLowerCase().includes(q.toLowerCase()));
+        const specs = commonFirst(s.specs).filter((spec) => holds(spec, layer) && `${spec.key} ${spec.description}`.toLowerCase().includes(q.toLowerCase()));
         return (
           <Stack gap="md">
             <Group gap={8}>
@@ -82,7 +91,7 @@ function Values({ layer }: { layer: string }) {
             <Pending settings={s} layer={layer} changes={changes} base={base} rebase={() => setBase(undefined)} clear={() => setChanges({})} />
             {specs.length === 0 && <Card><Empty title="No setting matches" /></Card>}
             {[...new Set(specs.map((spec) => groupOf(spec.key)))].map((g) => (
-              <Part key={g} title={titles[g] ?? g} open={q !== ''} settings={s} layer={layer} specs={specs.filter((spec) => groupOf(spec.key) === g)} explained={explained} changes={changes} change={change} />
+              <Part key={g} title={titles[g] ?? g} open={q !== '' || g === 'common'} settings={s} layer={layer} specs={specs.filter((spec) => groupOf(spec.key) === g)} explained={explained} changes={changes} change={change} />
             ))}
           </Stack>
         );

@@ -1,7 +1,7 @@
 import { Link } from '@tanstack/react-router';
 import type { Command } from '../api/types';
 import { Ago } from './Ago';
-import { exactSpan, isTime, words } from './format';
+import { exactSpan, isTime, plain, words } from './format';
 import { Retry } from './Retry';
 import { rolloutName } from './RolloutTable';
 import { Status } from './Status';
@@ -23,7 +23,7 @@ export function CommandTable({ label, commands, without = [], retry = false }: {
           : <Link to="/agents/$id" params={{ id: c.agent_id }} className="rf-link">{c.agent_id}</Link> },
         { name: 'Command', cell: (c: Command) => <Link to="/commands/$id" params={{ id: c.id }} className="rf-link rf-nowrap">{rolloutName(c)}</Link> },
         { name: 'State', cell: (c: Command) => <Status state={c.state} label={c.state === 'running' && c.phase ? c.phase : undefined} /> },
-        { name: 'Reason', fill: true, cell: (c: Command) => c.failure && <div className="rf-lines rf-break" title={c.failure.message}><b>{words(c.failure.class)}</b>: {c.failure.message}</div> },
+        { name: 'Reason', fill: true, cell: (c: Command) => c.failure && <div className="rf-lines rf-break" title={plain(c.failure.message)}><b>{words(c.failure.class)}</b>: {plain(c.failure.message)}</div> },
         { name: 'Region', wide: true, cell: (c: Command) => c.region },
         { name: 'Tries', wide: true, right: true, cell: (c: Command) => c.attempt ?? 0 },
         { name: 'Duration', wide: true, right: true, cell: (c: Command) => <span className="rf-nowrap">{took(c)}</span> },

@@ -2,15 +2,15 @@ import { Link } from '@tanstack/react-router';
 import type { Counts, Rollout } from '../api/types';
 import { Ago } from './Ago';
 import { CountsBar } from './Bar';
-import { count, shortID, words } from './format';
+import { count, plain, proposal, shortID, words } from './format';
 import { Target } from './Selectors';
 import { Status } from './Status';
 import { Table } from './Table';
 
 /** rolloutName names a rollout or a command: "app 1.4.0", "app rollback", or its kind if it has no artifact. */
 export function rolloutName(r: Pick<Rollout, 'kind' | 'artifact' | 'version'>): string {
-  if (r.artifact === undefined) return words(r.kind);
-  return r.kind === 'rollback' ? `${r.artifact} rollback` : `${r.artifact} ${r.version ?? ''}`.trim();
+  if (r.artifact === undefined || r.artifact === proposal) return words(r.kind);
+  return r.kind === 'rollback' ? `${r.artifact} rollback` : `${r.artifact} ${plain(r.version ?? '')}`.trim();
 }
 
 export const finished = (r: Rollout) =>

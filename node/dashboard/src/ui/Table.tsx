@@ -12,6 +12,8 @@ export interface Column<T> {
   extra?: boolean;
   /** Takes the space that the other columns leave. They do not wrap then. */
   fill?: boolean;
+  /** Wraps on a narrow screen, also in a table with lines: names often differ only at their ends. */
+  wraps?: boolean;
   width?: number | string;
   /** Replaces the name in the heading. */
   head?: ReactNode;
@@ -33,7 +35,7 @@ const most = 4;
 export function Table<T>({ label, columns, rows, rowKey, faded, order, lines = false, stack = !lines && columns.length > most }: {
   label: string; columns: Column<T>[]; rows: T[]; rowKey: (row: T) => string; faded?: (row: T) => boolean; order?: Order; lines?: boolean; stack?: boolean;
 }) {
-  const classOf = (c: Column<T>) => [c.wide && 'rf-wide', c.extra && 'rf-extra', c.fill && 'rf-fill', c.right && 'rf-right'].filter(Boolean).join(' ') || undefined;
+  const classOf = (c: Column<T>) => [c.wide && 'rf-wide', c.extra && 'rf-extra', c.fill && 'rf-fill', c.wraps && 'rf-wraps', c.right && 'rf-right'].filter(Boolean).join(' ') || undefined;
   return (
     // A region that scrolls must be reachable with the keyboard.
     // oxlint-disable-next-line jsx-a11y/no-noninteractive-tabindex

@@ -57,7 +57,20 @@ export const isTime = (t: string | undefined): t is string => t !== undefined &&
 /** shellQuote quotes an argument for a shell. */
 export const shellQuote = (s: string) => (/^[\w@%+=:,./-]+$/.test(s) ? s : `'${s.replaceAll("'", `'\\''`)}'`);
 
-export const words = (s: string) => s.replaceAll('_', ' ');
+/** spoken has the names of the API that operators know by another word. */
+const spoken = new Map([['leased', 'sent'], ['rehearse_patches', 'rehearsal of updates']]);
+
+/** words renders a name of the API, such as a state or a kind. */
+export const words = (s: string) => spoken.get(s) ?? s.replaceAll('_', ' ');
+
+/** proposal is the artifact of a rehearsal. Its version is a hash. */
+export const proposal = 'proposal';
+
+/** plain replaces the names that nodes and agents make up, in a version or a message. */
+export const plain = (text: string) => text
+  .replace(/(?:rehearse_patches )?proposal[ @][\da-f]{64}-\d+/g, words('rehearse_patches'))
+  .replace(/0\.0\.0-machine\.before\./g, 'as before ')
+  .replace(/0\.0\.0-machine\./g, 'the machine’s own ');
 
 /** shortID shortens a generated ID to its random part. */
 export const shortID = (id: string) => (/^r-[0-9A-Z]{26}$/.test(id) ? `r-…${id.slice(-8)}` : id);

@@ -6,6 +6,7 @@ import { AgentLink } from '../../ui/AgentLink';
 import { agentState, obstacles } from '../../ui/agents';
 import { Ago } from '../../ui/Ago';
 import { useNow } from '../../ui/clock';
+import { plain } from '../../ui/format';
 import { Missing } from '../../ui/Scan';
 import { Status } from '../../ui/Status';
 import { Table, type Column, type Order } from '../../ui/Table';
@@ -31,13 +32,13 @@ export function AgentTable({ agents, order, chosen, choose }: { agents: Agent[];
 const whole = (text: string | undefined) => <span title={text}>{text}</span>;
 
 const columns: Column<Agent>[] = [
-  { name: 'Agent', sort: 'id', cell: (a) => <AgentLink id={a.id} /> },
+  { name: 'Agent', sort: 'id', wraps: true, cell: (a) => <AgentLink id={a.id} /> },
   { name: 'State', sort: 'activity', width: 'min(8rem, 20vw)', cell: (a) => <State agent={a} /> },
   { name: 'Updates', sort: '-updates', width: 'min(9rem, 28vw)', cell: (a) => <Missing agent={a} /> },
   { name: 'System', sort: 'system', wide: true, width: '10%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
   { name: 'Region', sort: 'region', wide: true, width: '8%', cell: (a) => whole(a.region) },
   { name: 'Labels', wide: true, width: '14%', cell: (a) => whole(Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ')) },
-  { name: 'Installed', extra: true, width: '11%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.sha256 === '' ? 'incomplete' : i.version}`).join(', ')) },
+  { name: 'Installed', extra: true, width: '11%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.sha256 === '' ? 'incomplete' : plain(i.version)}`).join(', ')) },
   { name: 'Cap', extra: true, width: '6%', cell: (a) => <Cap agent={a} /> },
   { name: 'Last poll', wide: true, right: true, width: 100, cell: (a) => <Ago at={a.presence?.last_poll} /> },
 ];

@@ -8,7 +8,7 @@ import type { Assignment, FleetEvent, Health, Rollout } from '../../api/types';
 import { useMay } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Card, Fold } from '../../ui/Card';
-import { count, plural, sentence, shortID } from '../../ui/format';
+import { count, plain, plural, sentence, shortID } from '../../ui/format';
 import { goesOn } from '../../ui/RolloutTable';
 import { ProblemNote } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
@@ -89,7 +89,7 @@ function Concerns({ list }: { list: Concern[] }) {
       {list.map(({ key, severity, what, next, event: e }) => (
         <li key={key} className={e?.state === 'acknowledged' ? 'rf-dimmed' : undefined}>
           <div className="rf-break">
-            {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {sentence(what)}
+            {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {sentence(plain(what))}
           </div>
           <Group gap="sm" style={{ rowGap: 4 }}>
             {e && <span className="rf-calm"><Ago at={e.resolved_at ?? e.opened_at} />{e.state === 'acknowledged' && `, acknowledged by ${e.acknowledged_by}`}</span>}
