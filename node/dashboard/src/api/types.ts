@@ -7,6 +7,9 @@ export type CommandState =
 
 export interface Page<T> { items: T[]; next?: string }
 
+/** Wait says why a command does not go on. */
+export interface Wait { code: string; reason: string; ends_by: 'time' | 'machines' | 'person'; not_before?: string }
+
 export interface Flow { down: number; up: number }
 export interface Traffic { payloads: Flow; packages: Flow; images: Flow; polls: Flow; cluster: Flow }
 export interface Bill { from: string; until: string; traffic: Traffic; total: number; saved: number }
@@ -56,7 +59,7 @@ export interface Transfer {
 export type NoDelta = Partial<Record<'off' | 'fast_link' | 'no_base' | 'no_gain' | 'unable' | 'failed', number>>;
 
 export interface Installed { name: string; version: string; sha256: string; previous?: string }
-export interface Progress { command_id: string; phase: string; transfer: Transfer }
+export interface Progress { command_id: string; phase: string; transfer: Transfer; waiting?: string }
 export interface Presence {
   agent_id: string; node: string; last_poll: string; activity: Activity; version: string;
   installed?: Installed[]; progress?: Progress[]; machine?: Machine; readiness?: Readiness; waiting?: { command_id: string; reason: string }[]; copies?: string[];
@@ -68,7 +71,7 @@ export interface Readiness {
 export interface Machine { os?: string; arch?: string; labels?: Record<string, string> }
 export interface Agent {
   id: string; region: string; labels?: Record<string, string>; enrolled_at: string; key_id: string; presence?: Presence;
-  inventory?: Inventory;
+  inventory?: Inventory; commands?: Command[];
 }
 /** The fields of a scan that pages use. */
 export interface Inventory {
@@ -97,7 +100,7 @@ export interface Rollout {
   created_by?: string; created_at: string; state: string; agents: number; counts: Counts;
   regions?: RegionCounts[]; transfer: Transfer;
   plan: Plan; expires_at?: string; renews?: boolean; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
-  offline?: number; waiting?: string; lost?: number; unwell?: number; soaking?: number; soak_until?: string; ready?: number; concerns?: Concern[];
+  offline?: number; waiting?: string; wait?: Wait; lost?: number; unwell?: number; soaking?: number; soak_until?: string; ready?: number; concerns?: Concern[];
   wave: number; waves: number; released: number; open_wave: WaveCounts;
 }
 export interface Concern { agent_id: string; kind: string; since: string; summary: string }
@@ -116,7 +119,7 @@ export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
 }
 export interface Desired extends Assignment {
-  installed?: string; damaged?: boolean; differs_since?: string; due?: boolean; command?: string; reason?: string;
+  installed?: string; damaged?: boolean; differs_since?: string; due?: boolean; command?: string; reason?: string; wait?: Wait;
 }
 export interface Price {
   machines: number; bytes: number; sites: SitePrice[]; summary: string; warnings?: string[]; notes?: string[];
@@ -135,7 +138,7 @@ export interface Command {
   lease_until?: string; started_at?: string; ended_at?: string; failure?: Failure; transfer?: Transfer; phase?: string;
   retry_of?: string; not_before?: string; deadline?: string; cancel_at?: string; cancel_refused?: string; replaced_by?: string;
   late?: { state: CommandState; at: string; failure?: Failure };
-  log?: ExecutionLog; waiting?: string; repeated?: boolean; archived?: boolean; timeline?: { at: string; what: string }[];
+  log?: ExecutionLog; wait?: Wait; waiting?: string; repeated?: boolean; archived?: boolean; timeline?: { at: string; what: string }[];
 }
 export interface ExecutionLog {
   exit_code?: number; stdout?: string; stderr?: string; cut?: boolean; patches?: PatchResult; steps?: { name: string; millis: number }[];
@@ -216,6 +219,7 @@ export interface Acceptance { id: number; packages: string[]; selector: Selector
 export interface FleetEvent {
   id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;
   rollout?: string; region?: string; site?: string; count?: number; agents?: string[]; opened_at: string; acknowledged_by?: string; resolved_at?: string;
+  wait?: Wait;
 }
 
 /** The fields of a TUF metadata file that pages use. */

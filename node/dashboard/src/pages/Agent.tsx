@@ -1,4 +1,4 @@
-import { Button, SimpleGrid, Stack, Text } from '@mantine/core';
+import { Button, SimpleGrid, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
@@ -16,7 +16,7 @@ import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, fromNodes, isTime, plain, words } from '../ui/format';
+import { bytes, isTime, plain, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
@@ -26,6 +26,8 @@ import { Labels } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
+import { WaitText } from '../ui/Wait';
+import { Unfinished } from './agents/Unfinished';
 import { LogTable } from './Logs';
 import { effective } from './settings/layers';
 
@@ -36,6 +38,7 @@ export function AgentPage() {
   if (agent.data === undefined && agent.isError) return <Page title={id} name={id}><ProblemNote error={agent.error} /></Page>;
   return (
     <Page title={id} name={id} actions={<AgentActions id={id} />}>
+      {agent.data && <Unfinished agent={agent.data} latest={commands.data?.items ?? []} />}
       <Settled query={agent} what="this agent">
         {(a) => (
           <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
@@ -50,7 +53,6 @@ export function AgentPage() {
       </Settled>
       {agent.data && <Scan agent={agent.data} />}
       <Differing id={id} />
-      {agent.data && <InFlight agent={agent.data} />}
       {agent.data && (
         <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
           <Card title="Readiness at the last poll"><ReadinessFacts agent={agent.data} /></Card>
@@ -84,7 +86,7 @@ function Differing({ id }: { id: string }) {
           { name: 'Installed', cell: (d) => (d.damaged ? `${plain(d.installed ?? '')}, incomplete` : plain(d.installed ?? '') || <span className="rf-calm">nothing</span>) },
           { name: 'By', cell: (d) => <Link to="/rollouts/$id" params={{ id: d.rollout }} className="rf-link rf-mono">{d.rollout}</Link> },
           { name: 'Since', cell: (d) => <Ago at={d.differs_since} /> },
-          { name: 'Why', cell: (d) => <span className="rf-break">{d.due ? 'it gets a command with its next poll' : d.reason}</span> },
+          { name: 'Why', fill: true, cell: (d) => <WaitText wait={d.wait ?? { reason: d.due ? 'it gets a command with its next poll' : d.reason ?? '' }} /> },
         ]}
       />
     </Card>
@@ -176,29 +178,9 @@ function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed 
   );
 }
 
-function InFlight({ agent }: { agent: Agent }) {
-  const progress = agent.presence?.progress ?? [];
-  if (progress.length === 0) return null;
-  return (
-    <Card title="Running commands">
-      <Stack gap="sm">
-        {progress.map((p) => (
-          <div key={p.command_id}>
-            <Text size="sm" mb={4}>
-              <Status state={p.phase} /> <Link to="/commands/$id" params={{ id: p.command_id }} className="rf-link rf-mono">{p.command_id}</Link>
-              {' '}{bytes(p.transfer.done)} of {bytes(p.transfer.total)}; {bytes(p.transfer.from_peers)} from peers, {bytes(fromNodes(p.transfer))} from nodes
-            </Text>
-            <PartBar part={p.transfer.done} whole={p.transfer.total} label="Verified on disk" />
-          </div>
-        ))}
-      </Stack>
-    </Card>
-  );
-}
-
 const yesNo = (v: boolean | undefined, yes: string, no: string) => (v === undefined ? <span className="rf-calm">not reported</span> : v ? yes : no);
 
-/** ReadinessFacts shows what an agent last reported about its machine, and the commands that wait for a change. */
+/** ReadinessFacts shows what an agent last reported about its machine. */
 function ReadinessFacts({ agent: a }: { agent: Agent }) {
   const r = a.presence?.readiness;
   if (a.presence === undefined || r === undefined) return <Text size="sm" c="dimmed">The agent has not reported its readiness.</Text>;
@@ -216,7 +198,6 @@ function ReadinessFacts({ agent: a }: { agent: Agent }) {
     ['Package manager', yesNo(r.package_lock, 'locked by another program', 'not locked')],
     ['Reboot', yesNo(r.reboot_pending, 'pending', 'not needed')],
     ...(r.window_open !== undefined ? [['Own window', r.window_open ? 'open' : 'closed'] as [string, ReactNode]] : []),
-    ...(a.presence.waiting ?? []).map((w): [string, ReactNode] => ['Waiting', <span key={w.command_id}><Link to="/commands/$id" params={{ id: w.command_id }} className="rf-link rf-mono">{w.command_id}</Link>: {w.reason}</span>]),
   ];
   return <Facts rows={rows} />;
 }

@@ -21,6 +21,7 @@ import { rolloutName } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
+import { CommandStatus, waitOf, WaitText } from '../ui/Wait';
 
 export function CommandPage() {
   const { id } = commandRoute.useParams();
@@ -29,7 +30,7 @@ export function CommandPage() {
   const name = c ? `${rolloutName(c)} on ${c.agent_id}` : id;
   return (
     <Page
-      name={name} title={<Group gap="sm">{name}{c && <Text span size="sm"><Status state={c.state} label={c.state === 'running' && c.phase ? c.phase : undefined} /></Text>}</Group>}
+      name={name} title={<Group gap="sm">{name}{c && <Text span size="sm"><CommandStatus command={c} /></Text>}</Group>}
       actions={<><CopyCli command={`redflag commands ${id}`} />{c && !isTime(c.ended_at) && <Cancel command={c} />}{c && <Retry command={c} />}</>}
     >
       <Settled query={command} what="this command">{(got) => <Detail command={got} />}</Settled>
@@ -38,6 +39,7 @@ export function CommandPage() {
 }
 
 function Detail({ command: c }: { command: Command }) {
+  const wait = waitOf(c);
   return (
     <Stack gap="md">
       {c.failure && (
@@ -46,7 +48,7 @@ function Detail({ command: c }: { command: Command }) {
         </Card>
       )}
       {c.log?.patches && <NotInstalled result={c.log.patches} />}
-      {c.waiting !== undefined && <Alert color="gray" variant="outline" icon={<IconHourglass size={18} />} title="The command is waiting"><Text size="sm">{sentence(c.waiting)}</Text></Alert>}
+      {wait && <Alert color="gray" variant="outline" icon={<IconHourglass size={18} />} title="The command is waiting"><Text size="sm"><WaitText wait={wait} /></Text></Alert>}
       {c.cancel_refused !== undefined && <Alert color="yellow" variant="outline" title="The agent could not stop"><Text size="sm">{sentence(c.cancel_refused)}</Text></Alert>}
       <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
         <Card title="Timeline"><Timeline command={c} /></Card>
@@ -119,7 +121,7 @@ function ExecutionLogCard({ log }: { log: ExecutionLog }) {
 
 function Timeline({ command: c }: { command: Command }) {
   const steps: [string, string, string | undefined][] = [
-    ['pending', 'created', c.created_at], ['leased', 'sent', c.leased_at], ['running', 'started', c.started_at], [c.state, words(c.state), c.ended_at],
+    ['pending', 'created', c.created_at], ['leased', 'sent', c.leased_at], [waitOf(c) ? 'waiting' : 'running', 'started', c.started_at], [c.state, words(c.state), c.ended_at],
   ];
   if (isTime(c.cancel_at)) steps.splice(3, 0, ['cancel_requested', 'cancel requested', c.cancel_at]);
   const taken = steps.filter((s): s is [string, string, string] => isTime(s[2]));

@@ -8,8 +8,11 @@ const order: CommandState[] = [
 ];
 const fills = { ok: 'rf-fill-ok', warn: 'rf-fill-bad', bad: 'rf-fill-bad', busy: 'rf-fill-busy', calm: 'rf-fill-calm' };
 
-export const countText = (counts: Counts) =>
-  order.filter((s) => (counts[s] ?? 0) > 0).map((s) => `${count(counts[s] ?? 0)} ${words(s)}`).join(', ');
+/** countText names the counts. Running commands count as sent: they may be waiting on their machines. */
+export function countText({ running = 0, leased = 0, ...others }: Counts): string {
+  const counts: Counts = { ...others, leased: leased + running };
+  return order.filter((s) => (counts[s] ?? 0) > 0).map((s) => `${count(counts[s] ?? 0)} ${words(s)}`).join(', ');
+}
 
 /** CountsBar draws the states of commands as a stacked bar. */
 export function CountsBar({ counts, total }: { counts: Counts; total: number }) {

@@ -89,7 +89,7 @@ export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates =
 function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
   if (wave === r.wave && r.state === 'done' && r.open_wave.failed > 0) return <Status state="warn" label={`finished, ${count(r.open_wave.failed)} failed`} />;
   if (wave < r.wave || (wave === r.wave && r.state === 'done')) return <Status state="done" label="finished" />;
-  if (wave === r.wave) return <Status state={r.state} label={r.state === 'running' ? (r.soaking ? 'soaking' : 'open') : undefined} />;
+  if (wave === r.wave) return <Status state={r.state === 'running' && r.wait ? 'waiting' : r.state} label={r.state === 'running' ? (r.soaking ? 'soaking' : 'open') : undefined} />;
   return <Status state="pending" label={works(r) ? 'waiting' : 'not opened'} />;
 }
 

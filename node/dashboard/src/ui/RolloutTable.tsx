@@ -39,8 +39,9 @@ export function judged({ counts, unwell = 0 }: Pick<Rollout, 'counts' | 'unwell'
 /** changed counts the agents that have installed all or a part. */
 export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0);
 
-/** outcome is the state of a rollout, or how it failed if it is done. */
-export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell'>): string {
+/** outcome is the state of a rollout, that it waits, or how it failed if it is done. */
+export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell' | 'wait'>): string {
+  if (r.state === 'running' && r.wait) return 'waiting';
   if (r.state !== 'done' || failures(r) === 0) return r.state;
   return changed(r) === (r.unwell ?? 0) ? 'failed' : 'partly_failed';
 }
@@ -51,8 +52,8 @@ export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rol
       label={label} rows={rollouts} rowKey={(r) => r.id}
       columns={[
         { name: 'Rollout', cell: (r) => <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link rf-nowrap" title={r.id}><b>{rolloutName(r)}</b></Link> },
-        { name: 'State', cell: (r) => <span title={r.waiting && `waiting for ${r.waiting}`}><Status state={outcome(r)} /></span> },
-        { name: 'Progress', width: '26%', cell: (r) => <CountsBar counts={judged(r)} total={r.agents} /> },
+        { name: 'State', cell: (r) => <Status state={outcome(r)} /> },
+        { name: 'Progress', width: '26%', cell: (r) => <><CountsBar counts={judged(r)} total={r.agents} />{r.state === 'running' && r.waiting && <div className="rf-calm rf-break">waiting for {r.waiting}</div>}</> },
         { name: 'Finished', right: true, cell: (r) => <span className="rf-nowrap">{count(finished(r))} of {count(r.agents)}</span> },
         { name: 'Failed', right: true, cell: (r) => (failures(r) > 0 ? <span className="rf-bad">{count(failures(r))}</span> : <span className="rf-calm">0</span>) },
         { name: 'To', wide: true, cell: (r) => <Target selector={r.selector} /> },

@@ -1,6 +1,6 @@
 import {
   IconAlertTriangle, IconArrowBackUp, IconCircleCheck, IconCircleDashed, IconCircleMinus, IconCircleX, IconClockX,
-  IconDownload, IconEyeCheck, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlugConnectedX, IconSend, type Icon,
+  IconDownload, IconEyeCheck, IconHourglass, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlugConnectedX, IconSend, IconUserExclamation, type Icon,
 } from '@tabler/icons-react';
 import { words } from './format';
 
@@ -15,6 +15,8 @@ const looks: Record<string, [Tone, Icon]> = {
   acknowledged: ['calm', IconEyeCheck],
   critical: ['bad', IconCircleX],
   pending: ['calm', IconCircleDashed],
+  waiting: ['calm', IconHourglass],
+  needs_a_person: ['warn', IconUserExclamation],
   leased: ['busy', IconSend],
   running: ['busy', IconLoader2],
   succeeded: ['ok', IconCircleCheck],

@@ -11,11 +11,13 @@ export function milliseconds(text: string): number {
 /** An agent is silent after three missed polls and 10 s. */
 export const silentAfter = (pollIdle: string) => 3 * milliseconds(pollIdle) + 10_000;
 
-/** agentState returns the activity of an agent, or that it is silent. */
+/** agentState returns the activity of an agent, or that it is silent or all its commands wait. */
 export function agentState(a: Agent, now: number, silence: number): string {
   if (a.presence === undefined) return 'unknown';
   if (now - new Date(a.presence.last_poll).getTime() > silence) return 'silent';
-  return a.presence.activity;
+  const { activity, progress = [] } = a.presence;
+  const busy = activity === 'downloading' || activity === 'installing';
+  return busy && progress.length > 0 && progress.every((p) => p.waiting) ? 'waiting' : activity;
 }
 
 /** conditions lists what can prevent an update of a machine, by the same rules as the cluster. */

@@ -51,6 +51,25 @@ export function exactSpan(ms: number): string {
 /** utc renders a time like "2026-11-24 22:08:56 UTC". */
 export const utc = (t: string | number) => `${new Date(t).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 
+const localParts = new Intl.DateTimeFormat('en-GB', {
+  weekday: 'short', year: 'numeric', month: '2-digit', day: '2-digit', hour: '2-digit', minute: '2-digit', hourCycle: 'h23', timeZoneName: 'short',
+});
+
+/** local returns the day, the clock and the name of the browser's zone at a time: "Sat 2027-01-09", "03:00" and "CET". */
+export function local(t: string | number): { day: string; clock: string; zone: string } {
+  const p = Object.fromEntries(localParts.formatToParts(new Date(t)).map((part) => [part.type, part.value]));
+  return { day: `${p.weekday} ${p.year}-${p.month}-${p.day}`, clock: `${p.hour}:${p.minute}`, zone: p.timeZoneName ?? '' };
+}
+
+/** localTime renders a time in the browser's zone, like "Sat 2027-01-09 03:00 CET". */
+export function localTime(t: string | number): string {
+  const { day, clock, zone } = local(t);
+  return `${day} ${clock} ${zone}`;
+}
+
+/** browserZone is the name of the browser's time zone, such as Europe/Berlin. */
+export const browserZone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC';
+
 /** isTime reports whether a time of the API is set. */
 export const isTime = (t: string | undefined): t is string => t !== undefined && t !== '' && !t.startsWith('0001-');
 

@@ -12,6 +12,7 @@ import { count, plain, plural, sentence, shortID } from '../../ui/format';
 import { goesOn } from '../../ui/RolloutTable';
 import { ProblemNote } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
+import { WaitText } from '../../ui/Wait';
 
 /** Concern is an event, or something else that an operator should know. */
 interface Concern { key: string; severity: string; what: string; next?: ReactNode; event?: FleetEvent }
@@ -90,6 +91,7 @@ function Concerns({ list }: { list: Concern[] }) {
         <li key={key} className={e?.state === 'acknowledged' ? 'rf-dimmed' : undefined}>
           <div className="rf-break">
             {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {sentence(plain(what))}
+            {e?.wait && <div className="rf-calm">Now: <WaitText wait={e.wait} /></div>}
           </div>
           <Group gap="sm" style={{ rowGap: 4 }}>
             {e && <span className="rf-calm"><Ago at={e.resolved_at ?? e.opened_at} />{e.state === 'acknowledged' && `, acknowledged by ${e.acknowledged_by}`}</span>}

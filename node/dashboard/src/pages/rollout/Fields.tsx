@@ -1,9 +1,8 @@
 import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
 import { Card } from '../../ui/Card';
+import { browserZone as zone } from '../../ui/format';
 import { parseWaves } from '../../ui/Plan';
 import { badDuration, badWindows, inWaves, planOf, type Fields } from './draft';
-
-const zone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC';
 
 /** AgentFields chooses the machines. */
 export function AgentFields({ draft, set, regions }: Fields & { regions: string[] }) {

@@ -1,3 +1,4 @@
+import { browserZone } from '../../ui/format';
 import { daysOf } from '../../ui/window';
 
 // A schedule of caps as people paint it: whole hours of a week in one zone.
@@ -11,8 +12,7 @@ export const maxParts = 16;
 
 const names = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
 
-export const localZone = () => Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC';
-export const emptyWeek = (zone = localZone()): Week => ({ zone, hours: Array.from({ length: hoursOfWeek }, () => '') });
+export const emptyWeek = (zone = browserZone): Week => ({ zone, hours: Array.from({ length: hoursOfWeek }, () => '') });
 
 /** caps renders rates as a schedule writes them. */
 export const caps = (down: string, up: string) =>
@@ -44,7 +44,7 @@ export function parseWeek(text: string): Week | undefined {
       }
     }
   }
-  return { ...week, zone: week.zone || localZone() };
+  return { ...week, zone: week.zone || browserZone };
 }
 
 function dayNames(days: number[]): string {

@@ -1,0 +1,25 @@
+import type { Command, Wait } from '../api/types';
+import { isTime, localTime, plain } from './format';
+import { Status } from './Status';
+
+/** waitOf returns why a command waits. Nodes of earlier versions send only a sentence. */
+export function waitOf(c: Pick<Command, 'wait' | 'waiting' | 'ended_at'>): Pick<Wait, 'reason' | 'not_before'> | undefined {
+  if (isTime(c.ended_at)) return undefined;
+  return c.wait ?? (c.waiting ? { reason: c.waiting } : undefined);
+}
+
+/** At shows a time in the browser's zone. */
+export function At({ time }: { time: string }) {
+  return <time className="rf-nowrap" dateTime={time}>{localTime(time)}</time>;
+}
+
+/** WaitText shows the reason of a wait, and the earliest time if that is known. */
+export function WaitText({ wait }: { wait: Pick<Wait, 'reason' | 'not_before'> }) {
+  return <span className="rf-break">{plain(wait.reason)}{isTime(wait.not_before) && <>; not before <b><At time={wait.not_before} /></b></>}</span>;
+}
+
+/** CommandStatus shows the state of a command. For the cluster, a command that waits on its machine is running. */
+export function CommandStatus({ command: c }: { command: Command }) {
+  if (waitOf(c)) return <Status state={c.wait?.ends_by === 'person' ? 'needs_a_person' : 'waiting'} />;
+  return <Status state={c.state} label={c.state === 'running' && c.phase ? c.phase : undefined} />;
+}
