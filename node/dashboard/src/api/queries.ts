@@ -75,6 +75,7 @@ export const queries = {
   agentSummary: (select: string[], enabled = true) =>
     list<T.AgentSummary>(`/v1/agent-counts${search({ select })}`, 5000, enabled),
   agent: (id: string) => query<T.Agent>(`/v1/agents/${enc(id)}`, 3000),
+  history: (agent: string, limit: number) => list<T.MachineChange[] | null>(`/v1/agents/${enc(agent)}/history${search({ limit })}`, 10_000),
   sites: () => all<T.Site>('/v1/sites', 30_000),
   site: (name: string) => query<T.SiteDetail>(`/v1/sites/${enc(name)}`, 15_000),
   artifacts: () => all<T.Artifact>('/v1/artifacts', 15_000),

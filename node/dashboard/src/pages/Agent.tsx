@@ -4,7 +4,7 @@ import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
-import type { Agent, Command, Desired, Installed } from '../api/types';
+import type { Agent, Desired, Installed } from '../api/types';
 import { useSilence } from '../api/useSettingOf';
 import { agentRoute } from '../router';
 import { agentState } from '../ui/agents';
@@ -16,17 +16,17 @@ import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, isTime, plain, words } from '../ui/format';
+import { bytes, isTime, plain } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
-import { rolloutName } from '../ui/RolloutTable';
 import { Missing, ScanButton } from '../ui/Scan';
 import { Labels } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { WaitText } from '../ui/Wait';
+import { Changes } from './agents/Changes';
 import { Unfinished } from './agents/Unfinished';
 import { LogTable } from './Logs';
 import { effective } from './settings/layers';
@@ -53,12 +53,8 @@ export function AgentPage() {
       </Settled>
       {agent.data && <Scan agent={agent.data} />}
       <Differing id={id} />
-      {agent.data && (
-        <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
-          <Card title="Readiness at the last poll"><ReadinessFacts agent={agent.data} /></Card>
-          <Card title="Timeline"><Timeline agent={agent.data} commands={commands.data?.items ?? []} /></Card>
-        </SimpleGrid>
-      )}
+      {agent.data && <Changes id={id} />}
+      {agent.data && <Card title="Readiness at the last poll"><ReadinessFacts agent={agent.data} /></Card>}
       <Card title="Commands" flush actions={<Link to="/commands" search={{ agent: id }} className="rf-link"><Text size="xs">All</Text></Link>}>
         <Settled query={commands} what="commands">
           {(page) => (page.items.length === 0
@@ -191,7 +187,7 @@ function ReadinessFacts({ agent: a }: { agent: Agent }) {
     ...(r.damage ? [['Damage', r.damage] as [string, ReactNode]] : []),
     ['Disk', r.disk_free === undefined || r.disk_total === undefined
       ? 'not reported'
-      : <div key="k"><Text size="xs" mb={2}>{bytes(r.disk_free)} free of {bytes(r.disk_total)}</Text><PartBar part={r.disk_total - r.disk_free} whole={r.disk_total} label="Disk used" /></div>],
+      : <div key="k" style={{ maxWidth: 320 }}><Text size="xs" mb={2}>{bytes(r.disk_free)} free of {bytes(r.disk_total)}</Text><PartBar part={r.disk_total - r.disk_free} whole={r.disk_total} label="Disk used" /></div>],
     ['Load', r.load_percent === undefined ? 'not reported' : `${r.load_percent} % per CPU, average of one minute`],
     ['Power', <span key="p">{yesNo(r.on_battery, 'battery', 'mains')}{r.battery !== undefined && `, ${r.battery} % charged`}</span>],
     ['Link', yesNo(r.metered, 'metered', 'not metered')],
@@ -200,26 +196,6 @@ function ReadinessFacts({ agent: a }: { agent: Agent }) {
     ...(r.window_open !== undefined ? [['Own window', r.window_open ? 'open' : 'closed'] as [string, ReactNode]] : []),
   ];
   return <Facts rows={rows} />;
-}
-
-/** events is the maximum length of a timeline. */
-const events = 12;
-
-/** Timeline lists the latest events of an agent, newest first. */
-function Timeline({ agent: a, commands }: { agent: Agent; commands: Command[] }) {
-  const all = commands.flatMap((c) => {
-    const what = <><Link to="/commands/$id" params={{ id: c.id }} className="rf-link">{rolloutName(c)}</Link> </>;
-    const steps: [string, string, string | undefined][] = [['leased', 'sent', c.leased_at], [c.state, words(c.state), c.ended_at]];
-    return steps.filter((s): s is [string, string, string] => isTime(s[2])).map(([state, label, at]) => ({ key: `${c.id}-${label}`, state, at, text: <>{what}{label}</> }));
-  });
-  const told = [...all.toSorted((x, y) => y.at.localeCompare(x.at)), { key: 'enrolled', state: 'active', at: a.enrolled_at, text: <>enrolled</> }];
-  return (
-    <ol className="rf-timeline">
-      {told.slice(0, events).map((e) => (
-        <li key={e.key}><Status state={e.state} label="" /><Text size="sm">{e.text}</Text><Text size="xs"><Ago at={e.at} /></Text></li>
-      ))}
-    </ol>
-  );
 }
 
 /** lines is the number of log lines on this page. */
