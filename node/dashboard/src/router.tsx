@@ -59,6 +59,9 @@ export const newRolloutRoute = createRoute({
 export const rolloutRoute = createRoute({
   ...under, path: '/rollouts/$id', validateSearch: pick('state', 'after'), component: lazyRouteComponent(() => import('./pages/Rollout'), 'RolloutPage'),
 });
+export const upcomingRoute = createRoute({
+  ...under, path: '/upcoming', validateSearch: pick('select', 'within', 'q'), component: lazyRouteComponent(() => import('./pages/Upcoming'), 'UpcomingPage'),
+});
 export const commandsRoute = createRoute({
   ...under, path: '/commands', validateSearch: pick('rollout', 'agent', 'state', 'artifact', 'class', 'since', 'after'),
   component: lazyRouteComponent(() => import('./pages/Commands'), 'Commands'),
@@ -121,7 +124,7 @@ function Broken({ error, reset }: ErrorComponentProps) {
 export const router = createRouter({
   routeTree: root.addChildren([
     overview, agentsRoute, agentRoute, sitesRoute, siteRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
-    swarmRoute, patchesRoute, approveRoute, mirror, oldMirror, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
+    upcomingRoute, swarmRoute, patchesRoute, approveRoute, mirror, oldMirror, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
   ]),
   // The default reads every value as JSON, which turns version=1.10 into 1.1.
   parseSearch: parseSearchWith((value) => (value.startsWith('"') ? JSON.parse(value) : value)),

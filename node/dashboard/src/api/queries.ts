@@ -83,6 +83,7 @@ export const queries = {
   /** A price asks all nodes, so it is seldom refreshed. Its warnings include what cannot work in the plan, which is JSON. */
   price: (select: string[], { kind, artifact, version }: T.CreateRollout, plan: string, enabled: boolean) =>
     query<T.Price>(`/v1/price${search({ select, kind, artifact, version, plan })}`, 120_000, enabled),
+  upcoming: (select: string[], within: string) => list<T.Upcoming>(`/v1/upcoming${search({ select, within })}`, 30_000),
   rollout: (id: string) => query<T.Rollout>(`/v1/rollouts/${enc(id)}`, 1500),
   commands: (f: CommandFilter) => ({
     ...list<T.Page<T.Command>>(`/v1/commands${search(stateOf(f))}`, 3000),

@@ -128,7 +128,16 @@ export interface Desired extends Assignment {
 }
 export interface Price {
   machines: number; bytes: number; sites: SitePrice[]; summary: string; warnings?: string[]; notes?: string[];
+  waves?: WaveForecast[]; end?: string;
 }
+/** A missing time means never. */
+export interface WaveForecast { machines: number; not_before?: string }
+
+/** A change without a wait is under way, and one without a time waits for a person. */
+export interface UpcomingChange {
+  at?: string; depends_on?: string[]; wait?: Wait; site: string; rollout: string; kind: string; artifact?: string; version?: string; restarts: string; agents: string[];
+}
+export interface Upcoming { from: string; until: string; changes: UpcomingChange[] | null; later: number; stopped: UpcomingChange[] | null }
 
 export interface SitePrice {
   site: string; bytes: number; incomplete?: boolean; seconds?: number; measured?: boolean; allowance?: string; until?: string; left?: number;

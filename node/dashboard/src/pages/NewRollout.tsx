@@ -22,6 +22,7 @@ import { windowText } from '../ui/window';
 import { Affected, inRegion } from './rollout/Affected';
 import { changesMachines, commandOf, isComplete, kinds, requestOf, start, type Draft } from './rollout/draft';
 import { AgentFields, PlanFields } from './rollout/Fields';
+import { Forecast } from './rollout/Forecast';
 import { GateFields } from './rollout/Gates';
 import { Operation } from './rollout/Operation';
 import { TimingFields } from './rollout/Timing';
@@ -81,6 +82,7 @@ export function NewRollout() {
                 {(p) => (
                   <>
                     <Warnings price={p} />
+                    <Forecast price={p} />
                     {priced && <Title order={3} size="sm">Cost for the sites</Title>}
                     {priced && <SitePrices price={{ ...p, warnings: undefined }} />}
                   </>
@@ -104,6 +106,7 @@ export function NewRollout() {
                       {plan.expiry && ` It expires after ${plan.expiry}.`}
                     </Text>
                     {price.data && (priced ? <PriceSummary price={price.data} /> : <Warnings price={price.data} />)}
+                    {price.data && <Forecast price={price.data} />}
                   </Stack>
                 )}
               >

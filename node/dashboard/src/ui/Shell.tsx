@@ -1,7 +1,7 @@
 import { ActionIcon, AppShell, Burger, Group, Modal, ScrollArea, Table, Text, Tooltip, useComputedColorScheme, useMantineColorScheme } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import {
-  IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconBuildingStore, IconChartLine, IconClipboardList, IconDeviceDesktop, IconFileText,
+  IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconBuildingStore, IconCalendarTime, IconChartLine, IconClipboardList, IconDeviceDesktop, IconFileText,
   IconKeyboard, IconLayoutDashboard, IconLogout, IconMoon, IconPackages, IconPlayerPause, IconPlayerPlay, IconServer, IconShieldLock, IconSun,
   IconTerminal2, type Icon,
 } from '@tabler/icons-react';
@@ -21,6 +21,7 @@ const places: Place[] = [
   { to: '/agents', name: 'Agents', icon: IconDeviceDesktop, group: 'Fleet' },
   { to: '/sites', name: 'Sites', icon: IconBuildingStore },
   { to: '/rollouts', name: 'Rollouts', icon: IconActivity },
+  { to: '/upcoming', name: 'Upcoming', icon: IconCalendarTime },
   { to: '/commands', name: 'History', icon: IconClipboardList },
   { to: '/swarm', name: 'Swarm', icon: IconBroadcast },
   { to: '/patches', name: 'Patches', icon: IconBandage },
