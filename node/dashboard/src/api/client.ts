@@ -12,8 +12,17 @@ export const get = <T>(path: string, signal?: AbortSignal) => call<T>('GET', pat
 /** call is send for an answer in JSON. */
 export const call = async <T>(...request: Parameters<typeof send>) => JSON.parse(await send(...request) || '{}') as T;
 
-/** send sends a request to the node that served this page. With a key, repeating the request is safe. */
-export async function send(method: string, path: string, body?: unknown, signal?: AbortSignal, key?: string): Promise<string> {
+/** send is exchange for a caller that has no place for warnings. */
+export async function send(...request: Parameters<typeof exchange>): Promise<string> {
+  const [method, path] = request;
+  const { answer, warning } = await exchange(...request);
+  if (method === 'GET') warnings.note(path, warning);
+  else if (warning) notifications.show({ color: 'yellow', title: 'Done, with a warning', message: sentence(warning), autoClose: false });
+  return answer;
+}
+
+/** exchange sends a request to the node that served this page. With a key, repeating the request is safe. */
+export async function exchange(method: string, path: string, body?: unknown, signal?: AbortSignal, key?: string): Promise<{ answer: string; warning: string | null }> {
   const text = body === undefined ? undefined : JSON.stringify(body);
   const headers = new Headers(await session.authorize(method, path, text));
   if (key !== undefined) headers.set('Idempotency-Key', key);
@@ -42,8 +51,5 @@ export async function send(method: string, path: string, body?: unknown, signal?
     if (problem.status === 401) session.refused(problem);
     throw problem;
   }
-  const warning = res.headers.get('Redflag-Warning');
-  if (method === 'GET') warnings.note(path, warning);
-  else if (warning) notifications.show({ color: 'yellow', title: 'Done, with a warning', message: sentence(warning), autoClose: false });
-  return answer;
+  return { answer, warning: res.headers.get('Redflag-Warning') };
 }

@@ -111,7 +111,7 @@ export interface Rollout {
 export interface Concern { agent_id: string; kind: string; since: string; summary: string }
 export interface WaveCounts { agents: number; succeeded: number; failed: number; offline?: number }
 export interface Wave { agents?: number; percent?: number; labels?: Record<string, string> }
-export interface Window { days: number[]; from: number; to: number; zone: string; week?: number }
+export interface Window { days: number[]; from: number; to: number; zone: string; week?: number; after?: number; date?: string }
 export interface Gates { disk_free?: number; load_percent?: number; power?: boolean; battery?: number; package_lock?: boolean; unmetered?: boolean }
 export interface RetryRule { tries: number }
 export interface Plan {

@@ -30,6 +30,7 @@ import { Changes } from './agents/Changes';
 import { Unfinished } from './agents/Unfinished';
 import { LogTable } from './Logs';
 import { effective } from './settings/layers';
+import { WindowsButton } from './settings/Windows';
 
 export function AgentPage() {
   const { id } = agentRoute.useParams();
@@ -114,6 +115,7 @@ function AgentActions({ id }: { id: string }) {
       <CopyCli command={`redflag agents ${id}`} />
       <Button variant="default" component={Link} to={`/logs?agent=${encodeURIComponent(id)}`}>Logs</Button>
       <ScanButton of={{ agents: [id] }} machines={1} />
+      <WindowsButton layer={`agent:${id}`} />
       <RollOut variant="filled" select={`agent:${id}`}>Roll out…</RollOut>
     </>
   );

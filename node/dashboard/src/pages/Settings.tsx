@@ -17,8 +17,9 @@ import { Table } from '../ui/Table';
 import { About, Field, range, written } from './settings/Field';
 import { Freezes } from './settings/Freezes';
 import { History } from './settings/History';
-import { cluster, elsewhere, freeze, holds, reach, valuesOf } from './settings/layers';
+import { cluster, elsewhere, freeze, holds, reach, valuesOf, windows } from './settings/layers';
 import { Pending, type Changes } from './settings/Pending';
+import { WindowsButton } from './settings/Windows';
 
 const titles: Record<string, string> = {
   common: 'Most fleets need only these', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
@@ -149,6 +150,7 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
             name: 'Value', width: 240, cell: (spec) => (
               <div>
                 <Field spec={spec} now={here[spec.key] ?? (layer === cluster ? spec.default : undefined)} changed={changes[spec.key] !== undefined} shown={shown(spec)} change={(v) => change(spec.key, v)} disabled={!may} />
+                {spec.key === windows && <WindowsButton layer={layer} size="compact-xs" mt={4} />}
                 {spec.key === freeze && layer !== cluster && <Freezes settings={settings} layer={layer} own={shown(spec)} explained={explained.get(freeze)} />}
               </div>
             ),

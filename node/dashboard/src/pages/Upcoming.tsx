@@ -15,6 +15,8 @@ import { browserZone, count, localTime, plural } from '../ui/format';
 import { Page } from '../ui/Page';
 import { flags, parseTerms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
+import { cluster } from './settings/layers';
+import { WindowsButton } from './settings/Windows';
 import { SlotList } from './upcoming/SlotList';
 import { csvOf, machinesOf, matching, mayRestart, sitesOf, slotsOf } from './upcoming/slots';
 import { Strip } from './upcoming/Strip';
@@ -35,7 +37,13 @@ export function UpcomingPage() {
   return (
     <Page
       title="Upcoming" name="Upcoming"
-      actions={<><CopyCli command={`redflag upcoming${flags('to', terms)} --within ${within}`} />{data && <Download file="redflag-upcoming.csv" load={load}>CSV</Download>}</>}
+      actions={(
+        <>
+          <CopyCli command={`redflag upcoming${flags('to', terms)} --within ${within}`} />
+          <WindowsButton layer={cluster} />
+          {data && <Download file="redflag-upcoming.csv" load={load}>CSV</Download>}
+        </>
+      )}
     >
       <Group gap={8}>
         <SegmentedControl

@@ -68,7 +68,7 @@ function When({ plan }: { plan: Plan }) {
   const own = (settings?.layers ?? []).filter((v) => v.key === 'maintenance.windows' && v.value !== '');
   return (
     <>
-      {windows.length === 0 ? 'at any time' : <>within {windows.map(windowText).join(' or ')}: {next !== undefined && (next <= now ? 'open now' : <>opens <Ago at={next} /></>)}</>}
+      {windows.length === 0 ? 'at any time' : <>within {windows.map(windowText).join(' or ')}{next !== undefined && (next <= now ? ': open now' : <>: opens <Ago at={next} /></>)}</>}
       {own.length > 0 && `; maintenance windows in the settings: ${own.map((v) => `${v.layer} ${v.value}`).join('; ')}`}
     </>
   );

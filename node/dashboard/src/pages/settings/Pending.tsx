@@ -12,7 +12,8 @@ import { cluster, layerFlags, reach, valuesOf } from './layers';
 /** Changes by key; an empty text removes the value from the layer. */
 export type Changes = Record<string, string>;
 
-function commands(changes: Changes, layer: string, lasts: string): string {
+/** commands returns the command line that makes the same changes. */
+export function commands(changes: Changes, layer: string, lasts: string): string {
   const set = Object.entries(changes).filter(([, v]) => v !== '').map(([k, v]) => ` ${k}=${shellQuote(v)}`).join('');
   const unset = Object.entries(changes).filter(([, v]) => v === '').map(([k]) => ` ${k}`).join('');
   const on = layerFlags(layer);

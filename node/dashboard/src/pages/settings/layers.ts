@@ -40,6 +40,8 @@ export function reach(layer: string): string {
   return 'all nodes at once, and all agents after their next poll';
 }
 
+export const windows = 'maintenance.windows';
+
 /** freeze is the one setting whose values add up. A value that names no day drops those of less specific layers. */
 export const freeze = 'maintenance.freeze';
 

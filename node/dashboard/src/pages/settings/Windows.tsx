@@ -1,0 +1,121 @@
+import { ActionIcon, Alert, Autocomplete, Button, Group, Modal, Stack, Text, TextInput, type ButtonProps } from '@mantine/core';
+import { useDisclosure } from '@mantine/hooks';
+import { IconCircleCheck, IconTrash } from '@tabler/icons-react';
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
+import { useState } from 'react';
+import { exchange } from '../../api/client';
+import { queries } from '../../api/queries';
+import type { Settings } from '../../api/types';
+import { useMay } from '../../auth/session';
+import { Command } from '../../ui/Cli';
+import { browserZone, sentence } from '../../ui/format';
+import { ProblemNote, Settled } from '../../ui/Settled';
+import { maxWindows, ownZone, parseWindow, windowText } from '../../ui/window';
+import { cluster, freeze, reach, valuesOf, windows } from './layers';
+import { commands } from './Pending';
+
+/** Row is a window as it is typed. */
+interface Row { id: number; days: string; hours: string; zone: string }
+
+/** rowsOf splits the value of the setting into fields. */
+function rowsOf(value: string): Row[] {
+  return value.split(';').filter((text) => text.trim() !== '').map((text, id) => {
+    const known = parseWindow(text);
+    const [, days = text, hours = '', zone = ''] = /^(.*) (\S+) (\S+)$/.exec(known ? windowText(known) : '') ?? [];
+    return { id, days, hours, zone };
+  });
+}
+
+const valueOf = (rows: Row[]) => rows.map((r) => `${r.days} ${r.hours} ${r.zone}`.trim()).join('; ');
+
+/** layerOf also reads a label without its prefix. */
+const layerOf = (text: string) => text.trim().replace(/^(?=[^:]*=)/, 'label:') || cluster;
+
+const zones = [...new Set([browserZone, ownZone, 'UTC', ...Intl.supportedValuesOf('timeZone')])];
+
+/** WindowsButton opens a form for the maintenance windows and the freezes of a layer. */
+export function WindowsButton({ layer, ...button }: { layer: string } & ButtonProps) {
+  const [opened, { open, close }] = useDisclosure(false);
+  if (!useMay('admin')) return null;
+  return (
+    <>
+      <Button variant="default" {...button} data-changes onClick={open}>Windows…</Button>
+      <Modal opened={opened} onClose={close} title="When may machines change?" size="lg"><Dialog layer={layer} close={close} /></Modal>
+    </>
+  );
+}
+
+function Dialog({ layer, close }: { layer: string; close: () => void }) {
+  const settings = useQuery(queries.settings());
+  const [typed, setTyped] = useState(layer);
+  return (
+    <Settled query={settings} what="settings">
+      {(s) => (
+        <Stack gap="sm">
+          <Autocomplete
+            label="Machines" description="cluster, region:NAME, site=NAME or another label, or agent:ID" value={typed} onChange={setTyped} spellCheck={false} autoCapitalize="none"
+            data={[...new Set([cluster, ...(s.layers ?? []).filter((v) => v.key === windows || v.key === freeze).map((v) => v.layer)])]} filter={({ options }) => options} limit={20} openOnFocus={false}
+          />
+          <Form key={layerOf(typed)} settings={s} layer={layerOf(typed)} close={close} />
+        </Stack>
+      )}
+    </Settled>
+  );
+}
+
+function Form({ settings, layer, close }: { settings: Settings; layer: string; close: () => void }) {
+  const client = useQueryClient();
+  const now = valuesOf(settings, layer);
+  const [rows, setRows] = useState<Row[]>(); // undefined until they are edited, as is frozen
+  const [frozen, setFrozen] = useState<string>();
+  const shown = rows ?? rowsOf(now[windows] ?? '');
+  const values = { ...(rows && { [windows]: valueOf(rows) }), ...(frozen !== undefined && { [freeze]: frozen.trim() }) };
+  const edited = Object.keys(values).length > 0;
+  const save = useMutation({
+    mutationFn: () => exchange('PATCH', '/v1/settings', { values, layer }),
+    onSuccess: async () => {
+      await client.invalidateQueries();
+      setRows(undefined);
+      setFrozen(undefined);
+    },
+  });
+  const add = () => setRows([...shown, { id: (shown.at(-1)?.id ?? 0) + 1, days: 'daily', hours: '02:00-05:00', zone: browserZone }]);
+  return (
+    <>
+      {shown.map((row) => <Fields key={row.id} row={row} set={(to) => setRows(shown.flatMap((r) => (r === row ? to ?? [] : r)))} />)}
+      <Text size="xs" c="dimmed">
+        {shown.length > 0
+          ? 'Days can be mon-fri, a date, or second tuesday +3 for three days after it. The zone local is that of each machine.'
+          : layer === cluster ? 'Without a window, machines may change at any time.' : 'Without a window here, those of less specific layers apply.'}
+      </Text>
+      <Group><Button variant="default" disabled={shown.length >= maxWindows} onClick={add}>Add a window</Button></Group>
+      <TextInput
+        label="Freezes" description="Days on which only rollbacks and urgent rollouts change machines. A semicolon separates them." placeholder={`None; or 2026-12-15..2027-01-06 ${browserZone}`}
+        value={frozen ?? now[freeze] ?? ''} onChange={(e) => setFrozen(e.currentTarget.value)} spellCheck={false}
+      />
+      {edited && <Command>{commands(values, layer, '')}</Command>}
+      {save.isError && <ProblemNote error={save.error} />}
+      {save.isSuccess && !edited && (
+        <Alert color="blue" variant="outline" icon={<IconCircleCheck size={18} />} title={`Saved for ${layer === cluster ? 'all machines' : reach(layer)}`} role="status">
+          {save.data.warning && <Text size="sm" className="rf-break">{sentence(save.data.warning)}</Text>}
+        </Alert>
+      )}
+      <Group justify="flex-end" gap="xs">
+        <Button variant="default" onClick={close}>Close</Button>
+        <Button disabled={!edited} loading={save.isPending} onClick={() => save.mutate()}>Save</Button>
+      </Group>
+    </>
+  );
+}
+
+/** Fields edits one window. set(undefined) removes it. */
+function Fields({ row, set }: { row: Row; set: (to: Row | undefined) => void }) {
+  return (
+    <Group gap="xs" align="flex-end">
+      <TextInput label="Days" style={{ flex: '1 1 10rem' }} value={row.days} onChange={(e) => set({ ...row, days: e.currentTarget.value })} spellCheck={false} autoCapitalize="none" />
+      <TextInput label="Hours" w={120} value={row.hours} onChange={(e) => set({ ...row, hours: e.currentTarget.value })} spellCheck={false} autoCapitalize="none" />
+      <Autocomplete label="Time zone" style={{ flex: '1 1 10rem' }} placeholder="UTC" data={zones} limit={8} value={row.zone} onChange={(zone) => set({ ...row, zone })} spellCheck={false} />
+      <ActionIcon variant="default" size="input-xs" aria-label="Remove this window" onClick={() => set(undefined)}><IconTrash size={15} /></ActionIcon>
+    </Group>
+  );
+}
