@@ -1,4 +1,4 @@
-import { Button, SimpleGrid, Text } from '@mantine/core';
+import { Button, Group, SimpleGrid, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
@@ -26,6 +26,7 @@ import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { WaitText } from '../ui/Wait';
+import { Label } from './agents/Actions';
 import { Changes } from './agents/Changes';
 import { Unfinished } from './agents/Unfinished';
 import { LogTable } from './Logs';
@@ -116,6 +117,7 @@ function AgentActions({ id }: { id: string }) {
       <Button variant="default" component={Link} to={`/logs?agent=${encodeURIComponent(id)}`}>Logs</Button>
       <ScanButton of={{ agents: [id] }} machines={1} />
       <WindowsButton layer={`agent:${id}`} />
+      <RollOut kind="reboot" select={`agent:${id}`}>Reboot…</RollOut>
       <RollOut variant="filled" select={`agent:${id}`}>Roll out…</RollOut>
     </>
   );
@@ -133,7 +135,7 @@ function Identity({ agent: a }: { agent: Agent }) {
         ['Last poll', <Ago key="l" at={a.presence?.last_poll} never="none since the nodes started" />],
         ['Node', a.presence?.node ? <Link key="n" to="/nodes" className="rf-link">{a.presence.node}</Link> : 'none'],
         ['Region', <Link key="r" to="/agents" search={{ select: `region:${a.region}` }} className="rf-link">{a.region}</Link>],
-        ['Labels', <Labels key="b" labels={a.labels} />],
+        ['Labels', <Group key="b" gap={6}><Labels labels={a.labels} /><Label ids={[a.id]} size="compact-xs" /></Group>],
         ['Own labels, for signed constraints', a.presence ? <Labels key="o" labels={a.presence.machine?.labels} /> : 'unknown'],
         ['Agent version', a.presence?.version ?? 'unknown'],
         ['Enrolled', <Ago key="e" at={a.enrolled_at} />],

@@ -13,6 +13,7 @@ import { Page } from '../ui/Page';
 import { parseTerms } from '../ui/Selectors';
 import { ProblemNote } from '../ui/Settled';
 import { approveCommand, Preview } from './patches/Preview';
+import { ForbiddenSources } from './patches/Sources';
 
 /** nextVersion names a set by the month: 2026-12, then 2026-12.1. */
 function nextVersion(taken: string[]): string {
@@ -54,6 +55,7 @@ export function Approve() {
   return (
     <Page title="Approve updates" name="Approve updates">
       {offered === false && <KeysElsewhere />}
+      <ForbiddenSources />
       {offered && given.preview !== undefined ? <Preview id={given.preview} back={() => void show()} /> : (
         <>
           <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">

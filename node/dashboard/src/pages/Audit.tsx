@@ -13,6 +13,7 @@ import { csv } from '../ui/csv';
 import { Download } from '../ui/Download';
 import { Empty } from '../ui/Empty';
 import { Filter } from '../ui/Filter';
+import { plain } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { flags } from '../ui/Selectors';

@@ -9,7 +9,7 @@ import { Card, Stat } from '../ui/Card';
 import { Columns, type Column } from '../ui/Chart';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { bytes, count, exactSpan, isTime, percent, words, plain, proposal } from '../ui/format';
+import { bytes, count, exactSpan, isTime, percent, plain, proposal, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Settled } from '../ui/Settled';
 import { Table } from '../ui/Table';

@@ -31,8 +31,8 @@ export function Mirror() {
       <Text size="sm" c="dimmed">
         Nodes fetch packages and images once and pass them on. For what machines have, see <Link to="/patches" search={{ tab: 'installed' }} className="rf-link">installed packages</Link>.
       </Text>
-      <Settled query={mirror} what="the mirrors">{(nodes) => <Figures nodes={nodes} />}</Settled>
       <Origins />
+      <Settled query={mirror} what="the mirrors">{(nodes) => <Figures nodes={nodes} />}</Settled>
     </Page>
   );
 }
@@ -86,7 +86,7 @@ function Origins() {
     <Card title="Hosts of package sources" flush>
       <Settled query={origins} what="the package sources">
         {(list) => (list.length === 0
-          ? <Empty title="No scan has found package sources yet" command="redflag rollout create --kind scan --to all">Scan the machines:</Empty>
+          ? <Empty title="No scan has found package sources yet">Scan the machines on the page <Link to="/patches" className="rf-link">Patches</Link>.</Empty>
           : (
             <Table
               label="Hosts" rows={list} rowKey={(o) => o.host}

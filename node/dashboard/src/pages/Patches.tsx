@@ -16,7 +16,9 @@ import { parseSelector } from '../ui/Selectors';
 import { ComplianceTab } from './patches/Compliance';
 import { Installed } from './patches/Installed';
 import { Machines, Updates } from './patches/Missing';
+import { Restart } from './patches/Restart';
 import { Sets } from './patches/Sets';
+import { ForbiddenSources } from './patches/Sources';
 import { commandOf, tabs, useView } from './patches/view';
 
 /** Patches shows which packages of the operating system machines lack and have, and the approved sets. */
@@ -36,7 +38,8 @@ export function Patches() {
         </>
       )}
     >
-      {counts && <Figures list={counts} />}
+      <ForbiddenSources />
+      {counts && <Figures list={counts} select={terms} />}
       <Tabs value={tab} onChange={(t) => view.change({ tab: t ?? undefined, by: undefined, version: undefined })}>
         <Tabs.List mb="sm" aria-label="Views">
           {Object.entries(tabs).map(([value, name]) => <Tabs.Tab key={value} value={value} px="sm">{name}</Tabs.Tab>)}
@@ -56,14 +59,14 @@ export function Patches() {
   );
 }
 
-function Figures({ list: l }: { list: PatchList }) {
+function Figures({ list: l, select }: { list: PatchList; select: string[] }) {
   const current = l.scanned - l.outdated - (l.blind_only ?? 0) - (l.restart_only ?? 0);
   const failed = <Link to="/patches" search={(s) => ({ select: s.select, by: 'machine' })} className="rf-link rf-bad">scan failed on {count(l.unknown ?? 0)}</Link>;
   return (
     <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
       <Insecure list={l} />
       <Stat label="Up to date" value={l.scanned > 0 ? `${count(current)} of ${count(l.scanned)}` : 'unknown'} note={l.scanned > 0 && `${percent(current, l.scanned)} of the scanned`} />
-      <Stat label="Should restart" value={count(l.reboot)} note="to use their updates" />
+      <Stat label="Should restart" value={<Group justify="space-between" gap={4}>{count(l.reboot)}{l.reboot > 0 && <Restart select={select} />}</Group>} note="to use their updates" />
       <Stat label="Not scanned" value={count(l.agents - l.scanned)} note={l.unknown ? failed : l.scanned > 0 && <>oldest scan <Ago at={l.oldest_scan} /></>} />
     </SimpleGrid>
   );

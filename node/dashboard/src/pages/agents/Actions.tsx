@@ -1,4 +1,4 @@
-import { Button, Group, Text, TextInput } from '@mantine/core';
+import { Button, Group, Text, TextInput, type ButtonProps } from '@mantine/core';
 import { useState } from 'react';
 import { call } from '../../api/client';
 import { asProblem } from '../../api/problem';
@@ -24,7 +24,8 @@ export function Actions({ ids, clear }: { ids: string[]; clear: () => void }) {
   );
 }
 
-function Label({ ids }: { ids: string[] }) {
+/** Label changes the labels of machines. */
+export function Label({ ids, ...button }: { ids: string[] } & ButtonProps) {
   const [text, setText] = useState('');
   const changes = text.split(/[\s,]+/).filter((t) => t !== '');
   const change = {
@@ -42,7 +43,7 @@ function Label({ ids }: { ids: string[] }) {
   };
   return (
     <ConfirmButton
-      needs="admin" title={`Change the labels of ${some(ids)}?`} action={`Label ${plural(ids.length, 'agent')}`} onConfirm={label}
+      {...button} needs="admin" title={`Change the labels of ${some(ids)}?`} action={`Label ${plural(ids.length, 'agent')}`} onConfirm={label}
       ready={changes.length > 0 && changes.every((t) => /^[^=]+(=[^=]+|-)$/.test(t))}
       body={(
         <TextInput

@@ -13,7 +13,8 @@ import { count, percent, plural, span } from '../../ui/format';
 import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table, type Column } from '../../ui/Table';
-import { Acceptances, Caveats } from './Caveats';
+import { Acceptances } from './Accept';
+import { Caveats } from './Caveats';
 import { useView } from './view';
 
 const days = 90;
@@ -42,7 +43,7 @@ export function ComplianceTab() {
       </Card>
       {compliance.data?.caveats && <Caveats groups={compliance.data.caveats} />}
       {compliance.data && <Overdue of={compliance.data} />}
-      <Acceptances />
+      <Acceptances select={terms} />
       <Report select={terms} />
     </>
   );

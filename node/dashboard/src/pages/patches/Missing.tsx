@@ -13,10 +13,15 @@ import { Pager } from '../../ui/Pager';
 import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table, type Column } from '../../ui/Table';
+import { Accept } from './Accept';
+import { shouldRestart } from './Restart';
 import { useView } from './view';
 
 /** urgency sorts a page. Nodes send the security updates first, so the first page usually has them all. */
 const urgency = (p: Patch) => (p.security ? 2 + ['low', 'medium', 'high', 'critical'].indexOf(p.severity ?? 'medium') : 0);
+
+/** acceptable reports whether machines keep a security update back. */
+const acceptable = (p: Patch) => p.security && p.kept !== undefined;
 
 /** Updates lists the packages that machines lack, with what they fix. */
 export function Updates() {
@@ -36,6 +41,7 @@ export function Updates() {
                   { name: 'Fixes', fill: true, cell: (p) => Boolean(p.cves ?? p.reading ?? p.incomplete) && <Fixes patch={p} all={filter.package !== undefined} asked={cve?.toUpperCase()} /> },
                   { name: 'Installed → candidate', wide: !named, cell: (p) => <Versions patch={p} /> },
                   { name: 'Found', right: true, wide: !named, cell: (p) => <Ago at={p.since} never="unknown" /> },
+                  ...(list.items.some(acceptable) ? [{ name: 'Action', right: true, cell: (p: Patch) => acceptable(p) && <Accept name={p.package} select={filter.select} size="compact-xs" /> }] : []),
                 ]}
               />
             )}
@@ -111,7 +117,7 @@ export function Machines() {
         {blind(a) && a.caveat && <div className="rf-break"><CaveatStatus of={a.caveat} />: {a.caveat.reason}</div>}
       </>
     )) },
-    { name: 'Restart', cell: (a) => (a.reboot ?? a.caveat?.cause === 'restart_needed') && <span title={a.reboot ?? a.caveat?.reason}><Status state="warn" label="due" /></span> },
+    { name: 'Restart', cell: (a) => shouldRestart(a) && <span title={a.reboot ?? a.caveat?.reason}><Status state="warn" label="due" /></span> },
     { name: 'Found', right: true, cell: (a) => a.since && <Ago at={a.since} /> },
     { name: 'Scanned', right: true, wide: true, cell: (a) => <Ago at={a.scanned} /> },
   ];

@@ -1,0 +1,82 @@
+import { Stack, Text, TextInput, type ButtonProps } from '@mantine/core';
+import { useQuery } from '@tanstack/react-query';
+import { useState } from 'react';
+import { call } from '../../api/client';
+import { queries } from '../../api/queries';
+import type { Acceptance } from '../../api/types';
+import { Card } from '../../ui/Card';
+import { ConfirmButton } from '../../ui/Confirm';
+import { shellQuote } from '../../ui/format';
+import { flags, parseSelector, parseTerms, terms } from '../../ui/Selectors';
+import { Table } from '../../ui/Table';
+
+const inDays = (n: number) => new Date(Date.now() + n * 86_400_000).toISOString().slice(0, 10);
+
+/** Accept records the decision to live without updates that machines keep back. */
+export function Accept({ name = '', select, ...button }: { name?: string; select: string[] } & ButtonProps) {
+  const [until] = useState(() => inDays(90));
+  const [typed, setTyped] = useState<Partial<Record<'packages' | 'to' | 'until' | 'reason', string>>>({});
+  const text = { packages: name, to: select.join(' ') || 'all', until, reason: '', ...typed };
+  const packages = text.packages.split(/[\s,]+/).filter((p) => p !== '');
+  const to = parseTerms(text.to);
+  const selector = parseSelector(to);
+  // parseSelector drops what it cannot read, which would select more machines.
+  const readable = to.every((t) => /^(all$|region:.|agent:.|label:[^=]+=.)/.test(t));
+  const reason = text.reason.trim();
+  const field = (key: keyof typeof text) => ({ value: text[key], onChange: (e: { currentTarget: HTMLInputElement }) => setTyped({ ...typed, [key]: e.currentTarget.value }) });
+  return (
+    <ConfirmButton
+      {...button} title="Accept that machines keep updates back?" action="Accept" ready={packages.length > 0 && to.length > 0 && readable && text.until !== '' && reason !== ''}
+      cli={`redflag patches accept ${packages.map(shellQuote).join(' ') || 'PACKAGE'}${flags('to', to)}${flags('until', [text.until])}${flags('reason', [reason || 'REASON'])}`}
+      onConfirm={async () => {
+        await call('POST', '/v1/acceptances', { packages, selector, reason, until: `${text.until}T23:59:59Z` });
+        setTyped({});
+      }}
+      body={(
+        <Stack gap="sm">
+          <Text size="sm">This covers security updates that are on hold, pinned, phased or blocked by a dependency. The machines still count as lacking, but not as overdue.</Text>
+          <TextInput label="Packages" placeholder="linux-image* openssl" spellCheck={false} autoCapitalize="none" {...field('packages')} />
+          <TextInput label="Machines" placeholder="all, or region:eu role=till" error={!readable && 'Use all, region:NAME, KEY=VALUE or the IDs of agents'} spellCheck={false} autoCapitalize="none" {...field('to')} />
+          <TextInput label="Last day" description="In UTC, and within a year" type="date" {...field('until')} />
+          <TextInput label="Reason" description="The report for auditors shows it, with your name." {...field('reason')} />
+        </Stack>
+      )}
+    >
+      Accept…
+    </ConfirmButton>
+  );
+}
+
+/** Acceptances lists the valid decisions to live without updates that machines keep back. */
+export function Acceptances({ select }: { select: string[] }) {
+  const { data = [], dataUpdatedAt } = useQuery(queries.acceptances());
+  const valid = data.filter((a) => a.withdrawn_by === undefined && Date.parse(a.until) > dataUpdatedAt);
+  return (
+    <Card title="Accepted: lacking, but not overdue" flush actions={<Accept select={select} size="compact-xs" />}>
+      {valid.length === 0 ? <Text size="sm" p="sm">No update that machines keep back is accepted.</Text> : (
+        <Table
+          label="Acceptances" stack rows={valid} rowKey={(a) => String(a.id)}
+          columns={[
+            { name: 'Packages', cell: (a) => <b>{a.packages.join(' ')}</b> },
+            { name: 'Machines', cell: (a) => terms(a.selector).join(' ') },
+            { name: 'Reason', fill: true, cell: (a) => <span className="rf-break">{a.reason}</span> },
+            { name: 'By', cell: (a) => a.by },
+            { name: 'Until', cell: (a) => a.until.slice(0, 10) },
+            { name: 'Action', right: true, cell: (a) => <Withdraw acceptance={a} /> },
+          ]}
+        />
+      )}
+    </Card>
+  );
+}
+
+function Withdraw({ acceptance: a }: { acceptance: Acceptance }) {
+  return (
+    <ConfirmButton
+      size="compact-xs" title={`Withdraw the acceptance of ${a.packages.join(' ')}?`} action="Withdraw" cli={`redflag patches accept --withdraw ${a.id}`}
+      onConfirm={() => call('DELETE', `/v1/acceptances/${a.id}`)} body={<Text size="sm">Machines that keep these updates back can then be overdue again.</Text>}
+    >
+      Withdraw…
+    </ConfirmButton>
+  );
+}
