@@ -88,6 +88,8 @@ func (b *browser) installs(m *harness.Mesh) {
 	b.open("/rollouts/new")
 	b.choose("Artifact", "app")
 	b.choose("Version", "1.0.0")
+	b.settled()
+	b.until("a rollout needs agents", `[...document.querySelectorAll("button")].find(e => e.innerText === "Create…").disabled`)
 	b.fill("Regions", "eu")
 	b.click("eu")
 	b.see("2 agents in 1 region")
@@ -196,6 +198,7 @@ func (b *browser) everyPage() {
 		{"agents", "/agents", "kiosk-6"},
 		{"agents-none", "/agents?select=region:mars", "No agent matches"},
 		{"rollouts", "/rollouts", "app 1.1.0"},
+		{"upcoming", "/upcoming", "Timeline"},
 		{"history", "/commands", "kiosk-6"},
 		{"history-failed", "/commands?state=failed", "no previous"},
 		{"history-class", "/commands?class=health&since=24h", "guarded 1.0.0"},

@@ -111,6 +111,8 @@ func (b *browser) actsOnSeveral(m *harness.Mesh, good, bad, broken *harness.Priv
 	b.click("State")
 	b.until("the silent machine is first", `document.querySelector("tbody tr").innerText.includes("till-paris-1")`)
 	b.until("each machine has one line", `[...document.querySelectorAll("tbody tr")].every(r => r.offsetHeight < 40)`)
+	b.resize(phone)
+	b.until("no name is cut", `[...document.querySelectorAll('td[data-name="Agent"]')].every(e => e.scrollWidth <= e.clientWidth)`)
 	b.shoot("fleet-agents")
 	b.click("Reboot…")
 	b.see("3 agents in 1 region")

@@ -150,7 +150,7 @@ func (b *browser) paints(m *harness.Mesh) {
 func (b *browser) viewer(m *harness.Mesh) {
 	pages := []string{
 		"/", "/agents", "/agents/kiosk-1", "/rollouts", b.first("/rollouts?state=with+failures"), b.first("/commands?state=rolled_back"),
-		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/swarm", "/patches", "/mirror", "/trends", "/nodes", "/logs", "/audit",
+		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/upcoming", "/swarm", "/patches", "/mirror", "/trends", "/nodes", "/logs", "/audit",
 	}
 	const changes = `document.querySelectorAll('main [data-changes], main input[role="switch"]:not(:disabled)').length`
 	offered := 0

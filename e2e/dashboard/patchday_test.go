@@ -1,0 +1,207 @@
+//go:build linux
+
+package dashboard
+
+import (
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp/kb"
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+)
+
+// TestPatchDay does a whole patch day in the browser. The CLI only sets up the cluster, the keys and the machines.
+func TestPatchDay(t *testing.T) {
+	t.Parallel()
+	chromium := needDashboard(t)
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	m.Env = []string{"REDFLAG_PLAIN_KEYS=false", "REDFLAG_PASSPHRASE=" + keysPassphrase, "XDG_CACHE_HOME=" + m.Path("cache")}
+	m.Found()
+	canary, till, source := shopMachines(m)
+
+	// The browser, the window and the nodes each have another zone. The window is on one day, at 11:00 in Tokyo.
+	day := time.Now().UTC().AddDate(0, 0, 3)
+	opens := day.Format("Mon 2006-01-02") + " 11:00 GMT+9"
+	b := newBrowser(m, chromium, startDashboard(m))
+	call(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Tokyo"})
+	b.open("/")
+	b.fill("Credential", operatorKey(m)+kb.Enter)
+
+	b.scansAndAllows(source)
+	b.labelsCanary(canary)
+	b.setsWindow(till, day.Format(time.DateOnly))
+	b.approvesAndRollsOut(opens)
+	require.Equal(t, "2.0 install ok installed", canary.Dpkg("shop"))
+	b.readsWait(m, till, opens)
+	require.Equal(t, "1.0 install ok installed", till.Dpkg("shop"))
+	b.readsHistory(canary)
+	b.acceptsAndReports(m)
+	b.restarts(canary)
+	b.plansForManySites()
+	b.requireQuiet()
+}
+
+// shopMachines returns two machines that lack two security updates, and the host of their source, which is not
+// allowed yet. The machine till has one of the packages on hold.
+func shopMachines(m *harness.Mesh) (canary, till *harness.PrivateRoot, host string) {
+	canary, till = harness.NewPrivateRootOf(m), harness.NewPrivateRootOf(m)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(m.T, err)
+	s := harness.PatchSource{AptSource: harness.NewAptSource(m.T, ln)}
+	release := func(version string) {
+		for _, name := range []string{"shop", "scale"} {
+			log := name + " (1.0) stable; urgency=low\n"
+			if version != "1.0" {
+				log = name + " (2.0) stable; urgency=high\n\n  * Fix CVE-2026-1001.\n\n" + log
+			}
+			deb, err := os.ReadFile(canary.Pack(harness.Deb{Name: name, Version: version, Files: map[string]string{"usr/share/doc/" + name + "/changelog.Debian": log}}))
+			require.NoError(m.T, err)
+			require.NoError(m.T, os.WriteFile(s.Pool(name, version), deb, 0o600))
+		}
+		s.Index()
+	}
+	release("1.0")
+	for _, r := range []*harness.PrivateRoot{canary, till} {
+		s.Use(r)
+		r.Must("apt-get -q update && apt-get -qy install shop scale")
+	}
+	release("2.0")
+	canary.Must("apt-get -q update")
+	till.Must("apt-get -q update && apt-mark hold scale")
+	return canary, till, s.Host
+}
+
+func (b *browser) scansAndAllows(source string) {
+	b.click("Patches")
+	b.click("Scan…")
+	b.confirm("Scan 2 machines")
+	b.click("Rollouts")
+	b.seeRow("scan", "2 of 2")
+	b.open("/patches")
+	b.see("Nodes may not fetch from " + source)
+	b.shoot("day-source")
+	b.click("Allow sources")
+	b.clickIn(source, "Allow…")
+	b.confirm("Allow 1 host")
+	b.seeRow(source, "yes")
+	b.shoot("day-mirror")
+}
+
+func (b *browser) labelsCanary(canary *harness.PrivateRoot) {
+	b.open("/agents/" + canary.Agent)
+	b.click("Label…")
+	b.fill("Labels", "ring=canary site=oslo")
+	b.confirm("Label 1 agent")
+	b.until("the machine has the label", `document.querySelector('[aria-label="Machine"]').innerText.includes("ring=canary")`)
+}
+
+func (b *browser) setsWindow(till *harness.PrivateRoot, date string) {
+	b.excuse("status of 400")
+	b.open("/agents/" + till.Agent)
+	b.click("Windows…")
+	b.click("Add a window")
+	b.refill("Days", "someday")
+	b.confirm("Save")
+	b.see("is not understood")
+	b.refill("Time zone", "Africa/Lagos")
+	b.refill("Days", date)
+	b.refill("Hours", "3am-5am")
+	b.confirm("Save")
+	b.until("the node names the next occurrence", `document.querySelector('[role="dialog"] [role="status"]')?.innerText.includes("`+date+` 03:00")`)
+	b.shoot("day-windows")
+	b.confirm("Close")
+}
+
+func (b *browser) approvesAndRollsOut(opens string) {
+	b.open("/patches")
+	b.click("Approve…")
+	b.fill("Name", "2027.01")
+	b.click("Preview")
+	b.see("Sign patch set")
+	b.shoot("day-preview")
+	b.fill("Passphrase", keysPassphrase+kb.Enter)
+	b.click("Install…")
+	b.see("2 agents in 1 region")
+	b.fill("Waves", "ring=canary")
+	b.see("--wave label:ring=canary")
+	b.see("Wave 2, 1 machine")
+	b.see("not before " + opens)
+	b.shoot("day-new-rollout")
+	b.click("Create…")
+	b.confirm("Start on 2 agents")
+	b.see("1 of 2 agents finished")
+}
+
+// readsWait finds the time at which the window opens on each page that shows the command.
+func (b *browser) readsWait(m *harness.Mesh, till *harness.PrivateRoot, opens string) {
+	b.see("Wave 2 of 2")
+	b.seeRow(till.Agent, "not before "+opens)
+	b.seeRow(till.Agent, "window")
+	b.shoot("day-rollout")
+	require.NotContains(b.t, b.eval("document.body.innerText"), "running")
+	b.click(till.Agent)
+	b.see("The command is waiting")
+	b.see(opens)
+	b.shoot("day-command")
+	b.open("/agents/" + till.Agent)
+	b.until("the machine's page has the wait", `document.querySelector('[aria-label="Unfinished commands"]')?.innerText.includes("`+opens+`")`)
+	b.shoot("day-agent-waits")
+	b.open("/commands")
+	b.seeRow(till.Agent, opens)
+	b.see("rehearsal of updates")
+	require.NotRegexp(b.t, `proposal|leased|[0-9a-f]{64}`, b.eval("document.body.innerText"))
+	b.shoot("day-commands")
+
+	b.click("Upcoming")
+	b.see("No change can begin in this period")
+	b.click("Next week")
+	b.see("patches 2027.01 on 1 machine")
+	b.see("11:00")
+	b.shoot("day-upcoming")
+	require.Contains(b.t, b.download(m, "CSV", "redflag-upcoming.csv"), till.Agent)
+}
+
+func (b *browser) readsHistory(canary *harness.PrivateRoot) {
+	b.open("/agents/" + canary.Agent)
+	b.seeRow("patches 2027.01", "shop 1.0 → 2.0")
+	require.NotContains(b.t, b.eval("document.body.innerText"), "0.0.0-machine")
+	b.shoot("day-agent-history")
+}
+
+func (b *browser) acceptsAndReports(m *harness.Mesh) {
+	const reason = "the scale is certified with 1.0"
+	b.open("/patches")
+	b.clickIn("scale", "Accept…")
+	b.fill("Reason", reason)
+	b.shoot("day-accept")
+	b.confirm("Accept")
+	b.until("the dialog closes", `!document.querySelector('[role="dialog"]')`)
+	b.click("Compliance")
+	b.seeRow("scale", reason)
+	b.shoot("day-compliance")
+	require.Contains(b.t, b.download(m, "HTML", "redflag-report-*.html"), reason)
+	b.clickIn("scale", "Withdraw…")
+	b.confirm("Withdraw")
+	b.see("No update that machines keep back is accepted")
+}
+
+// restarts finds the form for the one machine that should restart.
+func (b *browser) restarts(canary *harness.PrivateRoot) {
+	canary.Must("touch /run/reboot-required")
+	b.open("/agents/" + canary.Agent)
+	b.click("Scan…")
+	b.confirm("Scan 1 machine")
+	b.see("Should restart")
+	b.open("/patches")
+	b.shoot("day-patches")
+	b.click("Reboot…")
+	b.see("--kind reboot --to agent:" + canary.Agent + " ")
+	b.fill("Maintenance windows", "Saturday after 2nd Tuesday 2am-5am local"+kb.Enter+"2040-01-09 22:00-04:00 Europe/Berlin"+kb.Enter)
+	b.see("--window 'second tue +4 02:00-05:00 local' --window '2040-01-09 22:00-04:00 Europe/Berlin'")
+}
