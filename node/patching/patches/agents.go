@@ -17,7 +17,8 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := p.filterOf(r.Context(), r.URL.Query())
+	ctx := r.Context()
+	wanted, err := p.filterOf(ctx, r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -28,13 +29,13 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 			return
 		}
 		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
-		m.Caveat = p.caveat(r.Context(), inv, lacks)
+		m.Caveat = p.caveat(ctx, inv, lacks)
 		found := m.Caveat.Cause.Blind() || m.Caveat.Cause == api.CaveatNoScan // such a machine may lack any patch
 		found = found || (m.Caveat.Cause != "" && wanted.name == "" && len(wanted.cves) == 0)
 		var fixing []string
 		fixed := false
 		for _, u := range lacks {
-			v := wanted.judge(r.Context(), inv, u)
+			v := wanted.judge(ctx, inv, u)
 			if m.Security += unreported(u, v); !v.matches {
 				continue
 			}

@@ -54,7 +54,8 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := p.filterOf(r.Context(), r.URL.Query())
+	ctx := r.Context()
+	wanted, err := p.filterOf(ctx, r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -70,10 +71,10 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	found := map[[2]string]*missing{} // by name and candidate
 	p.each(selector, func(a *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
 		out.NotRunning += web.Btoi(len(wanted.notRunning[a.ID]) > 0)
-		count(&out.PatchCounts, inv, p.caveat(r.Context(), inv, lacks))
+		count(&out.PatchCounts, inv, p.caveat(ctx, inv, lacks))
 		security := inv.Security
 		for _, u := range lacks {
-			v := wanted.judge(r.Context(), inv, u)
+			v := wanted.judge(ctx, inv, u)
 			security += unreported(u, v)
 			t := tallies[v]
 			if t == nil {
