@@ -22,8 +22,8 @@ import (
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
 	{"internal/secreturl"},
-	{"api", "internal/backoff", "internal/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
+	{"api", "internal/backoff", "internal/gziptokens", "internal/lan", "internal/protocol", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
+	{"internal/durable", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
 	{"internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
@@ -65,7 +65,7 @@ var rooms = map[string][][]string{
 	},
 	"node": {
 		{"commandarchive", "dashboard", "web"},
-		{"held"},
+		{"longpoll"},
 		{"mesh", "observed", "replica"},
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},

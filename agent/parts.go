@@ -92,8 +92,12 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 		Membership: member, Clock: clk, Credentials: creds,
 		ID: creds.Identity().ID, Version: a.cfg.Version, Client: client, Journal: commands,
 		Limits: limits, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread, Windows: a.cfg.Windows,
-		Save:    func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
-		Machine: func() (api.Machine, error) { return identity.Machine(a.cfg.DataDir) },
+		Save: func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },
+		Machine: func() (api.Machine, error) {
+			here, err := identity.Machine(a.cfg.DataDir)
+			here.Zone, here.Windows = a.cfg.Machine.Zone(), api.FormatWindows(a.cfg.Windows)
+			return here, err
+		},
 		OnFirstPoll: func() {
 			if err := resetStarts(a.cfg.DataDir); err != nil {
 				a.log.Warn("resetting the start count failed", telemetry.KeyError, err)

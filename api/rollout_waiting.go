@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,6 +40,8 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return ""
 	case r.State == RolloutPaused && strings.HasPrefix(r.Reason, "replaced by "): // it has paused by itself
 		return "an operator, because it was " + r.Reason
+	case r.State == RolloutPaused && strings.HasPrefix(r.Reason, "the cluster was restored"):
+		return "an operator, because " + r.Reason
 	case r.State == RolloutPaused:
 		return "an operator, who paused it"
 	case r.State == RolloutHalted:
@@ -53,7 +56,7 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return fmt.Sprintf("an agent to come back: all %d%s are offline", r.Offline, wave)
 	case working == 0:
 		return fmt.Sprintf("%s, which will follow with the next poll", agents(r.Offline, "offline "))
-	case !WindowsOpen(r.Plan.Windows, now) && (!r.Plan.FetchAhead || r.Ready >= working):
+	case !slices.ContainsFunc(r.Plan.Windows, func(w Window) bool { return w.Zone == ZoneLocal || w.Open(now) }) && len(r.Plan.Windows) > 0 && (!r.Plan.FetchAhead || r.Ready >= working):
 		return "its maintenance window"
 	case r.Offline > 0:
 		return fmt.Sprintf("%s%s; %d offline will follow", agents(working, ""), wave, r.Offline)

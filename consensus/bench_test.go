@@ -453,7 +453,7 @@ func fleetCosts(b *testing.B, table *benchTable) {
 	commit(state.TypeCreateRollout, benchRollout(0))
 	table.row("rollout to 100,000 agents committed", "%s", time.Since(began).Round(time.Millisecond))
 	began = time.Now()
-	gate := func(*api.Command, *api.Plan, int64) string { return "" } // no gate is closed
+	gate := func(*api.Command, *api.Plan, int64) api.Wait { return api.Wait{} } // no gate is closed
 	inParallel(func(i int) {
 		node := c.Node(i % 3)
 		for due, _ := node.State().Due(benchAgent(i), nil, time.Now(), gate, 8); len(due) == 0; due, _ = node.State().Due(benchAgent(i), nil, time.Now(), gate, 8) { // a follower may be a moment behind
@@ -499,7 +499,7 @@ func fleetCosts(b *testing.B, table *benchTable) {
 func steerFleet(b *testing.B, leader *consensus.Cluster) {
 	b.Helper()
 	commit := mustCommit(leader)
-	gate := func(*api.Command, *api.Plan, int64) string { return "" }
+	gate := func(*api.Command, *api.Plan, int64) api.Wait { return api.Wait{} }
 	waved := benchRollout(1)
 	waved.Plan = &api.Plan{Waves: []api.Wave{{Agents: 1}, {Percent: 50}}, RegionOrder: []string{"region-3", "region-1"}}
 	commit(state.TypeCreateRollout, waved)

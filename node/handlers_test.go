@@ -42,8 +42,8 @@ func serveHandlers(t *testing.T) *handlers {
 		Guesses: &web.Guesses{}, Logger: log,
 	})
 	store := payloads.New(payloads.Config{Replica: r.Replica, Logger: log})
-	ro := rollouts.New(rollouts.Config{Replica: r.Replica, Gate: gate, Logger: log})
-	m := members.New(members.Config{Replica: r.Replica, Gate: gate, Identity: identity.New(identity.Config{Logger: log}), Logger: log})
+	ro := rollouts.New(rollouts.Config{Replica: r.Replica, Guard: gate, Logger: log})
+	m := members.New(members.Config{Replica: r.Replica, Guard: gate, Identity: identity.New(identity.Config{Logger: log}), Logger: log})
 	mux := http.NewServeMux()
 	for pattern, h := range map[string]web.Handler{
 		"GET /v1/artifacts":  web.With(web.PageLimit, store.List),

@@ -255,9 +255,10 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.rollouts = rollouts.New(rollouts.Config{
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Presence: n.presence, Archive: history, Logger: n.log,
 	})
+	n.rollouts.Sites, n.rollouts.Restarts, n.agents.Unfinished = n.sites.Namer, n.metadata.Restarts, n.rollouts.Unfinished
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
 	n.events = events.New(events.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Clock: n.cfg.Clock, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, WaitOf: n.rollouts.WaitOf, Clock: n.cfg.Clock, Logger: n.log,
 	})
 	n.health = health.New(health.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Guard: n.guard, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,

@@ -1,7 +1,6 @@
 package execute
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 const (
@@ -85,7 +85,11 @@ func (e *Executor) askForLeave(t *task) *wait {
 	if time.Now().Before(e.awaitsLink) && e.awaitsLink.Before(until) {
 		until = e.awaitsLink
 	}
-	return &wait{reason: cmp.Or(t.leave.Refusal, "it needs the answer of a node before it begins"), until: until, asks: true}
+	why := waits.Because(waits.NoNode, "it needs the answer of a node before it begins")
+	if t.leave.Refusal != "" {
+		why = waits.Told(t.leave.Code, t.leave.Refusal)
+	}
+	return &wait{Wait: why, until: until, asks: true}
 }
 
 func firstStep(kind api.Kind) api.Phase {
@@ -135,9 +139,10 @@ func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
 		t.cancel(errAbandoned)
 		return false
 	}
-	t.leave.Refusal = ""
+	t.leave.Refusal, t.leave.Code = "", ""
 	if i := slices.IndexFunc(resp.Waiting, func(w api.Waiting) bool { return w.CommandID == id }); i >= 0 {
-		t.leave.Refusal = cmp.Or(install.Clip(resp.Waiting[i].Reason, maxWaiting), "a node has refused")
+		why := waits.Told(resp.Waiting[i].Code, resp.Waiting[i].Reason)
+		t.leave.Refusal, t.leave.Code = install.Clip(why.Reason, maxWaiting), why.Code
 	}
 	proceeds := slices.Contains(resp.Proceed, id)
 	if sent == nil || sent != t.progress.Change || (!proceeds && t.leave.Refusal == "") { // no answer to the latest announcement

@@ -11,6 +11,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/meter"
+	"redflag/internal/waits"
 	"redflag/trust"
 )
 
@@ -86,7 +87,7 @@ func (e *Executor) allowanceGate(t *task) *wait {
 	}
 	if t.ticket != nil && time.Now().Before(t.ticketEnds) {
 		if reason := t.ticket.Waits(); reason != "" {
-			return &wait{reason: reason, until: t.ticketEnds}
+			return &wait{Wait: waits.Because(waits.Allowance, reason), until: t.ticketEnds}
 		}
 	}
 	t.endTicket()

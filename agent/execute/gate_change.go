@@ -2,12 +2,14 @@ package execute
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"redflag/agent/install"
 	"redflag/agent/soak"
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // beforeChange is the one way to a step that changes the machine: an install, a module's run or a restart. It
@@ -103,42 +105,34 @@ func (e *Executor) changeLater(t *task) error {
 // changeGate returns why a task must not change the machine now, or nil.
 func (e *Executor) changeGate(t *task) *wait {
 	now := time.Now()
-	if why := e.closedByCalendar(t, now); why != "" {
-		return &wait{reason: why, until: nextMinute(now)}
+	if why := e.calendar(t).Closed(now); why.Code != "" {
+		return &wait{Wait: why, until: nextMinute(now)}
 	}
-	if why := e.closedByReadiness(t); why != "" {
-		return &wait{reason: why, until: now.Add(lookPause)}
+	if why := e.closedByReadiness(t); why.Code != "" {
+		return &wait{Wait: why, until: now.Add(lookPause)}
 	}
 	if all := e.holds.Current(); len(all) > 0 && !t.overridesHolds() {
-		return &wait{reason: "held by " + all[0].String(), until: now.Add(lookPause), held: true}
+		return &wait{Wait: heldBy(all[0]), until: now.Add(lookPause)}
 	}
 	return nil
 }
+
+func heldBy(h fmt.Stringer) api.Wait { return waits.Because(waits.Hold, "held by "+h.String()) }
 
 func (t *task) overridesHolds() bool {
 	return !t.terms.HoldsEnd.IsZero() && !time.Now().Before(t.terms.HoldsEnd)
 }
 
-// closedByCalendar checks the windows of the rollout, of the settings and of the machine, and the freezes. Windows
-// that this version cannot parse are ignored: they would block the agent for ever.
-func (e *Executor) closedByCalendar(t *task, now time.Time) string {
-	settings := e.settings()
+// calendar returns the windows of the rollout, of the settings and of the machine, and the freezes. Nodes send only
+// forms that the agent's protocol has.
+func (e *Executor) calendar(t *task) *waits.Calendar {
 	ofRollout, _ := api.ParseWindows(t.cmd.Windows)
-	ofSettings, _ := settings.Windows(api.SettingWindows)
-	switch {
-	case !api.WindowsOpen(ofRollout, now):
-		return "the maintenance window of the rollout is closed"
-	case !api.WindowsOpen(ofSettings, now):
-		return "the maintenance window of the agent is closed"
-	case !api.WindowsOpen(e.windows, now):
-		return "the machine's own maintenance window is closed"
-	}
-	return settings.Frozen(t.cmd.Kind, t.terms.Urgent, now)
+	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), api.Machine{Zone: e.zone(), Windows: api.FormatWindows(e.windows)})
 }
 
 // closedByReadiness checks the gates of the rollout, and the package manager's lock for a change that needs it
 // or would interrupt its holder. The load and the disk space that the command itself causes do not count.
-func (e *Executor) closedByReadiness(t *task) string {
+func (e *Executor) closedByReadiness(t *task) api.Wait {
 	e.mu.Lock()
 	payload, working, begun := t.payload, t.changing, t.irreversible
 	e.mu.Unlock()
@@ -152,7 +146,7 @@ func (e *Executor) closedByReadiness(t *task) string {
 	}
 	needsLock := payload == api.InstallDeb || payload == api.InstallPatches || t.cmd.Kind == api.KindReboot || begun
 	gates.PackageLock = gates.PackageLock || (needsLock && r.PackageLock != nil)
-	return gates.Closed(r, 0)
+	return waits.AtGates(gates, r, 0)
 }
 
 // measured returns the machine's readiness without what has a check of its own: windows, holds and a full or read-only disk.
@@ -163,4 +157,10 @@ func (e *Executor) measured() *api.Readiness {
 	}
 	r.Blocked, r.Degraded = nil, ""
 	return &r
+}
+
+// zone returns the machine's time zone, or "" if it is not known.
+func (e *Executor) zone() string {
+	here, _ := e.machine() // an error is about its labels
+	return here.Zone
 }

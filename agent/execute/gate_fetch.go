@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 const (
@@ -18,12 +19,12 @@ const (
 // fetchGate returns why a task must not use the link now, or nil.
 func (e *Executor) fetchGate(t *task) *wait {
 	windows, _ := api.ParseWindows(t.terms.FetchWindows) // the form of a newer version would block the command for ever
-	if now := time.Now(); !api.WindowsOpen(windows, now) {
-		return &wait{reason: "the fetch window of the rollout is closed", until: nextMinute(now)}
+	if now := time.Now(); len(windows) > 0 && !api.WindowsOpen(waits.InZone(windows, e.zone()), now) {
+		return &wait{Wait: waits.For(waits.FetchWindow), until: nextMinute(now)}
 	}
 	if t.terms.Gates.Unmetered {
-		if why := (api.Gates{Unmetered: true}).Closed(e.measured(), 0); why != "" {
-			return &wait{reason: why, until: time.Now().Add(lookPause)}
+		if why := waits.AtGates(api.Gates{Unmetered: true}, e.measured(), 0); why.Code != "" {
+			return &wait{Wait: why, until: time.Now().Add(lookPause)}
 		}
 	}
 	e.mu.Lock()
@@ -40,7 +41,7 @@ func (e *Executor) fetchGate(t *task) *wait {
 		}
 	}
 	if downloads >= maxDownloads && !t.fetching && !t.hurries() {
-		return &wait{reason: fmt.Sprintf("behind %d other downloads", downloads)}
+		return &wait{Wait: waits.Because(waits.Behind, fmt.Sprintf("behind %d other downloads", downloads))}
 	}
 	return nil
 }

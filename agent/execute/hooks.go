@@ -41,7 +41,7 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 		t.prepared = true
 		return nil
 	}
-	t.rest = &wait{reason: "held by " + hold.String(), until: time.Now().Add(t.hookPause.Next()), held: true}
+	t.rest = &wait{Wait: heldBy(hold), until: time.Now().Add(t.hookPause.Next())}
 	return e.changeLater(t)
 }
 

@@ -16,6 +16,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
+	"redflag/internal/waits"
 )
 
 // task is an unfinished command, with a goroutine of its own. It works in attempts. An attempt that meets a
@@ -100,7 +101,7 @@ func (e *Executor) run(t *task) error {
 			return err
 		}
 		t.log.Warn("the journal cannot be written", "reason", diskWait(err), telemetry.KeyError, err)
-		e.update(func() { t.progress.Waiting = diskWait(err) })
+		e.update(func() { t.progress.Waiting, t.progress.Code = diskWait(err), waits.Disk })
 		if !backoff.Sleep(t.agent, longestFullPause) {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
+	"redflag/internal/waits"
 	"redflag/p2p"
 )
 
@@ -23,7 +24,6 @@ const (
 	// Operators see these while the disk is full or read-only. They start with the error class.
 	waitsForRoom   = "disk: no space left on the machine; the command continues when there is room"
 	waitsForWrites = "disk: the file system is read-only; the command continues when it can be written"
-	waitsForNode   = "no node can be reached"
 )
 
 // diskWait returns the status of a command that has met a full or read-only disk.
@@ -61,10 +61,9 @@ const (
 
 // wait is why a task cannot go on.
 type wait struct {
-	reason string
-	until  time.Time // when to look again at the latest; zero if only news can end the wait
-	held   bool      // by the machine's application or owner
-	asks   bool      // the task waits for the answer to its announcement
+	api.Wait
+	until time.Time // when to look again at the latest; zero if only news can end the wait
+	asks  bool      // the task waits for the answer to its announcement
 }
 
 // later ends the running attempt of a task, which the next one follows once it has what it needs.
@@ -88,7 +87,7 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 			t.log.Warn("command waits for the disk", "reason", diskWait(err), telemetry.KeyError, err)
 			t.fullSince = time.Now()
 		}
-		t.rest = &wait{reason: diskWait(err), until: time.Now().Add(t.fullPause.Next())}
+		t.rest = &wait{Wait: waits.Because(waits.Disk, diskWait(err)), until: time.Now().Add(t.fullPause.Next())}
 		return time.Since(t.fullSince) <= e.networkTimeout
 	case t.terms.FetchAhead && e.offline():
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
@@ -154,7 +153,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 			w = e.behindChanges(t)
 		}
 	case needs == needsNode && e.offline():
-		w = &wait{reason: waitsForNode}
+		w = &wait{Wait: waits.For(waits.NoNode)}
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -176,7 +175,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 		return w
 	}
 	t.running, t.changing = true, needs == needsChange || t.irreversible
-	t.needs, t.overAllowance, t.progress.Waiting = needsNothing, nil, ""
+	t.needs, t.overAllowance, t.progress.Waiting, t.progress.Code = needsNothing, nil, "", ""
 	return nil
 }
 
@@ -191,18 +190,18 @@ func (e *Executor) setWait(t *task, w *wait) {
 	if !w.asks && (t.needs != needsNothing || !t.irreversible) {
 		t.announceWait(phase)
 	}
-	if t.progress.Phase = phase; w.held {
+	if t.progress.Phase = phase; w.Code == waits.Hold {
 		t.progress.Phase = api.PhaseHeld
 	}
-	t.progress.Waiting = install.Clip(w.reason, maxWaiting)
+	t.progress.Waiting, t.progress.Code = install.Clip(w.Reason, maxWaiting), w.Code
 	t.steps.next(string(api.PhaseWaiting))
 	leave := t.leave
 	if first {
 		e.tellTasks() // others need not wait for a task that waits
 	}
 	e.mu.Unlock()
-	if first && !isDiskWait(w.reason) {
-		t.log.Info("command waits", "reason", w.reason)
+	if first && !isDiskWait(w.Reason) {
+		t.log.Info("command waits", "reason", w.Reason)
 	}
 	if leave != t.Leave {
 		t.Leave = leave
@@ -214,5 +213,5 @@ func (e *Executor) setWait(t *task, w *wait) {
 const maxWaiting = 512
 
 func behind(other *task) *wait {
-	return &wait{reason: "behind " + other.cmd.What()}
+	return &wait{Wait: waits.Because(waits.Behind, "behind "+other.cmd.What())}
 }

@@ -87,8 +87,9 @@ type Fetched struct {
 // Leave is what the nodes have said about a command that waits.
 type Leave struct {
 	// Alone allows the change without another answer, unless Refusal says why it must not begin.
-	Alone   bool   `json:"alone,omitempty"`
-	Refusal string `json:"refusal,omitempty"`
+	Alone   bool         `json:"alone,omitempty"`
+	Refusal string       `json:"refusal,omitempty"`
+	Code    api.WaitCode `json:"code,omitempty"` // of Refusal
 }
 
 // Reboot records that a command restarts the machine. It is written before the reboot

@@ -24,6 +24,7 @@ import (
 	"redflag/internal/protocol"
 	"redflag/internal/shortpoll"
 	"redflag/internal/telemetry"
+	"redflag/internal/waits"
 	"redflag/trust/pki"
 )
 
@@ -318,9 +319,14 @@ func (p *Poller) seeding() *api.Seeding {
 	return p.cfg.Seeding()
 }
 
-// untilOwnWindow shortens a wait so that it ends when the machine's own window opens. Nodes do not know when that is.
+// untilOwnWindow shortens a wait so that it ends when the machine's own window opens.
 func (p *Poller) untilOwnWindow(wait time.Duration) time.Duration {
-	open := func(at time.Time) bool { return api.WindowsOpen(p.cfg.Windows, at) }
+	if len(p.cfg.Windows) == 0 {
+		return wait
+	}
+	here, _ := p.cfg.Machine() // an error is about its labels
+	windows := waits.InZone(p.cfg.Windows, here.Zone)
+	open := func(at time.Time) bool { return api.WindowsOpen(windows, at) }
 	if now := time.Now(); !open(now) {
 		return min(wait, backoff.Until(now, wait, open)+rand.N(openingSpread))
 	}

@@ -8,6 +8,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/waits"
 )
 
 // minFree is the free disk space in bytes below which the machine is degraded.
@@ -25,7 +26,7 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 	}
 	r.OnBattery, r.Battery = m.Power()
 	if len(windows) > 0 {
-		r.WindowOpen = new(api.WindowsOpen(windows, time.Now()))
+		r.WindowOpen = new(api.WindowsOpen(waits.InZone(windows, m.Zone()), time.Now()))
 		if !*r.WindowOpen {
 			r.Blocked = append(r.Blocked, api.Blocked{Gate: "window", Reason: "the machine's own maintenance window is closed"})
 		}

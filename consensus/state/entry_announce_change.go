@@ -53,8 +53,8 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 		row.State, row.EndedAt, row.Failure = api.StateTimedOut, t.now, &api.Failure{Class: api.ErrorDeadline}
 	case e.Phase == api.PhaseQueued || e.Phase == api.PhaseWaiting:
 		e.wait(a, &row)
-	case e.Asks && a.row.Stops && t.machine.index.mayChange(nil, a, c.ordinal) != "":
-		return mustWait(e.CommandID, t.machine.index.mayChange(nil, a, c.ordinal))
+	case e.Asks && a.row.Stops && t.machine.index.mayChange(nil, a, c.ordinal).Reason != "":
+		return mustWait(e.CommandID, t.machine.index.mayChange(nil, a, c.ordinal).Reason)
 	case e.Asks && !t.takeTurn(c, &row, e.Site):
 		return noTurn(e.CommandID)
 	default:

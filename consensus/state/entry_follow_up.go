@@ -57,8 +57,8 @@ func (e FollowUp) follow(t *tx) *api.Error {
 		return api.Errorf(api.CodeConflict, "no version of %.128s is assigned to agent %s", e.Artifact, e.AgentID)
 	case kind == api.KindInstall && a.failed.Contains(ordinal):
 		return api.Errorf(api.CodeConflict, "%s %s failed on agent %s", e.Artifact, a.row.Version, e.AgentID)
-	case kind == api.KindInstall && x.mayChange(a, nil, ordinal) != "":
-		return api.Errorf(api.CodeConflict, "%s", x.mayChange(a, nil, ordinal))
+	case kind == api.KindInstall && x.mayChange(a, nil, ordinal).Reason != "":
+		return api.Errorf(api.CodeConflict, "%s", x.mayChange(a, nil, ordinal).Reason)
 	case kind == api.KindRollback && x.undoWaits(a) != "":
 		return api.Errorf(api.CodeConflict, "%s", x.undoWaits(a))
 	case x.commanded(ordinal, a) != nil:

@@ -81,7 +81,7 @@ func (t *tx) leasable(c *command, commandID string) *api.Error {
 	if from != api.StatePending && from != api.StateLeased {
 		return api.Errorf(api.CodeConflict, "command %s is %s", commandID, from)
 	}
-	switch why := t.machine.index.mayChange(nil, c.active, c.ordinal); {
+	switch why := t.machine.index.mayChange(nil, c.active, c.ordinal).Reason; {
 	case why != "":
 		return mustWait(commandID, why)
 	case t.displaced(c):

@@ -10,6 +10,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // CreateRollout creates a rollout to the agents that match Selector. Repeating it
@@ -37,7 +38,7 @@ type CreateRollout struct {
 
 // level implements withLevel.
 func (e CreateRollout) level() int {
-	if e.Renews || e.plan().NoTurns {
+	if p := e.plan(); e.Renews || p.NoTurns || waits.HasNewWindows(p.Windows) || waits.HasNewWindows(p.FetchWindows) {
 		return LevelStops
 	}
 	if needsEvidence(e.plan()) {

@@ -8,6 +8,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // CommandFilter selects commands. Empty fields match all.
@@ -53,10 +54,10 @@ func (m *Machine) Correlation(rolloutID string) string {
 }
 
 // Gate decides whether a command with a payload of this many bytes may be leased
-// now. It returns the reason why not, or "". It is called while the machine is
+// now. It returns why not, or no wait. It is called while the machine is
 // locked for reading, so it must not call the machine. It also sees the commands that wait for
 // another reason, so that it can note when their windows open.
-type Gate func(c *api.Command, plan *api.Plan, payload int64) string
+type Gate func(c *api.Command, plan *api.Plan, payload int64) api.Wait
 
 // Due returns the commands to lease to an agent at the time now, in the order of
 // their rollouts: commands that were never leased, those that are due for a retry,
@@ -75,21 +76,21 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 		if len(due) == limit {
 			break
 		}
-		c, reason, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
+		c, wait, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
 		if !ok {
 			continue
 		}
 		switch {
 		case gate == nil:
-		case reason == "":
-			reason = gate(&c, &r.row.Plan, m.payloadLocked(&c))
+		case wait.Code == "":
+			wait = gate(&c, &r.row.Plan, m.payloadLocked(&c))
 		default:
 			gate(&c, &r.row.Plan, 0)
 		}
-		if reason == "" {
+		if wait.Code == "" {
 			due = append(due, c)
 		} else if len(waiting) < limit {
-			waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reason})
+			waiting = append(waiting, waits.Of(c.ID, wait))
 		}
 	}
 	return due, waiting
@@ -119,31 +120,31 @@ func (m *Machine) payloadLocked(c *api.Command) int64 {
 
 // dueLocked returns an agent's command in one rollout if it is due, or the reason
 // why it has to wait.
-func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, reason string, ok bool) {
+func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, wait api.Wait, ok bool) {
 	switch {
 	case r.pending.Contains(ordinal), r.waiting.Contains(ordinal):
 		c = r.row.command(agentID, region, nil)
 	case r.retries.Contains(ordinal), r.open.Contains(ordinal) && !r.cancelRequested(ordinal):
 		var row executionRow
 		if !m.readLocked(executionKey(r.row.ID, ordinal), &row) || row.State == api.StateRunning {
-			return c, "", false
+			return c, wait, false
 		}
 		c = r.row.command(agentID, region, &row)
 		if slices.Contains(held, c.ID) {
-			return c, "", false
+			return c, wait, false
 		}
 	default:
-		return c, "", false
+		return c, wait, false
 	}
 	switch why := m.index.mayChange(nil, r, ordinal); {
-	case why != "":
+	case why.Code != "":
 		return c, why, true
 	case m.displacedLocked(r, ordinal):
-		return c, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave), true
+		return c, waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave)), true
 	case now.Before(c.NotBefore):
-		return c, "it failed and will be retried at " + c.NotBefore.UTC().Format(time.RFC3339), true
+		return c, waits.For(waits.Retry), true
 	}
-	return c, "", true
+	return c, wait, true
 }
 
 func (m *Machine) displacedLocked(r *activeRollout, ordinal uint32) bool {

@@ -123,7 +123,7 @@ func (x *index) explain(d *api.Desired, a *assignment, ordinal uint32) {
 	case a.failed.Contains(ordinal):
 		d.Failed, d.Reason = true, "the install failed"
 	default:
-		d.Reason = x.mayChange(a, nil, ordinal)
+		d.Reason = x.mayChange(a, nil, ordinal).Reason
 		d.Due = d.Reason == ""
 	}
 }

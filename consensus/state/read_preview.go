@@ -19,25 +19,33 @@ func (m *Machine) Selected(s api.Selector) *roaring.Bitmap {
 	return m.index.selected(s)
 }
 
-// PlannedWave is a wave of a rollout that does not exist yet. It gets Size agents of Candidates, which has more than
-// that if the rollout draws them.
+// PlannedWave is a wave that has not opened yet. It gets Size agents of Candidates, which has more than that if the
+// rollout draws them. If it Refills, any agent of a later wave can take the place of one that is offline.
 type PlannedWave struct {
 	Size       int
 	Candidates *roaring.Bitmap
+	Refills    bool
 }
 
 // PlannedWaves returns the waves that a plan gives the members, or why a rollout with that plan is refused.
-func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) (out []PlannedWave, _ error) {
+func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) ([]PlannedWave, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	row := rolloutRow{Plan: *plan, Agents: int(members.GetCardinality())}
 	var refused *api.Error
-	if row.Steps, _, refused = m.index.labelSteps(plan, members); refused != nil {
+	if row.Steps, row.Canaries, refused = m.index.labelSteps(plan, members); refused != nil {
 		return nil, refused
 	}
 	if row.Steps == nil {
 		row.Steps = m.index.regionSteps(plan, members)
 	}
+	return m.index.plannedWaves(&row, waves(&row), 0, members), nil
+}
+
+// plannedWaves divides members among waves. totals has the number of agents at the end of each, of which some are
+// in earlier waves.
+func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members *roaring.Bitmap) (out []PlannedWave) {
+	plan := &row.Plan
 	var order []api.Selector // as in pick
 	for _, w := range plan.Waves {
 		if len(w.Labels) > 0 {
@@ -49,16 +57,20 @@ func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) (out []P
 	}
 	order = append(order, api.Selector{All: true})
 	reached, taken, released := roaring.New(), roaring.New(), 0
-	for _, total := range waves(&row) {
+	for i, total := range totals {
+		refills := len(plan.Waves) > 0 && total > row.Canaries
+		if total -= earlier; i == len(totals)-1 { // also those that have joined
+			total = max(total, int(members.GetCardinality()))
+		}
 		for ; int(reached.GetCardinality()) < total && len(order) > 0; order = order[1:] {
 			if int(reached.GetCardinality()) <= released {
 				taken = reached.Clone()
 			}
-			reached.Or(roaring.And(members, m.index.selected(order[0])))
+			reached.Or(roaring.And(members, x.selected(order[0])))
 		}
-		out, released = append(out, PlannedWave{total - released, roaring.AndNot(reached, taken)}), total
+		out, released = append(out, PlannedWave{total - released, roaring.AndNot(reached, taken), refills}), total
 	}
-	return out, nil
+	return out
 }
 
 // Maintenance is a group of agents with the same windows and freezes. Settings has only these two values.

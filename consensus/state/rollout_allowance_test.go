@@ -12,7 +12,7 @@ import (
 // queues leases the due command to agent i, whose download then waits for the allowance of its site.
 func (r *rig) queues(i int) string {
 	r.Helper()
-	wait := waits(r.downloads(i))
+	wait := waitsAgain(r.downloads(i))
 	wait.Phase = api.PhaseQueued
 	r.must(wait)
 	return wait.CommandID

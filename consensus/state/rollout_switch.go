@@ -9,6 +9,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // An operator decides once that some machines shall get a version, and how carefully. The assignment holds that
@@ -104,21 +105,28 @@ func (t *tx) abortAll(a *assignment, rolledBack bool) {
 // yet to join, r is nil and a is its assignment; otherwise a is nil. It only reads memory.
 //
 // A retry passes a stop that is older than itself: setSwitch has not stopped it.
-func (x *index) mayChange(a *assignment, r *activeRollout, ordinal uint32) string {
-	agent := &x.rows[ordinal].Agent
+func (x *index) mayChange(a *assignment, r *activeRollout, ordinal uint32) api.Wait {
+	agent, code, reason := &x.rows[ordinal].Agent, waits.Stopped, ""
 	switch {
 	case r == nil && a.row.Stop != nil:
-		return a.stopped()
+		reason = a.stopped()
 	case r == nil:
-		return x.withheld(a, agent)
+		reason = x.withheld(a, agent)
 	case r.waiting.Contains(ordinal):
-		return fmt.Sprintf("wave %d of %d is open, this agent is in a later one", r.wave, len(r.waves))
+		code, reason = waits.Wave, r.laterWave()
 	case r.stopped() != "":
-		return r.stopped()
+		reason = r.stopped()
 	case r.row.followsSelector() && !r.row.Selector.Matches(agent):
-		return "the machine no longer matches " + r.row.Selector.String()
+		reason = "the machine no longer matches " + r.row.Selector.String()
 	}
-	return ""
+	if reason == "" {
+		return api.Wait{}
+	}
+	return waits.Because(code, reason)
+}
+
+func (a *activeRollout) laterWave() string {
+	return fmt.Sprintf("wave %d of %d is open, this agent is in a later one", a.wave, len(a.waves))
 }
 
 // stopped says that the switch of an assignment is off.

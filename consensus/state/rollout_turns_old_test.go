@@ -21,7 +21,7 @@ func TestFailureDoesNotStopTheCorrection(t *testing.T) {
 
 func TestNoFollowUpInAStoppedSite(t *testing.T) {
 	r, ids := shopAt(t, LevelEvidence, 3, api.Plan{})
-	r.must(begins(ids[0]), waits(ids[1]))
+	r.must(begins(ids[0]), waitsAgain(ids[1]))
 	r.must(LabelAgent{AgentID: agentName(2), Set: map[string]string{"site": "berlin"}}) // it is switched off during the download
 	r.must(enrol("late", "eu", "t1", nil), LabelAgent{AgentID: "late", Set: map[string]string{"site": "berlin"}})
 	r.must(FollowUp{AgentID: "late", Artifact: "app"}) // it never gets its command
@@ -34,9 +34,9 @@ func TestNoFollowUpInAStoppedSite(t *testing.T) {
 
 func TestNoFollowUpForARetryInAStoppedSite(t *testing.T) {
 	r, ids := shopAt(t, LevelEvidence, 3, api.Plan{Retries: api.DefaultRetries()})
-	elsewhere := waits(ids[2])
+	elsewhere := waitsAgain(ids[2])
 	elsewhere.Site = "paris"
-	r.must(begins(ids[0]), waits(ids[1]), elsewhere)
+	r.must(begins(ids[0]), waitsAgain(ids[1]), elsewhere)
 	r.reports(ids[1], api.StateFailed, api.ErrorNetwork)
 	r.reports(ids[2], api.StateFailed, api.ErrorNetwork)
 	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // shop returns n agents that have their commands of a rollout with one turn for each site.
@@ -28,7 +29,7 @@ func shopAt(t *testing.T, level, n int, plan api.Plan) (r *rig, ids []string) {
 // noTurn returns why a command cannot take the turn of the site berlin.
 func (r *rig) noTurn(commandID string) string {
 	r.reopened()
-	return r.StandingOf(commandID, Site{Name: "berlin"}).NoTurn
+	return r.StandingOf(commandID, Site{Name: "berlin"}).NoTurn.Reason
 }
 
 func begins(commandID string) AnnounceChange {
@@ -36,7 +37,7 @@ func begins(commandID string) AnnounceChange {
 	return AnnounceChange{AgentID: agent, CommandID: commandID, Phase: api.PhaseInstalling, Asks: true, Site: "berlin"}
 }
 
-func waits(commandID string) AnnounceChange {
+func waitsAgain(commandID string) AnnounceChange {
 	e := begins(commandID)
 	e.Phase = api.PhaseWaiting
 	return e
@@ -61,7 +62,7 @@ func TestOneMachineOfASiteAtATime(t *testing.T) {
 	elsewhere.Site = "paris"
 	r.must(elsewhere)
 
-	r.must(waits(ids[0]), begins(ids[1])) // its window has closed before it began
+	r.must(waitsAgain(ids[0]), begins(ids[1])) // its window has closed before it began
 	r.must(AnnounceChange{AgentID: agentName(1), CommandID: ids[1], Phase: api.PhaseWaiting})
 	r.refuses(api.CodeConflict, begins(ids[0])) // the restart is still to come
 
@@ -93,7 +94,7 @@ func TestTroubleStopsTheSite(t *testing.T) {
 		r.must(begins(ids[0]))
 		cause(r, ids[0])
 		require.Contains(t, r.noTurn(ids[1]), agentName(0)+" of site berlin "+trouble)
-		require.False(t, r.StandingOf(ids[1], Site{Name: "berlin"}).Soon)
+		require.Equal(t, waits.Broken, r.StandingOf(ids[1], Site{Name: "berlin"}).NoTurn.Code)
 		r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
 		require.Empty(t, r.noTurn(ids[1]), "the operator goes on without it")
 	}
@@ -113,9 +114,9 @@ func TestDownMachineStopsItsSiteAtANewAddress(t *testing.T) {
 	r.must(begins(ids[0]))
 	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
 	moved := Site{Name: "198.51.100.7", Machines: []string{agentName(0), agentName(1)}}
-	require.Contains(t, r.StandingOf(ids[1], moved).NoTurn, agentName(0)+" of site 198.51.100.7 has failed")
+	require.Contains(t, r.StandingOf(ids[1], moved).NoTurn.Reason, agentName(0)+" of site 198.51.100.7 has failed")
 	require.Empty(t, r.StandingOf(ids[1], Site{Name: moved.Name, Machines: moved.Machines[1:]}).NoTurn)
-	require.Equal(t, "its site is not known yet", r.StandingOf(ids[1], Site{}).NoTurn)
+	require.Equal(t, "its site is not known yet", r.StandingOf(ids[1], Site{}).NoTurn.Reason)
 }
 
 func TestNoClaimFreesAMachineFromTheSiteOfItsLabel(t *testing.T) {
@@ -141,7 +142,7 @@ func TestRepairedMachineFreesItsSite(t *testing.T) {
 
 func TestWaitingStopsTheTimeout(t *testing.T) {
 	r, ids := shop(t, 3, api.Plan{})
-	r.must(waits(ids[0]), waits(ids[1]))
+	r.must(waitsAgain(ids[0]), waitsAgain(ids[1]))
 	got := r.after(3*24*time.Hour, 3)
 	require.Equal(t, []int{2, 2, 1}, []int{got.Ready, got.Counts[api.StateRunning], got.Counts[api.StateTimedOut]})
 	r.reports(ids[0], api.StateFailed, api.ErrorDeadline) // its agent has counted the time of its work
@@ -151,7 +152,7 @@ func TestWaitingStopsTheTimeout(t *testing.T) {
 
 func TestPauseStopsCommandsThatHaveNotBegun(t *testing.T) {
 	r, ids := shop(t, 2, api.Plan{})
-	r.must(waits(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
+	r.must(waitsAgain(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	asks := &api.Change{Phase: api.PhaseInstalling, Asks: true}
 	replicate, reason := r.StandingOf(ids[0], Site{}).Answer(asks)
 	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason})
@@ -164,7 +165,7 @@ func TestReadyCanaryKeepsItsPlace(t *testing.T) {
 	r := held(t, 4)
 	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}, FetchAhead: true}))
 	canary := r.due(4)[0]
-	r.must(waits(r.downloads(canary)))
+	r.must(waitsAgain(r.downloads(canary)))
 	r.after(0, 4, canary)
 	got := r.after(5*24*time.Hour, 4, canary)
 	require.Equal(t, []any{api.RolloutRunning, 1, 1, 0}, []any{got.State, got.Released, got.Ready, got.Failures()})
@@ -187,7 +188,7 @@ func (r *rig) rollsBack(id string, n int, plan api.Plan) {
 func (r *rig) stopsBerlin() {
 	r.Helper()
 	first, second := r.downloads(0), r.downloads(1)
-	r.must(begins(first), waits(second))
+	r.must(begins(first), waitsAgain(second))
 	r.reports(first, api.StateFailed, api.ErrorHook)
 	require.Contains(r, r.noTurn(second), agentName(0)+" of site berlin has failed")
 }

@@ -21,8 +21,9 @@ func open(windows []api.Window, at time.Time) bool {
 			start = start.Add(-simtest.Day)
 		}
 		length := time.Duration((w.To-w.From+24*60-1)%(24*60)+1) * time.Minute
-		week := w.Week == 0 || w.Week == (start.Day()+6)/7 || (w.Week < 0 && start.AddDate(0, 0, 7).Month() != start.Month())
-		return week && slices.Contains(w.Days, int(start.Weekday())) && at.Sub(start) <= length
+		day := start.AddDate(0, 0, -w.After)
+		week := w.Week == 0 || w.Week == (day.Day()+6)/7 || (w.Week < 0 && day.AddDate(0, 0, 7).Month() != day.Month())
+		return week && slices.Contains(w.Days, int(day.Weekday())) && (w.Date == "" || w.Date == day.Format(time.DateOnly)) && at.Sub(start) <= length
 	})
 }
 

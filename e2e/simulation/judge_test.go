@@ -76,7 +76,9 @@ func (j *judge) check() []breach {
 			}
 		}
 		j.checkRollbacksCome(m)
+		j.checkPromptness(m)
 	}
+	j.breaches = append(j.breaches, j.uncoded...)
 	j.checkAllowances()
 	j.checkTotals()
 	return j.breaches
@@ -86,7 +88,7 @@ func (j *judge) check() []breach {
 var checksOfAChange = []func(*judge, *change){
 	(*judge).checkWindows, (*judge).checkFreezes, (*judge).checkHolds, (*judge).checkGates, (*judge).checkStart, (*judge).checkOnce,
 	(*judge).checkStop, (*judge).checkWave, (*judge).checkLateFailures, (*judge).checkSelector, (*judge).checkLateSoak,
-	(*judge).checkTurn, (*judge).checkBrokenNeighbour,
+	(*judge).checkTurn, (*judge).checkBrokenNeighbour, (*judge).checkForecast,
 }
 
 func (j *judge) breach(r rule, format string, args ...any) {
@@ -100,13 +102,18 @@ func (j *judge) began(r rule, c *change, format string, args ...any) {
 
 // pollGap returns the longest time between two polls of a machine, also after polls that have failed.
 func (j *judge) pollGap(m *machine, at time.Time) time.Duration {
+	return j.pollIdle(m, at)*3/2 + 3*time.Minute
+}
+
+// pollIdle returns the longest interval of polls that a machine has been given.
+func (j *judge) pollIdle(m *machine, at time.Time) time.Duration {
 	gap := time.Minute
 	for _, s := range j.settings {
 		if s.key == api.SettingPollIdle && s.value != "" && s.at.Before(at) && s.layer.Covers(api.SettingsTarget{Agent: m.Name, Labels: j.labelsOf(m.Name, at)}) {
 			gap = max(gap, must(api.ParseDuration(s.value)))
 		}
 	}
-	return gap*3/2 + 3*time.Minute
+	return gap
 }
 
 // linked reports whether a machine had a way to its node throughout a period.

@@ -23,6 +23,7 @@ type operator struct {
 	labels   map[string][]labelled // by machine, the oldest first
 	outages  simtest.Spans         // of the node
 	rollouts []api.Rollout         // at the last look
+	foresight
 }
 
 // order is an install or a rollback as the operator has typed it.
@@ -211,6 +212,9 @@ func (op *operator) watch() {
 		return
 	}
 	op.rollouts = must(api.List[api.Rollout](op.fleet.T.Context(), op.fleet.Node.Operator, "/v1/rollouts", nil, 0))
+	if slices.ContainsFunc(op.rollouts, func(r api.Rollout) bool { return !r.State.Ended() }) {
+		op.lookAhead()
+	}
 	for _, r := range op.rollouts {
 		o := op.orderOf(r.ID)
 		if r.ID != o.id {

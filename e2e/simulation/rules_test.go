@@ -25,6 +25,9 @@ const (
 	ruleOnce      rule = "once"
 	ruleAllowance rule = "allowances"
 	ruleTotals    rule = "totals"
+	ruleCode      rule = "codes"
+	ruleForecast  rule = "forecasts"
+	rulePrompt    rule = "promptness"
 	ruleEnd       rule = "the end"
 )
 
@@ -49,6 +52,9 @@ var rules = map[rule]string{
 	ruleOnce:      "No command runs twice, and none that nobody has ordered.",
 	ruleAllowance: "No site downloads more than its allowance, but for rollbacks and urgent installs.",
 	ruleTotals:    "The totals of a rollout add up, and agree with its machines.",
+	ruleCode:      "Each command that waits has a code.",
+	ruleForecast:  "No machine changes before the time that redflag upcoming has shown, unless an operator acts.",
+	rulePrompt:    "A machine that is online and waits only for its calendar begins within two polls of that time.",
 	ruleEnd:       "In the end, with all links up, each machine has its version or shows a true reason.",
 }
 

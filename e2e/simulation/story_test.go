@@ -86,6 +86,7 @@ func (s *story) redflag(args []string) (string, error) {
 	cmd, output, ok := s.Type(args...)
 	if ok {
 		s.typed(cmd)
+		s.noteAct(cmd.Name())
 	}
 	s.watch()
 	return output, nil
@@ -128,6 +129,7 @@ func (s *story) setUp(m *simtest.Machine, labels map[string]string) error {
 	maps.Copy(all, labels)
 	s.labels[m.Name] = append(s.labels[m.Name], labelled{time.Now(), all})
 	m.SetUp(labels)
+	s.noteAct("enrol")
 	return nil
 }
 

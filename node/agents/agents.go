@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,6 +18,9 @@ import (
 
 // Agents answers operators' requests about agents. It is safe for concurrent use.
 type Agents struct {
+	// Unfinished returns the unfinished commands of an agent, with their waits. Set it before the first request.
+	Unfinished func(ctx context.Context, agentID string) []api.Command
+
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
 	presence *presence.Registry
@@ -38,7 +42,7 @@ func New(cfg Config) *Agents {
 	return &Agents{replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, metadata: cfg.Metadata, log: cfg.Logger}
 }
 
-// ShowAgent returns an agent with its last poll and its inventory.
+// ShowAgent returns an agent with its last poll, its inventory and its unfinished commands.
 func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 	id := r.PathValue("id")
 	a, ok := ag.replica.State().Agent(id)
@@ -48,6 +52,7 @@ func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 	if inv, ok := ag.replica.State().Inventory(id); ok {
 		inv.Blind, a.Inventory = blindness(inv), inv
 	}
+	a.Commands = ag.Unfinished(r.Context(), id)
 	shown := []api.Agent{a}
 	ag.presence.AddTo(r.Context(), shown)
 	return shown[0], nil

@@ -92,14 +92,15 @@ func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
 		seen = &api.Presence{}
 	}
 	all := append([]api.Desired{}, ag.replica.State().Desired(id, seen.Installed, false)...)
+	commands := ag.Unfinished(r.Context(), id)
 	for i := range all {
-		ag.explain(&all[i], id, seen)
+		ag.explain(&all[i], id, seen, commands)
 	}
 	return all, nil
 }
 
 // explain adds why an agent does not have its assigned version.
-func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence) {
+func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence, unfinished []api.Command) {
 	if !d.Differs() {
 		return
 	}
@@ -109,14 +110,9 @@ func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence) {
 	case d.Failed:
 		ag.explainFailure(d, agentID)
 	case d.Command != "":
-		for _, p := range seen.Progress {
-			if p.CommandID == d.Command && p.Waiting != "" {
-				d.Reason = p.Waiting
-			}
-		}
-		for _, w := range seen.Waiting {
-			if w.CommandID == d.Command {
-				d.Reason = w.Reason
+		for _, c := range unfinished {
+			if c.ID == d.Command && c.Wait != nil {
+				d.Wait, d.Reason = c.Wait, c.Waiting
 			}
 		}
 	case d.Undo:

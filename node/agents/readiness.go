@@ -4,8 +4,10 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"redflag/api"
+	"redflag/internal/waits"
 	"redflag/node/nodes"
 )
 
@@ -44,10 +46,38 @@ func (ag *Agents) MeshReadiness(_ *http.Request, selector api.Selector) (any, er
 
 func (ag *Agents) readinessHere(selector api.Selector) conditions {
 	out := conditions{}
+	isShut := ag.windowShut(selector)
 	ag.presence.EachOnline(selector, func(a *api.Agent, p *api.Presence) {
-		for _, c := range p.Readiness.Conditions() {
+		r := p.Readiness
+		if r != nil && isShut(a, p) {
+			shut := *r
+			shut.WindowOpen, r = new(false), &shut
+		}
+		for _, c := range r.Conditions() {
 			out.add(a.Region, c, 1)
 		}
 	})
 	return out
+}
+
+// windowShut returns a function that reports whether the settings of a selected agent keep installs from it now.
+func (ag *Agents) windowShut(selector api.Selector) func(*api.Agent, *api.Presence) bool {
+	st, now := ag.replica.State(), time.Now()
+	type key struct {
+		settings *api.Settings
+		zone     string
+	}
+	settings, known := map[string]*api.Settings{}, map[key]bool{}
+	for _, group := range st.ByMaintenance(st.Selected(selector)) {
+		for _, a := range st.AgentsOf(group.Agents) {
+			settings[a.ID] = &group.Settings
+		}
+	}
+	return func(a *api.Agent, p *api.Presence) bool {
+		k := key{settings[a.ID], p.Machine.Zone}
+		if _, ok := known[k]; !ok && k.settings != nil {
+			known[k] = waits.NewCalendar(api.KindInstall, false, nil, *k.settings, api.Machine{Zone: k.zone}).Closed(now).Code != ""
+		}
+		return known[k]
+	}
 }

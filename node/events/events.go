@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/presence"
@@ -49,6 +50,8 @@ type Config struct {
 	// Clock returns the present time.
 	Clock  func() time.Time
 	Logger hclog.Logger
+	// WaitOf returns the wait of most commands of a rollout, or nil.
+	WaitOf func(ctx context.Context, rolloutID string) *api.Wait
 }
 
 // New returns Events.
@@ -141,7 +144,7 @@ func (ev *Events) list(r *http.Request) (api.EventList, error) {
 	list := api.EventList{Items: []api.FleetEvent{}, Cluster: cluster.ID, Seq: st.Applied()}
 	for e := range q.candidates(st) {
 		if q.matches(e) {
-			list.Items = append(list.Items, describe(st, e, listedAgents))
+			list.Items = append(list.Items, ev.withWait(r.Context(), describe(st, e, listedAgents)))
 		}
 		if len(list.Items) == q.limit {
 			list.Next = strconv.FormatUint(e.Seq, 10)
@@ -157,7 +160,17 @@ func (ev *Events) Show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return describe(ev.cfg.Replica.State(), e, shownAgents), nil
+	return ev.withWait(r.Context(), describe(ev.cfg.Replica.State(), e, shownAgents)), nil
+}
+
+// withWait adds to the event of a running rollout that waits what it waits for now.
+func (ev *Events) withWait(ctx context.Context, e api.FleetEvent) api.FleetEvent {
+	if e.Kind == api.EventRolloutWaiting && e.State != api.EventResolved {
+		if e.Wait = ev.cfg.WaitOf(ctx, e.Subject); e.Wait != nil && e.Wait.Code != waits.Stopped { // the summary names a pause
+			e.Summary += ": " + e.Wait.In(time.UTC)
+		}
+	}
+	return e
 }
 
 func (ev *Events) find(id string) (*state.Event, error) {

@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
 	"redflag/node/replica"
 )
 
@@ -180,8 +181,9 @@ func Failing(st *state.Machine, r *api.Rollout) bool {
 // Stalled reports whether no command of a rollout has started or finished for too long, although
 // its maintenance window is open. Its agents may still be active, see activity.
 func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
+	calendar := waits.NewCalendar(r.Kind, r.Plan.Urgent, r.Plan.Windows, api.Settings{}, api.Machine{Zone: waits.AnyZone})
 	return underway(r) && now.Sub(latest(r.CreatedAt, r.MovedAt, r.SoakUntil)) > patience(st) &&
-		api.WindowsOpen(r.Plan.Windows, now) && api.WindowsOpen(r.Plan.Windows, now.Add(-windowGrace))
+		calendar.Closed(now).Code == "" && calendar.Closed(now.Add(-windowGrace)).Code == ""
 }
 
 // patience returns how long a rollout may go without progress. Without events, a node cannot tell whether

@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
 	"redflag/node/nodes"
 	"redflag/node/presence"
 )
@@ -36,7 +37,7 @@ type Observation struct {
 	Returning []byte `json:"returning"`
 	// Downloaded has the bytes that running commands have downloaded, by rollout.
 	Downloaded map[string]int64 `json:"downloaded"`
-	// Scheduled has the rollouts with a command that is waiting for its agent's maintenance window.
+	// Scheduled has the rollouts with a command that is waiting for its calendar, or for a hold.
 	Scheduled map[string]bool `json:"scheduled"`
 	// Own is what the node's health checks have found.
 	Own []state.Finding `json:"own"`
@@ -77,7 +78,7 @@ func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) O
 		if returns {
 			returning = append(returning, id)
 		}
-		o.noteCommands(st, p, now)
+		o.noteCommands(st, p)
 	}
 	o.Punctual, o.Returning = encode(st, punctual), encode(st, returning)
 	for kind, ids := range problems {
@@ -86,32 +87,20 @@ func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) O
 	return o
 }
 
-func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, now time.Time) {
+func (o *Observation) noteCommands(st *state.Machine, p *api.Presence) {
 	for _, progress := range p.Progress {
 		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can claim any command ID
 			o.Downloaded[rollout] += progress.Transfer.Done
-			if progress.Phase == api.PhaseHeld || (progress.Waiting != "" && windowClosed(st, p, now)) { // a hold has its own event
+		}
+	}
+	presence.EachStep(p, func(commandID string, s presence.Step) {
+		code := s.Wait.Code
+		if waits.IsCalendar(code) || code == waits.FetchWindow || code == waits.Hold { // a hold has its own event
+			if rollout, _, _ := api.SplitCommandID(commandID); !o.Scheduled[rollout] && st.RolloutSize(rollout) > 0 {
 				o.Scheduled[rollout] = true
 			}
 		}
-	}
-	for _, w := range p.Waiting {
-		if rollout, _, _ := api.SplitCommandID(w.CommandID); !o.Scheduled[rollout] && windowClosed(st, p, now) {
-			o.Scheduled[rollout] = true
-		}
-	}
-}
-
-// windowClosed reports whether an agent is outside its maintenance windows: the windows in its
-// settings, the machine's own windows, or a freeze.
-func windowClosed(st *state.Machine, p *api.Presence, now time.Time) bool {
-	if r := p.Readiness; r != nil && r.WindowOpen != nil && !*r.WindowOpen {
-		return true
-	}
-	agent, _ := st.Agent(p.AgentID)
-	settings := st.SettingsFor(agent.Target())
-	windows, _ := settings.Windows(api.SettingWindows)
-	return !api.WindowsOpen(windows, now) || settings.Frozen(api.KindInstall, false, now) != ""
+	})
 }
 
 // dueWithin returns how soon after a poll the next poll must arrive.

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 
@@ -8,26 +9,60 @@ import (
 	"redflag/consensus/state"
 )
 
-// constraints caches the signed constraints of all versions, because many polls can ask for them.
+// constraints caches what is signed about all versions, because many polls can ask for them.
 type constraints struct {
 	mu       sync.Mutex
-	versions map[string]int64 // of the metadata that was read
-	byPath   map[string]*api.TargetFor
+	versions map[string]int64            // of the metadata that was read
+	byPath   map[string]api.TargetCustom // replaced, never changed
 }
 
 // Constraints returns the machines for which a version is signed, or nil for all.
 func (md *Metadata) Constraints(name, version string) *api.TargetFor {
+	return md.signed()[api.TargetPath(name, version)].For
+}
+
+// Restarts says whether a command restarts its machine. Without a version, any of the artifact may be meant.
+func (md *Metadata) Restarts(kind api.Kind, artifact, version string) api.RebootPolicy {
+	switch {
+	case kind == api.KindReboot:
+		return api.RebootAlways
+	case !kind.ChangesMachine():
+		return api.RebootNever
+	case version != "":
+		return restartsOf(md.signed()[api.TargetPath(artifact, version)].Install)
+	}
+	for _, target := range md.signed() {
+		if target.Name == artifact && restartsOf(target.Install) != api.RebootNever {
+			return api.RebootIfNeeded
+		}
+	}
+	return api.RebootNever
+}
+
+func restartsOf(how *api.Install) api.RebootPolicy {
+	switch {
+	case how == nil:
+		return api.RebootNever
+	case how.Kind().UsesSlots():
+		return api.RebootAlways
+	case how.Kind() == api.InstallModule:
+		return api.RebootIfNeeded
+	}
+	return cmp.Or(how.Reboot, api.RebootNever)
+}
+
+func (md *Metadata) signed() map[string]api.TargetCustom {
 	c := &md.constraints
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if versions := md.replica.State().TrustVersions(); !maps.Equal(versions, c.versions) {
-		c.versions, c.byPath = versions, map[string]*api.TargetFor{}
+		c.versions, c.byPath = versions, map[string]api.TargetCustom{}
 		for _, role := range append(md.Delegated(), state.RoleTargets) {
 			file, _ := md.Current(role)
 			for _, target := range state.SignedVersions(file) {
-				c.byPath[api.TargetPath(target.Name, target.Version)] = target.For
+				c.byPath[api.TargetPath(target.Name, target.Version)] = target
 			}
 		}
 	}
-	return c.byPath[api.TargetPath(name, version)]
+	return c.byPath
 }

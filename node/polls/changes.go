@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
 	"redflag/node/sites"
 	"redflag/p2p/peers"
 )
@@ -30,21 +31,22 @@ func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
 
 // takeChanges replicates the announcements of an agent, and tells it which commands may proceed, must
 // wait or are over. soon is true if a command waits for a turn that will be free soon.
-func (pl *Polls) takeChanges(ctx context.Context, agentID string, site state.Site, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
+func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
 	budget := maxChanges
 	for _, p := range progress {
+		outside := pl.outside(g, p.CommandID)
 		if p.Change == nil && p.Waiting == "" { // one that is downloading must know of a stop before it loses its link
-			if why := pl.replica.State().Stopped(p.CommandID); why != "" {
-				resp.Waiting = append(resp.Waiting, api.Waiting{CommandID: p.CommandID, Reason: why})
+			if why := cmp.Or(pl.replica.State().Stopped(p.CommandID), outside); why.Code != "" {
+				resp.Waiting = append(resp.Waiting, waits.Of(p.CommandID, why))
 			}
 			continue
 		}
 		s := pl.replica.State().StandingOf(p.CommandID, site)
+		s.Stopped = cmp.Or(s.Stopped, outside)
 		change, reason := s.Answer(p.Change)
-		soon = soon || (s.Soon && reason == s.NoTurn)
 		if change != nil && budget > 0 {
 			budget--
-			entry := state.AnnounceChange{AgentID: agentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site.Name}
+			entry := state.AnnounceChange{AgentID: g.seen.AgentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site.Name}
 			res, err := pl.replica.Cluster.Propose(ctx, state.TypeAnnounceChange, entry)
 			if err != nil {
 				return false, err
@@ -53,14 +55,14 @@ func (pl *Polls) takeChanges(ctx context.Context, agentID string, site state.Sit
 			// cluster. If another agent was quicker to take the turn, this one hears that below.
 			if s = pl.replica.State().StandingOf(p.CommandID, site); !change.Asks || (res.Err() == nil && change == p.Change && !s.Over) {
 				resp.Proceed = append(resp.Proceed, p.CommandID)
-			} else if reason == "" {
-				reason, soon = cmp.Or(s.Stopped, s.NoTurn), soon || s.Soon
+			} else if reason.Code == "" {
+				reason = cmp.Or(s.Stopped, s.NoTurn)
 			}
 		}
-		if s.Over {
+		if soon = soon || reason.Code == waits.Turn; s.Over {
 			resp.GiveBack = append(resp.GiveBack, p.CommandID)
-		} else if reason != "" {
-			resp.Waiting = append(resp.Waiting, api.Waiting{CommandID: p.CommandID, Reason: reason})
+		} else if reason.Code != "" {
+			resp.Waiting = append(resp.Waiting, waits.Of(p.CommandID, reason))
 		}
 	}
 	return soon, nil
@@ -69,8 +71,8 @@ func (pl *Polls) takeChanges(ctx context.Context, agentID string, site state.Sit
 // holdForTurns removes the commands whose turn has not come, for an agent that does not ask before it changes.
 func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Command, waiting []api.Waiting) {
 	for _, c := range due {
-		if reason := pl.replica.State().StandingOf(c.ID, site).NoTurn; reason != "" {
-			waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reason})
+		if reason := pl.replica.State().StandingOf(c.ID, site).NoTurn; reason.Code != "" {
+			waiting = append(waiting, waits.Of(c.ID, reason))
 		} else {
 			sent = append(sent, c)
 		}
@@ -79,14 +81,16 @@ func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Co
 }
 
 // explainWaits returns why the commands of an agent wait, for operators. waiting has the reasons of the node. A
-// broken neighbour comes before those and before the agent's own, because a window opens by itself.
+// stop and a broken neighbour come before those and before the agent's own, because a window opens by itself.
 func (pl *Polls) explainWaits(waiting []api.Waiting, progress []api.Progress, site state.Site) []api.Waiting {
 	for i, w := range waiting {
-		waiting[i].Reason = cmp.Or(pl.replica.State().Blocked(w.CommandID, site), w.Reason)
+		if broken := pl.replica.State().Blocked(w.CommandID, site); broken.Code != "" {
+			waiting[i] = waits.Of(w.CommandID, broken)
+		}
 	}
 	for _, p := range progress {
-		if reason := pl.replica.State().Blocked(p.CommandID, site); p.Waiting != "" && reason != "" {
-			waiting = append(waiting, api.Waiting{CommandID: p.CommandID, Reason: reason})
+		if reason := cmp.Or(pl.replica.State().Stopped(p.CommandID), pl.replica.State().Blocked(p.CommandID, site)); p.Waiting != "" && reason.Code != "" {
+			waiting = append(waiting, waits.Of(p.CommandID, reason))
 		}
 	}
 	return waiting

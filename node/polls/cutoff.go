@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/protocol"
+	"redflag/internal/waits"
 )
 
 // withoutLeader answers a poll while this node's state is out of date. Even if it refuses, the node shows the
@@ -38,15 +39,14 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 	resp.CutOff, resp.Index, resp.Trust = true, req.LastIndex, newerTrust(resp.Trust, &req.Trust)
 	settings := st.SettingsFor(self.Target())
 	if settings.Version > req.SettingsVersion {
-		mine := api.NewAgentSettings(settings)
-		resp.Settings = &mine
+		resp.Settings = settingsFor(seen, settings)
 	}
 	// An agent polls again at once after each request to cancel, so it gets one only until it has reacted.
 	resp.Cancel = slices.DeleteFunc(st.Cancels(seen.AgentID, maxCancels), func(id string) bool {
 		refused := func(r api.Report) bool { return r.CommandID == id && r.CancelRefused != "" }
 		return !slices.Contains(req.Held, id) || slices.ContainsFunc(req.Reports, refused)
 	})
-	pl.schedule(seen, settings, waits{}, resp)
+	pl.schedule(seen, settings, delays{}, resp)
 	seen.Waiting = pl.waitingForLink(seen, req)
 }
 
@@ -57,11 +57,11 @@ func (pl *Polls) waitingForLink(seen *api.Presence, req *api.PollRequest) (waiti
 	for _, r := range req.Reports {
 		if c, ok := pl.replica.State().Command(r.CommandID); ok && c.AgentID == seen.AgentID && r.State.Terminal() {
 			done = append(done, c.ID)
-			waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: fmt.Sprintf("%s: the agent keeps its result, %s, until the link is back", why, r.State)})
+			waiting = append(waiting, waits.Of(c.ID, waits.Because(waits.NoNode, fmt.Sprintf("%s: the agent keeps its result, %s, until the link is back", why, r.State))))
 		}
 	}
-	closed := func(*api.Command, *api.Plan, int64) string {
-		return why + ", and sends no commands until the link is back"
+	closed := func(*api.Command, *api.Plan, int64) api.Wait {
+		return waits.Because(waits.NoNode, why+", and sends no commands until the link is back")
 	}
 	_, unsent := pl.replica.State().Due(seen.AgentID, done, seen.LastPoll, closed, maxCommands)
 	return append(waiting, unsent...)

@@ -5,47 +5,50 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
+	"redflag/internal/waits"
 )
 
 // openings has a function for each command, by its ID, that cannot go ahead at this time of day. The function
 // reports whether it can at another time.
 type openings map[string]func(time.Time) bool
 
-// gate returns a function that tells why a command is not sent yet, or returns an empty string. A
-// command waits until the machine is ready and all its maintenance windows are open. The agent checks again
-// before it changes the machine, so one that follows the terms of its commands can fetch ahead.
-func gate(readiness *api.Readiness, settings api.Settings, followsTerms bool, now time.Time, timed openings) state.Gate {
-	return func(c *api.Command, plan *api.Plan, payload int64) string {
-		own, ok := settings.Windows(api.SettingWindows)
-		if c.Windows = api.FormatWindows(plan.Windows); !followsTerms {
-			c.Windows = forEarlierAgent(plan.Windows, own)
-		}
-		windows, kind, urgent := plan.Windows, c.Kind, plan.Urgent
-		closed := func(at time.Time) string {
-			if !api.WindowsOpen(windows, at) {
-				return "the maintenance window of the rollout is closed"
-			}
-			if !kind.OnlyReads() && (!ok || !api.WindowsOpen(own, at)) {
-				return "the maintenance window of the agent is closed"
-			}
-			return settings.Frozen(kind, urgent, at)
-		}
-		why := closed(now)
-		if why != "" {
-			timed[c.ID] = func(at time.Time) bool { return closed(at) == "" }
-		} else if followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
-			timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
-		}
-		if plan.FetchAhead && followsTerms && c.Kind.ChangesMachine() {
-			return api.Gates{DiskFree: plan.Gates.DiskFree}.Closed(unblocked(readiness, func(api.Blocked) bool { return true }), payload)
-		}
-		if why != "" {
-			return why
-		}
-		enforced := func(b api.Blocked) bool { return b.Gate == api.GateHold && (followsTerms || !c.Kind.ChangesMachine()) }
-		return plan.Gates.Closed(unblocked(readiness, enforced), payload)
+// gate decides which commands one poll gets.
+type gate struct {
+	seen     *api.Presence
+	settings api.Settings
+	// followsTerms says that the agent checks again before it changes the machine, so that it can fetch ahead.
+	followsTerms bool
+	restarts     func(kind api.Kind, artifact, version string) api.RebootPolicy
+	timed        openings
+}
+
+// closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
+func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
+	c.Windows = g.windowsFor(plan)
+	calendar, readiness := g.calendar(c.Kind, plan), g.seen.Readiness
+	why := calendar.Closed(g.seen.LastPoll)
+	if why.Code != "" {
+		g.timed[c.ID] = func(at time.Time) bool { return calendar.Closed(at).Code == "" }
+	} else if g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
+		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
+	switch blind := g.isBlind(plan); {
+	case blind && g.needsCalendar(c, plan):
+		return waits.For(waits.Unsupported)
+	case plan.FetchAhead && g.followsTerms && c.Kind.ChangesMachine() && !blind:
+		return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(readiness, func(api.Blocked) bool { return true }), payload)
+	case why.Code != "":
+		return why
+	}
+	enforced := func(b api.Blocked) bool {
+		return b.Gate == api.GateHold && (g.followsTerms || !c.Kind.ChangesMachine())
+	}
+	return waits.AtGates(plan.Gates, unblocked(readiness, enforced), payload)
+}
+
+// calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.
+func (g *gate) calendar(kind api.Kind, plan *api.Plan) *waits.Calendar {
+	return waits.NewCalendar(kind, plan.Urgent, plan.Windows, g.settings, api.Machine{Zone: g.seen.Machine.Zone})
 }
 
 // unblocked returns a machine's readiness without the blocks that its agent enforces itself.
@@ -56,17 +59,4 @@ func unblocked(r *api.Readiness, enforced func(api.Blocked) bool) *api.Readiness
 	rest := *r
 	rest.Blocked = slices.DeleteFunc(slices.Clone(r.Blocked), enforced)
 	return &rest
-}
-
-// forEarlierAgent returns the windows in which an agent of an earlier version may restart. It ignores a list that
-// has a monthly window, so it gets such a window as a weekly one.
-func forEarlierAgent(ofRollout, ofSettings []api.Window) string {
-	windows := slices.Clone(ofRollout)
-	if len(windows) == 0 && slices.ContainsFunc(ofSettings, func(w api.Window) bool { return w.Week != 0 }) {
-		windows = slices.Clone(ofSettings)
-	}
-	for i := range windows {
-		windows[i].Week = 0
-	}
-	return api.FormatWindows(windows)
 }

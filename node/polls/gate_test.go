@@ -7,7 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/protocol"
+	"redflag/internal/waits"
 )
+
+// gateAt returns the reasons of a gate for an agent of this version, or of the first.
+func gateAt(r *api.Readiness, s api.Settings, current bool, now time.Time) func(*api.Command, *api.Plan, int64) string {
+	g := &gate{seen: &api.Presence{Readiness: r, LastPoll: now, Protocol: protocol.First}, settings: s, followsTerms: current, timed: openings{}}
+	if current {
+		g.seen.Protocol = protocol.Current
+	}
+	return func(c *api.Command, plan *api.Plan, payload int64) string { return g.closed(c, plan, payload).Reason }
+}
 
 func TestCommandWaitsForTheWindowOfItsRollout(t *testing.T) {
 	window, err := api.ParseWindow("mon 02:00-04:00 UTC")
@@ -18,7 +29,7 @@ func TestCommandWaitsForTheWindowOfItsRollout(t *testing.T) {
 	for after, want := range map[time.Duration]string{
 		2*time.Hour - time.Minute: closed, 2 * time.Hour: "", 4*time.Hour - time.Minute: "", 4 * time.Hour: closed, 27 * time.Hour: closed,
 	} {
-		check := gate(nil, api.Settings{}, true, monday.Add(after), openings{})
+		check := gateAt(nil, api.Settings{}, true, monday.Add(after))
 		require.Equal(t, want, check(&api.Command{Kind: api.KindInstall}, plan, 0), after)
 	}
 }
@@ -26,17 +37,40 @@ func TestCommandWaitsForTheWindowOfItsRollout(t *testing.T) {
 func TestWhatAnAgentChecksItselfDoesNotKeepItsCommand(t *testing.T) {
 	now, install := time.Date(2026, time.December, 24, 12, 0, 0, 0, time.UTC), &api.Command{Kind: api.KindInstall}
 	held := &api.Readiness{Blocked: []api.Blocked{{Gate: api.GateHold, Reason: "till.lock"}}}
-	require.Empty(t, gate(held, api.Settings{}, true, now, openings{})(install, &api.Plan{}, 0))
+	require.Empty(t, gateAt(held, api.Settings{}, true, now)(install, &api.Plan{}, 0))
 
 	frozen, ahead := api.Settings{Values: map[api.SettingKey]string{api.SettingFreeze: "2026-12-24"}}, &api.Plan{FetchAhead: true}
-	require.Empty(t, gate(held, frozen, true, now, openings{})(install, ahead, 0))
-	require.Contains(t, gate(nil, frozen, false, now, openings{})(install, ahead, 0), "frozen", "an earlier agent would install at once")
-	require.Contains(t, gate(nil, frozen, true, now, openings{})(install, &api.Plan{}, 0), "frozen")
+	require.Empty(t, gateAt(held, frozen, true, now)(install, ahead, 0))
+	require.Contains(t, gateAt(nil, frozen, false, now)(install, ahead, 0), "frozen", "an earlier agent would install at once")
+	require.Contains(t, gateAt(nil, frozen, true, now)(install, &api.Plan{}, 0), "frozen")
 }
 
 func TestEarlierAgentsGetWindowsThatTheyCanRead(t *testing.T) {
 	monthly := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "second tuesday 02:00-05:00"}}
 	c := &api.Command{Kind: api.KindInstall}
-	require.Empty(t, gate(nil, monthly, false, time.Date(2027, time.January, 12, 2, 0, 0, 0, time.UTC), openings{})(c, &api.Plan{}, 0))
+	require.Empty(t, gateAt(nil, monthly, false, time.Date(2027, time.January, 12, 2, 0, 0, 0, time.UTC))(c, &api.Plan{}, 0))
 	require.Equal(t, "tue 02:00-05:00 UTC", c.Windows)
+}
+
+func TestAgentThatDoesNotKnowAWindowGetsItsCommandOnlyInside(t *testing.T) {
+	friday, restarts := time.Date(2027, time.January, 15, 3, 0, 0, 0, time.UTC), api.RebootNever
+	code := func(window string, at time.Time) api.WaitCode {
+		windows, err := api.ParseWindows(window)
+		require.NoError(t, err)
+		g := &gate{
+			seen: &api.Presence{LastPoll: at, Protocol: protocol.Terms}, followsTerms: true, timed: openings{},
+			restarts: func(api.Kind, string, string) api.RebootPolicy { return restarts },
+		}
+		c := &api.Command{Kind: api.KindInstall}
+		why := g.closed(c, &api.Plan{Windows: windows, FetchAhead: true}, 0)
+		require.Contains(t, []string{"fri 02:00-05:00 UTC", ""}, c.Windows)
+		return why.Code
+	}
+	for _, window := range []string{"2027-01-15 02:00-05:00", "second tue +3 02:00-05:00"} {
+		require.Empty(t, code(window, friday))
+		require.Equal(t, waits.RolloutWindow, code(window, friday.AddDate(0, 0, -7)))
+	}
+	require.Equal(t, waits.Unsupported, code("02:00-05:00 local", friday))
+	restarts = api.RebootIfNeeded
+	require.Equal(t, waits.Unsupported, code("2027-01-15 02:00-05:00", friday), "it would not ask before the restart")
 }

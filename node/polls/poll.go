@@ -162,8 +162,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	announces := req.protocol() >= protocol.Terms && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
+	g := &gate{seen: seen, settings: settings, followsTerms: announces, restarts: pl.metadata.Restarts, timed: openings{}}
 	if announces {
-		if turnSoon, err = pl.takeChanges(ctx, id.ID, site, req.Progress, &resp); err != nil {
+		if turnSoon, err = pl.takeChanges(ctx, g, site, req.Progress, &resp); err != nil {
 			return nil, err
 		}
 	}
@@ -172,8 +173,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	pl.converge(ctx, seen, true)
-	timed := openings{}
-	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, gate(req.Readiness, settings, announces, seen.LastPoll, timed), maxCommands)
+	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, g.closed, maxCommands)
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)
@@ -190,15 +190,15 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name}, due, &resp); err != nil {
 		return nil, err
 	}
+	pl.mustAsk(g, resp.Commands)
 	resp.Cancel = pl.replica.State().Cancels(id.ID, maxCancels)
 	if err := pl.members.SignCommands(&resp); err != nil {
 		return nil, err
 	}
 	if settings.Version != req.SettingsVersion || req.SettingsVersion == 0 {
-		mine := api.NewAgentSettings(settings)
-		resp.Settings = &mine
+		resp.Settings = settingsFor(seen, settings)
 	}
-	pl.schedule(seen, settings, waits{heldBack: len(heldBack), waiting: waiting, timed: timed, turnSoon: turnSoon}, &resp)
+	pl.schedule(seen, settings, delays{heldBack: len(heldBack), waiting: waiting, timed: g.timed, turnSoon: turnSoon}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
 	}
@@ -263,7 +263,7 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 		if _, agent, _ := api.SplitCommandID(p.CommandID); agent != agentID {
 			return api.Errorf(api.CodeDenied, "command %q is not for agent %s", p.CommandID, agentID)
 		}
-		if len(p.Waiting) > maxReadinessText {
+		if max(len(p.Waiting), len(p.Code)) > maxReadinessText {
 			return api.Errorf(api.CodeInvalid, "the progress of a command is not valid")
 		}
 	}

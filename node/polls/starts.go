@@ -8,6 +8,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
+	"redflag/internal/waits"
 )
 
 const (
@@ -36,8 +37,6 @@ const (
 	longestLine = 2
 	// rushGap is how long the number of starts must stay low before a rush ends.
 	rushGap = 10 * time.Second
-
-	reasonBusy = "the node is busy with other agents, and has told this one when to come back"
 )
 
 // holdBack removes the commands that must wait because the node is busy, and returns why they wait.
@@ -61,13 +60,13 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 	}
 	var waiting []api.Waiting
 	for _, c := range due[sent:] {
-		waiting = append(waiting, api.Waiting{CommandID: c.ID, Reason: reasonBusy})
+		waiting = append(waiting, waits.Of(c.ID, waits.For(waits.Busy)))
 	}
 	return due[:sent], waiting
 }
 
-// waits says why the commands of an agent wait.
-type waits struct {
+// delays says why the commands of an agent wait.
+type delays struct {
 	heldBack int // how many wait only because the node is busy
 	waiting  []api.Waiting
 	timed    openings
@@ -75,12 +74,12 @@ type waits struct {
 }
 
 // anyTime reports whether a wait can end at any time, as that for a wave or for a gate can while the windows are open.
-func (w waits) anyTime() bool {
+func (w delays) anyTime() bool {
 	return w.turnSoon || slices.ContainsFunc(w.waiting, func(c api.Waiting) bool { return w.timed[c.CommandID] == nil })
 }
 
 // schedule tells the agent when to poll next.
-func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w waits, resp *api.PollResponse) {
+func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w delays, resp *api.PollResponse) {
 	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
 	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
 	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, w.anyTime(), seen.LastPoll)

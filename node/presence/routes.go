@@ -13,6 +13,7 @@ func (g *Registry) Routes() []web.Route {
 		web.On("POST "+pathOnlineCountsOld, web.Nodes, web.WithBody(g.MeshOnline)),
 		web.On("GET "+pathOnlineSet, web.Nodes, longpoll.Changed(lookPause, g.MeshOnlineSet)),
 		web.On("GET /v1/mesh/online-ids", web.Nodes, g.MeshOnlineIDs),
+		web.On("POST "+pathSightings, web.Nodes, web.WithBody(g.MeshSightings)),
 		web.On("GET "+pathNewestSigned, web.Nodes, g.MeshNewestSigned),
 		web.On("POST /v1/mesh/holders", web.Nodes, web.WithBody(g.MeshHolders)),
 	}

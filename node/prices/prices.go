@@ -36,8 +36,8 @@ type Prices struct {
 	Deltas    *deltas.Deltas
 	// Sites returns all sites with their machines.
 	Sites func(context.Context) []api.SiteDetail
-	// Preview returns the warnings that creating a rollout would give, or its refusal. limited is that of Allowances.
-	Preview func(req api.CreateRolloutRequest, limited bool) ([]string, error)
+	// Preview adds the times and the warnings of a rollout to its price, or returns its refusal. limited is that of Allowances.
+	Preview func(_ context.Context, req api.CreateRolloutRequest, limited bool, price *api.Price) error
 }
 
 // Routes returns the routes of this package.
@@ -103,11 +103,9 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 	}
 	web.Warn(r.Context(), p.Replica.Unknown(o.Selector)...)
 	if q.Has("plan") {
-		warnings, err := p.Preview(o.CreateRolloutRequest, downloads(o.Kind) && hasAllowance(&price))
-		if err != nil {
+		if err := p.Preview(r.Context(), o.CreateRolloutRequest, downloads(o.Kind) && hasAllowance(&price), &price); err != nil {
 			return nil, err
 		}
-		price.Warnings = append(price.Warnings, warnings...)
 	}
 	return price, nil
 }

@@ -7,110 +7,79 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
+	"redflag/node/presence"
 )
 
-const (
-	day = 24 * time.Hour
-	// horizon is how long two lists of windows get to meet. It has each month and each change of the clocks, and no
-	// expiry is longer.
-	horizon = 400 * day
-)
+const day = 24 * time.Hour
 
-// calendar says when the members of a rollout that have the same windows and freezes may begin their commands. It
-// follows the gate of node/polls. Of the windows in a machine's own configuration, nodes only know whether they are
-// open now.
+// calendar is that of the members of a rollout that have the same windows, freezes and zone.
 type calendar struct {
-	state.Maintenance
-	entry             *state.CreateRollout
-	ofPlan, ofMachine windows
-	// waits and frozen record whether a window or a freeze has delayed an answer of next.
-	waits, frozen bool
+	*waits.Calendar
+	agents *roaring.Bitmap
+	// delay records what has put off any answer of next.
+	delay   waits.Delay
+	answers map[int64]time.Time
 }
 
-// calendarsOf returns the calendars of the members of a rollout.
-func calendarsOf(st *state.Machine, e *state.CreateRollout, members *roaring.Bitmap) (all []*calendar) {
-	zones := zones{}
+// next returns the first time from t on at which the machines may begin. ok is false if they never may.
+func (c *calendar) next(t time.Time) (at time.Time, ok bool) {
+	at, known := c.answers[t.UnixNano()]
+	if !known {
+		var by waits.Delay
+		at, by = c.Next(t)
+		c.answers[t.UnixNano()], c.delay = at, waits.Delay{Windows: c.delay.Windows || by.Windows, Freezes: c.delay.Freezes || by.Freezes}
+	}
+	return at, !at.IsZero()
+}
+
+// calendars has the calendars of the members of one rollout.
+type calendars struct {
+	all []*calendar
+	of  map[uint32]*calendar // by ordinal
+}
+
+// calendarsOf returns the calendars of some members of a rollout. Those in alone have their commands, and may begin them
+// with settings that are out of date.
+func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alone *roaring.Bitmap, seen func(uint32) presence.Sighting) calendars {
+	type key struct {
+		zone, windows string
+		uninformed    bool
+	}
+	out := calendars{of: make(map[uint32]*calendar, members.GetCardinality())}
 	for _, group := range st.ByMaintenance(members) {
-		c := &calendar{Maintenance: group, entry: e, ofPlan: zones.locate(e.Plan.Windows)}
-		if own, _ := group.Settings.Windows(api.SettingWindows); !e.Kind.OnlyReads() {
-			c.ofMachine = zones.locate(own)
-		}
-		all = append(all, c)
-	}
-	return all
-}
-
-// next returns the first time from t on at which the machines may begin. ok is false if their windows never meet.
-func (c *calendar) next(t time.Time) (_ time.Time, ok bool) {
-	for limit := t.Add(horizon); t.Before(limit); {
-		if opens := c.ofMachine.next(c.ofPlan.next(t)); opens.After(t) {
-			t, c.waits = opens, true
-			continue
-		}
-		thaw := c.Settings.FrozenUntil(c.entry.Kind, c.entry.Plan.Urgent, t)
-		if thaw.IsZero() {
-			return t, true
-		}
-		t, limit, c.frozen = thaw, thaw.Add(horizon), true
-	}
-	return t, false
-}
-
-// window is an api.Window with its zone loaded, which would otherwise read a file for each question.
-type window struct {
-	wall api.Window // in UTC, for times that read like the clocks of zone
-	zone *time.Location
-}
-
-// windows is open whenever one of them is, and always if it is empty.
-type windows []window
-
-// zones caches time zones by their names.
-type zones map[string]*time.Location
-
-// locate loads the zones of valid windows.
-func (z zones) locate(list []api.Window) (out windows) {
-	for _, w := range list {
-		if z[w.Zone] == nil {
-			z[w.Zone], _ = time.LoadLocation(w.Zone)
-		}
-		zone := z[w.Zone]
-		w.Zone = "UTC"
-		out = append(out, window{w, zone})
+		same := map[key]*calendar{}
+		group.Agents.Iterate(func(ordinal uint32) bool {
+			s := seen(ordinal)
+			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal)}
+			if same[k] == nil {
+				settings := group.Settings
+				if k.uninformed {
+					settings = api.Settings{}
+				}
+				found := waits.NewCalendar(kind, plan.Urgent, plan.Windows, settings, api.Machine{Zone: k.zone, Windows: k.windows})
+				same[k] = &calendar{Calendar: found, agents: roaring.New(), answers: map[int64]time.Time{}}
+				out.all = append(out.all, same[k])
+			}
+			out.of[ordinal] = same[k]
+			same[k].agents.Add(ordinal)
+			return true
+		})
 	}
 	return out
 }
 
-// next returns the first time from t on at which the list is open.
-func (list windows) next(t time.Time) time.Time {
-	first := t
-	for i, w := range list {
-		if opens := w.next(t); i == 0 || opens.Before(first) {
-			first = opens
+// first returns the first time from t on at which any of some machines may begin, or the zero time.
+func (cs calendars) first(machines *roaring.Bitmap, t time.Time) (first time.Time) {
+	for _, c := range cs.all {
+		if t.IsZero() || !c.agents.Intersects(machines) {
+			continue
+		}
+		if at, ok := c.next(t); ok && (first.IsZero() || at.Before(first)) {
+			first = at
 		}
 	}
 	return first
 }
 
-// next returns the first time from t on at which the window is open. It searches between two changes of the clocks
-// at a time, because a change can skip the window's start, or repeat its end.
-func (w window) next(t time.Time) time.Time {
-	for {
-		local := t.In(w.zone)
-		_, offset := local.Zone()
-		wall := t.UTC().Add(time.Duration(offset) * time.Second)
-		if w.wall.Open(wall) {
-			return t
-		}
-		start := wall.Truncate(day).Add(time.Duration(w.wall.From) * time.Minute)
-		for !start.After(wall) || !w.wall.Open(start) {
-			start = start.Add(day)
-		}
-		opens := t.Add(start.Sub(wall))
-		_, change := local.ZoneBounds()
-		if !change.After(t) || opens.Before(change) {
-			return opens
-		}
-		t = change
-	}
-}
+func unseen(uint32) presence.Sighting { return presence.Unseen }

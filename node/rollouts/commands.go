@@ -9,7 +9,6 @@ import (
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/commandarchive"
-	"redflag/node/presence"
 	"redflag/node/web"
 )
 
@@ -33,7 +32,7 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 		return web.Page[api.Command]{Items: append([]api.Command{}, items...), Next: next}, err
 	}
 	items := ro.replica.State().Commands(filter, after, limit)
-	ro.addProgress(r, items)
+	ro.addProgress(r.Context(), items)
 	ro.addKept(items)
 	p := web.NewPage(items, limit, func(c api.Command) string { return c.ID })
 	if p.Next == "" {
@@ -92,7 +91,7 @@ func (ro *Rollouts) ShowCommand(r *http.Request) (any, error) {
 		return nil, err
 	}
 	one := []api.Command{c}
-	ro.addProgress(r, one)
+	ro.addProgress(r.Context(), one)
 	return api.CommandDetail{Command: one[0], Timeline: one[0].Timeline()}, nil
 }
 
@@ -145,39 +144,4 @@ func (ro *Rollouts) Retry(r *http.Request, req api.RetryRequest) (any, error) {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s has not failed on any agent", of.ID)
 	}
 	return ro.addRollout(r.Context(), state.NewRetry(req, of, members))
-}
-
-// addProgress adds what is known from the last polls: the progress of running commands, and why
-// pending ones wait.
-func (ro *Rollouts) addProgress(r *http.Request, commands []api.Command) {
-	open := map[string]*api.Command{}
-	var agents []string
-	for i := range commands {
-		if !commands[i].State.Terminal() {
-			open[commands[i].ID] = &commands[i]
-			agents = append(agents, commands[i].AgentID)
-		}
-	}
-	if len(agents) == 0 {
-		return
-	}
-	seen := ro.presence.Everywhere(r.Context(), presence.Query{Agents: agents})
-	for _, c := range open {
-		p := seen[c.AgentID]
-		if p == nil {
-			c.Waiting = "the agent has not polled since its node started"
-			continue
-		}
-		c.Waiting = ro.ahead(p, c)
-		for _, progress := range p.Progress {
-			if progress.CommandID == c.ID && c.State == api.StateRunning {
-				c.Phase, c.Transfer, c.Waiting = progress.Phase, &progress.Transfer, progress.Waiting
-			}
-		}
-		for _, w := range p.Waiting {
-			if w.CommandID == c.ID {
-				c.Waiting = w.Reason
-			}
-		}
-	}
 }

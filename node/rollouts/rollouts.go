@@ -29,6 +29,9 @@ type Rollouts struct {
 	// before the first request too.
 	PatchSet  func(api.Artifact) (*api.PatchSet, error)
 	Installed func(selected func(agent string) bool, each func(*api.Package))
+	// Sites returns a function that names the site of an agent, and Restarts is that of package metadata. Set them too.
+	Sites    func() func(agent string) string
+	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes

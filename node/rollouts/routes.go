@@ -25,6 +25,10 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "createPoolTask", Summary: "Give a task to an agent of the pool. Repeating a request with the same id has no effect.",
 			In: api.PoolTaskRequest{}, Out: api.PoolTask{},
 		}},
+		{Pattern: "GET /v1/upcoming", Caller: web.Operators, Handler: web.With(web.SelectorOf, ro.Upcoming), Doc: web.Doc{
+			ID: "getUpcoming", Summary: "Which machines will change or restart within a time, and what waits for a person",
+			Out: api.Upcoming{}, Query: []string{"select", "within"},
+		}},
 		{Pattern: "GET /v1/rollouts", Caller: web.Operators, Handler: ro.List, Doc: web.Doc{
 			ID: "listRollouts", Summary: "A page of rollouts, newest first",
 			Out: web.Page[api.Rollout]{}, Query: web.Paged(),

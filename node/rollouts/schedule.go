@@ -10,8 +10,8 @@ import (
 	"redflag/consensus/state"
 )
 
-// schedule is the quickest course that windows, freezes and soaks allow a rollout: every machine is online, changes
-// in no time, and waits for no turn.
+// schedule finds the machines that windows, freezes and soaks keep from a rollout until it expires. Unlike a forecast, it
+// assumes that every machine is online, so that a wave needs all of its successes.
 type schedule struct {
 	// never are the machines whose windows do not meet those of the rollout. blocked is the number of a wave that
 	// cannot open the next without them, or 0.
@@ -41,9 +41,9 @@ func newSchedule(plan *api.Plan, waves []state.PlannedWave, calendars []*calenda
 	calendars = slices.DeleteFunc(slices.Clone(calendars), func(c *calendar) bool {
 		at, ok := c.next(now)
 		if !ok {
-			s.never.Or(c.Agents)
+			s.never.Or(c.agents)
 		} else if !at.Before(deadline) {
-			s.late.Or(c.Agents)
+			s.late.Or(c.agents)
 			s.last = later(s.last, at)
 		}
 		return !ok
@@ -78,11 +78,15 @@ func newSchedule(plan *api.Plan, waves []state.PlannedWave, calendars []*calenda
 func (s *schedule) walk(wave state.PlannedWave, calendars []*calendar, opens, deadline time.Time) (all []opening, late *roaring.Bitmap) {
 	late = roaring.New()
 	for _, c := range calendars {
-		machines := roaring.And(c.Agents, wave.Candidates)
+		machines := roaring.And(c.agents, wave.Candidates)
 		if machines.IsEmpty() {
 			continue
 		}
-		at, _ := c.next(opens)
+		at, ok := c.next(opens)
+		if !ok { // its date has passed by then
+			s.never.Or(machines)
+			continue
+		}
 		all, s.last = append(all, opening{at, int(machines.GetCardinality())}), later(s.last, at)
 		if !at.Before(deadline) {
 			late.Or(machines)
@@ -103,10 +107,10 @@ func reached(openings []opening, n int) (_ time.Time, ok bool) {
 }
 
 func (s *schedule) findCauses(calendars []*calendar, soaks bool) {
-	if slices.ContainsFunc(calendars, func(c *calendar) bool { return c.waits }) {
+	if slices.ContainsFunc(calendars, func(c *calendar) bool { return c.delay.Windows }) {
 		s.causes = append(s.causes, "windows")
 	}
-	if slices.ContainsFunc(calendars, func(c *calendar) bool { return c.frozen }) {
+	if slices.ContainsFunc(calendars, func(c *calendar) bool { return c.delay.Freezes }) {
 		s.causes = append(s.causes, "freezes")
 	}
 	if soaks {

@@ -1,74 +1,155 @@
 package rollouts
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 	"redflag/node/presence"
 )
 
 // waitingSample is the number of agents that are asked why a rollout waits for them.
 const waitingSample = 100
 
-// explainWaiting adds to r.Waiting what most of the agents in question are doing, or why they
-// have not started.
+// Unfinished returns the unfinished commands of an agent, with their progress and their waits.
+func (ro *Rollouts) Unfinished(ctx context.Context, agentID string) []api.Command {
+	commands := ro.replica.State().Unfinished(agentID)
+	ro.addProgress(ctx, commands)
+	return commands
+}
+
+// addProgress adds to unfinished commands what they do, or why they wait.
+func (ro *Rollouts) addProgress(ctx context.Context, commands []api.Command) {
+	byRollout := map[string][]*api.Command{}
+	var agents []string
+	for i := range commands {
+		if c := &commands[i]; !c.State.Terminal() {
+			byRollout[c.RolloutID], agents = append(byRollout[c.RolloutID], c), append(agents, c.AgentID)
+		}
+	}
+	if len(agents) == 0 {
+		return
+	}
+	polls := ro.presence.Everywhere(ctx, presence.Query{Agents: agents})
+	for id, open := range byRollout {
+		ro.addWaits(id, open, polls)
+	}
+}
+
+// addWaits is addProgress for the commands of one rollout.
+func (ro *Rollouts) addWaits(rolloutID string, commands []*api.Command, polls map[string]*api.Presence) {
+	st, sight := ro.replica.State(), ro.presence.Sighter()
+	courses := st.Courses(rolloutID)
+	if len(courses) == 0 { // it has finished meanwhile
+		return
+	}
+	course, ordinals, seen := &courses[0], roaring.New(), map[uint32]presence.Sighting{}
+	members := make([]member, len(commands))
+	for i, c := range commands {
+		agent, _, _ := st.Member(c.AgentID)
+		m, p := &members[i], polls[c.AgentID]
+		m.ordinal, _ = st.Ordinal(c.AgentID)
+		if m.Sighting = sight(&agent, p); p != nil {
+			m.step, m.told = ro.stepOf(p, c)
+		}
+		seen[m.ordinal] = m.Sighting
+		ordinals.Add(m.ordinal)
+	}
+	if !roaring.AndNot(ordinals, course.Released).IsEmpty() { // the time of a later wave depends on all others
+		ordinals.Or(membersOf(course))
+	}
+	calendars := calendarsOf(st, course.Kind, &course.Plan, ordinals, course.Sent, func(ordinal uint32) presence.Sighting {
+		if s, ok := seen[ordinal]; ok {
+			return s
+		}
+		return presence.Sighting{Zone: waits.AnyZone}
+	})
+	f := newForecast(course, calendars, time.Now())
+	for i, c := range commands {
+		if w := f.waitOf(members[i]); w.Code != "" {
+			c.Wait, c.Waiting = &w, w.In(time.UTC)
+		}
+	}
+}
+
+// stepOf returns what a poll says about a command, and adds its progress to it.
+func (ro *Rollouts) stepOf(p *api.Presence, c *api.Command) (presence.Step, bool) {
+	for i, progress := range p.Progress {
+		if progress.CommandID == c.ID && c.State == api.StateRunning {
+			c.Phase, c.Transfer = progress.Phase, new(p.Progress[i].Transfer)
+		}
+	}
+	if s, told := presence.StepOf(p, c.ID); told || c.State != api.StateLeased || len(p.Progress) != 1 || !c.LeasedAt.Before(p.LastPoll) {
+		return s, told
+	}
+	other, ok := ro.replica.State().Command(p.Progress[0].CommandID) // agents of earlier versions carry out one command at a time
+	if !ok {
+		return presence.Step{}, false
+	}
+	return presence.Step{Wait: waits.Because(waits.Behind, "behind "+other.What())}, true
+}
+
+// WaitOf returns the wait of most of the commands that a rollout waits for, or nil.
+func (ro *Rollouts) WaitOf(ctx context.Context, rolloutID string) *api.Wait {
+	r, _ := ro.replica.State().Rollout(rolloutID)
+	ro.explainWaiting(ctx, &r)
+	return r.Wait
+}
+
+// explainWaiting adds to a rollout what most of the agents in question are doing, or why they wait.
 func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
+	if stop := ro.replica.State().Stopped(api.CommandID(r.ID, "-")); stop.Code != "" {
+		r.Wait = &stop
+	}
 	if r.State != api.RolloutRunning || r.Working() == 0 {
 		return
 	}
-	ids := ro.replica.State().Working(r.ID, waitingSample)
 	silent := slices.IndexFunc(r.Concerns, func(c api.Concern) bool { return c.Kind == api.ConcernSilent && !c.State.Terminal() })
 	if silent >= 0 { // this matters most, and the agent's last poll says nothing about it
-		r.Waiting += fmt.Sprintf(" (%s is silent)", r.Concerns[silent].AgentID)
+		r.Wait = new(waits.Because(waits.Offline, r.Concerns[silent].AgentID+" is silent"))
+		r.Waiting += fmt.Sprintf(" (%s)", r.Wait.Reason)
 		return
 	}
-	reasons, most := map[string]int{}, ""
-	for _, p := range ro.presence.Everywhere(ctx, presence.Query{Agents: ids}) {
-		reason := ro.reasonOf(p, r.ID)
-		if reason == "" {
-			continue
-		}
-		reasons[reason]++
-		if n := reasons[reason]; n > reasons[most] || (n == reasons[most] && reason < most) {
-			most = reason
-		}
+	var sample []api.Command
+	for _, id := range ro.replica.State().Working(r.ID, waitingSample) {
+		sample = append(sample, slices.DeleteFunc(ro.replica.State().Unfinished(id), func(c api.Command) bool { return c.RolloutID != r.ID })...)
 	}
-	if len(reasons) > 1 {
-		most += "; not the same for all"
+	ro.addProgress(ctx, sample)
+	text, all := "", true
+	if text, r.Wait, all = commonest(sample); !all {
+		text += "; not the same for all"
 	}
-	r.Waiting += fmt.Sprintf(" (%s)", cmp.Or(most, "until the next poll"))
+	if text != "" {
+		r.Waiting += " (" + text + ")"
+	}
 }
 
-// reasonOf says what an agent does for a rollout according to its last poll, or returns "".
-func (ro *Rollouts) reasonOf(p *api.Presence, rolloutID string) string {
-	ours := func(commandID string) bool {
-		of, _, _ := api.SplitCommandID(commandID)
-		return of == rolloutID
+// commonest returns what most commands do or wait for, with the earliest time among those, and whether all do the same.
+func commonest(commands []api.Command) (text string, wait *api.Wait, all bool) {
+	counts, most := map[string]int{}, ""
+	what := func(c *api.Command) string {
+		if c.Wait != nil {
+			return c.Wait.Reason
+		}
+		return string(c.Phase)
 	}
-	if i := slices.IndexFunc(p.Waiting, func(w api.Waiting) bool { return ours(w.CommandID) }); i >= 0 {
-		return p.Waiting[i].Reason
+	for i := range commands {
+		if w := what(&commands[i]); w != "" {
+			if counts[w]++; counts[w] > counts[most] || (counts[w] == counts[most] && w < most) {
+				most = w
+			}
+		}
 	}
-	if i := slices.IndexFunc(p.Progress, func(x api.Progress) bool { return ours(x.CommandID) }); i >= 0 {
-		return cmp.Or(p.Progress[i].Waiting, string(p.Progress[i].Phase))
+	text = most
+	for i := range commands {
+		if c := &commands[i]; c.Wait != nil && what(c) == most && (wait == nil || c.Wait.NotBefore.Before(wait.NotBefore)) {
+			text, wait = c.Waiting, c.Wait
+		}
 	}
-	if c, ok := ro.replica.State().Command(api.CommandID(rolloutID, p.AgentID)); ok {
-		return ro.ahead(p, &c)
-	}
-	return ""
-}
-
-// ahead names the command behind which c waits on its agent, or returns "". Agents of earlier versions
-// carry out one command at a time.
-func (ro *Rollouts) ahead(p *api.Presence, c *api.Command) string {
-	if c.State != api.StateLeased || len(p.Progress) != 1 || !c.LeasedAt.Before(p.LastPoll) {
-		return ""
-	}
-	other, ok := ro.replica.State().Command(p.Progress[0].CommandID)
-	if !ok || other.ID == c.ID {
-		return ""
-	}
-	return "behind " + other.What()
+	return text, wait, len(counts) <= 1
 }

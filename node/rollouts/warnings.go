@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
 	"redflag/trust"
 )
 
@@ -20,24 +22,29 @@ const (
 	namedPackages = 10
 )
 
-// Preview returns the warnings that Create would give about a valid request, or its refusal. limited says whether the
-// rollout downloads to a site with an allowance.
-func (ro *Rollouts) Preview(req api.CreateRolloutRequest, limited bool) ([]string, error) {
+// Preview adds to the price of a valid request the times of its waves and the warnings that Create would give, or returns
+// its refusal. limited says whether the rollout downloads to a site with an allowance.
+func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, limited bool, price *api.Price) error {
 	e, err := state.NewRollout(req, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := ro.checkPlan(e); err != nil {
-		return nil, err
+		return err
 	}
 	members := ro.replica.State().Selected(e.Selector)
-	if _, err := ro.replica.State().PlannedWaves(e.Plan, members); err != nil {
-		return nil, err
+	waves, err := ro.replica.State().PlannedWaves(e.Plan, members)
+	if err != nil || members.IsEmpty() {
+		return err
 	}
 	if e.Renews = ro.renews(e); limited {
 		awaitAllowance(e.Plan)
 	}
-	return ro.foresee(e, members, time.Now()), nil
+	now := time.Now()
+	price.Warnings = append(price.Warnings, ro.foresee(e, members, now)...)
+	calendars := calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting)
+	price.Waves, price.End = forecastOfPlan(e.Plan, waves, calendars, now)
+	return nil
 }
 
 // foresee returns warnings about all that cannot work in a new rollout. They are no refusals, because the operator
@@ -52,10 +59,11 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	if e.Renews {
 		deadline = now.Add(time.Duration(api.DefaultExpiry))
 	}
-	s := newSchedule(e.Plan, waves, calendarsOf(st, &e, members), now, deadline)
+	s := newSchedule(e.Plan, waves, calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all, now, deadline)
 	warnings := []string{
 		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
 	}
+	warnings = append(warnings, waits.Warnings(slices.Concat(e.Plan.Windows, e.Plan.FetchWindows), api.Settings{}, now)...)
 	for _, key := range slices.Sorted(maps.Keys(e.Plan.PerLabel)) {
 		warnings = append(warnings, ro.withoutLabel(key, members))
 	}
@@ -92,7 +100,7 @@ func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now 
 	}
 	days := (s.last.Sub(now) + day) / day
 	advice := fmt.Sprintf("use --expires %dd or more", days+1) // the change itself takes time too
-	if days >= horizon/day {
+	if days >= waits.Horizon/day {
 		advice = "change the plan or the settings"
 	}
 	if ro.renews(state.CreateRollout{Kind: e.Kind}) {

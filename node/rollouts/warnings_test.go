@@ -115,7 +115,7 @@ func TestPerLabel(t *testing.T) {
 	s := newShop(t)
 	require.Equal(t, "--per-label pair does not limit 3 machines (m1, m4, m5) without that label; to add it: redflag agents label m1 pair=VALUE",
 		s.warnings(install, `"per_label": {"pair": 1}`, ""))
-	_, err := s.ro.Preview(api.CreateRolloutRequest{Kind: api.KindReboot, Selector: api.Selector{All: true}, Plan: api.Plan{PerLabel: map[string]int{"pari": 1}}}, false)
+	err := s.ro.Preview(t.Context(), api.CreateRolloutRequest{Kind: api.KindReboot, Selector: api.Selector{All: true}, Plan: api.Plan{PerLabel: map[string]int{"pari": 1}}}, false, &api.Price{})
 	var refusal *api.Error
 	require.ErrorAs(t, err, &refusal)
 	require.Contains(t, refusal.Hint, "did you mean pair?")

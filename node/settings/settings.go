@@ -3,12 +3,14 @@ package settings
 import (
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
+	"redflag/internal/waits"
 	"redflag/node/access"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -113,6 +115,12 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version would ignore %q", key, value).
 				WithHint("upgrade all nodes first: redflag nodes shows their versions")
 		}
+		alone := api.Settings{Values: map[api.SettingKey]string{key: value}}
+		if level < state.LevelStops && (waits.HasNewForms(alone) || (key == api.SettingFreeze && spec.Portable(value) != value)) {
+			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version cannot read %q", key, value).
+				WithHint("upgrade all nodes first: redflag nodes shows their versions")
+		}
+		warnings = append(warnings, waits.Warnings(nil, alone, time.Now())...)
 		if text := spec.Warning(value); text != "" {
 			warnings = append(warnings, text)
 		}

@@ -76,6 +76,17 @@ func (s *Sites) Of(agent string) string {
 	return ""
 }
 
+// Namer returns a function that returns the name of an agent's site, as listings have it now.
+func (s *Sites) Namer() func(agent string) string {
+	l := s.current()
+	return func(agent string) string {
+		if m := l.machines[agent]; m != nil {
+			return m.site
+		}
+		return ""
+	}
+}
+
 // Earlier reports whether an agent has only polled without a meter, as those up to 1fa3513 do.
 func (s *Sites) Earlier(agent string) bool {
 	s.mu.Lock()

@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/waits"
 )
 
 const (
@@ -191,7 +192,7 @@ func problemOf(c api.Command) string {
 		return c.Failure.Message
 	case c.State.Terminal():
 		return "it has not answered: " + string(c.State)
-	case strings.HasPrefix(c.Waiting, "the machine"): // the machine's own policy prevents it, or the machine is degraded
+	case slices.Contains([]api.WaitCode{waits.OwnWindow, waits.Hold, waits.Degraded}, waits.OfCommand(&c).Code):
 		return c.Waiting
 	}
 	return ""

@@ -1,12 +1,14 @@
 package fleet
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -50,6 +52,7 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 		line("revoked", cli.Stamp(a.RevokedAt))
 	}
 	showPresence(a.Presence, line)
+	showCommands(a, line)
 	showInventory(a.ID, a.Inventory, line)
 	return nil
 }
@@ -76,10 +79,23 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 		}
 		line("installed", text)
 	}
-	for _, w := range p.Waiting {
-		line("waiting", w.CommandID+": "+w.Reason)
-	}
 	showReadiness(p.Readiness, line)
+}
+
+// showCommands lists the unfinished commands. A node of an earlier version only names those that it keeps back.
+func showCommands(a api.Agent, line func(name, value string)) {
+	for _, c := range a.Commands {
+		if c.Wait != nil {
+			line("waiting", c.ID+", "+c.What()+": "+c.Wait.In(time.Local))
+		} else {
+			line("working", c.ID+", "+c.What()+": "+cmp.Or(string(c.Phase), "starting"))
+		}
+	}
+	if len(a.Commands) == 0 && a.Presence != nil && a.Presence.Protocol == 0 {
+		for _, w := range a.Presence.Waiting {
+			line("waiting", w.CommandID+": "+w.Reason)
+		}
+	}
 }
 
 func showReadiness(r *api.Readiness, line func(name, value string)) {

@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/waits"
 )
 
 func newSettingsCommand() *cobra.Command {
@@ -174,6 +175,9 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 	var view api.SettingsView
 	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, path, change, &view); err != nil {
 		return explainUnknownSetting(change, err)
+	}
+	if !cli.WantsJSON(cmd) {
+		defer cli.PrintLines(cmd.OutOrStdout(), waits.Echo(nil, api.Settings{Values: change.Values}, time.Now()))
 	}
 	if layer.Kind != api.LayerCluster && layer.Kind != "" && !cli.WantsJSON(cmd) {
 		own := []api.SettingValue{}

@@ -1,9 +1,11 @@
 package rollouts
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -89,7 +91,7 @@ func desiredRow(d api.Desired) []string {
 		installed += ", files are missing"
 	}
 	if d.Differs() {
-		why = d.Reason
+		why = cmp.Or(d.Wait.In(time.Local), d.Reason)
 		if d.Due {
 			why = "it gets a command with its next poll"
 		}

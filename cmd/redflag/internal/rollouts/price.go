@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/meter"
+	"redflag/internal/waits"
 )
 
 // maxPriced is the number of sites in the table of a price.
@@ -50,7 +52,25 @@ func dryRun(cmd *cobra.Command, req api.CreateRolloutRequest, to []string) error
 	if err := PrintPrice(cmd, cmd.OutOrStdout(), price); err != nil {
 		return err
 	}
+	cli.PrintLines(cmd.OutOrStdout(), waits.Echo(slices.Concat(req.Plan.Windows, req.Plan.FetchWindows), api.Settings{}, time.Now()))
+	printForecast(cmd.OutOrStdout(), price)
 	return cli.Printf(cmd, "nothing was created\n")
+}
+
+// printForecast prints the earliest time of each wave and of the end.
+func printForecast(out io.Writer, price *api.Price) {
+	when := func(t time.Time) string {
+		if t.IsZero() {
+			return "never"
+		}
+		return "not before " + localTime(t)
+	}
+	for i, wave := range price.Waves {
+		fmt.Fprintf(out, "wave %d, %s: %s\n", i+1, cli.Counted(wave.Machines, "machine"), when(wave.NotBefore))
+	}
+	if len(price.Waves) > 0 {
+		fmt.Fprintf(out, "last change: %s\n", when(price.End))
+	}
 }
 
 // GetPrice returns the answer of GET /v1/price, or nil if the node is too old to have that route.

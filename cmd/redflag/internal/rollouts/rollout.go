@@ -272,7 +272,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 		fmt.Fprintln(out, remainingText(r))
 	}
 	if r.Waiting != "" && r.State == api.RolloutRunning { // the reason for a halt or pause is printed above
-		fmt.Fprintf(out, "waiting for %s\n", cli.Plain(r.Waiting))
+		fmt.Fprintf(out, "waiting for %s\n", cli.Plain(waitingText(&r)))
 	}
 	if next := nextStep(r, failures); next != "" {
 		fmt.Fprintf(out, "  next: %s\n", next)
@@ -393,7 +393,7 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 		fmt.Fprintf(out, "soak: %s%s\n", r.Plan.Soak, soakText(r))
 	}
 	for _, w := range r.Plan.Windows {
-		fmt.Fprintf(out, "window: %s\n", w)
+		fmt.Fprintf(out, "window: %s\n", windowText(&r, w))
 	}
 	printTerms(out, &r)
 	if r.RollbackOf != "" {

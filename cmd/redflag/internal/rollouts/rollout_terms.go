@@ -5,12 +5,14 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/waits"
 )
 
 // termFlags are the flags that say when machines fetch, and when they may change.
@@ -44,7 +46,7 @@ func (t *termFlags) fill(plan *api.Plan) (err error) {
 func printTerms(out io.Writer, r *api.Rollout) {
 	plan := &r.Plan
 	for _, w := range plan.FetchWindows {
-		fmt.Fprintf(out, "fetch window: %s\n", w)
+		fmt.Fprintf(out, "fetch window: %s\n", windowText(r, w))
 	}
 	if r.Ready > 0 || (plan.FetchAhead && !r.State.Ended()) {
 		fmt.Fprintf(out, "ready to change: %d of %s\n", r.Ready, cli.Counted(r.Agents, "agent"))
@@ -64,4 +66,12 @@ func printTerms(out io.Writer, r *api.Rollout) {
 	if plan.OverrideHoldsAfter > 0 {
 		fmt.Fprintf(out, "overrides holds from %s\n", cli.Stamp(r.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))))
 	}
+}
+
+// windowText returns a window of a rollout, with its next opening while that matters.
+func windowText(r *api.Rollout, w api.Window) string {
+	if r.State.Ended() {
+		return w.String()
+	}
+	return strings.TrimPrefix(waits.Echo([]api.Window{w}, api.Settings{}, time.Now())[0], "window ")
 }

@@ -1,4 +1,4 @@
-package rollouts
+package waits
 
 import (
 	"testing"
@@ -13,7 +13,6 @@ import (
 func TestNextOpening(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ windows, from, want string }{
-		{"", "2027-01-01 12:00", "2027-01-01 12:00"},
 		{"third tuesday 02:00-05:00 Europe/Berlin", "2027-01-01 12:00", "2027-01-19 01:00"},
 		{"third tuesday 02:00-05:00; sun 3:00-4:00", "2027-01-01 12:00", "2027-01-03 03:00"},
 		{"last friday 22:00-04:00", "2027-01-30 03:00", "2027-01-30 03:00"},
@@ -27,8 +26,8 @@ func TestNextOpening(t *testing.T) {
 		require.NoError(t, err)
 		from, err := time.Parse("2006-01-02 15:04", c.from)
 		require.NoError(t, err)
-		opens := zones{}.locate(list).next(from)
-		require.Equal(t, c.want+" UTC", stamp(opens), c)
+		opens := NextOpening(list, from)
+		require.Equal(t, c.want, opens.UTC().Format("2006-01-02 15:04"), c)
 		require.True(t, api.WindowsOpen(list, opens), c)
 	}
 }

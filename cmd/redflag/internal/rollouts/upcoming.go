@@ -1,0 +1,123 @@
+package rollouts
+
+import (
+	"cmp"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// namedInRow is the number of machines that a row names.
+const namedInRow = 3
+
+func newUpcomingCommand() *cobra.Command {
+	var to []string
+	var within time.Duration
+	var asCSV bool
+	cmd := &cobra.Command{
+		Use:     "upcoming",
+		GroupID: "operate",
+		Short:   "Show which machines will change or restart, and what waits for a person",
+		Long: `Show which machines will change or restart, and what waits for a person.
+
+Times are in this computer's zone, or that of TZ. No machine changes before its time unless
+an operator acts. "not before" means that a download, a hold, a turn, an earlier wave, a gate
+or the machine's link can make it later.`,
+		Example: "  redflag upcoming\n  redflag upcoming --within 7d --to label:site=berlin\n  redflag upcoming --within 7d --csv >week.csv",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if asCSV && cli.WantsJSON(cmd) {
+				return cli.Usagef("use either --csv or --json")
+			}
+			return cli.Show(cmd, "/v1/upcoming?"+url.Values{"select": to, "within": {within.String()}}.Encode(), func(u api.Upcoming) error {
+				if asCSV {
+					return printUpcomingCSV(cmd.OutOrStdout(), &u)
+				}
+				return printUpcoming(cmd.OutOrStdout(), &u)
+			})
+		},
+	}
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	cmd.Flags().StringArrayVar(&to, "to", nil, cli.SelectHelp)
+	cmd.Flags().DurationVar(&within, "within", 24*time.Hour, "how far to look ahead, such as 12h or 7d")
+	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV, with a row for each machine and change")
+	return cmd
+}
+
+func localTime(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04 MST") }
+
+// waitingText returns what a rollout waits for, with its time in the operator's zone.
+func waitingText(r *api.Rollout) string {
+	return strings.Replace(r.Waiting, r.Wait.In(time.UTC), r.Wait.In(time.Local), 1)
+}
+
+func printUpcoming(out io.Writer, u *api.Upcoming) error {
+	var rows [][]string
+	for _, c := range u.Changes {
+		rows = append(rows, append([]string{whenText(&c, u.From)}, changeCells(&c)...))
+	}
+	header := []string{"WHEN", "SITE", "MACHINES", "CHANGE", "RESTART", "ROLLOUT", "WAITS FOR"}
+	if err := cli.PrintTable(out, "No machine changes until "+localTime(u.Until)+".", header, rows); err != nil {
+		return err
+	}
+	if u.Later > 0 {
+		fmt.Fprintf(out, "%s cannot begin before %s; to see further: --within\n", cli.Counted(u.Later, "change"), localTime(u.Until))
+	}
+	if len(u.Stopped) == 0 {
+		return nil
+	}
+	rows = nil
+	for _, c := range u.Stopped {
+		rows = append(rows, changeCells(&c))
+	}
+	fmt.Fprintln(out, "\nWaiting for a person:")
+	return cli.PrintTable(out, "", header[1:], rows)
+}
+
+func whenText(c *api.UpcomingChange, now time.Time) string {
+	switch {
+	case c.Wait == nil:
+		return "under way"
+	case !c.At.After(now) && len(c.DependsOn) > 0:
+		return "any time"
+	case !c.At.After(now):
+		return "now"
+	case len(c.DependsOn) > 0:
+		return "not before " + localTime(c.At)
+	}
+	return localTime(c.At)
+}
+
+func changeCells(c *api.UpcomingChange) []string {
+	machines := strings.Join(c.Agents[:min(len(c.Agents), namedInRow)], ", ")
+	if more := len(c.Agents) - namedInRow; more > 0 {
+		machines += fmt.Sprintf(" and %d more", more)
+	}
+	restart := map[api.RebootPolicy]string{api.RebootAlways: "yes", api.RebootIfNeeded: "if needed"}[c.Restarts]
+	what := api.Command{Kind: c.Kind, Artifact: c.Artifact, Version: c.Version}
+	return []string{cli.OrDash(c.Site), machines, what.What(), cli.OrDash(restart), c.Rollout, cli.OrDash(cmp.Or(c.Wait, &api.Wait{}).Reason)}
+}
+
+func printUpcomingCSV(out io.Writer, u *api.Upcoming) error {
+	rows := [][]string{{"not_before", "depends_on", "site", "agent", "rollout", "kind", "artifact", "version", "restarts", "wait_code", "wait_ends_by", "wait_reason"}}
+	for _, c := range append(u.Changes, u.Stopped...) {
+		at, w := "", cmp.Or(c.Wait, &api.Wait{})
+		if !c.At.IsZero() {
+			at = c.At.Local().Format(time.RFC3339)
+		}
+		for _, agent := range c.Agents {
+			rows = append(rows, api.TextCells(at, strings.Join(c.DependsOn, " "), c.Site, agent, c.Rollout, string(c.Kind), c.Artifact, c.Version,
+				string(c.Restarts), string(w.Code), string(w.EndsBy), w.Reason))
+		}
+	}
+	return csv.NewWriter(out).WriteAll(rows)
+}

@@ -1,0 +1,125 @@
+package state
+
+import (
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/internal/waits"
+)
+
+// maxRowsRead bounds the soaks, and the retries, whose times a Course has.
+const maxRowsRead = 1000
+
+// Course is what is left of a rollout. Its sets are the caller's.
+type Course struct {
+	ID                        string
+	Kind                      api.Kind
+	Artifact, Version, Undoes string
+	Plan                      api.Plan
+	// Expires is zero if the rollout renews itself.
+	Expires time.Time
+	// Stopped is set while the rollout is paused or halted, and InLaterWave is the wait of the agents in Later.
+	Stopped, InLaterWave api.Wait
+
+	// Released have not finished their commands. Sent are those of them that have got them, and Restarting those that
+	// only have their restart left.
+	Released, Sent, Restarting *roaring.Bitmap
+	// Retries has the earliest time of the next try, for the first of those that wait for one.
+	Retries map[uint32]time.Time
+	// Refills is that of the open wave, and Later are the waves after it.
+	Refills bool
+	Later   []PlannedWave
+	// Proof is when the first agent that has changed can count as a success of the open wave. It is zero if none has changed.
+	Proof time.Time
+}
+
+// Courses returns the courses of all unfinished rollouts, the oldest first, or with an ID only that of one.
+func (m *Machine) Courses(only string) (all []Course) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, a := range m.index.active {
+		if only == "" || only == a.row.ID {
+			all = append(all, m.courseLocked(a))
+		}
+	}
+	return all
+}
+
+func (m *Machine) courseLocked(a *activeRollout) Course {
+	r := &a.row
+	c := Course{
+		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: r.Plan,
+		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.paused.Clone(),
+	}
+	c.Retries = map[uint32]time.Time{}
+	for it := a.retries.Iterator(); it.HasNext() && len(c.Retries) < maxRowsRead; {
+		var x executionRow
+		ordinal := it.Next()
+		m.readLocked(executionKey(r.ID, ordinal), &x)
+		c.Retries[ordinal] = x.NotBefore
+	}
+	if !r.Renews {
+		c.Expires = r.ExpiresAt
+	}
+	if reason := a.stopped(); reason != "" {
+		c.Stopped = waits.Because(waits.Stopped, reason)
+	}
+	if a.wave < len(a.waves) {
+		c.InLaterWave, c.Refills, c.Proof = waits.Because(waits.Wave, a.laterWave()), !a.named(), m.proofLocked(a)
+		c.Later = m.index.plannedWaves(r, a.waves[a.wave:], a.waves[a.wave-1], roaring.And(a.waiting, m.index.all))
+	}
+	return c
+}
+
+func (m *Machine) proofLocked(a *activeRollout) (first time.Time) {
+	var p progressRow
+	m.readLocked(idKey(keyProgress, a.row.ID), &p)
+	if p.wave().Succeeded > 0 || p.Accepted == p.Wave || a.soaking.GetCardinality() > maxRowsRead {
+		return a.row.CreatedAt
+	}
+	for it := a.soaking.Iterator(); it.HasNext(); {
+		var x executionRow
+		if m.readLocked(executionKey(a.row.ID, it.Next()), &x) && (first.IsZero() || x.Evidence.SoakUntil.Before(first)) {
+			first = x.Evidence.SoakUntil
+		}
+	}
+	return first
+}
+
+// Ordinal returns the number by which sets name an agent.
+func (m *Machine) Ordinal(agentID string) (ordinal uint32, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok = m.index.ordinals[agentID]
+	return ordinal, ok
+}
+
+// Unfinished returns the unfinished commands of an agent, in the order of their rollouts.
+func (m *Machine) Unfinished(agentID string) (all []api.Command) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok := m.index.ordinals[agentID]
+	for _, a := range m.index.active {
+		if !ok || !a.unfinished(ordinal) {
+			continue
+		}
+		var row *executionRow
+		if x := new(executionRow); m.readLocked(executionKey(a.row.ID, ordinal), x) {
+			row = x
+		}
+		all = append(all, a.row.command(agentID, m.index.agents[ordinal].region, row))
+	}
+	return all
+}
+
+// PlanOf returns the kind and the plan of an unfinished rollout. It only reads memory.
+func (m *Machine) PlanOf(rolloutID string) (_ api.Kind, _ api.Plan, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if a := m.index.byID[rolloutID]; a != nil {
+		return a.row.Kind, a.row.Plan, true
+	}
+	return "", api.Plan{}, false
+}

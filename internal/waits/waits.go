@@ -1,0 +1,118 @@
+// Package waits says why a command waits, and until when. It has the table of all waits, and the one calendar of windows
+// and freezes.
+//
+// It must never decide: the state orders the machines, a node chooses what to send, and an agent what is safe now.
+package waits
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"redflag/api"
+)
+
+// The codes of waits. Operators' programs read them, so they never change.
+const (
+	RolloutWindow api.WaitCode = "rollout_window"
+	Window        api.WaitCode = "window"
+	OwnWindow     api.WaitCode = "own_window"
+	Freeze        api.WaitCode = "freeze"
+	FetchWindow   api.WaitCode = "fetch_window"
+	Allowance     api.WaitCode = "allowance"
+	Retry         api.WaitCode = "retry"
+	NextPoll      api.WaitCode = "next_poll"
+
+	Wave    api.WaitCode = "wave"
+	Turn    api.WaitCode = "turn"
+	Behind  api.WaitCode = "behind"
+	Hold    api.WaitCode = "hold"
+	Gate    api.WaitCode = "gate"
+	Busy    api.WaitCode = "busy"
+	NoNode  api.WaitCode = "no_node"
+	Offline api.WaitCode = "offline"
+	Other   api.WaitCode = "other"
+
+	Stopped     api.WaitCode = "stopped"
+	Broken      api.WaitCode = "broken"
+	Disk        api.WaitCode = "disk"
+	Degraded    api.WaitCode = "degraded"
+	Never       api.WaitCode = "never"
+	Unsupported api.WaitCode = "unsupported"
+)
+
+// table has, for each code, what ends the wait, and its words where there are no better ones.
+var table = map[api.WaitCode]struct {
+	endsBy api.WaitEnd
+	words  string
+}{
+	RolloutWindow: {api.EndsByTime, "the maintenance window of the rollout is closed"},
+	Window:        {api.EndsByTime, "the maintenance window of the agent is closed"},
+	OwnWindow:     {api.EndsByTime, "the machine's own maintenance window is closed"},
+	Freeze:        {api.EndsByTime, "changes are frozen"},
+	FetchWindow:   {api.EndsByTime, "the fetch window of the rollout is closed"},
+	Allowance:     {api.EndsByTime, "the download does not fit into the site's allowance"},
+	Retry:         {api.EndsByTime, "it failed and will be retried"},
+	NextPoll:      {api.EndsByTime, "it goes on with the agent's next poll"},
+
+	Wave:    {api.EndsByMachines, "the agent is in a later wave"},
+	Turn:    {api.EndsByMachines, "another machine has the turn"},
+	Behind:  {api.EndsByMachines, "behind another command"},
+	Hold:    {api.EndsByMachines, "the machine is held"},
+	Gate:    {api.EndsByMachines, "a gate of the rollout is closed"},
+	Busy:    {api.EndsByMachines, "the node is busy with other agents, and has told this one when to come back"},
+	NoNode:  {api.EndsByMachines, "no node can be reached"},
+	Offline: {api.EndsByMachines, "the agent is offline"},
+	Other:   {api.EndsByMachines, "the agent has a reason that this version does not know"},
+
+	Stopped:     {api.EndsByPerson, "the rollout is stopped"},
+	Broken:      {api.EndsByPerson, "another machine of its group is broken"},
+	Disk:        {api.EndsByPerson, "the disk has no room"},
+	Degraded:    {api.EndsByPerson, "the machine is degraded"},
+	Never:       {api.EndsByPerson, "its windows are not open together again; change them, or abort the rollout"},
+	Unsupported: {api.EndsByPerson, "the agent cannot follow its window; upgrade the agent, or use a weekly or monthly window with a named zone"},
+}
+
+// Codes returns all codes.
+func Codes() []api.WaitCode { return slices.Sorted(maps.Keys(table)) }
+
+// For returns the wait with a code. The zero api.Wait is none.
+func For(code api.WaitCode) api.Wait { return Because(code, "") }
+
+// Because returns a wait with its own words. A code of a later version becomes Other.
+func Because(code api.WaitCode, reason string) api.Wait {
+	row, known := table[code]
+	if !known {
+		code, row = Other, table[Other]
+	}
+	return api.Wait{Code: code, Reason: cmp.Or(reason, row.words), EndsBy: row.endsBy}
+}
+
+// Of returns a wait as a node tells it about a command.
+func Of(commandID string, w api.Wait) api.Waiting {
+	return api.Waiting{CommandID: commandID, Reason: w.Reason, Code: w.Code}
+}
+
+// IsCalendar reports whether a Calendar gives a code.
+func IsCalendar(code api.WaitCode) bool {
+	return code == RolloutWindow || code == Window || code == OwnWindow || code == Freeze
+}
+
+// AtGates returns why a machine does not pass gates with a payload of some bytes, if it does not. r may be nil.
+func AtGates(g api.Gates, r *api.Readiness, payload int64) api.Wait {
+	reason := g.Closed(r, payload)
+	switch {
+	case reason == "":
+		return api.Wait{}
+	case r == nil:
+	case len(r.Blocked) > 0 && r.Blocked[0].Gate == api.GateHold:
+		return Because(Hold, reason)
+	case len(r.Blocked) > 0:
+		return Because(OwnWindow, reason)
+	case r.Degraded != "":
+		return Because(Degraded, reason)
+	case r.DiskFree != nil && reason == (api.Gates{DiskFree: g.DiskFree}).Closed(r, payload):
+		return Because(Disk, reason)
+	}
+	return Because(Gate, reason)
+}
