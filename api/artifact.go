@@ -60,7 +60,7 @@ type CodingMethod string
 // The coding methods.
 const (
 	CodingZstd  CodingMethod = "zstd"  // RFC 8878, window of at most 8 MiB
-	CodingDelta CodingMethod = "delta" // a patch against an earlier version, see package internal/rebuild
+	CodingDelta CodingMethod = "delta" // a patch against an earlier version, see package internal/deltas/rebuild
 )
 
 // Coding describes how to decode a target before it is installed. It is signed, so

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/protocol"
-	"redflag/internal/rebuild"
 	"redflag/payload/pack"
 	"redflag/trust"
 )

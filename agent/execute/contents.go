@@ -15,8 +15,8 @@ import (
 
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/durable"
-	"redflag/internal/rebuild"
 	"redflag/payload/pack"
 	"redflag/trust"
 )

@@ -11,7 +11,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/rebuild"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 )

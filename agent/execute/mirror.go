@@ -8,8 +8,8 @@ import (
 
 	"redflag/agent/mirror"
 	"redflag/api"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/meter"
-	"redflag/internal/rebuild"
 )
 
 // Mirror rebuilds packages and layers, and exchanges rebuilt files with the machines of this site.

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/debbase"
+	"redflag/internal/deltas/debbase"
 	"redflag/p2p/contentstore"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/meter"
 	"redflag/p2p/contentstore"
 )

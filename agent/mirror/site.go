@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"

@@ -18,7 +18,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/testport"
 	"redflag/trust/pki"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/debbase"
+	"redflag/internal/deltas/debbase"
 )
 
 // serverPackages are packages of a Debian 12 server that get updates often.

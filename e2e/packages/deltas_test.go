@@ -19,7 +19,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/e2e/harness"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/tier"
 )
 

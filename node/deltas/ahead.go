@@ -16,8 +16,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/debbase"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"

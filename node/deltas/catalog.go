@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/debbase"
+	"redflag/internal/deltas/debbase"
 	"redflag/internal/sources/deb"
 	"redflag/node/nodes"
 	"redflag/p2p/contentstore"

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/debbase"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/mirror"

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 )

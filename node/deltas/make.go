@@ -15,10 +15,10 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/debbase"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/durable"
-	"redflag/internal/rebuild"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 )

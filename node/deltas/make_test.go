@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/p2p"
 	"redflag/p2p/contentstore"
 )

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/durable"
 )
 

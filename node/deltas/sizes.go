@@ -2,7 +2,7 @@ package deltas
 
 import (
 	"redflag/api"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/deltaproto"
 )
 
 // Step leads from what a machine has to a layer or a package.

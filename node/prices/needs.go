@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/rebuild"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/registry"
 	"redflag/internal/sources"
 	"redflag/node/deltas"

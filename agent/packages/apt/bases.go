@@ -11,8 +11,8 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/debbase"
-	"redflag/internal/deltaproto"
+	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/deltaproto"
 )
 
 // bases finds the installed packages that apt's downloads replace, from which the agent may rebuild them. Without

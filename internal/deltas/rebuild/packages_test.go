@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/rebuild"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/tier"
 	"redflag/payload/delta"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/rebuild"
+	"redflag/internal/deltas/rebuild"
 	"redflag/payload/delta"
 )
 

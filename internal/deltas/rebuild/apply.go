@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"redflag/internal/gziptokens"
+	"redflag/internal/deltas/gziptokens"
 	"redflag/payload/delta"
 )
 

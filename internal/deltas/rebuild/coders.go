@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
 
-	"redflag/internal/gziptokens"
+	"redflag/internal/deltas/gziptokens"
 )
 
 // coder is a way in which a part of a file was compressed.

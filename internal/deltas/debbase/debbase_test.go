@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/debbase"
+	"redflag/internal/deltas/debbase"
 	"redflag/internal/tier"
 )
 

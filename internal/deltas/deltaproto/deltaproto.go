@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/debbase"
-	"redflag/internal/rebuild"
+	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/rebuild"
 )
 
 // Path is the route to which an agent posts a Request, until the Answer is no longer Pending.

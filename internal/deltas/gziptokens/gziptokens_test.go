@@ -18,7 +18,7 @@ import (
 	kgzip "github.com/klauspost/compress/gzip"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/gziptokens"
+	"redflag/internal/deltas/gziptokens"
 )
 
 type encoder func(tb testing.TB, content []byte) []byte
