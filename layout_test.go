@@ -21,7 +21,7 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/secreturl"},
+	{"internal/protocol", "internal/secreturl"},
 	{"api", "internal/backoff", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
 	{"internal/meter", "internal/telemetry", "internal/textfile"},
@@ -65,7 +65,7 @@ var rooms = map[string][][]string{
 	},
 	"node": {
 		{"commandarchive", "dashboard", "web"},
-		{"held"},
+		{"longpoll"},
 		{"mesh", "observed", "replica"},
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},
