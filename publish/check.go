@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/secreturl"
+	"redflag/internal/text"
 	"redflag/payload/archive"
 	"redflag/trust"
 )
@@ -71,10 +72,7 @@ func (p *Publisher) warnDropped(file string, size archive.Size) {
 	if len(size.Dropped) == 0 {
 		return
 	}
-	named := strings.Join(size.Dropped[:min(len(size.Dropped), maxNamed)], ", ")
-	if more := len(size.Dropped) - maxNamed; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
-	}
+	named := text.Some(size.Dropped, len(size.Dropped), maxNamed)
 	next := ""
 	if size.Preservable {
 		next = "publish it with --preserve, under a new version, to keep owners, set-id bits and attributes"

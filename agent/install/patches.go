@@ -17,6 +17,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
+	"redflag/internal/text"
 )
 
 const (
@@ -304,10 +305,7 @@ func names(all []api.KeptPackage) string {
 	for _, k := range all[:min(len(all), most)] {
 		out = append(out, k.Name)
 	}
-	if len(all) > most {
-		out = append(out, fmt.Sprintf("and %d more", len(all)-most))
-	}
-	return strings.Join(out, ", ")
+	return text.Some(out, len(all), most)
 }
 
 // failed records the state of the machine's packages after a failure.

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/api"
 	"redflag/internal/telemetry"
+	"redflag/internal/text"
 )
 
 // An error does not say whether a destination is down or refuses one event: curl exits with 22 for both.
@@ -212,10 +212,7 @@ func (r *relay) refusal(refused []Notice) api.FleetEvent {
 			names = append(names, fmt.Sprintf("event %d (%s)", n.ID, n.Severity))
 		}
 	}
-	summary := "this destination has not accepted " + strings.Join(names, ", ")
-	if more := len(refused) - len(names); more > 0 {
-		summary += fmt.Sprintf(" and %d more", more)
-	}
+	summary := "this destination has not accepted " + text.Some(names, len(refused), maxNamed)
 	since := time.Now()
 	if told, open := r.record.Unresolved[refusedKey]; open {
 		since = told.OpenedAt

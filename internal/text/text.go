@@ -5,6 +5,7 @@
 package text
 
 import (
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -26,4 +27,14 @@ func Printable(s string) string {
 // OneLine replaces each run of line breaks and other control characters by one space.
 func OneLine(s string) string {
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+}
+
+// Some joins the first names of a list that has total names, no more than most: "a, b, c and 2 more".
+func Some(names []string, total, most int) string {
+	names = names[:min(len(names), most)]
+	list := strings.Join(names, ", ")
+	if more := total - len(names); more > 0 {
+		list += " and " + strconv.Itoa(more) + " more"
+	}
+	return list
 }

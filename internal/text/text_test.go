@@ -20,3 +20,10 @@ func TestTextFromAnotherMachine(t *testing.T) {
 	require.Equal(t, "E:  [2J  ok", Printable("E: \x1b[2J\r\nok"))
 	require.Equal(t, "E: failed next", OneLine("E: failed\r\nnext\n"))
 }
+
+func TestSome(t *testing.T) {
+	names := []string{"a", "b", "c"}
+	require.Equal(t, "a, b, c", Some(names, 3, 3))
+	require.Equal(t, "a, b and 1 more", Some(names, 3, 2))
+	require.Equal(t, "a, b, c and 7 more", Some(names, 10, 5))
+}

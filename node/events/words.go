@@ -133,10 +133,7 @@ func placeholders(f *state.Finding, agents []string) *strings.Replacer {
 	}
 	first, names := "AGENT", ""
 	if len(agents) > 0 {
-		first, names = agents[0], ": "+strings.Join(agents, ", ")
-		if more := f.Count - len(agents); more > 0 {
-			names += fmt.Sprintf(" and %d more", more)
-		}
+		first, names = agents[0], ": "+text.Some(agents, f.Count, len(agents))
 	}
 	what := strings.TrimSpace(string(f.Action) + " " + f.Artifact + " " + f.Version)
 	return strings.NewReplacer(

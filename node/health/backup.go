@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // checkBackup says what is left to do after a restore, and whether the last backup is still of use.
@@ -45,10 +46,7 @@ func (mon *Monitor) afterRestore(v *healthView) (problems []Finding) {
 		for _, a := range unknown[:min(len(unknown), maxNamed)] {
 			ids = append(ids, a.ID)
 		}
-		if more := len(unknown) - len(ids); more > 0 {
-			ids = append(ids, fmt.Sprintf("%d more", more))
-		}
-		problems = append(problems, Warn("machines that enrolled after the backup poll in vain: "+strings.Join(ids, ", "), "redflag agents admit"))
+		problems = append(problems, Warn("machines that enrolled after the backup poll in vain: "+text.Some(ids, len(unknown), maxNamed), "redflag agents admit"))
 	}
 	return append(problems, restored...)
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/api"
 	"redflag/internal/meter"
+	"redflag/internal/text"
 	"redflag/node/web"
 )
 
@@ -91,11 +91,7 @@ func named(sites []api.SitePrice) string {
 	for _, s := range sites[:min(len(sites), maxNamed)] {
 		names = append(names, s.Site)
 	}
-	list := strings.Join(names, ", ")
-	if len(sites) > maxNamed {
-		list += fmt.Sprintf(" and %d more", len(sites)-maxNamed)
-	}
-	return fmt.Sprintf("%d sites (%s)", len(sites), list)
+	return fmt.Sprintf("%d sites (%s)", len(sites), text.Some(names, len(sites), maxNamed))
 }
 
 // notes says what the figures assume or leave out.

@@ -4,21 +4,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"redflag/api"
 	"redflag/internal/meter"
+	"redflag/internal/text"
 )
 
 // maxNamed is how many machines or sites a warning names.
 const maxNamed = 3
 
-func some(names []string) string {
-	if len(names) <= maxNamed {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
-}
+func some(names []string) string { return text.Some(names, len(names), maxNamed) }
 
 // billWarnings says why the bill of a site may be too low, or its allowance may not hold.
 func billWarnings(site *api.Site, b *balance) (warnings []string) {

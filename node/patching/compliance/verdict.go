@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // status is a machine's compliance status at a point in time.
@@ -122,8 +122,5 @@ func (m *machine) caveat(at int64) api.Caveat {
 }
 
 func someOf(names []string) string {
-	if more := len(names) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
-	}
-	return strings.Join(names, ", ")
+	return text.Some(names, len(names), maxNamed)
 }

@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/text"
 )
 
 // namedAgain marks a CVE that the installed version names already.
@@ -60,10 +61,7 @@ func printFixes(w io.Writer, patches []api.Patch) {
 	}
 	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
 		names := reasons[reason]
-		if len(names) > named {
-			names = append(names[:named], fmt.Sprintf("%d more", len(names)-named))
-		}
-		fmt.Fprintf(w, "  %s: %s\n", strings.Join(names, ", "), reason)
+		fmt.Fprintf(w, "  %s: %s\n", text.Some(names, len(names), named), reason)
 	}
 }
 
