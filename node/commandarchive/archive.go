@@ -57,15 +57,9 @@ func Open(ctx context.Context, dir string, log hclog.Logger) (*Archive, error) {
 		return nil, fmt.Errorf("open archive: %w", err)
 	}
 	path := filepath.Join(dir, file)
-	db, err := sqlite.Open(ctx, path, schema)
-	if errors.Is(err, sqlite.ErrDamaged) {
-		aside, renamed := sqlite.SetAside(path)
-		log.Error("archive damaged, starting a new one", telemetry.KeyError, err, "kept_as", aside)
-		if renamed != nil {
-			return nil, fmt.Errorf("open archive: %w", renamed)
-		}
-		db, err = sqlite.Open(ctx, path, schema)
-	}
+	db, err := sqlite.OpenOrReplace(path, func() (*sql.DB, error) { return sqlite.Open(ctx, path, schema) }, func(damage error, aside string) {
+		log.Error("archive damaged, starting a new one", telemetry.KeyError, damage, "kept_as", aside)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("open archive: %w", err)
 	}

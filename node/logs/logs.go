@@ -58,12 +58,9 @@ func Open(ctx context.Context, self replica.Self, output *telemetry.Output, log 
 		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	path := self.Path("logs", "lines.db")
-	store, err := logstore.Open(ctx, path)
-	if errors.Is(err, sqlite.ErrDamaged) {
-		aside, renamed := sqlite.SetAside(path)
-		log.Error("log store damaged and replaced", telemetry.KeyError, errors.Join(err, renamed), "kept_as", aside)
-		store, err = logstore.Open(ctx, path)
-	}
+	store, err := sqlite.OpenOrReplace(path, func() (*logstore.Store, error) { return logstore.Open(ctx, path) }, func(damage error, aside string) {
+		log.Error("log store damaged and replaced", telemetry.KeyError, damage, "kept_as", aside)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -65,13 +65,9 @@ type Store struct {
 
 // Open opens the file, or creates it. A damaged file is set aside: the other nodes have its records.
 func Open(ctx context.Context, path string, log hclog.Logger) (*Store, error) {
-	db, err := sqlite.Open(ctx, path, schema)
-	if errors.Is(err, sqlite.ErrDamaged) {
-		log.Error("damaged observations set aside", "path", path, telemetry.KeyError, err)
-		if _, err = sqlite.SetAside(path); err == nil {
-			db, err = sqlite.Open(ctx, path, schema)
-		}
-	}
+	db, err := sqlite.OpenOrReplace(path, func() (*sql.DB, error) { return sqlite.Open(ctx, path, schema) }, func(damage error, aside string) {
+		log.Error("damaged observations set aside", telemetry.KeyError, damage, "kept_as", aside)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("open observations: %w", err)
 	}

@@ -118,9 +118,23 @@ func connect(path string, pragmas []string) (*sql.DB, error) {
 	return db, err
 }
 
-// SetAside renames a damaged file, so that a new one can take its place, and returns
-// the new name.
-func SetAside(path string) (aside string, err error) {
+// OpenOrReplace calls open, which opens the file at path. If that file is damaged, OpenOrReplace renames it, calls
+// report with the damage and the new name, and calls open again for a new file.
+func OpenOrReplace[T any](path string, open func() (T, error), report func(damage error, aside string)) (T, error) {
+	opened, damage := open()
+	if !errors.Is(damage, ErrDamaged) {
+		return opened, damage
+	}
+	aside, err := setAside(path)
+	if err != nil {
+		return opened, errors.Join(damage, err)
+	}
+	report(damage, aside)
+	return open()
+}
+
+// setAside renames a file with its journal, and returns the new name.
+func setAside(path string) (aside string, err error) {
 	aside = path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
 	for _, suffix := range []string{"-wal", "-shm", ""} {
 		if e := os.Rename(path+suffix, aside+suffix); e != nil && !errors.Is(e, os.ErrNotExist) {
