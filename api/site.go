@@ -30,6 +30,9 @@ type Site struct {
 	MonthlyLimit int64 `json:"monthly_limit,omitempty"`
 	Reserve      int64 `json:"reserve,omitempty"`
 	Left         int64 `json:"left,omitempty"`
+	// Margin is the last part of the allowance, in bytes. Once the bill reaches it, the allowance is low, and logs
+	// and prefetches wait. Reserve is at most Margin.
+	Margin int64 `json:"margin,omitempty"`
 	// Waiting is the number of machines with a download that waits for the allowance.
 	Waiting int `json:"waiting,omitempty"`
 	// Warnings say what is wrong with the site, and what to do about it.

@@ -100,13 +100,14 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 	if program {
 		perMB = rebuild.TimeWithProgram
 	}
-	mode := m.cfg.Limits.Settings().Get(api.SettingAgentDeltas)
+	choice := deltaproto.Choice{
+		Mode: m.cfg.Limits.Settings().Get(api.SettingAgentDeltas), NodeInside: m.cfg.Link.Current().NodeInside,
+		Metered: m.cfg.Metered(), Speed: float64(m.cfg.Limits.Speed()) / 8,
+	}
 	switch {
-	case mode == api.DeltasNever:
+	case choice.Mode == api.DeltasNever:
 		return errOff
-	case m.cfg.Link.Current().NodeInside: // the node would fetch the whole file before anybody has paid for it
-		return errFastLink
-	case mode != api.DeltasAlways && !m.cfg.Metered() && float64(saving) < float64(m.cfg.Limits.Speed())/8*perMB.Seconds()*float64(size)/1e6:
+	case !choice.Pays(size, saving, perMB):
 		return errFastLink
 	case !program:
 		return nil

@@ -31,6 +31,7 @@ type lastPoll struct {
 	Version string `json:"version,omitempty"`
 	Age     int64  `json:"age"` // seconds
 	Online  bool   `json:"online,omitempty"`
+	Metered bool   `json:"metered,omitempty"`
 }
 
 func (p *Prices) meshFacts(_ *http.Request, q question) (any, error) { return p.factsHere(q), nil }
@@ -43,7 +44,8 @@ func (p *Prices) factsHere(q question) facts {
 	online := map[string]bool{}
 	p.Presence.EachOnline(api.Selector{All: true}, func(a *api.Agent, _ *api.Presence) { online[a.ID] = true })
 	for id, poll := range p.Presence.Here() {
-		f.Polls[id] = lastPoll{versionIn(poll.Installed, q.Artifact), int64(time.Since(poll.LastPoll).Seconds()), online[id]}
+		metered := poll.Readiness != nil && poll.Readiness.Metered != nil && *poll.Readiness.Metered
+		f.Polls[id] = lastPoll{versionIn(poll.Installed, q.Artifact), int64(time.Since(poll.LastPoll).Seconds()), online[id], metered}
 	}
 	return f
 }
@@ -86,7 +88,7 @@ func (p *Prices) machines(ctx context.Context, o *order) fleet {
 			continue
 		}
 		poll, polled := polls[a.ID]
-		m := &machine{selected: o.Selector.Matches(a), online: poll.Online, version: poll.Version, arch: a.Labels[api.LabelArch]}
+		m := &machine{selected: o.Selector.Matches(a), online: poll.Online, metered: poll.Metered, version: poll.Version, arch: a.Labels[api.LabelArch]}
 		if all[a.ID] = m; !m.selected {
 			continue
 		}

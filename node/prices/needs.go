@@ -17,6 +17,7 @@ type fleet map[string]*machine
 
 type machine struct {
 	selected, online bool
+	metered          bool // by its last poll
 	arch             string
 	version          string   // of the order's artifact; "" for none
 	deltas           string   // api.SettingAgentDeltas

@@ -32,7 +32,7 @@ func with(version string) *machine { return &machine{selected: true, online: tru
 
 // in returns the price for a site that has all machines.
 func (all fleet) in(site api.Site, o *order) api.SitePrice {
-	site.Bill = bill
+	site.Bill, site.Margin = bill, site.MonthlyLimit/5
 	detail := api.SiteDetail{Site: site}
 	for id := range all {
 		detail.Agents = append(detail.Agents, id)
@@ -153,12 +153,20 @@ func TestOnlyNewLayersCount(t *testing.T) {
 	require.EqualValues(t, 13*mb, fleet{"a": all["old"]}.in(site, install()).Bytes)
 }
 
+func TestAMeteredMachineTakesTheDeltaOnAFastLink(t *testing.T) {
+	all := fleet{"a": with("2")}
+	all["a"].metered = true
+	all.needPayload(&app, "app.tar.xz")
+	require.NotZero(t, all["a"].needs[0].rebuild)
+	require.EqualValues(t, 1.3*mb, all.in(api.Site{Rate: 100e6}, install()).Bytes)
+}
+
 func TestTwoThousandSitesInFewWords(t *testing.T) {
 	all, sites := fleet{}, []api.SiteDetail{}
 	for i := range 2000 {
 		s := api.SiteDetail{Site: api.Site{Name: fmt.Sprint("shop-", i), Bill: bill}}
 		if i >= 1500 {
-			s.MonthlyLimit, s.Rate = 50*mb, 1e6
+			s.MonthlyLimit, s.Margin, s.Rate = 50*mb, 10*mb, 1e6
 		}
 		for till := range 5 {
 			id := fmt.Sprint(s.Name, "-", till)
@@ -166,7 +174,7 @@ func TestTwoThousandSitesInFewWords(t *testing.T) {
 		}
 		sites = append(sites, s)
 	}
-	sites[1999].MonthlyLimit, all["shop-0-0"].version = mb, app.Version
+	sites[1999].MonthlyLimit, sites[1999].Margin, all["shop-0-0"].version = mb, mb/5, app.Version
 	all.needPayload(&app, "app.bin")
 	price := all.price(install(), sites)
 	require.Equal(t, "10000 machines in 2000 sites: about 52 GB over their links; free for 1 site; shop-1999 takes longest, 3m28s; "+

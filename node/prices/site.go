@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/meter"
 	"redflag/node/deltas"
 )
@@ -109,27 +110,22 @@ func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, larges
 
 // usesDelta predicts the choice of the agent's mirror.
 func (m *machine) usesDelta(f *file, site *api.Site, rate api.Rate) bool {
-	switch {
-	case f.delta <= 0 || f.delta >= f.size || len(site.Nodes) > 0 && f.rebuild > 0:
-		return false
-	case f.rebuild == 0 || m.deltas == api.DeltasAlways:
-		return true
-	case m.deltas == api.DeltasNever:
+	if f.delta <= 0 || f.delta >= f.size {
 		return false
 	}
-	return site.MonthlyLimit > 0 || float64(f.size-f.delta)/rate.BytesPerSecond() >= f.rebuild.Seconds()*float64(f.size)/1e6
+	choice := deltaproto.Choice{Mode: m.deltas, NodeInside: len(site.Nodes) > 0, Metered: m.metered || site.MonthlyLimit > 0, Speed: rate.BytesPerSecond()}
+	return f.rebuild == 0 || choice.Pays(f.size, f.size-f.delta, f.rebuild)
 }
 
-// room returns the bytes that downloads may use now, and in a whole period. Prefetches leave a fifth of the allowance,
-// and other downloads the reserve for polls, which is at most that fifth.
+// room returns the bytes that downloads may use now, and in a whole period. Prefetches leave the margin of the allowance,
+// and other downloads the reserve for polls, which is at most that margin.
 func room(site *api.Site, prefetch bool) (now, period int64) {
-	fifth := site.MonthlyLimit / 5
 	if prefetch {
-		return max(0, site.Left+site.Reserve-fifth), site.MonthlyLimit - fifth
+		return max(0, site.Left+site.Reserve-site.Margin), site.MonthlyLimit - site.Margin
 	}
 	rest := max(time.Until(site.Bill.Until), time.Hour) // Reserve is for this time
 	reserve := float64(site.Reserve) * site.Bill.Until.Sub(site.Bill.From).Hours() / rest.Hours()
-	return site.Left, site.MonthlyLimit - min(fifth, int64(reserve))
+	return site.Left, site.MonthlyLimit - min(site.Margin, int64(reserve))
 }
 
 // afford compares a price with the allowance of its site. A machine begins only when all its files fit,

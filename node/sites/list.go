@@ -123,7 +123,7 @@ func (s *Sites) describe(st *site, now time.Time) api.Site {
 	out := api.Site{
 		Name: st.name, Region: st.host().Region, Machines: len(st.machines), Nodes: st.nodes, Rate: s.rate(st),
 		Bill: b.spent.bill(b.period), Forecast: s.forecast(st, &b, now),
-		MonthlyLimit: b.limit, Reserve: b.reserve(), Left: b.free(), Waiting: len(s.waiting(st, &b, now)),
+		MonthlyLimit: b.limit, Reserve: b.reserve(), Left: b.free(), Margin: b.margin(), Waiting: len(s.waiting(st, &b, now)),
 	}
 	out.DownloadLimit, out.UploadLimit = s.cfg.Replica.State().SettingsFor(st.host().SettingsTarget).SiteCaps(now)
 	for _, m := range st.machines {

@@ -1,4 +1,5 @@
-// Package deltaproto has the messages with which an agent gets a delta for a package or a layer from a node.
+// Package deltaproto has the messages with which an agent gets a delta for a package or a layer from a node,
+// and the rule for when a delta pays.
 //
 // A delta is only another way to get content whose SHA-256 is known. Nothing in an answer is trusted, and an
 // answer must never name a path or an option of a program.

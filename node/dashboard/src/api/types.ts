@@ -14,7 +14,7 @@ export interface SiteLacks { versions: number; updates: number; security: number
 export interface Site {
   name: string; region: string; machines: number; online: number; uncounted?: number; nodes?: string[]; lacks: SiteLacks;
   download_limit: string; upload_limit: string; rate?: string; bill: Bill; forecast: number;
-  monthly_limit?: number; reserve?: number; left?: number; waiting?: number; warnings?: string[];
+  monthly_limit?: number; reserve?: number; left?: number; margin?: number; waiting?: number; warnings?: string[];
 }
 export interface SiteDetail extends Site { agents: string[] | null; days: Bill[] | null; earlier: Bill[] | null }
 

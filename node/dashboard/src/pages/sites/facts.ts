@@ -13,7 +13,7 @@ export const usedShare = (s: Site) => (s.monthly_limit ? s.bill.total / s.monthl
 export const usedAllowance = (used: number, limit: number) => `${Math.floor((100 * used) / limit)} % of ${billed(limit)}`;
 
 /** isLow reports whether a site has used so much that its logs and prefetches wait. */
-export const isLow = (s: Site) => usedShare(s) >= 0.8;
+export const isLow = (s: Site) => !!s.monthly_limit && s.bill.total >= s.monthly_limit - (s.margin ?? 0);
 
 const present = (texts: (string | false | 0 | undefined)[]) => texts.filter((t) => typeof t === 'string');
 
