@@ -30,7 +30,8 @@ type Restore struct {
 	Event uint64 `cbor:"-"`
 }
 
-// restoreReason is the reason of the rollouts that a restore pauses.
+// restoreReason is the reason of the rollouts that a restore pauses. The replicated state stores it: other words
+// need a new level.
 const restoreReason = "the cluster was restored from a backup"
 
 var restoreEvent = EventKey{Kind: api.EventClusterRestored, Subject: "cluster"}

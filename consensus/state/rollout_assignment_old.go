@@ -61,7 +61,8 @@ func (t *tx) abortFollowUps(of string) {
 	}
 }
 
-// pauseEmptyWave pauses a rollout whose wave a newer version has emptied. The state has the sentence.
+// pauseEmptyWave pauses a rollout whose wave a newer version has emptied. The replicated state stores the
+// sentence: other words need a new level.
 func (t *tx) pauseEmptyWave(a *activeRollout, by string) {
 	p := t.progressOf(a.row.ID)
 	if (p.Size <= 0 || a.nobodyWorks()) && t.refill(a, p) && a.state != api.RolloutHalted {
