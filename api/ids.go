@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
@@ -36,11 +37,48 @@ func CheckID(what, s string) error {
 	if ValidID(s) {
 		return nil
 	}
+	hint := fmt.Sprintf("use 1 to %d of the letters a to z and A to Z, digits, '.', '_', '+' or '-', starting with a letter or digit", MaxIDLength)
 	if len(s) > MaxIDLength {
 		s = s[:MaxIDLength] + "…"
+	} else if spelled := spellID(s); ValidID(spelled) {
+		hint = "write " + spelled + ": a name has only the letters a to z and A to Z, digits, '.', '_', '+' and '-'"
 	}
-	return Errorf(CodeInvalid, "%s %q is not a valid name", what, s).
-		WithHint("use 1 to %d letters, digits, '.', '_', '+' or '-', starting with a letter or digit", MaxIDLength)
+	return Errorf(CodeInvalid, "%s %q is not a valid name", what, s).WithHint("%s", hint)
+}
+
+// plainLetters lists, for each spelling, the letters in lower case that it stands for.
+var plainLetters = map[string]string{
+	"ae": "äæ", "oe": "öøœ", "ue": "ü", "ss": "ß", "th": "þ",
+	"a": "àáâãåāăą", "c": "çćč", "d": "ðďđ", "e": "èéêëēėęě", "g": "ğģ", "i": "ìíîïīįı", "k": "ķ", "l": "łľĺļ", "n": "ñńňņ",
+	"o": "òóôõōő", "r": "řŕ", "s": "śšşș", "t": "ťţț", "u": "ùúûūůűų", "y": "ýÿ", "z": "źżž",
+}
+
+// spellID proposes a name for s: "Muenchen" for "München", and "Main-Street-12" for "Main Street 12". Letters
+// of other scripts stay, so the result may not be valid either.
+func spellID(s string) string {
+	var b strings.Builder
+	for _, r := range s {
+		switch {
+		case r == '\'' || r == '’' || unicode.Is(unicode.Mn, r):
+		case unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._+", r):
+			b.WriteString(spellLetter(r))
+		default:
+			b.WriteByte(' ')
+		}
+	}
+	return strings.TrimLeft(strings.Join(strings.Fields(b.String()), "-"), ".-")
+}
+
+func spellLetter(r rune) string {
+	for plain, letters := range plainLetters {
+		switch {
+		case strings.ContainsRune(letters, r):
+			return plain
+		case strings.ContainsRune(letters, unicode.ToLower(r)):
+			return strings.ToUpper(plain[:1]) + plain[1:]
+		}
+	}
+	return string(r)
 }
 
 // CommandID returns the id of an agent's command in a rollout. The state does not

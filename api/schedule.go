@@ -46,7 +46,7 @@ func ParseSchedule(text string) (Schedule, error) {
 func (h hours) String() string { return fmt.Sprintf("%s down=%s up=%s", h.window, h.down, h.up) }
 
 // spacedRate matches a rate with a space before its unit, as in "down=1 MB/s".
-var spacedRate = regexp.MustCompile(`(?i)(=[\d.]+) +([kmg]i?b)`)
+var spacedRate = regexp.MustCompile(`(?i)(=[\d.,]+) +([kmg]i?b)`)
 
 func parseHours(part string) (h hours, err error) {
 	var window []string

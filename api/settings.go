@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -382,15 +383,19 @@ func (s SettingSpec) number(value string) (int64, error) {
 			n, err := ParsePercent(value)
 			return int64(n), err
 		}
-		v, err := strconv.ParseInt(value, 10, 64)
+		v, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 		if err != nil {
-			return 0, Errorf(CodeInvalid, "%q is not a whole number", value)
+			return 0, Errorf(CodeInvalid, "%q is not a whole number: write digits only", value)
 		}
 		return v, nil
 	case SettingText:
 		return 0, nil
 	default:
-		b, err := ParseBytes(value)
+		parse := ParseBytes
+		if s.Key == SettingSiteMonthlyLimit {
+			parse = parseAllowance
+		}
+		b, err := parse(value)
 		return int64(b), err
 	}
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,10 +12,10 @@ import (
 
 // The value formats that every released version can parse.
 var (
-	portableRate  = regexp.MustCompile(`(?i)^\s*(unlimited|0|[\d.e+-]+\s*[kmg]?bit)(ps)?(/s)?\s*$`)
-	portableBytes = regexp.MustCompile(`(?i)^\s*[\d.e+-]+\s*([kmgt]ib|b)?\s*$`)
+	portableRate  = regexp.MustCompile(`(?i)^\s*(unlimited|0|[\de+-]*\.?[\de+-]*\s*[kmg]?bit)(ps)?(/s)?\s*$`)
+	portableBytes = regexp.MustCompile(`(?i)^\s*[\de+-]*\.?[\de+-]*\s*([kmgt]ib|b)?\s*$`)
 	portableHours = regexp.MustCompile(`^\s*(daily|(?i:[a-z]{3}([,-][a-z]{3})*))\s+\d+:\d\d-\d+:\d\d(\s+[^\s=]+)?` +
-		`(\s+(down|up)=(?i:unlimited|0|[\d.]+[kmg]?bit(/s)?))*\s*$`)
+		`(\s+(down|up)=(?i:unlimited|0|\d*\.?\d*[kmg]?bit(/s)?))*\s*$`)
 	portableFreeze   = regexp.MustCompile(`^\s*\d{4}-\d\d-\d\d(\s*\.\.\s*\d{4}-\d\d-\d\d)?(\s+[A-Za-z]\S*)?\s*$`)
 	portableSelector = regexp.MustCompile(`^((^|\s+)(all|(region|agent):[^\s:=]+|label:[^\s:=]+=[^\s:=]+))+\s*$`)
 )
@@ -41,6 +42,10 @@ func (s SettingSpec) Portable(value string) string {
 	case s.Type == SettingDuration:
 		if _, err := time.ParseDuration(value); err != nil {
 			return strings.Replace(Duration(n).String(), "h0m0s", "h", 1)
+		}
+	case s.Key == SettingAgentPackages:
+		if on, err := ParseBool(value); err == nil {
+			return map[bool]string{true: PackagesOn, false: PackagesOff}[on]
 		}
 	case s.Unit == unitOfWindows:
 		return portableParts(value, portableHours, ParseWindow)
@@ -79,13 +84,15 @@ var zeroRate = regexp.MustCompile(`(^|=)\s*0(ps|/s)?(\s|;|$)`)
 
 // Warning returns a warning if a valid value of the setting may not mean what its author intended, or else "".
 func (s SettingSpec) Warning(value string) string {
-	if s.Type == SettingBytes {
-		return BareSizeWarning(string(s.Key), value)
+	switch name := string(s.Key); {
+	case s.Type == SettingBytes:
+		return cmp.Or(BareSizeWarning(name, value), pointWarning(name, value))
+	case s.Type == SettingRate || s.Unit == unitOfSchedule:
+		return cmp.Or(ZeroRateWarning(name, value), pointWarning(name, value))
+	case s.Type == SettingDuration:
+		return pointWarning(name, value)
 	}
-	if s.Type != SettingRate && s.Unit != unitOfSchedule {
-		return ""
-	}
-	return ZeroRateWarning(string(s.Key), value)
+	return ""
 }
 
 // ZeroRateWarning returns a warning if the named setting or flag has the rate 0, which could be
@@ -100,7 +107,7 @@ func ZeroRateWarning(name, value string) string {
 // BareSizeWarning returns a warning if the named setting or flag has a size without a unit that is
 // too small to be meant as bytes. Otherwise it returns "".
 func BareSizeWarning(name, value string) string {
-	n, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
+	n, err := strconv.ParseFloat(plainNumber(strings.TrimSpace(value)), 64)
 	if err != nil || n <= 0 || n >= 1e5 {
 		return ""
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
@@ -17,24 +18,33 @@ var durationUnits = map[string]time.Duration{
 	"m": time.Minute, "min": time.Minute, "mins": time.Minute, "minute": time.Minute, "minutes": time.Minute,
 	"h": time.Hour, "hr": time.Hour, "hrs": time.Hour, "hour": time.Hour, "hours": time.Hour,
 	"d": day, "day": day, "days": day,
-	"w": 7 * day, "week": 7 * day, "weeks": 7 * day,
-	"month": 30 * day, "months": 30 * day,
-	"y": 365 * day, "year": 365 * day, "years": 365 * day,
+	"w": 7 * day, "wk": 7 * day, "week": 7 * day, "weeks": 7 * day,
+	"mo": 30 * day, "month": 30 * day, "months": 30 * day,
+	"y": 365 * day, "yr": 365 * day, "year": 365 * day, "years": 365 * day,
 }
 
-var durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([A-Za-z]*) *`)
+var (
+	durationPart  = regexp.MustCompile(`^(\d+(?:[.,]\d+)?) *([A-Za-z]*),? *(?:and +)?`)
+	clockDuration = regexp.MustCompile(`^(\d+):([0-5]\d)$`)
+)
 
-// ParseDuration reads a duration as people write it: "90s", "1h30m", "1d12h", "2w" or "3 days".
+// ParseDuration reads a duration as people write it: "90s", "1h30m", "1d12h", "2w", "1,5h" or "3 days".
 // A day has 24 hours, a month 30 days and a year 365.
 func ParseDuration(s string) (time.Duration, error) {
 	rest := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(rest); err == nil {
 		return d, nil
 	}
+	if m := clockDuration.FindStringSubmatch(rest); m != nil {
+		return 0, ambiguous("duration", s, m[1]+"h"+m[2]+"m", m[1]+"m"+m[2]+"s")
+	}
 	var sum float64
 	for part := durationPart.FindStringSubmatch(rest); part != nil; part = durationPart.FindStringSubmatch(rest) {
 		number, unit := part[1], durationUnits[strings.ToLower(part[2])]
-		n, _ := strconv.ParseFloat(number, 64) // a number that is too large becomes infinity
+		if err := checkComma("duration", s, number); err != nil {
+			return 0, err
+		}
+		n, _ := strconv.ParseFloat(plainNumber(number), 64) // a number that is too large becomes infinity
 		switch {
 		case part[2] == "M":
 			return 0, ambiguous("duration", s, number+"m for minutes", fmt.Sprintf("%gd for months", 30*n))
@@ -59,14 +69,45 @@ var (
 		"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "2006-01-02T15:04",
 		time.DateOnly, "2006-01",
 	}
-	// recentTime matches an optional "today" or "yesterday", then an optional time of day with its zone.
-	recentTime  = regexp.MustCompile(`(?i)^(today|yesterday|) *(\d\d?:.*|)$`)
-	slashedDate = regexp.MustCompile(`^(0?[1-9]|1[0-2])/(0?[1-9]|1[0-2])/(\d{4})$`)
+	// recentTime matches an optional "today", "yesterday" or "tomorrow", then an optional time of day with its zone.
+	recentTime = regexp.MustCompile(`(?i)^(today|yesterday|tomorrow|) *(\d\d?:.*|)$`)
+	// dateAndClock captures a date, and the time of day that may follow it.
+	dateAndClock = regexp.MustCompile(`^(.*?)(?:,? +(\d\d?:.*))?$`)
+	// dayOrdinal captures the number of "31st", and of "31." before the name of a month.
+	dayOrdinal = regexp.MustCompile(`\b(\d\d?)(?:(?:st|nd|rd|th)\b|\.( ))`)
+
+	// dateLayouts are the other forms of dates and months. With points, the day comes first wherever people write them.
+	dateLayouts = []string{
+		"2006-1-2", "2006/1/2", "2006.1.2", "2.1.2006", "1/2/2006", "2/1/2006",
+		"2 January 2006", "2 Jan 2006", "January 2 2006", "Jan 2 2006",
+		"2006-1", "2006/1", "1/2006", "January 2006", "Jan 2006",
+	}
 )
 
+// isoDate rewrites the date with which text begins as 2006-01-02. It returns other text unchanged.
+func isoDate(text string) (string, error) {
+	m := dateAndClock.FindStringSubmatch(text)
+	if m == nil {
+		return text, nil
+	}
+	date, found := dayOrdinal.ReplaceAllString(strings.ReplaceAll(m[1], ", ", " "), "$1$2"), ""
+	for _, layout := range dateLayouts {
+		t, err := time.Parse(layout, date)
+		if err != nil {
+			continue
+		}
+		iso := strings.TrimSpace(t.Format(time.DateOnly) + " " + m[2])
+		if found != "" && found != iso {
+			return "", ambiguous("date", text, found, iso)
+		}
+		found = iso
+	}
+	return cmp.Or(found, text), nil
+}
+
 // ParseTime reads a point in time: "2026-03-01T12:00:00+01:00", "2026-03-01 12:00", "2026-03-01",
-// "now", "08:00" (today), "yesterday 22:00", or a duration before now, such as "3d", "-3d" or
-// "2h ago". A time without a zone is in UTC, as in a Window. The result is in UTC, and errors have
+// "1 March 2026", "1.3.2026", "now", "08:00" (today), "yesterday 22:00", "in 3 days", or a duration
+// before now, such as "3d", "-3d" or "2h ago". A time without a zone is in UTC, as in a Window. The result is in UTC, and errors have
 // CodeInvalid.
 func ParseTime(s string, now time.Time) (time.Time, error) {
 	text, now := strings.TrimSpace(s), now.UTC()
@@ -76,23 +117,26 @@ func ParseTime(s string, now time.Time) (time.Time, error) {
 	if d, err := ParseDuration(strings.TrimSuffix(strings.TrimPrefix(text, "-"), " ago")); err == nil {
 		return now.Add(-d), nil
 	}
-	if m := recentTime.FindStringSubmatch(text); m != nil && text != "" {
-		if strings.EqualFold(m[1], "yesterday") {
-			now = now.Add(-day)
+	if ahead, ok := strings.CutPrefix(text, "in "); ok {
+		if d, err := ParseDuration(ahead); err == nil {
+			return now.Add(d), nil
 		}
+	}
+	if m := recentTime.FindStringSubmatch(text); m != nil && text != "" {
+		now = now.Add(map[string]time.Duration{"yesterday": -day, "tomorrow": day}[strings.ToLower(m[1])])
 		text = strings.TrimSpace(now.Format(time.DateOnly) + " " + m[2])
 	}
-	text = strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
+	text, err := isoDate(strings.TrimSuffix(text, " UTC"))
+	if err != nil {
+		return time.Time{}, Errorf(CodeInvalid, "%v", err)
+	}
+	text = strings.Replace(text, " ", "T", 1)
 	text = strings.NewReplacer(" +", "+", " -", "-").Replace(text)
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t.UTC(), nil
 		}
 	}
-	if m := slashedDate.FindStringSubmatch(text); m != nil && m[1] != m[2] {
-		const date = "%s-%02s-%02s"
-		return time.Time{}, Errorf(CodeInvalid, "%v", ambiguous("date", s, fmt.Sprintf(date, m[3], m[1], m[2]), fmt.Sprintf(date, m[3], m[2], m[1])))
-	}
 	return time.Time{}, Errorf(CodeInvalid, "%.40q is neither a time nor a duration", s).
-		WithHint(`write 12h, 3d, yesterday, 2026-03-01 or "2026-03-01 12:00"`)
+		WithHint(`write 12h, 3d, yesterday, 2026-03-01 or "2026-03-01 12:00"; a zone other than UTC is an offset, as in "2026-03-01 12:00 +01:00"`)
 }

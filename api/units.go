@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -54,9 +56,13 @@ type quantity struct {
 	value                float64 // number times prefix; negative if there is no valid number
 }
 
+// longPrefix captures the first letter of a prefix that is written out.
+var longPrefix = regexp.MustCompile(`(?i)^(?:(k)ilo|(m)ega|(g)iga|(t)era)(b(?:it|yte))`)
+
 func parseQuantity(s string) quantity {
 	end := strings.LastIndexAny(s, "0123456789.") + 1
 	q := quantity{number: strings.TrimSpace(s[:end]), unit: strings.TrimSpace(s[end:]), value: -1}
+	q.number, q.unit = plainNumber(q.number), longPrefix.ReplaceAllString(q.unit, "$1$2$3$4$5")
 	for n := min(2, len(q.unit)); n > 0; n-- {
 		if prefix := strings.ToLower(q.unit[:n]); prefixes[prefix] > 0 {
 			q.prefix, q.unit = prefix, q.unit[n:]
@@ -77,10 +83,16 @@ func ambiguous(what, value, one, other string) error {
 // ParseRate reads bits ("8mbit", "8 Mbit/s", "8Mbps"), bytes ("1 MB/s", "512KiB/s") or
 // "unlimited". It refuses values that could mean either, such as "8M" or "8mbps" (which tc reads as bytes).
 func ParseRate(s string) (Rate, error) {
-	if t := cutPerSecond(strings.ToLower(strings.TrimSpace(s))); t == "unlimited" || t == "0" {
+	switch cutPerSecond(strings.ToLower(strings.TrimSpace(s))) {
+	case "unlimited", "no limit", "0":
 		return Unlimited, nil
+	case "none", "off":
+		return 0, ambiguous("rate", s, "unlimited for no limit", "64kbit for little traffic")
 	}
 	q := parseQuantity(s)
+	if err := checkComma("rate", s, q.number); err != nil {
+		return 0, err
+	}
 	q.unit = strings.Replace(q.unit, "/sec", "/s", 1)
 	var bits float64
 	switch unit := cutPerSecond(strings.ToLower(q.unit)); {
@@ -155,18 +167,33 @@ var byteUnits = []struct {
 	{"tib", 1 << 40}, {"gib", 1 << 30}, {"mib", 1 << 20}, {"kib", 1 << 10}, {"b", 1},
 }
 
-// ParseBytes reads "512MiB", "2GB" (a power of 1000) or a plain number of bytes. It refuses
-// "2G", which could mean GB or GiB.
+// ParseBytes reads "512MiB", "2GB" (a power of 1000), "1,5 GB" or a plain number of bytes. It refuses
+// "2G", which could mean GB or GiB, and "1,500 MB".
 func ParseBytes(s string) (Bytes, error) {
 	q := parseQuantity(s)
-	if q.value < 0 || q.value > 1<<60 || (q.unit != "" && !strings.EqualFold(q.unit, "b")) {
-		return 0, fmt.Errorf("size %.40q: want a number with KiB, MiB or GiB, such as 512MiB", s)
+	if err := checkComma("size", s, q.number); err != nil {
+		return 0, err
+	}
+	if q.value < 0 || q.value > 1<<60 || !slices.Contains([]string{"", "b", "byte", "bytes"}, strings.ToLower(q.unit)) {
+		return 0, fmt.Errorf("size %.40q: want a number with MB, GB, MiB or GiB, such as 1.5GB or 512MiB", s)
 	}
 	if len(q.prefix) == 1 && q.unit == "" {
 		size := q.number + strings.ToUpper(q.prefix)
 		return 0, ambiguous("size", s, size+"iB for powers of 1024", size+"B for powers of 1000")
 	}
 	return Bytes(math.Round(q.value)), nil
+}
+
+// perMonth matches the end of "2GB/month".
+var perMonth = regexp.MustCompile(`(?i)\s*(/|\sper\s|\sa\s)\s*month\s*$`)
+
+// parseAllowance is ParseBytes for SettingSiteMonthlyLimit, where 0 means that there is no limit.
+func parseAllowance(s string) (Bytes, error) {
+	switch strings.ToLower(strings.TrimSpace(s)) {
+	case "unlimited", "no limit", "none", "off":
+		return 0, nil
+	}
+	return ParseBytes(perMonth.ReplaceAllString(s, ""))
 }
 
 // UnmarshalJSON accepts a number, or text with a unit.
@@ -198,12 +225,12 @@ func (b Bytes) String() string {
 
 func percent(n int) string { return strconv.Itoa(n) + " %" }
 
-// ParseBool reads true, yes or on, and false, no or off, in any case.
+// ParseBool reads true, yes, on or enabled, and false, no, off or disabled, in any case.
 func ParseBool(s string) (bool, error) {
 	switch strings.ToLower(strings.TrimSpace(s)) {
-	case "true", "t", "1", "yes", "on":
+	case "true", "t", "1", "yes", "y", "on", "enable", "enabled":
 		return true, nil
-	case "false", "f", "0", "no", "off":
+	case "false", "f", "0", "no", "n", "off", "disable", "disabled":
 		return false, nil
 	}
 	return false, fmt.Errorf("%.40q is neither true nor false", s)
@@ -212,8 +239,11 @@ func ParseBool(s string) (bool, error) {
 // ParsePercent reads a whole percentage: "95", "95%" or "95 %".
 func ParsePercent(s string) (int, error) {
 	n, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(s), "%")))
-	if err != nil {
-		return 0, fmt.Errorf("%.40q is not a whole percentage, such as 5 or 5%%", s)
+	if err == nil {
+		return n, nil
 	}
-	return n, nil
+	if share, err := strconv.ParseFloat(plainNumber(strings.TrimSpace(s)), 64); err == nil && share >= 0.01 && share < 1 {
+		return 0, fmt.Errorf("%.40q is not a whole percentage: for that share of all, write %.0f%%", s, 100*share)
+	}
+	return 0, fmt.Errorf("%.40q is not a whole percentage, such as 5 or 5%%", s)
 }

@@ -64,8 +64,9 @@ const (
 	// nodes use the old names in their requests.
 	LevelNames = 9
 
-	// LevelForms is the level from which nodes read settings in forms such as 3d and 8Mbps.
-	LevelForms = 9
+	// LevelForms is the level from which nodes read settings in all the forms that this version accepts, such as 1,5GB.
+	// Each node validates a setting when it applies the entry, so this level rises with every new form.
+	LevelForms = 11
 
 	// LevelSources is the level from which inventories name the hosts of package sources.
 	LevelSources = 6

@@ -135,7 +135,7 @@ func TestNewFormsWaitForOldNodes(t *testing.T) {
 
 func TestWhatEarlierNodesWouldIgnoreIsRefused(t *testing.T) {
 	for key, value := range map[api.SettingKey]string{
-		api.SettingFreeze: "2027-01-01", api.SettingSiteMonthlyLimit: "1GB", api.SettingWindows: "sat 02:00-03:00; second tuesday 02:00-05:00",
+		api.SettingFreeze: "2027-01-01", api.SettingSiteMonthlyLimit: "1GiB", api.SettingWindows: "sat 02:00-03:00; second tue 02:00-05:00 UTC",
 	} {
 		change := api.SettingsChange{Values: map[api.SettingKey]string{key: value}}
 		_, err := checkForms(change, state.LevelEvidence-1)
