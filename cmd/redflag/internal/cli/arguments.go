@@ -24,13 +24,14 @@ func RefuseUnknown(c *cobra.Command) {
 
 // WithListing adds a subcommand to args that name only a group, so that a group shows what
 // it is about: "redflag rollout" is short for "redflag rollout list", and "redflag rollout
-// r-01K9" for "redflag rollout show r-01K9".
+// r-01K9" for "redflag rollout show r-01K9". It also makes "list" work after every noun.
 func WithListing(root *cobra.Command, args []string) []string {
+	args = withoutList(root, withListedNoun(root, args))
 	c, rest, err := root.Find(args)
 	if _, group := c.Annotations[IsGroup]; err != nil || !group {
 		return args
 	}
-	shown := []string{"list", "status", "updates"}
+	shown := groupListings
 	if len(rest) > 0 {
 		switch {
 		case rest[0] == "-h" || rest[0] == "--help":
@@ -47,6 +48,53 @@ func WithListing(root *cobra.Command, args []string) []string {
 		}
 	}
 	return args
+}
+
+// groupListings are the names of the subcommands that show what a group is about.
+var groupListings = []string{"list", "status", "updates"}
+
+// unlimitedListings are the commands that list something, and have no --limit.
+var unlimitedListings = []string{"agents readiness", "compliance", "health", "mirror", "settings"}
+
+// lists reports whether c prints a listing when it gets no arguments. For other commands, such as backup,
+// the word "list" can be a file.
+func lists(c *cobra.Command) bool {
+	if _, group := c.Annotations[IsGroup]; group {
+		return slices.ContainsFunc(c.Commands(), func(sub *cobra.Command) bool { return slices.Contains(groupListings, sub.Name()) })
+	}
+	return c.Flag("limit") != nil || slices.Contains(unlimitedListings, PathOf(c))
+}
+
+// withListedNoun corrects the number of the noun before "list", as in "rollouts list" and "agent list".
+func withListedNoun(root *cobra.Command, args []string) []string {
+	i := slices.Index(args, "list") - 1
+	if i < 0 {
+		return args
+	}
+	for _, noun := range []string{args[i], args[i] + "s", args[i] + "es", strings.TrimSuffix(args[i], "s")} {
+		head := append(slices.Clone(args[:i]), noun)
+		if c, _, err := root.Find(head); err == nil && c.Name() == noun && lists(c) {
+			return append(head, args[i+1:]...)
+		}
+	}
+	return args
+}
+
+// withoutList removes "list" after a command that lists by itself.
+func withoutList(root *cobra.Command, args []string) []string {
+	c, _, err := root.Find(args)
+	if err != nil || !lists(c) {
+		return args
+	}
+	probe := &cobra.Command{Use: "list"} // so that cobra tells the word from the value of a flag
+	c.AddCommand(probe)
+	found, rest, _ := root.Find(args)
+	c.RemoveCommand(probe)
+	short := append(strings.Fields(PathOf(c)), rest...)
+	if same, _, _ := root.Find(short); found != probe || same != c { // "agents list revoke" must not revoke
+		return args
+	}
+	return short
 }
 
 // IsGroup marks a command that only groups subcommands.
