@@ -2,6 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,19 +30,23 @@ func NewValuesHelp() *cobra.Command {
 		Long: `Flags and settings take the same forms everywhere.
 
   rate      8mbit, 8Mbps, "1 MB/s", 512KiB/s, unlimited
-  size      512MiB, 2GiB (powers of 1024), 2GB (powers of 1000)
+  size      512MiB, 2GiB (powers of 1024), 2GB or 1,5GB (powers of 1000);
+            an allowance can also be unlimited
   duration  90s, 1h30m, 1d, 2w, "3 days", "6 months" (of 30 days), 1y (365 days)
   time      2026-03-01, "2026-03-01 12:00", 2026-03-01T12:00:00+01:00,
-            today, 08:00, "yesterday 22:00", or a duration before now: 3d, "2h ago"
+            1.3.2026, "1 March 2026", today, 08:00, "yesterday 22:00", "in 3 days",
+            or a duration before now: 3d, "2h ago"
   window    22:00-06:00 (daily), "saturday 02:00-05:00", "weekends 00:00-24:00",
             "mon-fri 22:00-04:00 Europe/Berlin"
   selector  all, region:eu-west, agent:kiosk-17, label:site=berlin or site=berlin;
             site=berlin,paris is either site, and site=berlin,role=till needs both labels
-  switch    true, yes, on; false, no, off
+  switch    true, yes, on, enabled; false, no, off, disabled
   percent   95, 95%
+  name      a to z, A to Z, digits and . _ + -, also in labels: site=Main-Street-12
 
-Times and windows without a zone are in UTC, and listings print UTC.
-A value with two readings, such as 8M, is refused, and the error names both.`,
+Times and windows without a zone are in UTC. Listings print UTC or name their zone.
+A value with two readings, such as 8M or 1,500MB, is refused, and the error names both.
+A point is a decimal point: 1.500MB is 1.5MB, and gets a warning.`,
 	}
 }
 
@@ -74,17 +81,25 @@ func EachFlag(c *cobra.Command, visit func(*pflag.Flag)) {
 	}
 }
 
-// ReadValues wraps every duration, switch and number flag below c in a typedFlag.
+// ReadValues wraps every duration, time, switch and number flag below c in a typedFlag.
 func ReadValues(c *cobra.Command) {
 	EachFlag(c, func(f *pflag.Flag) {
 		switch kind := f.Value.Type(); {
 		case kind == "duration":
-			f.Value = typedFlag[time.Duration]{f.Value, api.ParseDuration}
+			f.Value = typedFlag[time.Duration]{f.Value, func(text string) (time.Duration, error) {
+				warnOfFlag(ValueWarning("--"+f.Name, api.SettingDuration, text))
+				return api.ParseDuration(text)
+			}}
 			if f.DefValue == "0s" {
 				f.DefValue = "0" // or the help would add "(default 0s)" to what 0 stands for
 			}
 		case kind == "bool":
 			f.Value = boolFlag{typedFlag[bool]{f.Value, api.ParseBool}}
+		case kind == "string" && slices.Contains([]string{"since", "until", "from", "to"}, f.Name):
+			f.Value = typedFlag[string]{f.Value, func(text string) (string, error) {
+				warnOfFlag(zoneWarning("--"+f.Name, text, time.Now()))
+				return text, nil
+			}}
 		case kind != "int":
 		case f.Name == "success-threshold" || f.Name == "max-failure-ratio":
 			f.Value = typedFlag[int]{f.Value, api.ParsePercent}
@@ -94,6 +109,29 @@ func ReadValues(c *cobra.Command) {
 			f.Value = typedFlag[int64]{f.Value, parseNumber}
 		}
 	})
+}
+
+// ValueWarning returns the warning that a setting of the same type would get for the value of a flag, or "".
+func ValueWarning(flag string, kind api.SettingType, value string) string {
+	return api.SettingSpec{Key: api.SettingKey(flag), Type: kind}.Warning(value)
+}
+
+// warnOfFlag is PrintWarning for the time when flags are parsed, and no command is known.
+func warnOfFlag(text string) {
+	if text != "" {
+		fmt.Fprintln(os.Stderr, "warning: "+Plain(text))
+	}
+}
+
+// bareClock matches a time of day without a zone.
+var bareClock = regexp.MustCompile(`(^|[ T])\d\d?:\d\d(:\d\d)?$`)
+
+// zoneWarning returns a warning if a time of day has no zone, and the zone of now is not UTC. Otherwise it returns "".
+func zoneWarning(flag, value string, now time.Time) string {
+	if _, offset := now.Zone(); offset == 0 || !bareClock.MatchString(value) {
+		return ""
+	}
+	return fmt.Sprintf("%s: %s is in UTC; for the zone of this machine write %q", flag, value, value+now.Format("-07:00"))
 }
 
 // parseNumber reads a whole number. A leading zero does not make it octal.
@@ -143,7 +181,7 @@ func RateFlag(name, value string, warn func(string)) (api.Rate, error) {
 	if err != nil {
 		return 0, Usagef("%s: %w", name, err)
 	}
-	if text := api.ZeroRateWarning(name, value); text != "" {
+	if text := ValueWarning(name, api.SettingRate, value); text != "" {
 		warn(text)
 	}
 	return rate, nil

@@ -58,7 +58,7 @@ It listens on one port, for swarm peers only.`,
 			if cfg.UploadLimit, err = cli.RateFlag("--upload-limit", up, warn); err != nil {
 				return err
 			}
-			if text := api.BareSizeWarning("--versions-budget", budget); text != "" {
+			if text := cli.ValueWarning("--versions-budget", api.SettingBytes, budget); text != "" {
 				warn(text)
 			}
 			cfg.VersionsBudget, err = keepBytes(budget)
@@ -129,7 +129,7 @@ func keepBytes(budget string) (int64, error) {
 }
 
 func parseMetered(s string) (*bool, error) {
-	if s == "auto" {
+	if strings.EqualFold(s, "auto") {
 		return nil, nil //nolint:nilnil // ask the system
 	}
 	if metered, err := api.ParseBool(s); err == nil {

@@ -130,7 +130,11 @@ func newSettingsSet() *cobra.Command {
 					return cli.Usagef("%q: use KEY=VALUE\n  next: quote a value with spaces, as in agent.upload_limit=\"1 MB/s\"; redflag settings unset removes a value", a)
 				}
 				spec, _ := api.Spec(api.SettingKey(k))
-				change.Values[api.SettingKey(k)] = spec.Portable(v)
+				portable := spec.Portable(v)
+				if spec.Warning(portable) == "" { // the node warns of what it gets, and never sees what was typed
+					cli.PrintWarning(cmd, spec.Warning(v))
+				}
+				change.Values[api.SettingKey(k)] = portable
 			}
 			return changeSettings(cmd, change, on)
 		},

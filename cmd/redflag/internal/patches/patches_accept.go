@@ -49,17 +49,21 @@ Without a package the command lists all acceptances.`,
 	f := cmd.Flags()
 	f.StringArrayVar(&to, "to", nil, cli.SelectHelp)
 	f.StringVar(&reason, "reason", "", "why the updates cannot be installed, for auditors")
-	f.StringVar(&until, "until", "", "last day of the acceptance in UTC, such as 2027-03-31")
+	f.StringVar(&until, "until", "", "last day of the acceptance in UTC, such as 2027-03-31, or 90d from now")
 	f.IntVar(&withdraw, "withdraw", 0, "end the acceptance with this ID now")
 	return cmd
 }
 
 func accept(cmd *cobra.Command, packages, to []string, reason, until string) error {
-	last, err := api.ParseTime(until, time.Now())
-	if err != nil || len(to) == 0 {
+	if until == "" || len(to) == 0 {
 		return cli.Usagef("an acceptance needs machines and a last day\n  next: add --to all --until %s", time.Now().AddDate(0, 3, 0).Format(time.DateOnly))
 	}
-	req := api.AcceptRequest{Packages: packages, Reason: reason, Until: last.Truncate(cli.Day).Add(cli.Day - time.Second)}
+	last, warning, err := lastDay(until, time.Now())
+	if err != nil {
+		return cli.WrongUsage(err)
+	}
+	cli.PrintWarning(cmd, warning)
+	req := api.AcceptRequest{Packages: packages, Reason: reason, Until: last.Add(cli.Day - time.Second)}
 	if req.Selector, err = api.ParseSelector(to...); err == nil {
 		err = req.Validate()
 	}

@@ -1,7 +1,6 @@
 package patches
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -36,7 +35,7 @@ machine. Months are in UTC, and the nodes keep 400 days.`,
 				return err
 			}
 			q, files := queryOfFlags(cmd, selectors, "by", "limit-days"), map[string]string{}
-			q.Set("month", cmp.Or(month, time.Now().UTC().Format("2006-01")))
+			q.Set("month", monthOf(month, time.Now()))
 			for _, format := range []string{"html", "csv"} {
 				q.Set("format", format)
 				files[format] = filepath.Join(dir, "redflag-report-"+q.Get("month")+"."+format)
@@ -51,7 +50,7 @@ machine. Months are in UTC, and the nodes keep 400 days.`,
 			return cli.Printf(cmd, "wrote %s and %s\n", files["html"], files["csv"])
 		},
 	}
-	cmd.Flags().StringVar(&month, "month", "", "month of the report, such as 2026-12 (default: this month so far)")
+	cmd.Flags().StringVar(&month, "month", "", "month of the report, such as 2026-12, december or last (default: this month so far)")
 	cmd.Flags().StringVar(&dir, "dir", ".", "directory for the two files")
 	addComplianceFlags(cmd, &selectors)
 	return cmd

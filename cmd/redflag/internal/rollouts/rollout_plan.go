@@ -81,7 +81,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 	if plan.Windows, err = cli.WindowsFlag(p.windows); err != nil {
 		return plan, err
 	}
-	for _, s := range p.gates {
+	for _, s := range joinDecimals(p.gates) {
 		if err := p.addGate(&plan.Gates, s); err != nil {
 			return plan, err
 		}
@@ -91,6 +91,19 @@ func (p *planFlags) plan() (api.Plan, error) {
 	}
 	plan.NoTurns = p.cmd.Flags().Changed("per-site") && plan.PerSite == 0
 	return plan, plan.Validate()
+}
+
+// joinDecimals repairs the values of a flag that pflag has split at a decimal comma, as in disk=1,5GB. No gate and no
+// error class begins with a digit.
+func joinDecimals(values []string) (joined []string) {
+	for _, v := range values {
+		if len(joined) > 0 && strings.IndexAny(v, "0123456789") == 0 {
+			joined[len(joined)-1] += "," + v
+		} else {
+			joined = append(joined, v)
+		}
+	}
+	return joined
 }
 
 func (p *planFlags) addGate(g *api.Gates, s string) error {
@@ -107,7 +120,7 @@ func (p *planFlags) addGate(g *api.Gates, s string) error {
 		var b api.Bytes
 		b, err = api.ParseBytes(value)
 		g.DiskFree = int64(b)
-		cli.PrintWarning(p.cmd, api.BareSizeWarning("--gate disk", value))
+		cli.PrintWarning(p.cmd, cli.ValueWarning("--gate disk", api.SettingBytes, value))
 	case "load":
 		g.LoadPercent, err = api.ParsePercent(value)
 	case "battery":
@@ -134,7 +147,7 @@ func (p *planFlags) addRetries(plan *api.Plan) error {
 		return nil
 	}
 	plan.Retries = api.DefaultRetries()
-	for _, s := range p.retries {
+	for _, s := range joinDecimals(p.retries) {
 		class, rule, _ := strings.Cut(strings.TrimSpace(s), "=")
 		parts := strings.Split(rule, ":")
 		tries, err := strconv.Atoi(parts[0])

@@ -1,0 +1,51 @@
+package patches
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// monthOnly matches a date without a day.
+var monthOnly = regexp.MustCompile(`^\s*(\d{4}[-/]\d\d?|(\d\d?/|[A-Za-z]+ )\d{4})\s*$`)
+
+// lastDay reads --until, and returns the start of that day in UTC. A duration of days counts from now on, because
+// an acceptance cannot end in the past.
+func lastDay(until string, now time.Time) (day time.Time, warning string, err error) {
+	if d, err := api.ParseDuration(strings.TrimPrefix(until, "+")); err == nil && d >= cli.Day {
+		return now.UTC().Add(d).Truncate(cli.Day), "", nil
+	}
+	day, err = api.ParseTime(until, now)
+	if err == nil && monthOnly.MatchString(until) {
+		warning = fmt.Sprintf("--until %s is the first day of that month; for all of it write %s", until, day.AddDate(0, 1, -1).Format(time.DateOnly))
+	}
+	return day.Truncate(cli.Day), warning, err
+}
+
+// monthOf converts --month to the form of the API. The name of a month means the last one that has begun. The
+// node refuses text that monthOf does not understand, and names the form.
+func monthOf(typed string, now time.Time) string {
+	const layout = "2006-01"
+	year, month, _ := now.UTC().Date()
+	before := func(months int) time.Time { return time.Date(year, month-time.Month(months), 1, 0, 0, 0, 0, time.UTC) }
+	name := strings.TrimSuffix(strings.ToLower(strings.TrimSpace(typed)), " month")
+	switch name {
+	case "", "this", "current":
+		return before(0).Format(layout)
+	case "last", "previous":
+		return before(1).Format(layout)
+	}
+	for n := range 12 {
+		if len(name) >= 3 && strings.HasPrefix(strings.ToLower(before(n).Month().String()), name) {
+			return before(n).Format(layout)
+		}
+	}
+	if first, err := api.ParseTime(typed, now); err == nil && monthOnly.MatchString(typed) {
+		return first.Format(layout)
+	}
+	return typed
+}
