@@ -43,6 +43,10 @@ func TestGroupsList(t *testing.T) {
 		"rollout": "rollout list", "token --json": "token list --json", "metrics": "metrics updates",
 		"keys": "keys status", "ca": "ca status", "swarm --limit 5": "swarm list --limit 5", "snapshot": "snapshot",
 		"rollout r-01K9 --watch": "rollout show r-01K9 --watch", "rollout --help": "rollout --help", "rollout craete": "rollout craete", "agents": "agents",
+		"agents list": "agents", "agent list --csv": "agents --csv", "rollouts list": "rollout list", "patch list": "patches", "keys list": "keys status",
+		"patches --by machine list": "patches --by machine", "patches sets list": "patches sets", "settings list": "settings", "commands list": "commands list",
+		"agents --search list": "agents --search list", "agents show list": "agents show list", "agents list revoke a": "agents list revoke a",
+		"backup list": "backup list", "list": "list",
 	} {
 		require.Equal(t, want, strings.Join(cli.WithListing(newRoot(), strings.Fields(args)), " "))
 	}
@@ -61,6 +65,16 @@ func TestListingsShareTheirFlags(t *testing.T) {
 		for _, flag := range []string{"json", "limit"} {
 			require.NotNil(t, c.Flag(flag), "%s has no --%s", path, flag)
 		}
+	}
+}
+
+func TestListWorksAfterEveryNoun(t *testing.T) {
+	for noun := range strings.FieldsSeq(`agents artifacts audit ca commands compliance desired events health images keys logs metrics mirror
+		node nodes operators packages patches pools regions rollouts settings sites swarms tokens`) {
+		require.NoError(t, parse([]string{noun, "list", "--json"}), noun)
+	}
+	for _, noun := range []string{"agents", "commands", "packages", "patches", "sites"} {
+		require.ErrorContains(t, run(t.Context(), []string{noun, "list", "--csv", "--json"}), "either --csv or --json", noun)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestCancelReachesRunningAgent(t *testing.T) {
 	require.Contains(t, m.Run("commands", "cancel", id), "request to stop")
 	m.Eventually("the agent confirms", func() bool { return m.CommandOf(r, "a1").State == "cancelled" })
 	shown := m.Run("commands", "show", id)
-	for _, step := range []string{"created", "leased", "started", "cancel requested", "cancelled", "step downloading"} {
+	for _, step := range []string{"created", "sent", "started", "cancel requested", "cancelled", "step downloading"} {
 		require.Contains(t, shown, step)
 	}
 	m.AwaitLog("a1", "command cancelled")

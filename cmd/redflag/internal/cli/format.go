@@ -81,6 +81,9 @@ func Percent(part, all int64) string {
 // SettingText renders the stored value of a setting as people write it, without rounding: "90d" for
 // "2160h", and "2GB" for "2000000000B".
 func SettingText(key api.SettingKey, value string) string {
+	if key == api.SettingSiteMonthlyLimit && value == "0B" {
+		return "unlimited"
+	}
 	spec, _ := api.Spec(key)
 	if d, err := api.ParseDuration(value); spec.Type == api.SettingDuration && err == nil && d > Day && d%Day == 0 {
 		return fmt.Sprintf("%dd", d/Day)
@@ -93,6 +96,14 @@ func SettingText(key api.SettingKey, value string) string {
 		return fmt.Sprintf("%d%s", n, units[0])
 	}
 	return value
+}
+
+// StateText renders the state of a command for people. JSON and CSV keep the word "leased".
+func StateText(s api.State) string {
+	if s == api.StateLeased {
+		return "sent"
+	}
+	return string(s)
 }
 
 // Counted renders a number of things: "1 node" or "3 nodes".

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"net/url"
 	"strings"
 
@@ -20,7 +21,7 @@ func newAgentsCommand() *cobra.Command {
 		GroupID: "operate",
 		Short:   "List agents, or show one agent",
 		Example: `  redflag agents --select region:eu-west --select label:role=kiosk
-  redflag agents --silent
+  redflag agents --silent --csv
   redflag agents --search berlin --sort activity
   redflag agents kiosk-17 --json`,
 		Args: cli.AtMostOneArg,
@@ -48,6 +49,9 @@ func newAgentsCommand() *cobra.Command {
 			if cli.WantsJSON(cmd) {
 				return cli.PrintJSON(cmd.OutOrStdout(), agents)
 			}
+			if cli.WantsCSV(cmd) {
+				return cli.PrintCSV(cmd.OutOrStdout(), agents, agentCSV)
+			}
 			rows := make([][]string, 0, len(agents))
 			for _, a := range agents {
 				rows = append(rows, agentRow(a))
@@ -60,6 +64,7 @@ func newAgentsCommand() *cobra.Command {
 		}),
 	}
 	cli.WithLimit(cmd)
+	cli.AddCSVFlag(cmd)
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)
 	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this text")
 	cmd.Flags().StringVar(&order, "sort", "", "order: id (the default), region, activity, system or updates; -updates is the reverse order")
@@ -81,17 +86,38 @@ func agentRow(a api.Agent) []string {
 	if p == nil {
 		return row
 	}
-	var installed []string
-	for _, i := range p.Installed {
-		installed = append(installed, installedText(i))
-	}
 	row[3], row[4], row[5] = string(p.Activity), cli.Ago(p.LastPoll), p.Node
+	row[6], row[7] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p))
+	return row
+}
+
+func agentCSV(r *cli.Row, a api.Agent) {
+	p := cmp.Or(a.Presence, &api.Presence{Activity: "silent"})
+	r.Add("agent", a.ID)
+	r.Add("region", a.Region)
+	r.Add("labels", cli.LabelText(a.Labels))
+	r.Add("activity", p.Activity)
+	r.Add("last_poll", p.LastPoll)
+	r.Add("node", p.Node)
+	r.Add("not_ready", obstaclesCell(p))
+	r.Add("installed", installedCell(p))
+	r.Add("agent_version", p.Version)
+}
+
+func obstaclesCell(p *api.Presence) string {
 	obstacles := notReady(p.Readiness)
 	if len(p.Copies) > 0 {
 		obstacles = append([]string{"identity was copied, polls come from " + strings.Join(p.Copies, " and ") + ", see redflag health"}, obstacles...)
 	}
-	row[6], row[7] = cli.OrDash(strings.Join(obstacles, ", ")), cli.OrDash(strings.Join(installed, ", "))
-	return row
+	return strings.Join(obstacles, ", ")
+}
+
+func installedCell(p *api.Presence) string {
+	var installed []string
+	for _, i := range p.Installed {
+		installed = append(installed, installedText(i))
+	}
+	return strings.Join(installed, ", ")
 }
 
 // installedText renders an installed version. A version has no hash if its install failed, or if files are

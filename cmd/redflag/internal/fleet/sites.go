@@ -41,13 +41,13 @@ A billing period begins on site.billing_day at 00:00 UTC. As in data plans, 1 GB
   redflag sites --csv
   redflag settings set site.monthly_limit=2GB site.billing_day=15 --label site=harbour`,
 		Args:    cli.AtMostOneArg,
-		PreRunE: checkFormat,
+		PreRunE: cli.CheckFormat,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return showSite(cmd, args)
 			}
 			return cli.ShowPages(cmd, "/v1/sites", nil, func(sites []api.Site) error {
-				if wantsCSV(cmd) {
+				if cli.WantsCSV(cmd) {
 					return printSitesCSV(cmd.OutOrStdout(), sites)
 				}
 				return printSites(cmd.OutOrStdout(), sites)

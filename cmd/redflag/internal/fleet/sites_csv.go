@@ -1,56 +1,34 @@
 package fleet
 
 import (
-	"encoding/csv"
 	"io"
 	"slices"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/meter"
 )
 
-func wantsCSV(cmd *cobra.Command) bool {
-	v, _ := cmd.Flags().GetBool("csv")
-	return v
-}
-
-func checkFormat(cmd *cobra.Command, _ []string) error {
-	if wantsCSV(cmd) && cli.WantsJSON(cmd) {
-		return cli.Usagef("use either --csv or --json")
-	}
-	return nil
-}
-
-// column is a value of a CSV row, with its heading.
-type column struct {
-	name  string
-	value any
-}
-
 func printSitesCSV(w io.Writer, sites []api.Site) error {
-	return printCSV(w, sites, func(s api.Site) []column {
-		return append(billColumns(s.Name, s.Bill), []column{
-			{"forecast", s.Forecast},
-			{"monthly_limit", s.MonthlyLimit},
-			{"left", s.Left},
-			{"region", s.Region},
-			{"machines", s.Machines},
-			{"online", s.Online},
-			{"uncounted", s.Uncounted},
-			{"waiting", s.Waiting},
-			{"lacks_versions", s.Lacks.Versions},
-			{"lacks_updates", s.Lacks.Updates},
-			{"lacks_security", s.Lacks.Security},
-			{"lacks_unknown", s.Lacks.Unknown},
-			{"download_limit", s.DownloadLimit},
-			{"upload_limit", s.UploadLimit},
-			{"rate_bits_per_second", int64(s.Rate)},
-			{"warnings", strings.Join(s.Warnings, " | ")},
-		}...)
+	return cli.PrintCSV(w, sites, func(r *cli.Row, s api.Site) {
+		addBill(r, s.Name, s.Bill)
+		r.Add("forecast", s.Forecast)
+		r.Add("monthly_limit", s.MonthlyLimit)
+		r.Add("left", s.Left)
+		r.Add("region", s.Region)
+		r.Add("machines", s.Machines)
+		r.Add("online", s.Online)
+		r.Add("uncounted", s.Uncounted)
+		r.Add("waiting", s.Waiting)
+		r.Add("lacks_versions", s.Lacks.Versions)
+		r.Add("lacks_updates", s.Lacks.Updates)
+		r.Add("lacks_security", s.Lacks.Security)
+		r.Add("lacks_unknown", s.Lacks.Unknown)
+		r.Add("download_limit", s.DownloadLimit)
+		r.Add("upload_limit", s.UploadLimit)
+		r.Add("rate_bits_per_second", int64(s.Rate))
+		r.Add("warnings", strings.Join(s.Warnings, " | "))
 	})
 }
 
@@ -58,29 +36,17 @@ func printSitesCSV(w io.Writer, sites []api.Site) error {
 func printHistoryCSV(w io.Writer, s *api.SiteDetail) error {
 	bills := slices.Concat(s.Earlier, s.Days)
 	slices.Reverse(bills[:len(s.Earlier)])
-	return printCSV(w, bills, func(b api.Bill) []column { return billColumns(s.Name, b) })
+	return cli.PrintCSV(w, bills, func(r *cli.Row, b api.Bill) { addBill(r, s.Name, b) })
 }
 
-func billColumns(site string, b api.Bill) []column {
-	columns := []column{{"site", site}, {"first_day", date(b.From)}, {"last_day", lastDay(b)}, {"total", b.Total}, {"saved", b.Saved}}
+func addBill(r *cli.Row, site string, b api.Bill) {
+	r.Add("site", site)
+	r.Add("first_day", date(b.From))
+	r.Add("last_day", lastDay(b))
+	r.Add("total", b.Total)
+	r.Add("saved", b.Saved)
 	for purpose, f := range meter.Flows(b.Traffic) {
-		columns = append(columns, column{purpose + "_down", f.Down}, column{purpose + "_up", f.Up})
+		r.Add(purpose+"_down", f.Down)
+		r.Add(purpose+"_up", f.Up)
 	}
-	return columns
-}
-
-func printCSV[T any](w io.Writer, items []T, columnsOf func(T) []column) error {
-	var none T
-	rows := [][]string{nil}
-	for _, c := range columnsOf(none) {
-		rows[0] = append(rows[0], c.name)
-	}
-	for _, item := range items {
-		var cells []string
-		for _, c := range columnsOf(item) {
-			cells = append(cells, cli.Plain(c.value))
-		}
-		rows = append(rows, api.TextCells(cells...))
-	}
-	return csv.NewWriter(w).WriteAll(rows)
 }

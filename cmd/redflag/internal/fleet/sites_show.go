@@ -38,14 +38,14 @@ With --csv there is a row for each earlier period, and for each day of this one.
 		Example: `  redflag sites show harbour
   redflag sites show 10.1.2.0/24 --csv`,
 		Args:    cli.ExactArgs("NAME"),
-		PreRunE: checkFormat,
+		PreRunE: cli.CheckFormat,
 		RunE:    showSite,
 	}
 }
 
 func showSite(cmd *cobra.Command, args []string) error {
 	return cli.Show(cmd, "/v1/sites/"+url.PathEscape(args[0]), func(s api.SiteDetail) error {
-		if wantsCSV(cmd) {
+		if cli.WantsCSV(cmd) {
 			return printHistoryCSV(cmd.OutOrStdout(), &s)
 		}
 		return printSite(cmd.OutOrStdout(), &s)

@@ -37,7 +37,7 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it. Wi
 		Example: `  redflag packages --name xz-utils --version 5.6.1
   redflag packages --source openssl --below 3.0.17 --by machine
   redflag packages --kind image --name nginx
-  redflag packages --agent kiosk-17`,
+  redflag packages --agent kiosk-17 --csv`,
 		Args: cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			q := queryOfFlags(cmd, selectors, "name", "version", "below", "source", "kind")
@@ -64,6 +64,7 @@ or the digest. --source xz-utils also finds liblzma5, which is built from it. Wi
 	f.StringArrayVar(&selectors, "select", nil, cli.SelectHelp)
 	cli.AddClientFlags(cmd)
 	cli.AddJSONFlag(cmd)
+	cli.AddCSVFlag(cmd)
 	return cmd
 }
 
@@ -94,6 +95,9 @@ func listPackages(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	list.Items = cli.FirstOf(cmd, list.Items)
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), list)
+	}
+	if cli.WantsCSV(cmd) {
+		return cmp.Or(cli.PrintCSV(cmd.OutOrStdout(), list.Items, packageUseCSV), printBelow(cmd, foundOn(list)))
 	}
 	if list.Agents == 0 {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), "No machine is selected.\n  next: redflag agents")
@@ -153,9 +157,9 @@ func totalsOf(cmd *cobra.Command, client *api.Client, q url.Values) (list api.Pa
 	return list, err
 }
 
-// printBelow prints a note below a table. A JSON array has no place for it, so it then goes to standard error.
+// printBelow prints a note below a table. CSV and a JSON array have no place for it, so it then goes to standard error.
 func printBelow(cmd *cobra.Command, note string) (err error) {
-	if cli.WantsJSON(cmd) {
+	if cli.WantsJSON(cmd) || cli.WantsCSV(cmd) {
 		_, err = fmt.Fprint(cmd.ErrOrStderr(), note)
 	} else if note != "" {
 		_, err = fmt.Fprint(cmd.OutOrStdout(), "\n"+note)
@@ -175,6 +179,9 @@ func listPackageAgents(cmd *cobra.Command, client *api.Client, q url.Values) err
 		return err
 	}
 	err = cli.Print(cmd, agents, func(agents []api.PackageAgent) error {
+		if cli.WantsCSV(cmd) {
+			return printPackageAgentsCSV(cmd, agents)
+		}
 		var rows [][]string
 		for _, a := range agents {
 			for _, p := range a.Packages {

@@ -2,6 +2,7 @@ package patches
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -56,7 +57,7 @@ openssl 3.0.17, see the examples.`,
 		Example: `  redflag patches --security
   redflag patches --cve CVE-2024-3094
   redflag patches --package openssl --below 3.0.17 --by machine
-  redflag patches --by machine --select region:eu-west
+  redflag patches --by machine --select region:eu-west --csv
   redflag patches --agent kiosk-17`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -101,6 +102,7 @@ openssl 3.0.17, see the examples.`,
 	f.StringArrayVar(&flags.selectors, "select", nil, cli.SelectHelp)
 	f.IntVar(&flags.limit, "limit", 0, "maximum number of rows; 0 for all")
 	cli.AddClientFlags(cmd)
+	cli.AddCSVFlag(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesPrefetch(), newPatchesSets())
 	return cmd
@@ -145,6 +147,9 @@ func listPatches(cmd *cobra.Command, client *api.Client, flags patchesFlags) err
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), all)
 	}
+	if cli.WantsCSV(cmd) {
+		return printPatchesCSV(cmd, all)
+	}
 	return printPatches(cmd, all)
 }
 
@@ -167,6 +172,11 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 		return err
 	}
 	printFixes(cmd.OutOrStdout(), list.Items)
+	return printPatchTotals(cmd, cmd.OutOrStdout(), list)
+}
+
+// printPatchTotals says how many machines lack updates, and what the list may miss.
+func printPatchTotals(cmd *cobra.Command, w io.Writer, list api.PatchList) error {
 	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d lack security updates", list.Scanned-list.Outdated-list.BlindOnly-list.RestartOnly, list.Scanned, list.Insecure)
 	if !list.InsecureSince.IsZero() {
 		text += ", the oldest known for " + strings.TrimSuffix(cli.Ago(list.InsecureSince), " ago")
@@ -190,7 +200,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 	if list.SelfUpgrading > 0 {
 		text += fmt.Sprintf("\nautomatic updates are on, so patch sets do not decide the versions, on %s", machines(list.SelfUpgrading))
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
+	_, err := fmt.Fprintf(w, "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
 	if !list.OldestLists.IsZero() && time.Since(list.OldestLists) > api.EvidenceLife {
 		cli.Warn(cmd, "a machine with old package lists can lack updates that its scan does not show", remedies[api.CaveatOldLists])
 	}
@@ -221,6 +231,9 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	}
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), agents)
+	}
+	if cli.WantsCSV(cmd) {
+		return cli.PrintCSV(cmd.OutOrStdout(), agents, patchAgentCSV)
 	}
 	header := []string{"AGENT", "REGION", "OUTDATED", "SECURITY", "SINCE", "RESTART", "SCANNED"}
 	if flags.name != "" {

@@ -47,6 +47,7 @@ type commandFilter struct {
 }
 
 func (f *commandFilter) add(cmd *cobra.Command) {
+	cli.AddCSVFlag(cmd)
 	fs := cmd.Flags()
 	fs.StringVar(&f.rollout, "rollout", "", "only commands of this rollout")
 	fs.StringVar(&f.agent, "agent", "", "only commands of this agent")
@@ -78,6 +79,9 @@ func (f *commandFilter) query() (url.Values, error) {
 			q.Set(k, v)
 		}
 	}
+	if f.state == cli.StateText(api.StateLeased) {
+		q.Set("state", string(api.StateLeased))
+	}
 	if f.failed {
 		q.Set("failed", "true")
 	}
@@ -100,6 +104,9 @@ func (f *commandFilter) list(cmd *cobra.Command) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), commands)
 	}
+	if cli.WantsCSV(cmd) {
+		return cli.PrintCSV(cmd.OutOrStdout(), commands, commandCSV)
+	}
 	rows := make([][]string, 0, len(commands))
 	for _, c := range commands {
 		rows = append(rows, commandRow(c))
@@ -109,7 +116,7 @@ func (f *commandFilter) list(cmd *cobra.Command) error {
 		none = "No failed commands match. To see all: redflag commands"
 	}
 	return cli.PrintTable(cmd.OutOrStdout(), none,
-		[]string{"COMMAND", "REGION", "KIND", "ARTIFACT", "STATE", "PEERS", "NODES", "REASON"}, rows)
+		[]string{"COMMAND", "REGION", "KIND", "ARTIFACT", "STATE", "PEERS", "NODES", "SINCE", "REASON"}, rows)
 }
 
 func newCommandsList() *cobra.Command {
@@ -117,7 +124,7 @@ func newCommandsList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List commands, newest rollout first, archived commands last",
-		Example: "  redflag commands list --agent kiosk-17 --since 7d --json",
+		Example: "  redflag commands list --agent kiosk-17 --since 7d --csv",
 		Args:    cli.ExactArgs(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.list(cmd) },
 	}
@@ -180,7 +187,7 @@ interrupted, finishes it and reports why.`,
 					fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", c.ID, c.State)
 					return nil
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s; its agent gets the request to stop with its next poll\n  next: redflag commands show %s\n", c.ID, c.State, c.ID)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s; its agent gets the request to stop with its next poll\n  next: redflag commands show %s\n", c.ID, cli.StateText(c.State), c.ID)
 				return nil
 			})
 		},
@@ -202,10 +209,10 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 		}
 	}
 	fmt.Fprintf(out, "%s  %s %s %s\n", c.ID, c.Kind, c.Artifact, c.Version)
-	line("state", string(c.State))
+	line("state", cli.StateText(c.State))
 	line("replaced by", c.ReplacedBy)
 	line("phase", string(c.Phase))
-	line("waiting", c.Waiting)
+	line("waiting", waitText(c.Command))
 	line("agent", c.AgentID+" in "+c.Region)
 	line("retry of", c.RetryOf)
 	line("correlation", c.CorrelationID)
@@ -220,7 +227,7 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 		line("deadline", cli.Stamp(c.Deadline))
 	}
 	for _, e := range c.Timeline {
-		fmt.Fprintf(out, "  %s  %s\n", cli.FineStamp(e.At), cli.Plain(e.What))
+		fmt.Fprintf(out, "  %s  %s\n", cli.FineStamp(e.At), cli.Plain(cli.StateText(api.State(e.What))))
 	}
 	printLog(cmd, c.Log)
 	if c.Log != nil && c.Kind != api.KindRehearsePatches {
@@ -257,27 +264,4 @@ func printLog(cmd *cobra.Command, l *api.ExecutionLog) {
 			}
 		}
 	}
-}
-
-func commandRow(c api.Command) []string {
-	state, peers, nodes, reason := string(c.State), "-", "-", cli.OrDash(c.Waiting)
-	if c.State == api.StateRunning && c.Phase != "" {
-		state = string(c.Phase)
-	}
-	if c.Transfer != nil {
-		peers, nodes = api.Bytes(c.Transfer.FromPeers).String(), cli.FromNodes(*c.Transfer).String()
-	}
-	if c.Log.KeptBack() {
-		reason = keptReason(c.Log.Patches)
-	}
-	if c.ReplacedBy != "" {
-		reason = "replaced by " + c.ReplacedBy
-	}
-	if c.Failure != nil {
-		reason = c.Failure.String()
-	}
-	if c.Late != nil && (c.Late.Failure == nil || c.Late.Failure.Class != api.ErrorDeadline) { // that would be no news
-		reason = "late result: " + lateText(c.Late)
-	}
-	return []string{c.ID, c.Region, string(c.Kind), cli.OrDash(artifactText(c.Artifact, c.Version)), state, peers, nodes, reason}
 }
