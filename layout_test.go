@@ -21,17 +21,17 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/secreturl"},
-	{"api", "internal/backoff", "internal/gziptokens", "internal/lan", "internal/protocol", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
+	{"internal/protocol", "internal/secreturl"},
+	{"api", "internal/backoff", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
 	{"internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
 	{"payload"},
-	{"consensus/state", "internal/rebuild"},
+	{"consensus/state", "internal/deltas/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
-	{"internal/compose", "internal/debbase"},
-	{"internal/deltaproto"},
+	{"internal/compose", "internal/deltas/debbase"},
+	{"internal/deltas/deltaproto"},
 	{"agent", "node"},
 	{"internal/notify", "publish"},
 	{"publish/ceremony"},
