@@ -21,17 +21,17 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/secreturl"},
-	{"api", "internal/backoff", "internal/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/durable", "internal/netlab", "internal/outbound", "ratelimit"},
+	{"internal/protocol", "internal/secreturl"},
+	{"api", "internal/backoff", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
+	{"internal/durable", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
 	{"internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
 	{"payload"},
-	{"consensus/state", "internal/rebuild"},
+	{"consensus/state", "internal/deltas/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
-	{"internal/compose", "internal/debbase"},
-	{"internal/deltaproto"},
+	{"internal/compose", "internal/deltas/debbase"},
+	{"internal/deltas/deltaproto"},
 	{"agent", "node"},
 	{"internal/notify", "publish"},
 	{"publish/ceremony"},
@@ -65,7 +65,7 @@ var rooms = map[string][][]string{
 	},
 	"node": {
 		{"commandarchive", "dashboard", "web"},
-		{"held"},
+		{"longpoll"},
 		{"mesh", "observed", "replica"},
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},

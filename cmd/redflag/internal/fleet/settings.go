@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/waits"
 )
 
 func newSettingsCommand() *cobra.Command {
@@ -130,7 +131,11 @@ func newSettingsSet() *cobra.Command {
 					return cli.Usagef("%q: use KEY=VALUE\n  next: quote a value with spaces, as in agent.upload_limit=\"1 MB/s\"; redflag settings unset removes a value", a)
 				}
 				spec, _ := api.Spec(api.SettingKey(k))
-				change.Values[api.SettingKey(k)] = spec.Portable(v)
+				portable := spec.Portable(v)
+				if spec.Warning(portable) == "" { // the node warns of what it gets, and never sees what was typed
+					cli.PrintWarning(cmd, spec.Warning(v))
+				}
+				change.Values[api.SettingKey(k)] = portable
 			}
 			return changeSettings(cmd, change, on)
 		},
@@ -174,6 +179,9 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 	var view api.SettingsView
 	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPatch, path, change, &view); err != nil {
 		return explainUnknownSetting(change, err)
+	}
+	if !cli.WantsJSON(cmd) {
+		defer cli.PrintLines(cmd.OutOrStdout(), waits.Echo(nil, api.Settings{Values: change.Values}, time.Now()))
 	}
 	if layer.Kind != api.LayerCluster && layer.Kind != "" && !cli.WantsJSON(cmd) {
 		own := []api.SettingValue{}
