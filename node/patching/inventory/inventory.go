@@ -2,7 +2,8 @@
 //
 // A dictionary names each package once, and a machine's list is a set of positions in it. Each node
 // writes to a dictionary of its own, so nodes need not agree on positions, and node/observed copies
-// dictionaries and lists to all of them. This package must never write to the replicated log.
+// dictionaries and lists to all of them, with the difference between each list and the one before it.
+// This package must never write to the replicated log.
 package inventory
 
 import (
@@ -21,8 +22,9 @@ import (
 
 // The key prefixes of records.
 const (
-	keyPage = "dictionary/" // followed by the dictionary's ID, a slash and the first position
-	keyList = "packages/"   // followed by the agent's ID
+	keyPage   = "dictionary/" // followed by the dictionary's ID, a slash and the first position
+	keyList   = "packages/"   // followed by the agent's ID
+	keyChange = "change/"     // followed by the agent's ID, a slash and the time
 )
 
 // page is a part of a dictionary. It never changes.
@@ -30,6 +32,18 @@ type page struct {
 	Dictionary string   `cbor:"1,keyasint"`
 	First      int      `cbor:"2,keyasint"`
 	Lines      []string `cbor:"3,keyasint"`
+}
+
+// appendTo returns a dictionary with the page's packages, or as it is if the page is not its next one.
+func (p page) appendTo(dictionary []api.Package) []api.Package {
+	if p.First != len(dictionary) {
+		return dictionary
+	}
+	for _, line := range p.Lines {
+		x, _ := api.ParsePackage(line) // a malformed line keeps its position
+		dictionary = append(dictionary, x)
+	}
+	return dictionary
 }
 
 // list holds the packages of a machine. It is replaced as a whole, never modified.
@@ -77,10 +91,7 @@ func (inv *Inventory) add(r observed.Record) {
 	defer inv.mu.Unlock()
 	var p page
 	if strings.HasPrefix(r.Key, keyPage) && r.Decode(&p) && p.First == len(inv.dictionaries[p.Dictionary]) {
-		for _, line := range p.Lines {
-			x, _ := api.ParsePackage(line) // a malformed line keeps its position
-			inv.dictionaries[p.Dictionary] = append(inv.dictionaries[p.Dictionary], x)
-		}
+		inv.dictionaries[p.Dictionary] = p.appendTo(inv.dictionaries[p.Dictionary])
 	}
 	l := &list{changed: r.Time(), seq: r.Seq}
 	if agent, ok := strings.CutPrefix(r.Key, keyList); ok && r.Decode(l) {
@@ -122,7 +133,7 @@ func (inv *Inventory) Newest(agent, name, arch string) (version string) {
 	return version
 }
 
-// Expire deletes old lists of agents that have left, and old dictionaries that no list uses.
+// Expire deletes old changes, old lists of agents that have left, and old dictionaries that neither uses.
 func (inv *Inventory) Expire(ctx context.Context, now time.Time) error {
 	before := now.Add(-2 * dictionaryLife) // no node writes to a dictionary with a page of this age
 	err := inv.store.Expire(ctx, keyList, before, func(key string) bool {
@@ -135,7 +146,11 @@ func (inv *Inventory) Expire(ctx context.Context, now time.Time) error {
 		inv.forget(agent)
 		return false
 	})
-	used := inv.usedDictionaries()
+	used := inv.usedDictionaries() // before the changes, so that a list that is replaced meanwhile counts in one of them
+	ofChanges, changesErr := inv.expireChanges(ctx, now)
+	if changesErr != nil {
+		return errors.Join(err, changesErr)
+	}
 	return errors.Join(err, inv.store.Expire(ctx, keyPage, before, func(key string) bool {
 		id, _, _ := strings.Cut(strings.TrimPrefix(key, keyPage), "/")
 		if !used[id] {
@@ -143,7 +158,7 @@ func (inv *Inventory) Expire(ctx context.Context, now time.Time) error {
 			defer inv.mu.Unlock()
 			delete(inv.dictionaries, id)
 		}
-		return used[id]
+		return used[id] || ofChanges[id]
 	}))
 }
 
