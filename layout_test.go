@@ -72,7 +72,7 @@ var rooms = map[string][][]string{
 		{"identity", "logs", "payloads", "presence"},
 		{"events", "mirror", "sites"},
 		{"deltas", "images", "patching/advisories"},
-		{"patching/compliance", "patching/patches", "patching/patchsets"},
+		{"patching/compliance", "patching/history", "patching/patches", "patching/patchsets"},
 		{"agents", "health", "members", "prices", "snapshots", "swarms"},
 		{"metrics", "polls", "rollouts"},
 		{"leader"},

@@ -11,6 +11,7 @@ import (
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 	"redflag/node/patching/compliance"
+	"redflag/node/patching/history"
 	"redflag/node/patching/inventory"
 	"redflag/node/patching/patches"
 	"redflag/node/patching/patchsets"
@@ -23,6 +24,7 @@ type observations struct {
 	inventory  *inventory.Inventory
 	changelogs *advisories.Reader
 	compliance *compliance.Compliance
+	history    *history.History
 	prices     *prices.Prices
 }
 
@@ -52,6 +54,10 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
+	n.history = &history.History{
+		Replica: n.replica, Changes: n.inventory.Changes, Commands: n.rollouts.EachCommand, PatchSet: n.patchsets.ApprovedVersion,
+		Signed: n.metadata.SignedVersions, Current: n.hasObservations,
+	}
 	n.prices = &prices.Prices{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
 		Sites: n.sites.All, Preview: n.rollouts.Preview,

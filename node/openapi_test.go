@@ -169,7 +169,7 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 		path, _, _ = strings.Cut(path, "?")
 		d.allows("get", path, "200", "application/json", b)
 	}
-	for path, one := range map[string]string{"/v1/agents/{id}": "a0", "/v1/rollouts/{id}": "r0", "/v1/commands/{id}": "r0:a0"} {
+	for path, one := range map[string]string{"/v1/agents/{id}": "a0", "/v1/agents/{id}/history": "a0", "/v1/rollouts/{id}": "r0", "/v1/commands/{id}": "r0:a0"} {
 		_, b := r.ask(http.MethodGet, strings.Replace(path, "{id}", one, 1), nil)
 		d.allows("get", path, "200", "application/json", b)
 	}

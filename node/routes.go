@@ -17,7 +17,7 @@ func (n *Node) routes() []web.Route {
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
 		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.audit.Routes(), n.snapshots.Routes(),
 		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.deltas.Routes(), n.prices.Routes(),
-		n.copier.Routes(), n.inventory.Routes(), n.compliance.Routes(), n.sites.Routes(),
+		n.copier.Routes(), n.inventory.Routes(), n.compliance.Routes(), n.history.Routes(), n.sites.Routes(),
 		[]web.Route{{Pattern: "GET /v1/openapi.json", Caller: web.Anybody, Doc: web.Doc{
 			ID: "getDocument", Summary: "This document", Out: map[string]any{},
 		}}},

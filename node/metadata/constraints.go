@@ -22,12 +22,18 @@ func (md *Metadata) Constraints(name, version string) *api.TargetFor {
 	defer c.mu.Unlock()
 	if versions := md.replica.State().TrustVersions(); !maps.Equal(versions, c.versions) {
 		c.versions, c.byPath = versions, map[string]*api.TargetFor{}
-		for _, role := range append(md.Delegated(), state.RoleTargets) {
-			file, _ := md.Current(role)
-			for _, target := range state.SignedVersions(file) {
-				c.byPath[api.TargetPath(target.Name, target.Version)] = target.For
-			}
+		for _, target := range md.SignedVersions() {
+			c.byPath[api.TargetPath(target.Name, target.Version)] = target.For
 		}
 	}
 	return c.byPath[api.TargetPath(name, version)]
+}
+
+// SignedVersions returns the versions that the delegated roles have signed, followed by those of the targets role.
+func (md *Metadata) SignedVersions() (all []api.TargetCustom) {
+	for _, role := range append(md.Delegated(), state.RoleTargets) {
+		file, _ := md.Current(role)
+		all = append(all, state.SignedVersions(file)...)
+	}
+	return all
 }

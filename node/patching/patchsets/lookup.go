@@ -12,6 +12,15 @@ func (p *PatchSets) Approved(a api.Artifact) (*api.PatchSet, error) {
 	return k.set, nil
 }
 
+// ApprovedVersion is Approved for the name of a version.
+func (p *PatchSets) ApprovedVersion(version string) (*api.PatchSet, error) {
+	a, ok := p.Replica.State().Artifact(api.PatchesArtifact, version)
+	if !ok {
+		return nil, api.Errorf(api.CodeNotFound, "there is no patch set %q", version)
+	}
+	return p.Approved(a)
+}
+
 // Proposed returns a set that Propose has accepted, by its api.ProposalVersion.
 func (p *PatchSets) Proposed(version string) (*api.PatchSet, error) {
 	c, err := api.ParseProposal(version)
