@@ -5,6 +5,7 @@ package patching
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -131,6 +132,10 @@ func TestPatchSetRollback(t *testing.T) {
 	require.NotEmpty(t, r.Must("find /var/lib/redflag-agent/mirror -name '"+string(sum[:64])+"*'"))
 	r.WantState("succeeded", r.RollOut("patches", "2026.7"))
 	require.Equal(t, "2.0 install ok installed", r.Dpkg("tool"))
+	upgraded := regexp.MustCompile(`install patches 2026\.7: succeeded .*\n +tool:\w+ 1\.0 -> 2\.0`)
+	r.Within(time.Minute+harness.Patience, "the history has the upgrade", func() bool { // an agent's first list may take a minute
+		return upgraded.MatchString(r.Run("agents", "show", r.Agent))
+	})
 	rollBackPatches(r)
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("tool"))
 }

@@ -67,7 +67,7 @@ func newAgentsCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&differing, "differing", false, "only agents that are online and do not have an assigned version; redflag desired --agent ID says why")
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
-	cmd.AddCommand(newAgentsShow(), newAgentsReadiness(), newAgentsOutdated(), rollouts.NewAgentsUpdate(),
+	cmd.AddCommand(withHistory(newAgentsShow()), newAgentsReadiness(), newAgentsOutdated(), rollouts.NewAgentsUpdate(),
 		rollouts.NewAgentsCollectLogs(), rollouts.NewAgentsReboot(), rollouts.NewAgentsRun(), newAgentsRevoke(), newAgentsLabel(), newAgentsMove(), newAgentsAdmit())
 	return cmd
 }

@@ -33,7 +33,7 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 		return err
 	}
 	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), a)
+		return printWithHistory(cmd, client, a)
 	}
 	line := func(name, value string) {
 		if value != "" {
@@ -51,6 +51,7 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 	}
 	showPresence(a.Presence, line)
 	showInventory(a.ID, a.Inventory, line)
+	showHistory(cmd, client, a.ID)
 	return nil
 }
 
