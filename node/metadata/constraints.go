@@ -57,12 +57,18 @@ func (md *Metadata) signed() map[string]api.TargetCustom {
 	defer c.mu.Unlock()
 	if versions := md.replica.State().TrustVersions(); !maps.Equal(versions, c.versions) {
 		c.versions, c.byPath = versions, map[string]api.TargetCustom{}
-		for _, role := range append(md.Delegated(), state.RoleTargets) {
-			file, _ := md.Current(role)
-			for _, target := range state.SignedVersions(file) {
-				c.byPath[api.TargetPath(target.Name, target.Version)] = target
-			}
+		for _, target := range md.SignedVersions() {
+			c.byPath[api.TargetPath(target.Name, target.Version)] = target
 		}
 	}
 	return c.byPath
+}
+
+// SignedVersions returns the versions that the delegated roles have signed, followed by those of the targets role.
+func (md *Metadata) SignedVersions() (all []api.TargetCustom) {
+	for _, role := range append(md.Delegated(), state.RoleTargets) {
+		file, _ := md.Current(role)
+		all = append(all, state.SignedVersions(file)...)
+	}
+	return all
 }

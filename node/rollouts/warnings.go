@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/text"
 	"redflag/internal/waits"
 	"redflag/trust"
 )
@@ -129,7 +130,7 @@ func (ro *Rollouts) lowersAssignment(e *state.CreateRollout, members *roaring.Bi
 	slices.Sort(versions)
 	return fmt.Sprintf("%s %s is below the version that is assigned to %s, which is %s: machines that have the higher one refuse it, "+
 		"and new ones get %[2]s; leave them out of --to, or use redflag rollout rollback to go back",
-		e.Artifact, e.Version, ro.machines(ahead), listed(versions, len(versions), namedMachines))
+		e.Artifact, e.Version, ro.machines(ahead), text.Some(versions, len(versions), namedMachines))
 }
 
 func (ro *Rollouts) withoutLabel(key string, members *roaring.Bitmap) string {
@@ -179,7 +180,7 @@ func (ro *Rollouts) unproven(e *state.CreateRollout, waves []state.PlannedWave, 
 	}
 	slices.Sort(names)
 	return fmt.Sprintf("the first wave, with %s, lacks %s of the set that later machines have (%s), and cannot prove what it lacks; give %s to a machine that has more",
-		ro.machines(canaries), counted(len(names), "package"), listed(names, len(names), namedPackages), e.Plan.Waves[0])
+		ro.machines(canaries), counted(len(names), "package"), text.Some(names, len(names), namedPackages), e.Plan.Waves[0])
 }
 
 // eachPackage calls f with the names of the system packages that some machines have, and reports whether there are any.
@@ -200,7 +201,7 @@ func (ro *Rollouts) eachPackage(machines *roaring.Bitmap, f func(name string)) (
 // machines renders a set of machines: "5 machines (a, b, c and 2 more)".
 func (ro *Rollouts) machines(set *roaring.Bitmap) string {
 	n := int(set.GetCardinality())
-	return fmt.Sprintf("%s (%s)", counted(n, "machine"), listed(ro.names(set), n, namedMachines))
+	return fmt.Sprintf("%s (%s)", counted(n, "machine"), text.Some(ro.names(set), n, namedMachines))
 }
 
 // names returns the IDs of the first machines of a set.
@@ -216,15 +217,6 @@ func (ro *Rollouts) names(set *roaring.Bitmap) (ids []string) {
 // explainOne returns the command that shows where the first machine of a set has its settings from.
 func (ro *Rollouts) explainOne(set *roaring.Bitmap) string {
 	return "redflag settings explain --agent " + ro.names(set)[0]
-}
-
-// listed joins at most the first few of a total number of names.
-func listed(names []string, total, most int) string {
-	names = names[:min(len(names), most)]
-	if total > len(names) {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
-	}
-	return strings.Join(names, ", ")
 }
 
 func counted(n int, noun string) string {

@@ -54,7 +54,7 @@ func WithListing(root *cobra.Command, args []string) []string {
 var groupListings = []string{"list", "status", "updates"}
 
 // unlimitedListings are the commands that list something, and have no --limit.
-var unlimitedListings = []string{"agents readiness", "compliance", "health", "mirror", "settings"}
+var unlimitedListings = []string{"agents readiness", "compliance", "health", "mirror", "settings", "upcoming"}
 
 // lists reports whether c prints a listing when it gets no arguments. For other commands, such as backup,
 // the word "list" can be a file.

@@ -35,7 +35,7 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 		return err
 	}
 	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), a)
+		return printWithHistory(cmd, client, a)
 	}
 	line := func(name, value string) {
 		if value != "" {
@@ -54,6 +54,7 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 	showPresence(a.Presence, line)
 	showCommands(a, line)
 	showInventory(a.ID, a.Inventory, line)
+	showHistory(cmd, client, a.ID)
 	return nil
 }
 
@@ -74,7 +75,9 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	line("version", p.Version)
 	for _, i := range p.Installed {
 		text := installedText(i)
-		if i.Previous != "" {
+		if strings.HasPrefix(i.Previous, "0.0.0-machine.") { // see agent/install
+			text += " (previous: what the machine had before)"
+		} else if i.Previous != "" {
 			text += " (previous: " + i.Previous + ")"
 		}
 		line("installed", text)
