@@ -75,7 +75,9 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	line("version", p.Version)
 	for _, i := range p.Installed {
 		text := installedText(i)
-		if i.Previous != "" {
+		if strings.HasPrefix(i.Previous, "0.0.0-machine.") { // see agent/install
+			text += " (previous: what the machine had before)"
+		} else if i.Previous != "" {
 			text += " (previous: " + i.Previous + ")"
 		}
 		line("installed", text)

@@ -18,6 +18,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/text"
 )
 
 // Descriptions of flags that several commands have.
@@ -315,12 +316,7 @@ func remainingText(r api.Rollout) string {
 	if r.Remaining.Agents == 0 {
 		return "no agent has " + version + " any more"
 	}
-	named := r.Remaining.IDs[:min(len(r.Remaining.IDs), most)]
-	text := fmt.Sprintf("%d still have %s: %s", r.Remaining.Agents, version, strings.Join(named, ", "))
-	if more := r.Remaining.Agents - len(named); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return fmt.Sprintf("%d still have %s: %s", r.Remaining.Agents, version, text.Some(r.Remaining.IDs, r.Remaining.Agents, most))
 }
 
 // artifactText renders "app 1.4.0", "app" or nothing.
@@ -430,7 +426,7 @@ func countText(r api.Rollout) string {
 	var parts []string
 	for _, s := range api.States {
 		if n := r.Counts[s]; n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n, s))
+			parts = append(parts, fmt.Sprintf("%d %s", n, cli.StateText(s)))
 		}
 	}
 	return strings.Join(parts, ", ") + fmt.Sprintf(" of %d", r.Agents)

@@ -2,10 +2,10 @@ package rollouts
 
 import (
 	"cmp"
-	"encoding/csv"
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/text"
 )
 
 // namedInRow is the number of machines that a row names.
@@ -21,7 +22,6 @@ const namedInRow = 3
 func newUpcomingCommand() *cobra.Command {
 	var to []string
 	var within time.Duration
-	var asCSV bool
 	cmd := &cobra.Command{
 		Use:     "upcoming",
 		GroupID: "operate",
@@ -34,11 +34,8 @@ or the machine's link can make it later.`,
 		Example: "  redflag upcoming\n  redflag upcoming --within 7d --to label:site=berlin\n  redflag upcoming --within 7d --csv >week.csv",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if asCSV && cli.WantsJSON(cmd) {
-				return cli.Usagef("use either --csv or --json")
-			}
 			return cli.Show(cmd, "/v1/upcoming?"+url.Values{"select": to, "within": {within.String()}}.Encode(), func(u api.Upcoming) error {
-				if asCSV {
+				if cli.WantsCSV(cmd) {
 					return printUpcomingCSV(cmd.OutOrStdout(), &u)
 				}
 				return printUpcoming(cmd.OutOrStdout(), &u)
@@ -49,7 +46,7 @@ or the machine's link can make it later.`,
 	cli.AddJSONFlag(cmd)
 	cmd.Flags().StringArrayVar(&to, "to", nil, cli.SelectHelp)
 	cmd.Flags().DurationVar(&within, "within", 24*time.Hour, "how far to look ahead, such as 12h or 7d")
-	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV, with a row for each machine and change")
+	cli.AddCSVFlag(cmd)
 	return cmd
 }
 
@@ -98,26 +95,37 @@ func whenText(c *api.UpcomingChange, now time.Time) string {
 }
 
 func changeCells(c *api.UpcomingChange) []string {
-	machines := strings.Join(c.Agents[:min(len(c.Agents), namedInRow)], ", ")
-	if more := len(c.Agents) - namedInRow; more > 0 {
-		machines += fmt.Sprintf(" and %d more", more)
-	}
+	machines := text.Some(c.Agents, len(c.Agents), namedInRow)
 	restart := map[api.RebootPolicy]string{api.RebootAlways: "yes", api.RebootIfNeeded: "if needed"}[c.Restarts]
 	what := api.Command{Kind: c.Kind, Artifact: c.Artifact, Version: c.Version}
 	return []string{cli.OrDash(c.Site), machines, what.What(), cli.OrDash(restart), c.Rollout, cli.OrDash(cmp.Or(c.Wait, &api.Wait{}).Reason)}
 }
 
+// printUpcomingCSV prints a row for each machine and change.
 func printUpcomingCSV(out io.Writer, u *api.Upcoming) error {
-	rows := [][]string{{"not_before", "depends_on", "site", "agent", "rollout", "kind", "artifact", "version", "restarts", "wait_code", "wait_ends_by", "wait_reason"}}
-	for _, c := range append(u.Changes, u.Stopped...) {
-		at, w := "", cmp.Or(c.Wait, &api.Wait{})
-		if !c.At.IsZero() {
-			at = c.At.Local().Format(time.RFC3339)
-		}
+	type row struct {
+		api.UpcomingChange
+		agent string
+	}
+	var rows []row
+	for _, c := range slices.Concat(u.Changes, u.Stopped) {
 		for _, agent := range c.Agents {
-			rows = append(rows, api.TextCells(at, strings.Join(c.DependsOn, " "), c.Site, agent, c.Rollout, string(c.Kind), c.Artifact, c.Version,
-				string(c.Restarts), string(w.Code), string(w.EndsBy), w.Reason))
+			rows = append(rows, row{c, agent})
 		}
 	}
-	return csv.NewWriter(out).WriteAll(rows)
+	return cli.PrintCSV(out, rows, func(r *cli.Row, c row) {
+		w := cmp.Or(c.Wait, &api.Wait{})
+		r.Add("not_before", c.At)
+		r.Add("depends_on", strings.Join(c.DependsOn, " "))
+		r.Add("site", c.Site)
+		r.Add("agent", c.agent)
+		r.Add("rollout", c.Rollout)
+		r.Add("kind", c.Kind)
+		r.Add("artifact", c.Artifact)
+		r.Add("version", c.Version)
+		r.Add("restarts", c.Restarts)
+		r.Add("wait_code", w.Code)
+		r.Add("wait_ends_by", w.EndsBy)
+		r.Add("wait_reason", w.Reason)
+	})
 }
