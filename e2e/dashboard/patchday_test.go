@@ -35,7 +35,7 @@ func TestPatchDay(t *testing.T) {
 
 	b.scansAndAllows(source)
 	b.labelsCanary(canary)
-	b.setsWindow(till, day.Format(time.DateOnly))
+	b.setsWindow(till, day.Format(time.DateOnly), opens)
 	b.approvesAndRollsOut(opens)
 	require.Equal(t, "2.0 install ok installed", canary.Dpkg("shop"))
 	b.readsWait(m, till, opens)
@@ -101,7 +101,7 @@ func (b *browser) labelsCanary(canary *harness.PrivateRoot) {
 	b.until("the machine has the label", `document.querySelector('[aria-label="Machine"]').innerText.includes("ring=canary")`)
 }
 
-func (b *browser) setsWindow(till *harness.PrivateRoot, date string) {
+func (b *browser) setsWindow(till *harness.PrivateRoot, date, opens string) {
 	b.excuse("status of 400")
 	b.open("/agents/" + till.Agent)
 	b.click("Windows…")
@@ -109,11 +109,14 @@ func (b *browser) setsWindow(till *harness.PrivateRoot, date string) {
 	b.refill("Days", "someday")
 	b.confirm("Save")
 	b.see("is not understood")
+	b.refill("Days", "2020-01-04")
+	b.confirm("Save")
+	b.see("is in the past") // the node's warning
 	b.refill("Time zone", "Africa/Lagos")
 	b.refill("Days", date)
 	b.refill("Hours", "3am-5am")
 	b.confirm("Save")
-	b.until("the node names the next occurrence", `document.querySelector('[role="dialog"] [role="status"]')?.innerText.includes("`+date+` 03:00")`)
+	b.see("next opens on " + opens)
 	b.shoot("day-windows")
 	b.confirm("Close")
 }

@@ -23,7 +23,6 @@ import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
-import { WaitText } from '../ui/Wait';
 import { windowText } from '../ui/window';
 import { Actions } from './rollout/Actions';
 import { Concerns } from './rollout/Concerns';
@@ -93,8 +92,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
           <Text size="sm" c="dimmed">{countText(counts)}</Text>
         </Group>
         <CountsBar counts={counts} total={r.agents} />
-        {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for {r.waiting}</Text>}
-        {r.wait && r.state === 'running' && <Text size="sm" mt={6}>Most common reason: <WaitText wait={r.wait} /></Text>}
+        {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for {plain(r.waiting)}</Text>}
       </Card>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="Succeeded" value={count(counts.succeeded ?? 0)} note={percent(counts.succeeded ?? 0, r.agents)} />

@@ -6,7 +6,7 @@ import { queries } from '../../api/queries';
 import type { MachineChange, PackageChange } from '../../api/types';
 import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
-import { count, isTime, plural, some } from '../../ui/format';
+import { count, isTime, plain, plural, some } from '../../ui/format';
 import { rolloutName } from '../../ui/RolloutTable';
 import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
@@ -45,7 +45,7 @@ export function Changes({ id }: { id: string }) {
 
 function Cause({ change: { command, kind = '', artifact, version } }: { change: MachineChange }) {
   if (command === undefined) return <>not by RedFlag</>;
-  return <Link to="/commands/$id" params={{ id: command }} className="rf-link">{rolloutName({ kind, artifact, version })}</Link>;
+  return <Link to="/commands/$id" params={{ id: command }} className="rf-link">{rolloutName({ kind, artifact, version })}{kind === 'rollback' && version && ` to ${plain(version)}`}</Link>;
 }
 
 function versions({ from, to }: PackageChange): string {

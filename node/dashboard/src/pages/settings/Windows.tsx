@@ -8,9 +8,9 @@ import { queries } from '../../api/queries';
 import type { Settings } from '../../api/types';
 import { useMay } from '../../auth/session';
 import { Command } from '../../ui/Cli';
-import { browserZone, sentence } from '../../ui/format';
+import { browserZone, localTime, sentence } from '../../ui/format';
 import { ProblemNote, Settled } from '../../ui/Settled';
-import { maxWindows, ownZone, parseWindow, windowText } from '../../ui/window';
+import { maxWindows, opens, ownZone, parseWindow, windowText } from '../../ui/window';
 import { cluster, freeze, reach, valuesOf, windows } from './layers';
 import { commands } from './Pending';
 
@@ -27,6 +27,16 @@ function rowsOf(value: string): Row[] {
 }
 
 const valueOf = (rows: Row[]) => rows.map((r) => `${r.days} ${r.hours} ${r.zone}`.trim()).join('; ');
+
+/** nextOf says when a window next opens, in the browser's zone. */
+function nextOf(text: string, now: number): string {
+  const w = parseWindow(text);
+  if (w === undefined) return `window ${text}`;
+  const own = w.zone === ownZone;
+  const next = opens([own ? { ...w, zone: browserZone } : w], now);
+  const when = next === undefined ? 'does not open again' : next <= now ? 'is open now' : `next opens on ${localTime(next)}`;
+  return `window ${text} ${when}${own ? `, on a machine in ${browserZone}` : ''}`;
+}
 
 /** layerOf also reads a label without its prefix. */
 const layerOf = (text: string) => text.trim().replace(/^(?=[^:]*=)/, 'label:') || cluster;
@@ -97,6 +107,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
       {save.isError && <ProblemNote error={save.error} />}
       {save.isSuccess && !edited && (
         <Alert color="blue" variant="outline" icon={<IconCircleCheck size={18} />} title={`Saved for ${layer === cluster ? 'all machines' : reach(layer)}`} role="status">
+          {shown.map((row) => <Text key={row.id} size="sm">{sentence(nextOf(valueOf([row]), save.submittedAt))}</Text>)}
           {save.data.warning && <Text size="sm" className="rf-break">{sentence(save.data.warning)}</Text>}
         </Alert>
       )}

@@ -41,6 +41,7 @@ function More({ left, show }: { left: number; show: () => void }) {
 function When({ change: c }: { change: UpcomingChange }) {
   if (c.at === undefined) return <Status state="needs_a_person" label="stopped" />;
   if (c.wait === undefined) return <Status state="running" label="under way" />;
+  if (c.wait.not_before === undefined) return <Status state="waiting" label={c.depends_on?.length ? 'any time' : 'now'} />;
   return <span>{c.depends_on?.length ? 'not before ' : 'at '}<time dateTime={c.at}><b>{local(c.at).clock}</b></time></span>;
 }
 

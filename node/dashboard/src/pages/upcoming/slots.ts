@@ -27,10 +27,17 @@ export function matching(changes: UpcomingChange[] | null, text: string): Upcomi
   return (changes ?? []).map((c) => (has(c.site) ? c : { ...c, agents: c.agents.filter(has) })).filter((c) => c.agents.length > 0);
 }
 
-/** csvOf has a row for each machine and change. Its times are in UTC. */
+/** withOffset renders a time as RFC 3339, in the browser's zone. */
+function withOffset(time: string): string {
+  const at = new Date(time);
+  const ahead = -at.getTimezoneOffset() * 60_000;
+  return `${new Date(at.getTime() + ahead).toISOString().slice(0, 19)}${ahead < 0 ? '-' : '+'}${new Date(Math.abs(ahead)).toISOString().slice(11, 16)}`;
+}
+
+/** csvOf has a row for each machine and change. It has the columns of "redflag upcoming --csv". */
 export function csvOf(u: Pick<Upcoming, 'changes' | 'stopped'>): string {
   const rows = [...u.changes ?? [], ...u.stopped ?? []].flatMap((c) => c.agents.map((agent) => [
-    c.at, c.depends_on?.join(' '), c.site, agent, c.rollout, c.kind, c.artifact, c.version, c.restarts, c.wait?.code, c.wait?.ends_by, c.wait?.reason,
+    c.at && withOffset(c.at), c.depends_on?.join(' '), c.site, agent, c.rollout, c.kind, c.artifact, c.version, c.restarts, c.wait?.code, c.wait?.ends_by, c.wait?.reason,
   ]));
-  return csv([['not_before', 'depends_on', 'site', 'agent', 'rollout', 'kind', 'artifact', 'version', 'restarts', 'wait', 'ends_by', 'reason'], ...rows]);
+  return csv([['not_before', 'depends_on', 'site', 'agent', 'rollout', 'kind', 'artifact', 'version', 'restarts', 'wait_code', 'wait_ends_by', 'wait_reason'], ...rows]);
 }
