@@ -65,8 +65,8 @@ function Timeline({ upcoming: u, find }: { upcoming: Upcoming; find: string }) {
   return (
     <>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
-        <Stat label="Machines that can change" value={count(machinesOf(changes))} note={sites(changes)} />
-        <Stat label="Of these, may restart" value={count(machinesOf(restarting))} note={sites(restarting)} />
+        <Stat label="Machines to change" value={count(machinesOf(changes))} note={sites(changes)} />
+        <Stat label="May restart" value={count(machinesOf(restarting))} note={sites(restarting)} />
         <Stat label="Wait for a person" value={count(machinesOf(stopped))} note={sites(stopped)} />
         <Stat label="Later changes" value={count(u.later)} note={`after ${localTime(u.until)}`} />
       </SimpleGrid>

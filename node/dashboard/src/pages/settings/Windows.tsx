@@ -66,7 +66,7 @@ function Dialog({ layer, close }: { layer: string; close: () => void }) {
             label="Machines" description="cluster, region:NAME, site=NAME or another label, or agent:ID" value={typed} onChange={setTyped} spellCheck={false} autoCapitalize="none"
             data={[...new Set([cluster, ...(s.layers ?? []).filter((v) => v.key === windows || v.key === freeze).map((v) => v.layer)])]} filter={({ options }) => options} limit={20} openOnFocus={false}
           />
-          <Form key={layerOf(typed)} settings={s} layer={layerOf(typed)} close={close} />
+          <Form settings={s} layer={layerOf(typed)} close={close} />
         </Stack>
       )}
     </Settled>
@@ -82,7 +82,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
   const values = { ...(rows && { [windows]: valueOf(rows) }), ...(frozen !== undefined && { [freeze]: frozen.trim() }) };
   const edited = Object.keys(values).length > 0;
   const save = useMutation({
-    mutationFn: () => exchange('PATCH', '/v1/settings', { values, layer }),
+    mutationFn: (on: string) => exchange('PATCH', '/v1/settings', { values, layer: on }),
     onSuccess: async () => {
       await client.invalidateQueries();
       setRows(undefined);
@@ -105,7 +105,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
       />
       {edited && <Command>{commands(values, layer, '')}</Command>}
       {save.isError && <ProblemNote error={save.error} />}
-      {save.isSuccess && !edited && (
+      {save.isSuccess && save.variables === layer && !edited && (
         <Alert color="blue" variant="outline" icon={<IconCircleCheck size={18} />} title={`Saved for ${layer === cluster ? 'all machines' : reach(layer)}`} role="status">
           {shown.map((row) => <Text key={row.id} size="sm">{sentence(nextOf(valueOf([row]), save.submittedAt))}</Text>)}
           {save.data.warning && <Text size="sm" className="rf-break">{sentence(save.data.warning)}</Text>}
@@ -113,7 +113,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
       )}
       <Group justify="flex-end" gap="xs">
         <Button variant="default" onClick={close}>Close</Button>
-        <Button disabled={!edited} loading={save.isPending} onClick={() => save.mutate()}>Save</Button>
+        <Button disabled={!edited} loading={save.isPending} onClick={() => save.mutate(layer)}>Save</Button>
       </Group>
     </>
   );

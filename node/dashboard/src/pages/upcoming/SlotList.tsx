@@ -10,7 +10,7 @@ import { machinesOf, mayRestart, sitesOf, type Slot } from './slots';
 /** step is the number of slots, or of sites of a slot, that are shown at first and with each "more". */
 const step = 30;
 /** named is the number of machines that are named for each site. */
-const named = 12;
+const named = 5;
 
 const causes: Record<string, string | undefined> = {
   download: 'the download', gate: 'the gates', hold: 'a hold', link: 'the link', turn: 'the turns', wave: 'earlier waves',
@@ -46,7 +46,7 @@ function When({ change: c }: { change: UpcomingChange }) {
 }
 
 function Row({ slot: { first: c, changes } }: { slot: Slot }) {
-  const [open, setOpen] = useState(changes.length <= 3);
+  const [open, setOpen] = useState(false);
   const sites = sitesOf(changes);
   const reason = changes.every((other) => other.wait?.reason === c.wait?.reason) ? c.wait?.reason : undefined;
   const depends = c.depends_on?.map((d) => causes[d] ?? d).join(', ');
@@ -62,7 +62,7 @@ function Row({ slot: { first: c, changes } }: { slot: Slot }) {
           {mayRestart(c) && <Status state="warn" label={c.restarts === 'always' ? 'restarts' : 'restarts if needed'} />}
         </Group>
         <div className="rf-calm">{[reason && plain(reason), depends && `depends on ${depends}`].filter(Boolean).join('; ')}</div>
-        {open
+        {open || changes.length <= 3
           ? <Sites changes={changes} reasons={reason === undefined} />
           : <div>{some(sites)} <Button size="compact-xs" variant="default" onClick={() => setOpen(true)}>Show machines</Button></div>}
       </div>
@@ -75,11 +75,11 @@ function Sites({ changes, reasons }: { changes: UpcomingChange[]; reasons: boole
   return (
     <>
       {changes.slice(0, shown).map(({ site, agents, wait }) => (
-        <Group key={`${site} ${agents[0]}`} gap={10} style={{ rowGap: 0 }}>
-          <span>{site || 'Without a site'}:</span>
+        <Group key={`${site} ${agents[0]}`} gap={10} mt={4} style={{ rowGap: 0 }}>
+          {site !== '' && site !== agents[0] && <b>{site}</b>}
+          {reasons && wait && <span className="rf-calm">{plain(wait.reason)}:</span>}
           {agents.slice(0, named).map((id) => <Link key={id} to="/agents/$id" params={{ id }} className="rf-link">{id}</Link>)}
           {agents.length > named && <span>and {count(agents.length - named)} more</span>}
-          {reasons && wait && <span className="rf-calm">{plain(wait.reason)}</span>}
         </Group>
       ))}
       <More left={changes.length - shown} show={() => setShown(shown + step)} />
