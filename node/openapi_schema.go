@@ -67,6 +67,7 @@ var parameters = map[string]string{
 	"kind":        "deb, rpm, image or payload; for a price the kind of command, install if missing",
 	"proposal":    "SHA256-SIZE of a patch set from PUT /v1/patchsets/proposal, instead of artifact and version",
 	"plan":        "the Plan of a rollout as JSON, instead of urgent: adds the warnings and refusals of its creation",
+	"within":      "how far to look ahead, such as 7d; the default is 24h",
 	"urgent":      "true for an urgent rollout",
 	"limit_days":  "days after which a missing security update is overdue",
 	"month":       "a month in UTC, such as 2026-12, instead of days",

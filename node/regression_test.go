@@ -313,7 +313,7 @@ func TestMaintenanceWindowsOfALabel(t *testing.T) {
 	require.Equal(t, "till", label(api.LabelRequest{Set: map[string]string{"role": "till"}}).Labels["role"])
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "r1", Kind: api.KindReboot, Selector: api.Selector{Agents: []string{"a1"}}}, nil)
 	require.Empty(t, a.poll(api.PollRequest{}).Commands)
-	require.Equal(t, "the maintenance window of the agent is closed", r.show("r1:a1").Waiting)
+	require.Regexp(t, "^the maintenance window of the agent is closed; not before ", r.show("r1:a1").Waiting)
 	r.order("r2", api.Plan{}, "a1") // a scan
 	commands := a.poll(api.PollRequest{}).Commands
 	require.Len(t, commands, 1)

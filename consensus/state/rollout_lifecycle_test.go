@@ -180,7 +180,7 @@ func TestRetries(t *testing.T) {
 	r.refuses(api.CodeConflict, lease("a1", "r2:a1:2")) // too early
 	r.refuses(api.CodeNotFound, lease("a1", "r2:a1:3"))
 	_, waiting := r.Due("a1", nil, r.now, nil, 0)
-	require.Contains(t, waiting[len(waiting)-1].Reason, "retried at")
+	require.Contains(t, waiting[len(waiting)-1].Reason, "will be retried")
 
 	r.now = r.now.Add(time.Minute)
 	require.Equal(t, "r2:a1:2", r.Pending("a1", []string{"r1:a1"}, 0)[1].ID)

@@ -155,9 +155,9 @@ func TestPauseStopsCommandsThatHaveNotBegun(t *testing.T) {
 	r.must(waitsAgain(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	asks := &api.Change{Phase: api.PhaseInstalling, Asks: true}
 	replicate, reason := r.StandingOf(ids[0], Site{}).Answer(asks)
-	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason})
+	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason.Reason})
 	replicate, reason = r.StandingOf(ids[1], Site{}).Answer(asks)
-	require.Equal(t, []any{&api.Change{Phase: api.PhaseWaiting, Asks: true}, "the rollout is paused"}, []any{replicate, reason})
+	require.Equal(t, []any{&api.Change{Phase: api.PhaseWaiting, Asks: true}, "the rollout is paused"}, []any{replicate, reason.Reason})
 }
 
 // A canary that may install without a node must keep its place while it is at sea.

@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/url"
@@ -29,6 +30,7 @@ func serve(t *testing.T) (*replicatest.Replica, *presence.Registry, *api.Client)
 	others := nodes.New(nodes.Config{Replica: r.Replica, Gossip: g, Logger: log})
 	seen := presence.New(r.Replica, others, log)
 	ag := New(Config{Replica: r.Replica, Nodes: others, Presence: seen, Logger: log})
+	ag.Unfinished = func(context.Context, string) []api.Command { return nil }
 	return r, seen, replicatest.Serve(t, map[string]web.Handler{"GET /v1/agents": web.With(web.PageLimit, ag.ListAgents), "GET /v1/agents/{id}": ag.ShowAgent})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/waits"
 )
 
 // start creates a rollout, by default a reboot of all agents.
@@ -94,11 +95,12 @@ func TestSlowDownloadIsNoEvent(t *testing.T) {
 
 func TestWaitingForAWindowIsNoEvent(t *testing.T) {
 	f := newFleet(t, 1)
-	day := f.now.UTC().Add(72 * time.Hour).Format("Mon")
-	f.Must(state.TypeEditSettings, state.EditSettings{Layer: "cluster", Values: map[api.SettingKey]string{api.SettingWindows: strings.ToLower(day) + " 00:00-24:00"}})
 	f.start(state.CreateRollout{ID: "r1"})
-	f.polls["a0"].Waiting = []api.Waiting{{CommandID: "r1:a0"}}
-	f.tells(48 * time.Hour)
+	for _, code := range []api.WaitCode{waits.Window, waits.Freeze, waits.FetchWindow} {
+		f.polls["a0"].Waiting = []api.Waiting{waits.Of("r1:a0", waits.For(code))}
+		f.tells(48 * time.Hour)
+	}
+	f.polls["a0"].Waiting = []api.Waiting{waits.Of("r1:a0", waits.For(waits.Gate))}
 	require.Len(t, f.after(24*time.Hour), 1, "the window is open, and the command still waits")
 }
 

@@ -18,11 +18,11 @@ import (
 
 // Upcoming returns the changes that the selected machines have ahead of them.
 func (ro *Rollouts) Upcoming(r *http.Request, selector api.Selector) (any, error) {
-	var within api.Duration
-	if err := within.UnmarshalText([]byte(cmp.Or(r.URL.Query().Get("within"), "24h"))); err != nil || within <= 0 || time.Duration(within) > waits.Horizon {
+	within, err := api.ParseDuration(cmp.Or(r.URL.Query().Get("within"), "24h"))
+	if err != nil || within <= 0 || within > waits.Horizon {
 		return nil, api.Errorf(api.CodeInvalid, "within must be a time of up to %d days", waits.Horizon/day).WithHint("write it as 24h or 7d")
 	}
-	return ro.upcoming(selector, time.Duration(within), ro.survey(r.Context())), nil
+	return ro.upcoming(selector, within, ro.survey(r.Context())), nil
 }
 
 // survey has the last polls of all agents.

@@ -73,7 +73,7 @@ func regionLine(r api.RegionCounts) string {
 	var parts []string
 	for _, s := range api.States {
 		if n := r.Counts[s]; n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n, s))
+			parts = append(parts, fmt.Sprintf("%d %s", n, cli.StateText(s)))
 		}
 	}
 	done, total := r.Transfer.Done, r.Transfer.Total
