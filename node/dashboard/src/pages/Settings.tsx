@@ -22,7 +22,7 @@ import { Pending, type Changes } from './settings/Pending';
 import { WindowsButton } from './settings/Windows';
 
 const titles: Record<string, string> = {
-  common: 'Most fleets need only these', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
+  common: 'Common settings', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
   retention: 'Retention', swarm: 'Swarm', retry: 'Retry', rollout: 'Rollouts', metrics: 'Metrics', trust: 'Trust', command: 'Commands', cluster: 'Cluster',
   maintenance: 'Maintenance windows', site: 'Sites', pool: 'Pool tasks', enrol: 'Enrolment', history: 'History of commands', publish: 'Publishing', otlp: 'OpenTelemetry', region: 'Regions', mirror: 'Mirror of packages and images',
 };

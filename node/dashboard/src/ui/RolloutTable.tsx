@@ -46,13 +46,19 @@ export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell' 
   return changed(r) === (r.unwell ?? 0) ? 'failed' : 'partly_failed';
 }
 
+/** ListedStatus has no spinner: a listing does not say whether the commands of a rollout work or wait. */
+export function ListedStatus({ rollout }: { rollout: Rollout }) {
+  const state = outcome(rollout);
+  return <Status state={state === 'running' ? 'started' : state} label={words(state)} />;
+}
+
 export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rollout[] }) {
   return (
     <Table
       label={label} rows={rollouts} rowKey={(r) => r.id}
       columns={[
         { name: 'Rollout', cell: (r) => <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link rf-nowrap" title={r.id}><b>{rolloutName(r)}</b></Link> },
-        { name: 'State', cell: (r) => <Status state={outcome(r)} /> },
+        { name: 'State', cell: (r) => <ListedStatus rollout={r} /> },
         { name: 'Progress', width: '26%', cell: (r) => <><CountsBar counts={judged(r)} total={r.agents} />{r.state === 'running' && r.waiting && <div className="rf-calm rf-break">waiting for {r.waiting}</div>}</> },
         { name: 'Finished', right: true, cell: (r) => <span className="rf-nowrap">{count(finished(r))} of {count(r.agents)}</span> },
         { name: 'Failed', right: true, cell: (r) => (failures(r) > 0 ? <span className="rf-bad">{count(failures(r))}</span> : <span className="rf-calm">0</span>) },

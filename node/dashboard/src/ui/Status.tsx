@@ -1,6 +1,6 @@
 import {
   IconAlertTriangle, IconArrowBackUp, IconCircleCheck, IconCircleDashed, IconCircleMinus, IconCircleX, IconClockX,
-  IconDownload, IconEyeCheck, IconHourglass, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlugConnectedX, IconSend, IconUserExclamation, type Icon,
+  IconDownload, IconEyeCheck, IconHourglass, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlayerPlay, IconPlugConnectedX, IconSend, IconUserExclamation, type Icon,
 } from '@tabler/icons-react';
 import { words } from './format';
 
@@ -19,6 +19,7 @@ const looks: Record<string, [Tone, Icon]> = {
   needs_a_person: ['warn', IconUserExclamation],
   leased: ['busy', IconSend],
   running: ['busy', IconLoader2],
+  started: ['busy', IconPlayerPlay],
   succeeded: ['ok', IconCircleCheck],
   done: ['ok', IconCircleCheck],
   failed: ['bad', IconCircleX],

@@ -85,9 +85,9 @@ export const words = (s: string) => spoken.get(s) ?? s.replaceAll('_', ' ');
 /** proposal is the artifact of a rehearsal. Its version is a hash. */
 export const proposal = 'proposal';
 
-/** plain replaces the names that nodes and agents make up, in a version or a message, and puts the time of a wait into the browser's zone. */
+/** plain replaces the names that nodes and agents make up, in a version or a message, and puts the times of a wait into the browser's zone. */
 export const plain = (text: string) => text
-  .replace(/(?<=not before )\w{3} (\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/g, (_, day: string, clock: string) => localTime(`${day}T${clock}Z`))
+  .replace(/(?<=not before |since |until )(?:\w{3} )?(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/g, (_, day: string, clock: string) => localTime(`${day}T${clock}Z`))
   .replace(/(?:rehearse_patches )?proposal[ @][\da-f]{64}-\d+/g, words('rehearse_patches'))
   .replace(/0\.0\.0-machine\.before\./g, 'as before ')
   .replace(/0\.0\.0-machine\./g, 'the machine’s own ');
