@@ -75,7 +75,7 @@ func (op *operator) noteForecast(next *forecast) {
 // the operator had done before.
 func (j *judge) undisturbed(f *forecast, m *machine, until time.Time) bool {
 	return !slices.ContainsFunc(j.acts, func(at time.Time) bool {
-		return at.Before(until) && (at.After(f.last) || !j.heard(m, at, until))
+		return at.Before(until) && (!at.Before(f.last) || !j.heard(m, at, until))
 	})
 }
 

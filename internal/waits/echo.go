@@ -26,7 +26,7 @@ type occurrence struct {
 func occurrences(windows []api.Window, s api.Settings, now time.Time) (all []occurrence) {
 	ofSettings, _ := s.Windows(api.SettingWindows)
 	for _, w := range append(ofSettings, windows...) {
-		all = append(all, occurrence{"window " + w.String(), w.Zone, NextOpening(InZone([]api.Window{w}, "UTC"), now)})
+		all = append(all, occurrence{"window " + strings.Replace(w.String(), "sun,mon,tue,wed,thu,fri,sat", "daily", 1), w.Zone, NextOpening(InZone([]api.Window{w}, "UTC"), now)})
 	}
 	for part := range strings.SplitSeq(s.Get(api.SettingFreeze), ";") {
 		if part = strings.TrimSpace(part); part == "" {

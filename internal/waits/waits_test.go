@@ -75,7 +75,7 @@ func TestEchoAndWarnings(t *testing.T) {
 	s := settings("sat 2am-5am EST; 02:00-05:00 local", "2025-12-15..2026-01-06; 2027-01-01..2027-01-06; 2027-03-31 Europe/Berlin")
 	require.Equal(t, []string{
 		"window sat 02:00-05:00 EST, next on Sat 2027-01-09 02:00 EST",
-		"window sun,mon,tue,wed,thu,fri,sat 02:00-05:00 local, next on Tue 2027-01-05 02:00 in each machine's zone",
+		"window daily 02:00-05:00 local, next on Tue 2027-01-05 02:00 in each machine's zone",
 		"freeze 2025-12-15..2026-01-06, in the past",
 		"freeze 2027-01-01..2027-01-06, in force now",
 		"freeze 2027-03-31 Europe/Berlin, next on Wed 2027-03-31 00:00 Europe/Berlin",

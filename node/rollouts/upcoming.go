@@ -132,7 +132,9 @@ func (ro *Rollouts) changesOf(f *forecast, members *roaring.Bitmap, seen *survey
 	for ordinal, agent := range ro.replica.State().AgentsOf(members) {
 		m := seen.member(f.ID, ordinal)
 		k := key{site: siteOf(agent.ID), wait: f.waitOf(m)}
-		k.dependsOn = f.dependsOn(m, k.wait.Code)
+		if k.wait.EndsBy != api.EndsByPerson {
+			k.dependsOn = f.dependsOn(m, k.wait.Code)
+		}
 		if groups[k] == nil {
 			c := &api.UpcomingChange{Site: k.site, Rollout: f.ID, Kind: f.Kind, Artifact: f.Artifact, Version: f.Version, Restarts: restarts}
 			if k.wait.Code != "" {

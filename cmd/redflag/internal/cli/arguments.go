@@ -62,7 +62,7 @@ func lists(c *cobra.Command) bool {
 	if _, group := c.Annotations[IsGroup]; group {
 		return slices.ContainsFunc(c.Commands(), func(sub *cobra.Command) bool { return slices.Contains(groupListings, sub.Name()) })
 	}
-	return c.Flag("limit") != nil || slices.Contains(unlimitedListings, PathOf(c))
+	return (c.Flag("limit") != nil && c.ValidateArgs(nil) == nil) || slices.Contains(unlimitedListings, PathOf(c))
 }
 
 // withListedNoun corrects the number of the noun before "list", as in "rollouts list" and "agent list".
