@@ -17,8 +17,8 @@ type Upcoming struct {
 type UpcomingChange struct {
 	// At is the earliest time of the change. It is zero for one that waits for a person.
 	At time.Time `json:"at,omitzero"`
-	// DependsOn has those of "download", "gate", "hold", "link", "turn" and "wave" that can make it later. Without
-	// any, it begins at that time.
+	// DependsOn has those of "download", "gate", "hold", "link", "setting" (one that expires), "turn" and "wave" that can
+	// make it later. Without any, it begins at that time.
 	DependsOn []string `json:"depends_on,omitempty"`
 	// Wait is nil for a change or a download that is under way.
 	Wait     *Wait  `json:"wait,omitempty"`

@@ -3,6 +3,7 @@ package system
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -14,4 +15,12 @@ func TestZone(t *testing.T) {
 	require.Equal(t, "Europe/Berlin", s.Zone())
 	require.NoError(t, os.Symlink("../usr/share/zoneinfo/Asia/Tokyo", s.Path("etc/localtime")))
 	require.Equal(t, "Asia/Tokyo", s.Zone(), "timedatectl changes only the link")
+}
+
+func TestZoneWithoutAName(t *testing.T) {
+	for name, want := range map[string]string{"Europe/Rome": "Europe/Berlin", "Asia/Tokyo": "Etc/GMT-9", "Australia/Broken_Hill": "Australia/Adelaide", "UTC": "Etc/GMT+0"} {
+		zone, err := time.LoadLocation(name)
+		require.NoError(t, err)
+		require.Equal(t, want, zoneLike(zone, time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)))
+	}
 }

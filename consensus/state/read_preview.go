@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -77,6 +78,14 @@ func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members
 type Maintenance struct {
 	Settings api.Settings
 	Agents   *roaring.Bitmap
+	// Expires is when the first temporary value among those of its layers ends; zero if none is temporary.
+	Expires time.Time
+}
+
+// maintenance is a Maintenance without its agents.
+type maintenance struct {
+	windows, freezes string
+	expires          time.Time
 }
 
 // ByMaintenance groups agents by their effective windows and freezes. Unlike SettingsFor for each agent, it does not
@@ -84,7 +93,7 @@ type Maintenance struct {
 func (m *Machine) ByMaintenance(agents *roaring.Bitmap) []Maintenance {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	groups, known := map[[2]string]Maintenance{}, map[*layerChain][2]string{}
+	groups, known := map[maintenance]Maintenance{}, map[*layerChain]maintenance{}
 	chains := m.index.maintenanceLayers(agents)
 	for it := agents.Iterator(); it.HasNext(); {
 		ordinal := it.Next()
@@ -94,8 +103,8 @@ func (m *Machine) ByMaintenance(agents *roaring.Bitmap) []Maintenance {
 			known[chains[ordinal]] = values
 		}
 		if groups[values].Agents == nil {
-			settings := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: values[0], api.SettingFreeze: values[1]}}
-			groups[values] = Maintenance{settings, roaring.New()}
+			settings := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: values.windows, api.SettingFreeze: values.freezes}}
+			groups[values] = Maintenance{settings, roaring.New(), values.expires}
 		}
 		groups[values].Agents.Add(ordinal)
 	}
@@ -109,7 +118,8 @@ type layerChain struct {
 }
 
 // maintenance returns the windows and the freezes that follow from the layers.
-func (c *layerChain) maintenance(level int) [2]string {
+func (c *layerChain) maintenance(level int) maintenance {
+	var expires time.Time
 	var layers []layerRow
 	best := map[api.SettingKey]api.SettingValue{}
 	for ; c != nil; c = c.rest {
@@ -118,12 +128,15 @@ func (c *layerChain) maintenance(level int) [2]string {
 			if have, ok := best[v.Key]; !ok || narrower(have, v) < 0 {
 				best[v.Key] = v
 			}
+			if (v.Key == api.SettingWindows || v.Key == api.SettingFreeze) && !v.Expires.IsZero() && (expires.IsZero() || v.Expires.Before(expires)) {
+				expires = v.Expires
+			}
 		}
 	}
 	if level < LevelStops {
-		return [2]string{best[api.SettingWindows].Value, best[api.SettingFreeze].Value}
+		return maintenance{best[api.SettingWindows].Value, best[api.SettingFreeze].Value, expires}
 	}
-	return [2]string{best[api.SettingWindows].Value, allFreezes(layers)}
+	return maintenance{best[api.SettingWindows].Value, allFreezes(layers), expires}
 }
 
 // maintenanceLayers returns, by ordinal, the layers that give the agents windows or freezes.

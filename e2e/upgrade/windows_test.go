@@ -51,7 +51,7 @@ func TestReleasedAgentKeepsNewKindsOfWindows(t *testing.T) {
 		var r harness.Rollout
 		m.RunJSON(&r, "rollout", "create", "app@1.0.0", "--to", "all", "--fetch-ahead", "--window", window)
 		staysPut(api.WaitCode(strings.Replace(string(code), "window", "rollout_window", 1)), window)
-		m.Run("rollout", "abort", r.ID, "--yes")
+		m.Run("rollout", "abort", r.ID)
 	}
 
 	t.Log("the setting changes while the agent has its command")

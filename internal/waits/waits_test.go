@@ -65,9 +65,16 @@ func TestCalendar(t *testing.T) {
 }
 
 func TestEarlierAgentsGetFormsThatTheyKnow(t *testing.T) {
-	old := OldSettings(settings("2027-01-09 02:00-05:00; second tue +5 22:00-01:00 Europe/Berlin; 03:00-04:00 local", "2027-02-01"))
-	require.Equal(t, settings("sat 02:00-05:00 UTC; sun 22:00-01:00 Europe/Berlin", "2027-02-01"), old)
-	require.False(t, HasNewForms(OldSettings(settings("", "2027-02-01..2027-02-03 local"))))
+	now := time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
+	for _, windows := range []string{"2027-01-09 02:00-05:00", "second tue +5 22:00-01:00 Europe/Berlin", "03:00-04:00 local", "2026-01-03 02:00-05:00; mon 02:00-05:00"} {
+		s := settings(windows, "2027-02-01..2027-02-20 local")
+		old := OldSettings(s, now)
+		require.False(t, HasNewForms(old), windows)
+		want, got := NewCalendar(api.KindInstall, false, nil, s, api.Machine{}), NewCalendar(api.KindInstall, false, nil, old, api.Machine{})
+		for at := now; at.Before(now.AddDate(0, 4, 0)); at = at.Add(time.Hour) {
+			require.Equal(t, want.Closed(at).Code == "", got.Closed(at).Code == "", "%s at %s", windows, at)
+		}
+	}
 }
 
 func TestEchoAndWarnings(t *testing.T) {

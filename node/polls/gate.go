@@ -18,8 +18,10 @@ type gate struct {
 	settings api.Settings
 	// followsTerms says that the agent checks again before it changes the machine, so that it can fetch ahead.
 	followsTerms bool
-	restarts     func(kind api.Kind, artifact, version string) api.RebootPolicy
-	timed        openings
+	// hasOldForms says that the settings of the agent are those of waits.OldSettings.
+	hasOldForms bool
+	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
+	timed       openings
 }
 
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
@@ -34,6 +36,7 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	}
 	switch blind := g.isBlind(plan); {
 	case blind && g.needsCalendar(c, plan):
+		g.timed[c.ID] = func(time.Time) bool { return false } // an upgraded agent polls at once
 		return waits.For(waits.Unsupported)
 	case plan.FetchAhead && g.followsTerms && c.Kind.ChangesMachine() && !blind:
 		return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(readiness, func(api.Blocked) bool { return true }), payload)

@@ -14,13 +14,17 @@ import (
 
 // isBlind reports whether the agent does not know the real calendar of a rollout.
 func (g *gate) isBlind(plan *api.Plan) bool {
-	return g.seen.Protocol < protocol.Calendars && (waits.HasNewWindows(plan.Windows) || waits.HasNewWindows(plan.FetchWindows) || waits.HasNewForms(g.settings))
+	if g.seen.Protocol >= protocol.Calendars {
+		return false
+	}
+	ofSettings, _ := g.settings.Windows(api.SettingWindows)
+	return waits.NeedsNewWindows(plan.Windows, g.seen.LastPoll) || waits.HasNewWindows(plan.FetchWindows) || waits.NeedsNewWindows(ofSettings, g.seen.LastPoll)
 }
 
 // needsCalendar reports whether a command has a step for which an agent does not ask: a restart after its install, or a download
 // in a window.
 func (g *gate) needsCalendar(c *api.Command, plan *api.Plan) bool {
-	return waits.HasNewWindows(plan.FetchWindows) || (c.Kind != api.KindReboot && g.restarts(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) != api.RebootNever)
+	return len(plan.FetchWindows) > 0 || (c.Kind != api.KindReboot && g.restarts(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) != api.RebootNever)
 }
 
 // windowsFor returns the windows of a rollout in a form that the agent knows. One of protocol.First gets those in which
@@ -29,9 +33,10 @@ func (g *gate) windowsFor(plan *api.Plan) string {
 	if g.seen.Protocol >= protocol.Calendars {
 		return api.FormatWindows(plan.Windows)
 	}
-	windows := waits.OldWindows(plan.Windows)
+	windows := waits.OldWindows(plan.Windows, g.seen.LastPoll)
 	if !g.followsTerms {
-		ofSettings, _ := waits.OldSettings(g.settings).Windows(api.SettingWindows)
+		ofSettings, _ := g.settings.Windows(api.SettingWindows)
+		ofSettings = waits.OldWindows(ofSettings, g.seen.LastPoll)
 		if len(windows) == 0 && slices.ContainsFunc(ofSettings, func(w api.Window) bool { return w.Week != 0 }) {
 			windows = ofSettings
 		}
@@ -44,11 +49,11 @@ func (g *gate) windowsFor(plan *api.Plan) string {
 
 // outside returns why an agent that does not know the real calendar must not begin a command that it has, if it must not.
 func (pl *Polls) outside(g *gate, commandID string) api.Wait {
-	if g.seen.Protocol >= protocol.Calendars {
+	if g.seen.Protocol >= protocol.Calendars && !g.hasOldForms {
 		return api.Wait{}
 	}
 	rolloutID, _, _ := api.SplitCommandID(commandID)
-	if kind, plan, ok := pl.replica.State().PlanOf(rolloutID); ok && kind.ChangesMachine() && g.isBlind(&plan) {
+	if kind, plan, ok := pl.replica.State().PlanOf(rolloutID); ok && kind.ChangesMachine() && (g.hasOldForms || g.isBlind(&plan)) {
 		return g.calendar(kind, &plan).Closed(g.seen.LastPoll)
 	}
 	return api.Wait{}
@@ -63,10 +68,24 @@ func (pl *Polls) mustAsk(g *gate, sent []api.Command) {
 	}
 }
 
-// settingsFor returns the settings of an agent in a form that it knows.
-func settingsFor(seen *api.Presence, settings api.Settings) *api.AgentSettings {
-	if seen.Protocol < protocol.Calendars {
-		settings = waits.OldSettings(settings)
+// oldForms are the bits of a version of settings that say for which year waits.OldSettings has made them. No log index has
+// these. So an agent gets its settings again each year, and when it is upgraded.
+const (
+	oldFormsShift = 52
+	oldForms      = (1<<11 - 1) << oldFormsShift
+)
+
+// newSettings returns the settings of an agent in a form that it knows, or nil if it has that version of them.
+func newSettings(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {
+	old := seen.Protocol < protocol.Calendars && waits.HasNewForms(settings)
+	if old {
+		settings.Version |= uint64(seen.LastPoll.Year()) << oldFormsShift & oldForms //nolint:gosec // a year is positive
+	}
+	if settings.Version == has && has != 0 {
+		return nil
+	}
+	if old {
+		settings = waits.OldSettings(settings, seen.LastPoll)
 	}
 	return new(api.NewAgentSettings(settings))
 }

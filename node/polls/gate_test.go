@@ -74,3 +74,13 @@ func TestAgentThatDoesNotKnowAWindowGetsItsCommandOnlyInside(t *testing.T) {
 	restarts = api.RebootIfNeeded
 	require.Equal(t, waits.Unsupported, code("2027-01-15 02:00-05:00", friday), "it would not ask before the restart")
 }
+
+func TestUpgradedAgentGetsTheRealSettings(t *testing.T) {
+	settings := api.Settings{Version: 7, Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 local"}}
+	seen := &api.Presence{Protocol: protocol.Terms, LastPoll: time.Now()}
+	old := newSettings(seen, settings, 7)
+	require.Contains(t, old.Values[api.SettingFreeze], "..2999-12-31")
+	require.Nil(t, newSettings(seen, settings, old.Version))
+	seen.Protocol = protocol.Current
+	require.Equal(t, settings, newSettings(seen, settings, old.Version).Settings())
+}

@@ -132,7 +132,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	seen := &api.Presence{
 		AgentID: id.ID, Node: pl.replica.ID, LastPoll: time.Now().UTC(), Activity: req.Activity,
 		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: req.Readiness, Machine: req.Machine,
-		Signed: req.Trust.Signed, Protocol: req.protocol(), SettingsVersion: req.SettingsVersion,
+		Signed: req.Trust.Signed, Protocol: req.protocol(), SettingsVersion: req.SettingsVersion &^ oldForms,
 	}
 	resp := api.PollResponse{Protocol: protocol.Current, Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
 	self, confirmed, _ := pl.replica.State().Member(id.ID)
@@ -162,7 +162,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	announces := req.protocol() >= protocol.Terms && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
-	g := &gate{seen: seen, settings: settings, followsTerms: announces, restarts: pl.metadata.Restarts, timed: openings{}}
+	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, restarts: pl.metadata.Restarts, timed: openings{}}
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, g, site, req.Progress, &resp); err != nil {
 			return nil, err
@@ -195,9 +195,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.members.SignCommands(&resp); err != nil {
 		return nil, err
 	}
-	if settings.Version != req.SettingsVersion || req.SettingsVersion == 0 {
-		resp.Settings = settingsFor(seen, settings)
-	}
+	resp.Settings = newSettings(seen, settings, req.SettingsVersion)
 	pl.schedule(seen, settings, delays{heldBack: len(heldBack), waiting: waiting, timed: g.timed, turnSoon: turnSoon}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))

@@ -36,16 +36,17 @@ var Unseen = Sighting{Zone: waits.AnyZone, Uninformed: true}
 type Step struct {
 	// Wait is zero while the agent works on the command.
 	Wait api.Wait `json:"wait"`
-	// Ready says that it has all that it needs.
-	Ready bool `json:"ready"`
+	// Ready says that it has all that it needs, and Fetches that it is getting that.
+	Ready   bool `json:"ready"`
+	Fetches bool `json:"fetches"`
 }
 
 // StepOf says why a command waits. ok is false if the poll says nothing about it. The node's reason comes before the agent's.
 func StepOf(p *api.Presence, commandID string) (s Step, ok bool) {
 	if i := slices.IndexFunc(p.Progress, func(x api.Progress) bool { return x.CommandID == commandID }); i >= 0 {
 		x := &p.Progress[i]
-		if ok = true; x.Waiting != "" {
-			s = Step{waits.Told(x.Code, x.Waiting), x.Phase == api.PhaseWaiting || x.Phase == api.PhaseHeld}
+		if ok, s.Fetches = true, x.Phase == api.PhaseDownloading || x.Phase == api.PhaseVerifying; x.Waiting != "" {
+			s = Step{Wait: waits.Told(x.Code, x.Waiting), Ready: x.Phase == api.PhaseWaiting || x.Phase == api.PhaseHeld}
 		}
 	}
 	if i := slices.IndexFunc(p.Waiting, func(w api.Waiting) bool { return w.CommandID == commandID }); i >= 0 {

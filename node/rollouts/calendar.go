@@ -17,6 +17,9 @@ const day = 24 * time.Hour
 type calendar struct {
 	*waits.Calendar
 	agents *roaring.Bitmap
+	// expires is when the settings change by themselves, if they do. Then only afterwards is known to hold.
+	expires    time.Time
+	afterwards *waits.Calendar
 	// delay records what has put off any answer of next.
 	delay   waits.Delay
 	answers map[int64]time.Time
@@ -27,7 +30,9 @@ func (c *calendar) next(t time.Time) (at time.Time, ok bool) {
 	at, known := c.answers[t.UnixNano()]
 	if !known {
 		var by waits.Delay
-		at, by = c.Next(t)
+		if at, by = c.Next(t); !c.expires.IsZero() && (at.IsZero() || at.After(c.expires)) {
+			at, _ = c.afterwards.Next(later(t, c.expires))
+		}
 		c.answers[t.UnixNano()], c.delay = at, waits.Delay{Windows: c.delay.Windows || by.Windows, Freezes: c.delay.Freezes || by.Freezes}
 	}
 	return at, !at.IsZero()
@@ -53,12 +58,12 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 			s := seen(ordinal)
 			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal)}
 			if same[k] == nil {
-				settings := group.Settings
-				if k.uninformed {
-					settings = api.Settings{}
+				machine := api.Machine{Zone: k.zone, Windows: k.windows}
+				c := &calendar{agents: roaring.New(), answers: map[int64]time.Time{}, expires: group.Expires}
+				c.afterwards = waits.NewCalendar(kind, plan.Urgent, plan.Windows, api.Settings{}, machine)
+				if c.Calendar, same[k] = c.afterwards, c; !k.uninformed {
+					c.Calendar = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Settings, machine)
 				}
-				found := waits.NewCalendar(kind, plan.Urgent, plan.Windows, settings, api.Machine{Zone: k.zone, Windows: k.windows})
-				same[k] = &calendar{Calendar: found, agents: roaring.New(), answers: map[int64]time.Time{}}
 				out.all = append(out.all, same[k])
 			}
 			out.of[ordinal] = same[k]

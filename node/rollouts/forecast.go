@@ -81,8 +81,11 @@ func (f *forecast) waitOf(m member) api.Wait {
 		return w
 	}
 	from, calendar := f.release(m.ordinal), f.calendars.of[m.ordinal]
-	if w.Code == "" || from.IsZero() || calendar == nil {
+	if w.Code == "" || calendar == nil {
 		return w
+	}
+	if from.IsZero() {
+		return waits.Because(waits.Never, "an earlier wave has no window left; change its windows, or abort the rollout")
 	}
 	if from = later(from, f.Retries[m.ordinal]); w.Code == waits.FetchWindow {
 		from = later(from, waits.NextOpening(waits.InZone(f.Plan.FetchWindows, m.Zone), from))

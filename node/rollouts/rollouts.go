@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
+	"redflag/internal/waits"
 	"redflag/node/access"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
@@ -121,6 +122,10 @@ func (ro *Rollouts) renews(e state.CreateRollout) bool {
 // nodes of other versions apply the same entry with the same result.
 func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (api.Rollout, error) {
 	plan := entry.Plan
+	if entry.RetryOf != "" && len(plan.Windows) > 0 && waits.NextOpening(waits.InZone(plan.Windows, "Etc/GMT+12"), time.Now()).IsZero() {
+		return api.Rollout{}, api.Errorf(api.CodeConflict, "a retry keeps the window of its rollout, and that has passed").
+			WithHint("create a rollout with a new --window; machines that have the version stay as they are")
+	}
 	if plan.Retries == nil {
 		plan.Retries = api.DefaultRetries()
 	}

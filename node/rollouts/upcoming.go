@@ -131,7 +131,7 @@ func (ro *Rollouts) changesOf(f *forecast, members *roaring.Bitmap, seen *survey
 	restarts := ro.Restarts(f.Kind, f.Artifact, cmp.Or(f.Undoes, f.Version))
 	for ordinal, agent := range ro.replica.State().AgentsOf(members) {
 		m := seen.member(f.ID, ordinal)
-		k := key{site: siteOf(agent.ID), wait: f.waitOf(m)}
+		k := key{site: siteOf(agent.ID), wait: f.changeWaitOf(m)}
 		if k.wait.EndsBy != api.EndsByPerson {
 			k.dependsOn = f.dependsOn(m, k.wait.Code)
 		}
@@ -153,6 +153,16 @@ func (ro *Rollouts) changesOf(f *forecast, members *roaring.Bitmap, seen *survey
 	return all
 }
 
+// changeWaitOf is waitOf, but for a member that is downloading returns what its change will wait for.
+func (f *forecast) changeWaitOf(m member) api.Wait {
+	if m.step.Fetches && m.step.Wait.Code == "" {
+		if w := f.waitOf(member{ordinal: m.ordinal, Sighting: m.Sighting}); w.Code != waits.NextPoll {
+			return w
+		}
+	}
+	return f.waitOf(m)
+}
+
 // dependsOn returns the words of api.UpcomingChange.DependsOn, with spaces between them.
 func (f *forecast) dependsOn(m member, code api.WaitCode) (words string) {
 	add := func(word string, applies bool) {
@@ -164,6 +174,7 @@ func (f *forecast) dependsOn(m member, code api.WaitCode) (words string) {
 	add("gate", code == waits.Gate || code == waits.Behind || code == waits.Other || f.Plan.Gates != api.Gates{} || (code == waits.OwnWindow && m.Windows == ""))
 	add("hold", code == waits.Hold || m.Held)
 	add("link", !m.Online || code == waits.NoNode || code == waits.Busy)
+	add("setting", f.calendars.of[m.ordinal] != nil && !f.calendars.of[m.ordinal].expires.IsZero())
 	add("turn", f.Plan.TakesTurns() && !f.Restarting.Contains(m.ordinal))
 	add("wave", !f.Released.Contains(m.ordinal))
 	return words

@@ -109,7 +109,7 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 	for key, value := range c.Values {
 		spec, _ := api.Spec(key)
 		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
-			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version cannot read %q", key, value).WithHint("write %s", portable)
+			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version may not read %q", key, value).WithHint("write %s", portable)
 		}
 		if level < state.LevelEvidence && ignoredByEarlierNodes(key, value) {
 			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version would ignore %q", key, value).
