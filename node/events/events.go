@@ -139,12 +139,12 @@ func (ev *Events) list(r *http.Request) (api.EventList, error) {
 		return api.EventList{}, api.Errorf(api.CodeUnavailable, "node %s %s, so its events are out of date", rp.ID, rp.Silence()).
 			WithHint("use another node, or see why: redflag health")
 	}
-	st := rp.State()
+	ctx, st := r.Context(), rp.State()
 	cluster, _ := st.Cluster()
 	list := api.EventList{Items: []api.FleetEvent{}, Cluster: cluster.ID, Seq: st.Applied()}
 	for e := range q.candidates(st) {
 		if q.matches(e) {
-			list.Items = append(list.Items, ev.withWait(r.Context(), describe(st, e, listedAgents)))
+			list.Items = append(list.Items, ev.withWait(ctx, describe(st, e, listedAgents)))
 		}
 		if len(list.Items) == q.limit {
 			list.Next = strconv.FormatUint(e.Seq, 10)

@@ -79,7 +79,7 @@ const (
 func newSettings(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {
 	old := seen.Protocol < protocol.Calendars && waits.HasNewForms(settings)
 	if old {
-		settings.Version |= uint64(seen.LastPoll.Year()) << oldFormsShift & oldForms //nolint:gosec // a year is positive
+		settings.Version |= uint64(seen.LastPoll.Year()) << oldFormsShift & oldForms
 	}
 	if settings.Version == has && has != 0 {
 		return nil

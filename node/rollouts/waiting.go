@@ -120,8 +120,9 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 		sample = append(sample, slices.DeleteFunc(ro.replica.State().Unfinished(id), func(c api.Command) bool { return c.RolloutID != r.ID })...)
 	}
 	ro.addProgress(ctx, sample)
-	text, all := "", true
-	if text, r.Wait, all = commonest(sample); !all {
+	text, wait, all := commonest(sample)
+	r.Wait = wait
+	if !all {
 		text += "; not the same for all"
 	}
 	if text != "" {

@@ -29,11 +29,11 @@ func read(t *testing.T, h *History, query string) (lines []string, warnings stri
 	require.NotNil(t, all)
 	for _, e := range all {
 		require.Equal(t, e.Command == "", !e.Since.IsZero())
-		line := strings.Join(strings.Fields(fmt.Sprint(e.Kind, " ", e.Version, " ", e.State)), " ") + ":"
+		words := []string{strings.Join(strings.Fields(fmt.Sprint(e.Kind, " ", e.Version, " ", e.State)), " ") + ":"}
 		for _, p := range e.Packages {
-			line += fmt.Sprintf(" %s %s>%s", p.Name, p.From, p.To)
+			words = append(words, p.Name, p.From+">"+p.To)
 		}
-		lines = append(lines, line)
+		lines = append(lines, strings.Join(words, " "))
 	}
 	return lines, warnings
 }

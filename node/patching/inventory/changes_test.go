@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,14 +29,14 @@ func TestChanges(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, reported)
 		for _, c := range found {
-			text := ""
+			var text strings.Builder
 			for _, p := range c.Packages {
-				text += fmt.Sprintf("%s %s>%s;", p.Name, p.From, p.To)
+				fmt.Fprintf(&text, "%s %s>%s;", p.Name, p.From, p.To)
 			}
 			if c.Incomplete {
-				text += "?"
+				text.WriteString("?")
 			}
-			all = append(all, text)
+			all = append(all, text.String())
 		}
 		return all
 	}
