@@ -185,3 +185,14 @@ func TestFrozenListsAreNoRefresh(t *testing.T) {
 	require.NoError(t, err)
 	require.NoFileExists(t, m.Path("stamp"))
 }
+
+func TestRehearsalNamesWhatItCannotSave(t *testing.T) {
+	t.Parallel()
+	m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", "huge 2", "small 2")}, "huge 1; Installed-Size: 2000000000", "small 1; Installed-Size: 10")
+	plan, err := m.Rehearse(t.Context(), &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("huge 2"), apttest.Parse("small 2")}})
+	require.NoError(t, err)
+	require.True(t, plan.Result.Saves)
+	require.Len(t, plan.Result.Unsaved, 1)
+	require.Equal(t, "huge", plan.Result.Unsaved[0].Name)
+	require.Contains(t, plan.Result.Unsaved[0].Reason, "has no room")
+}

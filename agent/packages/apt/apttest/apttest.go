@@ -135,6 +135,6 @@ func (m *Machine) Update() {
 
 // Rehearse returns what the machine would do with a set. apt reads the sources directly.
 func (m *Machine) Rehearse(ctx context.Context, set *api.PatchSet) (*patchset.Plan, error) {
-	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), Rehearsal: true, File: m.Path("set"), Dir: m.Path("job")}
+	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), Rehearsal: true, File: m.Path("set"), Dir: m.Path("job"), Saved: m.Path("saved")}
 	return apt.New(m.System).Prepare(ctx, job, io.Discard)
 }
