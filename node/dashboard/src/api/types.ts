@@ -78,10 +78,10 @@ export interface Inventory {
   at: string; os: { name?: string; kernel?: string }; manager?: string; refreshed?: string; pending: number; security: number;
   problem?: string; reboot?: string; services?: string[]; services_unknown?: boolean; blind?: Caveat;
 }
-export interface PackageChange { name: string; arch?: string; from?: string; to?: string }
+export interface ChangedPackage { name: string; arch?: string; from?: string; to?: string }
 /** A change that only a scan has found has no command, and lies between since and at. */
 export interface MachineChange {
-  at: string; since?: string; command?: string; kind?: string; artifact?: string; version?: string; state?: CommandState; packages?: PackageChange[]; more?: number;
+  at: string; since?: string; command?: string; kind?: string; artifact?: string; version?: string; state?: CommandState; packages?: ChangedPackage[]; more?: number;
 }
 export interface Caveat { cause: string; reason: string }
 

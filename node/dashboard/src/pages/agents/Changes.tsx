@@ -3,7 +3,7 @@ import { useQuery } from '@tanstack/react-query';
 import { Link } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries } from '../../api/queries';
-import type { MachineChange, PackageChange } from '../../api/types';
+import type { MachineChange, ChangedPackage } from '../../api/types';
 import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { count, isTime, plain, plural, some } from '../../ui/format';
@@ -48,12 +48,12 @@ function Cause({ change: { command, kind = '', artifact, version } }: { change: 
   return <Link to="/commands/$id" params={{ id: command }} className="rf-link">{rolloutName({ kind, artifact, version })}{kind === 'rollback' && version && ` to ${plain(version)}`}</Link>;
 }
 
-function versions({ from, to }: PackageChange): string {
+function versions({ from, to }: ChangedPackage): string {
   if (from && to) return `${from} → ${to}`;
   return to ? `${to} installed` : `${from ?? ''} removed`;
 }
 
-function Packages({ list, more }: { list: PackageChange[]; more: number }) {
+function Packages({ list, more }: { list: ChangedPackage[]; more: number }) {
   const lines = list.map((p) => (
     <div key={`${p.name} ${p.arch} ${p.from} ${p.to}`} className="rf-break"><b title={p.arch}>{p.name}</b> <span className="rf-mono">{versions(p)}</span></div>
   ));
