@@ -67,7 +67,7 @@ func TestInventoryDoc(t *testing.T) {
 	require.NotContains(t, m.Run("patches", "--cve", "CVE-2026-0020"), r.Agent, "the machine has that fix")
 
 	steps := harness.ShBlocks(t, harness.Repository+"/docs/operations/inventory.md")
-	want := []string{`(?s)xz-utils +5.6.1-1 .* libssl3 `, r.Agent + ` .* libssl3, openssl`, `2026-12.1: 2 packages`, `eu +1 +0 % +1 +0 +0 +2 `, `(?s)linux-image.* valid .* withdrawn by `, `wrote`}
+	want := []string{`(?s)xz-utils +5.6.1-1 .*,libssl3,3.0.20-1,`, r.Agent + ` .* libssl3, openssl`, `2026-12.1: 2 packages`, `eu +1 +0 % +1 +0 +0 +2 `, `(?s)linux-image.* valid .* withdrawn by `, `wrote`}
 	require.Len(t, steps, len(want))
 	for i, step := range steps {
 		out := m.Sh("cd " + m.Dir + "\n" + step)
