@@ -112,7 +112,7 @@ func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence, un
 	case d.Command != "":
 		for _, c := range unfinished {
 			if c.ID == d.Command && c.Wait != nil {
-				d.Wait, d.Reason = c.Wait, c.Waiting
+				d.Wait, d.Reason = c.Wait, c.Wait.In(time.UTC)
 			}
 		}
 	case d.Undo:

@@ -73,6 +73,9 @@ func (ro *Rollouts) addWaits(rolloutID string, commands []*api.Command, polls ma
 	for i, c := range commands {
 		if w := f.waitOf(members[i]); w.Code != "" {
 			c.Wait, c.Waiting = &w, w.In(time.UTC)
+			if w.Code == waits.Stopped && !course.Released.Contains(members[i].ordinal) { // as released versions say it
+				c.Waiting = course.InLaterWave.Reason
+			}
 		}
 	}
 }
