@@ -218,9 +218,9 @@ func (b *browser) steady(name string) {
 	require.Less(b.t, shift, 0.02, "%s jumps while it loads", name)
 }
 
-const byName = `//*[self::a or self::button or @role="option" or @role="tab" or self::label][normalize-space(.)=%[1]q or @aria-label=%[1]q]`
+const byName = `//*[self::a or self::button or @role="option" or @role="tab" or self::label][normalize-space(.)=%[1]q or @aria-label=%[1]q][not(@disabled)]`
 
-// click presses the button, link, tab or option of that name.
+// click presses the button, link, tab or option of that name, once it is enabled.
 func (b *browser) click(name string) {
 	b.t.Helper()
 	b.run("click "+name, chromedp.Click(fmt.Sprintf(byName, name), chromedp.NodeVisible))
@@ -230,7 +230,7 @@ func (b *browser) click(name string) {
 func (b *browser) confirm(name string) {
 	b.t.Helper()
 	b.offers()
-	b.run("confirm "+name, chromedp.Click(fmt.Sprintf(`//section[@role="dialog"]//button[normalize-space(.)=%q]`, name), chromedp.NodeVisible))
+	b.run("confirm "+name, chromedp.Click(fmt.Sprintf(`//section[@role="dialog"]//button[normalize-space(.)=%q][not(@disabled)]`, name), chromedp.NodeVisible))
 }
 
 // choose picks an option of the select of that label.

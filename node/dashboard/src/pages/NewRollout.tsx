@@ -49,7 +49,10 @@ export function NewRollout() {
   const ready = isComplete(draft) && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
   const priced = ready && artifact !== undefined;
   const [planned] = useDebouncedValue(JSON.stringify(plan), 500);
-  const price = useQuery(queries.price(parseTerms(chosen), req, planned, ready && planned === JSON.stringify(plan)));
+  const asked = ready && planned === JSON.stringify(plan);
+  const price = useQuery(queries.price(parseTerms(chosen), req, planned, asked));
+  // The question shows the warnings, so it waits for the node's answer. An error is an answer too.
+  const previewed = asked && price.isFetched;
   const cli = commandOf(req);
   const question = [kinds.find((k) => k.value === req.kind)?.label, req.artifact ?? plural(settledHit?.agents ?? 0, 'machine'), req.version].filter(Boolean).join(' ');
 
@@ -93,7 +96,7 @@ export function NewRollout() {
             <Group justify="flex-end">
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>
               <ConfirmButton
-                bounded variant="filled" disabled={!ready} danger={draft.kind === 'reboot'} title={`${question}?`}
+                bounded variant="filled" disabled={!previewed} danger={draft.kind === 'reboot'} title={`${question}?`}
                 action={`Start on ${plural(settledHit?.agents ?? 0, 'agent')}`} onConfirm={create} cli={cli}
                 body={(
                   <Stack gap="sm">
