@@ -14,6 +14,7 @@ import (
 const largeSize = 3_000_000
 
 func TestPatchSetWaitsForTheAllowance(t *testing.T) {
+	t.Parallel()
 	for name, machine := range managers {
 		t.Run(name, func(t *testing.T) {
 			if name == "zypper" {

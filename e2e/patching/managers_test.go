@@ -135,6 +135,7 @@ func rpmMachine(t *testing.T, s *harness.RPMSource, obstacles func(*harness.RPMS
 // what the machine lacks, install exactly what was approved, roll back to the previous versions, and say
 // what it keeps back or cannot see.
 func TestPackageManagers(t *testing.T) {
+	t.Parallel()
 	for name, machine := range managers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // TestPatchSetWithABrokenPackage halts the rollout at the canary. That has a working package
@@ -140,8 +141,9 @@ func TestPatchSetRollback(t *testing.T) {
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("tool"))
 }
 
-// TestPatchSetInstallsWithoutANode fetches ahead while an application holds the machine. When it lets go, the
-// agent has restarted, and neither the node nor the package is to be had. The package is larger than the mirror.
+// TestPatchSetInstallsWithoutANode fetches ahead while an application holds the machine. When it lets go,
+// neither the node nor the package is to be had. The package is larger than the mirror. In the long form the
+// agent restarts too, and then waits two minutes for a node.
 func TestPatchSetInstallsWithoutANode(t *testing.T) {
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
@@ -168,9 +170,13 @@ func TestPatchSetInstallsWithoutANode(t *testing.T) {
 
 	node.Kill()
 	require.NoError(t, os.Remove(s.Pool("charts", "2.0")))
-	r.Must("kill -9 $(cat /run/agent.pid); redflag agent hold --release")
-	const linkWait = 2 * time.Minute // after its start, an agent tries that long to reach a node
-	m.Within(linkWait+harness.Patience, "the package is upgraded", func() bool { return r.Dpkg("charts") == "2.0 install ok installed" })
+	patience := harness.Patience
+	if tier.Long() {
+		r.Must("kill -9 $(cat /run/agent.pid)")
+		patience += 2 * time.Minute
+	}
+	r.Must("redflag agent hold --release")
+	m.Within(patience, "the package is upgraded", func() bool { return r.Dpkg("charts") == "2.0 install ok installed" })
 	node.Start()
 	m.Retry("the node is back", "rollout", "show", "r1")
 	require.Equal(t, 1, m.AwaitRollout("r1").Counts["succeeded"])
