@@ -75,7 +75,18 @@ func (b *browser) failsAndRetries(m *harness.Mesh) {
 	b.see("No such file or directory")
 	b.see("Execution log")
 	b.shoot("command-failed")
+	failed := b.here()
 
+	m.Run("rollout", "create", "guarded@1.0.0", "--to", "agent:kiosk-3,kiosk-4", "--wave", "1", "--no-retry", "--rollout-id", "halts")
+	b.open("/rollouts/halts")
+	b.see("Resume…")
+	b.see("Retry failed…") // although a wave is left
+	b.click("Abort…")
+	b.confirm("Abort for 1 agent")
+	b.until("the rollout has ended", `!document.body.innerText.includes("Resume…")`)
+	b.see("Roll back…")
+
+	b.open("/commands/" + failed)
 	require.NoError(b.t, os.WriteFile(licence, []byte("granted"), 0o600))
 	b.click("Retry…")
 	b.confirm("Retry on 1 agent")

@@ -25,10 +25,10 @@ export const ownZone = 'local';
 export function daysOf(text: string): number[] | undefined {
   const days = new Set<number>();
   for (const part of (text.trim().toLowerCase() || 'daily').replace(/\s*-\s*/g, '-').split(/\s*,\s*|\s+and\s+|\s+/)) {
-    const [first = '', last = first] = (groups.get(part) ?? part).split('-');
+    const [first = '', last = first, third] = (groups.get(part) ?? part).split('-');
     const from = dayOf(first);
     const to = dayOf(last);
-    if (from < 0 || to < 0) return undefined;
+    if (from < 0 || to < 0 || third !== undefined) return undefined;
     for (let d = from; ; d = (d + 1) % 7) {
       days.add(d);
       if (d === to) break;

@@ -12,6 +12,25 @@ import { changed, failedCommands, failures, finished, goesOn, isStopped, rollout
 
 const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
 
+/** reachOf says what a pause and a resume change. A retry must not release its version to all machines. */
+function reachOf(r: Rollout): { pause: string; resume: string } {
+  if (r.kind !== 'install') return { pause: 'No further machine begins until you resume.', resume: 'The rollout goes on.' };
+  const name = rolloutName(r);
+  const first = r.follow_up_of;
+  const together = first === undefined ? 'its follow-ups and retries' : `rollout ${first} and its other follow-ups`;
+  const pause = `No further machine begins to install ${name} until you resume, and new machines get the version before. This also pauses ${together}.`;
+  if (first === undefined || r.retry_of === undefined) {
+    return { pause, resume: `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.` };
+  }
+  if (r.retry_of.includes(':')) { // of one command
+    return {
+      pause: `This machine does not begin until you resume. To stop ${name} for all machines, pause rollout ${first}.`,
+      resume: `This machine may begin. To release ${name} to all machines, resume rollout ${first}.`,
+    };
+  }
+  return { pause, resume: `The retry goes on. So does rollout ${first} if it was paused after the retry, but not if it was paused before or has halted.` };
+}
+
 /** Actions steers a rollout. An install can be steered for as long as its version is assigned, also after it has finished. */
 export function Actions({ rollout: r }: { rollout: Rollout }) {
   const installs = r.kind === 'install';
@@ -23,7 +42,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   const open = r.counts.pending ?? 0;
   const busy = (r.counts.leased ?? 0) + (r.counts.running ?? 0);
   const change = (action: string) => call('POST', `/v1/rollouts/${r.id}/${action}`, action === 'cancel' ? undefined : {});
-  const together = r.follow_up_of === undefined ? 'its follow-ups and retries' : `rollout ${r.follow_up_of} and its other follow-ups`;
+  const reach = reachOf(r);
   return (
     <>
       {live && (
@@ -31,7 +50,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           title={`Pause ${name}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
           body={(
             <Fates fates={[[open, 'waiting: no command'], [busy, 'with a command: only a change that has begun goes on'], [finished(r), 'finished: not affected']]}>
-              {installs ? `No further machine begins to install ${name} until you resume, and new machines get the version before. This also pauses ${together}.` : 'No further machine begins until you resume.'}
+              {reach.pause}
             </Fates>
           )}
         >
@@ -44,7 +63,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           body={(
             <Fates fates={[[open, `waiting in ${regionsOf(r)}: get their commands, wave by wave`], [busy, 'with a command: may begin'], [failures(r), 'failed: not retried']]}>
               {r.state === 'halted' && 'You accept the open wave as it is, and the count of failures restarts. '}
-              {installs ? `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.` : 'The rollout goes on.'}
+              {reach.resume}
             </Fates>
           )}
         >
@@ -73,8 +92,8 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           Abort…
         </ConfirmButton>
       )}
-      {failedCommands(r) > 0 && !works(r) && <RetryFailed rollout={r} />}
-      {installs && (changed(r) > 0 || assigned || isStopped(r)) && <RollBack rollout={r} />}
+      {failedCommands(r) > 0 && (isStopped(r) || !works(r)) && <RetryFailed rollout={r} />}
+      {original && (changed(r) > 0 || assigned || isStopped(r) || r.state === 'cancelled') && <RollBack rollout={r} />}
     </>
   );
 }
@@ -100,7 +119,7 @@ function useFollow(r: Rollout, action: string) {
   };
 }
 
-/** RollBack creates a rollout that undoes an install. */
+/** RollBack creates a rollout that undoes an install, with its follow-ups and retries. */
 function RollBack({ rollout: r }: { rollout: Rollout }) {
   const rollBack = useFollow(r, 'rollback');
   const [atOnce, setAtOnce] = useState(false);

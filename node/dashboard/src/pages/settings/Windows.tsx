@@ -4,6 +4,7 @@ import { IconCircleCheck, IconTrash } from '@tabler/icons-react';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useState } from 'react';
 import { exchange } from '../../api/client';
+import { asProblem } from '../../api/problem';
 import { queries } from '../../api/queries';
 import type { Settings } from '../../api/types';
 import { useMay } from '../../auth/session';
@@ -38,8 +39,15 @@ function nextOf(text: string, now: number): string {
   return `window ${text} ${when}${own ? `, on a machine in ${browserZone}` : ''}`;
 }
 
-/** layerOf also reads a label without its prefix. */
-const layerOf = (text: string) => text.trim().replace(/^(?=[^:]*=)/, 'label:') || cluster;
+const keyOf = (term: string) => term.slice(0, term.indexOf('='));
+
+/** layerOf spells a layer as the node does: labels have their prefix, and are sorted by key. */
+function layerOf(text: string): string {
+  const labels = /^(?:label:)?([^:]*=.*)$/.exec(text.trim())?.[1];
+  if (labels === undefined) return text.trim();
+  const terms = new Set(labels.split(',').map((term) => term.trim()));
+  return `label:${[...terms].toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)).join(',')}`;
+}
 
 const zones = [...new Set([browserZone, ownZone, 'UTC', ...Intl.supportedValuesOf('timeZone')])];
 
@@ -66,7 +74,7 @@ function Dialog({ layer, close }: { layer: string; close: () => void }) {
             label="Machines" description="cluster, region:NAME, site=NAME or another label, or agent:ID" value={typed} onChange={setTyped} spellCheck={false} autoCapitalize="none"
             data={[...new Set([cluster, ...(s.layers ?? []).filter((v) => v.key === windows || v.key === freeze).map((v) => v.layer)])]} filter={({ options }) => options} limit={20} openOnFocus={false}
           />
-          <Form settings={s} layer={layerOf(typed)} close={close} />
+          {layerOf(typed) !== '' && <Form key={layerOf(typed)} settings={s} layer={layerOf(typed)} close={close} />}
         </Stack>
       )}
     </Settled>
@@ -81,13 +89,19 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
   const shown = rows ?? rowsOf(now[windows] ?? '');
   const values = { ...(rows && { [windows]: valueOf(rows) }), ...(frozen !== undefined && { [freeze]: frozen.trim() }) };
   const edited = Object.keys(values).length > 0;
+  // The version that the edits are based on: the node refuses them if another operator has saved meanwhile.
+  const [base, setBase] = useState(settings.version);
+  if (!edited && base !== settings.version) setBase(settings.version);
+  const replaced = (settings.layers ?? []).filter((v) => v.layer === layer && v.key in values);
+  const showStored = async () => {
+    await client.invalidateQueries();
+    setRows(undefined);
+    setFrozen(undefined);
+  };
   const save = useMutation({
-    mutationFn: (on: string) => exchange('PATCH', '/v1/settings', { values, layer: on }),
-    onSuccess: async () => {
-      await client.invalidateQueries();
-      setRows(undefined);
-      setFrozen(undefined);
-    },
+    mutationFn: () => exchange('PATCH', '/v1/settings', { values, layer, if_version: base }),
+    onSuccess: showStored,
+    onError: (err) => (asProblem(err).status === 412 ? showStored() : undefined),
   });
   const add = () => setRows([...shown, { id: (shown.at(-1)?.id ?? 0) + 1, days: 'daily', hours: '02:00-05:00', zone: browserZone }]);
   return (
@@ -103,9 +117,10 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
         label="Freezes" description="Days on which only rollbacks and urgent rollouts change machines. A semicolon separates them." placeholder={`None; or 2026-12-15..2027-01-06 ${browserZone}`}
         value={frozen ?? now[freeze] ?? ''} onChange={(e) => setFrozen(e.currentTarget.value)} spellCheck={false}
       />
+      {replaced.map((v) => v.expires && <Text key={v.key} size="sm">The present value of {v.key} ends on {localTime(v.expires)}. The one that you save here does not end.</Text>)}
       {edited && <Command>{commands(values, layer, '')}</Command>}
       {save.isError && <ProblemNote error={save.error} />}
-      {save.isSuccess && save.variables === layer && !edited && (
+      {save.isSuccess && !edited && (
         <Alert color="blue" variant="outline" icon={<IconCircleCheck size={18} />} title={`Saved for ${layer === cluster ? 'all machines' : reach(layer)}`} role="status">
           {shown.map((row) => <Text key={row.id} size="sm">{sentence(nextOf(valueOf([row]), save.submittedAt))}</Text>)}
           {save.data.warning && <Text size="sm" className="rf-break">{sentence(save.data.warning)}</Text>}
@@ -113,7 +128,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
       )}
       <Group justify="flex-end" gap="xs">
         <Button variant="default" onClick={close}>Close</Button>
-        <Button disabled={!edited} loading={save.isPending} onClick={() => save.mutate(layer)}>Save</Button>
+        <Button disabled={!edited} loading={save.isPending} onClick={() => save.mutate()}>Save</Button>
       </Group>
     </>
   );
