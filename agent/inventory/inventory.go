@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -48,7 +47,9 @@ type Reporter struct {
 	file   string // holds the last list that a node has stored
 	polled chan struct{}
 
-	mu       sync.Mutex
+	// busy has an element while the fields below are in use. That can last as long as a call to a node, and a mutex
+	// would stop a simulated clock meanwhile.
+	busy     chan struct{}
 	images   []api.Package
 	payloads []api.Installed // at the last report
 	changed  time.Time       // modification time of the package database at the last report
@@ -60,7 +61,7 @@ type Reporter struct {
 // New returns a Reporter. Call Run to start it.
 func New(cfg Config) *Reporter {
 	r := &Reporter{
-		cfg: cfg, file: filepath.Join(cfg.DataDir, "inventory.txt"), polled: make(chan struct{}, 1),
+		cfg: cfg, file: filepath.Join(cfg.DataDir, "inventory.txt"), polled: make(chan struct{}, 1), busy: make(chan struct{}, 1),
 		retry: backoff.Backoff{Base: time.Minute, Limit: confirmEvery},
 	}
 	for _, line := range r.saved() {
@@ -69,6 +70,11 @@ func New(cfg Config) *Reporter {
 		}
 	}
 	return r
+}
+
+func (r *Reporter) lock() (unlock func()) {
+	r.busy <- struct{}{}
+	return func() { <-r.busy }
 }
 
 // Run reports changes until ctx ends.
@@ -95,8 +101,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 
 // packagesChanged reports whether the package database has changed since the last report.
 func (r *Reporter) packagesChanged() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	defer r.lock()()
 	return !r.cfg.Machine.PackagesChanged().Equal(r.changed)
 }
 
@@ -111,8 +116,7 @@ func (r *Reporter) Polled() {
 // Scanned takes the images that a scan has found, and sends changes immediately. An unchanged list is confirmed
 // after the next poll, which carries the scan.
 func (r *Reporter) Scanned(ctx context.Context, scan *api.Inventory) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	defer r.lock()()
 	r.images, r.due = nil, time.Time{}
 	for _, image := range scan.Images {
 		r.images = append(r.images, api.Package{Kind: api.PackageImage, Name: image.Name, Version: image.Digest})
@@ -123,15 +127,14 @@ func (r *Reporter) Scanned(ctx context.Context, scan *api.Inventory) {
 
 // look sends a report if something has changed, or after a poll if a report is due.
 func (r *Reporter) look(ctx context.Context, now time.Time, polled bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	defer r.lock()()
 	due := polled && !now.Before(r.due)
 	if r.readMachine() || due {
 		r.send(ctx, now, due)
 	}
 }
 
-// readMachine reports whether packages or payloads may have changed since its last call. The caller holds r.mu.
+// readMachine reports whether packages or payloads may have changed since its last call. The caller holds the lock.
 func (r *Reporter) readMachine() bool {
 	changed := r.cfg.Machine.PackagesChanged()
 	payloads, err := r.cfg.Payloads()
@@ -144,7 +147,7 @@ func (r *Reporter) readMachine() bool {
 }
 
 // send reports the list, unless a node has it and no report is due. The report is repeated at growing intervals
-// until a second node has the list. The caller holds r.mu.
+// until a second node has the list. The caller holds the lock.
 func (r *Reporter) send(ctx context.Context, now time.Time, due bool) {
 	lines, err := r.list(ctx)
 	if err != nil {
