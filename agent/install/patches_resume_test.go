@@ -106,3 +106,13 @@ func TestPatchSetThatIsPartlyUndoneIsNotRolledBack(t *testing.T) {
 	require.ErrorContains(t, b.install(t, r, set), "could not be restored: fragile 1.0")
 	require.Equal(t, "fragile 2.0 installed\nsolid 1.0 installed", b.packages(t))
 }
+
+func TestPatchSetThatChangesNothingHasNothingToRestore(t *testing.T) {
+	b := patchBox(t)
+	set := installtest.PatchSet(t, map[string]string{"solid": "1.0"})
+	r := recordFor(api.InstallPatches, "2026.1", set)
+	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
+	var rolledBack *RolledBackError
+	require.ErrorAs(t, b.install(t, r, set), &rolledBack)
+	require.Equal(t, allOld, b.packages(t))
+}

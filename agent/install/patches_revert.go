@@ -296,6 +296,9 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 	if err != nil {
 		return err
 	}
+	if whole && len(work.Set.Packages) == 0 {
+		return nil // the set has replaced nothing on this machine
+	}
 	if !whole {
 		work.Set.Packages = slices.DeleteFunc(work.Set.Packages, func(x api.PatchPackage) bool {
 			return !slices.ContainsFunc(only, func(c api.PackageChange) bool { return c.Name == x.Name }) // all architectures share one version

@@ -17,7 +17,11 @@ func (j *judge) checkTotals() {
 	for _, r := range j.rollouts {
 		counts, sum := map[api.State]int{}, 0
 		for _, c := range j.commands {
-			if c.RolloutID == r.ID && !c.Repeated {
+			switch {
+			case c.RolloutID != r.ID || c.Repeated:
+			case c.Late != nil && !c.Late.State.Failed() && c.Late.State != api.StateCancelled:
+				counts[c.Late.State]++
+			default:
 				counts[c.State]++
 			}
 		}
@@ -152,7 +156,10 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 	case d.Artifact != api.PatchesArtifact && simtest.Older(d.Version, m.Running[d.Artifact]) && !d.Undo:
 		return true
 	}
-	return d.Failed && slices.ContainsFunc(m.before(d.Artifact, now), func(c *change) bool { return c.Release.Version == d.Version && !j.brokeAt(c, false).IsZero() })
+	return d.Failed && slices.ContainsFunc(m.before(d.Artifact, now), func(c *change) bool {
+		blamed := c.Release.Version == d.Version || strings.Contains(reason, c.Release.String()+" does not work")
+		return blamed && !j.brokeAt(c, false).IsZero()
+	})
 }
 
 // wasSilent reports whether a machine was offline during a change or its soak, so that it may count as lost.
