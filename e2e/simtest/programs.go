@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redflag/agent/process"
+	"redflag/api"
 	"redflag/trust"
 )
 
@@ -66,7 +67,12 @@ func (b *boot) change(c Change, apply func(*Record)) error {
 	}
 	err := b.sleep(InstallTime)
 	b.Machine.note(func(r *Record) { r.Changes[i].Ended = time.Now() })
-	return errors.Join(err, b.note(apply))
+	return errors.Join(err, b.note(func(r *Record) {
+		apply(r)
+		if c.Rollback && c.Release.Artifact == api.PatchesArtifact { // no health check follows
+			r.Changes[i].Worked = time.Now()
+		}
+	}))
 }
 
 // undo restores the version before a failed install.
