@@ -27,7 +27,11 @@ func (j *judge) checkTurn(c *change) {
 		last := m.latest(c.Release.Artifact, c.Began)
 		switch {
 		case slices.ContainsFunc(m.changes, func(other *change) bool {
-			return other.takesTurns() && !other.Resumed && simtest.Spans{{From: other.Began, To: other.Ended}}.Has(c.Began)
+			if !other.takesTurns() || other.Resumed {
+				return false
+			}
+			followed := other.Began.Equal(c.Began) && other.order.perSite > o.perSite // its own limit had room for both
+			return !followed && simtest.Spans{{From: other.Began, To: other.Ended}}.Has(c.Began)
 		}):
 			changing++
 		case last != nil && last.order == o && last.Succeeded() && c.Began.Before(last.Worked.Add(o.soak-grace)) &&
