@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,11 @@ var (
 	tries     = flag.Int("shrink", 120, "how many shorter forms of a failed scenario to play")
 )
 
-const shrinkFor = 5 * time.Minute
+const (
+	shrinkFor = 5 * time.Minute
+	// stuckAfter is the real time after which a scenario counts as stuck. A busy loop stops the simulated clock.
+	stuckAfter = 5 * time.Minute
+)
 
 // fixedSeeds are those of make test. In this order they notice if an agent ignores a hold, a freeze or a window, and if
 // a node ignores a turn. After a change of draw, break each of these on purpose and choose the seeds again.
@@ -93,6 +98,10 @@ func firstOf(all []breach, is func(breach) bool) *breach {
 // playSteps plays a scenario, and returns its breaches. An error means that a step makes no sense.
 func playSteps(t *testing.T, steps []string) (all []breach, err error) {
 	t.Helper()
+	defer time.AfterFunc(stuckAfter, func() {
+		debug.SetTraceback("all")
+		panic("the simulated clock stands still in this scenario:\n\n" + strings.Join(steps, "\n"))
+	}).Stop()
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		s := newStory(f)
 		for _, step := range steps {
