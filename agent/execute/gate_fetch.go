@@ -32,8 +32,7 @@ func (e *Executor) fetchGate(t *task) *wait {
 	downloads := 0
 	for _, o := range e.tasks {
 		urgent := o.terms.Urgent && o.running && !o.changing && !o.cmd.Kind.OnlyReads() && !t.hurries()
-		passes := o.cmd.Kind == api.KindRollback || (o.terms.Urgent && !t.hurries())
-		if urgent || (passes && o.behind == t && sameFiles(o, t) && !mustPrecede(t, o)) {
+		if urgent || (o.behind == t && passes(o, t)) {
 			return behind(o)
 		}
 		if o.fetching {

@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 // ahead returns the task that has to go first, or nil. Commands pass each other, except that only one
 // changes the machine at a time, and that the commands for one artifact share its files. The caller
 // holds e.mu.
+//
+// A task that only has the files at the moment comes last, because it may make way for t. That is in vain while t
+// has to wait for another.
 func (e *Executor) ahead(t *task) *task {
 	if t.irreversible || t.needs == needsChange || t.needs == needsStill {
 		if o := e.changer(t); o != nil {
@@ -19,6 +23,7 @@ func (e *Executor) ahead(t *task) *task {
 	if t.irreversible {
 		return nil
 	}
+	var hasFiles *task
 	position := slices.Index(e.tasks, t)
 	for i, o := range e.tasks {
 		earlier, waits := i < position, e.waits(o)
@@ -27,13 +32,20 @@ func (e *Executor) ahead(t *task) *task {
 		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // it is likely meant for that change
 			return o
 		case !sameFiles(o, t):
+		case earlier && mustPrecede(o, t):
+			return o
 		case o.running || o.irreversible:
-			return o
-		case earlier && (mustPrecede(o, t) || (!waits && !t.hurries())):
-			return o
+			hasFiles = cmp.Or(hasFiles, o)
+		case earlier && !waits && !t.hurries():
+			return cmp.Or(hasFiles, o)
 		}
 	}
-	return nil
+	return hasFiles
+}
+
+// passes reports whether a task interrupts the download of another, to get the files of their artifact.
+func passes(t, other *task) bool {
+	return (t.cmd.Kind == api.KindRollback || (t.terms.Urgent && !other.hurries())) && sameFiles(t, other) && !mustPrecede(other, t)
 }
 
 // waits reports whether a task waits for more than the work of other tasks. The caller holds e.mu.

@@ -63,7 +63,7 @@ const (
 type wait struct {
 	api.Wait
 	until time.Time // when to look again at the latest; zero if only news can end the wait
-	asks  bool      // the task waits for the answer to its announcement
+	asks  bool      // the task waits for the answer to its announcement, or keeps the one that it has
 }
 
 // later ends the running attempt of a task, which the next one follows once it has what it needs.
@@ -161,15 +161,20 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	if w == nil {
 		ahead = e.ahead(t)
 	}
+	// A task that would interrupt a download asks first. Otherwise the download would stop and start until a node agrees.
+	asks := w == nil && needs == needsChange && (ahead == nil || (passes(t, ahead) && !ahead.changing && !ahead.irreversible))
+	if asks {
+		if w = e.askForLeave(t); w != nil {
+			ahead = nil
+		}
+	}
 	if ahead != t.behind {
 		t.behind = ahead
 		e.tellTasks() // a download may have to make way
 	}
 	if ahead != nil {
-		return behind(ahead)
-	}
-	if w == nil && needs == needsChange {
-		w = e.askForLeave(t)
+		w = behind(ahead)
+		w.asks = asks
 	}
 	if w != nil {
 		return w

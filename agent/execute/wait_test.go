@@ -222,6 +222,41 @@ func TestSmallAndUrgentCommandsPass(t *testing.T) {
 	})
 }
 
+// A rollback that cannot begin must not stop and free a download in turn. Such a loop would also stop this clock.
+func TestRollbackThatWaitsLeavesADownloadAlone(t *testing.T) {
+	rollback := func(n int, window string, terms api.Terms) api.Command {
+		terms.AloneUntil = time.Now().Add(time.Hour)
+		return api.Command{ID: command(n).ID, Kind: api.KindRollback, Artifact: "video", Windows: window, Terms: &terms}
+	}
+	for name, waitAndGo := range map[string]func(m *machine, downloads func()){
+		"behind another": func(m *machine, downloads func()) {
+			m.send(rollback(4, "00:30-01:00", api.Terms{}), rollback(5, "", api.Terms{}))
+			downloads()
+			time.Sleep(30 * time.Minute)
+		},
+		"for its turn": func(m *machine, downloads func()) {
+			cmd := rollback(4, "", api.Terms{Turn: true})
+			cmd.Announce = api.AnnounceAsk
+			m.send(cmd)
+			m.answers(api.PollResponse{Waiting: []api.Waiting{{CommandID: cmd.ID, Reason: "till-2 has the turn"}}})
+			downloads()
+			m.answers(api.PollResponse{Proceed: []string{cmd.ID}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMachine(t)
+				m.runs()
+				m.send(m.offer(1, "video", "1", 0, api.Terms{}))
+				m.send(m.offer(2, "video", "2", 0, api.Terms{}))
+				m.send(m.offer(3, "video", "3", 2*time.Hour, api.Terms{Timeout: api.Duration(3 * time.Hour)}))
+				waitAndGo(m, func() { require.Equal(t, "downloading", m.after(10*time.Minute, 3)) })
+				require.Equal(t, []string{"succeeded", "downloading"}, []string{m.status(4), m.status(3)})
+			})
+		})
+	}
+}
+
 func TestUrgentCommandsDoNotInterruptEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t)
