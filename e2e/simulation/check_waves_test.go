@@ -61,7 +61,8 @@ func (j *judge) checkWave(c *change) {
 			if other.proves(o, c.Began) {
 				return
 			}
-			if other.order == o && !other.Began.After(c.Began) && !m.setUpBetween(other.Began, c.Began) {
+			left := other.Succeeded() && o.release.Artifact != api.PatchesArtifact && m.latest(o.release.Artifact, c.Began.Add(time.Second)) != other // for another version
+			if other.order == o && !other.Began.After(c.Began) && !m.setUpBetween(other.Began, c.Began) && !left {
 				begun[m] = true
 			}
 		}
