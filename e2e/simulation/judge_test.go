@@ -50,12 +50,19 @@ func (s *story) newJudge() *judge {
 	return j
 }
 
-// causeOf returns the latest order for a change, and prefers one that has selected its machine.
+// causeOf returns the latest order for a change, and prefers one that has selected its machine. Of two rollbacks,
+// the first whose command the machine has at that time does the work.
 func (j *judge) causeOf(c *change) (cause *order) {
 	selects := func(o *order) bool { return j.matches(o.to, c.on.Name, o.at) || j.matches(o.to, c.on.Name, c.Began) }
+	held := func(x api.Command) bool {
+		return !x.LeasedAt.IsZero() && !x.LeasedAt.After(c.Began) && (x.EndedAt.IsZero() || x.EndedAt.After(c.Began))
+	}
 	for _, o := range j.orders {
 		if o.release == c.Release && (o.undoes != nil) == c.Rollback && !o.at.After(c.Began) && (cause == nil || selects(o) || !selects(cause)) {
 			cause = o
+			if c.Rollback && slices.ContainsFunc(j.commandsOf(o, c.on), held) {
+				break
+			}
 		}
 	}
 	return cause
