@@ -12,8 +12,8 @@ import { changed, failedCommands, failures, finished, goesOn, isStopped, rollout
 
 const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
 
-/** reachOf says what a pause and a resume change. A retry must not release its version to all machines. */
-function reachOf(r: Rollout): { pause: string; resume: string } {
+/** reachOf says what a pause and a resume change. A retry for fewer machines than its original has stands alone. */
+function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; resume: string } {
   if (r.kind !== 'install') return { pause: 'No further machine begins until you resume.', resume: 'The rollout goes on.' };
   const name = rolloutName(r);
   const first = r.follow_up_of;
@@ -22,7 +22,7 @@ function reachOf(r: Rollout): { pause: string; resume: string } {
   if (first === undefined || r.retry_of === undefined) {
     return { pause, resume: `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.` };
   }
-  if (r.retry_of.includes(':')) { // of one command
+  if (JSON.stringify(r.selector) !== JSON.stringify(original?.selector)) {
     return {
       pause: `This machine does not begin until you resume. To stop ${name} for all machines, pause rollout ${first}.`,
       resume: `This machine may begin. To release ${name} to all machines, resume rollout ${first}.`,
@@ -42,7 +42,8 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   const open = r.counts.pending ?? 0;
   const busy = (r.counts.leased ?? 0) + (r.counts.running ?? 0);
   const change = (action: string) => call('POST', `/v1/rollouts/${r.id}/${action}`, action === 'cancel' ? undefined : {});
-  const reach = reachOf(r);
+  const repeated = useQuery({ ...queries.rollout(r.follow_up_of ?? r.id), enabled: goesOn(r) && r.follow_up_of !== undefined && r.retry_of !== undefined });
+  const reach = reachOf(r, repeated.data);
   return (
     <>
       {live && (
