@@ -65,8 +65,10 @@ type Concern struct {
 
 // Describe sets the texts of r that depend on the time: Waiting, and the summaries of Concerns.
 func (r *Rollout) Describe(now time.Time) {
+	stopped := r.State == RolloutPaused || r.State == RolloutHalted // it stays so after it has finished
+	ended := r.State.Ended() || (stopped && r.Unfinished()+r.Soaking == 0)
 	for i := range r.Concerns {
-		r.Concerns[i].Summary = r.Concerns[i].summary(now, r.State.Ended())
+		r.Concerns[i].Summary = r.Concerns[i].summary(now, ended)
 	}
 	r.Waiting = r.WaitingFor(now)
 }

@@ -1,9 +1,12 @@
 package state
 
 import (
+	"fmt"
+
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // SetOffline tells a rollout which of its agents are offline. The open wave does not wait for
@@ -90,7 +93,12 @@ func (a *activeRollout) displaced(ordinal uint32, p *progressRow) bool {
 	return a.row.Kind.ChangesMachine() && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
 }
 
-// replaced is activeRollout.replaced for a command. It does not count as progress of the rollout.
+// placeTaken is the wait of a displaced agent.
+func (a *activeRollout) placeTaken() api.Wait {
+	return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", a.wave))
+}
+
+// displaced is activeRollout.displaced for a command. It does not count as progress of the rollout.
 func (t *tx) displaced(c *command) bool {
 	if !t.uses(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
 		return false

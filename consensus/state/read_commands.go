@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -140,7 +139,7 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 	case why.Code != "":
 		return c, why, true
 	case m.displacedLocked(r, ordinal):
-		return c, waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave)), true
+		return c, r.placeTaken(), true
 	case now.Before(c.NotBefore):
 		return c, waits.For(waits.Retry), true
 	}

@@ -26,6 +26,9 @@ type Course struct {
 	// Released have not finished their commands. Sent are those of them that have got them, and Restarting those that
 	// only have their restart left.
 	Released, Sent, Restarting *roaring.Bitmap
+	// Displaced are those of Released whose places others have taken while they were offline. Their wait is ForPlace.
+	Displaced *roaring.Bitmap
+	ForPlace  api.Wait
 	// Retries has the earliest time of the next try, for the first of those that wait for one.
 	Retries map[uint32]time.Time
 	// Refills is that of the open wave, and Later are the waves after it.
@@ -53,6 +56,7 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: r.Plan,
 		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.paused.Clone(),
 	}
+	c.Displaced, c.ForPlace = m.displacedOfLocked(a), a.placeTaken()
 	c.Retries = map[uint32]time.Time{}
 	for it := a.retries.Iterator(); it.HasNext() && len(c.Retries) < maxRowsRead; {
 		var x executionRow
@@ -71,6 +75,17 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 		c.Later = m.index.plannedWaves(r, a.waves[a.wave:], a.waves[a.wave-1], roaring.And(a.waiting, m.index.all))
 	}
 	return c
+}
+
+func (m *Machine) displacedOfLocked(a *activeRollout) *roaring.Bitmap {
+	set, p := roaring.New(), progressRow{}
+	if !a.offline.IsEmpty() && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, a.row.ID), &p) && a.isFull(&p) {
+		for it := roaring.And(a.offline, a.unfinishedSet()).Iterator(); it.HasNext(); {
+			ordinal := it.Next()
+			include(set, ordinal, a.displaced(ordinal, &p))
+		}
+	}
+	return set
 }
 
 func (m *Machine) proofLocked(a *activeRollout) (first time.Time) {

@@ -142,6 +142,8 @@ var (
 	namesStop          = regexp.MustCompile(`rollout (?:\S+ )?(?:is|was) (?:paused|halted|aborted|cancelled)`)
 )
 
+const placeTaken = "took its place"
+
 // isTrue reports whether the records bear out a reason that only an operator can remove.
 func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 	now := time.Now()
@@ -151,6 +153,11 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 	switch named := namesBrokenMachine.FindStringSubmatch(reason); {
 	case named != nil:
 		return broke(j.machine(named[1]))
+	case strings.Contains(reason, placeTaken):
+		return slices.ContainsFunc(j.commands, func(c api.Command) bool {
+			other := c.Artifact == d.Artifact && c.Version == d.Version && c.Waiting != "" && !strings.Contains(c.Waiting, placeTaken)
+			return other && j.isTrue(j.machine(c.AgentID), &api.Desired{Assignment: d.Assignment}, c.Waiting)
+		})
 	case namesStop.MatchString(reason):
 		return slices.ContainsFunc(j.orders, func(o *order) bool { return o.release.Artifact == d.Artifact && o.stoppedAt(now) != nil })
 	case d.Artifact != api.PatchesArtifact && simtest.Older(d.Version, m.Running[d.Artifact]) && !d.Undo:

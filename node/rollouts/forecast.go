@@ -119,6 +119,8 @@ func (f *forecast) reasonOf(m member) api.Wait {
 		return f.InLaterWave
 	case !m.Online:
 		return waits.For(waits.Offline)
+	case f.Displaced.Contains(m.ordinal):
+		return f.ForPlace
 	case f.Retries[m.ordinal].After(f.now):
 		return waits.For(waits.Retry)
 	case m.told && !waits.IsCalendar(told.Code) && told.Code != waits.Stopped && told.Code != waits.Wave:
