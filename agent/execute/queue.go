@@ -12,8 +12,8 @@ import (
 // changes the machine at a time, and that the commands for one artifact share its files. The caller
 // holds e.mu.
 //
-// A task that only has the files at the moment comes last, because it may make way for t. That is in vain while t
-// has to wait for another.
+// A task that must finish first is preferred to one that is using the files: that one would interrupt its download
+// for t, although t cannot begin.
 func (e *Executor) ahead(t *task) *task {
 	if t.irreversible || t.needs == needsChange || t.needs == needsStill {
 		if o := e.changer(t); o != nil {
@@ -46,6 +46,12 @@ func (e *Executor) ahead(t *task) *task {
 // passes reports whether a task interrupts the download of another, to get the files of their artifact.
 func passes(t, other *task) bool {
 	return (t.cmd.Kind == api.KindRollback || (t.terms.Urgent && !other.hurries())) && sameFiles(t, other) && !mustPrecede(other, t)
+}
+
+// makesWayFor reports whether a task would give up its attempt for another. The caller holds e.mu.
+func (t *task) makesWayFor(other *task) bool {
+	onlyChanges := t.changing && !t.fetching // the repair of dpkg does both
+	return passes(other, t) && !t.irreversible && !onlyChanges
 }
 
 // waits reports whether a task waits for more than the work of other tasks. The caller holds e.mu.

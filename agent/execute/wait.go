@@ -162,7 +162,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 		ahead = e.ahead(t)
 	}
 	// A task that would interrupt a download asks first. Otherwise the download would stop and start until a node agrees.
-	asks := w == nil && needs == needsChange && (ahead == nil || (passes(t, ahead) && !ahead.irreversible && (ahead.fetching || !ahead.changing)))
+	asks := w == nil && needs == needsChange && (ahead == nil || ahead.makesWayFor(t))
 	if asks {
 		if w = e.askForLeave(t); w != nil {
 			ahead = nil
@@ -174,7 +174,8 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	}
 	if ahead != nil {
 		w = behind(ahead)
-		if w.asks = asks; asks && e.needsLeave(t) && !t.irreversible {
+		w.asks = asks
+		if asks && e.needsLeave(t) && !t.irreversible {
 			w.until = t.granted.Add(grantLasts) // to ask again
 		}
 	}

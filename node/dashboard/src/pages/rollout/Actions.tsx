@@ -24,8 +24,8 @@ function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; re
   }
   if (JSON.stringify(r.selector) !== JSON.stringify(original?.selector)) {
     return {
-      pause: `This machine does not begin until you resume. To stop ${name} for all machines, pause rollout ${first}.`,
-      resume: `This machine may begin. To release ${name} to all machines, resume rollout ${first}.`,
+      pause: `No machine of this retry begins until you resume. To stop ${name} for all machines, pause rollout ${first}.`,
+      resume: `The retry goes on. To release ${name} to all machines, resume rollout ${first}.`,
     };
   }
   return { pause, resume: `The retry goes on. So does rollout ${first} if it was paused after the retry, but not if it was paused before or has halted.` };
