@@ -20,6 +20,7 @@ const (
 	CaveatNoManager   CaveatCause = "no_package_manager"
 	CaveatNoSource    CaveatCause = "no_package_source"
 	CaveatOldLists    CaveatCause = "old_package_lists" // or none, of at least one source
+	CaveatHeldLists   CaveatCause = "lists_held_back"   // by the allowance of its site
 	CaveatFixed       CaveatCause = "fixed_to_one_release"
 	CaveatUnsupported CaveatCause = "no_longer_supported"
 	CaveatUnread      CaveatCause = "changelog_not_read"
@@ -42,6 +43,7 @@ var caveatMeanings = map[CaveatCause]string{
 	CaveatNoManager:   "RedFlag cannot read the updates of this kind of system.",
 	CaveatNoSource:    "It has no place from which to get security updates.",
 	CaveatOldLists:    "Its list of available updates is old or missing, so it may lack newer ones.",
+	CaveatHeldLists:   "A newer list of available updates exists, and did not fit into the data allowance of its site.",
 	CaveatFixed:       "It is tied to a past state of its distribution, which gets no updates.",
 	CaveatUnsupported: "Security updates are no longer published for it.",
 	CaveatUnread:      "It lacks an update, and it is not known yet whether that is a security update.",
@@ -98,5 +100,5 @@ func (i *Inventory) Restart() string {
 
 // Blind reports whether the machine has a package manager that cannot show all of its security updates.
 func (c CaveatCause) Blind() bool {
-	return slices.Contains([]CaveatCause{CaveatScanFailed, CaveatNoSource, CaveatOldLists, CaveatFixed, CaveatUnsupported}, c)
+	return slices.Contains([]CaveatCause{CaveatScanFailed, CaveatNoSource, CaveatOldLists, CaveatHeldLists, CaveatFixed, CaveatUnsupported}, c)
 }

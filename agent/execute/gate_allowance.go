@@ -37,7 +37,8 @@ func (t *task) uses(purpose meter.Purpose) bool {
 	if purpose == meter.Images {
 		return t.running && (t.cmd.Kind == api.KindPrefetchImage || t.pulls)
 	}
-	return t.running && (t.cmd.Kind == api.KindPrefetchPatches || t.cmd.Kind == api.KindRehearsePatches || t.payload == api.InstallPatches)
+	kinds := []api.Kind{api.KindPrefetchPatches, api.KindRehearsePatches, api.KindScan}
+	return t.running && (slices.Contains(kinds, t.cmd.Kind) || t.payload == api.InstallPatches)
 }
 
 // Priority implements mirror.Commands.
@@ -69,6 +70,7 @@ func (t *task) postpone(held *link.OverAllowanceError) {
 	switch {
 	case t.priority() == link.Urgent:
 		t.overdrawn = true
+	case t.cmd.Kind == api.KindScan: // it reports the lists that are held back
 	case t.overAllowance == nil && t.pause != nil && held.Download.Priority != link.Urgent:
 		t.overAllowance, t.needs = held, needsLink
 		t.pause(errLater)

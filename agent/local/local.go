@@ -6,6 +6,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,6 +103,8 @@ type Request struct {
 	Installed *debbase.Installed `json:"installed,omitempty"`
 	// InstalledFile is the file of that version, if a source still offers it.
 	InstalledFile api.Content `json:"installed_file,omitzero"`
+	// List is set if the content is an unpacked list of packages. The agent then fetches at most a delta.
+	List *List `json:"list,omitempty"`
 }
 
 // UsesDeltas reports whether Request.InstalledFile is worth looking up.
@@ -150,16 +153,28 @@ func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress 
 		if size != c.Size {
 			return fmt.Errorf("the agent sends %d bytes of %d", size, c.Size)
 		}
-		if err := save(path, body, size, func(int64) { watch.Reset(patience) }); err != nil || state.Modified.After(time.Now()) {
+		if err := save(path, body, size, func(int64) { watch.Reset(patience) }); err != nil {
 			return err
 		}
-		return asOwner(filepath.Dir(path), func() error { return os.Chtimes(path, state.Modified, state.Modified) }) // a zero time changes nothing
+		return setModified(path, state.Modified)
 	})
 }
 
 // IsHeld reports whether an error of Get forbids the caller to fetch the file from its origin.
 func IsHeld(err error) bool {
 	return err != nil && strings.Contains(err.Error(), contentstore.ErrHeld.Error()) // the agent sends the error as text
+}
+
+// WhyHeld returns the first part of the agent's reason for such an error, also from the output of a package manager; "" for
+// other errors. The rest of the reason is about commands that wait.
+func WhyHeld(err error) string {
+	if !IsHeld(err) {
+		return ""
+	}
+	_, reason, _ := strings.Cut(err.Error(), contentstore.ErrHeld.Error()+": ")
+	reason, _, _ = strings.Cut(reason, "\n")
+	reason, _, _ = strings.Cut(reason, ": ")
+	return cmp.Or(reason, contentstore.ErrHeld.Error())
 }
 
 // save writes exactly size bytes to a file that replaces the one at path once it is complete. It

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/deltas/debbase"
@@ -72,9 +73,10 @@ type base struct {
 
 // hint is what the caller of a fetch knows besides the content. It travels in the context, which a fetch keeps.
 type hint struct {
-	base   *base // nil for none
-	secret bool  // neither neighbours nor other regions must be asked
-	delta  bool  // the content is a delta; it is secret if that leads to a layer
+	base   *base       // nil for none
+	list   *local.List // nil unless the content is an unpacked list
+	secret bool        // neither neighbours nor other regions must be asked
+	delta  bool        // the content is a delta; it is secret if that leads to a layer
 }
 
 func (h hint) purpose(c api.Content) meter.Purpose {

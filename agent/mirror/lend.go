@@ -103,20 +103,20 @@ func (l *lending) payload(w http.ResponseWriter, sum string) {
 func (l *lending) holds(c api.Content) (holding, error) {
 	// A role ends after its file has arrived, so this order misses neither.
 	if r, ok := l.roles.Load(c.SHA256); ok {
-		return holding{r.(role)}, nil //nolint:forcetypeassert // roles has no other
+		return holding{Role: r.(role)}, nil //nolint:forcetypeassert // roles has no other
 	}
 	if l.cfg.Payloads.Rebuilds(c.SHA256) {
-		return holding{roleRebuilds}, nil
+		return holding{Role: roleRebuilds}, nil
 	}
 	_, coming := l.fromNodes.Load(c.SHA256)
 	if item, _ := l.store.Get(c.SHA256); inNoSwarm(item) && l.Has(c) {
-		return holding{roleLends}, nil
+		return holding{Role: roleLends, Modified: l.store.Modified(c.SHA256)}, nil
 	}
 	if coming || l.Has(c) {
 		return holding{}, nil
 	}
 	if l.cfg.Payloads.HasRebuilt(c.SHA256) {
-		return holding{roleLends}, nil
+		return holding{Role: roleLends}, nil
 	}
 	return holding{}, errNotHere()
 }

@@ -74,6 +74,7 @@ type Mirror struct {
 	log  hclog.Logger
 	http *http.Client
 
+	origins    *http.Client
 	neighbours *http.Client
 	fromNodes  sync.Map // the meter.Purpose of each file that is being fetched from a node, by SHA-256
 	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
@@ -99,6 +100,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
 	m.queue.speed = cfg.Limits.Speed
 	m.neighbours = cfg.Swarm.NeighbourClient()
+	m.origins = &http.Client{Transport: cfg.Swarm.OriginTransport()}
 	m.http = cfg.Swarm.HTTPClient(maxConns)
 	m.http.Transport = watched{m.http.Transport, m.pause}
 	var err error
@@ -130,6 +132,7 @@ func (m *Mirror) Close() {
 	m.fetches.Close()
 	m.http.CloseIdleConnections()
 	m.neighbours.CloseIdleConnections()
+	m.origins.CloseIdleConnections()
 }
 
 // fetch gets content: from a neighbour, as a delta, or whole with the help of a node.
@@ -141,6 +144,9 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	}
 	defer release()
 	ctx = m.cfg.Meter.WithPurpose(ctx, h.purpose(c))
+	if h.list != nil {
+		return m.fetchList(ctx, c, h.list, p)
+	}
 	if !h.secret {
 		from, err = m.inSite(ctx, c, h.base, p)
 	}

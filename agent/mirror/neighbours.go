@@ -32,6 +32,8 @@ const (
 // holding is the answer of a machine that has content, or is going to. Without a role it gets the whole file.
 type holding struct {
 	Role role `json:"role,omitempty"`
+	// Modified is the origin's time of content that it lends.
+	Modified time.Time `json:"modified,omitzero"`
 }
 
 // survey is what the neighbours have said about content.
@@ -39,8 +41,9 @@ type survey struct {
 	addrs map[string]string // by ID
 	// holder is the first neighbour that has the content or is getting it; "" for none. A survey ends at
 	// a holder, so offering and answering are complete only without one.
-	holder string
-	role   role // of holder
+	holder   string
+	role     role      // of holder
+	modified time.Time // as holder has said
 	// offering are the neighbours with the role roleOffers, and answering all that have answered.
 	offering, answering []string
 }
@@ -88,7 +91,7 @@ func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) surve
 		case a.err == nil && a.Role == roleOffers:
 			s.offering, s.answering = append(s.offering, a.id), append(s.answering, a.id)
 		case a.err == nil:
-			s.holder, s.role = a.id, a.Role
+			s.holder, s.role, s.modified = a.id, a.Role, a.Modified
 			return s
 		case api.CodeOf(a.err) == api.CodeNotFound:
 			s.answering = append(s.answering, a.id)

@@ -19,6 +19,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/secreturl"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
@@ -55,6 +56,9 @@ func (m *Mirror) Run(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
+	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", m.take)
+	mux.HandleFunc("POST "+local.PathOrigin, withBody(m.fromOrigin))
+	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(m.indexPatch))
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
 	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, m.Pays(1<<20, expectedSaving(1<<20), true) == nil, nil)
@@ -93,12 +97,15 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 	if c.Installed != nil {
 		ctx = context.WithValue(ctx, hintKey{}, hint{base: &base{file: c.InstalledFile, installed: c.Installed}})
 	}
+	if c.List != nil {
+		ctx = context.WithValue(ctx, hintKey{}, hint{list: c.List})
+	}
 	state, err := m.fetches.Obtain(ctx, c.Content, answerWait)
 	if err == nil && !state.Ready {
 		// The agent watches the progress itself, and ends a fetch that makes none.
 		state.Progress = time.Now().UnixNano()
 	}
-	if err != nil && r.Context().Err() == nil && !errors.Is(err, contentstore.ErrHeld) {
+	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
 		m.count(api.MirrorUsage{Refused: 1})
 	}
 	answer(w, state, err)
@@ -133,6 +140,19 @@ func (m *Mirror) data(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Length", strconv.FormatInt(item.Size, 10))
 	if _, err := io.Copy(w, content); err != nil {
 		panic(http.ErrAbortHandler)
+	}
+}
+
+// withBody returns a handler that answers a small request in JSON with the result of f.
+func withBody[In, Out any](f func(context.Context, In) (Out, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var in In
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&in); err != nil {
+			answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
+			return
+		}
+		out, err := f(r.Context(), in)
+		answer(w, out, err)
 	}
 }
 

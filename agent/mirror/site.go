@@ -77,13 +77,18 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		}
 	}
 	if whyWhole != nil && ctx.Err() == nil {
-		telemetry.For(ctx, m.log).Info("fetching the whole file", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, whyWhole)
-		m.count(api.MirrorUsage{NoDelta: NoDelta(whyWhole)})
+		m.noDelta(ctx, c, whyWhole)
 	}
 	if s.holder != "" {
 		return "", nil
 	}
 	return m.fromNeighbour(ctx, c, s, p), nil
+}
+
+// noDelta logs and counts why content is fetched whole.
+func (m *Mirror) noDelta(ctx context.Context, c api.Content, why error) {
+	telemetry.For(ctx, m.log).Info("fetching the whole file", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
+	m.count(api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 
 // elect waits while a neighbour rebuilds content, and passes what one lends to take, which must verify it. It returns

@@ -18,8 +18,7 @@ type Machine struct {
 	*system.System
 
 	managers   []Manager
-	own        *Machine // reads the agent's own lists; nil if it keeps none
-	ownDir     string
+	own        *Machine              // reads the agent's own lists; nil if it keeps none
 	refreshing chan struct{}         // has an element during a refresh
 	restart    system.Cached[string] // why replaced packages need a reboot
 	kernel     system.Cached[string] // how the package of the running kernel has changed
@@ -80,7 +79,7 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 		}
 		inv.Sources = hosts(inv.Indexes)
 		if listsErr == nil {
-			inv.Refreshed, inv.Blind = lists.Oldest(sources), lists.Blind(sources, m.SupportEnd(), inv.At)
+			inv.Refreshed, inv.Blind = lists.Oldest(sources), cmp.Or(m.heldBack(sources), lists.Blind(sources, m.SupportEnd(), inv.At))
 		} else if inv.Problem == "" {
 			inv.SetProblem(secreturl.Error(listsErr))
 		}

@@ -46,7 +46,7 @@ func (ms missed) all(sources []lists.Source, now time.Time) missed {
 
 // readMissed returns what the last refresh has missed. A record that cannot be read counts as empty.
 func (m *Machine) readMissed() (ms missed) {
-	b, err := durable.ReadFile(filepath.Join(m.ownDir, fileMissed), maxMissed)
+	b, err := durable.ReadFile(filepath.Join(m.AgentLists, fileMissed), maxMissed)
 	if err != nil || json.Unmarshal(b, &ms) != nil {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (m *Machine) readMissed() (ms missed) {
 }
 
 func (m *Machine) writeMissed(ms missed) error {
-	path := filepath.Join(m.ownDir, fileMissed)
+	path := filepath.Join(m.AgentLists, fileMissed)
 	if len(ms) == 0 {
 		return os.RemoveAll(path)
 	}

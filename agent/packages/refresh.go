@@ -35,7 +35,7 @@ const (
 // KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
 func (m *Machine) KeepListsIn(dir string) {
 	m.own = Of(&system.System{Root: m.Root, Apt: m.Apt, Dpkg: m.Dpkg, Dnf: m.Dnf, ListsDir: dir})
-	m.ownDir, m.refreshing = dir, make(chan struct{}, 1)
+	m.AgentLists, m.refreshing = dir, make(chan struct{}, 1)
 }
 
 // Refresh fetches the agent's own lists if those of the machine are old or missing, and the last refresh is longer ago
@@ -56,7 +56,7 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 	last := m.lastRefresh()
 	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(freshLists, pause) }) {
 		if time.Since(last) > unusedLists {
-			return os.RemoveAll(m.ownDir)
+			return os.RemoveAll(m.AgentLists)
 		}
 		return nil
 	}
@@ -70,7 +70,7 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 // fetchLists refreshes the agent's own lists. Each source counts as missed until its lists show that it has answered:
 // package managers only warn of a source that does not, and the agent may be stopped meanwhile.
 func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources []lists.Source) error {
-	if err := os.MkdirAll(m.ownDir, 0o700); err != nil {
+	if err := os.MkdirAll(m.AgentLists, 0o700); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -86,12 +86,13 @@ func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources
 			delete(open, s.Name)
 		}
 	}
-	return errors.Join(secreturl.Error(err), m.writeMissed(open))
+	err = secreturl.Error(err)
+	return errors.Join(err, m.writeMissed(open), m.noteHeld(err, open, began))
 }
 
 // ownLists describes the agent's own lists, if it has any.
 func (m *Machine) ownLists(ctx context.Context) []lists.Source {
-	if _, err := os.Stat(m.ownDir); err != nil || m.own == nil {
+	if _, err := os.Stat(m.AgentLists); err != nil || m.own == nil {
 		return nil
 	}
 	all, _ := m.own.Manager().Lists(ctx) // lists that cannot be read are not used
@@ -99,7 +100,7 @@ func (m *Machine) ownLists(ctx context.Context) []lists.Source {
 }
 
 func (m *Machine) setLastRefresh(at time.Time) error {
-	path := filepath.Join(m.ownDir, fileRefreshed)
+	path := filepath.Join(m.AgentLists, fileRefreshed)
 	if err := durable.WriteFile(path, nil, 0o600); err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (m *Machine) setLastRefresh(at time.Time) error {
 
 // lastRefresh returns when the last refresh began, or zero.
 func (m *Machine) lastRefresh() time.Time {
-	info, err := os.Stat(filepath.Join(m.ownDir, fileRefreshed))
+	info, err := os.Stat(filepath.Join(m.AgentLists, fileRefreshed))
 	if err != nil || info.ModTime().After(time.Now()) {
 		return time.Time{}
 	}

@@ -26,6 +26,8 @@ type System struct {
 	Apt, Dpkg, Dnf []string
 	// ListsDir is the directory with the package lists that a scan reads; "" for those of the machine.
 	ListsDir string
+	// AgentLists is the ListsDir in which the agent keeps lists of its own; "" for none.
+	AgentLists string
 	// Metered overrides what NetworkManager says of the machine's link; nil asks it.
 	Metered *bool
 

@@ -107,6 +107,11 @@ func debSigner(index *api.FrozenIndex, open Open, keys Keys) (Signer, error) {
 	if err != nil {
 		return Signer{}, err
 	}
+	return InReleaseSigner(url, signed, keys)
+}
+
+// InReleaseSigner returns the signer of the InRelease from url, or an error if its signature is wrong.
+func InReleaseSigner(url string, signed []byte, keys Keys) (Signer, error) {
 	block, rest := clearsign.Decode(signed)
 	if block == nil || len(bytes.TrimSpace(rest)) > 0 || !bytes.HasPrefix(signed, []byte("-----BEGIN PGP SIGNED MESSAGE-----")) {
 		return Signer{}, api.Errorf(api.CodeInvalid, "%s is not a signed index", url)

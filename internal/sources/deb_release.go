@@ -73,6 +73,12 @@ func ReadRelease(r io.Reader) (*Release, error) {
 // forms are the file name suffixes of a package list, in apt's order of preference.
 var forms = []string{".xz", ".gz", ".zst", ".bz2", ""}
 
+// IsListForm reports whether a suffix is that of a list of packages.
+func IsListForm(suffix string) bool { return slices.Contains(forms, suffix) }
+
+// File returns a file that the index names, without origins; zero if there is none.
+func (r *Release) File(name string) api.Content { return r.files[name] }
+
 // HasPackages reports whether the index names a list that is not empty.
 func (r *Release) HasPackages(name string) bool {
 	const empty = 100 // more than the bytes of an empty list in any form

@@ -1,4 +1,4 @@
-// Package deltas makes the deltas with which machines rebuild packages and layers. Of the nodes of a region, the
+// Package deltas makes the deltas with which machines rebuild packages, layers and lists. Of the nodes of a region, the
 // one that is responsible for a file makes all deltas to it, and remembers which are of no use.
 //
 // It must never tell a caller about a delta unless the caller may have both of its versions.
@@ -75,6 +75,8 @@ type Deltas struct {
 	catalogMu sync.Mutex
 	catalog   map[string]debbase.Package // what each file of the mirror is, by SHA-256; zero for no package
 
+	indexes indexes
+
 	bases bases
 	ahead ahead
 }
@@ -111,6 +113,7 @@ func (d *Deltas) Run(ctx context.Context) error {
 func (d *Deltas) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST "+deltaproto.Path, web.Agents, web.WithBody(d.Request)),
+		web.On("POST "+deltaproto.PathIndex, web.Agents, web.WithBody(d.Index)),
 		web.On("POST "+pathFind, web.Nodes, web.WithBody(d.MeshFind)),
 		{Pattern: "POST " + pathForecast, Caller: web.Nodes, Handler: web.WithBody(d.MeshForecast), MaxBody: api.MaxPatchSet},
 		{Pattern: "POST /v1/deltas/forecast", Caller: web.Runners, Handler: web.WithBody(d.Forecast), MaxBody: api.MaxPatchSet, Doc: web.Doc{

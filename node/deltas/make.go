@@ -142,12 +142,17 @@ func (d *Deltas) write(ctx context.Context, req *deltaproto.Request, base api.Co
 	if req.Installed != nil && from.Restricted { // the key of the pair does not name this file
 		return r, errNoBase
 	}
-	err = d.withBase(ctx, req.Installed, base, func(base rebuild.Base) error {
-		return store.Section(req.Result.SHA256, func(result *io.SectionReader) (err error) {
-			r.Needs, err = rebuild.Make(ctx, path, base, result, level)
-			return err
+	if req.Unpacked {
+		r.Unpacked, r.Modified = true, store.Modified(to.SHA256)
+		err = d.writeUnpacked(path, base, req.Result)
+	} else {
+		err = d.withBase(ctx, req.Installed, base, func(base rebuild.Base) error {
+			return store.Section(req.Result.SHA256, func(result *io.SectionReader) (err error) {
+				r.Needs, err = rebuild.Make(ctx, path, base, result, level)
+				return err
+			})
 		})
-	})
+	}
 	if err != nil {
 		return r, err
 	}

@@ -89,6 +89,15 @@ func (m *Mirror) KeepFor(ctx context.Context, c api.Content) error {
 	return m.Keep(ctx, c)
 }
 
+// LatestFor is Latest on behalf of the caller of a request, within the limits of Request. c has the URL and the size
+// of the file.
+func (m *Mirror) LatestFor(ctx context.Context, c api.Content) (api.Content, error) {
+	if err := m.mayFetch(access.Identity(ctx), c); err != nil {
+		return c, err
+	}
+	return m.fromURL(ctx, c.Origins[0], c.Size, func(int64, int64) {})
+}
+
 // Granted returns an error if content is part of an image that the caller of a request may not have.
 func (m *Mirror) Granted(ctx context.Context, c api.Content) error {
 	return m.checkGrant(ctx, c.SHA256, c.Origins)

@@ -25,6 +25,9 @@ const (
 // ErrHeld means that content must not be fetched now, neither through the mesh nor from its origin.
 var ErrHeld = errors.New("held back by RedFlag")
 
+// ErrDeclined ends a fetch whose caller has another way to the same bytes. It is no failure.
+var ErrDeclined = errors.New("there is no cheaper way to the content")
+
 // Fetches runs at most one fetch of each content, whatever the number of callers that need
 // it. It is safe for concurrent use.
 type Fetches struct {
@@ -111,7 +114,7 @@ func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
 		return api.ContentState{}, false
 	}
 	f.cfg.Store.Use(c.SHA256)
-	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength, Modified: f.cfg.Store.modified(c.SHA256)}, true
+	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength, Modified: f.cfg.Store.Modified(c.SHA256)}, true
 }
 
 // Runs reports whether content is being fetched, or could not be fetched a moment ago.
@@ -203,7 +206,7 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 	}
 	p.Settle(err)
 	p.ended.give(err)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) { // a hold can end at any moment
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrDeclined) { // a hold can end at any moment
 		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
 		select {
 		case <-time.After(failureTTL):

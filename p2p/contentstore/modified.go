@@ -17,8 +17,8 @@ func (s *Store) SetModified(sha256 string, at time.Time) {
 	}
 }
 
-// modified returns what SetModified has recorded, or zero.
-func (s *Store) modified(sha256 string) time.Time {
+// Modified returns what SetModified has recorded, or zero.
+func (s *Store) Modified(sha256 string) time.Time {
 	info, err := os.Stat(s.path(sha256 + modifiedSuffix))
 	if err != nil {
 		return time.Time{}

@@ -30,6 +30,7 @@ const (
 // machineConfig is the part of the machine's own configuration that a job needs.
 type machineConfig struct {
 	methods     string   // directory of apt's transports
+	lists       []string // directories in which the machine and the agent have lists
 	preferences []byte   // text of the file with the preferences
 	kinds       []string // kinds of indexes other than lists of packages
 }
@@ -66,6 +67,10 @@ func (own machineConfig) writeListsConfig(b *strings.Builder, dir string) {
 	set("APT::Sandbox::User", "root")       // only root may enter the agent's directory
 	set("Acquire::Retries::Delay", "false") // apt 2.6 can hang forever after a delayed retry of a dead source
 	set("Acquire::Languages", "none")
+	set("Acquire::PDiffs", "false") // their index alone is larger than a delta
+	for _, other := range own.lists {
+		set(optionOtherLists+"::", other)
+	}
 	b.WriteString("Acquire::CompressionTypes::Order { \"xz\"; \"gz\"; \"zst\"; \"bz2\"; };\n") // the formats that nodes keep
 	for _, kind := range own.kinds {                                                           // apt ignores a whole source if one index is missing
 		set("Acquire::IndexTargets::deb::"+kind+"::DefaultEnabled", "false")
@@ -105,21 +110,27 @@ func (m *Manager) readConfig(ctx context.Context) (own machineConfig, err error)
 		text, err := process.Ask(ctx, process.Question{Argv: slices.Concat([]string{"apt-config"}, m.Apt, args), Env: env})
 		return text, wrap("read apt's configuration", err)
 	}
-	paths, err := ask("shell", "METHODS", "Dir::Bin::Methods/d", "PREFERENCES", "Dir::Etc::Preferences/f")
+	paths, err := ask("shell", "METHODS", "Dir::Bin::Methods/d", "LISTS", "Dir::State::Lists/d", "PREFERENCES", "Dir::Etc::Preferences/f")
 	if err != nil {
 		return own, err
 	}
 	for line := range strings.Lines(paths) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		value = strings.Trim(value, "'")
-		if name == "METHODS" {
+		switch name {
+		case "METHODS":
 			own.methods = value
-			continue
+		case "LISTS":
+			own.lists = append(own.lists, value)
+		default:
+			own.preferences, err = durable.ReadFile(value, api.MaxPatchSet)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return own, fmt.Errorf("read apt's preferences: %w", err)
+			}
 		}
-		own.preferences, err = durable.ReadFile(value, api.MaxPatchSet)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return own, fmt.Errorf("read apt's preferences: %w", err)
-		}
+	}
+	if m.AgentLists != "" {
+		own.lists = append(own.lists, filepath.Join(m.AgentLists, dirLists))
 	}
 	all, err := ask("dump", "--format", "%f%n")
 	if err != nil {

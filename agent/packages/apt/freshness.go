@@ -67,7 +67,7 @@ func findList(file string) (list, index string) {
 		if strings.TrimSuffix(path, filepath.Ext(path)) == file || path == file {
 			list = path
 		}
-		if prefix, ok := strings.CutSuffix(path, "Release"); ok && strings.HasPrefix(file, strings.TrimSuffix(prefix, "In")) && len(path) > len(index) {
+		if strings.HasSuffix(path, "Release") && strings.HasPrefix(file, prefixOf(path)) && len(path) > len(index) {
 			index = path
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,7 +44,13 @@ type method struct {
 	// apt's configuration sets these fields. disabled says that an administrator forbids the scheme.
 	// direct says that the agent does not apply apt's download limit.
 	disabled, direct bool
-	bases            *bases // nil until apt has sent its configuration
+	// unpacks says that apt asks for unpacked lists at last. ordinary says that it reaches origins as the agent does.
+	unpacks, ordinary bool
+	bases             *bases // nil until apt has sent its configuration
+	earlier           earlier
+
+	// unpacked has the SHA-256 of each list that the agent has unpacked, and tried that of each form with which it was asked to.
+	unpacked, tried sync.Map
 
 	current sync.Mutex // held from the start of a file to its end, see transfer
 	outMu   sync.Mutex
@@ -167,6 +174,10 @@ func (m *method) take(ctx context.Context) error {
 		}
 		if c, ok := msg.content(); ok && !m.direct && !m.agent.Silent() {
 			m.work.Go(func() { m.serve(ctx, msg, c) })
+			continue
+		}
+		if msg.Code == codeAcquire && strings.HasSuffix(msg.Get("URI"), "/InRelease") && m.ordinary && !m.direct && !m.agent.Silent() {
+			m.work.Go(func() { m.serveCurrent(ctx, msg) })
 			continue
 		}
 		if err := m.forward(msg); err != nil {

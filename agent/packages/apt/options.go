@@ -6,8 +6,10 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,15 +21,33 @@ import (
 const kibibyte = 1024
 
 // option returns a value in the message with apt's configuration, or "".
-func (m Message) option(key string) string {
+func (m Message) option(key string) string { return append(m.options(key), "")[0] }
+
+// options returns the values of a key. That of a list ends with "::".
+func (m Message) options(key string) (values []string) {
 	for _, f := range m.Fields {
 		if name, value, _ := strings.Cut(f.Value, "="); strings.EqualFold(name, key) {
 			value, _ = url.PathUnescape(value) // a malformed value counts as empty
-			return value
+			values = append(values, value)
 		}
 	}
-	return ""
+	return values
 }
+
+// sets reports whether apt's configuration has a key that matches.
+func (m Message) sets(key *regexp.Regexp) bool {
+	return slices.ContainsFunc(m.Fields, func(f Field) bool {
+		name, _, _ := strings.Cut(f.Value, "=")
+		return key.MatchString(name)
+	})
+}
+
+var (
+	// ownForms matches a list of the forms that apt asks for, which may lack the unpacked one.
+	ownForms = regexp.MustCompile(`(?i)^Acquire::IndexTargets::.*::CompressionTypes`)
+	// ownWay matches the options that change how apt reaches an origin, or whom it trusts there.
+	ownWay = regexp.MustCompile(`(?i)^Acquire::(ForceIPv|https?::.*(Proxy|CaInfo|CaPath|CrlFile|IssuerCert|Ssl|Verify-|No-Cache|No-Store|Max-Age))`)
+)
 
 // path returns a path of apt's configuration. Each option is absolute, or relative to the one before.
 func (m Message) path(keys ...string) string {
@@ -47,7 +67,8 @@ func (m Message) path(keys ...string) string {
 // schemes that the sources use.
 func (m *method) configure(ctx context.Context, msg Message) Message {
 	m.disabled = disabled(ctx, msg, m.cfg.Scheme)
-	m.bases = newBases(ctx, msg, m.agent)
+	m.bases, m.earlier = newBases(ctx, msg, m.agent), newEarlier(msg)
+	m.unpacks, m.ordinary = !msg.sets(ownForms), !msg.sets(ownWay) && os.Getenv("http_proxy")+os.Getenv("https_proxy") == ""
 	limit, key := m.limit(), "Acquire::"+m.cfg.Scheme+"::Dl-Limit"
 	if own, _ := strconv.ParseInt(cmp.Or(msg.option(key), msg.option("Acquire::http::Dl-Limit")), 10, 32); own > 0 {
 		m.direct = m.agent.Silent() || m.agent.Slow(ctx, api.Rate(own*kibibyte*8)) != nil

@@ -22,6 +22,9 @@ type transfer struct {
 
 // serve answers a request with a file from the agent, or passes it on.
 func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
+	if m.serveList(ctx, msg, c) {
+		return
+	}
 	t := &transfer{method: m, request: msg, size: c.Size}
 	err := m.agent.GetUpdate(ctx, m.bases.request(c, msg.Get("Filename")), msg.Get("Filename"), t.progress)
 	if t.shown != nil {

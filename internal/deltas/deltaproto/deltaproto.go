@@ -1,4 +1,4 @@
-// Package deltaproto has the messages with which an agent gets a delta for a package or a layer from a node,
+// Package deltaproto has the messages with which an agent gets a delta for a package, a layer or a list from a node,
 // and the rule for when a delta pays.
 //
 // A delta is only another way to get content whose SHA-256 is known. Nothing in an answer is trusted, and an
@@ -32,12 +32,17 @@ type Request struct {
 	Base api.Content `json:"base,omitzero"`
 	// Installed names the files of a package that the agent has instead of Base.
 	Installed *debbase.Name `json:"installed,omitempty"`
+	// Unpacked asks for a plain patch of payload/delta between the contents of two compressed files.
+	Unpacked bool `json:"unpacked,omitempty"`
 	// Failed reports that the delta has not given Result. The node then offers it no longer.
 	Failed bool `json:"failed,omitempty"`
 }
 
 // Validate returns a CodeInvalid error if r does not name two versions.
 func (r *Request) Validate() error {
+	if r.Installed != nil && r.Unpacked {
+		return api.Errorf(api.CodeInvalid, "an installed package cannot be unpacked")
+	}
 	if r.Installed != nil {
 		if err := r.Installed.Validate(); err != nil {
 			return err
@@ -56,6 +61,9 @@ func (r *Request) Key() string {
 	base := r.Base.SHA256
 	if n := r.Installed; n != nil {
 		base = fmt.Sprint(n.List, n.Slim, n.Without)
+	}
+	if r.Unpacked {
+		base += " unpacked"
 	}
 	sum := sha256.Sum256([]byte(r.Result.SHA256 + " " + base))
 	return hex.EncodeToString(sum[:])
@@ -80,4 +88,7 @@ type Answer struct {
 	// needs to get it, and so is told only to callers who may have both versions.
 	Delta api.Content   `json:"delta,omitzero"`
 	Needs rebuild.Needs `json:"needs,omitzero"`
+	// Unpacked confirms Request.Unpacked, which earlier nodes ignore. Modified is then the origin's time of the result.
+	Unpacked bool      `json:"unpacked,omitempty"`
+	Modified time.Time `json:"modified,omitzero"`
 }

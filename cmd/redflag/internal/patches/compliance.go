@@ -92,6 +92,7 @@ var remedies = map[api.CaveatCause]string{
 	api.CaveatScanFailed:  "repair the package manager, and scan again",
 	api.CaveatNoSource:    "add the package source, and scan again",
 	api.CaveatOldLists:    "repair or remove a source that does not answer; agents refresh the others after: redflag mirror origins --allow-all",
+	api.CaveatHeldLists:   "raise site.monthly_limit, or pass it once: redflag rollout create --kind scan --urgent --to agent:NAME",
 	api.CaveatFixed:       "point the machine at the current release",
 	api.CaveatUnsupported: "upgrade to a supported release",
 	api.CaveatUnread:      "install the update, or let the nodes read it: redflag mirror origins",
