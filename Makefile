@@ -136,7 +136,7 @@ vulncheck: ## Look for known vulnerabilities in what the binary uses
 fmt: $(GOBIN)/golangci-lint ## Format every file
 	$(GOBIN)/golangci-lint fmt ./...
 
-bench: ## Run every benchmark on a clean commit and write docs/benchmarks.md (root; an hour; ARGS="-only polls,fleet")
+bench: ## Run every benchmark on a clean commit and write docs/benchmarks.md (root; 90 minutes; ARGS="-only polls,fleet")
 	go run ./bench $(ARGS)
 
 bench-go: ## Run the benchmarks of the Go packages; compare ratios within one run

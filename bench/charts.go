@@ -26,10 +26,10 @@ type bar struct {
 
 var charts = []chart{
 	{suite: "month", id: "month", title: "Traffic of a shop with four machines in a month", bars: []bar{
-		{"RedFlag", "month", 4, true},
-		{"RedFlag " + earlierRelease, "month", 9, false},
-		{"caches in the shop", "month", 14, false},
-		{"each machine for itself", "month", 19, false},
+		{"RedFlag", "month", 5, true},
+		{"RedFlag, metered", "month", 11, true},
+		{"caches in the shop", "month", 17, false},
+		{"each machine for itself", "month", 23, false},
 	}},
 	{suite: "sites", id: "sites", title: "Copies of a payload over the link of a site", bars: []bar{
 		{"RedFlag, 4 machines", "sites", 1, true},

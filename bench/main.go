@@ -58,7 +58,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	err = all.record(ctx, commit, chosen)
 	if ids := all.lacking(commit); len(ids) > 0 {
-		fmt.Fprintf(os.Stderr, "The page needs all suites from %s. Run: make bench ARGS=\"-only %s\"\n", commit, strings.Join(ids, ","))
+		fmt.Fprintf(os.Stderr, "A release needs all suites from %s. Run: make bench ARGS=\"-only %s\"\n", commit, strings.Join(ids, ","))
 	}
 	return err
 }

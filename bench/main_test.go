@@ -12,9 +12,9 @@ import (
 )
 
 func TestChoose(t *testing.T) {
-	chosen, err := choose("idle-bill,patch-day")
+	chosen, err := choose("idle-bill,image-update")
 	require.NoError(t, err)
-	require.Equal(t, []suite{month}, chosen)
+	require.Equal(t, []suite{patchDay}, chosen)
 	_, err = choose("month,year")
 	require.ErrorContains(t, err, `no suite "year"`)
 }
@@ -58,17 +58,27 @@ func TestOnlyACleanCommitIsRecorded(t *testing.T) {
 	require.NotContains(t, r.lacking(commit), "sim")
 }
 
-func TestTheMonthFillsFourSections(t *testing.T) {
-	var all measured
-	for i, name := range slices.Concat(month.rows, idleBill.rows, patchDay.rows, imageUpdate.rows) {
-		all.Rows = append(all.Rows, row.Row{Name: name, Value: float64(i)})
-	}
-	sections, err := month.divide(all)
+func TestThePatchDayFillsThreeSections(t *testing.T) {
+	all := numbered(slices.Concat(idleBill.rows, patchDay.rows, imageUpdate.rows))
+	sections, err := patchDay.divide(all)
 	require.NoError(t, err)
-	require.Len(t, sections, 4)
-	require.Contains(t, string(results{sections}.page()), "| the month | 4 | 9 | 14 | 19 |")
+	require.Len(t, sections, 3)
 
 	all.Rows = all.Rows[:len(all.Rows)-1]
-	_, err = month.divide(all)
+	_, err = patchDay.divide(all)
 	require.Error(t, err)
+}
+
+func TestTheMonthIsAGridThatShowsItsGoals(t *testing.T) {
+	m := numbered(month.rows)
+	m.Rows[5].Goal, m.Rows[11].Goal = "≤ 100", "≤ 10"
+	page := string(results{map[string]measured{month.id: m}}.page())
+	require.Contains(t, page, "| the month | 5 (goal ≤ 100) | 11 (goal ≤ 10, **missed**) | 17 | 23 | 29 |")
+}
+
+func numbered(names []string) (m measured) {
+	for i, name := range names {
+		m.Rows = append(m.Rows, row.Row{Name: name, Value: float64(i)})
+	}
+	return m
 }

@@ -4,61 +4,65 @@ import (
 	"slices"
 )
 
-// earlierRelease is the version with which the month is compared.
-const earlierRelease = "1fa3513"
-
 var monthGrid = grid{
-	columns: []string{"RedFlag", "RedFlag " + earlierRelease, "caches in the shop", "each machine for itself"},
-	lines:   []string{"idle, 30 days", "a patch day with a kernel", "an image update", "an own payload", "the month"},
+	columns: []string{"RedFlag", "RedFlag, metered", "caches in the shop", "each machine for itself", "RedFlag, one machine"},
+	lines:   []string{"idle, 30 days", "lists and scans", "a patch set with a kernel", "an image update", "an own payload", "the month"},
 }
 
-// month is one run that fills four sections, because most of its sites only wait.
 var month = suite{
 	id: "month", title: "A month of a shop",
-	about: `Four machines share one link. The figures are the IP bytes of both directions at the shop's router, with real
-programs in network namespaces. The caches are apt-cacher-ng and docker-registry.`,
-	method: `- **The updates** are [the patch day](#a-patch-day) and [the image](#an-image-update) below. The payload is the program
-  redflag, from ` + earlierRelease + ` to the measured commit. Without RedFlag it comes as a Debian package with xz, which
-  apt-cacher-ng caches.
-- **Left out for all** are package lists. Also left out are costs that only RedFlag has: the reports of scans, and the
-  commands and logs of a patch set, because apt only downloads here.
-- **RedFlag** has a node outside the shop, a link of 1 Mbit/s, and the default settings without the daily scan.
-  Above 2.3 Mbit/s it uses deltas for packages only [if the link is metered, or on request](operations/deltas.md#when-a-machine-uses-them).
-- **The other three** fetch the same files at any speed, and have 100 Mbit/s. Without RedFlag the machines go one after
-  the other, so that the caches hit. docker-registry 2 fetches a new layer twice: for its client, and for its store.
-- **Idle traffic** is counted for 420 s, after at least 340 s without work, and scaled to 30 days. For the first column,
-  a second shop that has got the same updates is counted while the first one works. Without RedFlag it is taken as 0.`,
-	command: goTest("./e2e/network", "TestAMonthOfAShop|TestIdleBill"),
-	needs:   []string{"apt-cacher-ng", "docker-registry", "skopeo", "zstd"},
+	about: `Four Debian 12 servers share one link. The figures are the IP bytes of both directions at the shop's router, with real
+programs in network namespaces. Idle traffic and the sums are computed; all else is measured.`,
+	method: `- **RedFlag** has a node outside, a link of 1 Mbit/s and the default settings. The servers are set up by
+  [the first patch day](operations/first-patch-day.md). The metered column has the same events, and the idle traffic of
+  [a metered site](operations/bandwidth.md#idle-cost). The single machine has a link of its own, and a quarter of the idle traffic.
+- **Lists** are Debian's, signed with two test keys. Two of the three indexes are signed again each day, and the security
+  list changes on 22 of the 30 days, in 14 entries and by the real updates. A point release changes 2,023 entries. Earlier
+  lists are made from the real ones. Each day has an ordered scan, which costs more than a scheduled one, and new connections.
+- **The patch set** has the last updates of 21 packages of a server and of the packages that are built with them, and the
+  newest kernel. It is counted from a preview, through the approval and a canary, to the last report, without restarts.
+- **The image** is [the one below](#an-image-update). **The payload** is redflag, from release 1fa3513 to b90709c.
+- **Without RedFlag** the machines run apt-get update each day, without translations. They get the payload as a Debian package,
+  go one after the other so that the caches hit, and cost nothing while idle. The caches are apt-cacher-ng and docker-registry 2,
+  which fetches a new layer twice.
+- **Idle traffic** is counted for 20 minutes in further shops, after a rollout, and scaled to 30 days.
+- **The first patch day** is that of one machine, from its enrolment on, when no source has its installed versions any more.`,
+	command: goTest("./e2e/network", "TestAMonthOfAShop"),
+	needs:   []string{"apt-cacher-ng", "docker-registry", "skopeo", "mmdebstrap"},
 	grid:    monthGrid,
 	rows: append(monthGrid.rows(),
-		"RedFlag / each machine for itself", "RedFlag / caches in the shop", "one copy of all files, the least for any cache"),
+		"error of the bill", "error of the patch set's price",
+		"the lists of a point release", "the same with caches in the shop", "the same, each machine for itself",
+		"a first patch day", "error of its price"),
 }
 
+// patchDay is one run that fills three sections, because most of its sites only wait.
 var patchDay = suite{
-	id: "patch-day", title: "A patch day", partOf: "month",
-	about: `The shop's four machines download real updates of Debian 12 with apt, at the same time and over 1 Mbit/s: those of
+	id: "patch-day", title: "A patch day",
+	about: `Four machines of a shop download real updates of Debian 12 with apt, at the same time and over 1 Mbit/s: those of
 21 packages of a server that apt offers in two versions, and the newest kernel. They have the files of the versions
 before. Traffic is given as a share of the size of the new files. The time includes the node's making of the deltas.
 Node and machines share the cores only with sites that are idle or wait for their links: for whole files, further
 shops have agent.deltas=never. zstd gets the package files.`,
-	rows: slices.Concat(updateRows("packages"), updateRows("kernel")),
+	command: goTest("./e2e/network", "TestDeltasOnAThinLink|TestIdleBill"),
+	needs:   []string{"docker-registry", "skopeo", "zstd"},
+	rows:    slices.Concat(updateRows("packages"), updateRows("kernel")),
 }
 
 var imageUpdate = suite{
-	id: "image-update", title: "An image update", partOf: "month",
+	id: "image-update", title: "An image update", partOf: "patch-day",
 	about: `The same for skopeo and an image with two gzip layers, both changed: the required packages of
 Debian 12 after their updates, and redflag after a change of three lines.`,
 	rows: updateRows("layers"),
 }
 
 var idleBill = suite{
-	id: "idle-bill", title: "Traffic of idle machines and nodes in a month", partOf: "month",
+	id: "idle-bill", title: "Traffic of idle machines and nodes in a month", partOf: "patch-day",
 	about: `One cluster has three voters with --network lan, and a shop for each machine. Another has three voters with
 --network wan, a node without a vote and one more shop. After 200 s without work, the IP bytes of both directions are
 counted for 780 s at each shop's router or on the node's link, and scaled to 30 days. Followers are counted for 120 s,
 and the one with more traffic is shown. All settings have their defaults, except that the daily scan is off: so short a
-count would either miss it or multiply it. The first minutes of the count overlap with the busy setup of the month's shops.`,
+count would either miss it or multiply it. The first minutes of the count overlap with the busy setup of the patch day.`,
 	rows: []string{
 		"an idle machine", "with one payload", "with five payloads", "behind a NAT that forgets after 30 s",
 		"while a command waits for its window", "a node without a vote", "a follower, --network lan", "a follower, --network wan",

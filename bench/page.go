@@ -14,7 +14,7 @@ import (
 const preface = `# Benchmarks
 
 ` + "`make bench`" + ` writes this page from ` + "`benchmarks.json`" + `. Do not edit it. The command needs root
-on Debian 12, takes about an hour, and measures only a checkout without changes.
+on Debian 12, takes about an hour and a half, and measures only a checkout without changes. Each section names its commit.
 Compare ratios within one run. Single times and rates depend on the machine, whose cores
 the agents, the nodes and the benchmark share.
 `
@@ -56,12 +56,15 @@ func (r results) page() []byte {
 func table(b *bytes.Buffer, rows []row.Row) {
 	b.WriteString("| what | measured | goal |\n|---|---:|---|\n")
 	for _, r := range rows {
-		goal := r.Goal
-		if r.Missed() {
-			goal += ", **missed**"
-		}
-		fmt.Fprintf(b, "| %s | %s | %s |\n", r.Name, figure(r), goal)
+		fmt.Fprintf(b, "| %s | %s | %s |\n", r.Name, figure(r), goal(r))
 	}
+}
+
+func goal(r row.Row) string {
+	if r.Missed() {
+		return r.Goal + ", **missed**"
+	}
+	return r.Goal
 }
 
 // grid shows the first rows of a suite as one table. They are measured column by column.
@@ -87,7 +90,11 @@ func (g grid) write(b *bytes.Buffer, rows []row.Row) []row.Row {
 	for i, line := range g.lines {
 		fmt.Fprintf(b, "| %s |", line)
 		for j := range g.columns {
-			fmt.Fprintf(b, " %s |", figure(rows[j*len(g.lines)+i]))
+			if r := rows[j*len(g.lines)+i]; r.Goal == "" {
+				fmt.Fprintf(b, " %s |", figure(r))
+			} else {
+				fmt.Fprintf(b, " %s (goal %s) |", figure(r), goal(r))
+			}
 		}
 		b.WriteString("\n")
 	}

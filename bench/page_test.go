@@ -8,7 +8,7 @@ import (
 )
 
 // The committed page must match the committed results, and every suite must have
-// been measured on the same clean commit.
+// been measured on a clean commit.
 func TestPage(t *testing.T) {
 	r, err := load("../" + resultsFile)
 	require.NoError(t, err)
@@ -22,15 +22,13 @@ func TestPage(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, string(want), string(picture), "make bench draws it")
 	}
-	commit := r.Suites[month.id].Version
-	require.Regexp(t, "^[0-9a-f]+$", commit)
-	require.Empty(t, r.lacking(commit))
 	for _, s := range suites {
 		m, ok := r.Suites[s.id]
 		require.True(t, ok, s.id)
 		require.NotEmpty(t, m.Rows, s.id)
 		require.NoError(t, s.complete(m.Rows), s.id)
 		require.NotEmpty(t, m.Machine, s.id)
+		require.Regexp(t, "^[0-9a-f]+$", m.Version, s.id)
 	}
 	require.Len(t, r.Suites, len(suites), "a suite that is no more is still in the results")
 }

@@ -24,7 +24,7 @@ func prepare(ctx context.Context, commit string, chosen []suite) error {
 			}
 		}
 	}
-	return shell(ctx, "make dashboard && make build bin/releases/redflag-"+earlierRelease+" VERSION="+commit)
+	return shell(ctx, "make dashboard && make build bin/releases/redflag-1fa3513 bin/releases/redflag-b90709c VERSION="+commit)
 }
 
 // shell runs a command line with env added to its environment.

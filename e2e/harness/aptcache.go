@@ -13,18 +13,23 @@ import (
 	"redflag/internal/tier"
 )
 
-// AptCache starts apt-cacher-ng for a source on a host, and returns its URL.
-func (m *Mesh) AptCache(host *netlab.Host, source *AptSource) string {
+// AptCache starts apt-cacher-ng on a host for the sources at these addresses, and returns its URL.
+func (m *Mesh) AptCache(host *netlab.Host, sources ...string) string {
 	m.T.Helper()
 	tier.Programs(m.T, "apt-cacher-ng")
 	// It looks up even an IP address as a name, and a test network has no name server.
-	ip, _, err := net.SplitHostPort(source.Host)
-	require.NoError(m.T, err)
-	SetEtc(m.T, host, "hosts", ip+" "+ip)
+	var names string
+	for _, source := range sources {
+		ip, _, err := net.SplitHostPort(source)
+		require.NoError(m.T, err)
+		names += ip + " " + ip + "\n"
+	}
+	SetEtc(m.T, host, "hosts", names)
 	SetEtc(m.T, host, "resolv.conf", "nameserver 127.0.0.1")
 	dir := m.T.TempDir()
 	cmd := host.Command(context.Background(), "apt-cacher-ng", "ForeGround=1", "Port=3142", "BindAddress="+host.IP,
-		"CacheDir="+filepath.Join(dir, "cache"), "LogDir="+filepath.Join(dir, "log"), "SocketPath="+filepath.Join(dir, "socket"), "AllowUserPorts=0")
+		"CacheDir="+filepath.Join(dir, "cache"), "LogDir="+filepath.Join(dir, "log"), "SocketPath="+filepath.Join(dir, "socket"), "AllowUserPorts=0",
+		"FreshIndexMaxAge=0") // the days of a test follow each other within seconds
 	require.NoError(m.T, cmd.Start())
 	m.T.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	m.Eventually("apt-cacher-ng listens", func() bool {

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"io/fs"
@@ -19,7 +20,7 @@ import (
 // Try runs the CLI as an operator and returns what it printed.
 func (m *Mesh) Try(args ...string) (stdout, stderr string, err error) {
 	m.T.Helper()
-	ctx, cancel := context.WithTimeout(m.T.Context(), Patience)
+	ctx, cancel := context.WithTimeout(m.T.Context(), cmp.Or(m.CommandTime, Patience))
 	defer cancel()
 	cmd := CommandOn(ctx, m.Operator, m.Bin, args...)
 	cmd.Env = append(os.Environ(),

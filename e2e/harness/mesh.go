@@ -3,6 +3,7 @@ package harness
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"redflag/internal/testport"
 )
@@ -18,6 +19,8 @@ type Mesh struct {
 	Host, Operator Runner
 	// Env is added to the environment of processes and of the CLI.
 	Env []string
+	// CommandTime is how long a command of the CLI may take; 0 for Patience.
+	CommandTime time.Duration
 	// lasts makes processes live until all tests have run.
 	lasts bool
 }

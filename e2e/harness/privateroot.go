@@ -34,27 +34,27 @@ type PrivateRoot struct {
 	root   string    // the root, as seen in that namespace
 }
 
-// makeRoot mounts a private root below $1, with the binary $2 as its redflag,
+// makeRoot mounts a copy of the system $3 below $1, with the binary $2 as its redflag,
 // and keeps an agent with the remaining arguments running in it, as a service
 // manager does. /run/agent.pid names the agent; while /run/agent.off exists, it
 // is not started again.
 const makeRoot = `
 set -e
-mount -t tmpfs -o size=1g,mode=755 none "$1"
+mount -t tmpfs -o size=4g,mode=755 none "$1"
 cd "$1"
 mkdir -p up work root dpkg/info dpkg/updates dpkg/triggers
 : > dpkg/status
 : > dpkg/available
-mount -t overlay none -o lowerdir=/,upperdir=up,workdir=work root
+mount -t overlay none -o lowerdir="$3",upperdir=up,workdir=work root
 mount -t proc none root/proc
 mount --rbind /dev root/dev
 mount -t tmpfs none root/run
-mount --bind dpkg root/var/lib/dpkg
+test "$3" != / || mount --bind dpkg root/var/lib/dpkg
 : > root/usr/local/bin/redflag
 mount --bind "$2" root/usr/local/bin/redflag
 mount -t tmpfs -o mode=1777 none root/tmp
 rm -rf root/var/cache/apt/archives/*.deb root/var/lib/apt/lists/* root/etc/apt/sources.list root/etc/apt/sources.list.d/*
-shift 2
+shift 3
 exec chroot root /bin/sh -c '
 cd /root
 while :; do
@@ -92,17 +92,24 @@ func NeedPrivateRoots(t *testing.T) {
 
 // NewPrivateRootOf is like NewPrivateRoot, but uses the caller's node.
 func NewPrivateRootOf(m *Mesh, flags ...string) *PrivateRoot {
+	m.T.Helper()
+	return NewPrivateSystem(m, nil, "/", "root"+strconv.Itoa(int(rootsMade.Add(1))), append([]string{"--swarm-listen", "127.0.0.1:0"}, flags...)...)
+}
+
+// NewPrivateSystem is like NewPrivateRootOf for a copy of the system in a directory, on a host of a test network. The
+// copy has the installed packages of that system, unless that is this machine.
+func NewPrivateSystem(m *Mesh, on Runner, system, agent string, flags ...string) *PrivateRoot {
 	t := m.T
 	t.Helper()
-	r := &PrivateRoot{Mesh: m, Agent: "root" + strconv.Itoa(int(rootsMade.Add(1)))}
+	r := &PrivateRoot{Mesh: m, Agent: agent}
 	dir := t.TempDir()
 	r.root = filepath.Join(dir, "root")
 	args := append([]string{
-		"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin,
-		"--id", r.Agent, "--region", "eu", "--data-dir", "/var/lib/redflag-agent", "--swarm-listen", "127.0.0.1:0",
+		"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin, system,
+		"--id", r.Agent, "--region", "eu", "--data-dir", "/var/lib/redflag-agent",
 		"--node", r.First.Runtime.Mesh, "--token", r.Run("token", "create"),
 	}, flags...)
-	r.holder = exec.Command("unshare", args...)
+	r.holder = CommandOn(context.Background(), on, "unshare", args...)
 	r.holder.Env = append(os.Environ(), "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 	r.holder.Stderr = os.Stderr
 	hold, err := r.holder.StdinPipe()
@@ -169,7 +176,7 @@ func (r *PrivateRoot) Sh(script string) (output string, err error) {
 	ctx, cancel := context.WithTimeout(r.T.Context(), Patience)
 	defer cancel()
 	ns := filepath.Join("/proc", strconv.Itoa(r.holder.Process.Pid), "ns")
-	cmd := exec.CommandContext(ctx, "nsenter", "--mount="+filepath.Join(ns, "mnt"), "--pid="+filepath.Join(ns, "pid_for_children"),
+	cmd := exec.CommandContext(ctx, "nsenter", "--net="+filepath.Join(ns, "net"), "--mount="+filepath.Join(ns, "mnt"), "--pid="+filepath.Join(ns, "pid_for_children"),
 		"chroot", r.root, "/bin/sh", "-c", script)
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()

@@ -29,7 +29,7 @@ func TestIdleBill(t *testing.T) {
 	if !row.Recording() {
 		t.Skip("make bench measures it")
 	}
-	t.Parallel() // beside TestAMonthOfAShop
+	t.Parallel() // beside TestDeltasOnAThinLink
 	lan, wan := newBilledMesh(t, "lan"), newBilledMesh(t, "wan")
 	ship := wan.node("n4", "sea", "--non-voter")
 	wan.shop("wan", 0) // what nodes tell each other about a machine is part of their bill
@@ -59,7 +59,7 @@ func TestIdleBill(t *testing.T) {
 		{"a node without a vote", "≤ 250", newMeter(t, ship)},
 	}
 	end := time.Now().Add(billCounting)
-	time.Sleep(billCounting / 3) // until the month has set up its shops, which takes all processors
+	time.Sleep(billCounting / 3) // until the other test has set up its shops, which takes all processors
 	ofLAN, ofWAN := lan.followerBill(), wan.followerBill()
 	time.Sleep(time.Until(end))
 	for _, line := range bill {

@@ -30,7 +30,8 @@ func newMeter(t *testing.T, on *netlab.Host) *meter {
 	m.nft("add table ip bill", "delete table ip bill")
 	m.nft("add table ip bill", "add counter ip bill both",
 		"add chain ip bill down { type filter hook prerouting priority 0; }", `add rule ip bill down iifname "eth0" counter name both`,
-		"add chain ip bill up { type filter hook postrouting priority 0; }", `add rule ip bill up oifname "eth0" counter name both`)
+		"add chain ip bill up { type filter hook postrouting priority 0; }", `add rule ip bill up oifname "eth0" counter name both`,
+		"add counter ip bill opened", `add rule ip bill up oifname "eth0" tcp flags == syn counter name opened`)
 	m.began = time.Now()
 	return m
 }
@@ -42,16 +43,29 @@ func (m *meter) nft(commands ...string) string {
 	return string(out)
 }
 
-var counted = regexp.MustCompile(`packets \d+ bytes (\d+)`)
+var counted = regexp.MustCompile(`packets (\d+) bytes (\d+)`)
 
 // bytes returns the count so far. A link that has carried nothing fails the test.
 func (m *meter) bytes() float64 {
 	m.t.Helper()
-	out := m.nft("list counter ip bill both")
+	_, bytes := m.read("both")
+	require.NotZero(m.t, bytes, "the link is silent")
+	return bytes
+}
+
+// connections returns how many the site has opened so far.
+func (m *meter) connections() float64 {
+	m.t.Helper()
+	packets, _ := m.read("opened")
+	return packets
+}
+
+func (m *meter) read(counter string) (packets, bytes float64) {
+	m.t.Helper()
+	out := m.nft("list counter ip bill " + counter)
 	found := counted.FindStringSubmatch(out)
 	require.NotNil(m.t, found, out)
-	require.NotEqual(m.t, "0", found[1], "the link is silent")
-	return harness.Must(strconv.ParseFloat(found[1], 64))
+	return harness.Must(strconv.ParseFloat(found[1], 64)), harness.Must(strconv.ParseFloat(found[2], 64))
 }
 
 // monthly scales the count to 30 days.

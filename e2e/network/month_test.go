@@ -3,39 +3,44 @@
 package network
 
 import (
-	"maps"
-	"sync"
+	"math"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
+	"redflag/internal/netlab"
 )
 
-// earlierRelease is the version with which the month is compared, and the old version of its payload.
-const earlierRelease = "1fa3513"
+// The own payload of the month is redflag, from one release to the next.
+const oldProgram, newProgram = "1fa3513", "b90709c"
 
-// costs has the cost of each update, by its name.
-type costs map[string]cost
+// meteredPoll is the interval that the manual advises for a metered site.
+const meteredPoll = 15 * time.Minute
 
-// way is what a month costs with one way to update a shop.
+// way is what a month costs a site with one way to update it, in bytes.
 type way struct {
-	idle  float64 // bytes
-	costs costs
+	idle, lists, patches, image, payload float64
+	pointRelease                         float64 // not a part of the month
 }
 
-// month holds the results of all shops. Each figure is written by one of them.
+// priced compares the price of a patch set with what the site has then paid for its rollout.
+type priced struct{ price, paid float64 }
+
+// month has the results of all sites. Each figure is written by one story.
 type month struct {
-	updates
-	today, earlier, cached, alone way
-	compared                      []*comparison
-}
+	*archive
+	layers *update
+	// payload is the operator's own program. packaged is its new version as a Debian package, for shops without RedFlag.
+	payload, packaged *update
 
-// comparison holds what the deltas of an update are compared with.
-type comparison struct {
-	*update
-	bytesGoal, timeGoal string
-	whole               cost
-	zstd                int64 // bytes
+	shop, kiosk, cached, alone way
+	idle, meteredIdle          float64 // of the shop
+	billed, routed             float64 // the shop's events
+	set, firstSet              priced
+	firstDay                   float64
 }
 
 // TestAMonthOfAShop measures what a month of real updates costs the link of a shop, with RedFlag and without.
@@ -43,110 +48,114 @@ func TestAMonthOfAShop(t *testing.T) {
 	if !row.Recording() {
 		t.Skip("make bench measures it")
 	}
-	t.Parallel() // beside TestIdleBill
-	m := &month{updates: newUpdates(t)}
-	m.compared = []*comparison{
-		{update: m.packages, bytesGoal: "≤ 15", timeGoal: "≤ 0.6"},
-		{update: m.kernel, bytesGoal: "≤ 30", timeGoal: "≤ 1"},
-		{update: m.layers, bytesGoal: "≤ 10", timeGoal: "≤ 0.5"},
-	}
-	stories := map[string]story{"today": m.withDeltas, "idle": m.idleAfterUpdates, "earlier": m.withEarlierRelease, "plain": m.withoutAgents}
-	for _, c := range m.compared {
-		stories["whole-"+c.name] = m.withWholeFiles(c)
-	}
-	sideBySide(t, stories)
+	m := &month{archive: newArchive(t), layers: imageUpdate(t)}
+	m.payload = &update{"payload", []string{harness.ReleasedBinary(t, oldProgram)}, []string{harness.ReleasedBinary(t, newProgram)}}
+	m.packaged = asPackage(t, m.payload)
+	sideBySide(t, map[string]story{"shop": m.withRedFlag, "first": m.firstPatchDay, "idle": m.whileIdle, "plain": m.withoutRedFlag})
 	if !t.Failed() {
-		m.leaveBills(t)
-		m.leaveComparisons(t)
+		m.leaveRows(t)
 	}
 }
 
-// story is what happens in one shop. It first does the work whose time does not count, and then calls ready, which
-// waits for the other stories. From then on, only one story may need the processors.
-type story func(t *testing.T, ready func())
-
-func sideBySide(t *testing.T, stories map[string]story) {
+// withRedFlag is the month of a shop and of a kiosk with one machine, with the default settings behind thin links.
+func (m *month) withRedFlag(t *testing.T, ready func()) {
 	t.Helper()
-	var running, busy sync.WaitGroup
-	busy.Add(len(stories))
-	anyFailed := t.Failed
-	for name, run := range stories {
-		running.Go(func() {
-			done := sync.OnceFunc(busy.Done)
-			defer done()
-			t.Run(name, func(t *testing.T) {
-				run(t, func() {
-					done()
-					busy.Wait()
-					if anyFailed() {
-						t.Skip("another shop has failed")
-					}
-				})
-			})
-		})
-	}
-	running.Wait()
-}
-
-// withDeltas is the shop with the default settings behind a thin link.
-func (m *month) withDeltas(t *testing.T, ready func()) {
-	t.Helper()
-	s := newShop(t, m.updates, m.packages, m.kernel, m.layers)
-	s.startAgents(fastLink)
-	s.installOldVersions()
-	s.slowDown()
-	s.rest()
 	ready()
-	m.today.costs = s.get(m.packages, m.kernel, m.layers)
+	f := m.newFleet(t, 0)
+	shop, kiosk := f.addSite("shop", shopMachines), f.addSite("kiosk", 1)
+	f.scan()
+	f.pull("app:1")
+	f.release("1", m.payload.old[0])
+	f.slowDown()
 
-	var zstd sync.WaitGroup // the time of the payload is not reported
-	defer zstd.Wait()
-	zstd.Go(func() {
-		t.Run("zstd", func(t *testing.T) {
-			for _, c := range m.compared {
-				c.zstd = c.zstdPatches(t)
-			}
-		})
+	billed := f.bill("shop").Bill.Total
+	measure := func(name string, ofShop, ofKiosk *float64, event func()) {
+		links := []*meter{newMeter(t, shop), newMeter(t, kiosk)}
+		event()
+		awaitQuiet(f.Mesh, links[0])
+		*ofShop, *ofKiosk = links[0].bytes(), links[1].bytes()
+		t.Logf("%s: %.2f MB for the shop, %.2f MB for the kiosk, in %s", name, *ofShop/1e6, *ofKiosk/1e6, time.Since(links[0].began).Round(time.Second))
+	}
+	measure("lists", &m.shop.lists, &m.kiosk.lists, func() {
+		for day := 1; day <= monthDays; day++ {
+			f.nextDay(day)
+		}
 	})
-	maps.Copy(m.today.costs, s.get(m.payload))
+	f.rest()
+	measure("image", &m.shop.image, &m.kiosk.image, func() { f.pull("app:2") })
+	measure("payload", &m.shop.payload, &m.kiosk.payload, func() { f.release("2", m.payload.fresh[0]) })
+	measure("patches", &m.shop.patches, &m.kiosk.patches, func() { m.set = f.patchDay("shop") })
+	f.hurry()
+	m.billed, m.routed = float64(f.bill("shop").Bill.Total-billed), m.shop.lists+m.shop.image+m.shop.payload+m.shop.patches
+	measure("point release", &m.shop.pointRelease, &m.kiosk.pointRelease, func() { f.nextDay(pointDay) })
 }
 
-// idleAfterUpdates is a shop that has got the same updates quickly, and is idle while the first one gets them.
-func (m *month) idleAfterUpdates(t *testing.T, ready func()) {
+// firstPatchDay is that of one machine whose installed versions no source has any more.
+func (m *month) firstPatchDay(t *testing.T, ready func()) {
 	t.Helper()
-	s := newShop(t, m.updates, m.packages, m.kernel, m.layers)
-	s.startAgents(fastLink)
-	s.get(m.payload, m.packages, m.kernel, m.layers)
-	s.rest()
 	ready()
-	m.today.idle = s.idle()
+	f := m.newFleet(t, monthDays)
+	f.origin.dropped.Store(true)
+	f.Run("settings", "set", "agent.deltas=always") // as on a thin link, without the wait
+	f.addSite("first", 1)
+	f.scan()
+	m.firstSet = f.patchDay("first")
+	m.firstDay = float64(f.routed("first") - f.ownLists)
 }
 
-func (m *month) withEarlierRelease(t *testing.T, ready func()) {
+// whileIdle has two shops that have got updates together, and then have nothing to do.
+func (m *month) whileIdle(t *testing.T, ready func()) {
 	t.Helper()
-	s := newShop(t, m.updates, m.packages, m.kernel, m.layers)
-	s.Bin = harness.ReleasedBinary(t, earlierRelease)
-	s.startAgents(fastLink)
-	s.release("1", m.payload.old[0]) // it has deltas only for payloads
-	s.rest()
-	m.earlier.costs = s.get(m.packages, m.kernel, m.layers, m.payload)
+	const (
+		settling = 340 * time.Second // outlasts the announce that may follow a download after five minutes
+		counting = 20 * time.Minute
+	)
 	ready()
-	m.earlier.idle = s.idle()
+	s := &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}
+	s.found()
+	s.namedSite("shop", netlab.Link{}, shopMachines)
+	s.namedSite("metered", netlab.Link{}, shopMachines)
+	s.fresh("1", 8<<20)
+	s.AwaitRollout(s.install("1", "all"))
+	s.Run("settings", "set", "poll.idle="+meteredPoll.String(), "site.monthly_limit=1GB", "--label", "site=metered")
+	s.rest()
+	time.Sleep(settling)
+	usual, metered := newMeter(t, s.sites["shop"].Gateway()), newMeter(t, s.sites["metered"].Gateway())
+	time.Sleep(counting)
+	polls := metered.connections() // at this interval, each has its own
+	require.GreaterOrEqual(t, polls, float64(shopMachines))
+	m.idle, m.meteredIdle = usual.monthly(), metered.bytes()/polls*shopMachines*float64(monthDays*24*time.Hour/meteredPoll)
+	s.requireUndisturbed()
 }
 
-func (m *month) withoutAgents(t *testing.T, _ func()) {
+func (m *month) leaveRows(t *testing.T) {
 	t.Helper()
-	m.alone.costs, m.cached.costs = withoutRedFlag(t, m.updates, false), withoutRedFlag(t, m.updates, true)
-}
-
-// withWholeFiles returns a shop that gets one update without deltas, and so only waits for its thin link.
-func (m *month) withWholeFiles(c *comparison) story {
-	return func(t *testing.T, ready func()) {
-		t.Helper()
-		s := newShop(t, m.updates, c.update)
-		s.startAgents(thinLink, "agent.deltas=never")
-		s.rest()
-		ready()
-		c.whole = s.get(c.update)[c.name]
+	column := func(name string, w way, listsGoal, goal string) (total float64) {
+		part := func(what string, bytes float64, goal string) {
+			harness.LeaveRow(t, name+": "+what, bytes/1e6, "MB", goal)
+			total += bytes
+		}
+		part("idle, 30 days", w.idle, "")
+		part("lists and scans", w.lists, listsGoal)
+		part("a patch set with a kernel", w.patches, "")
+		part("an image update", w.image, "")
+		part("an own payload", w.payload, "")
+		harness.LeaveRow(t, name+": the month", total/1e6, "MB", goal)
+		return total
 	}
+	metered := m.shop
+	m.shop.idle, metered.idle, m.kiosk.idle = m.idle, m.meteredIdle, m.idle/shopMachines
+	column("RedFlag", m.shop, "≤ 6", "≤ 100")
+	column("RedFlag, metered", metered, "", "≤ 65")
+	column("caches in the shop", m.cached, "", "")
+	column("each machine for itself", m.alone, "", "")
+	column("RedFlag, one machine", m.kiosk, "", "≤ 55")
+	off := func(claim, truth float64) float64 { return 100 * math.Abs(claim/truth-1) }
+	harness.LeaveRow(t, "error of the bill", off(m.billed, m.routed), "%", "≤ 5")
+	harness.LeaveRow(t, "error of the patch set's price", off(m.set.price, m.set.paid), "%", "≤ 20")
+	harness.LeaveRow(t, "the lists of a point release", m.shop.pointRelease/1e6, "MB", "≤ 2")
+	harness.LeaveRow(t, "the same with caches in the shop", m.cached.pointRelease/1e6, "MB", "")
+	harness.LeaveRow(t, "the same, each machine for itself", m.alone.pointRelease/1e6, "MB", "")
+	harness.LeaveRow(t, "a first patch day", m.firstDay/1e6, "MB", "")
+	harness.LeaveRow(t, "error of its price", off(m.firstSet.price, m.firstSet.paid), "%", "≤ 20")
 }

@@ -3,7 +3,6 @@
 package network
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -29,10 +28,8 @@ type shop struct {
 	source   *harness.AptSource
 	registry *harness.ImageRegistry
 	// apts and engines have an entry for each machine.
-	apts     []harness.AptRoot
-	engines  []harness.ImageClient
-	aptFlags []string
-	pullFrom string // the registry that engines name
+	apts    []harness.AptRoot
+	engines []harness.ImageClient
 }
 
 // newShop returns a shop without machines, whose sources offer both versions of some updates.
@@ -43,26 +40,15 @@ func newShop(t *testing.T, all updates, offered ...*update) *shop {
 	sendRealPackets(t, origin)
 	s.source = harness.NewAptSource(t, harness.Listen(t, origin, origin.IP+":8080"))
 	s.registry = harness.NewImageRegistry(t, origin, origin.IP+":5000", "")
-	s.pullFrom = s.registry.Host
 	for _, u := range offered {
 		if u == s.layers {
-			s.push("app:1", u.old)
-			s.push("app:2", u.fresh)
+			u.push(s.registry)
 			continue
 		}
 		s.source.Sh("for deb in " + strings.Join(slices.Concat(u.old, u.fresh), " ") + "; do ln $deb www/pool/$(basename $deb | sed 's/_[0-9]*%3a/_/'); done")
 	}
 	s.source.Index()
 	return s
-}
-
-func (s *shop) push(ref string, paths []string) {
-	s.T.Helper()
-	var layers [][]byte
-	for _, path := range paths {
-		layers = append(layers, harness.Must(os.ReadFile(path)))
-	}
-	s.registry.PushLayers(ref, layers...)
 }
 
 func (s *shop) router() *netlab.Switch { return s.sites["shop"] }
@@ -79,10 +65,10 @@ func (s *shop) addMachine(host *netlab.Host, apt harness.AptRoot, engine harness
 func (s *shop) fetcher(u *update) func(machine int) error {
 	s.T.Helper()
 	if u == s.layers {
-		return func(i int) error { return s.engines[i].Pull(s.T.Context(), s.pullFrom+"/app:2") }
+		return func(i int) error { return s.engines[i].Pull(s.T.Context(), s.registry.Host+"/app:2") }
 	}
 	names := shell(s.T, "/", `for deb; do dpkg-deb --show --showformat='${Package}=${Version} ' $deb; done`, u.fresh...)
-	args := slices.Concat(s.aptFlags, []string{"download"}, strings.Fields(names))
+	args := append([]string{"download"}, strings.Fields(names)...)
 	return func(i int) error { return s.apts[i].Apt(s.T.Context(), args...) }
 }
 
@@ -95,16 +81,16 @@ func (s *shop) measure(u *update, get func(link *meter)) cost {
 	link := newMeter(s.T, s.router().Gateway())
 	get(link)
 	took := time.Since(link.began)
-	s.awaitQuiet(link)
+	awaitQuiet(s.Mesh, link)
 	c := cost{link.bytes(), took.Seconds()}
 	s.T.Logf("%s of %.1f MB: %.2f MB in %.0f s", u.name, float64(u.size())/1e6, c.bytes/1e6, c.seconds)
 	return c
 }
 
 // awaitQuiet waits for a second in which the link carries no download.
-func (s *shop) awaitQuiet(link *meter) {
-	s.T.Helper()
-	s.Eventually("the link is quiet", func() bool {
+func awaitQuiet(m *harness.Mesh, link *meter) {
+	m.T.Helper()
+	m.Eventually("the link is quiet", func() bool {
 		before := link.bytes()
 		time.Sleep(time.Second)
 		return link.bytes()-before < 20_000

@@ -15,13 +15,6 @@ import (
 	"redflag/internal/netlab"
 )
 
-const (
-	// shopSettling outlasts the announce that may follow a download after five minutes.
-	shopSettling = 340 * time.Second
-	// shopCounting holds about 28 polls of an idle shop, and shows whether such announces go on.
-	shopCounting = 420 * time.Second
-)
-
 // startAgents gives the shop a node outside, and machines that fetch through their agents. They poll often until rest
 // is called.
 func (s *shop) startAgents(link netlab.Link, settings ...string) {
@@ -46,10 +39,14 @@ func (s *shop) awaitAgents() {
 	for _, host := range s.hosts {
 		s.AwaitEngineAddress(host, images.DefaultAddress)
 	}
-	since := time.Now()
-	s.Eventually("all machines poll", func() bool {
+	s.awaitPollsAfter(time.Now())
+}
+
+func (m *siteMesh) awaitPollsAfter(since time.Time) {
+	m.T.Helper()
+	m.Eventually("all machines poll", func() bool {
 		var agents []api.Agent
-		s.RunJSON(&agents, "agents")
+		m.RunJSON(&agents, "agents")
 		return !slices.ContainsFunc(agents, func(a api.Agent) bool { return a.Presence == nil || a.Presence.LastPoll.Before(since) })
 	})
 }
@@ -62,8 +59,7 @@ func (s *shop) installOldVersions() {
 	for _, apt := range s.apts {
 		shell(s.T, "/", `cp -alf "$1"/. "$2"`, installed, apt.Dir)
 	}
-	s.atOnce(func(i int) error { return s.engines[i].Pull(s.T.Context(), s.pullFrom+"/app:1") })
-	s.release("1", s.payload.old[0])
+	s.atOnce(func(i int) error { return s.engines[i].Pull(s.T.Context(), s.registry.Host+"/app:1") })
 }
 
 // slowDown makes the link thin. Agents remember its speed until they restart.
@@ -75,21 +71,6 @@ func (s *shop) slowDown() {
 		agent.Start()
 	}
 	s.awaitAgents()
-}
-
-// release publishes a program, and waits until all machines have installed it.
-func (s *shop) release(version, program string) {
-	s.T.Helper()
-	shell(s.T, s.Dir, `cp "$1" app.bin`, program)
-	s.Run("publish", s.Path("app.bin"), "--name", "app", "--version", version)
-	var r harness.Rollout
-	id := s.install(version, "all")
-	s.Within(10*time.Minute, "the rollout ends", func() bool {
-		time.Sleep(2 * time.Second) // each check starts a process
-		s.RunJSON(&r, "rollout", "show", id)
-		return r.State == "done"
-	})
-	require.Equal(s.T, shopMachines, r.Counts["succeeded"], "%v", r.Counts)
 }
 
 func (s *shop) atOnce(fetch func(machine int) error) {
@@ -106,24 +87,8 @@ func (s *shop) get(some ...*update) costs {
 	s.T.Helper()
 	spent := costs{}
 	for _, u := range some {
-		if u == s.payload {
-			spent[u.name] = s.measure(u, func(*meter) { s.release("2", u.fresh[0]) })
-			continue
-		}
 		fetch := s.fetcher(u)
 		spent[u.name] = s.measure(u, func(*meter) { s.atOnce(fetch) })
 	}
 	return spent
-}
-
-// idle returns the bytes of 30 days without work.
-func (s *shop) idle() float64 {
-	s.T.Helper()
-	time.Sleep(shopSettling)
-	link := newMeter(s.T, s.router().Gateway())
-	time.Sleep(shopCounting)
-	bytes := link.monthly()
-	s.T.Logf("idle: %.1f MB a month", bytes/1e6)
-	s.requireUndisturbed()
-	return bytes
 }

@@ -86,6 +86,17 @@ func (u *update) size() (bytes int64) {
 	return bytes
 }
 
+// push adds the two versions of an image to a registry, as app:1 and app:2.
+func (u *update) push(to *harness.ImageRegistry) {
+	for ref, paths := range map[string][]string{"app:1": u.old, "app:2": u.fresh} {
+		var layers [][]byte
+		for _, path := range paths {
+			layers = append(layers, harness.Must(os.ReadFile(path)))
+		}
+		to.PushLayers(ref, layers...)
+	}
+}
+
 // zstdPatches returns the size of the patches that zstd makes from the files as they are.
 func (u *update) zstdPatches(t *testing.T) (bytes int64) {
 	t.Helper()
@@ -97,28 +108,28 @@ func (u *update) zstdPatches(t *testing.T) (bytes int64) {
 	return bytes
 }
 
-// updates are what a shop gets in a month.
-type updates struct {
-	packages, kernel, layers *update
-	// payload is the operator's own program. packaged is its new version as a Debian package, for shops without RedFlag.
-	payload, packaged *update
-}
+// updates are the files of a patch day and of an image update.
+type updates struct{ packages, kernel, layers *update }
 
 func newUpdates(t *testing.T) updates {
 	t.Helper()
-	old, fresh, _ := twoNewest(t, serverPackages...)
+	old, fresh := serverUpdates(t)
+	return updates{
+		packages: &update{"packages", download(t, old[1:]...), download(t, fresh[1:]...)},
+		kernel:   &update{"kernel", download(t, old[0]), download(t, fresh[0])},
+		layers:   imageUpdate(t),
+	}
+}
+
+// serverUpdates returns the last two kernels, followed by the last two versions of serverPackages.
+func serverUpdates(t *testing.T) (old, fresh []debbase.Package) {
+	t.Helper()
+	old, fresh, _ = twoNewest(t, serverPackages...)
 	kernels := offers(t, strings.Fields(shell(t, "/", `apt-cache pkgnames linux-image- | grep -E "^linux-image-[0-9.]+-[0-9]+-$1$"`, runtime.GOARCH))...)
 	require.True(t, len(fresh) >= 10 && len(kernels) > 1,
 		"apt offers too few packages in two versions; this needs Debian 12 with its security archive, and apt-get update")
 	t.Log(fresh, kernels[:2])
-	payload := &update{"payload", []string{harness.ReleasedBinary(t, earlierRelease)}, []string{harness.Binary(t)}}
-	return updates{
-		packages: &update{"packages", download(t, old...), download(t, fresh...)},
-		kernel:   &update{"kernel", download(t, kernels[1]), download(t, kernels[0])},
-		layers:   imageUpdate(t),
-		payload:  payload,
-		packaged: asPackage(t, payload),
-	}
+	return slices.Insert(old, 0, kernels[1]), slices.Insert(fresh, 0, kernels[0])
 }
 
 // imageUpdate returns two layers. One is Debian's required packages before and after their updates. The other is this

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// readmeFigures returns the sentences of the README that have figures of the benchmarks.
+func (r results) readmeFigures() []string {
+	mb := func(suite, name string) string {
+		for _, row := range r.Suites[suite].Rows {
+			if row.Name == name {
+				return fmt.Sprintf("%.0f MB", row.Value)
+			}
+		}
+		return "not measured"
+	}
+	total := func(column string) string { return mb(month.id, column+": the month") }
+	idle := r.Suites[idleBill.id].Rows[0]
+	return []string{
+		"**A month of a shop costs " + total("RedFlag") + "**",
+		"With settings for a metered link it is " + total("RedFlag, metered"),
+		"Each machine for itself needs " + total("each machine for itself"),
+		"apt-cacher-ng and a registry cache in the shop need " + total("caches in the shop"),
+		"A first patch day can take " + mb(month.id, "a first patch day"),
+		"an idle machine costs up to " + strings.TrimPrefix(idle.Goal, "≤ ") + " MB a month",
+	}
+}
+
+func TestReadmeHasTheMeasuredFigures(t *testing.T) {
+	r, err := load("../" + resultsFile)
+	require.NoError(t, err)
+	file, err := os.ReadFile("../README.md")
+	require.NoError(t, err)
+	rest := strings.Join(strings.Fields(string(file)), " ")
+	for _, sentence := range r.readmeFigures() {
+		require.Contains(t, rest, sentence)
+		rest = strings.Replace(rest, sentence, "", 1)
+	}
+	require.Empty(t, regexp.MustCompile(`[0-9.,]+ ([kMG]B|%)`).FindAllString(rest, -1), "add each figure to readmeFigures")
+	for _, row := range r.Suites[month.id].Rows {
+		require.False(t, row.Missed(), row.Name)
+	}
+}
