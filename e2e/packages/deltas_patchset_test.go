@@ -44,7 +44,7 @@ func TestPatchSetAsDeltas(t *testing.T) {
 	t.Parallel()
 	m, r, _ := outdatedMachine(t)
 	preview := r.Approve("2026-12")
-	require.Regexp(t, `a site in region eu fetches about [0-9.]+ ?KiB of 2[0-9.]+ ?KiB with deltas, for 2 of 3 packages`, preview)
+	require.Contains(t, preview, "region eu has deltas for 2 of 3 packages")
 	const price = `1 machine in 1 site: about \d\d?(\.\d+)? kB` // the whole packages have over 200 kB
 	require.Regexp(t, price, preview)
 	require.Regexp(t, price, m.Run("rollout", "create", "2026-12", "--to", "all", "--dry-run"))
@@ -60,7 +60,7 @@ func TestApprovalMakesWhatItsPreviewCouldNot(t *testing.T) {
 	t.Parallel()
 	m, r, earlier := outdatedMachine(t)
 	require.NoError(t, os.Rename(earlier, earlier+".away"))
-	require.Contains(t, r.Approve("2026-12", "--dry-run"), "with deltas, for 1 of 3 packages")
+	require.Contains(t, r.Approve("2026-12", "--dry-run"), "has deltas for 1 of 3 packages")
 	require.NoError(t, os.Rename(earlier+".away", earlier))
 
 	r.Approve("2026-12")

@@ -24,16 +24,17 @@ type machine struct {
 	limit            api.Rate // api.SettingAgentDownload
 
 	needs      []*file
+	talk       int64    // bytes that it needs besides files
 	has        []string // files that it can give to neighbours, by SHA-256
 	unknown    bool     // it has not reported what it has, and so needs everything
 	incomplete bool     // it needs an image of unknown size
 }
 
-// file is a payload, a package or a layer, for the machines that have the same earlier version.
+// file is a payload, a package, a list or a layer, for the machines that have the same earlier version.
 type file struct {
 	deltas.Step
 	size, delta int64 // bytes; delta is 0 if none is known
-	payload     bool
+	settled     bool  // no node knows better
 	// rebuild is the time for each MB that a machine weighs against its link; 0 if it always takes the delta.
 	rebuild time.Duration
 }
@@ -45,7 +46,7 @@ func (all fleet) needPayload(a *api.Artifact, fileName string) {
 			m.has = append(m.has, a.SHA256)
 			continue
 		}
-		f := &file{Step: deltas.Step{Result: a.SHA256, Version: m.version}, size: a.Length, payload: true}
+		f := &file{Step: deltas.Step{Result: a.SHA256, Version: m.version}, size: a.Length, settled: true}
 		if i := slices.IndexFunc(a.Deltas, func(d api.Delta) bool { return d.FromVersion == m.version }); i >= 0 {
 			f.delta = a.Deltas[i].Length
 		}

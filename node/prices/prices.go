@@ -90,7 +90,7 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 		return nil, err
 	}
 	if q.Has("proposal") {
-		o.set, err = p.PatchSets.Proposed(q.Get("proposal"))
+		err = p.propose(o, q.Get("proposal"))
 	} else {
 		err = p.resolve(o)
 	}
@@ -135,6 +135,16 @@ func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (
 // downloads reports whether a kind of command has a price.
 func downloads(k api.Kind) bool { return k.NeedsVersion() && !k.OnlyReads() }
 
+// propose makes an order that of a patch set which is not signed yet.
+func (p *Prices) propose(o *order, proposal string) (err error) {
+	const compression = 4 // of a set as a payload
+	if o.set, err = p.PatchSets.Proposed(proposal); err == nil {
+		c, _ := api.ParseProposal(proposal) // Proposed has checked it
+		o.payload = api.Artifact{Version: proposal, SHA256: c.SHA256, Length: c.Size / compression}
+	}
+	return err
+}
+
 // resolve finds the payload and the patch set of an order.
 func (p *Prices) resolve(o *order) (err error) {
 	if !o.Kind.Valid() {
@@ -165,6 +175,7 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 	}
 	if o.set != nil {
 		machines.needPackages(o.set, p.Replica.State().EachScan)
+		machines.needLists(o.set, p.Replica.State().EachScan, p.PatchSets.Mirror.Store().Modified)
 	}
 	machines.needImages(o, signed, p.Images.Layers)
 	o.survey(ctx, func(ctx context.Context) { p.findDeltas(ctx, machines) })

@@ -60,7 +60,7 @@ func TestASitePaysForEachDownloadOnce(t *testing.T) {
 func TestSlowRebuildsAreForThinOrLimitedLinks(t *testing.T) {
 	all := fleet{"a": with("2")}
 	all.needPayload(&app, "app.tar.xz")
-	require.EqualValues(t, 26*mb, all.in(api.Site{}, install()).Bytes)
+	require.EqualValues(t, 1.3*mb, all.in(api.Site{}, install()).Bytes, "the agent tries the delta on a link that it does not know")
 	require.EqualValues(t, 26*mb, all.in(api.Site{Rate: 100e6}, install()).Bytes)
 	require.EqualValues(t, 1.3*mb, all.in(api.Site{Rate: 256e3}, install()).Bytes)
 	require.EqualValues(t, 1.3*mb, all.in(api.Site{Rate: 100e6, MonthlyLimit: mb}, install()).Bytes)

@@ -44,13 +44,13 @@ func (all fleet) priceOf(o *order, site *api.SiteDetail) api.SitePrice {
 		if m := all[id]; m != nil {
 			machines = append(machines, m)
 			if m.selected {
-				out.Machines, out.Incomplete = out.Machines+1, out.Incomplete || m.incomplete
+				out.Machines, out.Incomplete, out.Bytes = out.Machines+1, out.Incomplete || m.incomplete, out.Bytes+m.talk
 			}
 		}
 	}
 	out.Rate = site.DownloadLimit.Lower(site.Rate).Lower(sumOfCaps(machines))
 	total, largest := crossing(machines, &site.Site, out.Rate)
-	out.Bytes = meter.Price(total)
+	out.Bytes += meter.Price(total)
 	if out.Rate > 0 {
 		out.Seconds = int64(math.Ceil(float64(out.Bytes) / out.Rate.BytesPerSecond()))
 	}
@@ -113,7 +113,10 @@ func (m *machine) usesDelta(f *file, site *api.Site, rate api.Rate) bool {
 	if f.delta <= 0 || f.delta >= f.size {
 		return false
 	}
-	choice := deltaproto.Choice{Mode: m.deltas, NodeInside: len(site.Nodes) > 0, Metered: m.metered || site.MonthlyLimit > 0, Speed: rate.BytesPerSecond()}
+	choice := deltaproto.Choice{Mode: m.deltas, NodeInside: len(site.Nodes) > 0, Metered: m.metered || site.MonthlyLimit > 0}
+	if site.Rate > 0 { // an agent takes its link for slow until a download shows otherwise
+		choice.Speed = rate.BytesPerSecond()
+	}
 	return f.rebuild == 0 || choice.Pays(f.size, f.size-f.delta, f.rebuild)
 }
 

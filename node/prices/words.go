@@ -107,12 +107,7 @@ func notes(o *order, machines fleet) (out []string) {
 		out = append(out, "not included: images whose manifests this node lacks, such as private ones that no machine has pulled yet")
 	}
 	if o.set != nil {
-		out = append(out, "counted whole: packages whose deltas are not made yet, and those of sites whose link is fast or not measured yet")
-		lists := int64(0)
-		for _, c := range o.set.IndexFiles() {
-			lists += c.Size
-		}
-		out = append(out, "not included: up to "+meter.Format(meter.Price(lists))+" of package lists for a site that does not have them yet")
+		out = append(out, "counted whole: packages without a delta, and all packages of a site whose link is fast and not metered")
 	}
 	switch {
 	case o.Kind == api.KindRollback:

@@ -238,7 +238,7 @@ func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview
 		if p.Rehearsal, err = of.Rehearse(ctx, draft); err != nil {
 			return p, err
 		}
-		p.Deltas, p.noForecast = of.Forecast(ctx, draft, min(a.within, forecastTime))
+		p.Deltas, p.noForecast = of.Forecast(ctx, draft, forecastTime)
 	}
 	p.Price, p.noPrice = a.price(ctx, of.Client, &draft.Set)
 	return p, nil
@@ -257,8 +257,9 @@ func (a *approval) price(ctx context.Context, client *api.Client, set *api.Patch
 	return rollouts.GetPrice(ctx, client, url.Values{"select": a.to, "proposal": {api.ProposalVersion(proposal)}})
 }
 
-// forecastTime is how long a preview waits for deltas after the rehearsal.
-const forecastTime = time.Minute
+// forecastTime is how long a preview waits for deltas after the rehearsal. Without them its price would be that of whole
+// files, and a kernel alone takes a node over a minute.
+const forecastTime = 10 * time.Minute
 
 // waitForRegions waits until the nodes have the files of a set, and warns about files that
 // they cannot get.

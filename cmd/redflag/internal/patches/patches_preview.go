@@ -3,7 +3,6 @@ package patches
 import (
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/meter"
 	"redflag/publish/ceremony"
 )
 
@@ -89,20 +89,15 @@ func (p *preview) printRemovals(out io.Writer) {
 	}
 }
 
-// printDeltas shows what a site on a slow or metered link fetches.
+// printDeltas shows which packages the price counts as deltas, and why not more.
 func (p *preview) printDeltas(out io.Writer) {
-	size := int64(0)
-	for _, x := range p.Set.Packages {
-		size += x.Size
-	}
 	for _, f := range p.Deltas {
 		if f == (api.DeltaForecast{Region: f.Region}) {
 			continue
 		}
-		line := fmt.Sprintf("a site in region %s fetches about %s of %s with deltas, for %d of %s",
-			f.Region, api.Bytes(size-f.Saved), api.Bytes(size), f.Deltas, cli.Counted(len(p.Set.Packages), "package"))
+		line := fmt.Sprintf("region %s has deltas for %d of %s", f.Region, f.Deltas, cli.Counted(len(p.Set.Packages), "package"))
 		if f.Pending > 0 {
-			line += fmt.Sprintf("; %d more may follow, whose deltas are not made yet", f.Pending)
+			line += fmt.Sprintf("; %d more are not made yet, and will lower the cost", f.Pending)
 		}
 		if why := f.NoDelta.String(); why != "" {
 			line += "; no delta: " + why
@@ -114,13 +109,10 @@ func (p *preview) printDeltas(out io.Writer) {
 // printPackages shows the packages that an approval selects.
 func (p *preview) printPackages(out io.Writer) error {
 	var rows [][]string
-	machines, regions := 0, map[string]int64{}
+	machines := 0
 	for i, x := range p.Set.Packages {
 		pending := p.Pending[i]
 		machines = max(machines, pending.Agents)
-		for _, r := range pending.Regions {
-			regions[r] += x.Size
-		}
 		why := ""
 		if x.Security {
 			why = "security"
@@ -128,15 +120,12 @@ func (p *preview) printPackages(out io.Writer) error {
 		if pending.For != "" {
 			why = "for " + pending.For
 		}
-		rows = append(rows, []string{x.Name, x.Version, x.Arch, why, strconv.Itoa(pending.Agents), api.Bytes(x.Size).String(), agoOrDash(pending.Since)})
+		rows = append(rows, []string{x.Name, x.Version, x.Arch, why, strconv.Itoa(pending.Agents), meter.Format(x.Size), agoOrDash(pending.Since)})
 	}
 	if err := cli.PrintTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "%s for up to %d of %s; %s left out\n", cli.Counted(len(rows), "package"), machines, cli.Counted(p.Agents, "machine"), cli.Counted(p.Left, "other update"))
-	for _, r := range slices.Sorted(maps.Keys(regions)) {
-		fmt.Fprintf(out, "region %s fetches at most %s\n", r, api.Bytes(regions[r]))
-	}
 	return nil
 }
 
