@@ -45,6 +45,20 @@ func (a *Agent) Give(ctx context.Context, c api.Content, from io.Reader, modifie
 	return a.client.Upload(ctx, contentstore.PathContents+"/"+c.SHA256+"?"+query.Encode(), from, c.Size, nil)
 }
 
+// GiveFile is Give for a file that may be the content.
+func (a *Agent) GiveFile(ctx context.Context, c api.Content, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return a.Give(ctx, c, f, info.ModTime())
+}
+
 // Prepare returns nil once the agent has an unpacked list, which Get then copies.
 func (a *Agent) Prepare(ctx context.Context, list api.Content, how List) error {
 	_, err := contentstore.Await(ctx, a.client, Request{Content: list, List: &how}, patience, func(int64) {})

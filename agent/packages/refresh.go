@@ -32,14 +32,19 @@ const (
 	fileRefreshed = "refreshed"
 )
 
+// timed is a package manager that knows whether its own refresh is switched off. The agent then does not wait for it.
+type timed interface {
+	TimerOff(ctx context.Context) bool
+}
+
 // KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
 func (m *Machine) KeepListsIn(dir string) {
 	m.own = Of(&system.System{Root: m.Root, Apt: m.Apt, Dpkg: m.Dpkg, Dnf: m.Dnf, ListsDir: dir})
 	m.AgentLists, m.refreshing = dir, make(chan struct{}, 1)
 }
 
-// Refresh fetches the agent's own lists if those of the machine are old or missing, and the last refresh is longer ago
-// than pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
+// Refresh fetches the agent's own lists if those of the machine are old, missing or left to the agent, and the last refresh is
+// longer ago than pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
 // else each machine would pay for a copy.
 func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins api.Origins, pause time.Duration) error {
 	manager := m.Manager()
@@ -53,8 +58,11 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 		return ctx.Err()
 	}
 	sources, _ := manager.Lists(ctx) // the scan reports an error
-	last := m.lastRefresh()
-	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(freshLists, pause) }) {
+	last, fresh := m.lastRefresh(), freshLists
+	if timer, ok := manager.(timed); ok && timer.TimerOff(ctx) {
+		fresh = 0
+	}
+	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(fresh, pause) }) {
 		if time.Since(last) > unusedLists {
 			return os.RemoveAll(m.AgentLists)
 		}

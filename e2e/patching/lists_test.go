@@ -16,7 +16,7 @@ import (
 )
 
 // TestListsCrossToASiteOnce scans three machines of one site that have no lists, one after another as
-// their schedules do.
+// their schedules do. Then the list changes, at last beyond the site's allowance.
 func TestListsCrossToASiteOnce(t *testing.T) {
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
@@ -27,14 +27,7 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 		site = append(site, harness.NewPrivateRootOf(m))
 	}
 	s := harness.NewPatchSource(t, site[0])
-	var filler strings.Builder // compressed, about as much as the list of Debian's security source
-	for i := range 15_000 {
-		if i%1000 == 0 {
-			fmt.Fprintf(&filler, "Filler-%d:\n", i)
-		}
-		fmt.Fprintln(&filler, "", rand.Text())
-	}
-	s.Release("1.0", harness.Deb{Name: "shop", Fields: filler.String()})
+	s.Release("1.0", harness.Deb{Name: "shop", Fields: filler(15_000)}) // compressed, about as much as the list of Debian's security source
 	for _, r := range site {
 		s.Use(r)
 		m.Run("agents", "label", r.Agent, "site=shop")
@@ -56,8 +49,43 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	t.Logf("%.2f copies: %s from the node, %s from neighbours", copies, api.Bytes(used.FromNodes), api.Bytes(used.FromPeers))
 	require.LessOrEqual(t, copies, 1.1)
 
+	t.Log("a changed list is one delta for the site")
+	s.Release("1.0", harness.Deb{Name: "till"})
+	for _, r := range site {
+		r.Scan()
+		r.Must("/usr/lib/apt/apt-helper cat-file /var/lib/redflag-agent/lists/lists/*Packages* | grep 'Package: till'")
+	}
+	logs := ""
+	for _, r := range site {
+		logs += r.Read("/var/log/agent.log")
+	}
+	require.Equal(t, 1, strings.Count(logs, `"from":"delta"`))
+	require.NotContains(t, logs, "fetching the whole file")
+	require.Equal(t, []string{"redflag", "redflag"}, s.ListRequests())
+
+	t.Log("a list that is held back is no good news")
+	m.Run("settings", "set", "site.monthly_limit=1MB", "--label", "site=shop")
+	s.Release("2.0", harness.Deb{Name: "shop", Fields: filler(35_000)}, harness.Deb{Name: "till", Fields: filler(35_000)})
+	site[0].Scan()
+	require.Regexp(t, `(?s)lists held back.*the allowance of site shop`, m.Run("compliance"))
+	m.Eventually("there is an event", func() bool { return strings.Contains(m.Run("events"), "lists held back") })
+	m.Finish("rollout", "create", "--kind", "scan", "--to", "agent:"+site[0].Agent, "--urgent")
+	require.NotContains(t, m.Run("compliance"), "held back")
+
 	require.NoError(t, s.Ln.Close())
 	site[0].Must("rm /var/lib/redflag-agent/lists/lists/*stable*")
 	_, _, _ = m.Try("rollout", "create", "--kind", "scan", "--to", "agent:"+site[0].Agent, "--no-retry", "--watch")
 	site[0].Must("test -e /var/lib/redflag-agent/lists/failing")
+}
+
+// filler returns fields of a package that take 17 bytes for each line in a compressed list.
+func filler(lines int) string {
+	var b strings.Builder
+	for i := range lines {
+		if i%1000 == 0 {
+			fmt.Fprintf(&b, "Filler-%d:\n", i)
+		}
+		fmt.Fprintln(&b, "", rand.Text())
+	}
+	return b.String()
 }

@@ -34,8 +34,8 @@ func newEarlier(config Message) earlier {
 
 // keptIndex is an index that the machine has.
 type keptIndex struct {
-	text     []byte
-	modified time.Time
+	text []byte
+	path string
 }
 
 func (k *keptIndex) content() api.Content {
@@ -48,11 +48,11 @@ func (e earlier) index(file string, wanted api.Content) (best keptIndex) {
 	for _, dir := range e.dirs {
 		path := filepath.Join(dir, filepath.Base(file))
 		text, err := durable.ReadFile(path, api.SmallContent)
-		found := keptIndex{text, modified(path)}
+		found := keptIndex{text, path}
 		if err == nil && found.content().SHA256 == wanted.SHA256 {
 			return found
 		}
-		if err == nil && (best.text == nil || found.modified.After(best.modified)) {
+		if err == nil && (best.text == nil || modified(path).After(modified(best.path))) {
 			best = found
 		}
 	}

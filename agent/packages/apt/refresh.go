@@ -25,6 +25,14 @@ func (m *Manager) options() []string {
 	})
 }
 
+// TimerOff reports whether an administrator has switched apt's daily refresh off.
+func (m *Manager) TimerOff(ctx context.Context) bool {
+	text, _ := process.Ask(ctx, process.Question{ // after an error the timer counts as on
+		Argv: slices.Concat([]string{m.Program("apt-config")}, m.Apt, []string{"shell", "DAYS", "APT::Periodic::Update-Package-Lists"}),
+	})
+	return strings.Contains(text, "DAYS='0'")
+}
+
 // Refresh implements packages.Fetcher.
 func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	for _, dir := range []string{dirLists + "/partial", dirMethods} {

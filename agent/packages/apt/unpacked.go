@@ -1,7 +1,6 @@
 package apt
 
 import (
-	"bytes"
 	"context"
 	"strings"
 
@@ -56,7 +55,7 @@ func (m *method) prepare(ctx context.Context, wanted list, versions []list) erro
 // prepareIndex does the same for the index of a patch set, which apt saves as file. Without it, the agent fetches the whole.
 func (m *method) prepareIndex(ctx context.Context, index api.Content, file string) {
 	kept := m.earlier.index(file, index)
-	if base := kept.content(); base.Size > 0 && m.agent.Give(ctx, base, bytes.NewReader(kept.text), kept.modified) == nil {
+	if base := kept.content(); base.Size > 0 && m.agent.GiveFile(ctx, base, kept.path) == nil {
 		_ = m.agent.Prepare(ctx, index, local.List{Packed: index, Base: base, BasePacked: base})
 	}
 }

@@ -46,6 +46,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*
 			return nil, err
 		}
 	}
+	rpm.GiveCached(ctx, of, m.cache(ctx), m.AgentLists)
 	return d.plan, rpm.Prepare(ctx, of, d.plan, d, rpm.Repositories(ctx, m.System, folders))
 }
 

@@ -50,6 +50,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*
 			return nil, err
 		}
 	}
+	rpm.GiveCached(ctx, of, m.cached("raw"), filepath.Join(m.AgentLists, "raw"))
 	return z.plan, rpm.Prepare(ctx, of, z.plan, z, rpm.Repositories(ctx, m.System, folders))
 }
 
