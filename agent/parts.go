@@ -140,6 +140,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	pollCfg.Link = link.Open(link.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Meter: a.meter, Router: lan.DefaultRouter, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
 		OnMove: func() { peers.Moved() }, OnRoom: func() { poller.Executor.Wake() },
+		Metered: func() (*bool, bool) { return machine.Metering(ctx) },
 	})
 	metered := func() bool { m := machine.LinkMetered(ctx); return m != nil && *m || pollCfg.Link.Limited() }
 	peers = swarm.New(swarm.Config{

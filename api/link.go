@@ -6,6 +6,10 @@ import "time"
 type Link struct {
 	// Router names the machine's default gateway, in the same way on all machines behind it. It is empty if unknown.
 	Router string `json:"router,omitempty"`
+	// FreeRouters are the routers whose links are not metered, of a machine that also has a link that is.
+	FreeRouters []string `json:"free_routers,omitempty"`
+	// Oversize is the size of the largest recent layer that was too large for the machine's mirror.
+	Oversize int64 `json:"oversize,omitempty"`
 	// Addrs are the machine's own IP addresses.
 	Addrs []string `json:"addrs,omitempty"`
 	// Downloads need or use the allowance of the site.
@@ -56,6 +60,6 @@ type Allowance struct {
 	// Undecided says that the node cannot tell yet whether the other downloads fit.
 	Undecided bool `json:"undecided,omitempty"`
 	// Standby says that the allowance applies only while no node answers: this one is a voter inside the site, and
-	// fetches everything anyway.
+	// fetches everything anyway. For a machine behind one of its Link.FreeRouters, it applies when the machine leaves.
 	Standby bool `json:"standby,omitempty"`
 }

@@ -30,10 +30,12 @@ const (
 
 // Config configures a Link. Every field is required.
 type Config struct {
-	DataDir     string
-	ID          string // of the agent
-	Meter       *meter.Meter
-	Router      func() lan.Router
+	DataDir string
+	ID      string // of the agent
+	Meter   *meter.Meter
+	Router  func() lan.Router
+	// Metered says whether the link of that router is metered, or nil, and whether that is a guess.
+	Metered     func() (metered *bool, guessed bool)
 	RequestPoll func()
 	// OnMove is called when the machine is behind another router.
 	OnMove func()
@@ -47,6 +49,8 @@ type Link struct {
 	cfg     Config
 	changed chan struct{} // signalled when Run must look at the tickets again
 
+	locating sync.Mutex // held by locate, so that an older look cannot follow a newer one
+
 	mu sync.Mutex
 	known
 	saved    known
@@ -59,8 +63,10 @@ type Link struct {
 // known is what a Link remembers across a restart.
 type known struct {
 	Router    string        `json:"router,omitempty"`
+	Networks  networks      `json:"networks,omitzero"`
 	Allowance api.Allowance `json:"allowance,omitzero"` // with Limit 0 for none
 	// Standby takes the place of Allowance when a poll fails. It is set while the node that answers holds nothing back.
+	// On a free network it is the allowance of the metered one, and takes that place only when the machine leaves.
 	Standby api.Allowance `json:"standby,omitzero"`
 }
 
@@ -77,7 +83,7 @@ func Open(cfg Config) *Link {
 // save writes what has changed. The caller holds mu.
 func (l *Link) save() {
 	same := func(a, b *api.Allowance) bool { return shortpoll.Coarse(a) == shortpoll.Coarse(b) }
-	if l.Router == l.saved.Router && same(&l.Allowance, &l.saved.Allowance) && same(&l.Standby, &l.saved.Standby) {
+	if l.Router == l.saved.Router && l.Networks.equal(l.saved.Networks) && same(&l.Allowance, &l.saved.Allowance) && same(&l.Standby, &l.saved.Standby) {
 		return
 	}
 	if err := durable.WriteJSON(filepath.Join(l.cfg.DataDir, File), l.known); err != nil {
@@ -105,24 +111,6 @@ func (l *Link) Current() api.Allowance {
 // Limited reports whether the site has an allowance.
 func (l *Link) Limited() bool { return l.Current().Limit > 0 }
 
-// locate looks which router the machine is behind, and reports whether that is news. A machine forgets its
-// router's hardware address after a silence, so the last one counts until another is known.
-func (l *Link) locate() bool {
-	now := l.cfg.Router().Name(l.cfg.ID)
-	l.mu.Lock()
-	before := l.Router
-	if now != "" {
-		l.Router = now
-	}
-	l.mu.Unlock()
-	news := now != "" && now != before
-	if news && before != "" {
-		l.cfg.Logger.Info("the machine is behind another router", "router", now)
-		l.cfg.OnMove()
-	}
-	return news
-}
-
 // Report returns the part of the next poll. Answered, AnsweredByEarlier or Unanswered must follow.
 func (l *Link) Report() *api.Link {
 	if l == nil {
@@ -137,7 +125,7 @@ func (l *Link) Report() *api.Link {
 			out.Downloads = append(out.Downloads, t.report())
 		}
 	}
-	out.Router, out.Meter = l.Router, l.cfg.Meter.Read()
+	out.Router, out.FreeRouters, out.Meter = l.Router, l.Networks.free(), l.cfg.Meter.Read()
 	return out
 }
 
@@ -156,10 +144,18 @@ func (l *Link) Answered(report *api.Link, answer *api.Allowance) {
 		answer = &api.Allowance{}
 	}
 	l.takeAnswer(answer, func() {
-		l.Allowance, l.Standby, l.reported = *answer, api.Allowance{}, meter.Counts(report.Meter.Bytes).Downloads()
+		l.reported = meter.Counts(report.Meter.Bytes).Downloads()
+		free, aside := l.isFree(), l.Standby
+		if !free && slices.Contains(report.FreeRouters, report.Router) {
+			return // the answer is about the free network, which the machine has left meanwhile
+		}
+		l.Allowance, l.Standby = *answer, api.Allowance{}
 		l.Allowance.Granted, l.Allowance.Undecided, l.Allowance.Standby = nil, false, false
 		if answer.Standby {
 			l.standBy()
+		}
+		if free && aside.Limit > 0 && aside.Site != l.Standby.Site { // here the machine is in another site
+			l.Standby = aside
 		}
 	})
 }
@@ -202,7 +198,7 @@ func (l *Link) Unanswered() {
 	}
 	l.settle(func() {
 		l.offline = true
-		if l.Standby.Limit > 0 {
+		if l.Standby.Limit > 0 && !l.isFree() {
 			l.Allowance, l.Standby = l.Standby, api.Allowance{}
 		}
 		for _, t := range l.tickets {

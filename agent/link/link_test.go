@@ -22,6 +22,7 @@ func config(t *testing.T) Config {
 	return Config{
 		DataDir: t.TempDir(), ID: "till", Meter: meter.New(nil, nil), Logger: hclog.NewNullLogger(),
 		Router:      func() lan.Router { return lan.Router{} },
+		Metered:     func() (*bool, bool) { return nil, false },
 		RequestPoll: func() {}, OnMove: func() {}, OnRoom: func() {},
 	}
 }

@@ -89,6 +89,7 @@ func (l *Link) Begin(ctx context.Context, d Download, stop func(*OverAllowanceEr
 	if l == nil {
 		return nil, nil //nolint:nilnil // see Ticket
 	}
+	l.watchFree()
 	free := l.Limited() && (d.Missing() == 0 || d.InSite != nil && d.InSite(ctx))
 	l.mu.Lock()
 	t := l.add(d, asking)
@@ -232,11 +233,15 @@ func (t *Ticket) decide(fits bool) {
 
 // decideAlone decides by the machine's share.
 func (t *Ticket) decideAlone() {
-	a, price := &t.link.Allowance, t.price()
-	fits := a.Limit == 0 || price <= min(a.Share, t.link.left()) && (t.of.Priority != Prefetch || !a.Low)
+	fits := t.fitsShare()
 	if fits && t.state == asking {
-		a.Share -= price
+		t.link.Allowance.Share -= t.price()
 	}
 	t.undecided = false
 	t.decide(fits)
+}
+
+func (t *Ticket) fitsShare() bool {
+	a := &t.link.Allowance
+	return a.Limit == 0 || t.price() <= min(a.Share, t.link.left()) && (t.of.Priority != Prefetch || !a.Low)
 }

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -9,6 +10,8 @@ import (
 // So a machine reports often while its site has little left, and stops when nothing is.
 const (
 	watchPause = 50 * time.Millisecond
+	// freePause is the time between two looks at the network during a download on a free one.
+	freePause = time.Second
 	// reportShare is the part of what is left, as a divisor, after which a machine polls.
 	reportShare = 8
 	// slack is how many bytes a download may take from an empty allowance. Even one from a neighbour
@@ -24,6 +27,8 @@ func (l *Link) Run(ctx context.Context) error {
 		var again <-chan time.Time
 		if l.lookInSite(ctx); l.enforce() {
 			again = time.After(watchPause)
+		} else if l.downloads() && l.watchFree() {
+			again = time.After(freePause)
 		}
 		select {
 		case <-ctx.Done():
@@ -32,6 +37,13 @@ func (l *Link) Run(ctx context.Context) error {
 		case <-again:
 		}
 	}
+}
+
+// downloads reports whether a download runs.
+func (l *Link) downloads() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.tickets, func(t *Ticket) bool { return t.state == running })
 }
 
 // enforce stops the downloads for which nothing is left, and reports whether any were running.

@@ -31,7 +31,7 @@ type System struct {
 	// Metered overrides what NetworkManager says of the machine's link; nil asks it.
 	Metered *bool
 
-	metered Cached[bool]
+	metered metering
 }
 
 // Path resolves a path below the machine's root.

@@ -15,6 +15,8 @@ type Router struct {
 	Hardware net.HardwareAddr // nil until the machine has talked to it
 	// None says that the machine has a link of its own, such as a modem.
 	None bool
+	// HasSpare says that another device has a default route too. It is known only on Linux.
+	HasSpare bool
 }
 
 // virtualRouters are the prefixes of the hardware addresses that all routers with VRRP, HSRP, GLBP or FGCP use.

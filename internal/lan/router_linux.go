@@ -56,7 +56,7 @@ func kindOf(device string) kind {
 // routerIn finds the best default route in the kernel's tables; see proc_net(5).
 func routerIn(routes, neighbours string, kindOf func(device string) kind) (best Router) {
 	const anywhere = "00000000"
-	least := uint64(math.MaxUint64)
+	least, devices := uint64(math.MaxUint64), map[string]bool{}
 	for line := range strings.Lines(routes) {
 		f := strings.Fields(line) // device, destination, gateway, flags, references, use, metric, mask
 		if len(f) < 8 || f[1] != anywhere || f[7] != anywhere {
@@ -65,12 +65,16 @@ func routerIn(routes, neighbours string, kindOf func(device string) kind) (best 
 		gateway, _ := strconv.ParseUint(f[2], 16, 32)
 		metric, _ := strconv.ParseUint(f[6], 10, 32)
 		k := kindOf(f[0])
-		if metric >= least || k == tunnel {
+		if k == tunnel {
+			continue
+		}
+		if devices[f[0]] = true; metric >= least {
 			continue
 		}
 		addr := netip.AddrFrom4([4]byte(binary.NativeEndian.AppendUint32(nil, uint32(gateway))))
 		best, least = Router{Addr: addr, Hardware: hardwareIn(neighbours, addr, f[0]), None: k == modem}, metric
 	}
+	best.HasSpare = len(devices) > 1
 	return best
 }
 

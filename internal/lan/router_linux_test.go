@@ -26,5 +26,7 @@ func TestRouterBeneathAVPN(t *testing.T) {
 	require.Empty(t, behind("0x0", "00:00:00:00:00:00").Name("a"))
 	require.Empty(t, routerIn(vpn, "", kinds).Name("a"))
 	alone := routerIn(vpn+lte, "", kinds)
+	require.True(t, shop.HasSpare)
+	require.False(t, alone.HasSpare, "a VPN is no link")
 	require.NotEqual(t, alone.Name("a"), alone.Name("b"))
 }

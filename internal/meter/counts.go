@@ -55,6 +55,7 @@ func Price(size int64) int64 { return size + size/12 }
 
 // The largest lengths of the lists in api.Link.
 const (
-	MaxDownloads = 256
-	MaxAddrs     = 16
+	MaxDownloads   = 256
+	MaxAddrs       = 16
+	MaxFreeRouters = 16
 )

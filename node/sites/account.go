@@ -30,9 +30,17 @@ type report struct {
 	Downloads []api.LinkDownload `json:"downloads,omitempty" cbor:"5,keyasint,omitempty"`
 	// Opened is the earliest time at which the machine can have begun to count, in Unix microseconds.
 	Opened int64 `json:"opened" cbor:"6,keyasint"`
+	// FreeRouters and Oversize are those of api.Link.
+	FreeRouters []string `json:"free_routers,omitempty" cbor:"7,keyasint,omitempty"`
+	Oversize    int64    `json:"oversize,omitempty" cbor:"8,keyasint,omitempty"`
 }
 
 func (r *report) time() time.Time { return time.UnixMicro(r.At) }
+
+// placedLike reports whether two reports give a machine and its stays the same place in a layout.
+func (r *report) placedLike(o *report) bool {
+	return r.Place == o.Place && r.counted() == o.counted() && slices.Equal(r.FreeRouters, o.FreeRouters)
+}
 
 // counted reports whether the machine has a meter.
 func (r *report) counted() bool { return r.Meter.Epoch != 0 }
@@ -80,6 +88,9 @@ func (a *account) take(r report) {
 	} else if r.Via != a.Via { // if that node's clock is ahead, the reading is an earlier one
 		r.Meter = atLeast(r.Meter, before)
 	}
+	if r.isFree(a.Place.Router) { // what was counted around the move may have crossed the metered link
+		a.moveTo(r.Place.Router, r.At)
+	}
 	// Downloads are reported at once, and polls rarely. A first reading may go back a long way.
 	downloaded := r.time()
 	if !a.counted() {
@@ -96,7 +107,7 @@ func (a *account) take(r report) {
 	}
 	a.spread(files, meter.Down, r.Meter.Files-before.Files, downloaded, r.time())
 	a.report = r
-	a.moveTo(r.Place.Router)
+	a.moveTo(r.Place.Router, r.At)
 }
 
 // atLeast returns m with no count below that of floor.
@@ -131,7 +142,7 @@ func (a *account) entry(d day, purpose meter.Purpose) *entry {
 }
 
 // moveTo begins or resumes the stay behind a router.
-func (a *account) moveTo(router string) {
+func (a *account) moveTo(router string, at int64) {
 	present := &a.Stays[a.Stay]
 	if present.Router == "" {
 		present.Router = router
@@ -144,7 +155,7 @@ func (a *account) moveTo(router string) {
 		i = min(len(a.Stays), maxStays-1)
 		a.Stays = append(a.Stays[:i], stay{Router: router})
 	}
-	a.Stay, a.Arrived = uint8(i), a.At
+	a.Stay, a.Arrived = uint8(i), at
 }
 
 // upkeep returns the bytes that the machine needs in a day without downloads: as measured in the last

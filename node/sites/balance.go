@@ -30,7 +30,7 @@ type terms struct {
 }
 
 // termsOf returns the settings of the machine with the lowest limit, or else those of the host. A visitor's are
-// meant for another site. The caller holds mu.
+// meant for another site, and so are those of a machine that has left its SIM. The caller holds mu.
 func (s *Sites) termsOf(st *site) *terms {
 	state := s.cfg.Replica.State()
 	version := state.Settings().Version
@@ -41,7 +41,7 @@ func (s *Sites) termsOf(st *site) *terms {
 	limit := chosen.Bytes(api.SettingSiteMonthlyLimit)
 	for _, m := range st.machines {
 		own := state.SettingsFor(m.SettingsTarget)
-		if _, set := own.Values[api.SettingSiteMonthlyLimit]; !set || m.visits() {
+		if _, set := own.Values[api.SettingSiteMonthlyLimit]; !set || m.visits() || m.free && !st.host().free {
 			continue
 		}
 		if l := own.Bytes(api.SettingSiteMonthlyLimit); l > 0 && (limit == 0 || l < limit) {

@@ -54,6 +54,7 @@ type machine struct {
 	place
 	arrived int64
 	counted bool
+	free    bool // it calls the network behind its router free
 	byLabel bool // api.SettingSiteByLabel
 
 	site string // the result

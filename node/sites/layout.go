@@ -33,6 +33,7 @@ type site struct {
 	agents    []string   // their IDs
 	hostIndex int
 	nodes     []string
+	paid      map[string]bool // the routers with a machine that does not call them free
 	// stays are those of its machines and nodes, and of the machines that have left.
 	stays []stayID
 
@@ -124,7 +125,7 @@ func (s *Sites) enrolled() (machines []*machine) {
 	defer s.mu.Unlock()
 	for _, m := range machines {
 		if a := s.accounts[m.Agent]; a != nil {
-			m.place, m.arrived, m.counted = a.Place, a.Arrived, a.counted()
+			m.place, m.arrived, m.counted, m.free = a.Place, a.Arrived, a.counted(), a.isFree(a.Place.Router)
 		}
 		if !slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == m.place.Node }) {
 			m.place.Node = "" // it was removed
@@ -141,11 +142,12 @@ func (s *Sites) isSet(key api.SettingKey) bool {
 func (l *layout) add(m *machine) {
 	st := l.sites[m.site]
 	if st == nil {
-		st = &site{name: m.site}
+		st = &site{name: m.site, paid: map[string]bool{}}
 		l.sites[m.site] = st
 	}
 	l.machines[m.Agent], st.machines, st.agents = m, append(st.machines, m), append(st.agents, m.Agent)
-	if host := st.host(); host.visits() || host.label() == "" && m.label() == st.name {
+	st.paid[m.Router] = st.paid[m.Router] || !m.free
+	if host := st.host(); host.visits() || host.free && !m.free && !m.visits() || host.label() == "" && m.label() == st.name {
 		st.hostIndex = len(st.machines) - 1
 	}
 	if node := m.place.Node; node != "" && l.nodes[node] == nil {
@@ -162,6 +164,9 @@ func (l *layout) addStays(name string, a *account) {
 		if m.spot == a.Place.spot {
 			a.Stays[a.Stay].Site = m.site
 		}
+		if m.free && !present.roams(m) {
+			present = nil // the bill of its SIM is not that of the site which it visits
+		}
 	} else if id, ok := strings.CutPrefix(name, nodeAccount("")); !ok {
 		return
 	} else if l.nodes[id] != nil {
@@ -172,7 +177,7 @@ func (l *layout) addStays(name string, a *account) {
 		if !isAway(past.Site) {
 			st = cmp.Or(st, present)
 		}
-		if st != nil {
+		if st != nil && (!a.isFree(past.Router) || !st.frees(past.Router)) {
 			st.stays = append(st.stays, stayID{name, uint8(i)})
 		}
 	}

@@ -18,7 +18,9 @@ const maxText = 64
 // ValidLink reports whether l is within the limits of what a node keeps for an agent.
 func ValidLink(l *api.Link) bool {
 	valid := func(counts ...int64) bool { return slices.Min(counts) >= 0 && slices.Max(counts) <= maxCount }
-	return (l.Router == "" || len(l.Router) <= maxText && api.ValidID(l.Router)) && valid(l.Meter.Files, l.Meter.Rate) &&
+	noRouter := func(name string) bool { return len(name) > maxText || !api.ValidID(name) }
+	return (l.Router == "" || !noRouter(l.Router)) && valid(l.Meter.Files, l.Meter.Rate, l.Oversize) &&
+		len(l.FreeRouters) <= meter.MaxFreeRouters && !slices.ContainsFunc(l.FreeRouters, noRouter) &&
 		!slices.ContainsFunc(l.Meter.Bytes[:], func(b [2]int64) bool { return !valid(b[:]...) }) &&
 		len(l.Addrs) <= meter.MaxAddrs && !slices.ContainsFunc(l.Addrs, func(a string) bool { return len(a) > maxText }) &&
 		len(l.Downloads) <= meter.MaxDownloads &&
@@ -38,7 +40,8 @@ func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link 
 	if limit == 0 || link == nil {
 		return nil
 	}
-	standby := at.Node != "" && !s.cfg.NonVoter // this node fetches everything, and hands it on for nothing
+	standby := at.Node != "" && !s.cfg.NonVoter || // this node fetches everything, and hands it on for nothing
+		slices.Contains(link.FreeRouters, at.Router) && st.frees(at.Router)
 	asks := len(link.Downloads) > 0 && !standby
 	decides := asks && grouped && s.cfg.Current() // or else the agent asks again with its next poll
 	if decides {
@@ -67,9 +70,10 @@ func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {
 			at.Node = r.Place.Node
 		}
 		r.Place, r.Downloads, r.Opened = at, nil, agent.EnrolledAt.UnixMicro()
-		if link == nil {
+		if r.FreeRouters, r.Oversize = nil, 0; link == nil {
 			return
 		}
+		r.FreeRouters, r.Oversize = slices.Clone(link.FreeRouters), link.Oversize
 		if r.Downloads = slices.Clone(link.Downloads); link.Meter.Epoch != 0 {
 			r.Meter = link.Meter
 		} else { // a short poll has only some counts
@@ -103,7 +107,7 @@ func (s *Sites) update(name string, opened time.Time, change func(*report)) {
 	next := last
 	change(&next)
 	next.At, next.Via = max(s.cfg.Clock().UnixMicro(), last.At+1), s.cfg.Replica.ID
-	if next.Via != last.Via || next.Place != last.Place || next.Meter != last.Meter || len(next.Downloads)+len(last.Downloads) > 0 {
+	if next.Via != last.Via || !next.placedLike(&last) || next.Oversize != last.Oversize || next.Meter != last.Meter || len(next.Downloads)+len(last.Downloads) > 0 {
 		s.take(name, next)
 	}
 }

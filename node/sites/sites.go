@@ -126,7 +126,7 @@ func (s *Sites) take(name string, r report) {
 		s.accounts[name] = a
 		s.moved.Store(true)
 	}
-	if a.Place != r.Place || a.counted() != r.counted() {
+	if !a.placedLike(&r) {
 		s.moved.Store(true)
 	}
 	a.take(r)

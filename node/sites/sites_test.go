@@ -186,6 +186,8 @@ func TestClaimsAreBounded(t *testing.T) {
 	require.True(t, ValidLink(&api.Link{Router: "0a1b2c3d"}))
 	for _, l := range []api.Link{
 		{Router: "a\x1b[2J"},
+		{FreeRouters: []string{""}},
+		{Oversize: -1},
 		{Addrs: make([]string, meter.MaxAddrs+1)},
 		{Meter: api.LinkMeter{Bytes: meter.Counts{{0, -1}}}},
 		{Meter: api.LinkMeter{Files: math.MaxInt64}},

@@ -58,7 +58,7 @@ func (s *Sites) merge(rec observed.Record) {
 	if a.saved = a.report; own != nil && own.At > a.At {
 		a.take(own.report)
 	}
-	if s.accounts[name] = a; own == nil || own.Place != a.Place || own.counted() != a.counted() || own.Arrived != a.Arrived || !slices.Equal(own.Stays, a.Stays) {
+	if s.accounts[name] = a; own == nil || !own.placedLike(&a.report) || own.Arrived != a.Arrived || !slices.Equal(own.Stays, a.Stays) {
 		s.moved.Store(true)
 	}
 }
@@ -85,7 +85,7 @@ func (a *account) saveAfter(limit int64) (wait time.Duration, needed bool) {
 		return 0, true
 	case limit > 0 && (a.Via != was.Via || a.busy() != was.busy() || now.Total()-before.Total() >= max(limit/limitSteps, leastSaved)):
 		return 0, true
-	case a.Place != was.Place: // some carriers give each connection another address
+	case !a.placedLike(was): // some carriers give each connection another address
 		return max(0, time.Hour-age), true
 	}
 	return settleTime, now.Downloads()-before.Downloads() >= leastSaved || age >= dayLength && now.Of(meter.Cluster) > 0

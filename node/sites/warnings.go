@@ -38,6 +38,7 @@ func (l *layout) warnings() map[string][]string {
 	ofRouter, ofNetwork := map[spot][]string{}, map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(l.sites)) {
 		l.sites[name].warnOfStrays(out)
+		l.sites[name].warnOfFree(out)
 		if host := l.sites[name].host(); host.Router != "" {
 			ofRouter[host.spot] = append(ofRouter[host.spot], name)
 			if host.label() == "" {
