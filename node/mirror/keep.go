@@ -29,17 +29,16 @@ const maxWithoutLength = 16 << 20
 
 // withoutLength reads a file from a response without a length. Servers that generate their indexes on
 // demand send such responses.
-func (m *Mirror) withoutLength(from *originReader) (api.Content, error) {
-	b, err := io.ReadAll(io.LimitReader(from.resp.Body, maxWithoutLength+1))
-	m.counters.fromOrigins.Add(int64(len(b)))
+func (m *Mirror) withoutLength(address string, body io.Reader) (api.Content, error) {
+	b, err := io.ReadAll(io.LimitReader(body, maxWithoutLength+1))
 	if err != nil {
-		return api.Content{}, api.Errorf(api.CodeUnavailable, "the origin closed the connection after %d bytes: %v", len(b), err)
+		return api.Content{}, err
 	}
 	if len(b) == 0 || len(b) > maxWithoutLength {
-		return api.Content{}, api.Errorf(api.CodeUnavailable, "%.200s is empty, or larger than %s and its origin does not report the size", from.url, api.Bytes(maxWithoutLength))
+		return api.Content{}, api.Errorf(api.CodeUnavailable, "%.200s is empty, or larger than %s and its origin does not report the size", address, api.Bytes(maxWithoutLength))
 	}
 	c, err := m.Put(b)
-	c.Origins = []string{from.url}
+	c.Origins = []string{address}
 	return c, err
 }
 

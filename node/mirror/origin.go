@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/outbound"
 	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
@@ -21,15 +22,10 @@ import (
 )
 
 const (
-	// originTimeout is how long an origin may take to connect or to answer, and
-	// originStall how long it may send nothing.
+	// originTimeout is how long an origin may take to connect or to answer.
 	originTimeout = 15 * time.Second
-	originStall   = 30 * time.Second
-	// originTries is how often a node continues with the same origin after a broken
-	// connection.
-	originTries  = 3
-	maxRedirects = 5
-	connsPerHost = 4
+	maxRedirects  = 5
+	connsPerHost  = 4
 )
 
 // newOriginClient returns a client that sends requests to allowed hosts only. It checks each
@@ -88,17 +84,10 @@ func (m *Mirror) open(ctx context.Context, origin string, at int64) (*http.Respo
 		return nil, err
 	}
 	if o, ok := api.ImageOrigin(origin); ok {
-		resp, err := m.registries.Get(context.WithValue(ctx, registryKey{}, o.Registry), o, at, -1)
-		if err == nil && at > 0 && resp.StatusCode == http.StatusOK {
-			_ = resp.Body.Close()
-			return nil, errNoRange
-		}
-		return resp, err
+		return m.registries.Get(context.WithValue(ctx, registryKey{}, o.Registry), o, at, -1)
 	}
 	req.Header.Set("User-Agent", "redflag")
-	if at > 0 {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", at))
-	}
+	outbound.SetRange(req, at)
 	resp, err := m.origins.Do(req)
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return nil, e
@@ -106,15 +95,7 @@ func (m *Mirror) open(ctx context.Context, origin string, at int64) (*http.Respo
 	if err != nil {
 		return nil, api.Errorf(api.CodeUnavailable, "origin not reachable: %v", secreturl.Error(err))
 	}
-	if at > 0 && resp.StatusCode == http.StatusOK {
-		_ = resp.Body.Close()
-		return nil, errNoRange
-	}
-	want := http.StatusOK
-	if at > 0 {
-		want = http.StatusPartialContent
-	}
-	if resp.StatusCode != want {
+	if resp.StatusCode != http.StatusOK && (at == 0 || resp.StatusCode != http.StatusPartialContent) {
 		_ = resp.Body.Close()
 		return nil, statusError(req.URL, resp)
 	}
@@ -136,71 +117,22 @@ func statusError(origin *url.URL, resp *http.Response) error {
 	return err
 }
 
-// originReader reads a file from an origin. It continues after broken connections.
-type originReader struct {
-	ctx      context.Context //nolint:containedctx // io.Reader has none
-	m        *Mirror
-	progress func(n int64)
-	url      string
-	at, size int64
-	tries    int
-	modified time.Time // as reported by the origin; zero if not reported
-	resp     *http.Response
-	cancel   context.CancelFunc
-	stall    *time.Timer // ends a connection that sends nothing
+// read connects to an origin, and returns a reader for a file from an offset on, with the first answer. It makes only
+// one attempt, because another origin may be up. The caller closes the reader.
+func (m *Mirror) read(ctx context.Context, origin string, at, size int64, progress func(n int64)) (*outbound.Reader, *http.Response, error) {
+	r := outbound.NewReader(ctx, at, size, func(ctx context.Context, at int64) (*http.Response, error) { return m.open(ctx, origin, at) })
+	r.Received = func(n int64) { progress(n); m.counters.fromOrigins.Add(n) }
+	if at == size {
+		return r, &http.Response{}, nil
+	}
+	resp, err := r.Connect()
+	return r, resp, err
 }
 
-// Read implements io.Reader.
-func (r *originReader) Read(p []byte) (int, error) {
-	for {
-		if r.at == r.size {
-			return 0, io.EOF
-		}
-		if r.resp == nil {
-			if err := r.connect(); err != nil {
-				return 0, err
-			}
-		}
-		r.stall.Reset(originStall)
-		n, err := r.resp.Body.Read(p[:min(int64(len(p)), r.size-r.at)])
-		r.at += int64(n)
-		if n > 0 {
-			r.progress(int64(n))
-			r.m.counters.fromOrigins.Add(int64(n))
-		}
-		if n > 0 {
-			return n, nil
-		}
-		if err == nil {
-			continue
-		}
-		r.close()
-		if r.tries++; r.tries >= originTries || r.ctx.Err() != nil {
-			return 0, api.Errorf(api.CodeUnavailable, "the origin closed the connection after %d of %d bytes: %v", r.at, r.size, err)
-		}
-		telemetry.For(r.ctx, r.m.log).Info("continuing with the origin after a broken connection", "url", secreturl.Redact(r.url), "at", r.at, telemetry.KeyError, err)
-	}
-}
-
-func (r *originReader) connect() error {
-	ctx, cancel := context.WithCancel(r.ctx)
-	resp, err := r.m.open(ctx, r.url, r.at) //nolint:bodyclose // close closes it
-	if err != nil {
-		cancel()
-		return err
-	}
-	r.modified, _ = http.ParseTime(resp.Header.Get("Last-Modified"))
-	r.resp, r.cancel, r.stall = resp, cancel, time.AfterFunc(originStall, cancel)
-	return nil
-}
-
-func (r *originReader) close() {
-	if r.resp != nil {
-		r.stall.Stop()
-		_ = r.resp.Body.Close()
-		r.cancel()
-		r.resp = nil
-	}
+// modified returns when the origin has last changed a file, or zero if it does not say.
+func modified(resp *http.Response) time.Time {
+	at, _ := http.ParseTime(resp.Header.Get("Last-Modified"))
+	return at
 }
 
 // fromOrigins gets content from the first origin that has it.
@@ -208,11 +140,11 @@ func (m *Mirror) fromOrigins(ctx context.Context, c api.Content, p *contentstore
 	err := error(api.Errorf(api.CodeNotFound, "content %s has no origin", c.SHA256))
 	for _, origin := range c.Origins {
 		err = m.fromOrigin(ctx, c, origin, p)
-		if errors.Is(err, errContinued) || errors.Is(err, errNoRange) { // start over
+		if errors.Is(err, errContinued) { // start over
 			_ = os.Remove(m.store.Partial(c.SHA256))
 			err = m.fromOrigin(ctx, c, origin, p)
 		}
-		if errors.Is(err, errNoRange) { // the file ended early even when fetched from the start
+		if errors.Is(err, outbound.ErrShort) {
 			err = api.Errorf(api.CodeNotFound, "origin %s has a shorter file than the one with SHA-256 %s", secreturl.Redact(origin), c.SHA256)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -226,9 +158,6 @@ func (m *Mirror) fromOrigins(ctx context.Context, c api.Content, p *contentstore
 // errContinued means that a file which consists of parts from several attempts has the
 // wrong SHA-256.
 var errContinued = errors.New("the continued file does not have its SHA-256")
-
-// errNoRange means that an origin can only send whole files.
-var errNoRange = errors.New("the origin does not continue files")
 
 // fromOrigin gets content from one origin. It continues with the part that an earlier
 // attempt has left on the disk, and makes the torrent of large content while that arrives.
@@ -250,8 +179,12 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, origin string, p
 			return fmt.Errorf("discard partial content: %w", err)
 		}
 	}
-	body, sum := &originReader{ctx: ctx, m: m, progress: p.Add, url: origin, at: here, size: c.Size}, sha256.New()
-	defer body.close()
+	body, resp, err := m.read(ctx, origin, here, c.Size, p.Add) //nolint:bodyclose // body closes it
+	if err != nil {
+		return fmt.Errorf("receive content: %w", err)
+	}
+	defer body.Close() //nolint:errcheck // it has nothing to lose
+	sum := sha256.New()
 	r := io.TeeReader(io.MultiReader(io.LimitReader(file, here), io.TeeReader(body, file)), sum)
 	torrent, err := receive(r, c.Size)
 	if err != nil {
@@ -267,7 +200,7 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, origin string, p
 	if err := file.Sync(); err != nil {
 		return fmt.Errorf("write content: %w", err)
 	}
-	m.store.SetModified(c.SHA256, body.modified)
+	m.store.SetModified(c.SHA256, modified(resp))
 	return m.keep(c, path, torrent)
 }
 
@@ -301,14 +234,18 @@ func (m *Mirror) keep(c api.Content, path string, torrent infodict.Torrent) erro
 
 // fromURL gets a file of which only the URL is known, and the size unless wantSize is 0.
 func (m *Mirror) fromURL(ctx context.Context, address string, wantSize int64, progress func(size, done int64)) (c api.Content, err error) {
-	body := &originReader{ctx: ctx, m: m, url: address}
-	defer body.close()
-	if err := body.connect(); err != nil { //nolint:contextcheck // body has it
+	var size, done int64
+	body, resp, err := m.read(ctx, address, 0, -1, func(n int64) { //nolint:bodyclose // body closes it
+		if done += n; size > 0 {
+			progress(size, min(done, size))
+		}
+	})
+	if err != nil {
 		return c, err
 	}
-	size := body.resp.ContentLength
-	if size <= 0 {
-		return m.withoutLength(body)
+	defer body.Close() //nolint:errcheck // it has nothing to lose
+	if size = resp.ContentLength; size <= 0 {
+		return m.withoutLength(address, body)
 	}
 	if wantSize > 0 && size != wantSize {
 		return c, api.Errorf(api.CodeNotFound, "origin %s has a file of %d bytes instead of %d", address, size, wantSize)
@@ -327,8 +264,8 @@ func (m *Mirror) fromURL(ctx context.Context, address string, wantSize int64, pr
 		return c, fmt.Errorf("create content: %w", err)
 	}
 	defer file.Close()
-	done, sum := int64(0), sha256.New()
-	body.size, body.progress = size, func(n int64) { done += n; progress(size, done) }
+	sum := sha256.New()
+	body.Size = size
 	torrent, err := receive(io.TeeReader(body, io.MultiWriter(file, sum)), size)
 	if err == nil {
 		err = file.Sync()
@@ -340,6 +277,6 @@ func (m *Mirror) fromURL(ctx context.Context, address string, wantSize int64, pr
 	if m.has(c.SHA256) {
 		return c, os.Remove(path)
 	}
-	m.store.SetModified(c.SHA256, body.modified)
+	m.store.SetModified(c.SHA256, modified(resp))
 	return c, m.keep(c, path, torrent)
 }
