@@ -63,6 +63,7 @@ type Link struct {
 // known is what a Link remembers across a restart.
 type known struct {
 	Router    string        `json:"router,omitempty"`
+	Oversize  oversize      `json:"oversize,omitzero"`
 	Networks  networks      `json:"networks,omitzero"`
 	Allowance api.Allowance `json:"allowance,omitzero"` // with Limit 0 for none
 	// Standby takes the place of Allowance when a poll fails. It is set while the node that answers holds nothing back.
@@ -83,7 +84,7 @@ func Open(cfg Config) *Link {
 // save writes what has changed. The caller holds mu.
 func (l *Link) save() {
 	same := func(a, b *api.Allowance) bool { return shortpoll.Coarse(a) == shortpoll.Coarse(b) }
-	if l.Router == l.saved.Router && l.Networks.equal(l.saved.Networks) && same(&l.Allowance, &l.saved.Allowance) && same(&l.Standby, &l.saved.Standby) {
+	if l.Router == l.saved.Router && l.Oversize == l.saved.Oversize && l.Networks.equal(l.saved.Networks) && same(&l.Allowance, &l.saved.Allowance) && same(&l.Standby, &l.saved.Standby) {
 		return
 	}
 	if err := durable.WriteJSON(filepath.Join(l.cfg.DataDir, File), l.known); err != nil {
@@ -126,6 +127,7 @@ func (l *Link) Report() *api.Link {
 		}
 	}
 	out.Router, out.FreeRouters, out.Meter = l.Router, l.Networks.free(), l.cfg.Meter.Read()
+	out.Oversize = l.Oversize.recent()
 	return out
 }
 

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -36,6 +37,9 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 func (m *Mirror) Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error) {
 	for {
 		state, err := m.fetches.Obtain(ctx, c, time.Minute)
+		if errors.Is(err, contentstore.ErrNoRoom) && c.Size > m.Quota() {
+			m.cfg.Link.NoteOversize(c.Size)
+		}
 		if err != nil {
 			m.count(api.MirrorUsage{Refused: 1})
 			return nil, err

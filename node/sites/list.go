@@ -92,6 +92,7 @@ func (s *Sites) survey(ctx context.Context) (l *layout, all []api.SiteDetail) {
 	for _, site := range s.bills(l) {
 		d := api.SiteDetail{Site: site}
 		d.Warnings = append(d.Warnings, warnings[d.Name]...)
+		d.Warnings = append(d.Warnings, s.bypassWarnings(l.sites[d.Name], &site, scans)...)
 		for _, m := range l.sites[d.Name].machines {
 			d.Agents = append(d.Agents, m.Agent)
 			d.Online += web.Btoi(online[m.Agent])
@@ -105,13 +106,13 @@ func (s *Sites) survey(ctx context.Context) (l *layout, all []api.SiteDetail) {
 	return l, all
 }
 
-// scan is what the last scan of a machine has found missing.
-type scan struct{ known, updates, security bool }
+// scan is what the last scan of a machine has found.
+type scan struct{ known, updates, security, zypper bool }
 
 func (s *Sites) scans() map[string]scan {
 	scans, now := map[string]scan{}, s.cfg.Clock()
 	s.cfg.Replica.State().EachScan(func(agent string, inv *api.Inventory, _ []*state.Patch) {
-		scans[agent] = scan{!inv.Unknown() && now.Sub(inv.At) < api.EvidenceLife, inv.Pending > 0, inv.Security > 0}
+		scans[agent] = scan{!inv.Unknown() && now.Sub(inv.At) < api.EvidenceLife, inv.Pending > 0, inv.Security > 0, inv.Manager == "zypper"}
 	})
 	return scans
 }

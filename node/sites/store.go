@@ -85,7 +85,7 @@ func (a *account) saveAfter(limit int64) (wait time.Duration, needed bool) {
 		return 0, true
 	case limit > 0 && (a.Via != was.Via || a.busy() != was.busy() || now.Total()-before.Total() >= max(limit/limitSteps, leastSaved)):
 		return 0, true
-	case !a.placedLike(was): // some carriers give each connection another address
+	case !a.placedLike(was), a.Oversize != was.Oversize: // some carriers give each connection another address
 		return max(0, time.Hour-age), true
 	}
 	return settleTime, now.Downloads()-before.Downloads() >= leastSaved || age >= dayLength && now.Of(meter.Cluster) > 0

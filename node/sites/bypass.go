@@ -1,0 +1,33 @@
+package sites
+
+import (
+	"fmt"
+
+	"redflag/api"
+	"redflag/internal/meter"
+)
+
+// bypassWarnings names the machines whose downloads can get around the allowance or the caps of their site.
+func (s *Sites) bypassWarnings(st *site, described *api.Site, scans map[string]scan) (warnings []string) {
+	var zypper, small []string
+	var largest int64
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range st.machines {
+		if scans[m.Agent].zypper {
+			zypper = append(zypper, m.Agent)
+		}
+		if a := s.accounts[m.Agent]; a != nil && a.Oversize > 0 && a.Oversize > s.cfg.Replica.State().SettingsFor(m.SettingsTarget).Bytes(api.SettingAgentMirror) {
+			small, largest = append(small, m.Agent), max(largest, a.Oversize)
+		}
+	}
+	if limited := described.MonthlyLimit > 0 || described.DownloadLimit != api.Unlimited; limited && len(zypper) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s: zypper, when started on the machine, fetches what the agent does not deliver in time from the origin, "+
+			"outside the bill, the caps and the allowance; install updates with patch sets", some(zypper)))
+	}
+	if len(small) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s: a layer of %s did not fit into the mirror, so each machine fetches it from the registry, "+
+			"and no allowance stops that; raise %s", some(small), meter.Format(largest), api.SettingAgentMirror))
+	}
+	return warnings
+}
