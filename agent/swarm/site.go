@@ -19,6 +19,8 @@ const (
 	// siteRefresh is the minimum time between two searches for neighbours. It is shorter
 	// than the lease of a site's caps, which the same request renews.
 	siteRefresh = 5 * time.Second
+	// strangerPause is the same time for searches that an unknown caller causes.
+	strangerPause = time.Second
 	// siteInterval is the time between two reports of the agent's listen address to a node of an earlier version.
 	siteInterval = 5 * time.Minute
 	// siteStale is the age at which a search is stale, so that callers wait for the next search.
@@ -70,6 +72,13 @@ func (n *site) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.peers, n.ended = nil, time.Time{}
+}
+
+// mayHaveMissed reports whether the last search began before an unknown agent called, and how soon the next may begin.
+func (n *site) mayHaveMissed(called time.Time) (wait time.Duration, missed bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Until(n.ended.Add(strangerPause)), n.began.Before(called)
 }
 
 // with returns the neighbours that nodes have listed, and the neighbours among lan, the agents of the local
@@ -138,11 +147,17 @@ func (s *Swarm) search(ctx context.Context, refresh, stale time.Duration) {
 // searchOnce asks the local network and a node for neighbours.
 func (s *Swarm) searchOnce(ctx context.Context) {
 	began, n := time.Now(), &s.site
+	n.mu.Lock()
+	first := n.ended.IsZero()
+	n.mu.Unlock()
 	s.inLAN(true)
 	resp, err := s.announce(ctx, api.SiteSwarm, 1)
 	took := time.Since(began)
-	if s.discovery() != nil {
+	if first || s.discovery() != nil {
 		backoff.Sleep(ctx, replyTime-took)
+	}
+	if first && err == nil { // new machines often begin together, and the node has listed only those that came earlier
+		_, _ = s.announce(ctx, api.SiteSwarm, 1) // without an answer, the first list counts
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -155,6 +170,7 @@ func (s *Swarm) searchOnce(ctx context.Context) {
 
 // isNeighbour reports whether an agent is in this site. An unknown agent may be new, so it triggers a search.
 func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
+	asked := time.Now()
 	known := func() bool {
 		return slices.ContainsFunc(s.site.with(s.inLAN(false)), func(p api.SwarmPeer) bool { return p.ID == id })
 	}
@@ -163,10 +179,13 @@ func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
 		return true
 	}
 	if !slices.ContainsFunc(s.inLAN(false), func(p api.SwarmPeer) bool { return p.ID == id }) {
-		s.search(ctx, time.Second, 0)
+		s.search(ctx, strangerPause, 0)
+		if wait, missed := s.site.mayHaveMissed(asked); missed && !known() && backoff.Sleep(ctx, wait) {
+			s.search(ctx, strangerPause, 0)
+		}
 		return known()
 	}
-	s.search(ctx, time.Second, siteStale)
+	s.search(ctx, strangerPause, siteStale)
 	return true // the agent counts this machine as its neighbour, and is in the same network
 }
 
