@@ -98,6 +98,9 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 		p.Settle(nil)
 	}
 	got, err := s.join(ctx, from, item, p)
+	if err != nil && ctx.Err() != nil { // a download that has to wait keeps its pieces
+		return got, err
+	}
 	if err != nil {
 		return got, errors.Join(fmt.Errorf("get content from the swarm: %w", err), s.Remove(c.SHA256))
 	}

@@ -66,16 +66,20 @@ func (s *Store) trim() {
 	}
 }
 
-// removePartial removes partial files that were not written to for keepPartial.
+// removePartial removes partial files that were not written to for keepPartial, unless a fetch is about to continue them.
 func (s *Store) removePartial() {
 	files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
 	for _, f := range files {
 		if !strings.HasSuffix(f.Name(), partialSuffix) {
 			continue
 		}
-		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > keepPartial {
+		content, _, _ := strings.Cut(f.Name(), ".")
+		info, err := f.Info()
+		s.mu.Lock()
+		if err == nil && time.Since(info.ModTime()) > keepPartial && s.reserved[content] == 0 {
 			_ = os.Remove(s.path(f.Name()))
 		}
+		s.mu.Unlock()
 	}
 }
 

@@ -136,6 +136,11 @@ func TestOldPartialFilesGo(t *testing.T) {
 	}
 	old := time.Now().Add(-keepPartial - time.Minute)
 	require.NoError(t, os.Chtimes(s.Partial("old"), old, old))
+	release, err := s.Reserve("old", 10)
+	require.NoError(t, err)
+	s.trim()
+	require.FileExists(t, s.Partial("old"), "a fetch continues it")
+	release()
 	s.trim()
 	require.NoFileExists(t, s.Partial("old"))
 	require.FileExists(t, s.Partial("new"))
