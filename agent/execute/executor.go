@@ -82,7 +82,7 @@ type Executor struct {
 	rebuilt     *Rebuilt
 	link        *link.Link
 	meter       *meter.Meter
-	savings     savings
+	mirrored    mirrored
 	holds       *holds.Watch
 	log         hclog.Logger
 	requestPoll func()
@@ -114,7 +114,8 @@ type Executor struct {
 	changes     int           // counts the changes of the machine
 	failedAt    time.Time     // when the last command failed; zero if it did not
 	unreachable bool          // the last poll has failed
-	awaitsLink  time.Time     // until when no change begins without a node; zero once one has answered
+	nudge       nudge
+	awaitsLink  time.Time // until when no change begins without a node; zero once one has answered
 }
 
 // Config holds what an executor needs. Only Mirror, Rebuilt, Link, Meter, Host and Settings are optional.
@@ -289,7 +290,7 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 		activity = api.ActivityFailing
 	}
 	for _, t := range e.tasks {
-		progress = append(progress, t.progress)
+		progress = append(progress, e.progressOf(t))
 	}
 	has := func(f func(p api.Progress) bool) bool { return slices.ContainsFunc(progress, f) }
 	switch {

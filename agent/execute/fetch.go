@@ -38,7 +38,7 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 // downloadVersion downloads the payload of target, as a delta from cur if possible.
 func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	record := recordOf(target)
-	if d, ok := e.findDelta(ctx, t.log, target, cur); ok {
+	if d, ok := e.findDelta(ctx, t.log, target, cur); ok && !e.comesWhole(ctx, t, target, d) {
 		err := e.downloadDelta(ctx, t, d, cur)
 		if err == nil {
 			record.InfoHash, record.Coding = d.Custom.InfoHash, d.Custom.Coding
@@ -58,6 +58,10 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 			t.log.Warn("removing the delta failed", telemetry.KeyError, err)
 		}
 	}
+	if err := e.follow(ctx, t, target, cur); err != nil {
+		return record, err
+	}
+	defer e.mirror.FetchesWhole(record.SHA256, false)
 	if borrowed, ok := e.borrow(ctx, t, target); ok {
 		return borrowed, nil
 	}
@@ -129,7 +133,7 @@ func (e *Executor) machineFor(artifact string) (trust.Machine, error) {
 // download completes the payload in the swarm's store.
 func (e *Executor) download(ctx context.Context, t *task, target trust.Target) error {
 	e.setPhase(t, api.PhaseDownloading)
-	length, _ := target.Content()
+	length, sum := target.Content()
 	done, err := e.useLink(ctx, t)
 	if err != nil {
 		return err
@@ -140,6 +144,9 @@ func (e *Executor) download(ctx context.Context, t *task, target trust.Target) e
 		return err
 	}
 	defer ticket.End()
+	if c := target.Custom.Coding; c == nil || c.Method != api.CodingDelta {
+		e.mirror.FetchesWhole(sum, true)
+	}
 	if err := e.makeRoom(t, target, 0); err != nil {
 		return err
 	}

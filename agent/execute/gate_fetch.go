@@ -29,6 +29,10 @@ func (e *Executor) fetchGate(t *task) *wait {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	// A command without terms could not tell the nodes that it waits, and would time out.
+	if t.leave.Code == waits.Stopped && t.cmd.Terms != nil && !t.irreversible && !t.cmd.Kind.OnlyReads() {
+		return &wait{Wait: waits.Because(waits.Stopped, t.leave.Refusal)}
+	}
 	downloads := 0
 	for _, o := range e.tasks {
 		urgent := o.terms.Urgent && o.running && !o.changing && !o.cmd.Kind.OnlyReads() && !t.hurries()
@@ -46,7 +50,7 @@ func (e *Executor) fetchGate(t *task) *wait {
 }
 
 // useLink lets a task download until it calls done, which it may do more than once. If the gate is closed, or
-// closes meanwhile, the attempt ends with errLater. What the mirror saves meanwhile counts for the task.
+// closes meanwhile, the attempt ends with errLater. What the mirror fetches meanwhile counts for the task.
 func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err error) {
 	if e.fetchGate(t) != nil {
 		return nil, e.later(t, needsLink)
@@ -68,7 +72,7 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 			sleep(ctx, news, until)
 		}
 	}()
-	counted := e.savings.count(e.mirror, t)
+	counted := e.countMirror(t)
 	return func() {
 		counted()
 		if attempt.Err() != nil && e.stopFetches != nil { // the mirror would finish what apt or an engine has asked for

@@ -24,8 +24,8 @@ func (e *Executor) prefetchImage(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseDownloading)
 	return e.withLink(ctx, t, func() error {
 		return e.images.Prefetch(ctx, manifest, func(x api.Transfer) {
-			t.Transfer = x
-			e.setTransfer(t, x)
+			t.Transfer.Total, t.Transfer.Done = x.Total, x.Done
+			e.setTransfer(t, t.Transfer)
 		})
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 
 	"redflag/agent/mirror"
@@ -20,12 +21,17 @@ type Mirror interface {
 	Alone(ctx context.Context, needs rebuild.Needs, f func() error) error
 	// Borrow passes a payload that a neighbour has rebuilt to take.
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
+	// Follow waits while a neighbour that may use deltas fetches a version.
+	Follow(ctx context.Context, artifact, version string)
+	// FetchesWhole tells the neighbours whether this machine downloads a whole payload, and ComesWhole asks them.
+	FetchesWhole(sha256 string, does bool)
+	ComesWhole(ctx context.Context, payload api.Content) bool
 	// Afford returns an error if files do not fit into the site's allowance.
 	Afford(context.Context, meter.Purpose, []mirror.Needed) error
 	// Has reports whether the machine has a file.
 	Has(api.Content) bool
-	// Savings returns what deltas have saved since the start.
-	Savings() api.Transfer
+	// Transfer returns what the mirror has fetched since the start, and what deltas have saved.
+	Transfer() api.Transfer
 }
 
 // noMirror is the Mirror of a machine that has none.
@@ -35,35 +41,59 @@ func (noMirror) Pays(int64, int64, bool) error                                  
 func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error { return f() }
 func (noMirror) Afford(context.Context, meter.Purpose, []mirror.Needed) error   { return nil }
 func (noMirror) Has(api.Content) bool                                           { return false }
-func (noMirror) Savings() api.Transfer                                          { return api.Transfer{} }
+func (noMirror) Follow(context.Context, string, string)                         {}
+func (noMirror) FetchesWhole(string, bool)                                      {}
+func (noMirror) ComesWhole(context.Context, api.Content) bool                   { return false }
+func (noMirror) Transfer() api.Transfer                                         { return api.Transfer{} }
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported
 }
 
-// savings gives each byte that the mirror saves while tasks get packages or images to one of them.
-type savings struct {
+// mirrored gives each byte that the mirror fetches or saves while tasks get packages or images to one of them.
+type mirrored struct {
 	mu    sync.Mutex
-	users int
+	users []*task
 	given api.Transfer
 }
 
-// count begins to count for a task. The function that it returns ends that, and may be called more than once.
-func (s *savings) count(m Mirror, t *task) (end func()) {
+// countMirror begins to count for a task. The function that it returns ends that, and may be called more than once.
+func (e *Executor) countMirror(t *task) (end func()) {
 	if !t.lacksParts && t.cmd.Kind != api.KindPrefetchPatches && t.cmd.Kind != api.KindPrefetchImage {
 		return func() {} // it gets nothing from the mirror
 	}
+	s := &e.mirrored
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.users++; s.users == 1 {
-		s.given = m.Savings() // what was saved meanwhile belongs to no command
+	if s.users = append(s.users, t); len(s.users) == 1 {
+		s.given = e.mirror.Transfer() // what was fetched meanwhile belongs to no command
 	}
 	return sync.OnceFunc(func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		now := m.Savings()
-		t.Transfer.Add(now)
-		t.Transfer.Sub(s.given)
-		s.given = now
-		s.users--
+		now := e.mirror.Transfer()
+		t.Transfer.Add(s.shareOf(t, now))
+		t.progress.Transfer, s.given = t.Transfer, now
+		s.users = slices.DeleteFunc(s.users, func(o *task) bool { return o == t })
 	})
+}
+
+// shareOf returns the part of the mirror's counts that no task has yet. The caller holds mu.
+func (s *mirrored) shareOf(t *task, now api.Transfer) api.Transfer {
+	if now.Sub(s.given); t.cmd.Kind == api.KindPrefetchImage { // it knows the size of its image
+		now.Total, now.Done = 0, 0
+	}
+	return now
+}
+
+// progressOf returns the progress of a task, with the files that the mirror has fetched for it so far. The caller holds e.mu.
+func (e *Executor) progressOf(t *task) api.Progress {
+	p, s := t.progress, &e.mirrored
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.users) > 0 && s.users[0] == t {
+		p.Transfer.Add(s.shareOf(t, e.mirror.Transfer()))
+	}
+	return p
 }

@@ -52,6 +52,7 @@ type task struct {
 	payload       api.InstallType          // empty until the command has one
 	pulls         bool                     // its version has container images
 	overAllowance *link.OverAllowanceError // why the last attempt has ended, until there is a ticket
+	follows       bool                     // it uses no delta, so no neighbour should wait for it
 	overdrawn     bool                     // a download has not waited for the allowance
 	running       bool                     // an attempt is running, and owns the files of the artifact
 	fetching      bool                     // the attempt uses the link

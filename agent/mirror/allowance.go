@@ -23,6 +23,8 @@ type Commands interface {
 	// Pinned reports whether one of them needs a file to stay, and PinnedBytes the size of all such files.
 	Pinned(sha256 string) bool
 	PinnedBytes() int64
+	// Leads reports whether one of them is about to fetch a version, or fetches it, and may use deltas for that.
+	Leads(artifact, version string) bool
 }
 
 // ServeCommands tells the mirror for whom it fetches.
@@ -84,6 +86,11 @@ func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(con
 	if !h.secret && c.Size > api.SmallContent { // small content would have come from the neighbour
 		d.InSite = func(ctx context.Context) bool { return m.inSwarmOfSite(ctx, c) }
 	}
+	return m.withTicket(ctx, purpose, d, fetch)
+}
+
+// withTicket runs fetch if its download fits into the allowance, and ends it when that runs out.
+func (m *Mirror) withTicket(ctx context.Context, purpose meter.Purpose, d link.Download, fetch func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	ticket, err := m.cfg.Link.Begin(ctx, d, func(held *link.OverAllowanceError) { stop(held) })

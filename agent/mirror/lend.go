@@ -68,6 +68,7 @@ func (l *lending) handler() http.Handler {
 			answer(w, nil, errNotHere())
 		}
 	})
+	mux.HandleFunc("GET "+pathLeads, l.answerLeads)
 	return mux
 }
 
@@ -102,13 +103,14 @@ func (l *lending) payload(w http.ResponseWriter, sum string) {
 // holds says whether this machine has content, or is going to.
 func (l *lending) holds(c api.Content) (holding, error) {
 	// A role ends after its file has arrived, so this order misses neither.
-	if r, ok := l.roles.Load(c.SHA256); ok {
+	r, hasRole := l.roles.Load(c.SHA256)
+	_, coming := l.fromNodes.Load(c.SHA256)
+	if hasRole && (r != roleAsks || !coming) {
 		return holding{Role: r.(role)}, nil //nolint:forcetypeassert // roles has no other
 	}
 	if l.cfg.Payloads.Rebuilds(c.SHA256) {
 		return holding{Role: roleRebuilds}, nil
 	}
-	_, coming := l.fromNodes.Load(c.SHA256)
 	if item, _ := l.store.Get(c.SHA256); inNoSwarm(item) && l.Has(c) {
 		return holding{Role: roleLends, Modified: l.store.Modified(c.SHA256)}, nil
 	}

@@ -77,6 +77,7 @@ type Mirror struct {
 	origins    *http.Client
 	neighbours *http.Client
 	fromNodes  sync.Map // the meter.Purpose of each file that is being fetched from a node, by SHA-256
+	unfinished sync.Map // the api.Transfer of each interrupted download, which counts once the file is here, by SHA-256
 	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
 
 	rebuilding chan struct{} // held while a file is rebuilt
@@ -87,6 +88,8 @@ type Mirror struct {
 	fetches *contentstore.Fetches
 	queue   queue
 	counted backoff.Signal // reports a change of usage
+
+	fromRepositories atomic.Int64 // bytes since the start
 
 	mu     sync.Mutex
 	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address
@@ -143,6 +146,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		return "", err
 	}
 	defer release()
+	defer m.roles.CompareAndDelete(c.SHA256, roleAsks)
 	ctx = m.cfg.Meter.WithPurpose(ctx, h.purpose(c))
 	if h.list != nil {
 		return m.fetchList(ctx, c, h.list, p)
@@ -187,6 +191,12 @@ func (m *Mirror) fromNode(ctx context.Context, c api.Content, h hint, p *content
 			Client: api.MemberClient(m.http, "https://"+addr), Patience: m.patience(), InRegion: h.secret,
 			Awaits: m.cfg.Swarm.Awaits, Turn: turn,
 		}, c, p)
+		if earlier, ok := m.unfinished.LoadAndDelete(c.SHA256); ok {
+			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // it has no other
+		}
+		if err != nil && ctx.Err() != nil && c.Size > api.SmallContent {
+			m.unfinished.Store(c.SHA256, got)
+		}
 		if err == nil {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return id, nil
@@ -221,11 +231,12 @@ func (m *Mirror) count(u api.MirrorUsage) {
 	m.counted.Notify()
 }
 
-// Savings returns what deltas have saved since the start, and why they have not saved more.
-func (m *Mirror) Savings() api.Transfer {
+// Transfer returns what the mirror has fetched since the start, what deltas have saved, and why they have not saved more.
+func (m *Mirror) Transfer() api.Transfer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return api.Transfer{Saved: m.total.Saved, NoDelta: m.total.NoDelta}
+	all := m.total.FromPeers + m.total.FromNodes + m.fromRepositories.Load()
+	return api.Transfer{FromPeers: m.total.FromPeers, FromNodes: m.total.FromNodes, Total: all, Done: all, Saved: m.total.Saved, NoDelta: m.total.NoDelta}
 }
 
 // report calls send with new counts until ctx ends. Counts that could not be sent wait for the next new ones,

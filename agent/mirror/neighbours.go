@@ -46,6 +46,7 @@ type survey struct {
 	modified time.Time // as holder has said
 	// offering are the neighbours with the role roleOffers, and answering all that have answered.
 	offering, answering []string
+	asking              bool // one has the role roleAsks
 }
 
 // fromNeighbour gets small content from the neighbour that has it, or else from its keeper. id is "" if this
@@ -90,6 +91,8 @@ func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) surve
 		switch a := <-answers; {
 		case a.err == nil && a.Role == roleOffers:
 			s.offering, s.answering = append(s.offering, a.id), append(s.answering, a.id)
+		case a.err == nil && a.Role == roleAsks:
+			s.asking, s.answering = true, append(s.answering, a.id)
 		case a.err == nil:
 			s.holder, s.role, s.modified = a.id, a.Role, a.Modified
 			return s

@@ -64,6 +64,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 		answer(w, m.Pays(1<<20, expectedSaving(1<<20), true) == nil, nil)
 	})
 	mux.HandleFunc("POST "+local.PathLimit, m.slow)
+	mux.HandleFunc("POST "+local.PathRepository, m.fromRepository)
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		ErrorLog: m.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),

@@ -18,13 +18,15 @@ import (
 
 // One machine of a site rebuilds a file, and the others copy it from there. A machine that has a base offers to
 // rebuild before it asks its neighbours, so of two that ask at once, at least one sees the other. It withdraws the
-// offer if a neighbour with a higher rank offers too, and begins only when no other offer is open.
+// offer if a neighbour with a higher rank offers too, and begins only when no other offer is open. A machine without
+// a base says in the same way that it asks for a large file, and withdraws that for any offer.
 
 // role is the part of a machine in the rebuild of a file.
 type role string
 
 const (
 	roleOffers   role = "offers"
+	roleAsks     role = "asks" // it has no base, and is about to fetch the whole file
 	roleRebuilds role = "rebuilds"
 	roleLends    role = "lends" // it has a large file that is in no swarm
 )
@@ -75,6 +77,11 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		if errors.Is(whyWhole, contentstore.ErrHeld) {
 			return "", whyWhole
 		}
+		if m.makeWay(ctx, s, whyWhole) {
+			if from, _ = m.inSite(ctx, c, nil, p); from != "" {
+				return from, nil
+			}
+		}
 	}
 	if whyWhole != nil && ctx.Err() == nil {
 		m.noDelta(ctx, c, whyWhole)
@@ -92,8 +99,8 @@ func (m *Mirror) noDelta(ctx context.Context, c api.Content, why error) {
 }
 
 // elect waits while a neighbour rebuilds content, and passes what one lends to take, which must verify it. It returns
-// the last survey, which has the role roleLends only if take has succeeded. If that has no holder and this machine
-// is able, it has the role roleRebuilds, which the caller must delete.
+// the last survey, which has the role roleLends only if take has succeeded. If that has no holder, this machine
+// has the role roleRebuilds if it is able, and else may have roleAsks. The caller must delete the role.
 func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers, offersEnd := able, time.Now().Add(offerTime)
@@ -102,9 +109,14 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 	for ctx.Err() == nil {
 		if offers {
 			m.roles.Store(c.SHA256, roleOffers)
+		} else if !able && c.Size > api.SmallContent { // small content has a keeper
+			m.roles.Store(c.SHA256, roleAsks)
 		}
 		s = m.survey(ctx, c, skip)
-		settled := s.holder == "" && (len(s.offering) == 0 || time.Now().After(offersEnd))
+		settled := s.holder == "" && (len(s.offering) == 0 && (!able || !s.asking) || time.Now().After(offersEnd))
+		if settled && !able {
+			return s
+		}
 		if settled && offers {
 			m.roles.Store(c.SHA256, roleRebuilds)
 			return s
@@ -113,7 +125,7 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 			m.roles.Delete(c.SHA256)
 		}
 		switch {
-		case settled && !able, s.holder != "" && s.role == "":
+		case s.holder != "" && s.role == "":
 			return s
 		case s.holder == "":
 			backoff.Sleep(ctx, offerPause)

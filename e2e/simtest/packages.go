@@ -4,14 +4,18 @@ import (
 	"context"
 	"io"
 	"maps"
+	"net"
+	"net/http"
 	"slices"
 	"time"
 
+	"redflag/agent/mirror"
 	"redflag/agent/packages"
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
 	"redflag/api"
+	"redflag/p2p/contentstore"
 	"redflag/trust"
 )
 
@@ -84,7 +88,14 @@ func (m *manager) Packages(context.Context) (all []api.Package, _ error) {
 	return all, nil
 }
 
-func (m *manager) Prepare(_ context.Context, job *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
+func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
+	for _, index := range job.Set.Indexes {
+		for _, list := range index.Lists {
+			if err := m.Fetch(ctx, list); err != nil {
+				return nil, err
+			}
+		}
+	}
 	r, plan := m.Record(), &patchset.Plan{}
 	for _, p := range job.Set.Packages {
 		switch c := (api.PackageChange{Name: p.Name, Arch: arch, Installed: r.Packages[p.Name], Version: p.Version}); {
@@ -98,6 +109,16 @@ func (m *manager) Prepare(_ context.Context, job *patchset.Job, _ io.Writer) (*p
 		}
 	}
 	return plan, job.Keep(plan)
+}
+
+// Fetch asks the agent's mirror for a file, as a package manager does, and returns when the mirror has it.
+func (m *Machine) Fetch(ctx context.Context, c api.Content) error {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return m.Host.DialContext(ctx, "unix", mirror.Socket(m.Config.DataDir))
+	}
+	agent := api.MemberClient(&http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}, "http://agent")
+	_, err := contentstore.Await(ctx, agent, c, time.Minute, func(int64) {})
+	return err
 }
 
 func (m *manager) Observe(_ context.Context, job *patchset.Job) (*api.PatchResult, error) {

@@ -36,6 +36,7 @@ type Release struct {
 	Fault             Fault
 	On                []string          // the machines on which the fault shows; empty for all
 	Size              int64             // of a bundle's data, in bytes
+	Lists             []api.Content     // of a patch set: the files that a machine fetches through its mirror
 	Packages          map[string]string // of a patch set: versions by name
 
 	index string // of a patch set: the SHA-256 of its index
@@ -109,7 +110,7 @@ func (f *Fleet) publishSet(r *Release, how *api.Install) error {
 		return err
 	}
 	content := api.Content{SHA256: r.index, Size: int64(len(index)), Origins: []string{sourceURL + "/InRelease"}}
-	set := &api.PatchSet{Frozen: time.Now(), Closed: true, Indexes: []api.FrozenIndex{{Content: content}}}
+	set := &api.PatchSet{Frozen: time.Now(), Closed: true, Indexes: []api.FrozenIndex{{Content: content, Lists: r.Lists}}}
 	for _, name := range slices.Sorted(maps.Keys(r.Packages)) {
 		set.Packages = append(set.Packages, api.PatchPackage{Name: name, Arch: arch, Version: r.Packages[name]})
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"testing"
 
@@ -19,15 +18,15 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// refusingAgent returns an agent that answers each request for a file with an error.
-func refusingAgent(t *testing.T, refusal error) *local.Agent {
+// refusingAgent returns an agent that answers each request to the mesh with an error, and has one file from the repository.
+func refusingAgent(t *testing.T, refusal error, file []byte) *local.Agent {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
 	ln, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == local.PathLimit {
-			json.NewEncoder(w).Encode(api.Unlimited)
+		if r.URL.Path == local.PathRepository {
+			w.Write(file)
 			return
 		}
 		w.WriteHeader(http.StatusConflict)
@@ -40,14 +39,12 @@ func refusingAgent(t *testing.T, refusal error) *local.Agent {
 
 func TestHeldPackageIsNotFetched(t *testing.T) {
 	content := []byte("a package")
-	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(content) }))
-	defer origin.Close()
-	from, _ := repomd.ParseAddress(origin.URL)
+	from, _ := repomd.ParseAddress("http://repository.invalid/")
 	file := &frozenFile{repomd.Package{Name: "curl", File: repomd.File{
 		Path: "curl.rpm", Size: int64(len(content)), SHA256: fmt.Sprintf("%x", sha256.Sum256(content)), SHA512: fmt.Sprintf("%x", sha512.Sum512(content)),
 	}}, from}
 	fetch := func(refusal error) error {
-		_, err := (&Frozen{agent: refusingAgent(t, refusal), dir: t.TempDir()}).fetch(t.Context(), file)
+		_, err := (&Frozen{agent: refusingAgent(t, refusal, content), dir: t.TempDir()}).fetch(t.Context(), file)
 		return err
 	}
 	require.NoError(t, fetch(contentstore.ErrStalled))

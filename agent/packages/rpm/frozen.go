@@ -44,7 +44,6 @@ type Frozen struct {
 	approved map[string][]api.PatchPackage // by name
 	files    map[string]*frozenFile        // by the path in the URL
 	packages map[string][]*frozenFile      // by the ID of the repository
-	direct   sync.Mutex                    // held during a download from a repository, so that all stay within the machine's limit
 	count    atomic.Int64                  // of temporary files
 
 	mu      sync.Mutex

@@ -259,9 +259,6 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	}
 	fmt.Fprintf(out, "correlation %s\n", r.CorrelationID)
 	fmt.Fprintf(out, "from peers %s, from nodes %s\n", api.Bytes(r.Transfer.FromPeers), cli.FromNodes(r.Transfer))
-	if r.Artifact == api.PatchesArtifact {
-		fmt.Fprintln(out, "these bytes leave out the packages, which redflag mirror and redflag sites count")
-	}
 	if r.Transfer.Saved > 0 {
 		fmt.Fprintf(out, "deltas and compression saved %s\n", api.Bytes(r.Transfer.Saved))
 	}

@@ -1,0 +1,69 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"sync/atomic"
+
+	"redflag/agent/link"
+	"redflag/agent/local"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/internal/outbound"
+	"redflag/internal/secreturl"
+	"redflag/internal/sources/repomd"
+)
+
+// fromRepository passes a file from the machine's own repository to a local program. The mirror does not keep
+// it: the repository has granted it to this machine, and not to its neighbours.
+func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
+	var f local.RepositoryFile
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&f)
+	from, ok := repomd.ParseAddress(f.BaseURL)
+	if err != nil || !ok || f.Size <= 0 {
+		answer(w, nil, api.Errorf(api.CodeInvalid, "the request names no file of a repository")) // err may quote the secret
+		return
+	}
+	_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a caller that has gone
+	w.Header().Set("Trailer", local.TrailerError)
+	var received atomic.Int64
+	d := link.Download{
+		Name:     m.cfg.ID + " " + f.URL, // the site pays for each machine
+		Priority: m.priority(meter.Packages), Missing: func() int64 { return max(0, f.Size-received.Load()) },
+	}
+	err = m.withTicket(m.cfg.Meter.WithPurpose(r.Context(), meter.Packages), meter.Packages, d, func(ctx context.Context) error {
+		body := outbound.NewReader(ctx, 0, f.Size, func(ctx context.Context, at int64) (*http.Response, error) {
+			return m.openInRepository(ctx, from, f.URL, at)
+		})
+		defer body.Close() //nolint:errcheck // it has nothing to lose
+		body.Received = func(n int64) { received.Add(n) }
+		_, err := io.Copy(w, body)
+		return err
+	})
+	if err != nil {
+		w.Header().Set(local.TrailerError, secreturl.Redact(err.Error()))
+		return
+	}
+	m.cfg.Meter.Got(f.Size)
+	m.fromRepositories.Add(f.Size)
+}
+
+func (m *Mirror) openInRepository(ctx context.Context, from repomd.Address, file string, at int64) (*http.Response, error) {
+	req, err := from.Request(ctx, file)
+	if err != nil {
+		return nil, err
+	}
+	outbound.SetRange(req, at)
+	resp, err := m.origins.Do(req)
+	if err != nil || resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
+		return resp, err
+	}
+	_ = resp.Body.Close()
+	code := api.CodeNotFound
+	if resp.StatusCode >= http.StatusInternalServerError {
+		code = api.CodeUnavailable
+	}
+	return nil, api.Errorf(code, "%s answers %s", from, resp.Status)
+}
