@@ -156,7 +156,7 @@ func (l *Link) Answered(report *api.Link, answer *api.Allowance) {
 		if answer.Standby {
 			l.standBy()
 		}
-		if free && aside.Limit > 0 && aside.Site != l.Standby.Site { // here the machine is in another site
+		if free && aside.Limit > 0 && aside.Site != answer.Site { // here the machine is in another site
 			l.Standby = aside
 		}
 	})

@@ -125,7 +125,7 @@ func (m *Mirror) read(ctx context.Context, origin string, at, size int64, progre
 	if at == size {
 		return r, &http.Response{}, nil
 	}
-	resp, err := r.Connect()
+	resp, err := r.Connect() //nolint:contextcheck // r has it
 	return r, resp, err
 }
 
