@@ -19,13 +19,13 @@ func checkDeltas(value string) error {
 	return nil
 }
 
-// NoDelta counts the packages and layers that machines fetched whole although they had an earlier version, by reason.
+// NoDelta counts the packages and layers that machines fetched whole instead of a delta, by reason.
 type NoDelta struct {
 	// Off counts those of machines where SettingAgentDeltas is DeltasNever.
 	Off int64 `json:"off,omitempty" cbor:"1,keyasint,omitempty"`
 	// FastLink counts those that were quicker to download than to rebuild.
 	FastLink int64 `json:"fast_link,omitempty" cbor:"2,keyasint,omitempty"`
-	// NoBase counts those whose earlier version the nodes lack, or that has changed on the machine.
+	// NoBase counts those whose earlier version the nodes lack, or that is missing or changed on the machine.
 	NoBase int64 `json:"no_base,omitempty" cbor:"3,keyasint,omitempty"`
 	// NoGain counts those whose delta is too large.
 	NoGain int64 `json:"no_gain,omitempty" cbor:"4,keyasint,omitempty"`
@@ -33,16 +33,24 @@ type NoDelta struct {
 	Unable int64 `json:"unable,omitempty" cbor:"5,keyasint,omitempty"`
 	// Failed counts those whose delta did not arrive, or has not given the file on some machine.
 	Failed int64 `json:"failed,omitempty" cbor:"6,keyasint,omitempty"`
+	// Compressor counts those that the machine cannot compress to the same bytes again. Commands keep it from entry
+	// level 11 on.
+	Compressor int64 `json:"compressor,omitempty" cbor:"7,keyasint,omitempty"`
 }
 
-// Counts returns the addresses of the counts, in the order of the fields.
-func (n *NoDelta) Counts() [6]*int64 {
-	return [...]*int64{&n.Off, &n.FastLink, &n.NoBase, &n.NoGain, &n.Unable, &n.Failed}
+// All returns the addresses of the counts, in the order of the fields.
+func (n *NoDelta) All() []*int64 {
+	return []*int64{&n.Off, &n.FastLink, &n.NoBase, &n.NoGain, &n.Unable, &n.Failed, &n.Compressor}
 }
+
+// Counts returns the first six of All.
+//
+// Deprecated: Use All.
+func (n *NoDelta) Counts() [6]*int64 { return [6]*int64(n.All()) }
 
 func (n *NoDelta) add(other NoDelta, sign int64) {
-	for i, count := range other.Counts() {
-		*n.Counts()[i] += sign * *count
+	for i, count := range other.All() {
+		*n.All()[i] += sign * *count
 	}
 }
 
@@ -50,10 +58,10 @@ func (n *NoDelta) add(other NoDelta, sign int64) {
 func (n NoDelta) String() string {
 	reasons := [...]string{
 		"agent.deltas is never", "the link is quicker", "the earlier version is missing or changed", "too much has changed",
-		"the machine lacks xz, zstd, memory, disk space or time", "a delta failed",
+		"the machine lacks xz, zstd, memory, disk space or time", "a delta failed", "the compression cannot be reproduced",
 	}
 	var list []string
-	for i, count := range n.Counts() {
+	for i, count := range n.All() {
 		if *count != 0 {
 			list = append(list, fmt.Sprintf("%s (%d)", reasons[i], *count))
 		}

@@ -42,7 +42,8 @@ const (
 	levelLate        = 10 // a result that comes after its command has timed out is stored beside that state
 	levelRestores    = 10 // a restored cluster catches up with what signers and agents have seen
 
-	levelFounder = 11 // the founder's key can be renewed
+	levelFounder    = 11 // the founder's key can be renewed
+	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
 
 	// LevelStops is the level from which an assignment owns the switch, the plan and the tally of its rollouts, and
 	// the freezes of all layers add up; see rollout_switch.go. Rows that follow its rules have the field Stops.

@@ -242,10 +242,13 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 // keptTransfer returns a reported transfer as all nodes keep it.
 func (t *tx) keptTransfer(x api.Transfer) *api.Transfer {
 	const maxFiles = 1 << 20
-	for _, n := range x.NoDelta.Counts() {
+	for _, n := range x.NoDelta.All() {
 		if *n = min(max(*n, 0), maxFiles); !t.uses(levelTotals) {
 			*n = 0
 		}
+	}
+	if !t.uses(levelCompressor) {
+		x.NoDelta.Compressor = 0
 	}
 	return &x
 }

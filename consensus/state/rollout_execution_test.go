@@ -55,3 +55,12 @@ func TestTotalsDuringAnUpgrade(t *testing.T) {
 	require.Equal(t, api.Transfer{Done: 200, FromFallback: 200}, r.transferred("a4", api.StateSucceeded, api.Transfer{Done: 100, FromFallback: 100}))
 	r.reopened()
 }
+
+// A node of b90709c drops the count that it does not know, so all nodes do until the last one is upgraded.
+func TestNewReasonDuringAnUpgrade(t *testing.T) {
+	r, reported := fleet(t), api.Transfer{NoDelta: api.NoDelta{NoBase: 3, Compressor: 2}}
+	r.must(firstNode, announce("n1", levelCompressor-1), lease("a1", "r1:a1"), lease("a4", "r1:a4"))
+	require.Equal(t, api.NoDelta{NoBase: 3}, r.transferred("a1", api.StateSucceeded, reported).NoDelta)
+	r.must(announce("n1", Level))
+	require.Equal(t, api.NoDelta{NoBase: 6, Compressor: 2}, r.transferred("a4", api.StateSucceeded, reported).NoDelta)
+}

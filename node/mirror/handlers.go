@@ -152,7 +152,7 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 // Report takes the counts of an agent since its last report.
 func (m *Mirror) Report(_ *http.Request, u api.MirrorUsage) (any, error) {
 	counts := []int64{u.Contents, u.FromPeers, u.FromNodes, u.Refused, u.Rebuilt, u.Saved}
-	for _, n := range u.NoDelta.Counts() {
+	for _, n := range u.NoDelta.All() {
 		counts = append(counts, *n)
 	}
 	for _, n := range counts {

@@ -56,7 +56,7 @@ export interface Transfer {
   from_peers: number; from_nodes: number; to_peers: number; total: number; done: number; from_other_regions: number; from_fallback?: number;
   saved?: number; no_delta?: NoDelta;
 }
-export type NoDelta = Partial<Record<'off' | 'fast_link' | 'no_base' | 'no_gain' | 'unable' | 'failed', number>>;
+export type NoDelta = Partial<Record<'off' | 'fast_link' | 'no_base' | 'no_gain' | 'unable' | 'failed' | 'compressor', number>>;
 
 export interface Installed { name: string; version: string; sha256: string; previous?: string }
 export interface Progress { command_id: string; phase: string; transfer: Transfer; waiting?: string }

@@ -10,6 +10,7 @@ const reasons: [keyof NoDelta, string][] = [
   ['no_gain', 'too much has changed'],
   ['unable', 'the machine lacks xz, zstd, memory, disk space or time'],
   ['failed', 'a delta failed'],
+  ['compressor', 'the compression cannot be reproduced'],
 ];
 
 /** Savings says what deltas have saved on the links of the sites, and why they have not saved more. by names what has saved it. */
