@@ -119,7 +119,12 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 0, 1)
 	made := work + ".delta"
-	allowed := func() bool { return slices.Contains(p.DeltaFrom, old.Custom.Version) || p.allCanRebuild(ctx, old) }
+	allowed := func(version int) bool {
+		if version > 1 {
+			return p.allOpenZips(ctx, old)
+		}
+		return slices.Contains(p.DeltaFrom, old.Custom.Version) || p.allCanRebuild(ctx, old)
+	}
 	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1), allowed); err != nil {
 		return part{}, err
 	}
@@ -146,6 +151,23 @@ func (p *Publisher) allCanRebuild(ctx context.Context, old trust.Target) bool {
 			"upgrade these agents and publish again, or add --delta-from "+version+": they then download the delta and the whole payload")
 	}
 	return len(agents) == 0
+}
+
+// allOpenZips is allCanRebuild for a delta that looks into zip files. It counts every agent, because one that lacks the
+// earlier version today may have it tomorrow.
+func (p *Publisher) allOpenZips(ctx context.Context, old trust.Target) bool {
+	agents, err := api.List[api.Agent](ctx, p.Client, "/v1/agents", nil, 0)
+	agents = slices.DeleteFunc(agents, func(a api.Agent) bool {
+		return !a.RevokedAt.IsZero() || a.Presence == nil || a.Presence.Protocol >= protocol.Calendars
+	})
+	what := "a short delta from " + old.Custom.Version + " that looks into zip files is left out: "
+	if err != nil {
+		p.warn(what+"the agents could not be listed: "+err.Error(), "publish as an operator who may list them")
+	} else if len(agents) > 0 {
+		p.warn(fmt.Sprintf("%sagents of b90709c or earlier cannot apply it (%d, such as %s)", what, len(agents), agents[0].ID),
+			"upgrade these agents before you publish the next version")
+	}
+	return err == nil && len(agents) == 0
 }
 
 // fetch downloads a published payload and decompresses it. It verifies the bytes against

@@ -58,6 +58,8 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
+	case errors.Is(err, rebuild.ErrOtherBytes):
+		return api.NoDelta{Compressor: 1}
 	case errors.Is(err, errUnable), errors.Is(err, rebuild.ErrProgram), errors.Is(err, rebuild.ErrTooSlow):
 		return api.NoDelta{Unable: 1}
 	}
@@ -160,17 +162,8 @@ func (m *Mirror) scratch() string { return filepath.Join(m.cfg.DataDir, "mirror"
 
 // rebuild gets content as a delta to b. The caller has reserved room for the content.
 func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (err error) {
-	req := deltaproto.Request{Result: c, Base: b.file}
-	if b.installed != nil {
-		if req.Installed, err = b.installed.Check(ctx); err != nil {
-			return err
-		}
-	}
-	node, a, err := m.askForDelta(ctx, &req)
+	req, node, a, err := m.offer(ctx, c, b)
 	if err != nil {
-		return err
-	}
-	if err := m.canApply(c, a, c.Size-a.Delta.Size); err != nil {
 		return err
 	}
 	if err := m.fetchDelta(ctx, a.Delta, c.Restricted()); err != nil {
@@ -204,6 +197,24 @@ func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *content
 		telemetry.For(ctx, m.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", a.Delta.Size)
 	}
 	return err
+}
+
+// offer returns the delta from b to content that a node offers, if this machine can apply it. It does not fetch it.
+func (m *Mirror) offer(ctx context.Context, c api.Content, b *base) (req deltaproto.Request, node string, a deltaproto.Answer, err error) {
+	req = deltaproto.Request{Result: c, Base: b.file, Version: rebuild.Version}
+	if b.installed != nil {
+		req.Installed, err = b.installed.Check(ctx)
+	}
+	if err == nil {
+		node, a, err = m.askForDelta(ctx, &req)
+	}
+	if err == nil {
+		err = m.canApply(c, a, c.Size-a.Delta.Size)
+	}
+	if err == nil {
+		err = rebuild.Check(ctx, a.Probes)
+	}
+	return req, node, a, err
 }
 
 // isWrong reports whether a rebuild has failed because of its delta.
@@ -297,6 +308,8 @@ func (m *Mirror) askForDelta(ctx context.Context, req *deltaproto.Request) (addr
 	case err != nil:
 	case a.Outcome == deltaproto.NoGain:
 		err = errNoGain
+	case a.Outcome == deltaproto.Compressor:
+		err = rebuild.ErrOtherBytes
 	case a.Outcome != deltaproto.Ready || a.Delta.Validate() != nil || a.Delta.Size >= req.Result.Size:
 		err = errors.New("the node has no usable delta")
 	}

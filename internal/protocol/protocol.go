@@ -12,7 +12,8 @@ const (
 	// files, and knows monthly windows and freezes. It says so with api.QueryAnnounces.
 	Terms = 2
 	// Calendars is the first number that is sent. Such an agent names the codes of its waits, its time zone and its own
-	// windows. It knows windows on a date, after a monthly day, and in its own zone.
+	// windows. It knows windows on a date, after a monthly day, and in its own zone. It applies deltas that look
+	// into zip files.
 	Calendars = 3
 
 	// Current is the number of this version.

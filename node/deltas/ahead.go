@@ -18,6 +18,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 	"redflag/internal/sources/pkgversion"
@@ -53,7 +54,7 @@ type outcome struct {
 
 // settled reports whether another attempt cannot do better. After a failure it may: a node was slow, or short of disk space.
 func (o outcome) settled() bool {
-	return o.Outcome == deltaproto.Ready || o.Outcome == deltaproto.NoGain
+	return o.Outcome == deltaproto.Ready || o.Outcome == deltaproto.NoGain || o.Outcome == deltaproto.Compressor
 }
 
 // Prepare starts to make the deltas for an approved patch set, also those that its preview could not make.
@@ -132,6 +133,8 @@ func count(f *api.DeltaForecast, size int64, answers []deltaproto.Answer) {
 	case has(deltaproto.Ready):
 		f.Deltas++
 		f.Saved += size - slices.MaxFunc(answers, func(a, b deltaproto.Answer) int { return cmp.Compare(a.Delta.Size, b.Delta.Size) }).Delta.Size
+	case has(deltaproto.Compressor):
+		f.NoDelta.Compressor++
 	case has(deltaproto.NoGain):
 		f.NoDelta.NoGain++
 	case has(deltaproto.Failed):
@@ -253,6 +256,7 @@ func (d *Deltas) PrepareLayer(ctx context.Context, base, result api.Content) {
 
 // await returns the outcome for a pair. It makes the delta on the node's own behalf if necessary.
 func (d *Deltas) await(ctx context.Context, req *deltaproto.Request) deltaproto.Answer {
+	req.Version = rebuild.Version
 	if a, ok := d.known(req); ok {
 		return a
 	}

@@ -142,7 +142,7 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 	if req.Failed {
 		return deltaproto.Answer{Outcome: deltaproto.Failed}, d.fail(ctx, &req)
 	}
-	if r, _ := d.records.get(req.Key()); d.failedFor(&r, caller.ID) {
+	if r, _ := d.records.get(keyOf(&req)); d.failedFor(&r, caller.ID) {
 		return deltaproto.Answer{Outcome: deltaproto.Failed}, nil
 	}
 	if a, ok := d.known(&req); ok {
@@ -170,7 +170,7 @@ func (d *Deltas) granted(ctx context.Context, req *deltaproto.Request) error {
 
 // known returns the recorded answer for a pair, unless its delta has been evicted.
 func (d *Deltas) known(req *deltaproto.Request) (deltaproto.Answer, bool) {
-	r, ok := d.records.get(req.Key())
+	r, ok := d.records.get(keyOf(req))
 	// The mirror forgets that a file is private when it evicts the file.
 	if !ok || r.Restricted && !req.Result.Restricted() || r.RestrictedBase && !req.Base.Restricted() {
 		return deltaproto.Answer{}, false
@@ -189,7 +189,7 @@ type keeper func(context.Context, api.Content) error
 func (d *Deltas) start(ctx context.Context, req *deltaproto.Request, agent string) (*job, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	key, keep := req.Key(), d.cfg.Mirror.Keep
+	key, keep := keyOf(req), d.cfg.Mirror.Keep
 	if j := d.jobs[key]; j != nil {
 		return j, nil
 	}

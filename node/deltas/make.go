@@ -49,7 +49,7 @@ func (d *Deltas) make(ctx context.Context, req *deltaproto.Request, keep keeper)
 			began := time.Now()
 			if r, err = d.write(ctx, req, base); err == nil {
 				log.Info("delta made", "outcome", string(r.Outcome), "delta_bytes", r.Delta.Size, "ms", time.Since(began).Milliseconds())
-				err = d.records.put(req.Key(), r)
+				err = d.records.add(req, r)
 			}
 			return err
 		})
@@ -142,13 +142,16 @@ func (d *Deltas) write(ctx context.Context, req *deltaproto.Request, base api.Co
 	if req.Installed != nil && from.Restricted { // the key of the pair does not name this file
 		return r, errNoBase
 	}
+	var made rebuild.Made
 	if req.Unpacked {
 		r.Unpacked, r.Modified = true, store.Modified(to.SHA256)
 		err = d.writeUnpacked(path, base, req.Result)
 	} else {
+		// Layers come from many programs, of which none writes the bytes of xz or zstd.
+		options := rebuild.Options{Level: level, Version: req.Version, NoPrograms: req.Installed == nil}
 		err = d.withBase(ctx, req.Installed, base, func(base rebuild.Base) error {
 			return store.Section(req.Result.SHA256, func(result *io.SectionReader) (err error) {
-				r.Needs, err = rebuild.Make(ctx, path, base, result, level)
+				made, err = rebuild.Make(ctx, path, base, result, options)
 				return err
 			})
 		})
@@ -162,12 +165,26 @@ func (d *Deltas) write(ctx context.Context, req *deltaproto.Request, base api.Co
 	}
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
-	if r.Outcome = deltaproto.NoGain; err != nil || size > to.Size*mostPercent/100 {
+	if r.Outcome = outcomeOf(req, &made, size, to.Size); err != nil || r.Outcome != deltaproto.Ready {
 		return r, err
 	}
-	r.Outcome = deltaproto.Ready
+	r.Needs, r.forAll = made.Needs, made.Version < rebuild.Version
+	if req.Version >= rebuild.Version {
+		r.Probes = made.Probes
+	}
 	r.Delta, err = d.cfg.Mirror.PutFile(io.NewSectionReader(f, 0, size))
 	return r, err
+}
+
+// outcomeOf returns whether a delta of size bytes to a result of whole bytes is offered, or why not.
+func outcomeOf(req *deltaproto.Request, made *rebuild.Made, size, whole int64) deltaproto.Outcome {
+	switch {
+	case size <= whole*mostPercent/100:
+		return deltaproto.Ready
+	case made.Closed > whole/2 && req.Version >= rebuild.Version:
+		return deltaproto.Compressor
+	}
+	return deltaproto.NoGain
 }
 
 // withBase calls use with a file of the mirror or, if installed is not nil, with what a machine has of it.

@@ -3,6 +3,7 @@ package deltas
 import (
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/rebuild"
 )
 
 // Step leads from what a machine has to a layer or a package.
@@ -20,7 +21,7 @@ func (d *Deltas) Sizes(steps []Step) []int64 {
 	for i, s := range steps {
 		if s.Layer == "" {
 			sizes[i] = packages[s]
-		} else if a, ok := d.known(&deltaproto.Request{Result: api.Content{SHA256: s.Result}, Base: api.Content{SHA256: s.Layer}}); ok && a.Outcome == deltaproto.Ready {
+		} else if a, ok := d.known(&deltaproto.Request{Result: api.Content{SHA256: s.Result}, Base: api.Content{SHA256: s.Layer}, Version: rebuild.Version}); ok && a.Outcome == deltaproto.Ready {
 			sizes[i] = a.Delta.Size
 		}
 	}

@@ -36,6 +36,8 @@ type Request struct {
 	Unpacked bool `json:"unpacked,omitempty"`
 	// Failed reports that the delta has not given Result. The node then offers it no longer.
 	Failed bool `json:"failed,omitempty"`
+	// Version is the rebuild.Version of the agent.
+	Version int `json:"version,omitempty"`
 }
 
 // Validate returns a CodeInvalid error if r does not name two versions.
@@ -79,6 +81,8 @@ const (
 	NoBase  Outcome = "no_base" // the nodes cannot get the earlier version
 	NoGain  Outcome = "no_gain" // the delta is too large
 	Failed  Outcome = "failed"
+	// Compressor means that the compression of the result cannot be reproduced. Agents without a Version get NoGain.
+	Compressor Outcome = "compressor"
 )
 
 // Answer is the answer of a node.
@@ -91,4 +95,6 @@ type Answer struct {
 	// Unpacked confirms Request.Unpacked, which earlier nodes ignore. Modified is then the origin's time of the result.
 	Unpacked bool      `json:"unpacked,omitempty"`
 	Modified time.Time `json:"modified,omitzero"`
+	// Probes are checked by the agent before it fetches the delta.
+	Probes []rebuild.Probe `json:"probes,omitempty"`
 }

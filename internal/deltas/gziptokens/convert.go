@@ -13,10 +13,10 @@ var ErrFormat = errors.New("cannot convert between gzip and its token form")
 
 // Encode writes the token form of the gzip file src. It checks the structure of the file, but not its checksums.
 // Like Decode it needs less than a megabyte of memory.
-func Encode(dst io.Writer, src io.Reader) error { return convert(dst, src, true) }
+func Encode(dst io.Writer, src io.Reader) error { return convert(dst, src, true, (*converter).gzip) }
 
 // Decode writes the gzip file whose token form is src.
-func Decode(dst io.Writer, src io.Reader) error { return convert(dst, src, false) }
+func Decode(dst io.Writer, src io.Reader) error { return convert(dst, src, false, (*converter).gzip) }
 
 // converter copies what both forms have in common.
 type converter struct {
@@ -42,8 +42,14 @@ const (
 	blockDynamic = 2
 )
 
-func convert(dst io.Writer, src io.Reader, encoding bool) error {
+func convert(dst io.Writer, src io.Reader, encoding bool, file func(*converter)) error {
 	c := &converter{r: bitReader{src: src, buffer: make([]byte, bufferSize)}, w: bitWriter{dst: dst}, encoding: encoding}
+	file(c)
+	c.w.flush()
+	return cmp.Or(c.w.err, c.r.err)
+}
+
+func (c *converter) gzip() {
 	if c.r.peek(24) != memberMagic {
 		c.r.refuse("it does not begin as a gzip file")
 	}
@@ -53,8 +59,6 @@ func convert(dst io.Writer, src io.Reader, encoding bool) error {
 	for c.ok() && c.r.has(8) { // such as the zeros with which tar fills its last record
 		c.pass(8)
 	}
-	c.w.flush()
-	return cmp.Or(c.w.err, c.r.err)
 }
 
 func (c *converter) ok() bool { return c.r.err == nil && c.w.err == nil }
@@ -87,12 +91,16 @@ func (c *converter) member() {
 	if flags&flagHeaderCRC != 0 {
 		c.passBytes(2)
 	}
+	c.deflate()
+	c.passBytes(8) // checksum and length
+}
+
+func (c *converter) deflate() {
 	for last := false; !last && c.ok(); {
 		last = c.pass(1) == 1
 		c.block()
 	}
 	c.padding()
-	c.passBytes(8) // checksum and length
 }
 
 func (c *converter) block() {

@@ -1,4 +1,4 @@
-// Package gziptokens converts a gzip file to its token form, and back.
+// Package gziptokens converts a gzip or zip file to its token form, and back.
 //
 // A small change to the content of a gzip file changes all bytes after it, because Huffman codes are not
 // aligned to bytes. The token form has the same blocks, literals and matches without these codes, so two
@@ -15,7 +15,8 @@
 //   - The header of a block, with its table of codes, is padded with zeros to a whole byte.
 //   - The symbols of a compressed block are tokens.
 //
-// Bytes after the last member stay as they are. A token is one of these:
+// Bytes after the last member stay as they are. In a zip file, all bytes do except the deflate data that follows the
+// header of an entry. A token is one of these:
 //
 //	0x00 to 0x7F   1 to 128 literals follow
 //	0x80 to 0xFD   a match of 3 to 128 bytes; its distance less 1 follows in two bytes, the high one first

@@ -34,7 +34,7 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 	}
 	defer discard(scratch)
 	err = <-background(func() error {
-		flattened, err := flatten(ctx, scratch, r.base, base)
+		flattened, err := flatten(ctx, scratch, r.base, r.zips, base.fill)
 		if errors.Is(err, errTooLong) || err == nil && flattened != r.base {
 			err = delta.ErrVersions
 		}
@@ -74,7 +74,7 @@ func compress(ctx context.Context, dst io.Writer, src io.Reader, parts []part, a
 		}
 		at = p.at + p.length
 		if c := &coders[p.coder]; c.command == "" {
-			err = gziptokens.Decode(dst, io.LimitReader(src, p.length))
+			err = c.restore(dst, io.LimitReader(src, p.length))
 		} else {
 			err = c.run(ctx, dst, func(w io.Writer) error { return compress(ctx, w, src, p.parts, p.at, at) })
 		}

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"io/fs"
 	"strconv"
 	"strings"
 )
@@ -14,7 +15,10 @@ import (
 const (
 	magicAr  = "!<arch>\n"
 	magicRPM = "\xed\xab\xee\xdb"
-	// maxInArchive is the size up to which a file within an archive is flattened, in bytes. It is held in memory.
+	// tarHead is how many bytes identify an archive of tar(1). They end with magicTar.
+	tarHead, magicTar = 262, "ustar"
+	// maxInArchive is the size up to which a file within an archive is held in memory, in bytes. Of larger files, only
+	// zip files are flattened.
 	maxInArchive = 16 << 20
 )
 
@@ -65,12 +69,13 @@ func (f *flat) member(src *io.SectionReader, done, at, size int64) ([]part, erro
 	return f.compressed(io.NewSectionReader(src, at, size), false)
 }
 
-// tar adds all of src. If that is an archive of tar(1), it flattens the files within.
-func (f *flat) tar(src io.Reader) (parts []part, err error) {
-	const magicAt, magicTar = 257, "ustar"
+func isTar(head []byte) bool { return len(head) == tarHead && bytes.HasSuffix(head, []byte(magicTar)) }
+
+// tar adds all of src. If that is an archive of tar(1), it flattens the files within that wanted recognises.
+func (f *flat) tar(src io.Reader, wanted func(head []byte) bool) (parts []part, err error) {
 	in := bufio.NewReaderSize(src, 64<<10)
-	if head, _ := in.Peek(magicAt + len(magicTar)); len(head) > magicAt && string(head[magicAt:]) == magicTar {
-		if parts, err = f.tarFiles(in); err != nil {
+	if head, _ := in.Peek(tarHead); isTar(head) {
+		if parts, err = f.tarFiles(in, wanted); err != nil {
 			return nil, err
 		}
 	}
@@ -78,7 +83,7 @@ func (f *flat) tar(src io.Reader) (parts []part, err error) {
 	return parts, err
 }
 
-func (f *flat) tarFiles(in *bufio.Reader) (parts []part, err error) {
+func (f *flat) tarFiles(in *bufio.Reader, wanted func(head []byte) bool) (parts []part, err error) {
 	to := &struct{ io.Writer }{f} // gets every byte that files reads or skips
 	for files := tar.NewReader(io.TeeReader(in, to)); ; {
 		h, err := files.Next()
@@ -89,19 +94,45 @@ func (f *flat) tarFiles(in *bufio.Reader) (parts []part, err error) {
 			return nil, err
 		}
 		head, _ := in.Peek(headLength) // Next reports an error
-		if h.Typeflag != tar.TypeReg || h.Size > maxInArchive || h.Size < headLength || coderOf(head, true) < 0 {
+		most := int64(maxInArchive)
+		if f.zips && isZip(head) {
+			most = f.limit - f.length
+		}
+		if h.Typeflag != tar.TypeReg || h.Size > most || h.Size < headLength || !wanted(head) {
 			continue
 		}
-		var file bytes.Buffer
-		to.Writer = &file
-		if _, err := io.CopyN(io.Discard, files, h.Size); err != nil {
-			return nil, err
-		}
-		to.Writer = f
-		within, err := f.compressed(io.NewSectionReader(bytes.NewReader(file.Bytes()), 0, int64(file.Len())), true)
+		within, err := f.held(h.Size, func(w io.Writer) error {
+			to.Writer = w
+			_, err := io.CopyN(io.Discard, files, h.Size)
+			to.Writer = f
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
 		parts = append(parts, within...)
 	}
+}
+
+// held adds the file within an archive that fill writes. It keeps a copy, which it adds as it is if the file is damaged.
+func (f *flat) held(size int64, fill func(io.Writer) error) (parts []part, err error) {
+	if size <= maxInArchive {
+		var file bytes.Buffer
+		if err := fill(&file); err != nil {
+			return nil, err
+		}
+		return f.compressed(section(file.Bytes()), true)
+	}
+	path := f.out.Name() + ".held"
+	defer discard(path)
+	if _, err = create(path, func(w io.Writer) error { return fill(&bounded{ctx: f.ctx, w: w, left: size}) }); err == nil {
+		err = withFile(path, func(file *io.SectionReader) (err error) {
+			parts, err = f.compressed(file, true)
+			return err
+		})
+	}
+	if _, disk := errors.AsType[*fs.PathError](err); disk { // it must not give another flat form
+		f.err = err
+	}
+	return parts, err
 }

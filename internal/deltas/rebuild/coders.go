@@ -22,8 +22,9 @@ type coder struct {
 	// example, begins like xz -6.
 	matches func(head []byte) bool
 	flatten func(dst io.Writer, src io.Reader) error
-	// command compresses the flat form; "" for the token form of gzip.
+	// command compresses the flat form; "" for a token form, which restore converts back.
 	command string
+	restore func(dst io.Writer, src io.Reader) error
 	// inArchives says that files within an archive are flattened too. Most of those come from unknown programs,
 	// and one wrong guess spoils the whole delta.
 	inArchives bool
@@ -43,19 +44,28 @@ const (
 
 // coders are numbered by their position, so new ones are appended.
 var coders = []coder{
-	{func(head []byte) bool { return bytes.HasPrefix(head, []byte("\x1f\x8b\x08")) }, gziptokens.Encode, "", true},
+	{func(head []byte) bool { return bytes.HasPrefix(head, []byte("\x1f\x8b\x08")) }, gziptokens.Encode, "", gziptokens.Decode, true},
 	// dpkg-deb. With several threads, however many, xz divides its output into blocks.
-	{xzWith(xzCRC64, xzDict8M, true), unxz, "xz -6 -T2", false},
-	{xzWith(xzCRC64, xzDict8M, false), unxz, "xz -6 -T1", false},
+	{xzWith(xzCRC64, xzDict8M, true), unxz, "xz -6 -T2", nil, false},
+	{xzWith(xzCRC64, xzDict8M, false), unxz, "xz -6 -T1", nil, false},
 	// Modules of Linux.
-	{xzWith(xzCRC32, xzDict1M, true), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T2", true},
-	{xzWith(xzCRC32, xzDict1M, false), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T1", true},
+	{xzWith(xzCRC32, xzDict1M, true), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T2", nil, true},
+	{xzWith(xzCRC32, xzDict1M, false), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T1", nil, true},
 	// dpkg-deb -Zzstd.
-	{zstdWith(zstdChecked, zstdWindow8M), unzstd, "zstd -19 -T1", false},
-	{zstdWith(zstdChecked, zstdWindow2M), unzstd, "zstd -3 -T1", false},
+	{zstdWith(zstdChecked, zstdWindow8M), unzstd, "zstd -19 -T1", nil, false},
+	{zstdWith(zstdChecked, zstdWindow2M), unzstd, "zstd -3 -T1", nil, false},
 	// rpmbuild.
-	{zstdWith(zstdUnchecked, zstdWindow8M), unzstd, "zstd -19 --single-thread --no-check", false},
-	{zstdWith(zstdUnchecked, zstdWindow2M), unzstd, "zstd -3 --single-thread --no-check", false},
+	{zstdWith(zstdUnchecked, zstdWindow8M), unzstd, "zstd -19 --single-thread --no-check", nil, false},
+	{zstdWith(zstdUnchecked, zstdWindow2M), unzstd, "zstd -3 --single-thread --no-check", nil, false},
+	zipCoder: {isZip, gziptokens.EncodeZip, "", gziptokens.DecodeZip, true},
+}
+
+// zipCoder is the coder that only deltas with magicZips have.
+const zipCoder = 9
+
+// isZip recognises zip files, such as jars, and the modules of a Java runtime, which have four bytes before one.
+func isZip(head []byte) bool {
+	return bytes.HasPrefix(bytes.TrimPrefix(head, []byte("JM\x01\x00")), []byte("PK\x03\x04"))
 }
 
 // xzWith recognises xz with a check and a dictionary, and only the filter LZMA2. The header of a block has the

@@ -11,16 +11,19 @@ import (
 )
 
 // Base is what a delta starts from.
-type Base func(*flat) error
+type Base struct {
+	fill     func(*flat) error
+	unpacked bool
+}
 
 // File is the base that consists of one file of the same kind as the result.
 func File(src *io.SectionReader) Base {
-	return func(f *flat) error { _, err := f.file(src); return err }
+	return Base{fill: func(f *flat) error { _, err := f.file(src); return err }}
 }
 
 // Unpacked is the base that consists of files that were in an archive, in the order in which each adds them.
 func Unpacked(each func(add func(*io.SectionReader) error) error) Base {
-	return func(f *flat) error {
+	return Base{unpacked: true, fill: func(f *flat) error {
 		return each(func(src *io.SectionReader) error {
 			f.limit = f.length + mostFlat(src.Size())
 			_, err := f.compressed(src, true)
@@ -29,7 +32,7 @@ func Unpacked(each func(add func(*io.SectionReader) error) error) Base {
 			}
 			return err
 		})
-	}
+	}}
 }
 
 // flat writes flat forms to a file. It takes a part back that turns out to be damaged or too long.
@@ -42,16 +45,19 @@ type flat struct {
 	limit, wanted int64
 	parts         int
 	err           error // of the file or of ctx, as opposed to one of the input
+
+	zips    bool     // zip files are flattened
+	guesses *guesses // nil for a base
 }
 
 // flatten creates the file path, and returns its length. It fails if that would be more than most.
-func flatten(ctx context.Context, path string, most int64, fill func(*flat) error) (int64, error) {
+func flatten(ctx context.Context, path string, most int64, zips bool, fill func(*flat) error) (int64, error) {
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return 0, err
 	}
 	defer out.Close()
-	f := &flat{ctx: ctx, out: out, buffer: bufio.NewWriterSize(out, 256<<10), wanted: most}
+	f := &flat{ctx: ctx, out: out, buffer: bufio.NewWriterSize(out, 256<<10), wanted: most, zips: zips}
 	if err := fill(f); err != nil {
 		return 0, err
 	}
@@ -100,6 +106,10 @@ func (f *flat) plain(src *io.SectionReader) error {
 // whole returns a reader at the start of src.
 func whole(src *io.SectionReader) *io.SectionReader { return io.NewSectionReader(src, 0, src.Size()) }
 
+func section(b []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(b), 0, int64(len(b)))
+}
+
 // headOf returns the first n bytes of src, or fewer. An error shows again when src is copied.
 func headOf(src *io.SectionReader, n int) []byte {
 	head := make([]byte, n)
@@ -110,11 +120,14 @@ func headOf(src *io.SectionReader, n int) []byte {
 // file adds a file of any kind, and returns its compressed parts.
 func (f *flat) file(src *io.SectionReader) ([]part, error) {
 	f.limit = f.length + mostFlat(src.Size())
-	switch head := headOf(src, len(magicAr)); {
+	switch head := headOf(src, tarHead); {
 	case bytes.HasPrefix(head, []byte(magicAr)):
 		return f.attempt(src, func() ([]part, error) { return f.deb(src) })
 	case bytes.HasPrefix(head, []byte(magicRPM)):
 		return f.attempt(src, func() ([]part, error) { return f.rpm(src) })
+	case f.zips && isTar(head) && coderOf(head, false) < 0:
+		// Its other compressed files stay as they are, so that a tar without zip files keeps the flat form of version 1.
+		return f.attempt(src, func() ([]part, error) { return f.tar(whole(src), isZip) })
 	}
 	return f.compressed(src, false)
 }
@@ -127,7 +140,10 @@ func coderOf(head []byte, inArchive bool) int {
 // compressed adds a file that may be compressed.
 func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error) {
 	p := part{at: f.length, coder: coderOf(headOf(src, headLength), inArchive)}
-	if p.coder < 0 || f.parts == maxParts {
+	if p.coder < 0 || p.coder == zipCoder && !f.zips || f.parts == maxParts || !f.guesses.accept(f.ctx, p.coder, src, inArchive) {
+		if !inArchive {
+			f.guesses.leave(src)
+		}
 		return nil, f.plain(src)
 	}
 	return f.attempt(src, func() (_ []part, err error) {
@@ -137,7 +153,7 @@ func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error)
 			err = c.flatten(f, in)
 		} else {
 			err = pipe(func(w io.Writer) error { return c.flatten(w, in) }, func(r io.Reader) (err error) {
-				p.parts, err = f.tar(r)
+				p.parts, err = f.tar(r, func(head []byte) bool { return coderOf(head, true) >= 0 })
 				return err
 			})
 		}

@@ -1,6 +1,8 @@
 package rebuild
 
 import (
+	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -9,40 +11,68 @@ import (
 	"redflag/payload/delta"
 )
 
-// Make creates the file path, a delta from base to result. level is a level of zstd. It uses files whose names
-// begin with path while it works. It runs no program, and so does not know whether the recipe is right.
-func Make(ctx context.Context, path string, base Base, result *io.SectionReader, level int) (Needs, error) {
+// Options say which delta Make makes.
+type Options struct {
+	// Level is a level of zstd.
+	Level int
+	// Version is that of the machines which apply the delta.
+	Version int
+	// NoPrograms leaves the parts compressed that only xz or zstd would compress again.
+	NoPrograms bool
+}
+
+// Made describes a delta.
+type Made struct {
+	Needs
+	// Version is the lowest that a machine must have.
+	Version int
+	// Probes are for Check.
+	Probes []Probe
+	// Closed is the bytes of the result that stay compressed, because no coder gives them again.
+	Closed int64
+}
+
+// Make creates the file path, a delta from base to result. It uses files whose names begin with path while it works.
+// It checks the beginning of the compressed parts with the programs that this machine has.
+func Make(ctx context.Context, path string, base Base, result *io.SectionReader, o Options) (Made, error) {
 	from, to := path+".base", path+".result"
 	defer discard(from)
 	defer discard(to)
 	var r recipe
 	var err error
-	if r.base, err = flatten(ctx, from, 1<<50, base); err != nil {
-		return Needs{}, err
-	}
-	r.result, err = flatten(ctx, to, mostFlat(result.Size()), func(f *flat) (err error) {
+	g := &guesses{Options: o, size: result.Size(), unpacked: base.unpacked, byCoder: map[int]*guess{}}
+	r.result, err = flatten(ctx, to, mostFlat(result.Size()), o.Version >= Version, func(f *flat) (err error) {
+		f.guesses = g
 		r.parts, err = f.file(result)
 		return err
 	})
 	if err != nil {
-		return Needs{}, err
+		return Made{}, err
+	}
+	r.zips = hasZips(r.parts)
+	if r.base, err = flatten(ctx, from, 1<<50, r.zips, base.fill); err != nil {
+		return Made{}, err
+	}
+	made := Made{Needs: r.needs(), Version: 1, Probes: g.probes(ctx), Closed: g.closed}
+	if r.zips || g.doubted {
+		made.Version = Version
 	}
 	_, err = create(path, func(w io.Writer) error {
 		w = &bounded{ctx: ctx, w: w, left: 1 << 62}
 		if _, err := w.Write(r.encode()); err != nil {
 			return err
 		}
-		return delta.MakeFiles(w, from, to, level)
+		return delta.MakeFiles(w, from, to, o.Level)
 	})
-	return r.needs(), err
+	return made, err
 }
 
 // MakeFiles is Make for a delta between two files that is going to be signed, and that earlier agents download too.
 //
 // These know only the plain patch, which also takes less time and space. So the flat form is used only if the plain
 // patch is more than a tenth of the result, if it halves that, and if it gives the result on this machine. allowed
-// has the last word.
-func MakeFiles(ctx context.Context, path, base, result string, level int, allowed func() bool) error {
+// has the last word on the Version that it needs.
+func MakeFiles(ctx context.Context, path, base, result string, level int, allowed func(version int) bool) error {
 	plain, err := create(path, func(w io.Writer) error { return delta.MakeFiles(w, base, result, level) })
 	if err != nil {
 		return err
@@ -54,20 +84,40 @@ func MakeFiles(ctx context.Context, path, base, result string, level int, allowe
 			if plain <= to.Size()/10 || !mayBeCompressed(to) {
 				return nil
 			}
-			if _, err := Make(ctx, other, File(from), to, level); err != nil {
-				return err
+			for version := Version; version > 0; version-- {
+				made, err := Make(ctx, other, File(from), to, Options{Level: level, Version: version})
+				if err != nil {
+					return err
+				}
+				ok, err := gives(ctx, other, plain/2, from, to)
+				if ok && allowed(made.Version) {
+					return os.Rename(other, path)
+				}
+				if !ok || made.Version == 1 {
+					return err
+				}
 			}
-			if ok, err := gives(ctx, other, plain/2, from, to); !ok || !allowed() {
-				return err
-			}
-			return os.Rename(other, path)
+			return nil
 		})
 	})
 }
 
 func mayBeCompressed(src *io.SectionReader) bool {
-	head := headOf(src, headLength)
-	return coderOf(head, false) >= 0 || len(head) == headLength && (string(head[:len(magicAr)]) == magicAr || string(head[:len(magicRPM)]) == magicRPM)
+	head := headOf(src, tarHead)
+	return coderOf(head, false) >= 0 || bytes.HasPrefix(head, []byte(magicAr)) || bytes.HasPrefix(head, []byte(magicRPM)) ||
+		isTar(head) && holdsZip(src)
+}
+
+// holdsZip reports whether an archive of tar(1) has a zip file. It reads only the beginning of each file.
+func holdsZip(src *io.SectionReader) bool {
+	for files := tar.NewReader(whole(src)); ; {
+		if _, err := files.Next(); err != nil {
+			return false
+		}
+		if head, _ := io.ReadAll(io.LimitReader(files, headLength)); isZip(head) { // Next reports an error
+			return true
+		}
+	}
 }
 
 // gives reports whether the delta at path is no longer than most, and gives result.

@@ -1,6 +1,7 @@
 package rebuild_test
 
 import (
+	"archive/zip"
 	"bytes"
 	"errors"
 	"fmt"
@@ -121,11 +122,15 @@ func FuzzMake(f *testing.F) {
 	f.Add(member)
 	f.Add(slices.Concat(fmt.Appendf(nil, "!<arch>\n%-48s%-10d`\n", "data.tar.gz", len(member)), member))
 	f.Add(slices.Concat([]byte("\xed\xab\xee\xdb"), make([]byte, 92+32), member))
+	jar := zipped(f, zip.Deflate, old[:999], old[999:])
+	f.Add(jar)
+	f.Add(zipped(f, zip.Store, jar))
+	f.Add(tarred(f, jar))
 	f.Setenv("PATH", "")
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, file []byte) {
 		path, base := filepath.Join(dir, "delta"), rebuild.File(section(member))
-		needs, err := rebuild.Make(t.Context(), path, base, section(file), 1)
+		needs, err := rebuild.Make(t.Context(), path, base, section(file), rebuild.Options{Level: 1, Version: rebuild.Version})
 		require.NoError(t, err)
 		if len(needs.Programs) > 0 {
 			return

@@ -14,6 +14,7 @@ import (
 type recipe struct {
 	base, result int64 // lengths of the flat forms
 	parts        []part
+	zips         bool // the flat forms have the tokens of zip files
 }
 
 // part is a compressed part of a file.
@@ -53,8 +54,16 @@ func programsOf(names []string, parts []part) []string {
 	return names
 }
 
+func hasZips(parts []part) bool {
+	return slices.ContainsFunc(parts, func(p part) bool { return p.coder == zipCoder || hasZips(p.parts) })
+}
+
 func (r *recipe) encode() []byte {
-	return appendParts(appendNumbers([]byte(magic), r.base, r.result), r.parts, 0)
+	head := magic
+	if r.zips {
+		head = magicZips
+	}
+	return appendParts(appendNumbers([]byte(head), r.base, r.result), r.parts, 0)
 }
 
 func appendParts(b []byte, parts []part, at int64) []byte {
@@ -75,7 +84,7 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 
 func hasRecipe(patch *bufio.Reader) bool {
 	head, _ := patch.Peek(len(magic)) // a shorter file has none
-	return string(head) == magic
+	return string(head) == magic || string(head) == magicZips
 }
 
 // readRecipe reads the recipe for a file of this length.
@@ -83,9 +92,10 @@ func readRecipe(src *bufio.Reader, length int64) (recipe, error) {
 	if !hasRecipe(src) {
 		return recipe{}, delta.ErrFormat
 	}
-	_, _ = src.Discard(len(magic))
+	head := make([]byte, len(magic))
+	_, _ = src.Read(head) // hasRecipe has buffered it
 	in := &recipeReader{src: src, partsLeft: maxParts}
-	r := recipe{base: in.number(1 << 50), result: in.number(mostFlat(length))}
+	r := recipe{zips: string(head) == magicZips, base: in.number(1 << 50), result: in.number(mostFlat(length))}
 	r.parts = in.parts(0, r.result, maxDepth)
 	if in.err != nil {
 		return recipe{}, fmt.Errorf("%w: %w", delta.ErrFormat, in.err)

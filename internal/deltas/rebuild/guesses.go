@@ -1,0 +1,154 @@
+package rebuild
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+)
+
+const (
+	// enoughChecks is how many parts of a file are checked for each coder. A kernel has thousands of modules.
+	enoughChecks = 4
+	// A part may be the sample of a Probe up to leastSample bytes, or up to a sampleShare of its file, but never beyond mostSample.
+	leastSample = 4 << 10
+	mostSample  = 32 << 10
+	sampleShare = 50
+)
+
+// guesses decides which parts of a result are flattened. A header only suggests the coder of a part, and a machine
+// that follows a wrong guess pays for the delta and then for the whole file.
+type guesses struct {
+	Options
+	size int64 // of the result
+	// unpacked says that the base has the files of an archive, with which the tokens of that archive have nothing in common.
+	unpacked bool
+
+	byCoder map[int]*guess
+	// closed is the bytes of the result that stay compressed, apart from files within archives.
+	closed int64
+	// doubted says that this machine's program writes other bytes than a part has, and a Probe leaves the last word to others.
+	doubted bool
+}
+
+// guess is what is known about one coder.
+type guess struct {
+	checks int // that it has passed
+	wrong  bool
+	sample []byte // a part that this machine could not reproduce, for others to try
+}
+
+// accept reports whether the part src is flattened with a coder. Without guesses, as in a base, all parts are.
+func (g *guesses) accept(ctx context.Context, coder int, src *io.SectionReader, inArchive bool) bool {
+	c := &coders[coder]
+	switch {
+	case g == nil:
+		return true
+	case c.command == "":
+		return inArchive || !g.unpacked
+	case g.NoPrograms:
+		return false
+	case g.byCoder[coder] == nil:
+		g.byCoder[coder] = &guess{}
+	}
+	known := g.byCoder[coder]
+	if known.wrong || known.sample != nil || known.checks == enoughChecks {
+		return !known.wrong
+	}
+	err := <-background(func() error { return c.reproduces(ctx, src) })
+	small := src.Size() <= min(max(leastSample, g.size/sampleShare), mostSample)
+	switch missing := errors.Is(err, ErrProgram); {
+	case err == nil:
+		known.checks++
+	case missing, small && g.Version >= Version && c.program() == "zstd": // each version of zstd writes its own bytes
+		if g.doubted = g.doubted || !missing; small { // dpkg-deb compresses the control files first, and in the same way
+			known.sample = headOf(src, int(src.Size()))
+		}
+	default:
+		known.wrong = true
+	}
+	return !known.wrong
+}
+
+// leave counts a member of the result that is not flattened.
+func (g *guesses) leave(src *io.SectionReader) {
+	compressed := []string{"\x1f\x8b", "\xfd7zXZ", "\x28\xb5\x2f\xfd", "BZh", "\x5d\x00\x00", "\x04\x22\x4d\x18"} // gzip, xz, zstd, bzip2, lzma, lz4
+	head := headOf(src, headLength)
+	if g != nil && slices.ContainsFunc(compressed, func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }) {
+		g.closed += src.Size()
+	}
+}
+
+// probes returns what a machine checks before it fetches the delta.
+func (g *guesses) probes(ctx context.Context) (probes []Probe) {
+	for _, coder := range slices.Sorted(maps.Keys(g.byCoder)) {
+		p := Probe{Coder: coder, Sample: g.byCoder[coder].sample}
+		if p.Sample == nil && g.byCoder[coder].checks > 0 {
+			p.Sum, _ = fingerprint(ctx, &coders[coder]) // without it, the machine finds out later
+		}
+		if p.Sample != nil || p.Sum != "" {
+			probes = append(probes, p)
+		}
+	}
+	return probes
+}
+
+// How many bytes of a part are compressed again, and how many at the end of the output may differ because the input
+// ends early: a chunk of LZMA2 with what its encoder looks ahead, or a block of zstd.
+const (
+	xzPrefix, xzLast     = 136 << 10, 72 << 10
+	zstdPrefix, zstdLast = 256 << 10, 130 << 10
+)
+
+// reproduces returns errDiffers unless the coder's program writes the beginning of src, or all of a short one. Other
+// options show in the first kilobytes, so this takes less than a second for a part of any size.
+func (c *coder) reproduces(ctx context.Context, src *io.SectionReader) error {
+	checked, last, body := zstdPrefix, zstdLast, func(b []byte) []byte { return b }
+	if c.program() == "xz" {
+		checked, last, body = xzPrefix, xzLast, xzBody
+	}
+	var plain, again bytes.Buffer
+	want := headOf(src, checked)
+	ended := c.flatten(&bounded{ctx: ctx, w: &plain, left: mostFlat(int64(len(want)))}, bytes.NewReader(want)) == nil
+	if ended = ended && int64(len(want)) == src.Size(); !ended && c.program() == "xz" && !usualBlocks(want, src.Size()) {
+		return errDiffers
+	}
+	if err := c.run(ctx, &again, func(w io.Writer) error { _, err := plain.WriteTo(w); return err }); err != nil {
+		return err
+	}
+	if got := body(again.Bytes()); ended && !bytes.Equal(want, again.Bytes()) || !bytes.HasPrefix(body(want), got[:max(0, len(got)-last)]) {
+		return errDiffers
+	}
+	return nil
+}
+
+// xzHeader is the length of the header of an xz file. That of its first block follows.
+const xzHeader = 12
+
+// xzBody returns an xz file without the header of its first block, which may have the size of that block.
+func xzBody(file []byte) []byte {
+	if len(file) <= xzHeader {
+		return nil
+	}
+	return file[min(len(file), xzHeader+4*(int(file[xzHeader])+1)):]
+}
+
+// usualBlocks reports whether an xz file of this size is divided as the coders divide it, as far as its head tells:
+// with threads, each block but the last has three times the dictionary.
+func usualBlocks(head []byte, size int64) bool {
+	const around = 128 // the most bytes of a file with one block that are not its data
+	if len(head) < headLength || head[xzHeader+1] == 0 {
+		return true
+	}
+	in := bytes.NewReader(head[xzHeader+2:])
+	packed, _ := binary.ReadUvarint(in) // a damaged header fails when the part is flattened
+	plain, _ := binary.ReadUvarint(in)
+	block := uint64(3 << 20)
+	if head[7] == xzCRC64 {
+		block *= 8
+	}
+	return plain == block || plain < block && packed+around >= uint64(size)
+}

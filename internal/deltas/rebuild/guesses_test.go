@@ -1,0 +1,116 @@
+package rebuild_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/internal/deltas/rebuild"
+	"redflag/internal/tier"
+)
+
+// The files are longer than what a check compresses.
+func TestGuessesAreChecked(t *testing.T) {
+	old, _ := versions(t, 1<<20)
+	program := old[:700_000]
+	for command, right := range map[string]bool{
+		"xz -6 -T2": true, "xz -6e -T2": false, "xz -5 -T1": false, "xz -9": false, "xz -6 -T2 --block-size=600KiB": false,
+		"zstd -3": true, "zstd -4": false, "zstd -17": false,
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			input := program
+			if strings.HasPrefix(command, "zstd") {
+				input = old
+			}
+			result := piped(t, input, strings.Fields(command)...)
+			made, d := madeFrom(t, installed(old), result, today) // it gives the result in any case
+			require.Equal(t, right, len(d) < len(result)/8)
+			require.Equal(t, right, made.Closed == 0)
+			require.NoError(t, rebuild.Check(t.Context(), made.Probes))
+		})
+	}
+}
+
+func TestWhatStaysCompressed(t *testing.T) {
+	old, fresh := versions(t, 100_000)
+	layer := piped(t, fresh, "zstd", "-3")
+	made, _ := madeFrom(t, rebuild.File(section(piped(t, old, "zstd", "-3"))), layer, rebuild.Options{NoPrograms: true})
+	require.Empty(t, made.Programs)
+	require.EqualValues(t, len(layer), made.Closed)
+
+	archive := gzipped(t, tarred(t, fresh))
+	made, _ = madeFrom(t, installed(old), archive, today)
+	require.EqualValues(t, len(archive), made.Closed, "installed files have no tokens")
+}
+
+// replace makes a program of the PATH run with one more option, until the test ends.
+func replace(t *testing.T, program, option string) {
+	t.Helper()
+	path, err := exec.LookPath(program)
+	require.NoError(t, err)
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, program), fmt.Appendf(nil, "#!/bin/sh\nexec %s \"$@\" %s\n", path, option), 0o755))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+}
+
+// probed returns the delta for a package as a node makes it, on which setUp has changed the programs.
+func probed(t *testing.T, options string, o rebuild.Options, setUp func(*testing.T)) (made rebuild.Made) {
+	t.Helper()
+	tier.Programs(t, "dpkg-deb", "xz", "zstd")
+	old, fresh := versions(t, 60_000)
+	result := packed(t, fresh, "seq -f 'echo step %g' 300 >root/DEBIAN/config; chmod 755 root/DEBIAN/config; rm root/usr/*z;"+fmt.Sprintf(dpkgDeb, options))
+	t.Run("node", func(t *testing.T) {
+		setUp(t)
+		var err error
+		made, err = rebuild.Make(t.Context(), filepath.Join(t.TempDir(), "delta"), installed(old), section(result), o)
+		require.NoError(t, err)
+	})
+	return made
+}
+
+func TestMachineChecksItsOwnProgram(t *testing.T) {
+	made := probed(t, "-Zxz", today, func(*testing.T) {})
+	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
+	require.Equal(t, []rebuild.Probe{{Coder: 1, Sum: "314d0018ef9c3df3"}}, made.Probes, "agents of all versions compare it")
+	replace(t, "xz", "-e")
+	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
+	t.Setenv("PATH", "")
+	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrProgram)
+}
+
+func TestNodeWithoutTheProgramSendsASample(t *testing.T) {
+	none := func(t *testing.T) { t.Helper(); t.Setenv("PATH", "") }
+	require.NoError(t, rebuild.Check(t.Context(), probed(t, "-Zxz", today, none).Probes))
+	require.ErrorIs(t, rebuild.Check(t.Context(), probed(t, "-Zxz -Sextreme", today, none).Probes), rebuild.ErrOtherBytes)
+}
+
+// The machines of a distribution have its zstd, whichever the node has.
+func TestNodeWithAnotherZstd(t *testing.T) {
+	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-19") }
+	made := probed(t, "-Zzstd", today, other)
+	require.Equal(t, []any{int64(0), rebuild.Version}, []any{made.Closed, made.Version})
+	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
+	require.NotZero(t, probed(t, "-Zzstd", rebuild.Options{}, other).Closed, "an earlier agent would not check the sample")
+	other(t)
+	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
+}
+
+// FuzzCheck checks that no probe of a node harms a machine.
+func FuzzCheck(f *testing.F) {
+	old, _ := versions(f, 3000)
+	f.Add(1, piped(f, old, "xz", "-T2"))
+	f.Add(6, piped(f, old, "zstd"))
+	f.Add(1, []byte("short"))
+	f.Add(0, []byte{})
+	f.Add(-1, []byte{})
+	f.Setenv("PATH", "")
+	f.Fuzz(func(t *testing.T, coder int, sample []byte) {
+		require.Error(t, rebuild.Check(t.Context(), []rebuild.Probe{{Coder: coder, Sample: sample}}))
+	})
+}

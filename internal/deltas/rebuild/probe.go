@@ -1,0 +1,94 @@
+package rebuild
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"sync"
+)
+
+// ErrOtherBytes means that a program of this machine would not give the result of a delta.
+var ErrOtherBytes = errors.New("the compression cannot be reproduced")
+
+// Probe lets a machine find out whether its program suits a delta, before it fetches the delta.
+type Probe struct {
+	Coder int `json:"coder"`
+	// Sum is the fingerprint of a program that has reproduced the result.
+	Sum string `json:"sum,omitempty"`
+	// Sample is a short part of the result, if the maker of the delta has no such program.
+	Sample []byte `json:"sample,omitempty"`
+}
+
+// probing is held while a probe runs, so that many downloads do not start as many programs.
+var probing sync.Mutex
+
+// Check returns ErrOtherBytes if a program of this machine fails its probe, and ErrProgram if it does not run.
+func Check(ctx context.Context, probes []Probe) error {
+	if len(probes) > len(coders) {
+		return errors.New("the delta has too many probes")
+	}
+	for _, p := range probes {
+		if err := p.check(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Probe) check(ctx context.Context) (err error) {
+	if p.Coder < 0 || p.Coder >= len(coders) || coders[p.Coder].command == "" || len(p.Sample) > mostSample {
+		return errors.New("the delta has a probe that is not valid")
+	}
+	probing.Lock()
+	defer probing.Unlock()
+	ctx, cancel := context.WithTimeoutCause(ctx, mostTime, ErrTooSlow)
+	defer cancel()
+	c, sum := &coders[p.Coder], p.Sum
+	if p.Sample != nil {
+		err = <-background(func() error { return c.reproduces(ctx, section(p.Sample)) })
+	} else {
+		sum, err = fingerprint(ctx, c)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, errDiffers), err == nil && sum != p.Sum:
+		return fmt.Errorf("%w: the %s of this machine writes other bytes", ErrOtherBytes, c.program())
+	}
+	return err
+}
+
+// fingerprint returns a short hash of what the coder's program makes of probeText.
+func fingerprint(ctx context.Context, c *coder) (string, error) {
+	sum := sha256.New()
+	err := <-background(func() error {
+		return c.run(ctx, sum, func(w io.Writer) error { _, err := w.Write(probeText()); return err })
+	})
+	if err != nil {
+		return "", err
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:8]), nil
+}
+
+// probeText returns more than a block of zstd, with matches of all lengths and distances, so that an encoder has many
+// choices. Nodes and agents of all versions must agree on it.
+func probeText() []byte {
+	const size = 144 << 10
+	random := rand.NewPCG(1, 1)
+	below := func(n int) int { return int(random.Uint64() % uint64(n)) }
+	text := make([]byte, 1, size+1<<9)
+	for len(text) < size {
+		for range below(8) {
+			text = append(text, byte(below(1<<below(9))))
+		}
+		from := len(text) - 1 - below(min(len(text), 1<<below(18)))
+		for i := range below(2 << below(8)) {
+			text = append(text, text[from+i])
+		}
+	}
+	return text
+}
