@@ -40,6 +40,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	xzAfter := func(script string) {
 		require.NoError(t, os.WriteFile(filepath.Join(programs, "xz"), []byte("#!/bin/sh\nPATH=/usr/bin:/bin\n"+script+"\nexec xz \"$@\"\n"), 0o755))
 	}
+	inRebuild := func(script string) { xzAfter("[ ! -e " + disk + "/scratch ] || " + script) } // and not for the probe
 	require.NoError(t, os.MkdirAll(disk, 0o700))
 	require.NoError(t, unix.Mount("none", disk, "tmpfs", 0, "size=16m"))
 	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
@@ -92,8 +93,13 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	require.Contains(t, upgrade(), "lacks the program")
 
 	xzAfter(`set -- -1`)
+	probed := upgrade()
+	require.Contains(t, probed, "the xz of this machine writes other bytes")
+	require.Equal(t, 1, strings.Count(probed, `"content fetched"`), "the delta has not crossed the link")
+
+	inRebuild(`set -- -1`)
 	release()
-	require.Contains(t, apt("download", "app"), "fetching the whole file", "this xz writes other bytes")
+	require.Contains(t, apt("download", "app"), "fetching the whole file", "only the rebuild shows that this xz writes other bytes")
 	xzAfter("")
 	forget()
 	require.Contains(t, install(), "no usable delta", "the pair is not tried again")
@@ -108,7 +114,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 
 	// crash kills the agent in the middle of a rebuild, and returns the delta that it has left.
 	crash := func() (delta string) {
-		xzAfter("kill -9 $PPID")
+		inRebuild("kill -9 $PPID")
 		release()
 		apt("download", "app")
 		<-agent.Done
@@ -133,7 +139,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	forget()
 	require.Contains(t, install(), rebuilt, "a delta that one disk has damaged is still offered")
 
-	xzAfter("cat /dev/zero >>" + filepath.Join(disk, "filler"))
+	inRebuild("cat /dev/zero >>" + filepath.Join(disk, "filler"))
 	require.Contains(t, upgrade(), "no space left on device")
 
 	m.Eventually("the operator sees what was saved, and why not more", func() bool {
@@ -144,7 +150,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 
 // deltaRecords returns the files in which the node has the outcomes for pairs, the oldest first.
 func deltaRecords(m *harness.Mesh) []string {
-	records := harness.Must(filepath.Glob(m.Path("n1", "deltas", "*.json")))
+	records := harness.Must(filepath.Glob(m.Path("n1", "deltas", "*-2.json")))
 	made := func(path string) time.Time { return harness.Must(os.Stat(path)).ModTime() }
 	slices.SortFunc(records, func(a, b string) int { return made(a).Compare(made(b)) })
 	return records

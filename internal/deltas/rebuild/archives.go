@@ -7,7 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"io/fs"
+	"os"
 	"strconv"
 	"strings"
 )
@@ -123,16 +123,18 @@ func (f *flat) held(size int64, fill func(io.Writer) error) (parts []part, err e
 		}
 		return f.compressed(section(file.Bytes()), true)
 	}
-	path := f.out.Name() + ".held"
-	defer discard(path)
-	if _, err = create(path, func(w io.Writer) error { return fill(&bounded{ctx: f.ctx, w: w, left: size}) }); err == nil {
-		err = withFile(path, func(file *io.SectionReader) (err error) {
-			parts, err = f.compressed(file, true)
-			return err
-		})
+	file, err := os.OpenFile(f.out.Name()+".held", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		f.err = err // trouble with the disk must not give another flat form
+		return nil, err
 	}
-	if _, disk := errors.AsType[*fs.PathError](err); disk { // it must not give another flat form
-		f.err = err
+	discard(file.Name()) // so that a crash leaves nothing; Windows removes it only once it is closed
+	defer discard(file.Name())
+	defer file.Close()
+	out := &bounded{ctx: f.ctx, w: file, left: size}
+	if err := fill(out); err != nil {
+		f.err = out.err
+		return nil, err
 	}
-	return parts, err
+	return f.compressed(io.NewSectionReader(file, 0, size-out.left), true)
 }

@@ -13,10 +13,11 @@ import (
 const (
 	// enoughChecks is how many parts of a file are checked for each coder. A kernel has thousands of modules.
 	enoughChecks = 4
-	// A part may be the sample of a Probe up to leastSample bytes, or up to a sampleShare of its file, but never beyond mostSample.
-	leastSample = 4 << 10
-	mostSample  = 32 << 10
-	sampleShare = 50
+	// The sample of a Probe has up to mostXzSample bytes, or for zstd up to mostSample and a sampleShare of the file. It
+	// is worth more with zstd, of which each version writes its own bytes.
+	mostXzSample = 8 << 10
+	mostSample   = 64 << 10
+	sampleShare  = 25
 )
 
 // guesses decides which parts of a result are flattened. A header only suggests the coder of a part, and a machine
@@ -38,7 +39,7 @@ type guesses struct {
 type guess struct {
 	checks int // that it has passed
 	wrong  bool
-	sample []byte // a part that this machine could not reproduce, for others to try
+	sample []byte // the beginning of a part that this machine could not reproduce, for others to try
 }
 
 // accept reports whether the part src is flattened with a coder. Without guesses, as in a base, all parts are.
@@ -59,18 +60,47 @@ func (g *guesses) accept(ctx context.Context, coder int, src *io.SectionReader, 
 		return !known.wrong
 	}
 	err := <-background(func() error { return c.reproduces(ctx, src) })
-	small := src.Size() <= min(max(leastSample, g.size/sampleShare), mostSample)
-	switch missing := errors.Is(err, ErrProgram); {
-	case err == nil:
+	if err == nil {
 		known.checks++
-	case missing, small && g.Version >= Version && c.program() == "zstd": // each version of zstd writes its own bytes
-		if g.doubted = g.doubted || !missing; small { // dpkg-deb compresses the control files first, and in the same way
-			known.sample = headOf(src, int(src.Size()))
-		}
-	default:
-		known.wrong = true
+		return true
 	}
+	missing := errors.Is(err, ErrProgram)
+	switch {
+	case c.program() == "zstd" && g.Version >= Version:
+		known.sample = firstBlock(ctx, headOf(src, int(min(g.size/sampleShare, mostSample))))
+	case missing && c.program() == "xz" && src.Size() <= mostXzSample: // dpkg-deb compresses the control files first, and in the same way
+		known.sample = headOf(src, int(src.Size()))
+	}
+	if !missing && known.sample != nil {
+		if <-background(func() error { return c.reproduces(ctx, section(known.sample)) }) == nil {
+			known.sample = nil // it would not tell the programs apart
+		}
+		g.doubted = g.doubted || known.sample != nil
+	}
+	known.wrong = !missing && known.sample == nil
 	return !known.wrong
+}
+
+// zstdBlock is the input of which zstd makes its first block, or at high levels several. It does not look beyond it.
+const zstdBlock = 128 << 10
+
+// firstBlock returns the beginning of head that has the first zstdBlock of a zstd file, or nil if head is too short.
+func firstBlock(ctx context.Context, head []byte) []byte {
+	const frameHeader, blockHeader, typeRepeat = 6, 3, 1
+	for at, tries := frameHeader, 0; at+blockHeader <= len(head) && tries < 256; tries++ {
+		header := int(head[at]) | int(head[at+1])<<8 | int(head[at+2])<<16
+		size := header >> 3
+		if header>>1&3 == typeRepeat {
+			size = 1
+		}
+		if at += blockHeader + size; at > len(head) {
+			break
+		}
+		if errors.Is(unzstd(&bounded{ctx: ctx, w: io.Discard, left: zstdBlock - 1}, bytes.NewReader(head[:at])), errTooLong) {
+			return head[:at]
+		}
+	}
+	return nil
 }
 
 // leave counts a member of the result that is not flattened.
@@ -101,6 +131,8 @@ func (g *guesses) probes(ctx context.Context) (probes []Probe) {
 const (
 	xzPrefix, xzLast     = 136 << 10, 72 << 10
 	zstdPrefix, zstdLast = 256 << 10, 130 << 10
+	// zstdEnd is the length of a last block with one byte, and a checksum.
+	zstdEnd = 8
 )
 
 // reproduces returns errDiffers unless the coder's program writes the beginning of src, or all of a short one. Other
@@ -112,9 +144,17 @@ func (c *coder) reproduces(ctx context.Context, src *io.SectionReader) error {
 	}
 	var plain, again bytes.Buffer
 	want := headOf(src, checked)
-	ended := c.flatten(&bounded{ctx: ctx, w: &plain, left: mostFlat(int64(len(want)))}, bytes.NewReader(want)) == nil
-	if ended = ended && int64(len(want)) == src.Size(); !ended && c.program() == "xz" && !usualBlocks(want, src.Size()) {
+	ended := c.flatten(&bounded{ctx: ctx, w: &plain, left: mostFlat(int64(len(want))) + zstdBlock}, bytes.NewReader(want)) == nil
+	switch short := int64(len(want)) == src.Size(); {
+	case ended && short:
+	case short && c.program() == "zstd" && plain.Len() >= zstdBlock: // of firstBlock
+		plain.Truncate(zstdBlock)
+		plain.WriteByte(0) // so that the block is not the last one
+		last = zstdEnd
+	case short, c.program() == "xz" && !usualBlocks(want, src.Size()):
 		return errDiffers
+	default:
+		ended = false
 	}
 	if err := c.run(ctx, &again, func(w io.Writer) error { _, err := plain.WriteTo(w); return err }); err != nil {
 		return err

@@ -2,9 +2,11 @@ package rebuild_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,44 +61,57 @@ func replace(t *testing.T, program, option string) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 
-// probed returns the delta for a package as a node makes it, on which setUp has changed the programs.
-func probed(t *testing.T, options string, o rebuild.Options, setUp func(*testing.T)) (made rebuild.Made) {
+// probed returns the delta to result as a node makes it, on which setUp has changed the programs.
+func probed(t *testing.T, result []byte, o rebuild.Options, setUp func(*testing.T)) (made rebuild.Made) {
 	t.Helper()
-	tier.Programs(t, "dpkg-deb", "xz", "zstd")
-	old, fresh := versions(t, 60_000)
-	result := packed(t, fresh, "seq -f 'echo step %g' 300 >root/DEBIAN/config; chmod 755 root/DEBIAN/config; rm root/usr/*z;"+fmt.Sprintf(dpkgDeb, options))
 	t.Run("node", func(t *testing.T) {
 		setUp(t)
 		var err error
-		made, err = rebuild.Make(t.Context(), filepath.Join(t.TempDir(), "delta"), installed(old), section(result), o)
+		made, err = rebuild.Make(t.Context(), filepath.Join(t.TempDir(), "delta"), installed(), section(result), o)
 		require.NoError(t, err)
 	})
 	return made
 }
 
+func deb(t *testing.T, options string) []byte {
+	t.Helper()
+	tier.Programs(t, "dpkg-deb")
+	program, _ := versions(t, 60_000)
+	return packed(t, program, "rm root/usr/*z;"+fmt.Sprintf(dpkgDeb, options))
+}
+
+func noPrograms(t *testing.T) {
+	t.Helper()
+	t.Setenv("PATH", "")
+}
+
 func TestMachineChecksItsOwnProgram(t *testing.T) {
-	made := probed(t, "-Zxz", today, func(*testing.T) {})
+	made := probed(t, deb(t, "-Zxz"), today, func(*testing.T) {})
 	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
 	require.Equal(t, []rebuild.Probe{{Coder: 1, Sum: "314d0018ef9c3df3"}}, made.Probes, "agents of all versions compare it")
 	replace(t, "xz", "-e")
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
-	t.Setenv("PATH", "")
+	noPrograms(t)
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrProgram)
 }
 
-func TestNodeWithoutTheProgramSendsASample(t *testing.T) {
-	none := func(t *testing.T) { t.Helper(); t.Setenv("PATH", "") }
-	require.NoError(t, rebuild.Check(t.Context(), probed(t, "-Zxz", today, none).Probes))
-	require.ErrorIs(t, rebuild.Check(t.Context(), probed(t, "-Zxz -Sextreme", today, none).Probes), rebuild.ErrOtherBytes)
+func TestNodeWithoutXzSendsASample(t *testing.T) {
+	require.NoError(t, rebuild.Check(t.Context(), probed(t, deb(t, "-Zxz"), today, noPrograms).Probes))
+	require.ErrorIs(t, rebuild.Check(t.Context(), probed(t, deb(t, "-Zxz -Sextreme"), today, noPrograms).Probes), rebuild.ErrOtherBytes)
 }
 
 // The machines of a distribution have its zstd, whichever the node has.
-func TestNodeWithAnotherZstd(t *testing.T) {
-	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-19") }
-	made := probed(t, "-Zzstd", today, other)
+func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
+	program, _ := versions(t, 200_000)
+	noise := make([]byte, 1_700_000) // a sample is a small share of its file
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	result := piped(t, slices.Concat(program, noise), "zstd", "-3")
+	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-4") }
+	made, blind := probed(t, result, today, other), probed(t, result, today, noPrograms)
 	require.Equal(t, []any{int64(0), rebuild.Version}, []any{made.Closed, made.Version})
+	require.Equal(t, made.Probes, blind.Probes)
 	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
-	require.NotZero(t, probed(t, "-Zzstd", rebuild.Options{}, other).Closed, "an earlier agent would not check the sample")
+	require.NotZero(t, probed(t, result, rebuild.Options{}, other).Closed, "an earlier agent would not check the sample")
 	other(t)
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
 }

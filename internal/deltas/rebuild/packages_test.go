@@ -151,9 +151,9 @@ func TestStoredDeltasApply(t *testing.T) {
 		require.NoError(t, err)
 		return b
 	}
-	for _, kind := range []string{"gz", "deb"} {
+	for kind, magic := range map[string]string{"gz": "RFR1", "deb": "RFR1", "jar": "RFR2"} {
 		stored, want := read(kind+".delta"), read("new."+kind)
-		require.Equal(t, "RFR1", string(stored[:4]))
+		require.Equal(t, magic, string(stored[:4]))
 		got, err := applied(t.Context(), t, filepath.Join(t.TempDir(), "scratch"), read("old."+kind), len(want), stored)
 		require.NoError(t, err, kind)
 		require.True(t, bytes.Equal(want, got), kind)

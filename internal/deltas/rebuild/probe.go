@@ -19,7 +19,7 @@ type Probe struct {
 	Coder int `json:"coder"`
 	// Sum is the fingerprint of a program that has reproduced the result.
 	Sum string `json:"sum,omitempty"`
-	// Sample is a short part of the result, if the maker of the delta has no such program.
+	// Sample is a short part of the result, or the beginning of one, if the maker of the delta has no such program.
 	Sample []byte `json:"sample,omitempty"`
 }
 
