@@ -113,7 +113,7 @@ func (m *Mirror) Open() error {
 		Changes: &m.changes,
 		Dir:     m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
 		Quota: func() int64 { return m.replica.Settings().Bytes(api.SettingNodeMirror) },
-		Free:  m.FreeDisk, Pinned: m.pinned, IsBase: m.isBase,
+		Free:  m.FreeDisk, Pinned: m.pinned, IsBase: m.isBase, PinBases: true,
 	})
 	if err != nil {
 		return err

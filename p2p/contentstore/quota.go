@@ -166,8 +166,12 @@ func (s *Store) makeRoom(size int64) error {
 	if s.dropPartial(missing); missing() <= 0 {
 		return nil
 	}
-	for _, item := range s.byValue() {
-		if s.isReserved(item.SHA256) || (s.cfg.Pinned != nil && s.cfg.Pinned(item.SHA256)) {
+	loose, bases := s.evictable(quota)
+	if all := slices.Concat(loose, bases); size == 0 || sizeOf(all) >= missing() { // bases do not go for nothing
+		loose = all
+	}
+	for _, item := range loose {
+		if s.isReserved(item.SHA256) { // meanwhile
 			continue
 		}
 		if err := s.Remove(item.SHA256); err != nil {
@@ -185,24 +189,38 @@ func (s *Store) makeRoom(size int64) error {
 	return fmt.Errorf("%w: %s more are needed", ErrNoRoom, api.Bytes(missing()))
 }
 
-// baseAge is the most time since the last use that counts against the base of a future delta. Bases are not pinned,
-// because they must not keep out the update itself.
-const baseAge = 24 * time.Hour
+const (
+	// baseAge is how long other content outranks a base that is not pinned: it may be part of a running update.
+	baseAge = 24 * time.Hour
+	// baseShare is the part of the quota, as a divisor, for pinned bases. The rest is for the update itself.
+	baseShare = 2
+)
 
-// byValue returns all items in the order of their eviction.
-func (s *Store) byValue() []Item {
-	items := s.Items()
-	slices.SortFunc(items, func(a, b Item) int { return a.LastUse.Compare(b.LastUse) })
-	if s.cfg.IsBase == nil {
-		return items
-	}
-	var idle, others []Item
+// evictable returns the items that nobody needs now in the order of their eviction, the pinned bases apart.
+func (s *Store) evictable(quota int64) (loose, bases []Item) {
+	items, room := s.Items(), quota/baseShare
+	slices.SortFunc(items, func(a, b Item) int { return b.LastUse.Compare(a.LastUse) }) // the newest bases are pinned
+	var idle []Item
 	for _, item := range items {
-		if time.Since(item.LastUse) > baseAge && !s.cfg.IsBase(item.SHA256) {
+		switch isBase := s.cfg.IsBase != nil && s.cfg.IsBase(item.SHA256); {
+		case s.isReserved(item.SHA256), s.cfg.Pinned != nil && s.cfg.Pinned(item.SHA256):
+		case isBase && s.cfg.PinBases && item.Size <= room:
+			bases, room = append(bases, item), room-item.Size
+		case !isBase && time.Since(item.LastUse) > baseAge:
 			idle = append(idle, item)
-		} else {
-			others = append(others, item)
+		default:
+			loose = append(loose, item)
 		}
 	}
-	return append(idle, others...)
+	loose = append(loose, idle...)
+	slices.Reverse(loose)
+	slices.Reverse(bases)
+	return loose, bases
+}
+
+func sizeOf(items []Item) (size int64) {
+	for _, item := range items {
+		size += item.Size
+	}
+	return size
 }

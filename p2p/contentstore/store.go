@@ -46,7 +46,7 @@ type Swarm interface {
 	Remove(infoHash string) error
 }
 
-// Config configures a Store. Every field is required, except Pinned, IsBase and Changes.
+// Config configures a Store. Every field is required, except Pinned, IsBase, PinBases and Changes.
 type Config struct {
 	// Dir is the directory of the store, on the file system of the swarm's payloads.
 	Dir   string
@@ -61,6 +61,8 @@ type Config struct {
 	// IsBase reports whether content is the base of a future delta. It is evicted after all other content that
 	// was not used for a day; nil for none.
 	IsBase func(sha256 string) bool
+	// PinBases keeps bases, up to half of the quota, unless there is no other way to make room.
+	PinBases bool
 	// Changes is notified when an item, a reservation or a partial file changes.
 	Changes *backoff.Signal
 	Logger  hclog.Logger

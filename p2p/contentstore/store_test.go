@@ -84,6 +84,26 @@ func TestBasesAreEvictedLate(t *testing.T) {
 	require.Equal(t, []bool{false, true}, []bool{has(base), has(today)})
 }
 
+func TestPinnedBasesLeaveRoomForTheUpdate(t *testing.T) {
+	s := open(t, t.TempDir(), 12, nil)
+	base, older := small(t, s, "base"), small(t, s, "past")
+	s.cfg.IsBase, s.cfg.PinBases = func(sum string) bool { return sum == base || sum == older }, true
+	age(s, base, 30*24*time.Hour)
+	age(s, older, 90*24*time.Hour)
+	has := func(sum string) bool { _, ok := s.Get(sum); return ok }
+	small(t, s, "one.")
+	small(t, s, "two.")
+	last := small(t, s, "last")
+	require.Equal(t, []bool{true, false}, []bool{has(base), has(older)}, "only half of the quota is pinned")
+
+	s.cfg.Pinned = func(sum string) bool { return sum == last }
+	_, err := s.Reserve("too large", 9)
+	require.ErrorIs(t, err, ErrNoRoom)
+	require.True(t, has(base), "it would not have made enough room")
+	small(t, s, "the next")
+	require.False(t, has(base), "there was no other way")
+}
+
 // Large content is in the store while it is being fetched. It counts once, and stays.
 func TestContentIsNotEvictedWhileItIsFetched(t *testing.T) {
 	s := open(t, t.TempDir(), 100, nil)
