@@ -49,9 +49,23 @@ func (c Counts) Traffic() api.Traffic {
 	return api.Traffic{Payloads: flow(Payloads), Packages: flow(Packages), Images: flow(Images), Polls: flow(Polls), Cluster: flow(Cluster)}
 }
 
-// Price returns the bytes that the download of a file costs a link. Headers, requests and acknowledgements
-// add about 8 %.
+// Price returns the bytes that a download costs a link. Headers and acknowledgements add about 8 %. The size of
+// a download of many files includes PerFile for each.
 func Price(size int64) int64 { return size + size/12 }
+
+// PerFile returns the bytes that a file adds to a download besides its size, if some machines of a site fetch it at the
+// same time. One of them requests a small file for all. A large one has a swarm of its own, for which each machine
+// connects to the node, announces itself and reports its pieces, and these connections lose packets to each other.
+func PerFile(size int64, machines int) int64 {
+	const request, member = 5_000, 75_000 // measured at the router of a site with 1 Mbit/s
+	switch {
+	case size == 0 || machines == 0:
+		return 0
+	case size <= api.SmallContent:
+		return request
+	}
+	return member * int64(machines)
+}
 
 // The largest lengths of the lists in api.Link.
 const (
