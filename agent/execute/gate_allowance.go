@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/agent/link"
+	"redflag/agent/local"
 	"redflag/agent/mirror"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
@@ -125,13 +126,13 @@ func (e *Executor) payFor(ctx context.Context, t *task, target trust.Target) (*l
 // affordPackages returns the install.Job.Afford of a task. It also makes sure that the mirror keeps what the task
 // fetches for later.
 func (e *Executor) affordPackages(t *task) patchset.Afford {
-	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, deltas bool) error {
+	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error {
 		var files []mirror.Needed
 		var size int64
 		for _, c := range changes {
 			same := func(p api.PatchPackage) bool { return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version }
 			if i := slices.IndexFunc(set.Packages, same); i >= 0 {
-				files = append(files, mirror.Needed{Content: set.Packages[i].Content, HasBase: deltas && c.Installed != ""})
+				files = append(files, mirror.Package(set.Packages[i], request))
 				size += set.Packages[i].Size
 			}
 		}

@@ -31,8 +31,8 @@ func (h *Handler) afford(ctx context.Context, blobs []registry.Part) error {
 	for _, b := range blobs {
 		c := b.Content()
 		if !slices.ContainsFunc(files, func(f mirror.Needed) bool { return f.SHA256 == c.SHA256 }) {
-			_, here := h.baseOf(b.Object)
-			files = append(files, mirror.Needed{Content: c, HasBase: here})
+			fetching := func(ctx context.Context) context.Context { return h.withBase(h.authorized(ctx, b.Object), b.Object) }
+			files = append(files, mirror.Needed{Content: c, Context: fetching})
 		}
 	}
 	return h.cfg.Mirror.Afford(ctx, meter.Images, files)

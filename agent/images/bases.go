@@ -2,7 +2,9 @@ package images
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
 	"redflag/agent/mirror"
 	"redflag/api"
@@ -44,20 +46,31 @@ func (m *memory) putImage(o api.ImageObject, blobs []api.Content) {
 	m.save()
 }
 
-// images returns the layers of the images in the repository of o, the last image first.
-func (m *memory) images(o api.ImageObject) (images [][]api.Content) {
+// images returns the layers of the images in the repository of o, the last image first, and of those in the other
+// repositories of its registry.
+func (m *memory) images(o api.ImageObject) (own, others [][]api.Content) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o.Kind = api.ImageBlobs
-	for _, layers := range m.state.Images[repositoryOf(o)] {
-		var image []api.Content
-		for _, l := range layers {
-			o.Reference = "sha256:" + l.SHA256
-			image = append(image, api.Content{SHA256: l.SHA256, Size: l.Size, Origins: []string{o.URL()}})
+	for _, name := range slices.Sorted(maps.Keys(m.state.Images)) {
+		repository, ok := strings.CutPrefix(name, o.Registry+"/")
+		if !ok {
+			continue
 		}
-		images = append(images, image)
+		for _, layers := range m.state.Images[name] {
+			var image []api.Content
+			for _, l := range layers {
+				blob := o
+				blob.Repository, blob.Kind, blob.Reference = repository, api.ImageBlobs, "sha256:"+l.SHA256
+				image = append(image, api.Content{SHA256: l.SHA256, Size: l.Size, Origins: []string{blob.URL()}})
+			}
+			if repository == o.Repository {
+				own = append(own, image)
+			} else {
+				others = append(others, image)
+			}
+		}
 	}
-	return images
+	return own, others
 }
 
 // IsBase reports whether a file is a layer of the last images of a repository, which the next one probably resembles.
@@ -76,28 +89,26 @@ func (h *Handler) IsBase(sha256 string) bool {
 
 // withBase returns a context in which the mirror may rebuild a layer from the one that it replaces.
 func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Context {
-	if base, _ := h.baseOf(o); base != nil { // if it is not here, the mirror counts why it fetches the whole layer
-		return mirror.WithBase(ctx, *base)
+	if o.Kind != api.ImageBlobs {
+		return ctx
 	}
-	return ctx
+	return mirror.WithBase(ctx, h.baseOf(o))
 }
 
-// baseOf returns the layer that o replaces, or nil, and whether the mirror has it.
-func (h *Handler) baseOf(o api.ImageObject) (_ *api.Content, here bool) {
-	var missing *api.Content
-	images := h.memory.images(o)
-	for _, image := range images {
+// baseOf returns the layer that o replaces, or zero. If the mirror has none of those that it may replace, it returns
+// one of them all the same, so that the mirror says why it fetches the whole layer.
+func (h *Handler) baseOf(o api.ImageObject) (missing api.Content) {
+	own, others := h.memory.images(o)
+	for _, image := range own {
 		i := slices.IndexFunc(image, func(c api.Content) bool { return c.SHA256 == o.SHA256() })
 		if i < 0 {
 			continue
 		}
-		for _, earlier := range images {
-			if base, ok := registry.BaseOf(image, i, earlier); ok && h.cfg.Mirror.Has(base) {
-				return &base, true
-			} else if ok {
-				missing = &base
+		for _, base := range registry.BasesOf(image, i, own, others) {
+			if missing = base; h.cfg.Mirror.Has(base) {
+				return base
 			}
 		}
 	}
-	return missing, false
+	return missing
 }

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"redflag/agent/link"
+	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/meter"
@@ -107,18 +110,48 @@ func (m *Mirror) withTicket(ctx context.Context, purpose meter.Purpose, d link.D
 // Needed is a file that a command is about to fetch.
 type Needed struct {
 	api.Content
-	// HasBase says that a delta may take its place.
-	HasBase bool
+	// Context returns the context in which the file is going to be fetched, with its base. It is nil for a file without one.
+	Context func(context.Context) context.Context
+}
+
+// Package returns the Needed for a package. request adds its installed version, and may be nil.
+func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) Needed {
+	if request == nil {
+		return Needed{Content: p.Content}
+	}
+	return Needed{p.Content, func(ctx context.Context) context.Context { return withInstalled(ctx, request(p)) }}
+}
+
+// withInstalled returns a context in which a package may be rebuilt from its installed version.
+func withInstalled(ctx context.Context, r local.Request) context.Context {
+	if r.Installed == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: r.InstalledFile, installed: r.Installed}})
 }
 
 // Afford returns contentstore.ErrHeld, and makes commands wait, if files cannot all fit into the allowance: a
-// part of them would use it up for nothing. The size of a delta is not known yet, so it expects the usual one.
+// part of them would use it up for nothing. It asks neighbours and nodes only if the whole files do not fit.
 func (m *Mirror) Afford(ctx context.Context, purpose meter.Purpose, files []Needed) error {
-	if m.cfg.Link.Afford(m.sumOf(purpose, files)) == nil {
+	var sizes []int64
+	for _, f := range files {
+		sizes = append(sizes, f.Size)
+	}
+	if m.cfg.Link.Afford(m.sumOf(purpose, files, sizes)) == nil {
 		return nil
 	}
-	files = slices.DeleteFunc(slices.Clone(files), func(f Needed) bool { return m.atHand(ctx, f) })
-	d := m.sumOf(purpose, files)
+	var asking errgroup.Group
+	asking.SetLimit(maxAsking)
+	for i, f := range files {
+		asking.Go(func() error {
+			sizes[i] = m.crossing(m.cfg.Meter.WithPurpose(ctx, purpose), f)
+			return context.Cause(ctx)
+		})
+	}
+	if err := asking.Wait(); err != nil {
+		return err
+	}
+	d := m.sumOf(purpose, files, sizes)
 	held := m.cfg.Link.Afford(d)
 	if held == nil {
 		return nil
@@ -129,13 +162,38 @@ func (m *Mirror) Afford(ctx context.Context, purpose meter.Purpose, files []Need
 	return nil
 }
 
-func (m *Mirror) sumOf(purpose meter.Purpose, files []Needed) link.Download {
+// maxAsking is the number of files that Afford asks about at a time.
+const maxAsking = 4
+
+// crossing returns the size of what the link carries for a file: nothing, the delta that a node offers, or all of it.
+func (m *Mirror) crossing(ctx context.Context, f Needed) int64 {
+	if m.atHand(ctx, f) {
+		return 0
+	}
+	if f.Context == nil || f.Size < deltaproto.LeastSize {
+		return f.Size
+	}
+	ctx = f.Context(ctx)
+	h, _ := ctx.Value(hintKey{}).(hint)
+	if h.base == nil || m.mayRebuild(f.Content, h.base) != nil {
+		return f.Size
+	}
+	_, _, a, err := m.offer(ctx, f.Content, h.base)
+	switch {
+	case err == nil:
+		return a.Delta.Size
+	case a.Outcome == "" && NoDelta(err).Failed > 0:
+		// No node has answered. A command that waits for the whole size would not ask again before the next month.
+		return f.Size - expectedSaving(f.Size)
+	}
+	return f.Size
+}
+
+// sumOf returns the download of files, for which the link carries sizes.
+func (m *Mirror) sumOf(purpose meter.Purpose, files []Needed, sizes []int64) link.Download {
 	var size int64
-	deltas := m.Pays(1<<20, expectedSaving(1<<20), purpose == meter.Packages) == nil
-	for _, f := range files {
-		if size += f.Size; deltas && f.HasBase && f.Size >= deltaproto.LeastSize {
-			size -= expectedSaving(f.Size)
-		}
+	for _, s := range sizes {
+		size += s + meter.PerFile(s, 1) // whether neighbours fetch it at the same time is not known
 	}
 	return link.Download{
 		Name: fmt.Sprint(purpose, size), Priority: m.priority(purpose), Missing: func() int64 { return size },

@@ -38,6 +38,7 @@ var (
 	errFastLink = errors.New("the link is quicker than a rebuild")
 	errNoBase   = errors.New("the nodes lack the earlier version")
 	errEvicted  = fmt.Errorf("the earlier layer is not here; %s may be too small", api.SettingAgentMirror)
+	errNoLayer  = errors.New("no earlier image of the registry has a similar layer")
 	errNoGain   = errors.New("the delta is too large")
 	errUnable   = errors.New("this machine cannot rebuild the file")
 )
@@ -54,7 +55,7 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{FastLink: 1}
 	case durable.DiskFailed(err): // also while it read the earlier version
 		return api.NoDelta{Unable: 1}
-	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, ErrBaseChanged), errors.Is(err, debbase.ErrChanged):
+	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, errNoLayer), errors.Is(err, ErrBaseChanged), errors.Is(err, debbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
@@ -87,7 +88,8 @@ func (h hint) purpose(c api.Content) meter.Purpose {
 
 type hintKey struct{}
 
-// WithBase returns a context in which Open may rebuild content from a delta to an earlier layer.
+// WithBase returns a context in which Open may rebuild content from a delta to an earlier layer. That is zero for a
+// layer without a base, which is then counted.
 func WithBase(ctx context.Context, layer api.Content) context.Context {
 	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: layer}})
 }
@@ -123,6 +125,19 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 		return nil
 	}
 	return m.hasMemory()
+}
+
+// mayRebuild returns nil if this machine should ask for a delta from b to content.
+func (m *Mirror) mayRebuild(c api.Content, b *base) error {
+	switch err := m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil); {
+	case err != nil || b.installed != nil:
+		return err
+	case b.file.SHA256 == "":
+		return errNoLayer
+	case !m.Has(b.file):
+		return errEvicted
+	}
+	return nil
 }
 
 func (m *Mirror) hasMemory() error {
@@ -264,7 +279,7 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 
 // reserve makes room for content, and keeps the layer that it replaces if there is room for both.
 func (m *Mirror) reserve(c api.Content, b *base) (release func(), err error) {
-	if b != nil && b.installed == nil {
+	if b != nil && b.installed == nil && b.file.SHA256 != "" {
 		if letGo, err := m.store.Reserve(b.file.SHA256, 1); err == nil {
 			if release, err := m.store.Reserve(c.SHA256, c.Size); err == nil {
 				return func() { release(); letGo() }, nil

@@ -95,13 +95,10 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
-	if c.Installed != nil {
-		ctx = context.WithValue(ctx, hintKey{}, hint{base: &base{file: c.InstalledFile, installed: c.Installed}})
-	}
 	if c.List != nil {
 		ctx = context.WithValue(ctx, hintKey{}, hint{list: c.List})
 	}
-	state, err := m.fetches.Obtain(ctx, c.Content, answerWait)
+	state, err := m.fetches.Obtain(withInstalled(ctx, c), c.Content, answerWait)
 	if err == nil && !state.Ready {
 		// The agent watches the progress itself, and ends a fetch that makes none.
 		state.Progress = time.Now().UnixNano()

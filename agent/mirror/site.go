@@ -51,10 +51,7 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 	if c.Size < deltaproto.LeastSize {
 		b = nil
 	} else if b != nil {
-		whyWhole = m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil)
-	}
-	if b != nil && whyWhole == nil && b.installed == nil && !m.Has(b.file) {
-		whyWhole = errEvicted
+		whyWhole = m.mayRebuild(c, b)
 	}
 	able := b != nil && whyWhole == nil
 	s := m.elect(ctx, c, able, func(r io.Reader) error {

@@ -3,6 +3,7 @@
 package images
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/images"
@@ -20,6 +22,7 @@ import (
 	"redflag/e2e/harness"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/testport"
+	"redflag/internal/tier"
 	"redflag/trust/pki"
 )
 
@@ -113,4 +116,33 @@ func TestRebuiltLayersStayPrivate(t *testing.T) {
 	require.True(t, slices.ContainsFunc(strings.Split(m.Log("a2"), "\n"), func(line string) bool {
 		return strings.Contains(line, layers[1].SHA256) && strings.Contains(line, `"from":"a1"`)
 	}), m.Log("a2"))
+}
+
+func TestEachLayerIsPaidOnce(t *testing.T) {
+	t.Parallel()
+	tier.Programs(t, "zstd")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
+	m := harness.NewMesh(t)
+	m.Found()
+	m.Run("settings", "set", "agent.deltas=always", "mirror.origins="+r.Host)
+	m.Agent("a1", "eu", m.First)
+	m.AwaitLog("a1", "settings applied")
+	prefetch := func(repository string, layer []byte) string {
+		done := m.Finish("images", "prefetch", r.Host+"/"+repository+"@"+r.PushLayers(repository+":1", layer), "--to", "agent:a1")
+		return m.Run("rollout", "show", done.ID)
+	}
+	files := func(version string) []byte { return harness.Tar(t, harness.Edition(t, version, 500_000)) }
+	require.Contains(t, prefetch("app", harness.Gzip(t, files("1"))), "the earlier version is missing or changed (1)")
+	prefetch("team/renamed", harness.Gzip(t, files("2.0")))
+	require.Contains(t, m.Log("a1"), rebuilt)
+
+	// The library of skopeo writes the header of zstd -19, and other bytes.
+	w := harness.Must(zstd.NewWriter(nil, zstd.WithSingleSegment(false)))
+	for _, version := range []string{"3", "4.0"} {
+		var layer bytes.Buffer
+		w.Reset(&layer)
+		harness.Must(w.Write(files(version)))
+		require.NoError(t, w.Close())
+		require.Contains(t, prefetch("app", layer.Bytes()), "the compression cannot be reproduced (1)")
+	}
 }

@@ -3,6 +3,7 @@
 package packages
 
 import (
+	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -65,4 +66,39 @@ func TestApprovalMakesWhatItsPreviewCouldNot(t *testing.T) {
 
 	r.Approve("2026-12")
 	m.Eventually("both deltas are made before a machine asks", func() bool { return strings.Count(m.Log("n1"), `"delta made"`) == 2 })
+}
+
+// A set whose first package would fit, and the second not, must not begin.
+func TestAllowanceCountsTheRealDeltas(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	m.Found()
+	r := harness.NewPrivateRootOf(m)
+	s := harness.NewPatchSource(t, r)
+	release := func(version string, seed byte) {
+		for i, name := range []string{"maps", "prices"} {
+			data := make([]byte, 2_000_000)
+			_, _ = rand.NewChaCha8([32]byte{seed, byte(i)}).Read(data)
+			s.Replace(name, version, map[string][]byte{"opt/" + name: data})
+		}
+		s.Release(version)
+	}
+	set := func(version string, seed byte, limit string) []string {
+		release(version, seed)
+		r.Must("apt-get -q update")
+		m.Finish("rollout", "create", "--kind", "scan", "--to", "all")
+		r.Approve("2026-1" + version)
+		m.Run("settings", "set", "site.monthly_limit="+limit, "--agent", r.Agent)
+		return []string{"rollout", "create", "2026-1" + version}
+	}
+	release("0", 0)
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install maps prices")
+	require.Equal(t, "succeeded", m.FinishOnceAffordable(r.Agent, func() {
+		require.NotRegexp(t, `"content fetched".*"name":"(maps|prices)_`, r.Read("/var/log/agent.log"))
+	}, set("1", 1, "3500kB")...).State)
+
+	m.Finish(append(set("2", 1, "7MB"), "--to", "all")...) // only their deltas fit
+	require.Equal(t, 2, strings.Count(r.Read("/var/log/agent.log"), "content rebuilt from a delta"))
 }

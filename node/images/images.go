@@ -159,13 +159,13 @@ func (k *Keeper) prepareAll(ctx context.Context, p plan, before map[[2]string]bo
 			continue
 		}
 		for i, layer := range images[1] {
-			base, ok := registry.BaseOf(images[1], i, images[0])
-			if !ok || !k.isPublic(base) || !k.isPublic(layer) || !k.cfg.Mirror.Responsible(layer) || !k.cfg.Mirror.Complete(layer) {
+			bases := registry.BasesOf(images[1], i, images[:1], nil)
+			if len(bases) == 0 || !k.isPublic(bases[0]) || !k.isPublic(layer) || !k.cfg.Mirror.Responsible(layer) || !k.cfg.Mirror.Complete(layer) {
 				continue
 			}
-			pair := [2]string{base.SHA256, layer.SHA256}
+			pair := [2]string{bases[0].SHA256, layer.SHA256}
 			if prepared[pair] = true; !before[pair] {
-				k.prepare(ctx, base, layer)
+				k.prepare(ctx, bases[0], layer)
 			}
 		}
 	}

@@ -142,20 +142,31 @@ func (all fleet) needImages(o *order, signed map[string]api.TargetCustom, layers
 
 // pull returns a machine that has the installed images, and needs the rest of the wanted ones.
 func pull(wanted, installed []api.ImageObject, arch string, layers layersOf) *machine {
-	m, earlier := &machine{}, map[string][]api.Content{}
+	m, earlier := &machine{}, map[api.ImageObject][]api.Content{}
 	for _, image := range installed {
-		earlier[image.Repository] = layers(image, arch)
-		for _, layer := range earlier[image.Repository] {
+		earlier[image] = layers(image, arch)
+		for _, layer := range earlier[image] {
 			m.has = append(m.has, layer.SHA256)
 		}
 	}
 	for _, image := range wanted {
+		var own, others [][]api.Content
+		for _, old := range installed {
+			if old.Registry == image.Registry && old.Repository == image.Repository {
+				own = append(own, earlier[old])
+			} else if old.Registry == image.Registry {
+				others = append(others, earlier[old])
+			}
+		}
 		next := layers(image, arch)
 		m.incomplete = m.incomplete || next == nil && !slices.Contains(installed, image)
 		for i, layer := range next {
 			if !slices.Contains(m.has, layer.SHA256) {
-				base, _ := registry.BaseOf(next, i, earlier[image.Repository])
-				m.needs = append(m.needs, &file{Step: deltas.Step{Result: layer.SHA256, Layer: base.SHA256}, size: layer.Size, rebuild: rebuild.TimeWithTokens})
+				f := &file{Step: deltas.Step{Result: layer.SHA256}, size: layer.Size, rebuild: rebuild.TimeWithTokens}
+				if bases := registry.BasesOf(next, i, own, others); len(bases) > 0 {
+					f.Layer = bases[0].SHA256
+				}
+				m.needs = append(m.needs, f)
 			}
 		}
 	}

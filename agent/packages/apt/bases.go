@@ -30,7 +30,11 @@ func newBases(ctx context.Context, config Message, agent *local.Agent) *bases {
 	if !usual {
 		root = "/"
 	}
-	b := &bases{database: dpkg.Database{Args: []string{"--root=" + root, "--admindir=" + admin}}}
+	return basesIn(ctx, dpkg.Database{Args: []string{"--root=" + root, "--admindir=" + admin}}, agent)
+}
+
+func basesIn(ctx context.Context, database dpkg.Database, agent *local.Agent) *bases {
+	b := &bases{database: database}
 	b.installed = sync.OnceValue(func() (list []debbase.Package) {
 		all, _ := b.database.Packages(ctx)
 		for _, p := range all {
@@ -51,15 +55,23 @@ func newBases(ctx context.Context, config Message, agent *local.Agent) *bases {
 
 // request returns the request for content that apt saves under this name.
 func (b *bases) request(c api.Content, file string) local.Request {
-	r := local.Request{Content: c}
 	wanted, ok := versionOf(filepath.Base(file))
-	if b == nil || !ok || !strings.HasSuffix(file, ".deb") || c.Size < deltaproto.LeastSize {
+	if b == nil || !ok || !strings.HasSuffix(file, ".deb") {
+		return local.Request{Content: c}
+	}
+	return b.requestFor(api.PatchPackage{Name: wanted.name, Version: wanted.version, Arch: wanted.arch, Content: c})
+}
+
+// requestFor returns the request for a package.
+func (b *bases) requestFor(wanted api.PatchPackage) local.Request {
+	r := local.Request{Content: wanted.Content}
+	if wanted.Size < deltaproto.LeastSize {
 		return r
 	}
-	family := debbase.Family(wanted.name)
+	family := debbase.Family(wanted.Name)
 	earlier := slices.DeleteFunc(slices.Clone(b.installed()), func(p debbase.Package) bool {
 		// A package that is installed again is being repaired.
-		return p.Arch != wanted.arch || p.Name == wanted.name && p.Version == wanted.version || debbase.Family(p.Name) != family
+		return p.Arch != wanted.Arch || p.Name == wanted.Name && p.Version == wanted.Version || debbase.Family(p.Name) != family
 	})
 	if len(earlier) == 0 {
 		return r

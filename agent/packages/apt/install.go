@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/local"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
@@ -59,7 +60,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		}
 	}
 	if len(j.plan.Changes) > 0 && !of.Rehearsal {
-		if err := j.MayFetch(ctx, j.plan, true); err != nil {
+		if err := j.MayFetch(ctx, j.plan, basesIn(ctx, j.database(), local.New(j.Socket)).requestFor); err != nil {
 			return nil, err
 		}
 		if err := j.download(ctx, out); err != nil {

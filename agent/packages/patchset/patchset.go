@@ -12,6 +12,7 @@ import (
 	"os"
 	"time"
 
+	"redflag/agent/local"
 	"redflag/api"
 )
 
@@ -54,16 +55,16 @@ type Job struct {
 	Binary, Socket string
 }
 
-// Afford returns an error if the packages for changes must not be fetched now. deltas says whether the package
-// manager can use deltas.
-type Afford func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, deltas bool) error
+// Afford returns an error if the packages for changes must not be fetched now. request adds the installed version to a
+// package; it is nil for a package manager without deltas.
+type Afford func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error
 
 // MayFetch calls j.Afford.
-func (j *Job) MayFetch(ctx context.Context, p *Plan, deltas bool) error {
+func (j *Job) MayFetch(ctx context.Context, p *Plan, request func(api.PatchPackage) local.Request) error {
 	if j.Afford == nil {
 		return nil
 	}
-	return j.Afford(ctx, j.Set, p.Changes, deltas)
+	return j.Afford(ctx, j.Set, p.Changes, request)
 }
 
 // Clear removes the files of the job.

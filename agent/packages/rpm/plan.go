@@ -33,7 +33,7 @@ func (j *job) solve(ctx context.Context) error {
 		if j.Rehearsal || len(j.plan.Wanted) == 0 {
 			return nil
 		}
-		if err := j.MayFetch(ctx, j.plan, false); err != nil {
+		if err := j.MayFetch(ctx, j.plan, nil); err != nil {
 			return err
 		}
 		wanted, err = j.fetch(ctx)
