@@ -1,6 +1,7 @@
 package rebuild_test
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -118,9 +119,10 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 
 // FuzzCheck checks that no probe of a node harms a machine.
 func FuzzCheck(f *testing.F) {
-	old, _ := versions(f, 3000)
-	f.Add(1, piped(f, old, "xz", "-T2"))
-	f.Add(6, piped(f, old, "zstd"))
+	file, err := os.ReadFile("testdata/new.deb")
+	require.NoError(f, err)
+	f.Add(1, file[bytes.Index(file, []byte("\xfd7zXZ")):][:1000])
+	f.Add(6, []byte("\x28\xb5\x2f\xfd\x04\x68\x19\x00\x00hi\n\x34\x3d\x50\x92"))
 	f.Add(1, []byte("short"))
 	f.Add(0, []byte{})
 	f.Add(-1, []byte{})
