@@ -26,14 +26,15 @@ programs in network namespaces. Idle traffic and the sums are computed; all else
   go one after the other so that the caches hit, and cost nothing while idle. The caches are apt-cacher-ng and docker-registry 2,
   which fetches a new layer twice.
 - **Idle traffic** is counted for 20 minutes in further shops, after a rollout, and scaled to 30 days.
-- **The first patch day** is that of one machine, from its enrolment on, when no source has its installed versions any more.`,
+- **The first patch day** is that of one machine, from its enrolment on, when no source has its installed versions any more.
+  A machine that lacks more than a month of updates pays for those too.`,
 	command: goTest("./e2e/network", "TestAMonthOfAShop"),
 	needs:   []string{"apt-cacher-ng", "docker-registry", "skopeo", "mmdebstrap"},
 	grid:    monthGrid,
 	rows: append(monthGrid.rows(),
 		"error of the bill", "error of the patch set's price",
 		"the lists of a point release", "the same with caches in the shop", "the same, each machine for itself",
-		"a first patch day", "error of its price"),
+		"a first patch day with that set", "error of its price"),
 }
 
 // patchDay is one run that fills three sections, because most of its sites only wait.

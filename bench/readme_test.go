@@ -27,7 +27,7 @@ func (r results) readmeFigures() []string {
 		"With settings for a metered link it is " + total("RedFlag, metered"),
 		"Each machine for itself needs " + total("each machine for itself"),
 		"apt-cacher-ng and a registry cache in the shop need " + total("caches in the shop"),
-		"A first patch day can take " + mb(month.id, "a first patch day"),
+		"the same patch set then takes " + mb(month.id, "a first patch day with that set"),
 		"an idle machine costs up to " + strings.TrimPrefix(idle.Goal, "≤ ") + " MB a month",
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/packages"
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
@@ -32,10 +33,13 @@ func (e *Executor) scan(ctx context.Context, t *task) error {
 
 // refreshLists fetches package lists for the next scan, if those of the machine are old. It can take long on a thin
 // link, so it runs outside of whileStill. The scan reports the sources whose lists are still old.
-func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration) {
+func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration, urgent bool) {
 	origins, err := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins))
 	if err == nil {
-		err = e.system.Refresh(ctx, e.engine.Host.Executable, e.engine.Host.Contents, origins, pause)
+		err = e.system.Refresh(ctx, packages.Refresh{
+			Binary: e.engine.Host.Executable, Socket: e.engine.Host.Contents, Origins: origins, Pause: pause,
+			Eager: urgent || e.link.Limited(), // the allowance may have stopped the machine's own refresh, and nobody would know
+		})
 	}
 	if err != nil && ctx.Err() == nil {
 		log.Warn("package lists not refreshed through the mesh", telemetry.KeyError, err)

@@ -7,6 +7,7 @@ import (
 
 	"redflag/agent/packages"
 	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/telemetry"
 )
 
@@ -53,7 +54,7 @@ func (e *Executor) runRoutine(ctx context.Context) {
 			e.prunePayloads()
 		}
 		if wait <= 0 && !e.scans.refreshed {
-			e.refreshLists(ctx, e.log, e.refreshPause(ctx))
+			e.refreshLists(ctx, e.log, e.refreshPause(ctx), false)
 			e.scans.refreshed = true
 		}
 		if wait > 0 {
@@ -67,8 +68,12 @@ func (e *Executor) runRoutine(ctx context.Context) {
 }
 
 // refreshPause returns the least time between two refreshes of package lists without a command. On a metered
-// link it is as long as the lists allow.
+// link it is as long as the lists allow, unless they come as deltas.
 func (e *Executor) refreshPause(ctx context.Context) time.Duration {
+	choice := deltaproto.Choice{Mode: e.settings().Get(api.SettingAgentDeltas), NodeInside: e.link.Current().NodeInside}
+	if e.system.HasListDeltas() && choice.Pays(0, 0, 0) {
+		return packages.RefreshPause
+	}
 	if metered := e.system.LinkMetered(ctx); metered != nil && *metered || e.link.Limited() {
 		return api.EvidenceLife - 2*24*time.Hour
 	}

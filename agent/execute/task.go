@@ -231,7 +231,7 @@ func (e *Executor) perform(ctx context.Context, t *task) error {
 		return e.rollback(ctx, t)
 	case api.KindScan:
 		if e.fetchGate(t) == nil {
-			e.refreshLists(ctx, t.log, 0)
+			e.refreshLists(ctx, t.log, 0, t.hurries())
 		}
 		fallthrough
 	case api.KindCollectSpecs:

@@ -59,12 +59,6 @@ func (a *Agent) GiveFile(ctx context.Context, c api.Content, path string) error 
 	return a.Give(ctx, c, f, info.ModTime())
 }
 
-// Prepare returns nil once the agent has an unpacked list, which Get then copies.
-func (a *Agent) Prepare(ctx context.Context, list api.Content, how List) error {
-	_, err := contentstore.Await(ctx, a.client, Request{Content: list, List: &how}, patience, func(int64) {})
-	return err
-}
-
 // OriginRequest asks the origin of a signed index for it, through the agent, which counts the traffic.
 type OriginRequest struct {
 	URL string `json:"url"`

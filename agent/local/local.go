@@ -122,7 +122,7 @@ func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress fu
 	return a.GetUpdate(ctx, Request{Content: c}, path, progress)
 }
 
-// GetUpdate is Get for a package that the agent may rebuild from a delta.
+// GetUpdate is Get for a package or a list that the agent may rebuild from a delta.
 func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress func(done int64)) error {
 	c := r.Content
 	state, err := contentstore.Await(ctx, a.client, r, patience, func(done int64) {

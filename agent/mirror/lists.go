@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,9 +77,11 @@ func (m *Mirror) fetchList(ctx context.Context, c api.Content, l *local.List, p 
 // patchList adds a list to the store, which it makes from the base and a delta.
 func (m *Mirror) patchList(ctx context.Context, c api.Content, l *local.List, p *contentstore.Progress) error {
 	req := deltaproto.Request{Result: l.Packed, Base: l.BasePacked, Unpacked: true}
-	node, a, err := m.askForDelta(ctx, &req)
+	asking, stop := m.whileWorthIt(ctx, l.Packed.Size)
+	defer stop()
+	node, a, err := m.askForDelta(asking, &req)
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(asking), err)
 	}
 	if !a.Unpacked {
 		return errors.New("the node makes no deltas for lists; upgrade it")
@@ -102,4 +105,16 @@ func (m *Mirror) patchList(ctx context.Context, c api.Content, l *local.List, p 
 	m.store.SetModified(c.SHA256, a.Modified)
 	m.count(api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
 	return nil
+}
+
+// listPatience is how long a node may take for the delta to a list, beyond the time of the whole download.
+const listPatience = time.Minute
+
+// whileWorthIt limits the wait for a node that is busy with other deltas, unless the bytes cost money.
+func (m *Mirror) whileWorthIt(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
+	if m.cfg.Metered() || m.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
+		return context.WithCancel(ctx)
+	}
+	speed := cmp.Or(m.cfg.Limits.Speed(), ratePerTurn).BytesPerSecond()
+	return context.WithTimeoutCause(ctx, listPatience+time.Duration(float64(size)/speed*float64(time.Second)), errFastLink)
 }

@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -20,27 +21,40 @@ const fileHeld = "held"
 // held is a refresh that has found newer lists, and could not pay for them.
 type held struct {
 	At      time.Time `json:"at"`
-	Sources []string  `json:"sources"` // the names of those that it has missed
+	Sources []string  `json:"sources"` // by name
 	Reason  string    `json:"reason"`
 }
 
-// noteHeld records the result of a refresh that has begun at a time.
-func (m *Machine) noteHeld(result error, open missed, began time.Time) error {
+// noteHeld records the result of a refresh that has begun at a time, and has missed some of the sources.
+func (m *Machine) noteHeld(result error, sources []lists.Source, open missed, began time.Time) error {
 	path := filepath.Join(m.AgentLists, fileHeld)
 	if len(open) == 0 {
 		return os.RemoveAll(path)
 	}
-	if reason := local.WhyHeld(result); reason != "" {
-		return durable.WriteJSON(path, held{began, slices.Sorted(maps.Keys(open)), reason})
+	h := held{At: began, Reason: local.WhyHeld(result)}
+	if h.Reason == "" {
+		return nil
 	}
-	return nil
+	for line := range strings.Lines(result.Error()) {
+		for _, s := range sources {
+			if local.IsHeld(errors.New(line)) && slices.ContainsFunc(s.URLs, func(url string) bool { return strings.Contains(line, url) }) {
+				h.Sources = append(h.Sources, s.Name)
+			}
+		}
+	}
+	if h.Sources == nil { // the package manager has not said which
+		h.Sources = slices.Sorted(maps.Keys(open))
+	}
+	return durable.WriteJSON(path, h)
 }
 
-// heldBack returns a caveat if the allowance has kept newer lists from one of these sources.
-func (m *Machine) heldBack(sources []lists.Source) api.Caveat {
+// blind returns why the machine cannot see all updates with these sources. That the allowance has held lists back comes
+// first, unless a later refresh has missed them for another reason.
+func (m *Machine) blind(sources []lists.Source, now time.Time) api.Caveat {
+	other := lists.Blind(sources, m.SupportEnd(), now)
 	var h held
 	if m.own == nil || durable.ReadJSON(filepath.Join(m.AgentLists, fileHeld), maxMissed, &h) != nil {
-		return api.Caveat{}
+		return other
 	}
 	var names []string
 	for _, s := range sources {
@@ -48,8 +62,8 @@ func (m *Machine) heldBack(sources []lists.Source) api.Caveat {
 			names = append(names, s.Name)
 		}
 	}
-	if len(names) == 0 {
-		return api.Caveat{}
+	if len(names) == 0 || other.Cause != "" && m.lastRefresh().Sub(h.At) > clockStep {
+		return other
 	}
 	return api.Caveat{Cause: api.CaveatHeldLists, Reason: h.Reason + "; not refreshed: " + strings.Join(names, ", ")}
 }

@@ -79,7 +79,7 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 		}
 		inv.Sources = hosts(inv.Indexes)
 		if listsErr == nil {
-			inv.Refreshed, inv.Blind = lists.Oldest(sources), cmp.Or(m.heldBack(sources), lists.Blind(sources, m.SupportEnd(), inv.At))
+			inv.Refreshed, inv.Blind = lists.Oldest(sources), m.blind(sources, inv.At)
 		} else if inv.Problem == "" {
 			inv.SetProblem(secreturl.Error(listsErr))
 		}

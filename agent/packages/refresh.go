@@ -32,9 +32,27 @@ const (
 	fileRefreshed = "refreshed"
 )
 
-// timed is a package manager that knows whether its own refresh is switched off. The agent then does not wait for it.
-type timed interface {
+// thrifty is a package manager whose lists come as deltas.
+type thrifty interface {
+	// TimerOff reports whether its own refresh is switched off.
 	TimerOff(ctx context.Context) bool
+}
+
+// HasListDeltas reports whether the lists of the machine's package manager can come as deltas.
+func (m *Machine) HasListDeltas() bool {
+	_, ok := m.Manager().(thrifty)
+	return ok
+}
+
+// Refresh says how to refresh the agent's lists.
+type Refresh struct {
+	// Binary is the path of redflag, and Socket that of the agent.
+	Binary, Socket string
+	Origins        api.Origins
+	// Pause is the least time between two refreshes.
+	Pause time.Duration
+	// Eager says not to rely on the machine's own refresh.
+	Eager bool
 }
 
 // KeepListsIn lets the machine keep package lists of its own in dir. Call it before any other method.
@@ -44,9 +62,9 @@ func (m *Machine) KeepListsIn(dir string) {
 }
 
 // Refresh fetches the agent's own lists if those of the machine are old, missing or left to the agent, and the last refresh is
-// longer ago than pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
+// longer ago than the pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
 // else each machine would pay for a copy.
-func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins api.Origins, pause time.Duration) error {
+func (m *Machine) Refresh(ctx context.Context, how Refresh) error {
 	manager := m.Manager()
 	if m.own == nil || manager == nil {
 		return nil
@@ -59,20 +77,20 @@ func (m *Machine) Refresh(ctx context.Context, binary, socket string, origins ap
 	}
 	sources, _ := manager.Lists(ctx) // the scan reports an error
 	last, fresh := m.lastRefresh(), freshLists
-	if timer, ok := manager.(timed); ok && timer.TimerOff(ctx) {
+	if timer, ok := manager.(thrifty); how.Eager || ok && timer.TimerOff(ctx) {
 		fresh = 0
 	}
-	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(fresh, pause) }) {
+	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(fresh, how.Pause) }) {
 		if time.Since(last) > unusedLists {
 			return os.RemoveAll(m.AgentLists)
 		}
 		return nil
 	}
-	if time.Since(last) < m.readMissed().pause(last, pause) || !m.mayChange() ||
-		!slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, origins) }) {
+	if time.Since(last) < m.readMissed().pause(last, how.Pause) || !m.mayChange() ||
+		!slices.ContainsFunc(sources, func(s lists.Source) bool { return allowed(s, how.Origins) }) {
 		return nil
 	}
-	return m.fetchLists(ctx, binary, socket, sources)
+	return m.fetchLists(ctx, how.Binary, how.Socket, sources)
 }
 
 // fetchLists refreshes the agent's own lists. Each source counts as missed until its lists show that it has answered:
@@ -95,7 +113,7 @@ func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources
 		}
 	}
 	err = secreturl.Error(err)
-	return errors.Join(err, m.writeMissed(open), m.noteHeld(err, open, began))
+	return errors.Join(err, m.writeMissed(open), m.noteHeld(err, sources, open, began))
 }
 
 // ownLists describes the agent's own lists, if it has any.

@@ -94,7 +94,7 @@ func TestRefreshesOnAMeteredLink(t *testing.T) {
 						}
 						return nil
 					}
-					err := m.Refresh(t.Context(), "", "", origins, pause)
+					err := m.Refresh(t.Context(), Refresh{Origins: origins, Pause: pause})
 					require.Equal(t, fetched && today.fails, err != nil, "%v", err)
 					return fetched
 				}
@@ -121,4 +121,30 @@ func TestRefreshesOnAMeteredLink(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHeldListsAreNamedUntilTheyArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		machine, own := &fakeLists{checked: [2]time.Time{time.Now(), time.Now()}}, &fakeLists{}
+		m := With(&system.System{Root: t.TempDir()}, machine)
+		require.NoError(t, os.Mkdir(m.Path("usr"), 0o755))
+		m.KeepListsIn(t.TempDir())
+		m.own = With(m.own.System, own)
+		origins, err := api.ParseOrigins("deb.example.org")
+		require.NoError(t, err)
+		refresh := func(after time.Duration, result func() error) api.Caveat {
+			time.Sleep(after)
+			own.refresh = result
+			_ = m.Refresh(t.Context(), Refresh{Origins: origins, Eager: true})
+			sources, _ := m.withNewerLists(t.Context(), machine).Lists(t.Context())
+			return m.blind(sources, time.Now())
+		}
+		dead := errors.New("E: Failed to fetch http://deb.example.org/vendor/InRelease  404")
+		held := errors.New("E: Failed to fetch http://deb.example.org/main/Packages  held back by RedFlag: the allowance has no room: it continues")
+
+		require.Equal(t, api.Caveat{Cause: api.CaveatHeldLists, Reason: "the allowance has no room; not refreshed: main"},
+			refresh(time.Hour, func() error { return errors.Join(held, dead) }))
+		require.Equal(t, api.CaveatHeldLists, refresh(time.Hour, func() error { return dead }).Cause, "the lists are still known to be outdated")
+		require.Zero(t, refresh(time.Hour, func() error { own.checked = [2]time.Time{time.Now(), machine.checked[1]}; return dead }))
+	})
 }

@@ -197,7 +197,7 @@ func (f *fleet) patchDay(site string) (p priced) {
 	before := f.routed(site)
 	f.roll("2026-12", "--wave", "label:ring=canary", "--soak", "1m")
 	p.paid = float64(f.routed(site) - before)
-	f.T.Logf("%s: price %.2f MB, paid %.2f MB\n%s", site, p.price/1e6, p.paid/1e6, f.Run("mirror"))
+	f.T.Logf("%s: price %.2f MB, paid %.2f MB", site, p.price/1e6, p.paid/1e6)
 	for _, s := range f.servers {
 		require.Subset(f.T, strings.Fields(s.Must(`dpkg-query --show --showformat='${Package}=${Version} '`)), f.origin.updates)
 	}

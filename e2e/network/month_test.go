@@ -123,8 +123,10 @@ func (m *month) whileIdle(t *testing.T, ready func()) {
 	usual, metered := newMeter(t, s.sites["shop"].Gateway()), newMeter(t, s.sites["metered"].Gateway())
 	time.Sleep(counting)
 	polls := metered.connections() // at this interval, each has its own
-	require.GreaterOrEqual(t, polls, float64(shopMachines))
-	m.idle, m.meteredIdle = usual.monthly(), metered.bytes()/polls*shopMachines*float64(monthDays*24*time.Hour/meteredPoll)
+	require.GreaterOrEqual(t, polls, 1.0)
+	m.idle, m.meteredIdle = usual.monthly(), metered.monthly()
+	// So few polls may be fewer than their average by chance.
+	m.meteredIdle = max(m.meteredIdle, metered.bytes()/polls*shopMachines*float64(monthDays*24*time.Hour/meteredPoll))
 	s.requireUndisturbed()
 }
 
@@ -156,6 +158,6 @@ func (m *month) leaveRows(t *testing.T) {
 	harness.LeaveRow(t, "the lists of a point release", m.shop.pointRelease/1e6, "MB", "≤ 2")
 	harness.LeaveRow(t, "the same with caches in the shop", m.cached.pointRelease/1e6, "MB", "")
 	harness.LeaveRow(t, "the same, each machine for itself", m.alone.pointRelease/1e6, "MB", "")
-	harness.LeaveRow(t, "a first patch day", m.firstDay/1e6, "MB", "")
+	harness.LeaveRow(t, "a first patch day with that set", m.firstDay/1e6, "MB", "")
 	harness.LeaveRow(t, "error of its price", off(m.firstSet.price, m.firstSet.paid), "%", "≤ 20")
 }

@@ -31,6 +31,8 @@ const (
 	maxEarlier = 3
 	// aheadLife is how long the outcomes of work ahead are remembered.
 	aheadLife = time.Hour
+	// sizeLife replaces it for a delta, because the price of a set needs its size for as long as the set is rolled out.
+	sizeLife = 60 * 24 * time.Hour
 )
 
 // ahead is the work on patch sets that no machine has requested yet.
@@ -50,6 +52,13 @@ type pair struct {
 type outcome struct {
 	deltaproto.Answer
 	at time.Time
+}
+
+func (o outcome) expired() bool {
+	if o.Outcome == deltaproto.Ready {
+		return time.Since(o.at) > sizeLife
+	}
+	return o.Outcome != deltaproto.Pending && time.Since(o.at) > aheadLife
 }
 
 // settled reports whether another attempt cannot do better. After a failure it may: a node was slow, or short of disk space.
@@ -93,7 +102,7 @@ func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
 	var missing []pair
 	d.ahead.mu.Lock()
 	defer d.ahead.mu.Unlock()
-	maps.DeleteFunc(d.ahead.pairs, func(_ pair, o outcome) bool { return o.Outcome != deltaproto.Pending && time.Since(o.at) > aheadLife })
+	maps.DeleteFunc(d.ahead.pairs, func(_ pair, o outcome) bool { return o.expired() })
 	for _, p := range set.Packages {
 		if p.SHA256 == "" || p.Size < deltaproto.LeastSize || !d.cfg.Mirror.Responsible(p.Content) {
 			continue

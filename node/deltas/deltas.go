@@ -39,6 +39,8 @@ const (
 	minutesPerDay = 24 * 60
 	// leastCharge is what a delta between small files counts as.
 	leastCharge = 512 << 10
+	// listGrowth is how many times as large a list is unpacked.
+	listGrowth = 6
 )
 
 // Config configures Deltas. Every field is required.
@@ -245,6 +247,9 @@ func (d *Deltas) charge(agent string, req *deltaproto.Request) bool {
 	for _, c := range []api.Content{req.Result, req.Base} {
 		item, _ := d.cfg.Mirror.Store().Get(c.SHA256)
 		size = max(size, c.Size, item.Size)
+	}
+	if req.Unpacked {
+		size = min(size, bytesPerDay) * listGrowth
 	}
 	return d.volumes.AllowN(agent, time.Now(), int(min(size, bytesPerDay)), bytesPerDay/minutesPerDay, bytesPerDay)
 }

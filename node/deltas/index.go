@@ -13,12 +13,14 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/node/access"
 	"redflag/payload/delta"
 )
 
 const (
 	// maxIndexes is the number of signed indexes, and of patches between them, that a node remembers.
-	maxIndexes = 256
+	maxIndexes   = 256
+	maxKeptPatch = 64 << 10 // bytes
 	// indexWait is how long an origin may take to send an index. The agent then asks the origin itself.
 	indexWait = 7 * time.Second
 )
@@ -26,6 +28,7 @@ const (
 // indexes remembers what the machines of a region ask for every day.
 type indexes struct {
 	work    singleflight.Group
+	making  sync.Mutex                   // held while a patch is made, which takes milliseconds
 	files   memo[api.Content]            // by URL and tail
 	patches memo[deltaproto.IndexAnswer] // by these and the base
 }
@@ -70,6 +73,9 @@ func (d *Deltas) Index(r *http.Request, req deltaproto.IndexRequest) (any, error
 	if a, ok := d.indexes.patches.get(key); ok {
 		return a, nil
 	}
+	if !d.charge(access.Identity(r.Context()).ID, &deltaproto.Request{Result: req.Content(), Base: base}) {
+		return nil, api.Errorf(api.CodeRateLimited, "too many deltas are requested")
+	}
 	a, err, _ := d.indexes.work.Do(key, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), indexWait) // other agents may wait for it too
 		defer cancel()
@@ -77,13 +83,17 @@ func (d *Deltas) Index(r *http.Request, req deltaproto.IndexRequest) (any, error
 		if err != nil {
 			return nil, err
 		}
+		d.indexes.making.Lock()
+		defer d.indexes.making.Unlock()
 		old, _ := d.read(base) // without a base the patch is the compressed index
 		var patch bytes.Buffer
 		if err := delta.Make(&patch, old, index[:req.Size-req.TailSize], level); err != nil {
 			return nil, err
 		}
 		a := deltaproto.IndexAnswer{Patch: patch.Bytes(), NoBase: len(old) == 0}
-		d.indexes.patches.put(key, a)
+		if patch.Len() <= maxKeptPatch {
+			d.indexes.patches.put(key, a)
+		}
 		return a, nil
 	})
 	return a, err
@@ -101,7 +111,7 @@ func (d *Deltas) index(ctx context.Context, name string, req *deltaproto.IndexRe
 	if err != nil {
 		return nil, err
 	}
-	if int64(len(index)) != req.Size || deltaproto.SumOf(index[req.Size-req.TailSize:]) != req.Tail {
+	if !bytes.HasPrefix(index, []byte("-----BEGIN PGP SIGNED MESSAGE-----")) || int64(len(index)) != req.Size || deltaproto.SumOf(index[req.Size-req.TailSize:]) != req.Tail {
 		return nil, api.Errorf(api.CodeNotFound, "the origin gives node %s another index", d.cfg.Replica.ID)
 	}
 	d.indexes.files.put(name, c)

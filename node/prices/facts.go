@@ -107,7 +107,7 @@ func (p *Prices) findDeltas(ctx context.Context, machines fleet) {
 	sizes, files := map[deltas.Step]int64{}, map[*file]bool{}
 	for _, m := range machines {
 		for _, f := range m.needs {
-			if !f.settled && !files[f] {
+			if !f.payload && f.delta == 0 && !files[f] {
 				sizes[f.Step], files[f] = 0, true
 			}
 		}

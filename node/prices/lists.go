@@ -26,9 +26,9 @@ func (all fleet) needLists(set *api.PatchSet, eachScan func(func(string, *api.In
 	for _, index := range set.Indexes {
 		for _, c := range append([]api.Content{index.Content}, index.Lists...) {
 			l := list{index: index.Origins[0], url: c.Origins[len(c.Origins)-1], changed: cmp.Or(modified(c.SHA256), set.Frozen.AddDate(0, 0, -1))}
-			l.whole = &file{Step: deltas.Step{Result: c.SHA256}, size: c.Size, settled: true}
+			l.whole = &file{Step: deltas.Step{Result: c.SHA256}, size: c.Size}
 			if l.patched = l.whole; c.Size >= deltaproto.LeastSize {
-				l.patched = &file{Step: l.whole.Step, size: c.Size, delta: c.Size / listShare, settled: true, rebuild: time.Nanosecond}
+				l.patched = &file{Step: l.whole.Step, size: c.Size, delta: c.Size / listShare, rebuild: time.Nanosecond}
 			}
 			lists = append(lists, l)
 		}
@@ -64,7 +64,7 @@ func (l *list) lackedBy(scan *api.Inventory) []*file {
 	switch {
 	case !slices.ContainsFunc(scan.Indexes, l.isOf):
 		return nil
-	case scan.Refreshed.IsZero() || scan.Blind.Cause == api.CaveatOldLists:
+	case scan.Refreshed.IsZero():
 		return []*file{l.whole}
 	case scan.Refreshed.After(l.changed):
 		return nil

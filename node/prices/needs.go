@@ -27,6 +27,7 @@ type machine struct {
 	talk       int64    // bytes that it needs besides files
 	has        []string // files that it can give to neighbours, by SHA-256
 	unknown    bool     // it has not reported what it has, and so needs everything
+	guessed    bool     // its link is taken for slow, because it is not measured
 	incomplete bool     // it needs an image of unknown size
 }
 
@@ -34,7 +35,7 @@ type machine struct {
 type file struct {
 	deltas.Step
 	size, delta int64 // bytes; delta is 0 if none is known
-	settled     bool  // no node knows better
+	payload     bool
 	// rebuild is the time for each MB that a machine weighs against its link; 0 if it always takes the delta.
 	rebuild time.Duration
 }
@@ -46,7 +47,7 @@ func (all fleet) needPayload(a *api.Artifact, fileName string) {
 			m.has = append(m.has, a.SHA256)
 			continue
 		}
-		f := &file{Step: deltas.Step{Result: a.SHA256, Version: m.version}, size: a.Length, settled: true}
+		f := &file{Step: deltas.Step{Result: a.SHA256, Version: m.version}, size: a.Length, payload: true}
 		if i := slices.IndexFunc(a.Deltas, func(d api.Delta) bool { return d.FromVersion == m.version }); i >= 0 {
 			f.delta = a.Deltas[i].Length
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/node/deltas"
 	"redflag/node/replica/replicatest"
 )
 
@@ -119,7 +121,9 @@ func TestOnlyLackingPackagesCount(t *testing.T) {
 	scan("moved-on", ssl("3.0.15-1~deb12u1", "3.0.18-1~deb12u1"))
 	scan("patched", ssl("3.0.17-1~deb12u2", "3.0.18-1~deb12u1"))
 	scan("holds", api.PackageUpdate{Name: "tzdata", Arch: "all", Installed: "2024b-0+deb12u1", Candidate: "2025b-0+deb12u2", Held: true})
-	for agent, want := range map[string]int64{"behind": 1300, "moved-on": 1300, "patched": 0, "holds": 0, "unscanned": 14443} {
+	perFile := meter.PerFile(1, 1)
+	ssl64 := meter.Price(1200 + perFile)
+	for agent, want := range map[string]int64{"behind": ssl64, "moved-on": ssl64, "patched": 0, "holds": 0, "unscanned": meter.Price(13_332 + 4*perFile)} {
 		all := fleet{agent: with("")}
 		all.needPackages(set, r.State().EachScan)
 		require.Equal(t, want, all.in(api.Site{}, install()).Bytes, agent)
@@ -141,16 +145,24 @@ func TestOnlyNewLayersCount(t *testing.T) {
 	all := fleet{"old": with("2"), "new": with(""), "rare": {selected: true, arch: "riscv64"}}
 	all.needImages(install(), signed, layers)
 	site := api.Site{MonthlyLimit: 100 * mb, Left: 90 * mb}
-	require.EqualValues(t, 65*mb, fleet{"a": all["new"]}.in(site, install()).Bytes)
+	require.InDelta(t, 65*mb, fleet{"a": all["new"]}.in(site, install()).Bytes, 0.2*mb)
 	require.Equal(t, never, fleet{"a": all["new"]}.in(api.Site{MonthlyLimit: 60 * mb}, install()).Allowance, "although each layer would fit")
 	got := all.in(site, install())
-	require.EqualValues(t, 13*mb, got.Bytes)
+	require.InDelta(t, 13*mb, got.Bytes, 0.2*mb)
 	require.Equal(t, unknown, got.Allowance)
 
 	all["old"].needs[0].delta = 1.2 * mb
-	require.EqualValues(t, 1.3*mb, fleet{"a": all["old"]}.in(site, install()).Bytes)
+	require.InDelta(t, 1.3*mb, fleet{"a": all["old"]}.in(site, install()).Bytes, 0.2*mb)
 	site.Nodes = []string{"n2"}
-	require.EqualValues(t, 13*mb, fleet{"a": all["old"]}.in(site, install()).Bytes)
+	require.InDelta(t, 13*mb, fleet{"a": all["old"]}.in(site, install()).Bytes, 0.2*mb)
+}
+
+func TestASitePaysForOneWayToAPackage(t *testing.T) {
+	from := func(version string, delta int64) *machine {
+		return &machine{selected: true, needs: []*file{{Step: deltas.Step{Result: "libc6", Version: version}, size: 12 * mb, delta: delta}}}
+	}
+	require.InDelta(t, 0.65*mb, fleet{"a": from("1", 0.6*mb), "b": from("2", 0.3*mb)}.in(api.Site{}, install()).Bytes, 0.01*mb)
+	require.InDelta(t, 13.16*mb, fleet{"a": from("1", 0.6*mb), "b": from("0", 0), "c": from("0", 0)}.in(api.Site{}, install()).Bytes, 0.01*mb)
 }
 
 func TestAMeteredMachineTakesTheDeltaOnAFastLink(t *testing.T) {

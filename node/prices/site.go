@@ -74,15 +74,40 @@ func sumOfCaps(machines []*machine) (sum api.Rate) {
 	return sum
 }
 
-// download names a file, or a delta to it.
+// download is the ways in which the machines of a site would get one file.
 type download struct {
-	deltas.Step
-	delta bool
+	*file
+	wholes int                   // the machines that can use no delta
+	deltas map[deltas.Step]int64 // the sizes of those that the others can use
+}
+
+// size returns what the site pays. It never pays for the whole file and a delta, and the neighbours copy a package, a
+// list or a layer from the one machine that has rebuilt it. Which machine asks first is not known, so the dearest counts.
+func (d *download) size() (sum int64) {
+	if d.wholes > 0 {
+		return d.cost(d.file.size, d.wholes)
+	}
+	for _, size := range d.deltas {
+		if d.payload {
+			sum += size
+		} else {
+			sum = max(sum, d.cost(size, 1))
+		}
+	}
+	return sum
+}
+
+// cost returns the bytes for a download of the file, or of a delta to it, by some machines at once.
+func (f *file) cost(size int64, machines int) int64 {
+	if f.payload { // it is the only one
+		return size
+	}
+	return size + meter.PerFile(size, machines)
 }
 
 // crossing returns the bytes that cross the link of a site, and the most that one machine needs of them.
 func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, largest int64) {
-	inside, neededBy := map[string]bool{}, map[download]*machine{}
+	inside, neededBy, downloads := map[string]bool{}, map[string]*machine{}, map[string]*download{}
 	for _, m := range machines {
 		for _, sum := range m.has {
 			inside[sum] = inside[sum] || m.online
@@ -91,19 +116,22 @@ func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, larges
 	for _, m := range machines {
 		own := int64(0)
 		for _, f := range m.needs {
-			d, size := download{Step: deltas.Step{Result: f.Result}}, f.size
-			if m.usesDelta(f, site, rate) {
-				d, size = download{f.Step, true}, f.delta
-			}
-			if inside[f.Result] || neededBy[d] == m { // images share layers
+			if inside[f.Result] || neededBy[f.Result] == m { // images share layers
 				continue
 			}
-			if neededBy[d] == nil {
-				total += size
+			if neededBy[f.Result] = m; downloads[f.Result] == nil {
+				downloads[f.Result] = &download{file: f, deltas: map[deltas.Step]int64{}}
 			}
-			neededBy[d], own = m, own+size
+			if d := downloads[f.Result]; m.usesDelta(f, site, rate) {
+				d.deltas[f.Step], own = f.delta, own+f.cost(f.delta, 1)
+			} else {
+				d.wholes, own = d.wholes+1, own+f.cost(f.size, 1)
+			}
 		}
 		largest = max(largest, own)
+	}
+	for _, d := range downloads {
+		total += d.size()
 	}
 	return total, largest
 }
@@ -114,10 +142,14 @@ func (m *machine) usesDelta(f *file, site *api.Site, rate api.Rate) bool {
 		return false
 	}
 	choice := deltaproto.Choice{Mode: m.deltas, NodeInside: len(site.Nodes) > 0, Metered: m.metered || site.MonthlyLimit > 0}
-	if site.Rate > 0 { // an agent takes its link for slow until a download shows otherwise
-		choice.Speed = rate.BytesPerSecond()
+	choice.Speed = rate.BytesPerSecond()
+	if f.rebuild == 0 || choice.Pays(f.size, f.size-f.delta, f.rebuild) {
+		return true
 	}
-	return f.rebuild == 0 || choice.Pays(f.size, f.size-f.delta, f.rebuild)
+	choice.Speed = 0 // an agent takes its link for slow until a download shows otherwise
+	guess := site.Rate == 0 && choice.Pays(f.size, f.size-f.delta, f.rebuild)
+	m.guessed = m.guessed || guess
+	return guess
 }
 
 // room returns the bytes that downloads may use now, and in a whole period. Prefetches leave the margin of the allowance,

@@ -96,9 +96,13 @@ func named(sites []api.SitePrice) string {
 
 // notes says what the figures assume or leave out.
 func notes(o *order, machines fleet) (out []string) {
-	unreported, incomplete := 0, false
+	unreported, guessed, incomplete := 0, 0, false
 	for _, m := range machines {
 		unreported, incomplete = unreported+web.Btoi(m.unknown), incomplete || m.selected && m.incomplete
+		guessed += web.Btoi(m.guessed)
+	}
+	if guessed > 0 {
+		out = append(out, "counted with deltas: "+counted(guessed, "machine")+" whose link is not measured yet; a fast one fetches whole files")
 	}
 	if unreported > 0 {
 		out = append(out, "counted as lacking everything: "+counted(unreported, "machine")+" without a complete scan")

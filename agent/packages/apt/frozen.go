@@ -68,8 +68,7 @@ func (m *method) answer(ctx context.Context, msg Message, c api.Content, ok bool
 	uri := msg.Get("URI")
 	err := error(api.Errorf(api.CodeNotFound, "%s is not part of the patch set", uri))
 	if ok {
-		m.prepareIndex(ctx, c, msg.Get("Filename"))
-		err = m.agent.Get(ctx, c, msg.Get("Filename"), func(int64) {})
+		err = m.getIndex(ctx, c, msg.Get("Filename"))
 	}
 	switch {
 	case ctx.Err() != nil:

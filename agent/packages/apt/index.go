@@ -8,6 +8,7 @@ import (
 	"net/mail"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"redflag/agent/local"
@@ -84,6 +85,7 @@ func (m *method) complete(ctx context.Context, address string, tail local.Origin
 	if err != nil {
 		return nil, err
 	}
+	header, _, _ := bytes.Cut(old, []byte("\n\n"))
 	if a.NoBase {
 		old = nil
 	}
@@ -91,11 +93,21 @@ func (m *method) complete(ctx context.Context, address string, tail local.Origin
 	if err := delta.Apply(&index, bytes.NewReader(old), int64(len(old)), tail.Size-int64(len(tail.Bytes)), bytes.NewReader(a.Patch)); err != nil {
 		return nil, err
 	}
-	if index.Write(tail.Bytes); !proven(address, index.Bytes(), keys) {
+	if index.Write(tail.Bytes); !sameForm(index.Bytes(), header) || !proven(address, index.Bytes(), keys) {
 		return nil, errNotSigned
 	}
 	return index.Bytes(), nil
 }
+
+// sameForm reports whether an index has this header, and nothing else that its signature does not cover. apt
+// might refuse such a file, and go on with the earlier one.
+func sameForm(index, header []byte) bool {
+	text, ok := bytes.CutPrefix(index, header)
+	return ok && bytes.HasPrefix(text, []byte("\n\n")) && !unsigned.Match(text)
+}
+
+// unsigned matches what OpenPGP leaves out of a signed text: blanks at the end of a line, and the escape of a dash.
+var unsigned = regexp.MustCompile(`(?m)[ \t]$|\r|^- `)
 
 // proven reports whether an index has one block of signatures, and one of the keys shows that it is for this text. Whether
 // to trust that key remains apt's decision. apt's own check is not enough, because a source can be configured without it.

@@ -36,6 +36,7 @@ func TestNodeCannotChooseTheIndex(t *testing.T) {
 		return signed.Bytes()
 	}
 	old, current := sign("without-the-fix", 100), sign("has-the-new-fix", 100)
+	require.Contains(t, string(current), "Hash: SHA256\n\n")
 	signedShort := sign("without-the-fix", 0)
 	dir := t.TempDir()
 	var public bytes.Buffer
@@ -51,6 +52,7 @@ func TestNodeCannotChooseTheIndex(t *testing.T) {
 		"an honest node":                     {current, "key", 0},
 		"the earlier text":                   {old, "key", 1},
 		"the earlier text and its signature": {append(signedShort, current...), "key", 1},
+		"a header that apt refuses":          {bytes.Replace(current, []byte("Hash: SHA256\n\n"), []byte(strings.Repeat("\f", 13)+"\n"), 1), "key", 1},
 		"a key that the machine lacks":       {old, "InRelease", 1},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -48,8 +48,9 @@ type method struct {
 	unpacks, ordinary bool
 	bases             *bases // nil until apt has sent its configuration
 	earlier           earlier
+	private           func(address string) bool // see needsLogin
 
-	// unpacked has the SHA-256 of each list that the agent has unpacked, and tried that of each form with which it was asked to.
+	// unpacked has the SHA-256 of each list that is ready, by its path. tried has each form with which the agent was asked for one.
 	unpacked, tried sync.Map
 
 	current sync.Mutex // held from the start of a file to its end, see transfer
@@ -104,6 +105,9 @@ func Run(ctx context.Context, cfg Config) error {
 	case <-ctx.Done():
 	}
 	m.work.Wait()
+	for ready := range m.unpacked.Range {
+		_ = os.Remove(ready.(string)) //nolint:forcetypeassert // it has only paths
+	}
 	_ = m.own.Close()
 	_ = own.Wait() // its result is in its messages
 	return err

@@ -67,7 +67,7 @@ func (m Message) path(keys ...string) string {
 // schemes that the sources use.
 func (m *method) configure(ctx context.Context, msg Message) Message {
 	m.disabled = disabled(ctx, msg, m.cfg.Scheme)
-	m.bases, m.earlier = newBases(ctx, msg, m.agent), newEarlier(msg)
+	m.bases, m.earlier, m.private = newBases(ctx, msg, m.agent), newEarlier(msg), needsLogin(msg)
 	m.unpacks, m.ordinary = !msg.sets(ownForms), !msg.sets(ownWay) && os.Getenv("http_proxy")+os.Getenv("https_proxy") == ""
 	limit, key := m.limit(), "Acquire::"+m.cfg.Scheme+"::Dl-Limit"
 	if own, _ := strconv.ParseInt(cmp.Or(msg.option(key), msg.option("Acquire::http::Dl-Limit")), 10, 32); own > 0 {

@@ -24,7 +24,7 @@ done >pins
 mmdebstrap --quiet --variant=apt --skip=cleanup/apt/lists --include="$names kmod linux-base" \
 	--setup-hook='cp pins "$1/etc/apt/preferences"' "$(. /etc/os-release && echo "$VERSION_CODENAME")" root sources.list
 rm root/etc/apt/preferences
-echo 'Acquire::Languages "none";' >root/etc/apt/apt.conf.d/90languages
+echo 'Acquire::Languages "none"; APT::Install-Recommends "false";' >root/etc/apt/apt.conf.d/90small
 printf '#!/bin/sh\nexit 101\n' >root/usr/sbin/policy-rc.d
 chmod +x root/usr/sbin/policy-rc.d
 
@@ -39,10 +39,10 @@ stub() {
 stub "linux-image-$arch" "${kernel#*=}" "Depends: ${kernel%=*}"
 stub no-initramfs 1 'Provides: linux-initramfs-tool'
 inside() { DEBIAN_FRONTEND=noninteractive chroot root sh -ec "$1" sh "$kernel"; }
-inside 'apt-get -qq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io install "$1" /tmp/*.deb >/dev/null
+inside 'apt-get -qq -o Dpkg::Options::=--force-unsafe-io install "$1" /tmp/*.deb >/dev/null
 	rm /tmp/*.deb
 	apt-get clean
-	apt-get -qq --no-install-recommends --download-only dist-upgrade
+	apt-get -qq --download-only dist-upgrade
 	cd /tmp
 	apt-get -qq download "$1" $(apt-get -s dist-upgrade | sed -n "/linux-image/d; s/^Inst \([^ ]*\) \[\([^]]*\)\].*/\1=\2/p")'
 mkdir old new

@@ -3,6 +3,7 @@ package deltaproto
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"strings"
 
 	"redflag/api"
 )
@@ -36,8 +37,8 @@ func (r *IndexRequest) Validate() error {
 		return api.Errorf(api.CodeInvalid, "the request does not describe an index of at most %s", api.Bytes(api.SmallContent))
 	}
 	c := r.Content()
-	if c.Restricted() {
-		return api.Errorf(api.CodeInvalid, "an image has no index")
+	if c.Restricted() || !strings.HasSuffix(r.URL, "/InRelease") || strings.ContainsAny(r.URL, "?#") { // or an agent could read any file of an origin
+		return api.Errorf(api.CodeInvalid, "%.200q is not the address of an index", r.URL)
 	}
 	return c.Validate()
 }
