@@ -158,14 +158,14 @@ func (p *Publisher) allCanRebuild(ctx context.Context, old trust.Target) bool {
 func (p *Publisher) allOpenZips(ctx context.Context, old trust.Target) bool {
 	agents, err := api.List[api.Agent](ctx, p.Client, "/v1/agents", nil, 0)
 	agents = slices.DeleteFunc(agents, func(a api.Agent) bool {
-		return !a.RevokedAt.IsZero() || a.Presence == nil || a.Presence.Protocol >= protocol.Calendars
+		return !a.RevokedAt.IsZero() || a.Presence != nil && a.Presence.Protocol >= protocol.Calendars
 	})
 	what := "a short delta from " + old.Custom.Version + " that looks into zip files is left out: "
 	if err != nil {
 		p.warn(what+"the agents could not be listed: "+err.Error(), "publish as an operator who may list them")
 	} else if len(agents) > 0 {
-		p.warn(fmt.Sprintf("%sagents of b90709c or earlier cannot apply it (%d, such as %s)", what, len(agents), agents[0].ID),
-			"upgrade these agents before you publish the next version")
+		p.warn(fmt.Sprintf("%sagents of b90709c or earlier cannot apply it, and some are that old or have not polled lately (%d, such as %s)", what, len(agents), agents[0].ID),
+			"upgrade or revoke these agents before you publish the next version")
 	}
 	return err == nil && len(agents) == 0
 }

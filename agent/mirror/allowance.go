@@ -179,14 +179,17 @@ func (m *Mirror) crossing(ctx context.Context, f Needed) int64 {
 		return f.Size
 	}
 	_, _, a, err := m.offer(ctx, f.Content, h.base)
-	switch {
-	case err == nil:
-		return a.Delta.Size
-	case a.Outcome == "" && NoDelta(err).Failed > 0:
-		// No node has answered. A command that waits for the whole size would not ask again before the next month.
-		return f.Size - expectedSaving(f.Size)
+	if err == nil {
+		size := a.Delta.Size
+		for _, p := range a.Probes { // they come again with the delta
+			size += int64(len(p.Sample))
+		}
+		return size
 	}
-	return f.Size
+	for range m.usableNodes() {
+		return f.Size
+	}
+	return f.Size - expectedSaving(f.Size) // no node responds, and a command that waits for the whole size asks again only after a day
 }
 
 // sumOf returns the download of files, for which the link carries sizes.

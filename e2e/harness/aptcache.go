@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,13 +19,13 @@ func (m *Mesh) AptCache(host *netlab.Host, sources ...string) string {
 	m.T.Helper()
 	tier.Programs(m.T, "apt-cacher-ng")
 	// It looks up even an IP address as a name, and a test network has no name server.
-	var names string
+	var names []string
 	for _, source := range sources {
 		ip, _, err := net.SplitHostPort(source)
 		require.NoError(m.T, err)
-		names += ip + " " + ip + "\n"
+		names = append(names, ip+" "+ip)
 	}
-	SetEtc(m.T, host, "hosts", names)
+	SetEtc(m.T, host, "hosts", strings.Join(names, "\n"))
 	SetEtc(m.T, host, "resolv.conf", "nameserver 127.0.0.1")
 	dir := m.T.TempDir()
 	cmd := host.Command(context.Background(), "apt-cacher-ng", "ForeGround=1", "Port=3142", "BindAddress="+host.IP,

@@ -55,12 +55,13 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 		r.Scan()
 		r.Must("/usr/lib/apt/apt-helper cat-file /var/lib/redflag-agent/lists/lists/*Packages* | grep 'Package: till'")
 	}
-	logs := ""
+	deltas := 0
 	for _, r := range site {
-		logs += r.Read("/var/log/agent.log")
+		log := r.Read("/var/log/agent.log")
+		deltas += strings.Count(log, `"from":"delta"`)
+		require.NotContains(t, log, "fetching the whole file")
 	}
-	require.Equal(t, 1, strings.Count(logs, `"from":"delta"`))
-	require.NotContains(t, logs, "fetching the whole file")
+	require.Equal(t, 1, deltas)
 	require.Equal(t, []string{"redflag", "redflag"}, s.ListRequests())
 
 	t.Log("a list that is held back is no good news")
@@ -72,7 +73,7 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	m.Finish("rollout", "create", "--kind", "scan", "--to", "agent:"+site[0].Agent, "--urgent")
 	require.NotContains(t, m.Run("compliance"), "held back")
 
-	require.NoError(t, s.Ln.Close())
+	s.Sh("rm -r www/dists")
 	site[0].Must("rm /var/lib/redflag-agent/lists/lists/*stable*")
 	_, _, _ = m.Try("rollout", "create", "--kind", "scan", "--to", "agent:"+site[0].Agent, "--no-retry", "--watch")
 	site[0].Must("test -e /var/lib/redflag-agent/lists/failing")

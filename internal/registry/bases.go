@@ -13,6 +13,9 @@ const (
 	mostRatio = 4
 	// perPosition weighs the distance of two layers in their images against the logarithm of the ratio of their sizes.
 	perPosition = 0.05
+	// mostForeign is the largest distance to a layer of another repository whose image shares none. Each try costs a node a
+	// second for each MB.
+	mostForeign = 0.05
 )
 
 // BasesOf returns the layers that layer i of an image may have replaced, the most likely first: one for each earlier
@@ -27,6 +30,7 @@ func BasesOf(image []api.Content, i int, own, others [][]api.Content) []api.Cont
 		for _, earlier := range others {
 			found = append(found, likest(image, i, earlier)...)
 		}
+		found = slices.DeleteFunc(found, func(l likeness) bool { return l.shared == 0 && l.distance > mostForeign })
 		slices.SortFunc(found, func(a, b likeness) int {
 			return cmp.Or(b.shared-a.shared, cmp.Compare(a.distance, b.distance), cmp.Compare(a.layer.SHA256, b.layer.SHA256))
 		})

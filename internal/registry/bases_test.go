@@ -24,4 +24,5 @@ func TestBasesOfARenamedImage(t *testing.T) {
 	others := [][]api.Content{unrelated, before}
 	require.Equal(t, []api.Content{before[1], unrelated[1]}, BasesOf(image, 1, [][]api.Content{image}, others))
 	require.Equal(t, before[1:], BasesOf(image, 1, [][]api.Content{before}, others), "its own repository is enough")
+	require.Empty(t, BasesOf(image, 0, nil, [][]api.Content{{layer("database", 40e6)}}), "nothing says that the two are related")
 }

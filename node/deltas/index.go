@@ -76,9 +76,9 @@ func (d *Deltas) Index(r *http.Request, req deltaproto.IndexRequest) (any, error
 	if !d.charge(access.Identity(r.Context()).ID, &deltaproto.Request{Result: req.Content(), Base: base}) {
 		return nil, api.Errorf(api.CodeRateLimited, "too many deltas are requested")
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), indexWait) // other agents may wait for it too
+	defer cancel()
 	a, err, _ := d.indexes.work.Do(key, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), indexWait) // other agents may wait for it too
-		defer cancel()
 		index, err := d.index(ctx, name, &req)
 		if err != nil {
 			return nil, err

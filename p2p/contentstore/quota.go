@@ -198,7 +198,8 @@ const (
 
 // evictable returns the items that nobody needs now in the order of their eviction, the pinned bases apart.
 func (s *Store) evictable(quota int64) (loose, bases []Item) {
-	items, room := s.Items(), quota/baseShare
+	used, _ := s.Used()
+	items, room := s.Items(), (used+min(quota-used, s.cfg.Free()))/baseShare            // the disk may be smaller than the quota
 	slices.SortFunc(items, func(a, b Item) int { return b.LastUse.Compare(a.LastUse) }) // the newest bases are pinned
 	var idle []Item
 	for _, item := range items {

@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -95,7 +97,7 @@ func (f *flat) tarFiles(in *bufio.Reader, wanted func(head []byte) bool) (parts 
 		}
 		head, _ := in.Peek(headLength) // Next reports an error
 		most := int64(maxInArchive)
-		if f.zips && isZip(head) {
+		if f.zips && isZip(head) && !isSparse(h) {
 			most = f.limit - f.length
 		}
 		if h.Typeflag != tar.TypeReg || h.Size > most || h.Size < headLength || !wanted(head) {
@@ -112,6 +114,11 @@ func (f *flat) tarFiles(in *bufio.Reader, wanted func(head []byte) bool) (parts 
 		}
 		parts = append(parts, within...)
 	}
+}
+
+// isSparse reports whether the size of an entry includes holes, which the archive does not have.
+func isSparse(h *tar.Header) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(h.PAXRecords)), func(key string) bool { return strings.HasPrefix(key, "GNU.sparse.") })
 }
 
 // held adds the file within an archive that fill writes. It keeps a copy, which it adds as it is if the file is damaged.

@@ -8,16 +8,18 @@ import (
 	"io"
 	"maps"
 	"slices"
+
+	"github.com/ulikunitz/xz/lzma"
 )
 
 const (
 	// enoughChecks is how many parts of a file are checked for each coder. A kernel has thousands of modules.
 	enoughChecks = 4
-	// The sample of a Probe has up to mostXzSample bytes, or for zstd up to mostSample and a sampleShare of the file. It
-	// is worth more with zstd, of which each version writes its own bytes.
-	mostXzSample = 8 << 10
-	mostSample   = 64 << 10
-	sampleShare  = 25
+	// The sample of a Probe is a part of up to mostWholeSample bytes, or for zstd a beginning of up to mostSample and a
+	// sampleShare of the file. It is worth more with zstd, of which each version writes its own bytes.
+	mostWholeSample = 8 << 10
+	mostSample      = 64 << 10
+	sampleShare     = 25
 )
 
 // guesses decides which parts of a result are flattened. A header only suggests the coder of a part, and a machine
@@ -65,11 +67,11 @@ func (g *guesses) accept(ctx context.Context, coder int, src *io.SectionReader, 
 		return true
 	}
 	missing := errors.Is(err, ErrProgram)
-	switch {
+	switch short := src.Size() <= mostWholeSample; { // dpkg-deb compresses the control files first, and in the same way
+	case c.program() == "xz" && missing && short, c.program() == "zstd" && !missing && short && g.Version >= Version:
+		known.sample = headOf(src, int(src.Size()))
 	case c.program() == "zstd" && g.Version >= Version:
 		known.sample = firstBlock(ctx, headOf(src, int(min(g.size/sampleShare, mostSample))))
-	case missing && c.program() == "xz" && src.Size() <= mostXzSample: // dpkg-deb compresses the control files first, and in the same way
-		known.sample = headOf(src, int(src.Size()))
 	}
 	if !missing && known.sample != nil {
 		if <-background(func() error { return c.reproduces(ctx, section(known.sample)) }) == nil {
@@ -138,13 +140,13 @@ const (
 // reproduces returns errDiffers unless the coder's program writes the beginning of src, or all of a short one. Other
 // options show in the first kilobytes, so this takes less than a second for a part of any size.
 func (c *coder) reproduces(ctx context.Context, src *io.SectionReader) error {
-	checked, last, body := zstdPrefix, zstdLast, func(b []byte) []byte { return b }
+	checked, last, body, unpack := zstdPrefix, zstdLast, func(b []byte) []byte { return b }, unzstd
 	if c.program() == "xz" {
-		checked, last, body = xzPrefix, xzLast, xzBody
+		checked, last, body, unpack = xzPrefix, xzLast, xzBody, unlzma2
 	}
 	var plain, again bytes.Buffer
 	want := headOf(src, checked)
-	ended := c.flatten(&bounded{ctx: ctx, w: &plain, left: mostFlat(int64(len(want))) + zstdBlock}, bytes.NewReader(want)) == nil
+	ended := unpack(&bounded{ctx: ctx, w: &plain, left: mostFlat(int64(len(want))) + zstdBlock}, bytes.NewReader(body(want))) == nil
 	switch short := int64(len(want)) == src.Size(); {
 	case ended && short:
 	case short && c.program() == "zstd" && plain.Len() >= zstdBlock: // of firstBlock
@@ -163,6 +165,15 @@ func (c *coder) reproduces(ctx context.Context, src *io.SectionReader) error {
 		return errDiffers
 	}
 	return nil
+}
+
+// unlzma2 unpacks one block of xz. Unlike unxz it reads no header, with which a sample could demand any memory.
+func unlzma2(dst io.Writer, src io.Reader) error {
+	r, err := lzma.Reader2Config{DictCap: 8 << 20}.NewReader2(src)
+	if err == nil {
+		_, err = io.Copy(dst, r)
+	}
+	return err
 }
 
 // xzHeader is the length of the header of an xz file. That of its first block follows.

@@ -117,6 +117,15 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
 }
 
+func TestPackageIsSampledByItsControlFiles(t *testing.T) {
+	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-1") }
+	made := probed(t, deb(t, "-Zzstd -z3"), today, other)
+	require.Zero(t, made.Closed)
+	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
+	other(t)
+	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
+}
+
 // FuzzCheck checks that no probe of a node harms a machine.
 func FuzzCheck(f *testing.F) {
 	file, err := os.ReadFile("testdata/new.deb")
