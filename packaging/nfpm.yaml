@@ -13,6 +13,9 @@ description: |
   Distributes signed updates to machines in many regions, from peer to peer.
   One binary is the regional node, the agent and the operator's tool.
 changelog: changelog.yaml
+overrides:
+  deb:
+    recommends: [xz-utils] # deltas of packages need it
 rpm:
   group: System Environment/Daemons
   summary: Signed updates for machines in many regions, from peer to peer

@@ -46,11 +46,14 @@ func (t *task) uses(purpose meter.Purpose) bool {
 func (e *Executor) Priority(purpose meter.Purpose) (highest link.Priority, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	users := slices.DeleteFunc(slices.Clone(e.tasks), func(t *task) bool { return !t.uses(purpose) })
+	scans := func(t *task) bool { return t.cmd.Kind == api.KindScan }
+	if others := slices.DeleteFunc(slices.Clone(users), scans); len(others) > 0 {
+		users = others // an urgent scan must not take a patch set past the allowance
+	}
 	highest = link.Prefetch
-	for _, t := range e.tasks {
-		if t.uses(purpose) {
-			highest, ok = max(highest, t.priority()), true
-		}
+	for _, t := range users {
+		highest, ok = max(highest, t.priority()), true
 	}
 	return highest, ok
 }

@@ -74,9 +74,9 @@ func (e *Executor) follow(ctx context.Context, t *task, target trust.Target, cur
 // comesWhole reports whether the site pays for the whole payload anyway. An urgent command takes the delta rather
 // than wait for that download.
 func (e *Executor) comesWhole(ctx context.Context, t *task, target, delta trust.Target) bool {
-	if target.Length <= api.SmallContent || e.payloads.Stored(delta.Custom.InfoHash) > 0 {
+	if t.hurries() || target.Length <= api.SmallContent || e.payloads.Stored(delta.Custom.InfoHash) > 0 {
 		return false
 	}
 	length, sum := target.Content()
-	return !t.hurries() && e.mirror.ComesWhole(ctx, api.Content{SHA256: sum, Size: length}) || e.payloads.InSite(ctx, target.Custom.InfoHash)
+	return e.mirror.ComesWhole(ctx, api.Content{SHA256: sum, Size: length}) || e.payloads.InSite(ctx, target.Custom.InfoHash)
 }

@@ -138,5 +138,6 @@ func (e *Executor) fetchAgain(ctx context.Context, t *task, r *versions.Record) 
 		return api.Failf(api.ErrorVerify, "%s %s has since been signed with other content", r.Name, r.Version)
 	}
 	r.InfoHash, r.Coding = target.Custom.InfoHash, target.Custom.Coding
+	defer e.mirror.FetchesWhole(r.SHA256, false)
 	return e.download(ctx, t, target)
 }

@@ -2,6 +2,7 @@ package link
 
 import (
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/lan"
@@ -16,6 +17,27 @@ import (
 type networks struct {
 	Metered   []string `json:"metered,omitempty"`
 	Unmetered []string `json:"unmetered,omitempty"`
+	// Doubted is since when the present router is free only by a guess that nothing supports.
+	Doubted time.Time `json:"doubted,omitzero"`
+}
+
+// doubtTime is how long a network stays free without a second link: a SIM may have no signal in a depot.
+const doubtTime = 24 * time.Hour
+
+// doubt takes a router from the free ones once the doubt has lasted.
+func (n *networks) doubt(router string) {
+	switch {
+	case !slices.Contains(n.Unmetered, router):
+		n.Doubted = time.Time{}
+	case n.Doubted.IsZero():
+		n.Doubted = time.Now()
+	case time.Since(n.Doubted) > doubtTime:
+		n.Unmetered = without(n.Unmetered, router)
+	}
+}
+
+func without(routers []string, router string) []string {
+	return slices.DeleteFunc(slices.Clone(routers), func(r string) bool { return r == router })
 }
 
 // note records whether the link of a router is metered.
@@ -24,15 +46,12 @@ func (n *networks) note(router string, metered bool) {
 	if metered {
 		to, from = from, to
 	}
-	without := func(list []string) []string {
-		return slices.DeleteFunc(slices.Clone(list), func(r string) bool { return r == router })
-	}
-	*from, *to = without(*from), append(without(*to), router)
+	*from, *to, n.Doubted = without(*from, router), append(without(*to, router), router), time.Time{}
 	*to = (*to)[max(0, len(*to)-meter.MaxFreeRouters):]
 }
 
 func (n *networks) equal(o networks) bool {
-	return slices.Equal(n.Metered, o.Metered) && slices.Equal(n.Unmetered, o.Unmetered)
+	return slices.Equal(n.Metered, o.Metered) && slices.Equal(n.Unmetered, o.Unmetered) && n.Doubted.Equal(o.Doubted)
 }
 
 // free returns the routers behind which no allowance should apply.
@@ -54,7 +73,8 @@ func (l *Link) locate() bool {
 	router := l.cfg.Router()
 	metered, guessed := l.cfg.Metered()
 	now := router.Name(l.cfg.ID)
-	if l.cfg.Router().Name(l.cfg.ID) != now || guessed && !*metered && !router.HasSpare {
+	doubtful := guessed && !*metered && !router.HasSpare
+	if l.cfg.Router().Name(l.cfg.ID) != now || doubtful {
 		metered = nil // the answer is about another router, or proves nothing
 	}
 	l.mu.Lock()
@@ -65,6 +85,8 @@ func (l *Link) locate() bool {
 	if now != "" {
 		if l.Router = now; metered != nil {
 			l.Networks.note(now, *metered)
+		} else if doubtful {
+			l.Networks.doubt(now)
 		}
 	}
 	free, moved := l.isFree(), l.Router != before
@@ -86,11 +108,18 @@ func (l *Link) locate() bool {
 func (l *Link) watchFree() bool {
 	l.mu.Lock()
 	free := l.Standby.Limit > 0 && l.isFree()
+	report := l.hasFreeBytes(max(slack, l.Standby.Left/reportShare))
 	l.mu.Unlock()
-	if free && l.locate() {
+	if free && l.locate() || report {
 		l.cfg.RequestPoll()
 	}
 	return free
+}
+
+// hasFreeBytes reports whether more than some bytes on a free network are not reported yet. Once the machine has left
+// it, a node would bill them for the SIM. The caller holds mu.
+func (l *Link) hasFreeBytes(most int64) bool {
+	return l.Standby.Limit > 0 && l.isFree() && l.downloaded()-l.reported > most
 }
 
 // leaveFree applies the allowance again without waiting for a node, also to the downloads that run. The caller holds mu.

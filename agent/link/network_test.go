@@ -115,3 +115,18 @@ func TestAllowanceReturnsWithTheSIM(t *testing.T) {
 		})
 	}
 }
+
+// A till was on a phone during an outage, which was still plugged in when the shop's LTE router came back.
+func TestGuessDoesNotLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := roam(t, sim)
+		l := Open(r.Config)
+		for _, n := range []network{sim, {2, new(false), true, true}, {2, new(false), true, false}} {
+			r.move(n)
+			l.Answered(l.Report(), nil)
+		}
+		require.NotEmpty(t, l.Report().FreeRouters)
+		time.Sleep(doubtTime + time.Minute)
+		require.Empty(t, Open(r.Config).Report().FreeRouters)
+	})
+}

@@ -201,7 +201,7 @@ func (t *Ticket) End() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tickets = slices.DeleteFunc(l.tickets, func(o *Ticket) bool { return o == t })
-	if t.sent {
+	if t.sent || l.hasFreeBytes(slack) {
 		l.cfg.RequestPoll()
 	}
 }

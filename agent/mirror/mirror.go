@@ -39,6 +39,8 @@ const (
 	roundTrips = 10
 	// silence is how long a node may take to answer a request.
 	silence = 8 * time.Second
+	// originPatience is how long an origin may take to answer: it may be a cache that fetches the file first.
+	originPatience = 2 * time.Minute
 	// nodePause is how long a node that does not respond is not used.
 	nodePause = 30 * time.Second
 	// reportInterval is the least time between two reports of new counts to a node.
@@ -103,7 +105,9 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
 	m.queue.speed = cfg.Limits.Speed
 	m.neighbours = cfg.Swarm.NeighbourClient()
-	m.origins = &http.Client{Transport: cfg.Swarm.OriginTransport()}
+	origins := cfg.Swarm.OriginTransport()
+	origins.ResponseHeaderTimeout = originPatience
+	m.origins = &http.Client{Transport: origins}
 	m.http = cfg.Swarm.HTTPClient(maxConns)
 	m.http.Transport = watched{m.http.Transport, m.pause}
 	var err error

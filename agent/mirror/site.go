@@ -103,15 +103,16 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 	offers, offersEnd := able, time.Now().Add(offerTime)
 	within := func() time.Time { return time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20)) }
 	waitEnds, copyEnds := within(), sync.OnceValue(within)
-	for ctx.Err() == nil {
+	mustAsk := !able && c.Size > api.SmallContent // small content has a keeper
+	for asks := mustAsk; ctx.Err() == nil; asks = mustAsk && len(s.offering) == 0 {
 		if offers {
 			m.roles.Store(c.SHA256, roleOffers)
-		} else if !able && c.Size > api.SmallContent { // small content has a keeper
+		} else if asks {
 			m.roles.Store(c.SHA256, roleAsks)
 		}
 		s = m.survey(ctx, c, skip)
 		settled := s.holder == "" && (len(s.offering) == 0 && (!able || !s.asking) || time.Now().After(offersEnd))
-		if settled && !able {
+		if settled && !able && (asks == mustAsk || time.Now().After(offersEnd)) {
 			return s
 		}
 		if settled && offers {

@@ -29,7 +29,10 @@ func TestDeadlinesAreMovedToThisMachinesClock(t *testing.T) {
 }
 
 func TestEarlierNodeErasesNoAllowance(t *testing.T) {
-	l := link.Open(link.Config{DataDir: t.TempDir(), Meter: meter.New(nil, nil), Router: func() lan.Router { return lan.Router{} }, Logger: hclog.NewNullLogger()})
+	l := link.Open(link.Config{
+		DataDir: t.TempDir(), Meter: meter.New(nil, nil), Logger: hclog.NewNullLogger(),
+		Router: func() lan.Router { return lan.Router{} }, Metered: func() (*bool, bool) { return nil, false },
+	})
 	p, req := New(Config{Link: l}), &api.PollRequest{Link: l.Report()}
 	p.takeAllowance(req, &api.PollResponse{Allowance: &api.Allowance{Limit: 100, Share: 10}})
 	for range 2 {

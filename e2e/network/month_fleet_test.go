@@ -193,7 +193,9 @@ func (f *fleet) patchDay(site string) (p priced) {
 	_, shown, err := f.Try("patches", "approve", "2026-12", "--reboot", "never", "--yes")
 	require.NoError(f.T, err, shown)
 	f.T.Log(shown)
-	f.Run("agents", "label", f.servers[0].Agent, "ring=canary")
+	for name := range f.sites {
+		f.Run("agents", "label", name+"1", "ring=canary")
+	}
 	before := f.routed(site)
 	f.roll("2026-12", "--wave", "label:ring=canary", "--soak", "1m")
 	p.paid = float64(f.routed(site) - before)

@@ -1,6 +1,7 @@
 package prices
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -23,12 +24,13 @@ type machine struct {
 	deltas           string   // api.SettingAgentDeltas
 	limit            api.Rate // api.SettingAgentDownload
 
-	needs      []*file
-	talk       int64    // bytes that it needs besides files
-	has        []string // files that it can give to neighbours, by SHA-256
-	unknown    bool     // it has not reported what it has, and so needs everything
-	guessed    bool     // its link is taken for slow, because it is not measured
-	incomplete bool     // it needs an image of unknown size
+	needs         []*file
+	talk          int64    // bytes that it needs besides files
+	has           []string // files that it can give to neighbours, by SHA-256
+	unknown       bool     // it has not reported what it has, and so needs everything
+	lacksPrograms bool     // it has neither xz nor zstd
+	guessed       bool     // its link is taken for slow, because it is not measured
+	incomplete    bool     // it needs an image of unknown size
 }
 
 // file is a payload, a package, a list or a layer, for the machines that have the same earlier version.
@@ -94,6 +96,26 @@ func (all fleet) needPackages(set *api.PatchSet, eachScan func(func(string, *api
 			m.unknown = true
 			m.need(everything...)
 		}
+	}
+}
+
+// findCompressors notes the machines that cannot rebuild packages. installed returns the version of an agent's package, or "".
+func (all fleet) findCompressors(eachScan func(func(string, *api.Inventory, []*state.Patch)), installed func(agent, name, arch string) string) {
+	type kind struct{ agent, arch, fingerprint string }
+	kinds := map[*machine]kind{}
+	eachScan(func(id string, scan *api.Inventory, lacks []*state.Patch) {
+		i := slices.IndexFunc(lacks, func(u *state.Patch) bool { return u.Arch != "all" })
+		if m := all[id]; m != nil && m.selected && scan.Manager == "apt" && i >= 0 {
+			kinds[m] = kind{id, lacks[i].Arch, cmp.Or(scan.Fingerprint, id)}
+		}
+	})
+	lacking := map[string]bool{} // by fingerprint
+	for m, k := range kinds {
+		if _, known := lacking[k.fingerprint]; !known {
+			has := func(name string) bool { return installed(k.agent, name, k.arch) != "" }
+			lacking[k.fingerprint] = has("dpkg") && !has("xz-utils") && !has("zstd") // without dpkg its packages are not known
+		}
+		m.lacksPrograms = lacking[k.fingerprint]
 	}
 }
 

@@ -175,6 +175,7 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 	}
 	if o.set != nil {
 		machines.needPackages(o.set, p.Replica.State().EachScan)
+		machines.findCompressors(p.Replica.State().EachScan, p.PatchSets.Installed)
 		machines.needLists(o.set, p.Replica.State().EachScan, p.PatchSets.Mirror.Store().Modified)
 	}
 	machines.needImages(o, signed, p.Images.Layers)

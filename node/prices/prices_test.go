@@ -3,6 +3,7 @@ package prices
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/meter"
 	"redflag/node/deltas"
 	"redflag/node/replica/replicatest"
@@ -210,4 +212,17 @@ func TestStalledSurveyLeavesTimeForTheNext(t *testing.T) {
 			require.Equal(t, warningTime, time.Since(began))
 		}
 	})
+}
+
+func TestAMachineWithoutXzPaysForWholePackages(t *testing.T) {
+	r := replicatest.New(t)
+	installed := map[string][]string{"server": {"dpkg", "xz-utils"}, "minimal": {"dpkg"}, "unlisted": nil}
+	for agent, want := range map[string]float64{"server": 0.65 * mb, "minimal": 13.08 * mb, "unlisted": 0.65 * mb} {
+		r.Scan(agent, api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{{Name: "libc6", Arch: "amd64", Installed: "1", Candidate: "2"}}})
+		all := fleet{agent: {selected: true, needs: []*file{{size: 12 * mb, delta: 0.6 * mb, rebuild: rebuild.TimeWithProgram}}}}
+		all.findCompressors(r.State().EachScan, func(agent, name, _ string) string {
+			return map[bool]string{true: "1"}[slices.Contains(installed[agent], name)]
+		})
+		require.InDelta(t, want, all.in(api.Site{}, install()).Bytes, 0.01*mb, agent)
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/meter"
 	"redflag/node/deltas"
 )
@@ -138,7 +139,7 @@ func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, larges
 
 // usesDelta predicts the choice of the agent's mirror.
 func (m *machine) usesDelta(f *file, site *api.Site, rate api.Rate) bool {
-	if f.delta <= 0 || f.delta >= f.size {
+	if f.delta <= 0 || f.delta >= f.size || m.lacksPrograms && f.rebuild == rebuild.TimeWithProgram {
 		return false
 	}
 	choice := deltaproto.Choice{Mode: m.deltas, NodeInside: len(site.Nodes) > 0, Metered: m.metered || site.MonthlyLimit > 0}

@@ -96,10 +96,13 @@ func named(sites []api.SitePrice) string {
 
 // notes says what the figures assume or leave out.
 func notes(o *order, machines fleet) (out []string) {
-	unreported, guessed, incomplete := 0, 0, false
+	unreported, guessed, unable, incomplete := 0, 0, 0, false
 	for _, m := range machines {
 		unreported, incomplete = unreported+web.Btoi(m.unknown), incomplete || m.selected && m.incomplete
-		guessed += web.Btoi(m.guessed)
+		guessed, unable = guessed+web.Btoi(m.guessed), unable+web.Btoi(m.lacksPrograms)
+	}
+	if unable > 0 {
+		out = append(out, "counted without deltas: "+counted(unable, "machine")+" without xz and zstd; install xz-utils there, or zstd on Ubuntu")
 	}
 	if guessed > 0 {
 		out = append(out, "counted with deltas: "+counted(guessed, "machine")+" whose link is not measured yet; a fast one fetches whole files")

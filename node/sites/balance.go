@@ -41,7 +41,7 @@ func (s *Sites) termsOf(st *site) *terms {
 	limit := chosen.Bytes(api.SettingSiteMonthlyLimit)
 	for _, m := range st.machines {
 		own := state.SettingsFor(m.SettingsTarget)
-		if _, set := own.Values[api.SettingSiteMonthlyLimit]; !set || m.visits() || m.free && !st.host().free {
+		if _, set := own.Values[api.SettingSiteMonthlyLimit]; !set || m.visits() || m.free && !st.host().free && m.label() != st.name {
 			continue
 		}
 		if l := own.Bytes(api.SettingSiteMonthlyLimit); l > 0 && (limit == 0 || l < limit) {

@@ -255,6 +255,11 @@ func (s *Store) Use(sha256 string) {
 
 // AddFile moves a file with verified content into the store. The path is one of Partial.
 func (s *Store) AddFile(path string, item Item) error {
+	if paused, _ := s.Get(item.SHA256); paused.InfoHash != "" { // its record would hide the file after a restart
+		if err := s.Remove(item.SHA256); err != nil {
+			return err
+		}
+	}
 	if err := durable.Rename(path, s.file(&item)); err != nil {
 		return fmt.Errorf("add content to mirror: %w", err)
 	}

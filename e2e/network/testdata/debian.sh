@@ -21,7 +21,7 @@ for package; do
 	version=${package#*=}
 	printf 'Package: src:%s\nPin: version *%s\nPin-Priority: 1001\n\n' "$source" "${version#*:}"
 done >pins
-mmdebstrap --quiet --variant=apt --skip=cleanup/apt/lists --include="$names kmod linux-base" \
+mmdebstrap --quiet --variant=apt --skip=cleanup/apt/lists --include="$names kmod linux-base xz-utils" \
 	--setup-hook='cp pins "$1/etc/apt/preferences"' "$(. /etc/os-release && echo "$VERSION_CODENAME")" root sources.list
 rm root/etc/apt/preferences
 echo 'Acquire::Languages "none"; APT::Install-Recommends "false";' >root/etc/apt/apt.conf.d/90small
