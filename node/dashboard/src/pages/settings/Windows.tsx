@@ -89,20 +89,22 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
   const shown = rows ?? rowsOf(now[windows] ?? '');
   const values = { ...(rows && { [windows]: valueOf(rows) }), ...(frozen !== undefined && { [freeze]: frozen.trim() }) };
   const edited = Object.keys(values).length > 0;
-  // The version that the edits are based on: the node refuses them if another operator has saved meanwhile.
-  const [base, setBase] = useState(settings.version);
-  if (!edited && base !== settings.version) setBase(settings.version);
+  // The version that the edits are based on: the node refuses them if another operator has saved meanwhile. A change
+  // of other settings is no conflict, so the base follows it.
+  const stored = JSON.stringify([now[windows], now[freeze]]);
+  const [base, setBase] = useState({ version: settings.version, stored });
+  if (base.version !== settings.version && (!edited || base.stored === stored)) setBase({ version: settings.version, stored });
   const replaced = (settings.layers ?? []).filter((v) => v.layer === layer && v.key in values);
-  const showStored = async () => {
-    await client.invalidateQueries();
+  const dropEdits = () => {
     setRows(undefined);
     setFrozen(undefined);
   };
   const save = useMutation({
-    mutationFn: () => exchange('PATCH', '/v1/settings', { values, layer, if_version: base }),
-    onSuccess: showStored,
-    onError: (err) => (asProblem(err).status === 412 ? showStored() : undefined),
+    mutationFn: () => exchange('PATCH', '/v1/settings', { values, layer, if_version: base.version }),
+    onSuccess: () => client.invalidateQueries().then(dropEdits),
+    onError: () => client.invalidateQueries(),
   });
+  if (save.isError && asProblem(save.error).status === 412 && edited && base.stored !== stored) dropEdits();
   const add = () => setRows([...shown, { id: (shown.at(-1)?.id ?? 0) + 1, days: 'daily', hours: '02:00-05:00', zone: browserZone }]);
   return (
     <>
