@@ -57,7 +57,7 @@ func newArchive(t *testing.T) *archive {
 	for _, p := range old {
 		installed = append(installed, p.Name+"="+p.Version)
 	}
-	a.sh(filepath.Join(harness.Repository, "e2e/network/testdata/debian.sh")+` "$@"`, installed...)
+	a.sh(harness.Must(filepath.Abs("testdata/debian.sh"))+` "$@"`, installed...)
 	a.updates = strings.Fields(a.sh(`for deb in new/*; do dpkg-deb --show --showformat='${Package}=${Version} ' $deb; done`))
 	a.suites = strings.Fields(a.sh(`cd lists; echo */*`))
 	// Debian signs with two keys of this size.

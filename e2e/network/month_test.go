@@ -81,13 +81,15 @@ func (m *month) withRedFlag(t *testing.T, ready func()) {
 			f.nextDay(day)
 		}
 	})
+	measure("point release", &m.shop.pointRelease, &m.kiosk.pointRelease, func() { f.nextDay(pointDay) })
 	f.rest()
 	measure("image", &m.shop.image, &m.kiosk.image, func() { f.pull("app:2") })
 	measure("payload", &m.shop.payload, &m.kiosk.payload, func() { f.release("2", m.payload.fresh[0]) })
 	measure("patches", &m.shop.patches, &m.kiosk.patches, func() { m.set = f.patchDay("shop") })
 	f.hurry()
-	m.billed, m.routed = float64(f.bill("shop").Bill.Total-billed), m.shop.lists+m.shop.image+m.shop.payload+m.shop.patches
-	measure("point release", &m.shop.pointRelease, &m.kiosk.pointRelease, func() { f.nextDay(pointDay) })
+	m.billed = float64(f.bill("shop").Bill.Total - billed)
+	m.routed = m.shop.lists + m.shop.pointRelease + m.shop.image + m.shop.payload + m.shop.patches
+	t.Logf("bill %.2f MB, router %.2f MB", m.billed/1e6, m.routed/1e6)
 }
 
 // firstPatchDay is that of one machine whose installed versions no source has any more.
