@@ -47,13 +47,14 @@ func (e *Executor) Priority(purpose meter.Purpose) (highest link.Priority, ok bo
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	users := slices.DeleteFunc(slices.Clone(e.tasks), func(t *task) bool { return !t.uses(purpose) })
-	scans := func(t *task) bool { return t.cmd.Kind == api.KindScan }
-	if others := slices.DeleteFunc(slices.Clone(users), scans); len(others) > 0 {
-		users = others // an urgent scan must not take a patch set past the allowance
-	}
+	onlyScans := !slices.ContainsFunc(users, func(t *task) bool { return t.cmd.Kind != api.KindScan })
 	highest = link.Prefetch
 	for _, t := range users {
-		highest, ok = max(highest, t.priority()), true
+		p := t.priority()
+		if t.cmd.Kind == api.KindScan && !onlyScans { // an urgent scan must not take a patch set past the allowance
+			p = link.Normal
+		}
+		highest, ok = max(highest, p), true
 	}
 	return highest, ok
 }
@@ -72,9 +73,9 @@ func (e *Executor) Postpone(purpose meter.Purpose, held *link.OverAllowanceError
 // postpone ends the attempt of a task whose download does not fit, unless it is urgent. The caller holds e.mu.
 func (t *task) postpone(held *link.OverAllowanceError) {
 	switch {
+	case t.cmd.Kind == api.KindScan: // it reports the lists that are held back
 	case t.priority() == link.Urgent:
 		t.overdrawn = true
-	case t.cmd.Kind == api.KindScan: // it reports the lists that are held back
 	case t.overAllowance == nil && t.pause != nil && held.Download.Priority != link.Urgent:
 		t.overAllowance, t.needs = held, needsLink
 		t.pause(errLater)

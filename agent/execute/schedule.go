@@ -70,14 +70,15 @@ func (e *Executor) runRoutine(ctx context.Context) {
 // refreshPause returns the least time between two refreshes of package lists without a command. On a metered
 // link it is as long as the lists allow, unless they come as deltas.
 func (e *Executor) refreshPause(ctx context.Context) time.Duration {
-	choice := deltaproto.Choice{Mode: e.settings().Get(api.SettingAgentDeltas), NodeInside: e.link.Current().NodeInside}
-	if e.system.HasListDeltas() && choice.Pays(0, 0, 0) {
+	if metered := e.system.LinkMetered(ctx); (metered == nil || !*metered) && !e.link.Limited() {
 		return packages.RefreshPause
 	}
-	if metered := e.system.LinkMetered(ctx); metered != nil && *metered || e.link.Limited() {
-		return api.EvidenceLife - 2*24*time.Hour
+	choice := deltaproto.Choice{Mode: e.settings().Get(api.SettingAgentDeltas), NodeInside: e.link.Current().NodeInside}
+	origins, _ := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins)) // a value of a later version allows nothing
+	if choice.Pays(0, 0, 0) && e.system.HasListDeltas(ctx, origins) {
+		return packages.RefreshPause
 	}
-	return packages.RefreshPause
+	return api.EvidenceLife - 2*24*time.Hour
 }
 
 // scheduledScan scans the machine and reports the result. Only news is logged and gets a poll of its own: an

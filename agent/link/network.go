@@ -83,6 +83,9 @@ func (l *Link) locate() bool {
 		now = lan.Router{None: true}.Name(l.cfg.ID)
 	}
 	if now != "" {
+		if now != before {
+			l.Networks.Doubted = time.Time{}
+		}
 		if l.Router = now; metered != nil {
 			l.Networks.note(now, *metered)
 		} else if doubtful {

@@ -38,10 +38,14 @@ type thrifty interface {
 	TimerOff(ctx context.Context) bool
 }
 
-// HasListDeltas reports whether the lists of the machine's package manager can come as deltas.
-func (m *Machine) HasListDeltas() bool {
-	_, ok := m.Manager().(thrifty)
-	return ok
+// HasListDeltas reports whether the lists of all of the machine's sources can come as deltas.
+func (m *Machine) HasListDeltas(ctx context.Context, origins api.Origins) bool {
+	manager := m.Manager()
+	if _, ok := manager.(thrifty); !ok {
+		return false
+	}
+	sources, err := manager.Lists(ctx)
+	return err == nil && !slices.ContainsFunc(sources, func(s lists.Source) bool { return !allowed(s, origins) })
 }
 
 // Refresh says how to refresh the agent's lists.

@@ -28,7 +28,7 @@ type machine struct {
 	talk          int64    // bytes that it needs besides files
 	has           []string // files that it can give to neighbours, by SHA-256
 	unknown       bool     // it has not reported what it has, and so needs everything
-	lacksPrograms bool     // it has neither xz nor zstd
+	lacksPrograms bool     // it lacks the one that its distribution compresses with
 	guessed       bool     // its link is taken for slow, because it is not measured
 	incomplete    bool     // it needs an image of unknown size
 }
@@ -113,7 +113,11 @@ func (all fleet) findCompressors(eachScan func(func(string, *api.Inventory, []*s
 	for m, k := range kinds {
 		if _, known := lacking[k.fingerprint]; !known {
 			has := func(name string) bool { return installed(k.agent, name, k.arch) != "" }
-			lacking[k.fingerprint] = has("dpkg") && !has("xz-utils") && !has("zstd") // without dpkg its packages are not known
+			program := "xz-utils"
+			if installed(k.agent, "ubuntu-keyring", "all") != "" { // also on its derivatives
+				program = "zstd"
+			}
+			lacking[k.fingerprint] = has("dpkg") && !has(program) // without dpkg its packages are not known
 		}
 		m.lacksPrograms = lacking[k.fingerprint]
 	}

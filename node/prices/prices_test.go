@@ -216,8 +216,8 @@ func TestStalledSurveyLeavesTimeForTheNext(t *testing.T) {
 
 func TestAMachineWithoutXzPaysForWholePackages(t *testing.T) {
 	r := replicatest.New(t)
-	installed := map[string][]string{"server": {"dpkg", "xz-utils"}, "minimal": {"dpkg"}, "unlisted": nil}
-	for agent, want := range map[string]float64{"server": 0.65 * mb, "minimal": 13.08 * mb, "unlisted": 0.65 * mb} {
+	installed := map[string][]string{"server": {"dpkg", "xz-utils"}, "minimal": {"dpkg", "zstd"}, "ubuntu": {"dpkg", "xz-utils", "ubuntu-keyring"}, "unlisted": nil}
+	for agent, want := range map[string]float64{"server": 0.65 * mb, "minimal": 13.08 * mb, "ubuntu": 13.08 * mb, "unlisted": 0.65 * mb} {
 		r.Scan(agent, api.Inventory{Manager: "apt", Updates: []api.PackageUpdate{{Name: "libc6", Arch: "amd64", Installed: "1", Candidate: "2"}}})
 		all := fleet{agent: {selected: true, needs: []*file{{size: 12 * mb, delta: 0.6 * mb, rebuild: rebuild.TimeWithProgram}}}}
 		all.findCompressors(r.State().EachScan, func(agent, name, _ string) string {

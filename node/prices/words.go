@@ -102,7 +102,7 @@ func notes(o *order, machines fleet) (out []string) {
 		guessed, unable = guessed+web.Btoi(m.guessed), unable+web.Btoi(m.lacksPrograms)
 	}
 	if unable > 0 {
-		out = append(out, "counted without deltas: "+counted(unable, "machine")+" without xz and zstd; install xz-utils there, or zstd on Ubuntu")
+		out = append(out, "counted without deltas: "+counted(unable, "machine")+" without xz-utils, or on Ubuntu without zstd; install that package")
 	}
 	if guessed > 0 {
 		out = append(out, "counted with deltas: "+counted(guessed, "machine")+" whose link is not measured yet; a fast one fetches whole files")
