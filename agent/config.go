@@ -64,6 +64,8 @@ type Config struct {
 	OSUpdates bool
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
+	// NoOverrideHolds forbids rollouts to override the holds and hooks of the machine.
+	NoOverrideHolds bool
 	// NoMarkGood leaves it to another program to confirm the slot of a RAUC device after an ordinary boot.
 	NoMarkGood bool
 	// RebootCommand restarts the machine, for commands and for installs that need it. The

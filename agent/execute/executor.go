@@ -71,35 +71,36 @@ type Payloads interface {
 
 // Executor carries out the commands in the journal.
 type Executor struct {
-	journal     *journal.Journal
-	versions    *versions.Store
-	engine      *install.Engine
-	targets     Targets
-	payloads    Payloads
-	contents    *contentStore
-	images      Images
-	mirror      Mirror
-	rebuilt     *Rebuilt
-	link        *link.Link
-	meter       *meter.Meter
-	mirrored    mirrored
-	holds       *holds.Watch
-	log         hclog.Logger
-	requestPoll func()
-	stopFetches func()
-	soaks       soaks
-	onIncident  func(api.Incident)
-	onScan      func(context.Context, *api.Inventory)
-	onAnswer    func()
-	lastScan    atomic.Pointer[outcome] // of the last scan that was reported since the start
-	machine     func() (api.Machine, error)
-	system      *packages.Machine
-	allowReboot bool
-	windows     []api.Window
-	readiness   func() *api.Readiness
-	settings    func() api.Settings
-	pins        *pins
-	scans       schedule
+	journal         *journal.Journal
+	versions        *versions.Store
+	engine          *install.Engine
+	targets         Targets
+	payloads        Payloads
+	contents        *contentStore
+	images          Images
+	mirror          Mirror
+	rebuilt         *Rebuilt
+	link            *link.Link
+	meter           *meter.Meter
+	mirrored        mirrored
+	holds           *holds.Watch
+	log             hclog.Logger
+	requestPoll     func()
+	stopFetches     func()
+	soaks           soaks
+	onIncident      func(api.Incident)
+	onScan          func(context.Context, *api.Inventory)
+	onAnswer        func()
+	lastScan        atomic.Pointer[outcome] // of the last scan that was reported since the start
+	machine         func() (api.Machine, error)
+	system          *packages.Machine
+	allowReboot     bool
+	noOverrideHolds bool
+	windows         []api.Window
+	readiness       func() *api.Readiness
+	settings        func() api.Settings
+	pins            *pins
+	scans           schedule
 
 	networkTimeout, staleNodeTimeout time.Duration
 	retryBase                        time.Duration
@@ -142,6 +143,8 @@ type Config struct {
 	Settings func() api.Settings
 	// AllowReboot allows reboot commands and patch sets to restart the machine.
 	AllowReboot bool
+	// NoOverrideHolds makes commands wait for holds and hooks, whatever their terms say.
+	NoOverrideHolds bool
 	// Windows are the machine's own maintenance windows. Without any, changes are allowed at all times.
 	Windows []api.Window
 	// NetworkTimeout is how long a command keeps trying without reaching a node or
@@ -178,7 +181,7 @@ func New(cfg Config) *Executor {
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},
-		allowReboot: cfg.AllowReboot, windows: cfg.Windows, holds: cfg.Holds, stopFetches: cfg.StopFetches,
+		allowReboot: cfg.AllowReboot, noOverrideHolds: cfg.NoOverrideHolds, windows: cfg.Windows, holds: cfg.Holds, stopFetches: cfg.StopFetches,
 		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase, awaitsLink: time.Now().Add(linkWait),
 	}
 }

@@ -38,7 +38,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if err := e.takeMachine(t); err != nil { // the answer, a scan and the hooks have taken time
 		return err
 	}
-	if held := e.takeLocks(t); held && !t.overridesHolds() {
+	if held := e.takeLocks(t); held && !e.overridesHolds(t) {
 		return e.changeLater(t)
 	}
 	e.mu.Lock()
@@ -111,16 +111,23 @@ func (e *Executor) changeGate(t *task) *wait {
 	if why := e.closedByReadiness(t); why.Code != "" {
 		return &wait{Wait: why, until: now.Add(lookPause)}
 	}
-	if all := e.holds.Current(); len(all) > 0 && !t.overridesHolds() {
-		return &wait{Wait: heldBy(all[0]), until: now.Add(lookPause)}
+	if all := e.holds.Current(); len(all) > 0 && !e.overridesHolds(t) {
+		return &wait{Wait: e.heldBy(t, all[0]), until: now.Add(lookPause)}
 	}
 	return nil
 }
 
-func heldBy(h fmt.Stringer) api.Wait { return waits.Because(waits.Hold, "held by "+h.String()) }
+// heldBy says who holds a task back, and why a rollout that would override that does not.
+func (e *Executor) heldBy(t *task, h fmt.Stringer) api.Wait {
+	if e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() {
+		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner has forbidden to override that")
+	}
+	return waits.Because(waits.Hold, "held by "+h.String())
+}
 
-func (t *task) overridesHolds() bool {
-	return !t.terms.HoldsEnd.IsZero() && !time.Now().Before(t.terms.HoldsEnd)
+// overridesHolds reports whether a task goes ahead although the machine is held, or a hook says "not now".
+func (e *Executor) overridesHolds(t *task) bool {
+	return !e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() && !time.Now().Before(t.terms.HoldsEnd)
 }
 
 // calendar returns the windows of the rollout, of the settings and of the machine, and the freezes. Nodes send only

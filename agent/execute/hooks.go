@@ -28,7 +28,7 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 		if err := e.journal.Save(t.Entry); err != nil {
 			return err
 		}
-		hold, err = holds.Before(ctx, hooks, &t.cmd, t.overridesHolds())
+		hold, err = holds.Before(ctx, hooks, &t.cmd, e.overridesHolds(t))
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -41,7 +41,7 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 		t.prepared = true
 		return nil
 	}
-	t.rest = &wait{Wait: heldBy(hold), until: time.Now().Add(t.hookPause.Next())}
+	t.rest = &wait{Wait: e.heldBy(t, hold), until: time.Now().Add(t.hookPause.Next())}
 	return e.changeLater(t)
 }
 

@@ -36,8 +36,8 @@ func newAgentEnrol() *cobra.Command {
 
 redflag token create prints this command, ready to paste. It needs root on Linux. It writes
 /etc/redflag/agent.yaml unless that exists, and does not store the token. On a machine that is
-already enrolled, it only starts the service, and gives the permissions of --system and
---allow-reboot.`,
+already enrolled, it only starts the service, and applies --system, --allow-reboot and
+--no-override-holds.`,
 		Example: "  REDFLAG_TOKEN=rf1.… redflag agent enrol --node eu1.example.org:7420 --region eu-west --system",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -60,6 +60,7 @@ already enrolled, it only starts the service, and gives the permissions of --sys
 	f.StringToStringVar(&cfg.Labels, "label", nil, "label to enrol with, KEY=VALUE, if the token allows it; may be repeated")
 	f.BoolVar(&system, "system", false, "allow the agent to change the whole system, which patches, packages and scripts require")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow commands and patch sets to restart this machine; implies --system")
+	f.BoolVar(&cfg.NoOverrideHolds, "no-override-holds", false, noOverrideHelp)
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for a node")
 	return cmd
 }
@@ -94,9 +95,12 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 		}
 	}
 	if cfg.AllowReboot {
-		return allowReboot(service.ConfigFile())
+		err = switchOn(service.ConfigFile(), "allow-reboot")
 	}
-	return nil
+	if cfg.NoOverrideHolds && err == nil {
+		err = switchOn(service.ConfigFile(), "no-override-holds")
+	}
+	return err
 }
 
 func writeAgentConfig(region string, nodes []string) error {
@@ -106,11 +110,8 @@ func writeAgentConfig(region string, nodes []string) error {
 	return durable.WriteFile(service.ConfigFile(), []byte(packaging.AgentConfig(region, nodes)), 0o644)
 }
 
-// rebootLine matches the line of a configuration file that sets allow-reboot, or shows how to.
-var rebootLine = regexp.MustCompile(`(?m)^#?allow-reboot:.*\n?`)
-
-// allowReboot sets allow-reboot in a configuration file, and keeps the rest with its comments.
-func allowReboot(path string) error {
+// switchOn sets a key to true in a configuration file, and keeps the rest with its comments.
+func switchOn(path, key string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -119,10 +120,10 @@ func allowReboot(path string) error {
 	if err != nil {
 		return err
 	}
-	const line = "allow-reboot: true\n"
+	line, earlier := key+": true\n", regexp.MustCompile(`(?m)^#?`+key+`:.*\n?`) // it sets the key, or shows how to
 	before, after := string(text), ""
-	if at := rebootLine.FindStringIndex(before); at != nil {
-		before, after = before[:at[0]], rebootLine.ReplaceAllString(before[at[1]:], "")
+	if at := earlier.FindStringIndex(before); at != nil {
+		before, after = before[:at[0]], earlier.ReplaceAllString(before[at[1]:], "")
 	} else {
 		before += "\n"
 	}

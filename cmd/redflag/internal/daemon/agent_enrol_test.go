@@ -16,7 +16,7 @@ func TestAllowRebootKeepsTheRestOfTheFile(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "agent.yaml")
 		require.NoError(t, os.WriteFile(path, []byte(before), 0o600))
-		require.NoError(t, allowReboot(path))
+		require.NoError(t, switchOn(path, "allow-reboot"))
 		got, err := os.ReadFile(path)
 		require.NoError(t, err)
 		require.Equal(t, after, string(got))

@@ -11,6 +11,8 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
+const noOverrideHelp = "make every change wait for the holds and hooks of this machine, also in a rollout with --override-holds-after"
+
 func newAgentHold() *cobra.Command {
 	var dataDir, reason string
 	var duration time.Duration
@@ -22,7 +24,8 @@ func newAgentHold() *cobra.Command {
 
 While the machine is held, downloads continue, and installs and restarts wait. A change
 that has begun is finished. The hold survives a restart, and operators see its reason.
-A rollout with --override-holds-after goes ahead at its deadline.
+A rollout with --override-holds-after goes ahead at its deadline, unless the agent runs
+with --no-override-holds.
 
 An application holds the machine by locking a file in the folder holds of the data
 directory, for as long as it must not be disturbed: flock DATA-DIR/holds/till.lock PROGRAM`,
