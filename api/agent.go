@@ -306,6 +306,8 @@ type AnnounceRequest struct {
 	Neighbours int `json:"neighbours,omitempty"`
 	// Metered says that traffic on the caller's link costs money.
 	Metered bool `json:"metered,omitempty"`
+	// Crosses says that the caller itself uses the link of its site now, and not only a node inside the site.
+	Crosses bool `json:"crosses,omitempty"`
 }
 
 // SiteSwarm is an info hash that belongs to no payload. Agents announce it to find the other machines

@@ -107,6 +107,7 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/patchsets/draft":                about("drafted a patch set"),
 	"PUT /v1/patchsets/proposal":              about("gave the nodes a patch set to rehearse"),
 	"POST /v1/mirror/fetch":                   func(r auditedRequest) string { return "fetched " + r.text("url", "a package") + " into a region" },
+	"POST /v1/mirror/contents":                about("added a file to a node's mirror"),
 	"POST /v1/mirror/check":                   about("verified the contents of all mirrors"),
 	"GET /v1/mesh/snapshot":                   about("saved the state for a backup"),
 	"GET /v1/snapshot":                        about("saved a snapshot"),

@@ -53,7 +53,7 @@ type Allowance struct {
 	Share int64 `json:"share"`
 	// Low says that logs and prefetches must wait.
 	Low bool `json:"low,omitempty"`
-	// NodeInside says that a node fetches for the site, so that deltas save nothing.
+	// NodeInside says that a node is in the site, and may have files that cost the link nothing.
 	NodeInside bool `json:"node_inside,omitempty"`
 	// Granted has the keys of the downloads that may begin.
 	Granted []string `json:"granted,omitempty"`

@@ -41,6 +41,8 @@ type NodeAddr struct {
 	// round trip from the node that made the list, 0 if unknown.
 	Load int      `json:"load,omitempty"`
 	RTT  Duration `json:"rtt,omitempty"`
+	// OnDemand is as in Health. Only machines that poll the node should fetch through it.
+	OnDemand bool `json:"on_demand,omitempty"`
 	// Deprecated: nodes never set NonVoter. Use Node.NonVoter.
 	NonVoter bool `json:"non_voter,omitempty"`
 }
@@ -69,7 +71,8 @@ type Health struct {
 	DiskTotal    int64     `json:"disk_total"`
 	// Seeding lists the info hashes of the payloads that this node has completely.
 	Seeding []string `json:"seeding,omitempty"`
-	// OnDemand says that the node fetches a payload only when a machine asks, because its site has an allowance.
+	// OnDemand says that the node fetches a payload only when a machine asks: it has no vote, and is inside a site
+	// or has no machines yet.
 	OnDemand bool `json:"on_demand,omitempty"`
 	// WANBytes counts the payload bytes fetched from nodes of other regions, by
 	// info hash.

@@ -1,6 +1,11 @@
 package api
 
-import "time"
+import (
+	"net/netip"
+	"strings"
+	"time"
+	"unicode"
+)
 
 // Site is the machines behind one link, and what RedFlag has cost that link in the current billing period.
 type Site struct {
@@ -89,4 +94,34 @@ const (
 	SettingSiteMonthlyLimit SettingKey = "site.monthly_limit"
 	SettingSiteBillingDay   SettingKey = "site.billing_day"
 	SettingSiteByLabel      SettingKey = "site.by_label"
+	SettingSiteNetworks     SettingKey = "site.networks"
 )
+
+const (
+	unitOfNetworks = "networks, such as 192.168.1.0/24,192.168.2.0/24"
+	maxNetworks    = 32
+)
+
+// SiteNetworks returns the value of SettingSiteNetworks.
+func (s Settings) SiteNetworks() []netip.Prefix {
+	networks, _ := parseNetworks(s.Get(SettingSiteNetworks)) // a value of a later version names none
+	return networks
+}
+
+func checkNetworks(value string) error {
+	_, err := parseNetworks(value)
+	return err
+}
+
+func parseNetworks(value string) (networks []netip.Prefix, _ error) {
+	for _, word := range strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
+		network, err := netip.ParsePrefix(word)
+		if err != nil || network.Bits() < 8 {
+			return nil, Errorf(CodeInvalid, "%.60q is not a local network: write one such as 192.168.2.0/24", word)
+		}
+		if networks = append(networks, network.Masked()); len(networks) > maxNetworks {
+			return nil, Errorf(CodeInvalid, "a site has at most %d networks", maxNetworks)
+		}
+	}
+	return networks, nil
+}

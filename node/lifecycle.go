@@ -220,31 +220,31 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Meter: n.meter, NonVoter: n.cfg.NonVoter,
 		Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
 	})
+	n.nodes.Behind = n.sites.Behind
 	n.guard = access.NewGuard(access.Config{
 		Replica: n.replica, Web: n.web, Audit: n.audit, SealingKey: n.sealingKey, Guesses: guesses, Logger: n.log,
 	})
 	n.members = members.New(members.Config{
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
-		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Download: n.download, Upload: n.upload},
+		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Caps: n.caps},
 	})
 	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.presence, n.log)
 	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,
-		OnDemand: n.sites.OnDemand,
-		Upload:   n.upload, Download: n.download, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
+		Caps: n.caps, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
 	})
 	n.mirror = mirror.New(mirror.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker, Meter: n.meter,
-		Dial:   func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
-		Upload: n.upload, Download: n.download, Logger: n.log,
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
+		Caps: n.caps, Logger: n.log,
 	})
 	n.images = images.New(images.Config{Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
 	n.mirror.Pin(n.images.Pinned)
 	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{
-		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Sites: n.sites,
-		Upload: n.upload, Download: n.download, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Sites: n.sites, Meter: n.meter,
+		Caps: n.caps, Logger: n.log,
 	})
 	n.agents = agents.New(agents.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Logger: n.log})
 	n.polls = polls.New(polls.Config{
@@ -319,7 +319,7 @@ func identify(c net.Conn) (p2p.Peer, error) {
 func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	n.metrics.Follow(metrics.Parts{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Swarms: n.swarms, Mirror: n.mirror, Presence: n.presence, Health: n.health, Logs: n.logs,
-		Compliance: n.compliance, Bills: n.sites.Bills, Upload: n.upload, Download: n.download, StartedAt: n.startedAt, Clock: n.cfg.Clock,
+		Compliance: n.compliance, Bills: n.sites.Bills, Upload: n.caps.Upload, Download: n.caps.Download, StartedAt: n.startedAt, Clock: n.cfg.Clock,
 	})
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
@@ -327,7 +327,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	})
 	g.Go(func() error { return n.serveAPI(ctx, apiLn) })
 	for _, part := range []func(context.Context) error{
-		n.followSettings, n.sweep,
+		n.followSettings, n.swarms.FollowSite, n.sweep,
 		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run, n.deltas.Run,
 		n.copier.Run, n.sites.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
 		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,

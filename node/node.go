@@ -16,6 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/caps"
 	"redflag/internal/durable"
 	"redflag/internal/lan"
 	"redflag/internal/meter"
@@ -50,7 +51,6 @@ import (
 	"redflag/node/swarms"
 	"redflag/node/web"
 	"redflag/p2p/tracker"
-	"redflag/ratelimit"
 	"redflag/regions/gossip"
 	"redflag/trust/pki"
 )
@@ -64,10 +64,10 @@ type Node struct {
 	self      replica.Self
 	apiURL    string
 
-	metrics          *metrics.Metrics
-	export           *otlp.Exporter
-	upload, download *ratelimit.Bucket // this node's caps
-	tracker          *tracker.Tracker  // lists the agents of each swarm
+	metrics *metrics.Metrics
+	export  *otlp.Exporter
+	caps    caps.Caps
+	tracker *tracker.Tracker // lists the agents of each swarm
 
 	meter    *meter.Meter
 	identity *identity.Identity
@@ -114,8 +114,9 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, startedAt: time.Now().UTC(), metrics: metrics.New(), tracker: tracker.New(),
-		upload: ratelimit.NewBucket(api.Unlimited), download: ratelimit.NewBucket(api.Unlimited), meter: meter.New(cfg.Sockets, (&lan.View{Loopback: true}).Inside),
+		meter: meter.New(cfg.Sockets, (&lan.View{Loopback: true}).Inside),
 	}
+	n.caps = caps.New(n.meter.Crosses)
 	n.web = web.NewServer(cfg.ID, n.log, n.metrics.Observe)
 	if err := n.openExport(); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/deltas"
+	"redflag/node/files"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 	"redflag/node/patching/compliance"
@@ -26,6 +27,7 @@ type observations struct {
 	compliance *compliance.Compliance
 	history    *history.History
 	prices     *prices.Prices
+	files      *files.Files
 }
 
 // openObservations creates the observations and their readers. Call it after compose. The caller closes the store.
@@ -62,6 +64,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
 		Sites: n.sites.All, Preview: n.rollouts.Preview,
 	}
+	n.files = &files.Files{Replica: n.replica, Prices: n.prices, Payloads: n.payloads, Mirror: n.mirror, Images: n.images}
 	n.rollouts.Allowances, n.rollouts.PatchSet, n.rollouts.Installed = n.prices.Allowances, n.patchsets.Approved, n.inventory.Each
 	if err := errors.Join(n.inventory.Load(ctx), n.sites.Open(ctx, store)); err != nil {
 		return nil, errors.Join(err, store.Close())

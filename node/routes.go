@@ -16,7 +16,7 @@ func (n *Node) routes() []web.Route {
 		n.health.Routes(), n.events.Routes(), n.logs.Routes(), n.metrics.Routes(), n.nodes.Routes(), n.leader.Routes(), n.presence.Routes(),
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
 		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.audit.Routes(), n.snapshots.Routes(),
-		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.deltas.Routes(), n.prices.Routes(),
+		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.deltas.Routes(), n.prices.Routes(), n.files.Routes(),
 		n.copier.Routes(), n.inventory.Routes(), n.compliance.Routes(), n.history.Routes(), n.sites.Routes(),
 		[]web.Route{{Pattern: "GET /v1/openapi.json", Caller: web.Anybody, Doc: web.Doc{
 			ID: "getDocument", Summary: "This document", Out: map[string]any{},

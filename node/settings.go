@@ -16,13 +16,13 @@ import (
 // followSettings applies the replicated settings to this process as they change.
 func (n *Node) followSettings(ctx context.Context) error {
 	version := uint64(0)
-	var applied caps
+	var applied rates
 	for round := range n.replica.Rounds(ctx, replica.Settle) {
 		s := n.replica.Settings()
 		n.port.KeepConnections(s.Int(api.SettingPollConnections))
 		n.port.Expect(int(s.Int(api.SettingPollBudget)) * 3 / 2) // allow for the extra polls of agents that were held back
 		down, up := s.Schedule(api.SettingNodeSchedule).At(time.Now())
-		want := caps{Upload: s.Rate(api.SettingNodeUpload).Lower(up), Download: s.Rate(api.SettingNodeDownload).Lower(down)}
+		want := rates{Upload: s.Rate(api.SettingNodeUpload).Lower(up), Download: s.Rate(api.SettingNodeDownload).Lower(down)}
 		if s.Version != version || want != applied {
 			version, applied = s.Version, want
 			n.applyCaps(want)
@@ -36,16 +36,16 @@ func (n *Node) followSettings(ctx context.Context) error {
 	return nil
 }
 
-// caps are this node's transfer rates. They are stored in caps.json, because after a start the
+// rates are this node's own caps. They are stored in caps.json, because after a start the
 // swarm may serve peers before the node has received the replicated settings.
-type caps struct {
+type rates struct {
 	Upload   api.Rate `json:"upload"`
 	Download api.Rate `json:"download"`
 }
 
-func (n *Node) applyCaps(c caps) {
-	n.upload.SetRate(c.Upload)
-	n.download.SetRate(c.Download)
+func (n *Node) applyCaps(c rates) {
+	n.caps.Upload.SetRate(c.Upload)
+	n.caps.Download.SetRate(c.Download)
 	b, err := json.Marshal(c)
 	if err == nil {
 		err = durable.WriteFile(n.self.Path("caps.json"), b, 0o600)
@@ -56,9 +56,9 @@ func (n *Node) applyCaps(c caps) {
 }
 
 func (n *Node) restoreCaps() {
-	var c caps
+	var c rates
 	if b, err := os.ReadFile(n.self.Path("caps.json")); err == nil && json.Unmarshal(b, &c) == nil {
-		n.upload.SetRate(c.Upload)
-		n.download.SetRate(c.Download)
+		n.caps.Upload.SetRate(c.Upload)
+		n.caps.Download.SetRate(c.Download)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anacrolix/torrent/metainfo"
 
+	"redflag/internal/caps"
 	"redflag/p2p/peers"
 	"redflag/p2p/uplink"
 	"redflag/p2p/workaround"
@@ -199,9 +200,9 @@ func (s *Swarm) admit(ctx context.Context, nc net.Conn) (*conn, error) {
 		return nil, err
 	}
 	if c.peer.Near {
-		c.wire.Limit(buckets(s.cfg.SiteDownload), buckets(s.cfg.SiteUpload))
+		caps.Caps{Download: s.cfg.SiteDownload, Upload: s.cfg.SiteUpload}.Limit(c.wire)
 	} else {
-		c.wire.Limit(buckets(s.cfg.Download), buckets(s.cfg.Upload))
+		s.cfg.caps().Limit(c.wire)
 	}
 	return c, nil
 }
@@ -255,11 +256,4 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		c.uploads = s.uplink.Join(c)
 	}
 	return c, nil
-}
-
-func buckets(b *ratelimit.Bucket) []*ratelimit.Bucket {
-	if b == nil {
-		return nil
-	}
-	return []*ratelimit.Bucket{b}
 }

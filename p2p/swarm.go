@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/internal/backoff"
+	"redflag/internal/caps"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
@@ -50,7 +51,10 @@ type Config struct {
 	// Upload and Download cap all connections of the swarm together; nil is
 	// unlimited.
 	Upload, Download *ratelimit.Bucket
-	// SiteUpload and SiteDownload replace them on connections between agents of
+	// LinkUpload and LinkDownload also cap those for which Crosses is true, as in caps.Caps.
+	LinkUpload, LinkDownload *ratelimit.Bucket
+	Crosses                  func(net.Conn) bool
+	// SiteUpload and SiteDownload replace all four on connections between agents of
 	// one site: as the tracker says, or else of the same /24 or /64.
 	SiteUpload, SiteDownload *ratelimit.Bucket
 	// Connected, if not nil, is called when a peer has named the payload of a connection. It must not block.
@@ -74,6 +78,10 @@ type Config struct {
 	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
 	Unchecked bool
 	Logger    hclog.Logger
+}
+
+func (c *Config) caps() caps.Caps {
+	return caps.Caps{Download: c.Download, Upload: c.Upload, LinkDownload: c.LinkDownload, LinkUpload: c.LinkUpload, Crosses: c.Crosses}
 }
 
 // Swarm fetches payloads from peers and shares them with peers. It is safe for

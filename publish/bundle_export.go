@@ -147,7 +147,8 @@ func exportPayload(ctx context.Context, client *api.Client, out *tar.Writer, t t
 // publisher's keys and with the constraints of the source cluster. pin is the hash of the
 // source cluster's first root. Import verifies the bytes of a payload before it signs
 // them, and skips payloads that are already published, so that it can be repeated. It
-// also skips payloads that this version cannot sign, and names them in its error.
+// also skips payloads that this version cannot sign, and names them in its error. The
+// files that ExportContents has added go to the mirror of the publisher's node.
 func (p *Publisher) Import(ctx context.Context, r io.Reader, pin string) ([]api.Artifact, error) {
 	if err := Sync(ctx, p.Client, p.Keys); err != nil {
 		return nil, err
@@ -161,10 +162,11 @@ func (p *Publisher) Import(ctx context.Context, r io.Reader, pin string) ([]api.
 	}
 	var imported []api.Artifact
 	var unknown []error
+	wanted := named{}
 	for {
 		t, body, err := b.payload()
 		if errors.Is(err, io.EOF) {
-			return imported, errors.Join(unknown...)
+			return imported, errors.Join(append(unknown, p.importContents(ctx, r, wanted))...)
 		}
 		if err != nil {
 			return imported, err
@@ -173,7 +175,10 @@ func (p *Publisher) Import(ctx context.Context, r io.Reader, pin string) ([]api.
 			unknown = append(unknown, fmt.Errorf("all other payloads are imported, but not %w", err))
 			continue
 		}
-		a, err := p.importOne(ctx, t, body)
+		var a api.Artifact
+		if body, err = wanted.addPayload(t, body); err == nil {
+			a, err = p.importOne(ctx, t, body)
+		}
 		if err != nil {
 			return imported, fmt.Errorf("import %s: %w", t.Path, err)
 		}

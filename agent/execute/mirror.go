@@ -21,6 +21,8 @@ type Mirror interface {
 	Alone(ctx context.Context, needs rebuild.Needs, f func() error) error
 	// Borrow passes a payload that a neighbour has rebuilt to take.
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
+	// FromStick passes a file that the site has imported to take, and reports whether that has succeeded.
+	FromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool
 	// Follow waits while a neighbour that may use deltas fetches a version.
 	Follow(ctx context.Context, artifact, version string)
 	// FetchesWhole tells the neighbours whether this machine downloads a whole payload, and ComesWhole asks them.
@@ -37,14 +39,15 @@ type Mirror interface {
 // noMirror is the Mirror of a machine that has none.
 type noMirror struct{}
 
-func (noMirror) Pays(int64, int64, bool) error                                  { return nil }
-func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error { return f() }
-func (noMirror) Afford(context.Context, meter.Purpose, []mirror.Needed) error   { return nil }
-func (noMirror) Has(api.Content) bool                                           { return false }
-func (noMirror) Follow(context.Context, string, string)                         {}
-func (noMirror) FetchesWhole(string, bool)                                      {}
-func (noMirror) ComesWhole(context.Context, api.Content) bool                   { return false }
-func (noMirror) Transfer() api.Transfer                                         { return api.Transfer{} }
+func (noMirror) Pays(int64, int64, bool) error                                      { return nil }
+func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error     { return f() }
+func (noMirror) Afford(context.Context, meter.Purpose, []mirror.Needed) error       { return nil }
+func (noMirror) Has(api.Content) bool                                               { return false }
+func (noMirror) Follow(context.Context, string, string)                             {}
+func (noMirror) FetchesWhole(string, bool)                                          {}
+func (noMirror) ComesWhole(context.Context, api.Content) bool                       { return false }
+func (noMirror) Transfer() api.Transfer                                             { return api.Transfer{} }
+func (noMirror) FromStick(context.Context, api.Content, func(io.Reader) error) bool { return false }
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported
 }

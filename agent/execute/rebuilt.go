@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
+	"redflag/payload/pack"
 	"redflag/trust"
 )
 
@@ -77,29 +78,66 @@ func (r *Rebuilt) find(sha256 string) (path string, installed *versions.Record) 
 // command does not wait for that.
 func (e *Executor) borrow(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool) {
 	r = recordOf(target)
-	if target.Length <= api.SmallContent || t.hurries() || e.keep(t, r.SHA256) != nil {
+	if target.Length <= api.SmallContent || t.hurries() {
 		return r, false
 	}
 	e.setPhase(t, api.PhaseDownloading)
-	path := e.contents.path(r.SHA256)
 	err := e.withLink(ctx, t, func() error {
-		return e.mirror.Borrow(ctx, api.Content{SHA256: r.SHA256, Size: r.Length}, func(from io.Reader) error {
-			if err := e.makeRoom(t, target, 0); err != nil {
-				return err
-			}
-			return e.contents.write(path+suffixPartial, func(w io.Writer) error { return trust.CopyVerified(w, from, r.Length, r.SHA256) })
-		})
+		return e.mirror.Borrow(ctx, api.Content{SHA256: r.SHA256, Size: r.Length}, func(from io.Reader) error { return e.storeCopy(t, target, from) })
 	})
-	if err == nil {
-		err = durable.Rename(path+suffixPartial, path)
-	}
 	if err != nil {
 		t.log.Debug("payload not copied from a neighbour", telemetry.KeyError, err)
 		return r, false
 	}
+	t.log.Info("payload copied from a neighbour that has rebuilt it", "length", r.Length)
+	return copied(t, r), true
+}
+
+// fromStick gets the payload of target from the files that a machine of the site has imported.
+func (e *Executor) fromStick(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool) {
+	r = recordOf(target)
+	if e.payloads.Stored(r.InfoHash) == target.Length {
+		return r, false
+	}
+	ok = e.mirror.FromStick(ctx, api.Content{SHA256: target.SHA256, Size: target.Length}, func(from io.Reader) error {
+		e.setPhase(t, api.PhaseDownloading)
+		if r.Coding == nil {
+			return e.storeCopy(t, target, from)
+		}
+		unpacked, err := pack.NewReader(from, r.Length)
+		if err != nil {
+			return err
+		}
+		defer unpacked.Close() //nolint:errcheck // it has nothing to lose
+		return e.storeCopy(t, target, unpacked)
+	})
+	if !ok {
+		return r, false
+	}
+	t.log.Info("payload copied from a stick", "length", r.Length)
+	return copied(t, r), true
+}
+
+// storeCopy verifies the decoded payload of target, and stores it like a rebuilt one.
+func (e *Executor) storeCopy(t *task, target trust.Target, from io.Reader) error {
+	length, sum := target.Content()
+	if err := e.keep(t, sum); err != nil {
+		return err
+	}
+	if err := e.makeRoom(t, target, 0); err != nil {
+		return err
+	}
+	path := e.contents.path(sum)
+	if err := e.contents.write(path+suffixPartial, func(w io.Writer) error { return trust.CopyVerified(w, from, length, sum) }); err != nil {
+		return err
+	}
+	return durable.Rename(path+suffixPartial, path)
+}
+
+// copied counts a payload that storeCopy has stored, and returns its record.
+func copied(t *task, r versions.Record) versions.Record {
 	t.Transfer.Add(api.Transfer{FromPeers: r.Length})
 	t.Transfer.Total, t.Transfer.Done = r.Length, r.Length
-	t.log.Info("payload copied from a neighbour that has rebuilt it", "length", r.Length)
-	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256} // it is stored like a rebuilt one
-	return r, true
+	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256}
+	return r
 }

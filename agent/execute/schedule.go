@@ -73,7 +73,7 @@ func (e *Executor) refreshPause(ctx context.Context) time.Duration {
 	if metered := e.system.LinkMetered(ctx); (metered == nil || !*metered) && !e.link.Limited() {
 		return packages.RefreshPause
 	}
-	choice := deltaproto.Choice{Mode: e.settings().Get(api.SettingAgentDeltas), NodeInside: e.link.Current().NodeInside}
+	choice := deltaproto.Choice{Mode: e.settings().Get(api.SettingAgentDeltas)}
 	origins, _ := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins)) // a value of a later version allows nothing
 	if choice.Pays(0, 0, 0) && e.system.HasListDeltas(ctx, origins) {
 		return packages.RefreshPause

@@ -158,7 +158,7 @@ func (l *Link) held(d Download) *OverAllowanceError {
 	if price > a.Limit {
 		then = "it continues when"
 	}
-	return &OverAllowanceError{Download: d, reason: fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised",
+	return &OverAllowanceError{Download: d, reason: fmt.Sprintf("the allowance of site %s (%s a month) has no room for a download of %s: %s %s is raised or a stick is imported",
 		a.Site, meter.Format(a.Limit), meter.Format(price), then, api.SettingSiteMonthlyLimit)}
 }
 

@@ -88,3 +88,17 @@ func (l *Link) lookInSite(ctx context.Context) {
 		}()
 	}
 }
+
+// LookAgain ends all waits, because the site has got files in another way. A download that still does not fit waits again.
+func (l *Link) LookAgain() {
+	if l == nil {
+		return
+	}
+	l.settle(func() {
+		for _, t := range l.tickets {
+			if t.state == waiting {
+				t.free, t.state = true, due
+			}
+		}
+	})
+}

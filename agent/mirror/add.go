@@ -27,6 +27,13 @@ func (m *Mirror) Add(ctx context.Context, c api.Content, from io.Reader) error {
 	return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(w, io.LimitReader(from, c.Size+1)); return err })
 }
 
+// adding returns a function that adds what it reads as c, and counts that as progress.
+func (m *Mirror) adding(ctx context.Context, c api.Content, p *contentstore.Progress) func(io.Reader) error {
+	return func(r io.Reader) error {
+		return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
+	}
+}
+
 // add stores what fill writes if that is c, for which the caller has reserved room.
 func (m *Mirror) add(ctx context.Context, c api.Content, fill func(io.Writer) error) error {
 	file, err := m.store.CreatePartial(c.SHA256)

@@ -86,8 +86,10 @@ func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(con
 		item, _ := m.store.Get(c.SHA256)
 		return max(0, c.Size-m.cfg.Swarm.Stored(item.InfoHash))
 	}}
-	if !h.secret && c.Size > api.SmallContent { // small content would have come from the neighbour
-		d.InSite = func(ctx context.Context) bool { return m.inSwarmOfSite(ctx, c) }
+	if !h.secret {
+		d.InSite = func(ctx context.Context) bool { // small content would have come from a neighbour
+			return m.atNode(ctx, c) || c.Size > api.SmallContent && m.inSwarmOfSite(ctx, c)
+		}
 	}
 	return m.withTicket(ctx, purpose, d, fetch)
 }
@@ -206,7 +208,12 @@ func (m *Mirror) sumOf(purpose meter.Purpose, files []Needed, sizes []int64) lin
 	}
 }
 
-// atHand reports whether this machine or a neighbour has a file.
+// atHand reports whether the site has a file.
 func (m *Mirror) atHand(ctx context.Context, f Needed) bool {
-	return m.Has(f.Content) || m.survey(ctx, f.Content, nil).holder != ""
+	return m.Has(f.Content) || m.onStick(ctx, f.Content) || m.survey(ctx, f.Content, nil).holder != "" || m.atNode(ctx, f.Content)
+}
+
+// atNode reports whether a node inside the site has a file.
+func (m *Mirror) atNode(ctx context.Context, c api.Content) bool {
+	return m.cfg.Swarm.AtNodeInside(ctx, contentstore.PathContents+"/"+c.SHA256+"/complete")
 }

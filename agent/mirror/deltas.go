@@ -107,8 +107,8 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 		perMB = rebuild.TimeWithProgram
 	}
 	choice := deltaproto.Choice{
-		Mode: m.cfg.Limits.Settings().Get(api.SettingAgentDeltas), NodeInside: m.cfg.Link.Current().NodeInside,
-		Metered: m.cfg.Metered(), Speed: float64(m.cfg.Limits.Speed()) / 8,
+		Mode:    m.cfg.Limits.Settings().Get(api.SettingAgentDeltas),
+		Metered: m.thrifty(), Speed: float64(m.cfg.Limits.Speed()) / 8,
 	}
 	switch {
 	case choice.Mode == api.DeltasNever:
@@ -126,6 +126,10 @@ func (m *Mirror) Pays(size, saving int64, program bool) error {
 	}
 	return m.hasMemory()
 }
+
+// thrifty reports whether the site's link must be spared, however fast the machine's downloads are. Behind a node that
+// fetches on demand, they show only the speed of the local network.
+func (m *Mirror) thrifty() bool { return m.cfg.Metered() || m.cfg.Nodes.OnDemand() }
 
 // mayRebuild returns nil if this machine should ask for a delta from b to content.
 func (m *Mirror) mayRebuild(c api.Content, b *base) error {

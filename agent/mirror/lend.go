@@ -69,6 +69,7 @@ func (l *lending) handler() http.Handler {
 		}
 	})
 	mux.HandleFunc("GET "+pathLeads, l.answerLeads)
+	l.lendImports(mux)
 	return mux
 }
 

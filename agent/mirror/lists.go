@@ -48,9 +48,7 @@ func (m *Mirror) fetchList(ctx context.Context, c api.Content, l *local.List, p 
 		whyWhole = m.Pays(0, 0, false) // on any link: a patch takes less time than the unpacking that it replaces
 		able = whyWhole == nil
 	}
-	s := m.elect(ctx, c, able, func(r io.Reader) error {
-		return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
-	})
+	s := m.elect(ctx, c, able, m.adding(ctx, c, p))
 	defer m.roles.Delete(c.SHA256)
 	if s.role == roleLends {
 		m.count(api.MirrorUsage{Contents: 1, FromPeers: l.Packed.Size})
@@ -112,7 +110,7 @@ const listPatience = time.Minute
 
 // whileWorthIt limits the wait for a node that is busy with other deltas, unless the bytes cost money.
 func (m *Mirror) whileWorthIt(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
-	if m.cfg.Metered() || m.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
+	if m.thrifty() || m.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
 		return context.WithCancel(ctx)
 	}
 	speed := cmp.Or(m.cfg.Limits.Speed(), ratePerTurn).BytesPerSecond()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/imported"
 	"redflag/agent/link"
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
@@ -86,6 +87,9 @@ type Mirror struct {
 	commands   atomic.Pointer[Commands]
 	isBase     atomic.Pointer[func(sha256 string) bool]
 
+	imported  imported.Store
+	importers importers
+
 	store   *contentstore.Store
 	fetches *contentstore.Fetches
 	queue   queue
@@ -103,6 +107,7 @@ type Mirror struct {
 // before it closes the swarm.
 func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
+	m.imported, m.importers.ids = imported.In(cfg.DataDir), map[string]bool{}
 	m.queue.speed = cfg.Limits.Speed
 	m.neighbours = cfg.Swarm.NeighbourClient()
 	origins := cfg.Swarm.OriginTransport()
@@ -270,10 +275,8 @@ func (m *Mirror) report(ctx context.Context, send func(context.Context, api.Mirr
 func (m *Mirror) sendUsage(ctx context.Context, u api.MirrorUsage) error {
 	ctx, cancel := context.WithTimeout(ctx, nodes.CallTimeout)
 	defer cancel()
-	for _, n := range m.cfg.Nodes.Ranked() {
-		if n.Region == m.cfg.Region {
-			return api.MemberClient(m.http, "https://"+n.Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
-		}
+	if nodes := m.cfg.Nodes.Sources(); len(nodes) > 0 {
+		return api.MemberClient(m.http, "https://"+nodes[0].Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
 	}
 	return api.Errorf(api.CodeUnavailable, "no node of region %s is known", m.cfg.Region)
 }
@@ -291,8 +294,8 @@ func (m *Mirror) pause(addr string) {
 // usableNodes returns the IDs and addresses of the nodes of the region that are not paused, the best first.
 func (m *Mirror) usableNodes() iter.Seq2[string, string] {
 	return func(yield func(id, addr string) bool) {
-		for _, n := range m.cfg.Nodes.Ranked() {
-			if n.Region == m.cfg.Region && !m.paused(n.Addr) && !yield(n.ID, n.Addr) {
+		for _, n := range m.cfg.Nodes.Sources() {
+			if !m.paused(n.Addr) && !yield(n.ID, n.Addr) {
 				return
 			}
 		}

@@ -103,18 +103,24 @@ func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) surve
 	return s
 }
 
-// ask returns no error if a neighbour has the content. A machine that is switched off must not delay every
-// package, so the request outlives the fetch, and a neighbour that is too slow is skipped for a while.
+// ask returns no error if a neighbour has the content.
 func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) (h holding, err error) {
+	err = m.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
+	return h, err
+}
+
+// askNeighbour sends a small request. A machine that is switched off must not delay every
+// package, so the request outlives the fetch, and a neighbour that is too slow is skipped for a while.
+func (m *Mirror) askNeighbour(ctx context.Context, addr, method, path string, in, out any) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err = m.neighbour(addr).Do(ctx, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
+	err := m.neighbour(addr).Do(ctx, method, path, in, out)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound && time.Since(began) > neighbourWait/2 {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		maps.DeleteFunc(m.silent, func(_ string, until time.Time) bool { return began.After(until) })
 		m.silent[addr] = time.Now().Add(neighbourPause)
 	}
-	return h, err
+	return err
 }

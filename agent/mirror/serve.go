@@ -43,6 +43,7 @@ func Socket(dataDir string) string { return filepath.Join(dataDir, "mirror", "so
 // agent.
 func (m *Mirror) Run(ctx context.Context) error {
 	go m.store.Run(ctx)
+	go m.keepImports(ctx)
 	path := Socket(m.cfg.DataDir)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash; the agent holds the lock of the directory
 		m.log.Warn("old socket not removed", telemetry.KeyError, err)
@@ -65,6 +66,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	})
 	mux.HandleFunc("POST "+local.PathLimit, m.slow)
 	mux.HandleFunc("POST "+local.PathRepository, m.fromRepository)
+	m.importRoutes(mux)
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		ErrorLog: m.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),

@@ -47,6 +47,13 @@ const (
 // inSite gets content without a download of the whole file by this machine: from a neighbour, or as a delta.
 // from is "" if it has not. The only error is that even the delta does not fit into the allowance.
 func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (from string, _ error) {
+	if m.FromStick(ctx, c, m.adding(ctx, c, p)) {
+		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+		return "stick", nil
+	}
+	if m.atNode(ctx, c) {
+		return "", nil
+	}
 	var whyWhole error
 	if c.Size < deltaproto.LeastSize {
 		b = nil
@@ -54,9 +61,7 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		whyWhole = m.mayRebuild(c, b)
 	}
 	able := b != nil && whyWhole == nil
-	s := m.elect(ctx, c, able, func(r io.Reader) error {
-		return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
-	})
+	s := m.elect(ctx, c, able, m.adding(ctx, c, p))
 	if s.role == roleLends {
 		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
 		return s.holder, nil
@@ -162,12 +167,17 @@ func (m *Mirror) copyFrom(ctx context.Context, s survey, c api.Content, until ti
 		}
 		path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 	}
+	return m.download(ctx, s.addrs[s.holder], path, c.Size, take)
+}
+
+// download passes a file of a neighbour to take.
+func (m *Mirror) download(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
 	defer watch.Stop()
-	return m.neighbour(s.addrs[s.holder]).Download(ctx, path, func(body io.Reader, _ int64) error {
-		return take(io.TeeReader(io.LimitReader(body, c.Size+1), resets{watch}))
+	return m.neighbour(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+		return take(io.TeeReader(io.LimitReader(body, size+1), resets{watch}))
 	})
 }
 
@@ -188,7 +198,7 @@ func (m *Mirror) infoHashOf(ctx context.Context, c api.Content) (string, error) 
 	err := m.errNoNode()
 	for _, addr := range m.usableNodes() {
 		var state api.ContentState
-		if state, err = contentstore.Await(ctx, api.MemberClient(m.http, "https://"+addr), c, m.patience(), func(int64) {}); err == nil {
+		if state, err = contentstore.Await(ctx, api.MemberClient(m.http, "https://"+addr), contentstore.Request{Content: c, StateOnly: true}, m.patience(), func(int64) {}); err == nil {
 			return state.InfoHash, nil
 		}
 	}

@@ -92,6 +92,7 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	s.mu.Unlock()
 	req := api.AnnounceRequest{
 		Port: at.Port, Left: left, Local: s.addresses.get(ctx, at.IP, s.cfg.Nodes.Nodes.Ranked()), Metered: s.cfg.Metered(),
+		Crosses: s.cfg.Limits.crosses(time.Now()),
 	}
 	if sw != nil { // the first announces may come before sw is set
 		stats, _ := sw.Stats(infoHash)
@@ -100,6 +101,11 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	asked := time.Now()
 	resp, err := s.cfg.Nodes.Announce(ctx, infoHash, req)
 	withoutOwn(resp.Peers, req.Local)
+	if i := slices.IndexFunc(resp.Peers, func(p api.SwarmPeer) bool { return p.Node }); i >= 0 { // the node names itself first
+		if n, ok := s.cfg.Nodes.Nodes.Unlisted(); ok {
+			resp.Peers[i].Addr = n.Addr
+		}
+	}
 	if err == nil { // a site that is cut off from the nodes keeps all its known neighbours
 		s.site.see(resp.Peers, time.Now())
 	}

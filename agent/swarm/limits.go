@@ -13,6 +13,7 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/caps"
 	"redflag/internal/meter"
 	"redflag/internal/telemetry"
 	"redflag/ratelimit"
@@ -21,23 +22,25 @@ import (
 // Limits holds the bandwidth limits and applies settings while the agent runs. Settings
 // can only lower the machine's own limits.
 type Limits struct {
-	download, upload         *ratelimit.Bucket
-	siteDownload, siteUpload *ratelimit.Bucket // for agents of the same site
-	ownDownload              api.Rate
-	ownUpload                api.Rate
-	ownDebug                 bool
-	log                      hclog.Logger // the root logger, whose level is set
-	meter                    *meter.Meter
-	now                      func() time.Time
-	applied, leased          backoff.Signal // report new settings, and a new share
+	download, upload               *ratelimit.Bucket // for the link of the site
+	machineDownload, machineUpload *ratelimit.Bucket // without the site's caps; also for a node inside the site
+	siteDownload, siteUpload       *ratelimit.Bucket // for agents of the same site
+	ownDownload                    api.Rate
+	ownUpload                      api.Rate
+	ownDebug                       bool
+	log                            hclog.Logger // the root logger, whose level is set
+	meter                          *meter.Meter
+	now                            func() time.Time
+	applied, leased                backoff.Signal // report new settings, and a new share
 
 	mu       sync.Mutex
 	settings api.AgentSettings // the latest settings
 	// share is this machine's share of its site's bandwidth. It is valid until shareEnds.
 	share     api.Lease
 	shareEnds time.Time
-	visiting  bool  // the share is of caps that this machine's settings do not have
-	passed    int64 // bytes over the link at the last call of needsLease
+	visiting  bool      // the share is of caps that this machine's settings do not have
+	passed    int64     // bytes over the link at the last call of needsLease
+	crossed   time.Time // when that had last grown
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
 	otherTraffic yield.Caps
 	// slowed has the download limits of the package managers that are running.
@@ -63,8 +66,9 @@ type LimitsConfig struct {
 // NewLimits returns the machine's own limits, before any settings.
 func NewLimits(cfg LimitsConfig) *Limits {
 	return &Limits{
-		download:     ratelimit.NewBucket(cfg.Download),
-		upload:       ratelimit.NewBucket(cfg.Upload),
+		download:        ratelimit.NewBucket(cfg.Download),
+		upload:          ratelimit.NewBucket(cfg.Upload),
+		machineDownload: ratelimit.NewBucket(cfg.Download), machineUpload: ratelimit.NewBucket(cfg.Upload),
 		siteDownload: ratelimit.NewBucket(api.Unlimited), siteUpload: ratelimit.NewBucket(api.Unlimited),
 		ownDownload: cfg.Download,
 		ownUpload:   cfg.Upload,
@@ -80,6 +84,7 @@ func (l *Limits) Apply(s api.AgentSettings) {
 	l.mu.Lock()
 	l.settings = s
 	l.mu.Unlock()
+	l.meter.SetNetworks(s.Settings().SiteNetworks())
 	l.refresh(l.now())
 	l.applied.Notify()
 	telemetry.SetDebug(l.log, l.ownDebug || s.Debug)
@@ -93,16 +98,20 @@ func (l *Limits) refresh(now time.Time) {
 	defer l.mu.Unlock()
 	all := l.settings.Settings()
 	down, up := all.Schedule(api.SettingAgentSchedule).At(now)
-	siteDown, siteUp := all.SiteCaps(now)
-	down = down.Lower(l.siteShare(siteDown, l.share.Download, now))
-	up = up.Lower(l.siteShare(siteUp, l.share.Upload, now))
 	for _, rate := range l.slowed {
 		down = down.Lower(rate)
 	}
-	l.download.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(l.otherTraffic.Down))
-	l.upload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(l.otherTraffic.Up))
+	l.machineDownload.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(l.otherTraffic.Down))
+	l.machineUpload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(l.otherTraffic.Up))
+	siteDown, siteUp := all.SiteCaps(now)
+	l.download.SetRate(l.machineDownload.Rate().Lower(l.siteShare(siteDown, l.share.Download, now)))
+	l.upload.SetRate(l.machineUpload.Rate().Lower(l.siteShare(siteUp, l.share.Upload, now)))
 	l.siteDownload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Down))
 	l.siteUpload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Up))
+}
+
+func (l *Limits) caps() caps.Caps {
+	return caps.Caps{Download: l.machineDownload, Upload: l.machineUpload, LinkDownload: l.download, LinkUpload: l.upload, Crosses: l.meter.Crosses}
 }
 
 // Slow lowers the download limit until release is called.
@@ -151,8 +160,8 @@ func (l *Limits) yields() bool {
 // transferred returns the swarm's traffic so far, including protocol overhead.
 func (l *Limits) transferred() yield.Bytes {
 	return yield.Bytes{
-		Down: l.download.Passed() + l.siteDownload.Passed(),
-		Up:   l.upload.Passed() + l.siteUpload.Passed(),
+		Down: l.machineDownload.Passed() + l.siteDownload.Passed(),
+		Up:   l.machineUpload.Passed() + l.siteUpload.Passed(),
 	}
 }
 
@@ -188,11 +197,21 @@ func (l *Limits) needsLease(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := l.passed
-	if l.passed = l.download.Passed() + l.upload.Passed(); l.passed == before || now.Add(leaseAhead).Before(l.shareEnds) {
+	if l.passed = l.download.Passed() + l.upload.Passed(); l.passed == before {
+		return false
+	}
+	if l.crossed = now; now.Add(leaseAhead).Before(l.shareEnds) {
 		return false
 	}
 	down, up := l.settings.Settings().SiteCaps(now)
 	return l.visiting || down != api.Unlimited || up != api.Unlimited
+}
+
+// crosses reports whether this machine has used the link of its site in the last moments.
+func (l *Limits) crosses(now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return now.Sub(l.crossed) < leaseAhead
 }
 
 // setLease sets this machine's share of its site's bandwidth. The lease starts at the
@@ -225,7 +244,7 @@ func (l *Limits) Run(ctx context.Context) error {
 		l.refresh(now)
 		rested := now.Sub(last) > 2*scheduleTick
 		if last = now; !rested { // after a rest, the old counts are the start of the measurement
-			down, site = l.download.Passed(), l.siteDownload.Passed()
+			down, site = l.machineDownload.Passed(), l.siteDownload.Passed()
 		}
 		moved = l.transferred()
 		l.mu.Lock()

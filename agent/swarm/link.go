@@ -57,7 +57,7 @@ func (s *Swarm) Stored(infoHash string) int64 {
 
 // InSite reports whether a neighbour or a node of the site says that it has all of a payload.
 func (s *Swarm) InSite(ctx context.Context, infoHash string) bool {
-	if s.atNodeInside(ctx, infoHash) {
+	if s.AtNodeInside(ctx, "/v1/swarm/"+infoHash+"/complete") {
 		return true
 	}
 	addrs, client := s.Neighbours(ctx), s.NeighbourClient()
@@ -80,17 +80,17 @@ func (s *Swarm) InSite(ctx context.Context, infoHash string) bool {
 	return false
 }
 
-// atNodeInside reports whether the agent's node is in the local network, and has all of a payload.
-func (s *Swarm) atNodeInside(ctx context.Context, infoHash string) bool {
+// AtNodeInside reports whether the agent's node is inside the site, and says at a route that it has all of a file.
+func (s *Swarm) AtNodeInside(ctx context.Context, route string) bool {
 	ranked := s.cfg.Nodes.Nodes.Ranked()
-	if len(ranked) == 0 || !s.cfg.Allowance().NodeInside {
+	if len(ranked) == 0 || !s.cfg.Allowance().NodeInside && !ranked[0].OnDemand {
 		return false
 	}
 	var has bool
 	var inside atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { inside.Store(s.cfg.Meter.Inside(c.Conn.RemoteAddr())) }})
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { inside.Store(!s.cfg.Meter.Crosses(c.Conn)) }})
 	err := s.cfg.Nodes.Call(ctx, ranked[0], func(ctx context.Context, _ api.NodeAddr, c *api.Client) error {
-		return c.Do(ctx, http.MethodGet, "/v1/swarm/"+infoHash+"/complete", nil, &has)
+		return c.Do(ctx, http.MethodGet, route, nil, &has)
 	})
 	return err == nil && has && inside.Load()
 }

@@ -46,7 +46,7 @@ func (a *Reporter) Report() []api.SwarmMember {
 			continue
 		}
 		last := a.samples[hash]
-		next := sample{stats: stats, at: now, changed: last.changed, down: limits.download.Passed(), up: limits.upload.Passed()}
+		next := sample{stats: stats, at: now, changed: last.changed, down: limits.machineDownload.Passed(), up: limits.machineUpload.Passed()}
 		if stats.Done != last.stats.Done || stats.ToPeers != last.stats.ToPeers {
 			next.changed = now
 		}

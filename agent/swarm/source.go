@@ -14,7 +14,6 @@ import (
 	"redflag/internal/outbound"
 	"redflag/p2p"
 	"redflag/p2p/socket"
-	"redflag/ratelimit"
 	"redflag/trust/pki"
 )
 
@@ -40,7 +39,7 @@ func newSource(list *nodes.List, client *http.Client, limits *Limits) *source {
 // capped limits the traffic of a connection.
 func capped(raw net.Conn, limits *Limits) net.Conn {
 	wire := socket.Wrap(raw)
-	wire.Limit([]*ratelimit.Bucket{limits.download}, []*ratelimit.Bucket{limits.upload})
+	limits.caps().Limit(wire)
 	return wire
 }
 
@@ -89,7 +88,11 @@ func (s *source) Range(ctx context.Context, infoHash string, at int64, b []byte)
 // each tries the nodes in order until one succeeds.
 func (s *source) each(ctx context.Context, call func(context.Context, *api.Client) error) error {
 	err := error(api.Errorf(api.CodeUnavailable, "no node is known"))
-	for _, n := range s.nodes.Ranked() {
+	nodes := s.nodes.Ranked()
+	if s.nodes.OnDemand() { // any other would send a second copy over the site's link
+		nodes = s.nodes.Sources()
+	}
+	for _, n := range nodes {
 		work, cancel := context.WithTimeout(ctx, rangeTimeout)
 		err = call(work, api.MemberClient(s.http, "https://"+n.Addr))
 		cancel()

@@ -75,6 +75,7 @@ var requests = []request{
 	})),
 	operators("PUT /v1/uploads/{sha256}"),
 	operators("POST /v1/mirror/fetch"),
+	operators("POST /v1/mirror/contents"),
 	operators("POST /v1/mirror/check"),
 	operators("POST /v1/patchsets/draft"),
 	operators("PUT /v1/patchsets/proposal"),

@@ -49,6 +49,9 @@ const (
 	// the freezes of all layers add up; see rollout_switch.go. Rows that follow its rules have the field Stops.
 	LevelStops = 11
 
+	// LevelRelay is the level from which nodes answer the requests that a node inside a site passes on.
+	LevelRelay = 11
+
 	// LevelEvidence is the level from which a wave counts only agents that have changed and are still
 	// there, and agents check the terms of their commands; see rollout_evidence.go and rollout_turns.go.
 	LevelEvidence = 10

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -97,17 +98,19 @@ func NewPrivateRootOf(m *Mesh, flags ...string) *PrivateRoot {
 }
 
 // NewPrivateSystem is like NewPrivateRootOf for a copy of the system in a directory, on a host of a test network. The
-// copy has the installed packages of that system, unless that is this machine.
+// copy has the installed packages of that system, unless that is this machine. Flags that name a region must name a node too.
 func NewPrivateSystem(m *Mesh, on Runner, system, agent string, flags ...string) *PrivateRoot {
 	t := m.T
 	t.Helper()
 	r := &PrivateRoot{Mesh: m, Agent: agent}
 	dir := t.TempDir()
 	r.root = filepath.Join(dir, "root")
+	if !slices.Contains(flags, "--region") {
+		flags = append(flags, "--region", "eu", "--node", r.First.Runtime.Mesh)
+	}
 	args := append([]string{
 		"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin, system,
-		"--id", r.Agent, "--region", "eu", "--data-dir", "/var/lib/redflag-agent",
-		"--node", r.First.Runtime.Mesh, "--token", r.Run("token", "create"),
+		"--id", r.Agent, "--data-dir", "/var/lib/redflag-agent", "--token", r.Run("token", "create"),
 	}, flags...)
 	r.holder = CommandOn(context.Background(), on, "unshare", args...)
 	r.holder.Env = append(os.Environ(), "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")

@@ -65,10 +65,26 @@ func (v *View) Inside(host net.Addr) bool {
 	if !ok || tcp.IP.IsLoopback() {
 		return ok && v.Loopback
 	}
+	networks, gateway := v.current()
+	return tcp.AddrPort().Addr().Unmap() != gateway && slices.ContainsFunc(networks, func(n *net.IPNet) bool { return n.Contains(tcp.IP) })
+}
+
+// In reports whether this machine has an address in one of some networks.
+func (v *View) In(networks []netip.Prefix) bool {
+	own, _ := v.current()
+	return slices.ContainsFunc(own, func(n *net.IPNet) bool { addr, _ := netip.AddrFromSlice(n.IP); return Within(networks, addr) })
+}
+
+func (v *View) current() (networks []*net.IPNet, gateway netip.Addr) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if time.Since(v.read) > viewLife {
 		v.read, v.networks, v.gateway = time.Now(), Addresses(), DefaultRouter().Addr
 	}
-	return tcp.AddrPort().Addr().Unmap() != v.gateway && slices.ContainsFunc(v.networks, func(n *net.IPNet) bool { return n.Contains(tcp.IP) })
+	return v.networks, v.gateway
+}
+
+// Within reports whether an address is in one of some networks.
+func Within(networks []netip.Prefix, addr netip.Addr) bool {
+	return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(addr.Unmap().WithZone("")) })
 }

@@ -35,9 +35,10 @@ type usage struct{ bytes, packets [2]int64 }
 // conn is a connection that a Meter counts.
 type conn struct {
 	net.Conn
-	meter *Meter
-	ends  ends
-	polls bool // it was opened for Polls
+	meter   *Meter
+	ends    ends
+	polls   bool // it was opened for Polls
+	relayed bool // it leads to a proxy
 
 	bytes  [2]atomic.Int64 // read and written
 	writes atomic.Int64
@@ -45,6 +46,7 @@ type conn struct {
 
 	// Meter.mu guards these.
 	purpose Purpose
+	exempt  bool // it stays inside the site, whatever the networks are
 	closed  bool
 	booked  [2]int64
 }

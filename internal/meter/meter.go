@@ -9,11 +9,14 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http/httptrace"
+	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/lan"
 	"redflag/internal/sockets"
 )
 
@@ -28,9 +31,10 @@ type Meter struct {
 
 	traffic backoff.Signal
 
-	mu      sync.Mutex
-	open    map[ends]*conn
-	reading api.LinkMeter
+	mu       sync.Mutex
+	networks []netip.Prefix // see SetNetworks
+	open     map[ends]*conn
+	reading  api.LinkMeter
 }
 
 // New returns a Meter for the sockets of base, which may be nil. inside reports whether a host is reached
@@ -80,7 +84,7 @@ func (m *Meter) Assign(of net.Conn, p Purpose) { m.with(of, func(c *conn) { c.pu
 
 // Exempt stops counting a connection that turns out to stay inside the site, although its address did not say so.
 func (m *Meter) Exempt(of net.Conn) {
-	m.with(of, func(c *conn) { c.inside.Store(true) })
+	m.with(of, func(c *conn) { c.exempt = true; c.inside.Store(true) })
 }
 
 func (m *Meter) with(of net.Conn, f func(*conn)) {
@@ -114,5 +118,33 @@ func (m *Meter) Traffic() *backoff.Signal {
 	return &m.traffic
 }
 
-// Inside reports whether a host is reached without the site's link.
+// Inside reports whether a host is in the local network.
 func (m *Meter) Inside(remote net.Addr) bool { return m != nil && m.inside(remote) }
+
+// Crosses reports whether a connection uses the site's link, and so counts. of may be any layer of it.
+func (m *Meter) Crosses(of net.Conn) bool {
+	crosses := true
+	m.with(of, func(c *conn) { crosses = !c.inside.Load() })
+	return crosses
+}
+
+// SetNetworks names networks that reach each other without the site's link, such as its VLANs. It also applies to
+// open connections.
+func (m *Meter) SetNetworks(networks []netip.Prefix) {
+	m.change(func() {
+		if slices.Equal(m.networks, networks) {
+			return
+		}
+		m.networks = networks
+		for _, c := range m.open {
+			m.collect(c)
+			m.place(c)
+		}
+	})
+}
+
+// place decides whether a connection stays inside the site. The caller holds mu.
+func (m *Meter) place(c *conn) {
+	routed := !c.relayed && lan.Within(m.networks, c.ends.local.Addr()) && lan.Within(m.networks, c.ends.remote.Addr())
+	c.inside.Store(c.exempt || routed)
+}

@@ -41,12 +41,12 @@ func (n network) Listen(ctx context.Context, lc *net.ListenConfig, kind, addr st
 // track begins to count a connection. One that is relayed leaves the site wherever the relay is.
 func (n network) track(raw net.Conn, relayed bool) net.Conn {
 	m := n.meter
-	c := &conn{Conn: raw, meter: m, ends: endsOf(raw), polls: n.purpose == Polls, purpose: n.purpose}
+	c := &conn{Conn: raw, meter: m, ends: endsOf(raw), polls: n.purpose == Polls, relayed: relayed, purpose: n.purpose}
 	if !c.ends.remote.IsValid() {
 		return raw
 	}
-	c.inside.Store(!relayed && m.inside(raw.RemoteAddr()))
-	m.change(func() { m.open[c.ends] = c })
+	c.exempt = !relayed && m.inside(raw.RemoteAddr())
+	m.change(func() { m.open[c.ends] = c; m.place(c) })
 	return c
 }
 

@@ -89,7 +89,12 @@ func (g *Guard) AsHolder(ctx context.Context, id pki.Identity, keyID string) (co
 	if err := g.checkMember(id, keyID); err != nil {
 		return nil, err
 	}
-	return context.WithValue(ctx, identityKey{}, id), nil
+	return WithIdentity(ctx, id), nil
+}
+
+// WithIdentity returns a context with the Identity of a caller that has been checked.
+func WithIdentity(ctx context.Context, id pki.Identity) context.Context {
+	return context.WithValue(ctx, identityKey{}, id)
 }
 
 // checkMember refuses a certificate whose key is not the one that the member enrolled

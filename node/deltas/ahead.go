@@ -75,7 +75,7 @@ func (d *Deltas) Forecast(r *http.Request, set api.PatchSet) (any, error) {
 		return nil, err
 	}
 	all := []api.DeltaForecast{d.forecast(&set, false)}
-	for _, a := range nodes.Ask[api.DeltaForecast](r.Context(), d.cfg.Nodes, nodes.Request{Path: pathForecast, Body: set, Within: requestWait}) {
+	for _, a := range nodes.Ask[api.DeltaForecast](r.Context(), d.cfg.Nodes, nodes.Request{Path: pathForecast, Body: set, Within: requestWait, Ahead: true}) {
 		if i := slices.IndexFunc(all, func(f api.DeltaForecast) bool { return f.Region == a.Value.Region }); i >= 0 {
 			all[i].Add(a.Value)
 		} else {
@@ -97,7 +97,10 @@ func (d *Deltas) MeshForecast(_ *http.Request, set api.PatchSet) (any, error) {
 // forecast sums up this node's deltas for a set, and starts to make the missing ones. Machines may never want a set that
 // is not approved, so it starts for one only if the node may fetch packages ahead.
 func (d *Deltas) forecast(set *api.PatchSet, approved bool) api.DeltaForecast {
-	start := approved && !d.cfg.Mirror.OnDemand() || !d.thrifty() && d.cfg.Replica.Settings().Bool(api.SettingChangelogs)
+	if d.cfg.Mirror.OnDemand() {
+		return api.DeltaForecast{Region: d.cfg.Replica.Region}
+	}
+	start := approved || !d.thrifty() && d.cfg.Replica.Settings().Bool(api.SettingChangelogs)
 	out, earlier := api.DeltaForecast{Region: d.cfg.Replica.Region}, d.earlierVersions()
 	var missing []pair
 	d.ahead.mu.Lock()
@@ -258,7 +261,7 @@ func (d *Deltas) makePackage(ctx context.Context, log hclog.Logger, result api.C
 
 // PrepareLayer makes the delta between two public layers, if it is worth it, and returns when that is done.
 func (d *Deltas) PrepareLayer(ctx context.Context, base, result api.Content) {
-	if result.Size >= deltaproto.LeastSize {
+	if result.Size >= deltaproto.LeastSize && !d.cfg.Mirror.OnDemand() {
 		d.await(ctx, &deltaproto.Request{Result: result, Base: base})
 	}
 }

@@ -65,7 +65,7 @@ func (d *Deltas) find(ctx context.Context, wanted debbase.Package) (api.Content,
 	if c := d.here(wanted); c.SHA256 != "" {
 		return c, true
 	}
-	request := nodes.Request{Path: pathFind, Body: wanted, Region: d.cfg.Replica.Region, Within: requestWait, Quiet: true}
+	request := nodes.Request{Path: pathFind, Body: wanted, Region: d.cfg.Replica.Region, Within: requestWait, Quiet: true, Ahead: true}
 	for _, a := range nodes.Ask[api.Content](ctx, d.cfg.Nodes, request) {
 		if a.Value.Origins = nil; a.Value.Validate() == nil {
 			return a.Value, true
@@ -79,7 +79,7 @@ func (d *Deltas) MeshFind(_ *http.Request, wanted debbase.Package) (any, error) 
 	return d.here(wanted), nil
 }
 
-// IsBase reports whether a machine of this region has a file of the mirror installed.
+// IsBase reports whether a machine that this region supplies has a file of the mirror installed.
 func (d *Deltas) IsBase(sha256 string) bool {
 	d.bases.mu.Lock()
 	defer d.bases.mu.Unlock()
@@ -102,11 +102,17 @@ type bases struct {
 	at    time.Time
 }
 
-// installed returns the Debian packages of the machines of this region that may use deltas.
+// installed returns the Debian packages of the machines that this region supplies, and that may use deltas.
 func (d *Deltas) installed() map[debbase.Package]bool {
 	state, agents := d.cfg.Replica.State(), []api.Agent{}
+	supplied := map[string]bool{d.cfg.Replica.Region: true}
+	for _, m := range d.cfg.Nodes.AliveByID() {
+		if d.cfg.Nodes.OnDemand(m.ID) && d.cfg.Nodes.Supplying(m.Region) == d.cfg.Replica.Region {
+			supplied[m.Region] = true
+		}
+	}
 	state.EachAgent(func(a *api.Agent) {
-		if a.Region == d.cfg.Replica.Region && a.RevokedAt.IsZero() {
+		if supplied[a.Region] && a.RevokedAt.IsZero() {
 			agents = append(agents, *a)
 		}
 	})

@@ -6,6 +6,7 @@ package deltas
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"os"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/rebuild"
 	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/mirror"
@@ -116,6 +118,8 @@ func (d *Deltas) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST "+deltaproto.Path, web.Agents, web.WithBody(d.Request)),
 		web.On("POST "+deltaproto.PathIndex, web.Agents, web.WithBody(d.Index)),
+		d.cfg.Mirror.Relayed(deltaproto.Path, web.WithBody(d.Request)),
+		d.cfg.Mirror.Relayed(deltaproto.PathIndex, web.WithBody(d.Index)),
 		web.On("POST "+pathFind, web.Nodes, web.WithBody(d.MeshFind)),
 		{Pattern: "POST " + pathForecast, Caller: web.Nodes, Handler: web.WithBody(d.MeshForecast), MaxBody: api.MaxPatchSet},
 		{Pattern: "POST /v1/deltas/forecast", Caller: web.Runners, Handler: web.WithBody(d.Forecast), MaxBody: api.MaxPatchSet, Doc: web.Doc{
@@ -137,6 +141,9 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 	caller := access.Identity(ctx)
 	if caller.Region != d.cfg.Replica.Region {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s makes deltas for its own region %s only", d.cfg.Replica.ID, d.cfg.Replica.Region)
+	}
+	if a, err := d.relay(ctx, &req); !errors.Is(err, mirror.ErrNoSupplier) {
+		return a, err
 	}
 	if err := d.granted(ctx, &req); err != nil {
 		return nil, err
@@ -161,6 +168,20 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 	case <-ctx.Done():
 	}
 	return deltaproto.Answer{Outcome: deltaproto.Pending}, nil
+}
+
+// relay asks this node's supplier for a delta. The mirror fetches it from there once a machine has paid for it.
+func (d *Deltas) relay(ctx context.Context, req *deltaproto.Request) (a deltaproto.Answer, err error) {
+	if req.Version < rebuild.Version && !req.Unpacked { // the neighbours of an earlier agent would fetch the whole layer too
+		return a, mirror.ErrNoSupplier
+	}
+	asking, cancel := context.WithTimeout(ctx, deltaproto.HoldTime+requestWait)
+	defer cancel()
+	err = d.cfg.Mirror.Relay(asking, req.Result.SHA256, deltaproto.Path, req, &a)
+	if code := api.CodeOf(err); err != nil && (asking.Err() != nil || code == api.CodeUnavailable || code == api.CodeIndeterminate) {
+		return deltaproto.Answer{Outcome: deltaproto.Pending}, nil // after an error the machine would pay for the whole file
+	}
+	return a, err
 }
 
 func (d *Deltas) granted(ctx context.Context, req *deltaproto.Request) error {

@@ -3,6 +3,7 @@ package deltas
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/node/access"
+	"redflag/node/mirror"
 	"redflag/payload/delta"
 )
 
@@ -63,6 +65,10 @@ func (d *Deltas) Index(r *http.Request, req deltaproto.IndexRequest) (any, error
 	}
 	if err := d.cfg.Mirror.CheckURLs([]string{req.URL}); err != nil {
 		return nil, err
+	}
+	var relayed deltaproto.IndexAnswer
+	if err := d.cfg.Mirror.Relay(r.Context(), req.URL, deltaproto.PathIndex, req, &relayed); !errors.Is(err, mirror.ErrNoSupplier) {
+		return relayed, err
 	}
 	base := api.Content{SHA256: req.Base}
 	if item, ok := d.cfg.Mirror.Store().Get(req.Base); !ok || item.Restricted || item.Size > api.SmallContent {

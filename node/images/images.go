@@ -181,6 +181,9 @@ func (k *Keeper) isPublic(c api.Content) bool {
 
 // fetch finds out whether a part is public, and downloads it if this node is responsible for it.
 func (k *Keeper) fetch(ctx context.Context, p part) error {
+	if k.cfg.Mirror.OnDemand() && !k.cfg.Mirror.Complete(p.Content()) {
+		return nil
+	}
 	known, _ := k.Published(p.Object)
 	if !known.Public {
 		d, err := k.cfg.Mirror.Describe(ctx, p.Object)
@@ -188,18 +191,18 @@ func (k *Keeper) fetch(ctx context.Context, p part) error {
 			return err
 		}
 		known.Content = d.Content
-		if err := k.notePublic(p.Object, d.Content); err != nil {
+		if err := k.NotePublic(p.Object, d.Content); err != nil {
 			return err
 		}
 	}
-	if !p.local || k.cfg.Mirror.OnDemand() && p.Object.Kind == api.ImageBlobs {
+	if !p.local {
 		return nil
 	}
 	return k.cfg.Mirror.Keep(ctx, known.Content)
 }
 
-// notePublic records a public part, and forgets the parts that are neither needed nor on this node.
-func (k *Keeper) notePublic(o api.ImageObject, c api.Content) error {
+// NotePublic records a public part, and forgets the parts that are neither needed nor on this node.
+func (k *Keeper) NotePublic(o api.ImageObject, c api.Content) error {
 	k.mu.Lock()
 	public, pinned := maps.Clone(k.public), k.plan.pinned
 	k.mu.Unlock()

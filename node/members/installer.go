@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/caps"
 	"redflag/node/web"
-	"redflag/ratelimit"
 	"redflag/trust/enrol"
 	"redflag/trust/pki"
 )
@@ -27,8 +27,8 @@ import (
 // Binaries says how a node serves the binary to new machines.
 type Binaries struct {
 	// Dir holds binaries for platforms other than the node's own, with names such as redflag-linux-arm64.
-	Dir              string
-	Download, Upload *ratelimit.Bucket // the node's caps
+	Dir  string
+	Caps caps.Caps // the node's caps
 }
 
 // maxContacts is the number of nodes in an enrolment line.
@@ -104,7 +104,7 @@ func (m *Members) serveBinary(r *http.Request) (any, error) {
 	}
 	rest := io.NewSectionReader(f, size-out.Size, out.Size)
 	out.Write = func(w io.Writer) error { _, err := io.Copy(w, rest); return err }
-	web.Limit(r.Context(), m.binaries.Download, m.binaries.Upload)
+	web.Limit(r.Context(), m.binaries.Caps)
 	return out, nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/caps"
+	"redflag/internal/meter"
 	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 	"redflag/node/nodes"
@@ -18,7 +20,6 @@ import (
 	"redflag/node/web"
 	"redflag/p2p"
 	"redflag/p2p/contentstore"
-	"redflag/ratelimit"
 	"redflag/regions/gossip"
 )
 
@@ -31,15 +32,16 @@ const (
 
 // newNodeClient returns a client for contents on other nodes, within this node's caps. The
 // nodes' other requests use connections without caps.
-func newNodeClient(dial func(context.Context, string) (net.Conn, error), download, upload *ratelimit.Bucket) *http.Client {
+func newNodeClient(dial func(context.Context, string) (net.Conn, error), limits caps.Caps, counts *meter.Meter) *http.Client {
 	return &http.Client{Transport: authorizing{&http.Transport{
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, addr)
 			if err != nil {
 				return nil, err
 			}
+			counts.Assign(conn, meter.Packages)
 			if wire, ok := web.Wire(web.WithWire(ctx, conn)); ok {
-				wire.Limit([]*ratelimit.Bucket{download}, []*ratelimit.Bucket{upload})
+				limits.Limit(wire)
 			}
 			return conn, nil
 		},
@@ -63,9 +65,14 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 		return "", err
 	}
 	defer release()
-	if len(c.Origins) == 0 { // it was put on a single node, which may be in this region
+	if len(c.Origins) == 0 { // it was put on a single node, which may be in this region or supply it
 		if holder, ok := m.nearestWith(ctx, c, m.replica.Region); ok {
 			return holder.ID, m.fromNode(ctx, holder, c, p, &m.counters.fromNodes)
+		}
+		if region := m.nodes.Supplying(m.replica.Region); region != m.replica.Region {
+			if holder, ok := m.nearestWith(ctx, c, region); ok {
+				return holder.ID, m.fromNode(ctx, holder, c, p, &m.counters.fromRegions)
+			}
 		}
 	}
 	if inRegion(ctx) {
@@ -141,14 +148,8 @@ func (e causedError) Unwrap() []error { return []error{e.answer, e.cause} }
 
 // responsible returns the node of this region that fetches a file for the others.
 func (m *Mirror) responsible(sha256 string) gossip.Member {
-	local := slices.DeleteFunc(m.nodes.AliveByID(), func(n gossip.Member) bool { return n.Region != m.replica.Region })
-	ids := []string{m.replica.ID}
-	for _, n := range local {
-		ids = append(ids, n.ID)
-	}
-	keeper := payloads.Keeper(sha256, ids)
-	if i := slices.IndexFunc(local, func(n gossip.Member) bool { return n.ID == keeper }); i >= 0 {
-		return local[i]
+	if keeper, ok := nodes.Keeper(sha256, m.nodes.Fellows()); ok {
+		return keeper
 	}
 	return gossip.Member{ID: m.replica.ID}
 }
@@ -158,7 +159,9 @@ func inRegion(ctx context.Context) bool { return ctx.Value(inRegionKey{}) == tru
 // nearestWith returns the nearest node of a region that has content, or for "" of the other regions.
 func (m *Mirror) nearestWith(ctx context.Context, c api.Content, region string) (gossip.Member, bool) {
 	has := map[string]bool{}
-	for _, a := range nodes.Ask[api.ContentState](ctx, m.nodes, nodes.Request{Path: "/v1/mesh/contents/" + c.SHA256, Region: region, Quiet: region != ""}) {
+	// A node that fetches on demand is asked only for what may have been put there.
+	request := nodes.Request{Path: "/v1/mesh/contents/" + c.SHA256, Region: region, Quiet: region != "", Ahead: len(c.Origins) > 0 && !m.OnDemand() || inRegion(ctx)}
+	for _, a := range nodes.Ask[api.ContentState](ctx, m.nodes, request) {
 		has[a.ID] = a.Value.Ready
 	}
 	holders := slices.DeleteFunc(m.nodes.AliveByID(), func(n gossip.Member) bool { return !has[n.ID] || region == "" && n.Region == m.replica.Region })
@@ -172,7 +175,9 @@ func (m *Mirror) nearestWith(ctx context.Context, c api.Content, region string) 
 
 // fromNode gets content from another node, which may have to fetch it first.
 func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Content, p *contentstore.Progress, count *counter) error {
-	got, err := m.store.Pull(ctx, contentstore.Source{
+	busy := m.payloads.LinkBusy()
+	got, err := m.store.Pull(m.meter.WithPurpose(ctx, meter.OfContent(c.Restricted() || inRegion(ctx))), contentstore.Source{
+		Awaits: func(string) bool { return busy() },
 		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience, InRegion: inRegion(ctx),
 	}, c, p)
 	count.Add(got.FromNodes + got.FromFallback)

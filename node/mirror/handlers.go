@@ -3,6 +3,7 @@ package mirror
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -39,6 +40,12 @@ func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error)
 	caller := access.Identity(r.Context())
 	m.counters.requests.Add(1)
 	ctx := registry.Authorized(r) //nolint:contextcheck // derived from the request's context
+	if req.StateOnly && !m.Complete(c) {
+		var state api.ContentState
+		if err := m.Relay(ctx, c.SHA256, contentstore.PathContents, req, &state); !errors.Is(err, ErrNoSupplier) { //nolint:contextcheck // derived from the request's context
+			return state, err
+		}
+	}
 	if err := m.checkGrant(ctx, c.SHA256, c.Origins); err != nil {
 		return nil, err
 	}
@@ -113,6 +120,9 @@ func (m *Mirror) obtain(ctx context.Context, c api.Content) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !state.Ready && m.payloads.BehindThinLink() {
+		state.Progress += m.caps.Blocks()
+	}
 	return state, nil
 }
 
@@ -122,6 +132,9 @@ func (m *Mirror) Has(r *http.Request) (any, error) {
 	item, ok := m.store.Get(r.PathValue("sha256"))
 	return api.ContentState{Ready: ok && m.store.Ready(item)}, nil
 }
+
+// Here tells an agent whether this node has a complete file. It does not make the node fetch it.
+func (m *Mirror) Here(r *http.Request) (any, error) { return m.has(r.PathValue("sha256")), nil }
 
 // Data serves small content to an agent or another node, within the node's caps.
 func (m *Mirror) Data(r *http.Request) (any, error) {
@@ -142,7 +155,7 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	web.Limit(r.Context(), m.download, m.upload)
+	web.Limit(r.Context(), m.caps)
 	return web.Stream{
 		Name: item.SHA256, Size: item.Size, Close: func() error { return nil },
 		Write: func(w io.Writer) error { _, err := io.Copy(w, bytes.NewReader(b)); return err },

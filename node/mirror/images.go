@@ -52,6 +52,11 @@ func (m *Mirror) grant(ctx context.Context, o api.ImageObject) (api.ImageDescrip
 	return d, err
 }
 
+// Public describes an object if its registry gives it to everybody, or has done so for a published version.
+func (m *Mirror) Public(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+	return m.grant(ctx, o)
+}
+
 // Allows reports whether this node may fetch from a registry.
 func (m *Mirror) Allows(host string) bool { return m.allowed().AllowsHost(host) }
 

@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/caps"
 	"redflag/internal/durable"
 	"redflag/internal/meter"
 	"redflag/internal/registry"
@@ -23,7 +24,6 @@ import (
 	"redflag/p2p"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/tracker"
-	"redflag/ratelimit"
 )
 
 // Mirror keeps contents for the agents of its region. It is safe for concurrent use.
@@ -36,8 +36,8 @@ type Mirror struct {
 	origins    *http.Client
 	registries *registry.Client
 	capped     *http.Client // fetches content from other nodes, within the caps of this node
-	upload     *ratelimit.Bucket
-	download   *ratelimit.Bucket
+	caps       caps.Caps
+	meter      *meter.Meter
 	pins       []func(sha256 string) bool
 	isBase     func(sha256 string) bool
 	published  func(api.ImageObject) (PublishedPart, bool)
@@ -68,11 +68,10 @@ type Config struct {
 	// Members lists the agents of each swarm.
 	Members *tracker.Tracker
 	// Dial connects to the mesh port of another node, for HTTP.
-	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Upload and Download are this node's caps.
-	Upload, Download *ratelimit.Bucket
-	Meter            *meter.Meter
-	Logger           hclog.Logger
+	Dial   func(ctx context.Context, addr string) (net.Conn, error)
+	Caps   caps.Caps
+	Meter  *meter.Meter
+	Logger hclog.Logger
 }
 
 // maxTransfers is the number of contents that a node receives from origins and other
@@ -82,14 +81,14 @@ const maxTransfers = 8
 // New returns a Mirror. It has no contents until Open is called.
 func New(cfg Config) *Mirror {
 	m := &Mirror{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, members: cfg.Members, upload: cfg.Upload, download: cfg.Download, log: cfg.Logger.Named("mirror"),
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, members: cfg.Members, caps: cfg.Caps, meter: cfg.Meter, log: cfg.Logger.Named("mirror"),
 		slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.reach = newReach(m.ctx, &m.work)
-	m.origins = newOriginClient(m.allowed, newOutward(cfg.Meter.Network(meter.Packages), m.allowed, m.reach, cfg.Download, cfg.Upload, connsPerHost))
-	m.registries = registry.New(registryTransport{newOutward(cfg.Meter.Network(meter.Images), m.allowed, m.reach, cfg.Download, cfg.Upload, maxTransfers+connsPerHost), m.allowed}, func(host string) bool { return m.allowed().AllowsPlain(host) })
-	m.capped = newNodeClient(cfg.Dial, cfg.Download, cfg.Upload)
+	m.origins = newOriginClient(m.allowed, newOutward(cfg.Meter.Network(meter.Packages), m.allowed, m.reach, cfg.Caps, connsPerHost))
+	m.registries = registry.New(registryTransport{newOutward(cfg.Meter.Network(meter.Images), m.allowed, m.reach, cfg.Caps, maxTransfers+connsPerHost), m.allowed}, func(host string) bool { return m.allowed().AllowsPlain(host) })
+	m.capped = newNodeClient(cfg.Dial, cfg.Caps, cfg.Meter)
 	return m
 }
 
@@ -118,7 +117,8 @@ func (m *Mirror) Open() error {
 	if err != nil {
 		return err
 	}
-	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Fetch: m.fetch, Early: true, Logger: m.log})
+	early := func() bool { return !m.payloads.BehindThinLink() } // or else machines would give up between two pieces
+	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Fetch: m.fetch, Early: early, Logger: m.log})
 	m.store = store
 	m.opened.Store(store)
 	m.work.Go(func() { store.Run(m.ctx) })

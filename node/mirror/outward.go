@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/caps"
 	"redflag/internal/outbound"
 	"redflag/internal/sockets"
 	"redflag/p2p/socket"
-	"redflag/ratelimit"
 )
 
 // outward sends requests to hosts outside the cluster, within the node's caps: directly, or
@@ -35,7 +35,7 @@ type outward struct {
 }
 
 // newOutward returns an outward with at most connsPerHost connections to each host.
-func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, download, upload *ratelimit.Bucket, connsPerHost int) *outward {
+func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, limits caps.Caps, connsPerHost int) *outward {
 	transport := func(d *outbound.Dialer) *http.Transport {
 		return &http.Transport{
 			DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -44,7 +44,7 @@ func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, dow
 					return nil, err
 				}
 				wire := socket.Wrap(raw)
-				wire.Limit([]*ratelimit.Bucket{download}, []*ratelimit.Bucket{upload})
+				limits.Limit(wire)
 				return wire, nil
 			},
 			TLSHandshakeTimeout: originTimeout, ResponseHeaderTimeout: originTimeout,
@@ -53,7 +53,7 @@ func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, dow
 	}
 	o := &outward{allowed: allowed, proxy: http.ProxyFromEnvironment, reach: reach}
 	o.public = sync.OnceValue(func() *outward {
-		public := newOutward(n, func() api.Origins { return api.Origins{} }, reach, download, upload, connsPerHost)
+		public := newOutward(n, func() api.Origins { return api.Origins{} }, reach, limits, connsPerHost)
 		public.proxy = o.proxy
 		return public
 	})

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/caps"
 	"redflag/internal/testport"
-	"redflag/ratelimit"
 )
 
 func newTestOutward(t *testing.T, origins string) *outward {
@@ -26,8 +26,7 @@ func newTestOutward(t *testing.T, origins string) *outward {
 	var work sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	t.Cleanup(func() { stop(); work.Wait() })
-	unlimited := ratelimit.NewBucket(api.Unlimited)
-	o := newOutward(nil, func() api.Origins { return allowed }, newReach(ctx, &work), unlimited, unlimited, 1)
+	o := newOutward(nil, func() api.Origins { return allowed }, newReach(ctx, &work), caps.Caps{}, 1)
 	o.proxy = func(*http.Request) (*url.URL, error) { return nil, nil } //nolint:nilnil // no proxy
 	return o
 }

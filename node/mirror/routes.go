@@ -13,6 +13,8 @@ func (m *Mirror) Routes() []web.Route {
 		web.On("POST "+contentstore.PathImages, web.Agents, web.WithBody(m.Image)),
 		web.On("POST "+contentstore.PathContents, web.Members, web.WithBody(m.Request)),
 		web.On("GET "+contentstore.PathContents+"/{sha256}", web.Members, m.Data),
+		web.On("GET "+contentstore.PathContents+"/{sha256}/complete", web.Agents, m.Here),
+		m.Relayed(contentstore.PathContents, web.WithBody(m.Request)),
 		web.On("GET /v1/mesh/contents/{sha256}", web.Nodes, m.Has),
 		web.On("GET /v1/mesh/mirror", web.Nodes, m.MeshState),
 		web.On("POST /v1/mesh/mirror/fetch", web.Nodes, web.WithBody(m.Fetch)),

@@ -28,6 +28,8 @@ type Request struct {
 	Within time.Duration
 	// Region limits the request to the nodes of one region, and needs Quiet; "" for all.
 	Region string
+	// Ahead leaves out the nodes that fetch on demand.
+	Ahead bool
 	// Quiet leaves out the warning about missing answers, for callers that handle them in their own way.
 	Quiet bool
 }
@@ -59,13 +61,15 @@ func travel(trips int, rtt time.Duration) time.Duration {
 // Ask sends a request to all other live nodes concurrently, and returns their answers, sorted by node ID.
 // If ctx belongs to a request, the response to that request warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
-	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool { return m.ID == n.replica.ID || r.Region != "" && m.Region != r.Region })
+	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool {
+		return m.ID == n.replica.ID || r.Region != "" && m.Region != r.Region || r.Ahead && n.OnDemand(m.ID)
+	})
 	trips := coldTrips // periodic work must keep its pace, and copes with missing answers
 	if access.OperatorOf(ctx).ID != "" {
 		trips = roundTrips
 	}
 	answers := askEach[T](ctx, n, others, r, trips)
-	if silent := Silent(n, answers); len(silent) > 0 && !r.Quiet {
+	if silent := slices.DeleteFunc(Silent(n, answers), func(id string) bool { return r.Ahead && n.OnDemand(id) }); len(silent) > 0 && !r.Quiet {
 		web.Warn(ctx, "no answer from "+strings.Join(silent, ", ")+", so agents and figures may be missing: see redflag nodes")
 	}
 	return answers

@@ -23,6 +23,10 @@ import (
 // Nodes knows the other nodes of the cluster and sends requests to them. It is safe for
 // concurrent use.
 type Nodes struct {
+	// Behind returns "" for a node that fetches files ahead. For one that fetches only on demand, it names the link that
+	// this spares. It must be set before Nodes is shared.
+	Behind func(node string) string
+
 	replica    *replica.Replica
 	gossip     *gossip.Gossip
 	http       *http.Client
@@ -49,7 +53,10 @@ type Config struct {
 
 // New returns Nodes.
 func New(cfg Config) *Nodes {
-	return &Nodes{replica: cfg.Replica, gossip: cfg.Gossip, http: cfg.HTTP, firstNodes: cfg.FirstNodes, self: cfg.Self, audit: cfg.Audit, log: cfg.Logger}
+	return &Nodes{
+		Behind:  func(string) string { return "" },
+		replica: cfg.Replica, gossip: cfg.Gossip, http: cfg.HTTP, firstNodes: cfg.FirstNodes, self: cfg.Self, audit: cfg.Audit, log: cfg.Logger,
+	}
 }
 
 // Members returns all nodes that gossip knows, dead ones and this node included.
@@ -155,7 +162,7 @@ func (n *Nodes) NodesFor(region string) []api.NodeAddr {
 		if !m.Alive {
 			continue
 		}
-		a := api.NodeAddr{ID: m.ID, Region: m.Region, Addr: m.MeshAddr, Load: m.Load, RTT: api.Duration(m.RTT)}
+		a := api.NodeAddr{ID: m.ID, Region: m.Region, Addr: m.MeshAddr, Load: m.Load, RTT: api.Duration(m.RTT), OnDemand: n.OnDemand(m.ID)}
 		if m.ID == standIn {
 			a.Region = region
 		}

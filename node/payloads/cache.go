@@ -50,6 +50,13 @@ func (p *Store) Request(infoHash string) {
 	}
 }
 
+// RequestFor is Request for an agent of a region. Agents of other regions cannot make a node spend a site's link.
+func (p *Store) RequestFor(region, infoHash string) {
+	if region == p.replica.Region || !p.OnDemand() {
+		p.Request(infoHash)
+	}
+}
+
 // requested returns the payloads that were requested recently.
 func (p *Store) requested(now time.Time) map[string]bool {
 	p.mu.Lock()

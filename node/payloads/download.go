@@ -1,6 +1,7 @@
 package payloads
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,7 +19,7 @@ func (p *Store) Servable(r *http.Request) (api.Artifact, error) {
 	if !web.ValidInfoHash(hash) || !p.Published(hash) {
 		return api.Artifact{}, api.Errorf(api.CodeNotFound, "no artifact has info hash %.40q", hash)
 	}
-	p.Request(hash)
+	p.RequestFor(cmp.Or(access.Identity(r.Context()).Region, p.replica.Region), hash) // an operator has no region
 	if !p.Swarm.Has(hash) {
 		return api.Artifact{}, api.Errorf(api.CodeUnavailable, "node %s does not have the complete payload yet", p.replica.ID).
 			WithHint("use another node, or try again later")

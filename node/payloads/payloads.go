@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/caps"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
@@ -23,7 +24,6 @@ import (
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/tracker"
-	"redflag/ratelimit"
 	"redflag/regions/gossip"
 )
 
@@ -48,19 +48,17 @@ var errStalled = fmt.Errorf("no data received for %s", FetchPatience)
 // swarm: the coordinator of each region fetches from other regions, and the other
 // nodes of the region fetch from the coordinator. Store is safe for concurrent use.
 type Store struct {
-	replica          *replica.Replica
-	nodes            *nodes.Nodes
-	metadata         *metadata.Metadata
-	audit            *access.Audit
-	tracker          *tracker.Tracker
-	upload, download *ratelimit.Bucket
-	plain            *plainMode
-	log              hclog.Logger
+	replica  *replica.Replica
+	nodes    *nodes.Nodes
+	metadata *metadata.Metadata
+	audit    *access.Audit
+	tracker  *tracker.Tracker
+	caps     caps.Caps
+	plain    *plainMode
+	log      hclog.Logger
 
 	// Swarm stores the payloads and uploads them to peers.
 	Swarm Swarm
-	// OnDemand is Config.OnDemand.
-	OnDemand func() bool
 
 	retries nodes.Retries
 	dropped backoff.Signal
@@ -97,17 +95,13 @@ type Swarm interface {
 
 // Config configures a Store. Every field except PlainListen is required.
 type Config struct {
-	// OnDemand reports whether this node must fetch only what a machine has asked for, and so has paid for from
-	// their site's allowance.
-	OnDemand func() bool
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
 	Metadata *metadata.Metadata
 	Audit    *access.Audit
 	// Tracker lists the agents of each swarm.
 	Tracker *tracker.Tracker
-	// Upload and Download are this node's caps.
-	Upload, Download *ratelimit.Bucket
+	Caps    caps.Caps
 	// PlainListen is the host:port for standard BitTorrent clients. If it is empty,
 	// they are not served.
 	PlainListen string
@@ -119,9 +113,8 @@ type Config struct {
 // New returns a Store. It has no payloads until Open is called.
 func New(cfg Config) *Store {
 	p := &Store{
-		OnDemand: cfg.OnDemand,
-		replica:  cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, tracker: cfg.Tracker,
-		upload: cfg.Upload, download: cfg.Download, log: cfg.Logger.Named("payloads"),
+		replica: cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, tracker: cfg.Tracker,
+		caps: cfg.Caps, log: cfg.Logger.Named("payloads"),
 		known: map[string]api.Artifact{}, active: map[string]struct{}{},
 		cache: cache{requested: map[string]time.Time{}, uploaded: map[string]int64{}},
 	}
@@ -138,7 +131,8 @@ func (p *Store) Open(cfg p2p.Config) error {
 	if err := p.removePartialUploads(); err != nil {
 		return err
 	}
-	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.upload, p.download
+	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.caps.Upload, p.caps.Download
+	cfg.LinkUpload, cfg.LinkDownload, cfg.Crosses = p.caps.LinkUpload, p.caps.LinkDownload, p.caps.Crosses
 	cfg.Listed = func() bool { return true } // a node is the tracker, and needs no peers for a complete payload
 	cfg.Dropped = &p.dropped
 	var err error
@@ -149,6 +143,20 @@ func (p *Store) Open(cfg p2p.Config) error {
 		return errors.Join(fmt.Errorf("seed: %w", err), p.Swarm.Close())
 	}
 	return nil
+}
+
+// OnDemand reports whether this node fetches only what its machines ask for.
+func (p *Store) OnDemand() bool { return p.nodes.OnDemand(p.replica.ID) }
+
+// BehindThinLink reports whether this node's downloads must share the link of a site.
+func (p *Store) BehindThinLink() bool {
+	return p.OnDemand() || p.caps.LinkDownload.Rate() != api.Unlimited
+}
+
+// LinkBusy returns a function that reports whether such downloads have moved since its last call.
+func (p *Store) LinkBusy() func() bool {
+	busy := p.caps.Busy()
+	return func() bool { return busy() && p.BehindThinLink() }
 }
 
 // Close leaves the swarm.
@@ -296,7 +304,7 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	var transfer api.Transfer
 	if fits {
 		work, cancel := context.WithCancelCause(ctx)
-		transfer, err = p.Swarm.Fetch(work, spec, watchProgress(cancel))
+		transfer, err = p.Swarm.Fetch(work, spec, watchProgress(cancel, p.LinkBusy()))
 		cancel(nil)
 	}
 	if err == nil || transfer.Done > kept {
@@ -344,12 +352,12 @@ func (p *Store) checkDisk(missing int64) error {
 }
 
 // watchProgress returns a progress callback for a fetch. The callback cancels the
-// fetch when the number of verified bytes has not grown for FetchPatience.
-func watchProgress(giveUp context.CancelCauseFunc) func(api.Transfer) {
+// fetch when the number of verified bytes has not grown for FetchPatience, and the link was not busy.
+func watchProgress(giveUp context.CancelCauseFunc, busy func() bool) func(api.Transfer) {
 	best, since := int64(-1), time.Now()
 	return func(t api.Transfer) {
 		switch {
-		case t.Done > best:
+		case busy(), t.Done > best:
 			best, since = t.Done, time.Now()
 		case time.Since(since) > FetchPatience:
 			giveUp(errStalled)
@@ -370,9 +378,10 @@ func (p *Store) announce(_ context.Context, infoHash string, left int64) (api.An
 	p.mu.Lock()
 	origin := p.known[infoHash].OriginNode
 	p.mu.Unlock()
-	members := p.nodes.Members()
+	// A node that fetches on demand is a source only of what was published there.
+	members := slices.DeleteFunc(slices.Clone(p.nodes.Members()), func(m gossip.Member) bool { return m.ID != origin && p.nodes.OnDemand(m.ID) })
 	local, fetching := RegionView(members, p.replica.Region, origin)
-	anyRegion := p.fetchesFromOtherRegions(p.nodes.ActingCoordinator(p.replica.Region, members), local)
+	anyRegion := p.OnDemand() || p.fetchesFromOtherRegions(p.nodes.ActingCoordinator(p.replica.Region, members), local)
 	for _, m := range members {
 		if !m.Alive || m.ID == p.replica.ID || (m.Region != p.replica.Region && !anyRegion) {
 			continue

@@ -30,6 +30,7 @@ type machine struct {
 	unknown       bool     // it has not reported what it has, and so needs everything
 	lacksPrograms bool     // it lacks the one that its distribution compresses with
 	guessed       bool     // its link is taken for slow, because it is not measured
+	besideVoter   bool     // a node in its site fetches all whole files
 	incomplete    bool     // it needs an image of unknown size
 }
 
@@ -151,12 +152,7 @@ type layersOf func(image api.ImageObject, arch string) []api.Content
 
 // needImages adds the layers of an order's images that the installed versions do not have.
 func (all fleet) needImages(o *order, signed map[string]api.TargetCustom, layers layersOf) {
-	wanted := imagesOf(signed[o.payload.Version])
-	if o.Kind == api.KindPrefetchImage {
-		image, _ := api.ImageManifest(o.Artifact, o.Version) // resolve has checked it
-		wanted = append(wanted, image)
-	}
-	alike := map[[2]string]*machine{}
+	wanted, alike := o.images(signed), map[[2]string]*machine{}
 	for _, m := range all {
 		key := [2]string{m.version, m.arch}
 		if alike[key] == nil {
@@ -165,6 +161,15 @@ func (all fleet) needImages(o *order, signed map[string]api.TargetCustom, layers
 		m.need(alike[key].needs...)
 		m.has, m.incomplete = append(m.has, alike[key].has...), alike[key].incomplete
 	}
+}
+
+// images returns those that an order brings.
+func (o *order) images(signed map[string]api.TargetCustom) []api.ImageObject {
+	if o.Kind == api.KindPrefetchImage {
+		image, _ := api.ImageManifest(o.Artifact, o.Version) // resolve has checked it
+		return []api.ImageObject{image}
+	}
+	return imagesOf(signed[o.payload.Version])
 }
 
 // pull returns a machine that has the installed images, and needs the rest of the wanted ones.

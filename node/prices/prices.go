@@ -181,12 +181,20 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 	machines.needImages(o, signed, p.Images.Layers)
 	o.survey(ctx, func(ctx context.Context) { p.findDeltas(ctx, machines) })
 	wg.Wait()
+	var spending []api.SitePrice
 	for i := range sites {
-		if slices.ContainsFunc(sites[i].Nodes, p.votes) { // it fetches everything, so nothing waits
-			sites[i].MonthlyLimit = 0
+		if s := &sites[i]; slices.ContainsFunc(s.Nodes, p.votes) {
+			if s.MonthlyLimit > 0 || s.DownloadLimit != api.Unlimited {
+				spending = append(spending, api.SitePrice{Site: s.Name})
+			}
+			machines.addVoter(s)
 		}
 	}
-	return machines.price(o, sites)
+	price := machines.price(o, sites)
+	if len(spending) > 0 && o.payload.Length > 0 {
+		price.Notes = append(price.Notes, "not included: the voting node in "+named(spending)+" fetches every payload and package, whatever they are for; run it with --non-voter")
+	}
+	return price
 }
 
 func (p *Prices) votes(node string) bool {

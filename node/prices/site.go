@@ -38,6 +38,16 @@ func (all fleet) price(o *order, sites []api.SiteDetail) api.Price {
 	return out
 }
 
+// addVoter notes that a site has a voting node. That fetches everything, so nothing waits for the allowance.
+func (all fleet) addVoter(site *api.SiteDetail) {
+	site.MonthlyLimit = 0
+	for _, id := range site.Agents {
+		if m := all[id]; m != nil {
+			m.besideVoter = true
+		}
+	}
+}
+
 func (all fleet) priceOf(o *order, site *api.SiteDetail) api.SitePrice {
 	out := api.SitePrice{Site: site.Name, Measured: site.Rate > 0}
 	var machines []*machine
@@ -139,10 +149,10 @@ func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, larges
 
 // usesDelta predicts the choice of the agent's mirror.
 func (m *machine) usesDelta(f *file, site *api.Site, rate api.Rate) bool {
-	if f.delta <= 0 || f.delta >= f.size || m.lacksPrograms && f.rebuild == rebuild.TimeWithProgram {
+	if f.delta <= 0 || f.delta >= f.size || m.lacksPrograms && f.rebuild == rebuild.TimeWithProgram || m.besideVoter && f.rebuild > 0 {
 		return false
 	}
-	choice := deltaproto.Choice{Mode: m.deltas, NodeInside: len(site.Nodes) > 0, Metered: m.metered || site.MonthlyLimit > 0}
+	choice := deltaproto.Choice{Mode: m.deltas, Metered: m.metered || site.MonthlyLimit > 0 || len(site.Nodes) > 0}
 	choice.Speed = rate.BytesPerSecond()
 	if f.rebuild == 0 || choice.Pays(f.size, f.size-f.delta, f.rebuild) {
 		return true

@@ -56,7 +56,7 @@ func warnings(o *order, sites []api.SitePrice) (out []string) {
 	for _, s := range sites {
 		by[s.Allowance] = append(by[s.Allowance], s)
 	}
-	remedy := "raise " + string(api.SettingSiteMonthlyLimit)
+	remedy := "send the files on a stick (redflag stick), or raise " + string(api.SettingSiteMonthlyLimit)
 	if o.Kind.ChangesMachine() {
 		remedy += ", or use --urgent, which passes the allowance as rollbacks do"
 	}

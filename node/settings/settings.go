@@ -111,6 +111,10 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
 			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version may not read %q", key, value).WithHint("write %s", portable)
 		}
+		if key == api.SettingSiteNetworks && level < state.LevelForms {
+			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version do not know it", key).
+				WithHint("upgrade all nodes first: redflag nodes shows their versions")
+		}
 		if level < state.LevelEvidence && ignoredByEarlierNodes(key, value) {
 			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version would ignore %q", key, value).
 				WithHint("upgrade all nodes first: redflag nodes shows their versions")

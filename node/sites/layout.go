@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 )
 
 const (
@@ -21,6 +22,9 @@ type layout struct {
 	machines map[string]*machine // by agent
 	sites    map[string]*site    // by name
 	nodes    map[string]*site    // by node, for those inside a site
+	polled   map[string]bool     // the nodes that have had the last poll of a machine
+	served   map[string]bool     // their regions
+	routed   bool                // api.SettingSiteNetworks is set somewhere
 	settings uint64              // the version from which it was made
 	revoked  uint64              // likewise, of the list of revoked keys
 	made     time.Time
@@ -33,6 +37,7 @@ type site struct {
 	agents    []string   // their IDs
 	hostIndex int
 	nodes     []string
+	guests    []string        // machines of other sites that poll one of its nodes
 	paid      map[string]bool // the routers with a machine that does not call them free
 	// stays are those of its machines and nodes, and of the machines that have left.
 	stays []stayID
@@ -94,8 +99,9 @@ func (s *Sites) regroup() *layout {
 	}
 	s.moved.Store(false)
 	l := &layout{
-		machines: map[string]*machine{}, sites: map[string]*site{}, nodes: map[string]*site{},
+		machines: map[string]*machine{}, sites: map[string]*site{}, nodes: map[string]*site{}, polled: map[string]bool{}, served: map[string]bool{},
 		settings: s.cfg.Replica.State().Settings().Version, revoked: s.cfg.Replica.State().RevocationVersion(), made: time.Now(),
+		routed: s.isSet(api.SettingSiteNetworks),
 	}
 	machines := s.enrolled()
 	group(machines)
@@ -107,7 +113,13 @@ func (s *Sites) regroup() *layout {
 	for name, a := range s.accounts {
 		l.addStays(name, a)
 	}
+	for _, m := range machines {
+		if a := s.accounts[m.Agent]; a != nil {
+			l.addPoll(m, a.Via, s.cfg.Replica.State())
+		}
+	}
 	s.layout.Store(l)
+	s.changes.Notify()
 	return l
 }
 
@@ -152,6 +164,17 @@ func (l *layout) add(m *machine) {
 	}
 	if node := m.place.Node; node != "" && l.nodes[node] == nil {
 		l.nodes[node], st.nodes = st, append(st.nodes, node)
+	}
+}
+
+// addPoll notes the node that a machine has polled last.
+func (l *layout) addPoll(m *machine, via string, st *state.Machine) {
+	if !l.polled[via] {
+		node, _ := st.Node(via)
+		l.polled[via], l.served[node.Region] = true, true
+	}
+	if host := l.nodes[via]; host != nil && host.name != m.site {
+		host.guests = append(host.guests, m.Agent)
 	}
 }
 

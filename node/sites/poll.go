@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/lan"
 	"redflag/internal/meter"
 )
 
@@ -30,7 +31,7 @@ func ValidLink(l *api.Link) bool {
 // Polled takes what a poll from addr says about its link, which is nil for an agent of an earlier version. It
 // returns the allowance of the agent's site, or nil if there is none.
 func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link *api.Link) *api.Allowance {
-	at := s.placeOf(addr, link)
+	at := s.placeOf(agent, addr, link)
 	s.takePoll(agent, at, link)
 	st, grouped := s.siteOf(agent)
 	s.mu.Lock()
@@ -112,7 +113,7 @@ func (s *Sites) update(name string, opened time.Time, change func(*report)) {
 	}
 }
 
-func (s *Sites) placeOf(addr string, link *api.Link) (p place) {
+func (s *Sites) placeOf(agent *api.Agent, addr string, link *api.Link) (p place) {
 	from, err := netip.ParseAddrPort(addr)
 	host := from.Addr().Unmap().WithZone("")
 	switch {
@@ -121,9 +122,21 @@ func (s *Sites) placeOf(addr string, link *api.Link) (p place) {
 		p.Network = host.String()
 	default:
 		p.Network, p.Router = NetworkOf(addr, link.Addrs), link.Router
-		if slices.Contains(link.Addrs, host.String()) && s.cfg.Meter.Inside(net.TCPAddrFromAddrPort(from)) { // not a load balancer
+		if slices.Contains(link.Addrs, host.String()) && s.withoutLink(agent, from) { // not a load balancer
 			p.Node = s.cfg.Replica.ID
 		}
 	}
 	return p
+}
+
+// withoutLink reports whether an agent at an address reaches this node without the link of its site.
+func (s *Sites) withoutLink(agent *api.Agent, from netip.AddrPort) bool {
+	if s.cfg.Meter.Inside(net.TCPAddrFromAddrPort(from)) {
+		return true
+	}
+	if !s.current().routed {
+		return false
+	}
+	networks := s.cfg.Replica.State().SettingsFor(agent.Target()).SiteNetworks()
+	return lan.Within(networks, from.Addr()) && s.view.In(networks)
 }

@@ -6,6 +6,7 @@
 package sites
 
 import (
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/lan"
 	"redflag/internal/meter"
 	"redflag/node/nodes"
 	"redflag/node/observed"
@@ -44,6 +47,8 @@ type Sites struct {
 	grouping sync.Mutex // held while a layout is made
 	layout   atomic.Pointer[layout]
 	moved    atomic.Bool // a machine is not where the layout has it
+	changes  backoff.Signal
+	view     lan.View
 
 	mu       sync.Mutex
 	accounts map[string]*account  // by agent, or by nodeAccount
@@ -106,17 +111,47 @@ func (s *Sites) Caps(agent *api.Agent, now time.Time) (down, up api.Rate) {
 	return down, up
 }
 
-// OnDemand reports whether this node must fetch only what its machines ask for: it is inside a site with an
-// allowance. Other regions rely on the copies of a voter.
-func (s *Sites) OnDemand() bool {
-	if !s.cfg.NonVoter {
-		return false
+// Behind implements nodes.Nodes.Behind. A node without a vote spares the link of the site that it is in. Until machines poll
+// its region it cannot know where it is, and spares its own. Other regions rely on the copies of a voter.
+func (s *Sites) Behind(node string) string {
+	enrolled, known := s.cfg.Replica.State().Node(node)
+	if node == s.cfg.Replica.ID {
+		enrolled.NonVoter, enrolled.Region, known = s.cfg.NonVoter, s.cfg.Replica.Region, true
 	}
-	st := s.current().nodes[s.cfg.Replica.ID]
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return st != nil && s.termsOf(st).limit > 0
+	if !known || !enrolled.NonVoter {
+		return ""
+	}
+	switch l := s.current(); {
+	case l.nodes[node] != nil:
+		return l.nodes[node].name
+	case l.served[enrolled.Region]:
+		return ""
+	}
+	return nodeAccount(node)
 }
+
+// Own is the site that a node is in.
+type Own struct {
+	Name string // "" if the node is in none
+	// Download and Upload are the node's part of the site's caps, which it shares with the machines that poll it.
+	Download, Upload api.Rate
+	Networks         []netip.Prefix
+	Scheduled        bool // the caps change with the time
+}
+
+// Own returns the site of this node.
+func (s *Sites) Own(now time.Time) Own {
+	st := s.current().nodes[s.cfg.Replica.ID]
+	if st == nil {
+		return Own{}
+	}
+	settings, nodes := s.cfg.Replica.State().SettingsFor(st.host().SettingsTarget), api.Rate(len(st.nodes))
+	down, up := settings.SiteCaps(now)
+	return Own{st.name, down / nodes, up / nodes, settings.SiteNetworks(), settings.Get(api.SettingSiteSchedule) != ""}
+}
+
+// Changes reports that machines or nodes may be in other sites.
+func (s *Sites) Changes() *backoff.Signal { return &s.changes }
 
 // take books a report. The caller holds mu.
 func (s *Sites) take(name string, r report) {
@@ -126,7 +161,7 @@ func (s *Sites) take(name string, r report) {
 		s.accounts[name] = a
 		s.moved.Store(true)
 	}
-	if !a.placedLike(&r) {
+	if !a.placedLike(&r) || a.Via != r.Via && !s.layout.Load().polled[r.Via] {
 		s.moved.Store(true)
 	}
 	a.take(r)

@@ -42,7 +42,7 @@ func (t *Tracker) listSite(ctx context.Context, a forwardedAnnounce, now time.Ti
 	own := t.members.Announce(api.SiteSwarm, a.member(), now)
 	a.ForSite = true
 	answers := t.forwardToEach(ctx, t.otherNodes(), api.SiteSwarm, a)
-	resp := api.AnnounceResponse{Labelled: t.siteLabel(a.ID) != "", Lease: t.lease(a.ID, a.Site, siteLease)}
+	resp := api.AnnounceResponse{Labelled: t.siteLabel(a.ID) != "", Lease: t.lease(&a, siteLease)}
 	for _, answer := range append(answers, own) {
 		resp.Peers = withPeers(resp.Peers, neighbours(answer.Peers))
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
+	"redflag/internal/caps"
+	"redflag/internal/meter"
 	"redflag/node/access"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
@@ -29,8 +32,8 @@ type Tracker struct {
 	mirror   *mirror.Mirror
 	members  *tracker.Tracker
 	sites    *sites.Sites
-	upload   *ratelimit.Bucket
-	download *ratelimit.Bucket
+	meter    *meter.Meter
+	caps     caps.Caps
 	log      hclog.Logger
 
 	reports                  *reports
@@ -39,6 +42,7 @@ type Tracker struct {
 	ranges                   ranges
 	saturation               saturation
 	siteDownload, siteUpload *ratelimit.Budget
+	shared                   backoff.Signal // a machine has got a part of this node's share
 }
 
 // Config configures a Tracker. Every field is required.
@@ -51,16 +55,16 @@ type Config struct {
 	// Members lists the agents of each swarm.
 	Members *tracker.Tracker
 	Sites   *sites.Sites
-	// Upload and Download are this node's caps.
-	Upload, Download *ratelimit.Bucket
-	Logger           hclog.Logger
+	Meter   *meter.Meter
+	Caps    caps.Caps
+	Logger  hclog.Logger
 }
 
 // New returns a Tracker.
 func New(cfg Config) *Tracker {
 	return &Tracker{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, members: cfg.Members, upload: cfg.Upload, download: cfg.Download,
-		sites: cfg.Sites, log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, members: cfg.Members, caps: cfg.Caps,
+		sites: cfg.Sites, meter: cfg.Meter, log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
 	}
 }
 
@@ -99,13 +103,13 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 	t.reports.locate(id.ID, site)
 	a := forwardedAnnounce{
 		ID: id.ID, Region: id.Region, Site: site, Addr: net.JoinHostPort(host, strconv.Itoa(req.Port)), Left: req.Left,
-		Local: localAddrs(req.Local, req.Port), Divides: len(req.Local) > 0, Neighbours: req.Neighbours,
+		Local: localAddrs(req.Local, req.Port), Divides: len(req.Local) > 0, Neighbours: req.Neighbours, Crosses: req.Crosses,
 	}
 	if hash == api.SiteSwarm {
 		return t.listSite(r.Context(), a, now), nil
 	}
 	if req.Left > 0 {
-		t.payloads.Request(hash)
+		t.payloads.RequestFor(id.Region, hash)
 	}
 	if agent, ok := t.replica.State().Agent(id.ID); ok && a.Divides {
 		s := t.replica.State().SettingsFor(agent.Target())
@@ -127,27 +131,4 @@ func (t *Tracker) seedsRarely(hash string, s api.Settings, now time.Time) bool {
 func (t *Tracker) knows(hash string) bool {
 	_, mirrored := t.mirror.Shared(hash)
 	return mirrored || t.payloads.Published(hash)
-}
-
-// lease returns the agent's share of the caps of its site, or nil if the site has no
-// caps. The lease lasts longer than two announce intervals, so that one announce may get
-// lost. Agents of one site may use different nodes: therefore each living node of the
-// region distributes an equal part of the caps.
-func (t *Tracker) lease(id, site string, interval time.Duration) *api.Lease {
-	agent, ok := t.replica.State().Agent(id)
-	if !ok || site == "" {
-		return nil
-	}
-	down, up := t.sites.Caps(&agent, time.Now())
-	if down == api.Unlimited && up == api.Unlimited {
-		return nil
-	}
-	local, _ := payloads.RegionView(t.nodes.Members(), t.replica.Region, "")
-	nodes := api.Rate(max(1, len(local)))
-	d, now := interval*5/2, time.Now()
-	return &api.Lease{
-		Download: t.siteDownload.Lease(site, id, down/nodes, d, now),
-		Upload:   t.siteUpload.Lease(site, id, up/nodes, d, now),
-		For:      api.Duration(d),
-	}
 }

@@ -52,6 +52,7 @@ type forwardedAnnounce struct {
 	Neighbours int      `json:"neighbours,omitempty"`
 	Exchange   bool     `json:"exchange,omitempty"`
 	Lasting    bool     `json:"lasting,omitempty"`
+	Crosses    bool     `json:"crosses,omitempty"`
 	Seeded     bool     `json:"seeded,omitempty"`
 	// ForSite asks for the members of the site only. The sender knows the payload, which may
 	// be content of a mirror, and completes the answer.
@@ -105,7 +106,7 @@ func (t *Tracker) homeNode(hash, region string) gossip.Member {
 func (t *Tracker) remoteSource(hash, region string) (first gossip.Member) {
 	origin := t.payloads.Artifact(hash).OriginNode
 	for _, m := range t.nodes.AliveByID() {
-		if m.Region != region && (first.ID == "" || m.ID == origin) {
+		if m.Region != region && (first.ID == "" && !t.nodes.OnDemand(m.ID) || m.ID == origin) {
 			first = m
 		}
 	}
@@ -186,9 +187,9 @@ func (t *Tracker) siteHome(site string) gossip.Member {
 	return nodes[payloads.Keeper(site, ids)]
 }
 
-// otherNodes returns the other living nodes of this region.
+// otherNodes returns the other living nodes that work for this region with this one.
 func (t *Tracker) otherNodes() []gossip.Member {
-	return slices.DeleteFunc(slices.Clone(t.nodes.AliveByID()), func(m gossip.Member) bool { return m.Region != t.replica.Region || m.ID == t.replica.ID })
+	return slices.DeleteFunc(t.nodes.Fellows(), func(m gossip.Member) bool { return m.ID == t.replica.ID })
 }
 
 // forward passes an announce to another node. ok is false if that node does not answer.
@@ -213,7 +214,7 @@ func (a *forwardedAnnounce) member() tracker.Member {
 // complete adds to the tracker's answer what this node knows: the agent's share of its site's
 // caps, and the nodes from which it may fetch.
 func (t *Tracker) complete(hash string, a forwardedAnnounce, resp api.AnnounceResponse, now time.Time) api.AnnounceResponse {
-	resp.Lease = t.lease(a.ID, a.Site, time.Duration(resp.Interval))
+	resp.Lease = t.lease(&a, time.Duration(resp.Interval))
 	if a.Left == 0 {
 		return resp
 	}
@@ -250,7 +251,7 @@ func (t *Tracker) MeshAnnounce(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "no artifact has info hash %.40q", hash)
 	}
 	if a.Left > 0 {
-		t.payloads.Request(hash)
+		t.payloads.RequestFor(a.Region, hash)
 	}
 	if a.Region == t.replica.Region {
 		return t.complete(hash, a, t.announceSite(r.Context(), hash, a, now), now), nil
@@ -263,6 +264,9 @@ func (t *Tracker) MeshAnnounce(r *http.Request) (any, error) {
 func (t *Tracker) electFetcher(hash, region string, now time.Time) string {
 	if t.homeNode(hash, region).ID != t.replica.ID {
 		return ""
+	}
+	if _, fetching := t.payloads.Swarm.Stats(hash); fetching && region == t.replica.Region && t.nodes.OnDemand(t.replica.ID) {
+		return "" // its link is thin, and a fetcher would bring a second copy over it
 	}
 	if agent, ok := t.fetchers.get(hash, region, now); ok {
 		return agent

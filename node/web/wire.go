@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"redflag/internal/caps"
 	"redflag/ratelimit"
 )
 
@@ -32,9 +33,9 @@ func WithWire(ctx context.Context, c net.Conn) context.Context {
 
 // Limit applies the node's caps to the connection of a request, also for later requests:
 // agents and nodes use separate connections for payloads.
-func Limit(ctx context.Context, download, upload *ratelimit.Bucket) {
+func Limit(ctx context.Context, c caps.Caps) {
 	if wire, ok := Wire(ctx); ok {
-		wire.Limit([]*ratelimit.Bucket{download}, []*ratelimit.Bucket{upload})
+		c.Limit(wire)
 	}
 }
 

@@ -46,9 +46,9 @@ type FetchesConfig struct {
 	Store *Store
 	// Fetch gets content and adds it to Store. It returns the source for the log.
 	Fetch func(ctx context.Context, c api.Content, p *Progress) (from string, err error)
-	// Early says that large content is ready for callers as soon as its torrent is known,
+	// Early reports whether large content is ready for callers as soon as its torrent is known,
 	// because they join the swarm.
-	Early  bool
+	Early  func() bool
 	Logger hclog.Logger
 }
 
@@ -110,12 +110,14 @@ func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
 	if !ok || item.Size != c.Size {
 		return api.ContentState{}, false
 	}
-	if !f.cfg.Store.Ready(item) && (!f.cfg.Early || !f.Runs(c.SHA256)) {
+	if !f.cfg.Store.Ready(item) && (!f.early() || !f.Runs(c.SHA256)) {
 		return api.ContentState{}, false
 	}
 	f.cfg.Store.Use(c.SHA256)
 	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength, Modified: f.cfg.Store.Modified(c.SHA256)}, true
 }
+
+func (f *Fetches) early() bool { return f.cfg.Early != nil && f.cfg.Early() }
 
 // Runs reports whether content is being fetched, or could not be fetched a moment ago.
 func (f *Fetches) Runs(sha256 string) bool {

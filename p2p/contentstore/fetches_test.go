@@ -18,7 +18,7 @@ import (
 func TestCallerLearnsWhyEarlyContentWasLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := NewFetches(FetchesConfig{
-			Store: open(t, t.TempDir(), 1<<20, func(string) bool { return false }), Early: true, Logger: hclog.NewNullLogger(),
+			Store: open(t, t.TempDir(), 1<<20, func(string) bool { return false }), Early: func() bool { return true }, Logger: hclog.NewNullLogger(),
 			Fetch: func(_ context.Context, _ api.Content, p *Progress) (string, error) {
 				p.Settle(nil)
 				time.Sleep(time.Minute)

@@ -57,6 +57,8 @@ type Request struct {
 	api.Content
 	// InRegion forbids a node to ask other regions for the content, because its SHA-256 is a secret.
 	InRegion bool `json:"in_region,omitempty"`
+	// StateOnly says that the caller needs only the api.ContentState, so that a node inside a site need not fetch the content.
+	StateOnly bool `json:"state_only,omitempty"`
 }
 
 // Source is another member that has content or can get it.
@@ -94,7 +96,7 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 		return api.Transfer{}, err
 	}
 	s.SetModified(c.SHA256, state.Modified)
-	if p.all.cfg.Early {
+	if p.all.early() {
 		p.Settle(nil)
 	}
 	got, err := s.join(ctx, from, item, p)
@@ -110,7 +112,7 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 // ready waits until the member has content, and then for its turn. Unless it fails, the caller must call done.
 func (from Source) ready(ctx context.Context, c api.Content, p *Progress) (state api.ContentState, done func(), err error) {
 	await := func() (api.ContentState, error) {
-		return Await(ctx, from.Client, Request{c, from.InRegion}, from.Patience, func(bytes int64) {
+		return Await(ctx, from.Client, Request{Content: c, InRegion: from.InRegion}, from.Patience, func(bytes int64) {
 			p.all.moved.Add(1)
 			p.done.Store(bytes / 2) // the other member's own download counts as the first half
 		})

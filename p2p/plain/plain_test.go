@@ -23,6 +23,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/caps"
 	"redflag/ratelimit"
 )
 
@@ -51,7 +52,7 @@ func serve(t *testing.T, length int, upload *ratelimit.Bucket) (s *Server, addr 
 	t.Helper()
 	content = make([]byte, length)
 	_, _ = rand.Read(content)
-	s = New(Config{Payloads: memory(content), Upload: upload, Logger: hclog.NewNullLogger()})
+	s = New(Config{Payloads: memory(content), Caps: caps.Caps{Upload: upload}, Logger: hclog.NewNullLogger()})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())

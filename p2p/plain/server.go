@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/internal/backoff"
+	"redflag/internal/caps"
 	"redflag/ratelimit"
 )
 
@@ -53,9 +54,9 @@ type Payloads interface {
 // Config configures a Server.
 type Config struct {
 	Payloads Payloads
-	// Upload and Download cap all connections together; nil is unlimited.
-	Upload, Download *ratelimit.Bucket
-	Logger           hclog.Logger
+	// Caps apply to all connections together.
+	Caps   caps.Caps
+	Logger hclog.Logger
 }
 
 // Server is a seed and a tracker. It is safe for concurrent use.
@@ -149,7 +150,7 @@ func (s *Server) refuse(c net.Conn, why string) {
 // until it is closed.
 func (s *Server) receive(ctx context.Context, raw net.Conn, requests *httpListener) {
 	wire := ratelimit.NewConn(raw)
-	wire.Limit(chain(s.cfg.Download), chain(s.cfg.Upload))
+	s.cfg.Caps.Limit(wire)
 	stop := context.AfterFunc(ctx, func() { _ = wire.Close() })
 	defer stop()
 	defer func() { _ = wire.Close() }()
@@ -169,13 +170,6 @@ func (s *Server) receive(ctx context.Context, raw net.Conn, requests *httpListen
 	default: // also obfuscated streams (MSE), after which clients try a plain one
 		s.refuse(wire, "it speaks neither BitTorrent nor HTTP")
 	}
-}
-
-func chain(b *ratelimit.Bucket) []*ratelimit.Bucket {
-	if b == nil {
-		return nil
-	}
-	return []*ratelimit.Bucket{b}
 }
 
 func addrOf(a net.Addr) netip.Addr {

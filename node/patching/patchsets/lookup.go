@@ -6,6 +6,7 @@ import "redflag/api"
 func (p *PatchSets) Approved(a api.Artifact) (*api.PatchSet, error) {
 	k, err := p.read(a)
 	if err != nil {
+		p.Payloads.Request(a.InfoHash) // a node that fetches on demand has it the next time
 		return nil, api.Errorf(api.CodeUnavailable, "node %s cannot read the patch set %s: %v", p.Replica.ID, a.Version, err).
 			WithHint("redflag patches sets shows which regions have it")
 	}

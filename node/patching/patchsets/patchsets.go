@@ -97,10 +97,10 @@ func (p *PatchSets) Run(ctx context.Context) error {
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
 	var retries nodes.Retries
 	for round := range p.Replica.Rounds(ctx, lookInterval) {
-		if unread := p.refresh(); unread {
+		if unread := p.refresh(); unread && !p.Mirror.OnDemand() {
 			round.Again()
 		}
-		if len(p.sets()) > 0 {
+		if len(p.sets()) > 0 || p.Mirror.OnDemand() {
 			round.Within(p.Replica.Pause(p.Replica.Leisurely(restInterval)))
 		}
 		if p.Mirror.OnDemand() {
@@ -271,13 +271,15 @@ func (p *PatchSets) status(ctx context.Context) []api.PatchSetStatus {
 			regions[n.Version][region] = sum
 		}
 	}
-	add(p.Replica.Region, p.here())
+	if !p.Mirror.OnDemand() {
+		add(p.Replica.Region, p.here())
+	}
 	others := map[string][]nodeStatus{}
-	for _, a := range nodes.Ask[[]nodeStatus](ctx, p.Nodes, nodes.Request{Path: "/v1/mesh/patchsets"}) {
+	for _, a := range nodes.Ask[[]nodeStatus](ctx, p.Nodes, nodes.Request{Path: "/v1/mesh/patchsets", Ahead: true}) {
 		others[a.ID] = a.Value
 	}
 	for _, m := range p.Nodes.AliveByID() {
-		if m.ID == p.Replica.ID {
+		if m.ID == p.Replica.ID || p.Nodes.OnDemand(m.ID) {
 			continue
 		}
 		states := others[m.ID]

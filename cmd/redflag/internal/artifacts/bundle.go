@@ -23,7 +23,8 @@ func newBundleCommand() *cobra.Command {
 		Short:   "Transfer releases to an air-gapped cluster",
 		Long: `Transfer releases to an air-gapped cluster.
 
-A bundle is a tar file with signed metadata and payloads. It cannot be changed on the
+A bundle is a tar file with signed metadata and payloads, and with the packages of patch
+sets and the public images of Compose projects. It cannot be changed on the
 way: import verifies it against the hash of the source cluster's first root, which
 redflag keys status prints there. The imported payloads are then signed with the keys
 of the destination cluster.`,
@@ -40,7 +41,7 @@ func newBundleExport() *cobra.Command {
 	var only []string
 	cmd := &cobra.Command{
 		Use:   "export FILE",
-		Short: "Write metadata and payloads of this cluster to a bundle",
+		Short: "Write metadata, payloads, packages and images of this cluster to a bundle",
 		Example: `  redflag bundle export release.tar --only app/1.4.0 --only site/7
   redflag bundle export everything.tar`,
 		Args: cli.ExactArgs("FILE"),
@@ -51,22 +52,35 @@ func newBundleExport() *cobra.Command {
 			}
 			bar := cli.NewBar(cmd.ErrOrStderr())
 			var carried []trust.Target
+			var contents []api.Content
+			var leftOut []string
 			err = writeFile(args[0], func(w io.Writer) (err error) {
-				carried, err = publish.Export(api.WithCorrelation(cmd.Context(), ""), client, w, repo.First(), only, bar.Update)
+				ctx := api.WithCorrelation(cmd.Context(), "")
+				if carried, err = publish.Export(ctx, client, w, repo.First(), only, bar.Update); err == nil {
+					contents, leftOut, err = publish.ExportContents(ctx, client, w, carried, bar.Update)
+				}
 				return err
 			})
 			bar.Done()
 			if err != nil {
 				return err
 			}
+			for _, why := range leftOut {
+				cli.PrintWarning(cmd, why)
+			}
 			if cli.WantsJSON(cmd) {
 				return cli.PrintJSON(cmd.OutOrStdout(), struct {
-					Root    string         `json:"root"`
-					Targets []trust.Target `json:"targets"`
-				}{trust.RootHash(repo.First()), carried})
+					Root     string         `json:"root"`
+					Targets  []trust.Target `json:"targets"`
+					Contents []api.Content  `json:"contents,omitempty"`
+					LeftOut  []string       `json:"left_out,omitempty"`
+				}{trust.RootHash(repo.First()), carried, contents, leftOut})
 			}
 			for _, t := range carried {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s, %s\n", t.Path, api.Bytes(t.Length))
+			}
+			if len(contents) > 0 {
+				fmt.Fprintf(cmd.OutOrStdout(), "%s of packages and images\n", cli.Counted(len(contents), "file"))
 			}
 			return cli.Printf(cmd, "wrote %s\n  next, in the other cluster: redflag bundle import %s --root %s\n", args[0], args[0], trust.RootHash(repo.First()))
 		},

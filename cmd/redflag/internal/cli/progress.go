@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -33,6 +34,36 @@ func NewBar(out io.Writer) *Bar {
 // Update shows the progress of a step in bytes.
 func (b *Bar) Update(step string, done, total int64) {
 	b.show(step, done, total, fmt.Sprintf("%s of %s", api.Bytes(done), api.Bytes(total)))
+}
+
+// Sum is the progress of a step through several files. What is written to it counts for the current file. It is safe for
+// concurrent use.
+type Sum struct {
+	bar  *Bar
+	step string
+
+	mu                     sync.Mutex
+	total, before, current int64 // bytes
+}
+
+// Sum begins a step through files of a total size.
+func (b *Bar) Sum(step string, total int64) *Sum { return &Sum{bar: b, step: step, total: total} }
+
+// Write implements io.Writer.
+func (s *Sum) Write(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.current += int64(len(b))
+	s.bar.Update(s.step, min(s.before+s.current, s.total-1), s.total)
+	return len(b), nil
+}
+
+// Next ends the current file, which had a size. With 0 the file begins again.
+func (s *Sum) Next(size int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.before, s.current = s.before+size, 0
+	s.bar.Update(s.step, s.before, s.total)
 }
 
 // Count shows the progress of a step that counts things, such as files or machines.

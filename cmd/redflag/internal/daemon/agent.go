@@ -108,12 +108,13 @@ It listens on one port, for swarm peers only.`,
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "allow the setting agent.packages to make apt and dnf fetch packages through the mesh")
 	f.StringArrayVar(&secretPaths, "secret-path", nil, "package source whose path has a token that nodes must not get, with * in its place, such as https://dl.example.com/*; may be repeated")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow redflag agents reboot and patch sets to restart this machine")
+	f.BoolVar(&cfg.NoOverrideHolds, "no-override-holds", false, noOverrideHelp)
 	f.BoolVar(&cfg.NoMarkGood, "no-mark-good", false, "do not mark the booted RAUC slot as good after a boot, because another updater manages the slots")
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
 	cmd.AddCommand(newAgentEnrol(), newAgentRunService())
-	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentHold(), newAgentReset(), newAgentPackages(), newAgentImages())
+	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
 }
 

@@ -1,0 +1,38 @@
+package nodes
+
+import (
+	"slices"
+
+	"redflag/api"
+)
+
+// Sources returns the nodes from which the agent gets packages and images, the best first: those of its region. A node
+// that fetches on demand serves only the machines that poll it, and needs no other beside it.
+func (l *List) Sources() []api.NodeAddr {
+	if n, ok := l.Unlisted(); ok {
+		return []api.NodeAddr{n}
+	}
+	all := slices.DeleteFunc(l.Ranked(), func(n api.NodeAddr) bool { return n.Region != l.region })
+	if len(all) > 0 && all[0].OnDemand {
+		return all[:1]
+	}
+	return slices.DeleteFunc(all, func(n api.NodeAddr) bool { return n.OnDemand })
+}
+
+// OnDemand reports whether the agent's source fetches on demand.
+func (l *List) OnDemand() bool {
+	sources := l.Sources()
+	return len(sources) > 0 && sources[0].OnDemand
+}
+
+// Unlisted returns the node that the agent uses, if it reaches that only at a configured address which nodes do not
+// list, such as a forwarded port.
+func (l *List) Unlisted() (_ api.NodeAddr, ok bool) {
+	ranked := l.Ranked()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.polled) == 0 || ranked[0].Region != "" || ranked[0].Addr != l.used.Addr {
+		return api.NodeAddr{}, false
+	}
+	return ranked[0], true
+}

@@ -1,0 +1,160 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent/local"
+	"redflag/agent/mirror"
+	"redflag/agent/service"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/stick"
+)
+
+// importResult is what redflag agent import prints.
+type importResult struct {
+	Files   int             `json:"files"`
+	Bytes   int64           `json:"bytes"`
+	Ignored []stick.Ignored `json:"ignored"`
+	local.Imported
+}
+
+func newAgentImport() *cobra.Command {
+	var dataDir string
+	cmd := &cobra.Command{
+		Use:   "import DIR",
+		Short: "Give the machines of this site the updates on a stick",
+		Long: `Give the machines of this site the updates on a stick.
+
+DIR is a folder that redflag stick has written. The agent of this machine copies its files,
+keeps them for 90 days, and passes them on in the local network. They cost the link and the
+allowance nothing, and commands that wait for them go on. Remove the stick afterwards, and
+leave this machine on.
+
+A stick cannot make a machine install anything: commands and signatures come from the
+cluster. A damaged or foreign file is named and ignored, and the rest is used. The exit code
+is 1 if a file was damaged. The command can be repeated.`,
+		Example: "  sudo redflag agent import /media/stick",
+		Args:    cli.ExactArgs("DIR"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			files, ignored, err := stick.Folder{Dir: args[0]}.List()
+			if err != nil {
+				return api.Errorf(api.CodeInvalid, "cannot read the stick: %v", err).WithHint("mount it, and name the folder with its files")
+			}
+			if len(files) == 0 {
+				printIgnored(cmd, ignored)
+				return api.Errorf(api.CodeNotFound, "%s has no updates", args[0]).WithHint("name the folder that redflag stick has written")
+			}
+			agent := local.New(mirror.Socket(dataDir))
+			if _, err := agent.Limit(cmd.Context()); err != nil {
+				return noAgent(dataDir, err)
+			}
+			result := importResult{Ignored: append([]stick.Ignored{}, ignored...)}
+			bar := cli.NewBar(cmd.ErrOrStderr())
+			err = result.importAll(cmd.Context(), agent, files, bar)
+			bar.Done()
+			var ending error
+			result.Imported, ending = agent.EndImport(cmd.Context()) // the site can use a part too
+			printIgnored(cmd, result.Ignored)
+			if err := cmp.Or(err, ending); err != nil {
+				return err
+			}
+			return result.print(cmd)
+		},
+	}
+	cmd.Flags().StringVar(&dataDir, "data-dir", service.DefaultDataDir, "data directory of the agent")
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+func noAgent(dataDir string, err error) error {
+	hint := "start it, or name its data directory with --data-dir"
+	if _, err := os.Stat(mirror.Socket(dataDir)); errors.Is(err, fs.ErrPermission) {
+		hint = "put sudo in front of the command"
+	}
+	return api.Errorf(api.CodeUnavailable, "the agent of %s does not answer: %v", dataDir, err).WithHint("%s", hint)
+}
+
+func (r *importResult) importAll(ctx context.Context, agent *local.Agent, files []stick.File, bar *cli.Bar) error {
+	var total int64
+	for _, f := range files {
+		total += f.Size
+	}
+	progress := bar.Sum("import", total)
+	for _, f := range files {
+		damage, err := importOne(ctx, agent, f, progress)
+		switch progress.Next(f.Size); {
+		case err != nil:
+			return err
+		case damage != "":
+			r.Ignored = append(r.Ignored, stick.Ignored{Name: f.Name(), Reason: damage, Damaged: true})
+		default:
+			r.Files, r.Bytes = r.Files+1, r.Bytes+f.Size
+		}
+	}
+	return nil
+}
+
+// importOne returns what is wrong with a file, or an error that concerns the others too.
+func importOne(ctx context.Context, agent *local.Agent, f stick.File, progress io.Writer) (damage string, _ error) {
+	c := api.Content{SHA256: f.SHA256, Size: f.Size}
+	if c.Size == 0 {
+		return "it is empty", nil
+	}
+	if has, err := agent.Renew(ctx, c); has || err != nil {
+		return "", err
+	}
+	parts := f.Open()
+	defer parts.Close()
+	source := &watchedReader{Reader: io.TeeReader(parts, progress)}
+	err := agent.Import(ctx, c, source)
+	if unread := source.failed.Load(); unread != nil {
+		return "it cannot be read: " + (*unread).Error(), nil
+	}
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeInvalid {
+		return e.Message, nil
+	}
+	return "", err
+}
+
+// watchedReader tells the errors of a stick from those of the agent.
+type watchedReader struct {
+	io.Reader
+	failed atomic.Pointer[error]
+}
+
+// Read implements io.Reader.
+func (w *watchedReader) Read(b []byte) (int, error) {
+	n, err := w.Reader.Read(b)
+	if err != nil && !errors.Is(err, io.EOF) {
+		w.failed.Store(&err)
+	}
+	return n, err
+}
+
+func printIgnored(cmd *cobra.Command, ignored []stick.Ignored) {
+	for _, i := range ignored {
+		cli.PrintWarning(cmd, fmt.Sprintf("%s is ignored: %s", i.Name, i.Reason))
+	}
+}
+
+func (r *importResult) print(cmd *cobra.Command) error {
+	err := cli.Print(cmd, r, func(r *importResult) error {
+		return cli.Printf(cmd, "imported %s, %s; told %s of this site\n", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"))
+	})
+	if err == nil && slices.ContainsFunc(r.Ignored, func(i stick.Ignored) bool { return i.Damaged }) {
+		return api.Errorf(api.CodeInvalid, "the stick is damaged: what it lacks comes over the link, if the allowance has room").
+			WithHint("redflag stick replaces damaged files; then import again")
+	}
+	return err
+}

@@ -1,0 +1,140 @@
+package rollouts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/stick"
+	"redflag/p2p/contentstore"
+)
+
+// stickResult is what redflag stick prints.
+type stickResult struct {
+	Machines int      `json:"machines"`
+	Files    int      `json:"files"`
+	Bytes    int64    `json:"bytes"`
+	LeftOut  []string `json:"left_out"`
+}
+
+func newStickCommand() *cobra.Command {
+	var rollout string
+	var to []string
+	cmd := &cobra.Command{
+		Use: "stick DIR", GroupID: "operate",
+		Short: "Write what some machines lack for a rollout to a USB stick",
+		Long: `Write what some machines lack for a rollout to a USB stick, or to any folder: its payload, the
+lists and packages of a patch set, and the layers of public images. At the site, redflag agent
+import on any one machine gives the files to all, without the link and the allowance.
+
+Repeat the command to add further rollouts, to go on after an interruption, or to replace
+damaged files. FAT32 will do. The stick has no key, and cannot make a machine install
+anything, but whoever finds it can read the payloads. The exit code is 1 if a file is left out.`,
+		Example: "  redflag stick /media/stick --rollout r-01K9 --to label:site=aurora",
+		Args:    cli.ExactArgs("DIR"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if rollout == "" {
+				return cli.Usagef("missing --rollout\n  next: redflag rollout list")
+			}
+			if _, err := selectTo(to); err != nil {
+				return err
+			}
+			client, err := cli.Connect(cmd)
+			if err != nil {
+				return err
+			}
+			ctx := api.WithCorrelation(cmd.Context(), "")
+			var files api.Files
+			path := "/v1/rollouts/" + url.PathEscape(latestRolloutOf(cmd, client, rollout)) + "/files?" + url.Values{"select": to}.Encode()
+			if err := client.Do(ctx, http.MethodGet, path, nil, &files); err != nil {
+				return err
+			}
+			bar := cli.NewBar(cmd.ErrOrStderr())
+			result, err := writeStick(ctx, client, stick.Folder{Dir: args[0]}, &files, bar)
+			if bar.Done(); err != nil {
+				return err
+			}
+			return result.print(cmd, args[0])
+		},
+	}
+	cmd.Flags().StringVar(&rollout, "rollout", "", "ID of the rollout, or the name of an artifact for its latest one")
+	cmd.Flags().StringArrayVar(&to, "to", nil, cli.ToHelp)
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+func writeStick(ctx context.Context, client *api.Client, folder stick.Folder, files *api.Files, bar *cli.Bar) (stickResult, error) {
+	out := stickResult{Machines: files.Machines, LeftOut: append([]string{}, files.LeftOut...)}
+	if err := os.MkdirAll(folder.Dir, 0o755); err != nil {
+		return out, api.Errorf(api.CodeInvalid, "cannot write the stick: %v", err).WithHint("name a folder on a mounted stick")
+	}
+	var all []api.Content
+	var total int64
+	for _, c := range slices.Concat(files.Payloads, files.Contents) {
+		if err := c.Validate(); err != nil { // its SHA-256 becomes a path
+			return out, err
+		}
+		if !slices.ContainsFunc(all, func(o api.Content) bool { return o.SHA256 == c.SHA256 }) {
+			all, total = append(all, c), total+c.Size
+		}
+	}
+	progress := bar.Sum("write", total)
+	for i, c := range all {
+		var unwritten error
+		write := func(r io.Reader) error {
+			progress.Next(0)
+			unwritten = folder.Write(c, io.TeeReader(r, progress))
+			return unwritten
+		}
+		var err error
+		switch {
+		case folder.Has(c, progress):
+		case i < len(files.Payloads):
+			err = client.Download(ctx, "/v1/payloads/"+c.SHA256, func(r io.Reader, _ int64) error { return write(r) })
+		default:
+			err = stick.Fetch(ctx, client, c, write)
+		}
+		if _, local := errors.AsType[*fs.PathError](unwritten); local {
+			return out, api.Errorf(api.CodeInvalid, "cannot write the stick: %v", unwritten).WithHint("the files need %s; with enough room, repeat the command", api.Bytes(total))
+		}
+		switch code := api.CodeOf(err); {
+		case err == nil:
+			out.Files, out.Bytes = out.Files+1, out.Bytes+c.Size
+		case code == api.CodeNotFound || code == api.CodeDenied && i > 0:
+			out.LeftOut = append(out.LeftOut, fmt.Sprintf("%s: %v", cmp.Or(contentstore.ItemOf(c).Name, c.SHA256), err))
+		default:
+			return out, err
+		}
+		progress.Next(c.Size)
+	}
+	return out, nil
+}
+
+func (r *stickResult) print(cmd *cobra.Command, dir string) error {
+	for _, why := range r.LeftOut {
+		cli.PrintWarning(cmd, "left out: "+why)
+	}
+	err := cli.Print(cmd, r, func(r *stickResult) error {
+		if r.Files == 0 && len(r.LeftOut) == 0 {
+			return cli.Printf(cmd, "these machines lack nothing for the rollout\n")
+		}
+		return cli.Printf(cmd, "%s has %s, %s, for %s\n  next, on one machine of the site: sudo redflag agent import DIR\n",
+			dir, cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Machines, "machine"))
+	})
+	if err == nil && len(r.LeftOut) > 0 {
+		return api.Errorf(api.CodeNotFound, "the stick is not complete").WithHint("what it lacks comes over the link, if the allowance has room")
+	}
+	return err
+}

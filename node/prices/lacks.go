@@ -1,0 +1,118 @@
+package prices
+
+import (
+	"context"
+	"slices"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// Lack is what some machines lack for a command. Unlike a price, it has all that they may need: a file that is missing from a
+// stick has to wait for the next port.
+type Lack struct {
+	Machines int
+	Payload  *api.Artifact // nil if all have it
+	Packages []api.Content // with the lists
+	Images   []api.ImageObject
+	Archs    []string
+	// Layers has those that all of the machines have, by SHA-256.
+	Layers map[string]bool
+}
+
+// Everything returns what a machine needs that has nothing of a version. It has the architectures of the fleet.
+func (p *Prices) Everything(artifact, version string) (l Lack, err error) {
+	o := &order{CreateRolloutRequest: api.CreateRolloutRequest{Kind: api.KindInstall, Artifact: artifact, Version: version}}
+	if err := p.resolve(o); err != nil {
+		return l, err
+	}
+	if l.Payload, l.Images = &o.payload, o.images(p.signed(artifact)); o.set != nil {
+		l.Packages = o.set.Contents()
+	}
+	p.Replica.State().EachAgent(func(a *api.Agent) { l.addArch(a.Labels[api.LabelArch]) })
+	return l, nil
+}
+
+func (l *Lack) addArch(arch string) {
+	if !slices.Contains(l.Archs, arch) {
+		l.Archs = append(l.Archs, arch)
+	}
+}
+
+// Lacks returns what the machines of a rollout that a selector matches lack for it.
+func (p *Prices) Lacks(ctx context.Context, r *api.Rollout, selector api.Selector) (l Lack, err error) {
+	if !downloads(r.Kind) || r.Version == "" {
+		return l, api.Errorf(api.CodeInvalid, "rollout %s brings no files", r.ID).WithHint("choose one that installs or fetches a version: redflag rollout list")
+	}
+	o := &order{CreateRolloutRequest: api.CreateRolloutRequest{Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Selector: selector}}
+	if err := p.resolve(o); err != nil {
+		return l, err
+	}
+	machines, signed := p.machines(ctx, o), p.signed(o.Artifact)
+	for id, m := range machines {
+		if a, _ := p.Replica.State().Agent(id); !m.selected || !r.Selector.Matches(&a) {
+			delete(machines, id)
+		}
+	}
+	machines.needImages(o, signed, p.Images.Layers)
+	holders := map[string]int{}
+	for _, m := range machines {
+		if m.version == o.Version {
+			continue
+		}
+		l.Machines++
+		l.addArch(m.arch)
+		for _, layer := range slices.Compact(slices.Sorted(slices.Values(m.has))) {
+			holders[layer]++
+		}
+	}
+	if len(machines) == 0 {
+		return l, api.Errorf(api.CodeInvalid, "no agent of rollout %s matches %q", r.ID, selector.String()).WithHint("redflag agents shows their regions and labels")
+	}
+	if l.Machines == 0 && o.set == nil { // a set is installed again if a machine lacks its packages
+		return l, nil
+	}
+	l.Images, l.Layers = o.images(signed), map[string]bool{}
+	for layer, n := range holders {
+		l.Layers[layer] = n == l.Machines
+	}
+	if o.payload.Length > 0 {
+		l.Payload = &o.payload
+	}
+	if o.set != nil {
+		l.Machines, l.Packages = len(machines), append(o.set.IndexFiles(), p.packagesFor(machines, o.set)...)
+	}
+	return l, nil
+}
+
+// packagesFor returns the packages of a set that machines lack by their scans, and those that may come as new dependencies:
+// no scan lists them as an update, and one of the machines does not have them.
+func (p *Prices) packagesFor(machines fleet, set *api.PatchSet) (files []api.Content) {
+	eachScan := p.Replica.State().EachScan
+	machines.needPackages(set, eachScan)
+	needed, listed := map[string]bool{}, map[string]bool{}
+	for _, m := range machines {
+		for _, f := range m.needs {
+			needed[f.Result] = true
+		}
+	}
+	eachScan(func(_ string, _ *api.Inventory, lacks []*state.Patch) {
+		for _, u := range lacks {
+			listed[u.Name] = true
+		}
+	})
+	lackedByOne := func(x *api.PatchPackage) bool {
+		for id := range machines {
+			if p.PatchSets.Installed(id, x.Name, x.Arch) == "" {
+				return true
+			}
+		}
+		return false
+	}
+	for _, x := range set.Packages {
+		if x.SHA256 != "" && (needed[x.SHA256] || !listed[x.Name] && lackedByOne(&x)) {
+			files = append(files, x.Content)
+		}
+	}
+	return files
+}
