@@ -18,7 +18,7 @@ import (
 const oldProgram, newProgram = "1fa3513", "b90709c"
 
 // meteredPoll is the interval that the manual advises for a metered site.
-const meteredPoll = 15 * time.Minute
+const meteredPoll = 10 * time.Minute
 
 // way is what a month costs a site with one way to update it, in bytes.
 type way struct {
@@ -105,30 +105,40 @@ func (m *month) firstPatchDay(t *testing.T, ready func()) {
 	m.firstDay = float64(f.routed("first") - f.ownLists)
 }
 
-// whileIdle has two shops that have got updates together, and then have nothing to do.
+// whileIdle has shops that have got an update together, and then have nothing to do. Polls come at random
+// times, so it takes the mean of several.
 func (m *month) whileIdle(t *testing.T, ready func()) {
 	t.Helper()
 	const (
-		settling = 340 * time.Second // outlasts the announce that may follow a download after five minutes
-		counting = 20 * time.Minute
+		settling = meteredPoll*3/2 + 30*time.Second // the first poll after a change is a whole one
+		counting = 15 * time.Minute
 	)
 	ready()
 	s := &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}
 	s.found()
-	s.namedSite("shop", netlab.Link{}, shopMachines)
-	s.namedSite("metered", netlab.Link{}, shopMachines)
+	shops := []string{"north", "south", "west"}
+	for _, name := range append(shops, "metered") {
+		s.namedSite(name, netlab.Link{}, shopMachines)
+	}
 	s.fresh("1", 8<<20)
 	s.AwaitRollout(s.install("1", "all"))
 	s.Run("settings", "set", "poll.idle="+meteredPoll.String(), "site.monthly_limit=1GB", "--label", "site=metered")
 	s.rest()
 	time.Sleep(settling)
-	usual, metered := newMeter(t, s.sites["shop"].Gateway()), newMeter(t, s.sites["metered"].Gateway())
+	metered, usual := newMeter(t, s.sites["metered"].Gateway()), []*meter{}
+	for _, name := range shops {
+		usual = append(usual, newMeter(t, s.sites[name].Gateway()))
+	}
 	time.Sleep(counting)
+	for _, link := range usual {
+		t.Logf("an idle shop: %.1f MB", link.monthly()/1e6)
+		m.idle += link.monthly() / float64(len(usual))
+	}
 	polls := metered.connections() // at this interval, each has its own
 	require.GreaterOrEqual(t, polls, 1.0)
-	m.idle, m.meteredIdle = usual.monthly(), metered.monthly()
+	t.Logf("the metered shop: %.0f bytes in %.0f polls", metered.bytes(), polls)
 	// So few polls may be fewer than their average by chance.
-	m.meteredIdle = max(m.meteredIdle, metered.bytes()/polls*shopMachines*float64(monthDays*24*time.Hour/meteredPoll))
+	m.meteredIdle = max(metered.monthly(), metered.bytes()/polls*shopMachines*float64(monthDays*24*time.Hour/meteredPoll))
 	s.requireUndisturbed()
 }
 
