@@ -24,10 +24,10 @@ var layers = [][]string{
 	{"internal/protocol", "internal/secreturl"},
 	{"api", "internal/backoff", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
-	{"internal/meter", "internal/telemetry", "internal/textfile"},
+	{"internal/caps", "internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
-	{"payload"},
+	{"internal/stick", "payload"},
 	{"consensus/state", "internal/deltas/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
 	{"internal/compose", "internal/deltas/debbase"},
@@ -42,7 +42,7 @@ var layers = [][]string{
 // directory itself is above them.
 var rooms = map[string][][]string{
 	"agent": {
-		{"link", "local"},
+		{"imported", "link", "local"},
 		{"loopback", "nodes", "packages/lists", "packages/patchset", "process", "service", "yield"},
 		{"holds", "identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
 		{"packages/rpm", "soak"},
@@ -74,7 +74,7 @@ var rooms = map[string][][]string{
 		{"deltas", "images", "patching/advisories"},
 		{"patching/compliance", "patching/history", "patching/patches", "patching/patchsets"},
 		{"agents", "health", "members", "prices", "snapshots", "swarms"},
-		{"metrics", "polls", "rollouts"},
+		{"files", "metrics", "polls", "rollouts"},
 		{"leader"},
 	},
 }

@@ -8,6 +8,6 @@ type Files struct {
 	// images. A manifest comes before the parts that it names.
 	Payloads []Content `json:"payloads"`
 	Contents []Content `json:"contents"`
-	// LeftOut says which images are missing, and why.
+	// LeftOut says which packages and images are missing, and why.
 	LeftOut []string `json:"left_out,omitempty"`
 }

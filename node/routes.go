@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/node/dashboard"
 	"redflag/node/web"
 	"redflag/trust/pki"
@@ -17,6 +18,8 @@ func (n *Node) routes() []web.Route {
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
 		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.audit.Routes(), n.snapshots.Routes(),
 		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.deltas.Routes(), n.prices.Routes(), n.files.Routes(),
+		[]web.Route{n.mirror.Relayed(deltaproto.Path, web.WithBody(n.deltas.Request)), n.mirror.Relayed(deltaproto.PathIndex, web.WithBody(n.deltas.Index))},
+
 		n.copier.Routes(), n.inventory.Routes(), n.compliance.Routes(), n.history.Routes(), n.sites.Routes(),
 		[]web.Route{{Pattern: "GET /v1/openapi.json", Caller: web.Anybody, Doc: web.Doc{
 			ID: "getDocument", Summary: "This document", Out: map[string]any{},

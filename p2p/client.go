@@ -111,7 +111,7 @@ func (s *Swarm) requestBudget() int {
 	if s.cfg.Download == nil {
 		return plan.MaxRequests
 	}
-	return requests.Budget(s.cfg.caps().DownloadRate())
+	return requests.Budget(s.cfg.Download.Rate())
 }
 
 func (s *Swarm) onPeerClosed(c *torrent.PeerConn) {

@@ -199,10 +199,13 @@ func (s *Swarm) admit(ctx context.Context, nc net.Conn) (*conn, error) {
 		_ = nc.Close()
 		return nil, err
 	}
-	if c.peer.Near {
+	switch {
+	case c.peer.Near:
 		caps.Caps{Download: s.cfg.SiteDownload, Upload: s.cfg.SiteUpload}.Limit(c.wire)
-	} else {
-		s.cfg.caps().Limit(c.wire)
+	case s.cfg.Limit != nil:
+		s.cfg.Limit(c.wire)
+	default:
+		caps.Caps{Download: s.cfg.Download, Upload: s.cfg.Upload}.Limit(c.wire)
 	}
 	return c, nil
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/internal/backoff"
-	"redflag/internal/caps"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
@@ -51,10 +50,9 @@ type Config struct {
 	// Upload and Download cap all connections of the swarm together; nil is
 	// unlimited.
 	Upload, Download *ratelimit.Bucket
-	// LinkUpload and LinkDownload also cap those for which Crosses is true, as in caps.Caps.
-	LinkUpload, LinkDownload *ratelimit.Bucket
-	Crosses                  func(net.Conn) bool
-	// SiteUpload and SiteDownload replace all four on connections between agents of
+	// Limit, if not nil, applies caps to a connection in their place. Download still sizes the request window.
+	Limit func(*ratelimit.Conn)
+	// SiteUpload and SiteDownload replace them on connections between agents of
 	// one site: as the tracker says, or else of the same /24 or /64.
 	SiteUpload, SiteDownload *ratelimit.Bucket
 	// Connected, if not nil, is called when a peer has named the payload of a connection. It must not block.
@@ -78,10 +76,6 @@ type Config struct {
 	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
 	Unchecked bool
 	Logger    hclog.Logger
-}
-
-func (c *Config) caps() caps.Caps {
-	return caps.Caps{Download: c.Download, Upload: c.Upload, LinkDownload: c.LinkDownload, LinkUpload: c.LinkUpload, Crosses: c.Crosses}
 }
 
 // Swarm fetches payloads from peers and shares them with peers. It is safe for

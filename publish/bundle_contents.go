@@ -125,19 +125,22 @@ func (n named) addPayload(t trust.Target, body io.Reader) (io.Reader, error) {
 	return &signed, nil
 }
 
-// importContents gives the files after the end of a bundle to the mirror of the publisher's node.
-func (p *Publisher) importContents(ctx context.Context, r io.Reader, wanted named) error {
-	in, registries := tar.NewReader(r), map[string]bool{}
+// importContents gives the files after the end of a bundle to the mirror of the publisher's node. skipUnknown
+// says that a payload was skipped, whose files are then not known.
+func (p *Publisher) importContents(ctx context.Context, r io.Reader, wanted named, skipUnknown bool) error {
+	in, sizes := tar.NewReader(r), map[string]int64{}
 	for {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
-			p.warnOfRegistries(ctx, registries)
-			return nil
+			return p.addContents(ctx, wanted, sizes)
 		}
 		if err != nil {
 			return badBundle("%v", err)
 		}
 		sum, _ := strings.CutPrefix(h.Name, bundleContents)
+		if len(wanted[sum]) == 0 && skipUnknown {
+			continue
+		}
 		if len(wanted[sum]) == 0 || h.Typeflag != tar.TypeReg {
 			return badBundle("%.100q belongs to none of its payloads", h.Name)
 		}
@@ -145,18 +148,33 @@ func (p *Publisher) importContents(ctx context.Context, r io.Reader, wanted name
 		if err == nil {
 			err = p.Client.Upload(ctx, api.PathUploads+sum, p.watch(StepPayload, body, h.Size), h.Size, &api.Upload{}) // the node verifies it
 		}
+		if err != nil {
+			return fmt.Errorf("import %s: %w", h.Name, err)
+		}
+		sizes[sum] = h.Size
+	}
+}
+
+// addContents moves the uploads into the mirror, now that all images are known that share them. sizes has them by SHA-256.
+func (p *Publisher) addContents(ctx context.Context, wanted named, sizes map[string]int64) error {
+	registries := map[string]bool{}
+	for sum, size := range sizes {
 		for _, c := range wanted[sum] {
-			if c.Size = h.Size; err == nil {
-				err = stick.Add(ctx, p.Client, c)
+			c.Size = size
+			if err := stick.Add(ctx, p.Client, c); err != nil {
+				return fmt.Errorf("import %s: %w", bundleContents+sum, err)
 			}
 			if o, ok := imageOf(c); ok {
 				registries[o.Registry] = true
 			}
 		}
-		if err != nil {
-			return fmt.Errorf("import %s: %w", h.Name, err)
-		}
 	}
+	if missing := len(wanted) - len(sizes); missing > 0 && p.Warn != nil {
+		p.Warn(fmt.Sprintf("the bundle lacks %d of the packages and parts of images that its payloads name, so nodes need their sources", missing),
+			"export again with this version, and read the warnings")
+	}
+	p.warnOfRegistries(ctx, registries)
+	return nil
 }
 
 func imageOf(c api.Content) (api.ImageObject, bool) {
@@ -178,7 +196,7 @@ func (n named) addManifest(sum string, size int64, body io.Reader) (io.Reader, e
 	for _, c := range n[sum] {
 		o, _ := imageOf(c)
 		m, _ := registry.ParseManifest(o, text.Bytes()) // one in an unknown format names nothing
-		for _, part := range m.Parts {
+		for _, part := range slices.DeleteFunc(m.Parts, func(p registry.Part) bool { return p.Size == 0 }) {
 			n.add(part.Content())
 		}
 	}

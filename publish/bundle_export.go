@@ -166,7 +166,7 @@ func (p *Publisher) Import(ctx context.Context, r io.Reader, pin string) ([]api.
 	for {
 		t, body, err := b.payload()
 		if errors.Is(err, io.EOF) {
-			return imported, errors.Join(append(unknown, p.importContents(ctx, r, wanted))...)
+			return imported, errors.Join(append(unknown, p.importContents(ctx, r, wanted, len(unknown) > 0))...)
 		}
 		if err != nil {
 			return imported, err

@@ -37,8 +37,8 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 
 // downloadVersion downloads the payload of target, as a delta from cur if possible.
 func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
-	if record, ok := e.fromStick(ctx, t, target); ok {
-		return record, nil
+	if record, ok, err := e.fromStick(ctx, t, target); ok || err != nil {
+		return record, err
 	}
 	record := recordOf(target)
 	if d, ok := e.findDelta(ctx, t.log, target, cur); ok && !e.comesWhole(ctx, t, target, d) {

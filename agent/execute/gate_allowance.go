@@ -108,11 +108,12 @@ func (t *task) endTicket() {
 
 // payFor returns the ticket for the download of a payload. If that does not fit, now or later, the attempt ends with errLater.
 func (e *Executor) payFor(ctx context.Context, t *task, target trust.Target) (*link.Ticket, error) {
-	hash := target.Custom.InfoHash
+	hash, whole := target.Custom.InfoHash, t.whole
 	d := link.Download{
-		Name:    hash,
-		Missing: func() int64 { return max(0, target.Length-e.payloads.Stored(hash)) },
-		InSite:  func(ctx context.Context) bool { return e.payloads.InSite(ctx, hash) },
+		Name:     hash,
+		Missing:  func() int64 { return max(0, target.Length-e.payloads.Stored(hash)) },
+		InSite:   func(ctx context.Context) bool { return e.payloads.InSite(ctx, hash) },
+		Imported: func(ctx context.Context) bool { return whole.Size > 0 && e.mirror.OnStick(ctx, whole) },
 	}
 	e.update(func() { d.Priority = t.priority() })
 	hold := func(held *link.OverAllowanceError) { e.update(func() { t.postpone(held) }) }

@@ -23,6 +23,7 @@ type Mirror interface {
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
 	// FromStick passes a file that the site has imported to take, and reports whether that has succeeded.
 	FromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool
+	OnStick(context.Context, api.Content) bool
 	// Follow waits while a neighbour that may use deltas fetches a version.
 	Follow(ctx context.Context, artifact, version string)
 	// FetchesWhole tells the neighbours whether this machine downloads a whole payload, and ComesWhole asks them.
@@ -48,6 +49,7 @@ func (noMirror) FetchesWhole(string, bool)                                      
 func (noMirror) ComesWhole(context.Context, api.Content) bool                       { return false }
 func (noMirror) Transfer() api.Transfer                                             { return api.Transfer{} }
 func (noMirror) FromStick(context.Context, api.Content, func(io.Reader) error) bool { return false }
+func (noMirror) OnStick(context.Context, api.Content) bool                          { return false }
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported
 }

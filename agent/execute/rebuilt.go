@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"redflag/agent/install"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
@@ -93,29 +94,33 @@ func (e *Executor) borrow(ctx context.Context, t *task, target trust.Target) (r 
 	return copied(t, r), true
 }
 
-// fromStick gets the payload of target from the files that a machine of the site has imported.
-func (e *Executor) fromStick(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool) {
-	r = recordOf(target)
+// fromStick gets the payload of target from the files that a machine of the site has imported. The only error is a full disk.
+func (e *Executor) fromStick(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool, err error) {
+	r, t.whole = recordOf(target), api.Content{SHA256: target.SHA256, Size: target.Length}
 	if e.payloads.Stored(r.InfoHash) == target.Length {
-		return r, false
+		return r, false, nil
 	}
-	ok = e.mirror.FromStick(ctx, api.Content{SHA256: target.SHA256, Size: target.Length}, func(from io.Reader) error {
+	ok = e.mirror.FromStick(ctx, t.whole, func(from io.Reader) error {
 		e.setPhase(t, api.PhaseDownloading)
-		if r.Coding == nil {
-			return e.storeCopy(t, target, from)
+		if r.Coding != nil {
+			unpacked, err := pack.NewReader(from, r.Length)
+			if err != nil {
+				return err
+			}
+			defer unpacked.Close() //nolint:errcheck // it has nothing to lose
+			from = unpacked
 		}
-		unpacked, err := pack.NewReader(from, r.Length)
-		if err != nil {
-			return err
-		}
-		defer unpacked.Close() //nolint:errcheck // it has nothing to lose
-		return e.storeCopy(t, target, unpacked)
+		err = e.storeCopy(t, target, from)
+		return err
 	})
-	if !ok {
-		return r, false
+	switch {
+	case ok:
+		t.log.Info("payload copied from a stick", "length", r.Length)
+		return copied(t, r), true, nil
+	case err != nil && install.ClassOf(err) == api.ErrorDisk:
+		return r, false, err
 	}
-	t.log.Info("payload copied from a stick", "length", r.Length)
-	return copied(t, r), true
+	return r, false, nil
 }
 
 // storeCopy verifies the decoded payload of target, and stores it like a rebuilt one.

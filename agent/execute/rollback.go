@@ -137,6 +137,10 @@ func (e *Executor) fetchAgain(ctx context.Context, t *task, r *versions.Record) 
 	if _, signed := target.Content(); signed != r.SHA256 {
 		return api.Failf(api.ErrorVerify, "%s %s has since been signed with other content", r.Name, r.Version)
 	}
+	if stored, ok, err := e.fromStick(ctx, t, target); ok || err != nil {
+		r.InfoHash, r.Coding = stored.InfoHash, stored.Coding
+		return err
+	}
 	r.InfoHash, r.Coding = target.Custom.InfoHash, target.Custom.Coding
 	defer e.mirror.FetchesWhole(r.SHA256, false)
 	return e.download(ctx, t, target)

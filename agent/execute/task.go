@@ -61,6 +61,8 @@ type task struct {
 	restarts      bool                     // the agent has started while the command was at its restart
 	behind        *task                    // the only thing that the task waits for
 	announcement
+
+	whole api.Content // the payload that it downloads, also as a delta; only its goroutine uses this
 }
 
 // addTask creates the task of an entry. The caller holds e.mu.

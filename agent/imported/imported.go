@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -19,9 +20,6 @@ import (
 
 // Life is how long a file stays after its last import.
 const Life = 90 * 24 * time.Hour
-
-// partialLife is how long an import may write nothing before its file counts as left by a crash.
-const partialLife = time.Hour
 
 // Store is the folder with the files. It is safe for concurrent use.
 type Store struct{ dir string }
@@ -96,14 +94,19 @@ func (s Store) Empty() bool {
 }
 
 // Expire removes the files that are older than Life.
-func (s Store) Expire(now time.Time) (err error) {
+func (s Store) Expire(now time.Time) error {
+	return s.remove(func(info fs.FileInfo) bool { return now.Sub(info.ModTime()) > Life })
+}
+
+// RemovePartial removes what a crash has left. No Add may run meanwhile.
+func (s Store) RemovePartial() error {
+	return s.remove(func(info fs.FileInfo) bool { return !api.ValidSHA256(info.Name()) })
+}
+
+func (s Store) remove(which func(fs.FileInfo) bool) (err error) {
 	entries, _ := os.ReadDir(s.dir)
 	for _, e := range entries {
-		life := Life
-		if !api.ValidSHA256(e.Name()) {
-			life = partialLife
-		}
-		if info, gone := e.Info(); gone == nil && now.Sub(info.ModTime()) > life {
+		if info, gone := e.Info(); gone == nil && which(info) {
 			err = errors.Join(err, os.Remove(s.path(e.Name())))
 		}
 	}

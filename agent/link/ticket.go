@@ -34,6 +34,8 @@ type Download struct {
 	Missing func() int64
 	// InSite reports whether the machine can get them from a neighbour. It may be nil.
 	InSite func(context.Context) bool
+	// Imported reports whether another attempt would find the file on a stick, in case LookAgain was missed. It may be nil.
+	Imported func(context.Context) bool
 }
 
 // OverAllowanceError says that a download does not fit into the allowance, or that this is not known yet.

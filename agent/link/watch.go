@@ -81,8 +81,9 @@ func (l *Link) lookInSite(ctx context.Context) {
 			continue
 		}
 		t.looked = time.Now()
+		of := t.of
 		go func() {
-			if t.of.InSite(ctx) {
+			if of.InSite(ctx) || of.Imported != nil && of.Imported(ctx) {
 				l.settle(func() { t.free, t.state = true, due })
 			}
 		}()

@@ -87,6 +87,7 @@ func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(con
 		return max(0, c.Size-m.cfg.Swarm.Stored(item.InfoHash))
 	}}
 	if !h.secret {
+		d.Imported = func(ctx context.Context) bool { return m.stickHas(ctx, c) }
 		d.InSite = func(ctx context.Context) bool { // small content would have come from a neighbour
 			return m.atNode(ctx, c) || c.Size > api.SmallContent && m.inSwarmOfSite(ctx, c)
 		}
@@ -210,7 +211,12 @@ func (m *Mirror) sumOf(purpose meter.Purpose, files []Needed, sizes []int64) lin
 
 // atHand reports whether the site has a file.
 func (m *Mirror) atHand(ctx context.Context, f Needed) bool {
-	return m.Has(f.Content) || m.onStick(ctx, f.Content) || m.survey(ctx, f.Content, nil).holder != "" || m.atNode(ctx, f.Content)
+	return m.Has(f.Content) || m.stickHas(ctx, f.Content) || m.survey(ctx, f.Content, nil).holder != "" || m.atNode(ctx, f.Content)
+}
+
+// stickHas reports whether a stick has a file for which the mirror has room. Any other comes from its origin.
+func (m *Mirror) stickHas(ctx context.Context, c api.Content) bool {
+	return c.Size <= min(m.room(), m.cfg.Free()) && m.OnStick(ctx, c)
 }
 
 // atNode reports whether a node inside the site has a file.

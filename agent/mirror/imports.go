@@ -33,7 +33,7 @@ func (m *Mirror) importRoutes(mux *http.ServeMux) {
 
 func (m *Mirror) importFile(r *http.Request, c api.Content) (any, error) {
 	free := m.cfg.Free()
-	if c.Size <= free {
+	if c.Size <= free/2 { // the machine copies it before it installs it
 		switch err := m.imported.Add(c, r.Body); {
 		case imported.IsDamage(err):
 			return nil, api.Errorf(api.CodeInvalid, "it is damaged or cut short")
@@ -41,8 +41,7 @@ func (m *Mirror) importFile(r *http.Request, c api.Content) (any, error) {
 			return struct{}{}, err
 		}
 	}
-	return nil, api.Errorf(api.CodeTooLarge, "a file of %s does not fit: the agent has %s of disk left", api.Bytes(c.Size), api.Bytes(max(free, 0))).
-		WithHint("free space on the disk of %s and repeat the command, or import on another machine of the site", m.cfg.DataDir)
+	return nil, api.Errorf(api.CodeTooLarge, "it has %s and needs twice that, but the agent has %s of disk left", api.Bytes(c.Size), api.Bytes(max(free, 0)))
 }
 
 // keepImports tells the neighbours of the files that were imported before this start, and removes old ones until ctx ends.

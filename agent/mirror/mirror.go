@@ -124,7 +124,8 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(m.scratch()) // left by a crash, if at all
+	_ = os.Remove(m.scratch())     // left by a crash, if at all
+	_ = m.imported.RemovePartial() // or else it expires
 	var kept []string
 	for _, item := range m.store.Items() {
 		kept = append(kept, item.SHA256)

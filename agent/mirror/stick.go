@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"maps"
 	"net/http"
 	"slices"
@@ -117,43 +118,65 @@ func (m *Mirror) askForImports(ctx context.Context) {
 	all.Wait()
 }
 
-// importerOf returns the address of a neighbour that has imported content, or "".
-func (m *Mirror) importerOf(ctx context.Context, c api.Content) string {
-	if c.Size > api.SmallContent || m.cfg.Link.Limited() { // a small file is not worth the question otherwise
-		m.askForImports(ctx)
-	}
-	for _, id := range m.importers.list() {
-		var size int64
-		addr := m.cfg.Swarm.Neighbours(ctx)[id]
-		if addr != "" && !m.paused(addr) && m.askNeighbour(ctx, addr, http.MethodGet, local.PathImports+"/"+c.SHA256+"/size", nil, &size) == nil && size == c.Size {
-			return addr
+// importersOf returns the addresses of the neighbours that say that they have imported content.
+func (m *Mirror) importersOf(ctx context.Context, c api.Content) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if c.Size > api.SmallContent || m.cfg.Link.Limited() { // a small file is not worth the question otherwise
+			m.askForImports(ctx)
+		}
+		for _, id := range m.importers.list() {
+			var size int64
+			addr := m.cfg.Swarm.Neighbours(ctx)[id]
+			if addr == "" || m.paused(addr) || m.paused(addr+c.SHA256) {
+				continue
+			}
+			if m.askNeighbour(ctx, addr, http.MethodGet, local.PathImports+"/"+c.SHA256+"/size", nil, &size) == nil && size == c.Size && !yield(addr) {
+				return
+			}
 		}
 	}
-	return ""
 }
 
-// onStick reports whether a machine of the site has imported content.
-func (m *Mirror) onStick(ctx context.Context, c api.Content) bool {
-	return m.imported.Size(c.SHA256) == c.Size || m.importerOf(ctx, c) != ""
+// OnStick reports whether a machine of the site has imported content.
+func (m *Mirror) OnStick(ctx context.Context, c api.Content) bool {
+	if m.imported.Size(c.SHA256) == c.Size && !m.paused(c.SHA256) {
+		return true
+	}
+	for range m.importersOf(ctx, c) {
+		return true
+	}
+	return false
 }
 
 // FromStick passes content that a machine of the site has imported to take, which must verify it. It reports whether
-// take has succeeded.
+// take has succeeded. A copy that has failed does not count for a while.
 func (m *Mirror) FromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool {
-	var err error
+	took := func(addr string, err error) bool {
+		if err != nil && ctx.Err() == nil {
+			telemetry.For(ctx, m.log).Warn("imported file not used", "name", contentstore.ItemOf(c).Name, "sha256", c.SHA256, telemetry.KeyError, err)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.silent[addr+c.SHA256] = time.Now().Add(neighbourPause)
+		}
+		return err == nil
+	}
 	if m.imported.Size(c.SHA256) == c.Size {
 		r, w := io.Pipe()
 		go func() { w.CloseWithError(m.imported.Copy(w, c.SHA256)) }()
-		err = errors.Join(take(r), r.Close())
-	} else if addr := m.importerOf(ctx, c); addr != "" {
-		ctx, cancel := context.WithTimeout(ctx, siteTime+siteTimePerMB*time.Duration(c.Size>>20))
-		defer cancel()
-		err = m.download(ctx, addr, local.PathImports+"/"+c.SHA256, c.Size, take)
-	} else {
-		return false
+		defer context.AfterFunc(ctx, func() { _ = r.Close() })()
+		if took("", errors.Join(take(r), r.Close())) {
+			return true
+		}
 	}
-	if err != nil {
-		telemetry.For(ctx, m.log).Warn("imported file not used", "name", contentstore.ItemOf(c).Name, "sha256", c.SHA256, telemetry.KeyError, err)
+	copying, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(c.Size/leastCopyRate)*time.Second)
+	defer cancel()
+	for addr := range m.importersOf(copying, c) {
+		if took(addr, m.download(copying, addr, local.PathImports+"/"+c.SHA256, c.Size, take)) {
+			return true
+		}
 	}
-	return err == nil
+	return false
 }
+
+// leastCopyRate, in bytes per second, bounds the time that a neighbour can cost with a slow copy.
+const leastCopyRate = 128 << 10

@@ -19,10 +19,12 @@ func (l *List) Sources() []api.NodeAddr {
 	return slices.DeleteFunc(all, func(n api.NodeAddr) bool { return n.OnDemand })
 }
 
-// OnDemand reports whether the agent's source fetches on demand.
+// OnDemand reports whether the node that the agent polls is its source, and fetches on demand.
 func (l *List) OnDemand() bool {
 	sources := l.Sources()
-	return len(sources) > 0 && sources[0].OnDemand
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(sources) > 0 && sources[0].OnDemand && sources[0].Addr == l.used.Addr
 }
 
 // Unlisted returns the node that the agent uses, if it reaches that only at a configured address which nodes do not
@@ -33,6 +35,9 @@ func (l *List) Unlisted() (_ api.NodeAddr, ok bool) {
 	defer l.mu.Unlock()
 	if len(l.polled) == 0 || ranked[0].Region != "" || ranked[0].Addr != l.used.Addr {
 		return api.NodeAddr{}, false
+	}
+	if i := slices.IndexFunc(l.polled, func(n api.NodeAddr) bool { return n.Region == l.region }); i >= 0 { // most likely it is that one
+		ranked[0].OnDemand = l.polled[i].OnDemand
 	}
 	return ranked[0], true
 }

@@ -67,7 +67,7 @@ func Install(ctx context.Context, o Options) (Result, error) {
 	if o.NoStart {
 		return Result{kept + "wrote " + p.path, shellLine(append(p.enable, p.start)...)}, nil
 	}
-	if o.System || len(o.Config) > 0 { // a running agent does not have the new settings yet
+	if o.System || o.Restart || len(o.Config) > 0 { // a running agent does not have the new settings yet
 		p.start[slices.Index(p.start, "start")] = "restart"
 	}
 	r, err := p.activate(ctx)

@@ -32,6 +32,8 @@ type Options struct {
 	NoStart bool
 	// Config has flags of the agent to set in its configuration file.
 	Config map[string]any
+	// Restart makes a running agent read its configuration again.
+	Restart bool
 }
 
 // Result says what Install has done, and which command a user runs next.

@@ -22,16 +22,16 @@ import (
 // Limits holds the bandwidth limits and applies settings while the agent runs. Settings
 // can only lower the machine's own limits.
 type Limits struct {
-	download, upload               *ratelimit.Bucket // for the link of the site
-	machineDownload, machineUpload *ratelimit.Bucket // without the site's caps; also for a node inside the site
-	siteDownload, siteUpload       *ratelimit.Bucket // for agents of the same site
-	ownDownload                    api.Rate
-	ownUpload                      api.Rate
-	ownDebug                       bool
-	log                            hclog.Logger // the root logger, whose level is set
-	meter                          *meter.Meter
-	now                            func() time.Time
-	applied, leased                backoff.Signal // report new settings, and a new share
+	download, upload             *ratelimit.Bucket // for the link of the site
+	insideDownload, insideUpload *ratelimit.Bucket // for a node inside the site: without the site's caps
+	siteDownload, siteUpload     *ratelimit.Bucket // for agents of the same site
+	ownDownload                  api.Rate
+	ownUpload                    api.Rate
+	ownDebug                     bool
+	log                          hclog.Logger // the root logger, whose level is set
+	meter                        *meter.Meter
+	now                          func() time.Time
+	applied, leased              backoff.Signal // report new settings, and a new share
 
 	mu       sync.Mutex
 	settings api.AgentSettings // the latest settings
@@ -66,9 +66,9 @@ type LimitsConfig struct {
 // NewLimits returns the machine's own limits, before any settings.
 func NewLimits(cfg LimitsConfig) *Limits {
 	return &Limits{
-		download:        ratelimit.NewBucket(cfg.Download),
-		upload:          ratelimit.NewBucket(cfg.Upload),
-		machineDownload: ratelimit.NewBucket(cfg.Download), machineUpload: ratelimit.NewBucket(cfg.Upload),
+		download:       ratelimit.NewBucket(cfg.Download),
+		upload:         ratelimit.NewBucket(cfg.Upload),
+		insideDownload: ratelimit.NewBucket(cfg.Download), insideUpload: ratelimit.NewBucket(cfg.Upload),
 		siteDownload: ratelimit.NewBucket(api.Unlimited), siteUpload: ratelimit.NewBucket(api.Unlimited),
 		ownDownload: cfg.Download,
 		ownUpload:   cfg.Upload,
@@ -101,17 +101,27 @@ func (l *Limits) refresh(now time.Time) {
 	for _, rate := range l.slowed {
 		down = down.Lower(rate)
 	}
-	l.machineDownload.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(l.otherTraffic.Down))
-	l.machineUpload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(l.otherTraffic.Up))
+	l.insideDownload.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(l.otherTraffic.Down))
+	l.insideUpload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(l.otherTraffic.Up))
 	siteDown, siteUp := all.SiteCaps(now)
-	l.download.SetRate(l.machineDownload.Rate().Lower(l.siteShare(siteDown, l.share.Download, now)))
-	l.upload.SetRate(l.machineUpload.Rate().Lower(l.siteShare(siteUp, l.share.Upload, now)))
+	l.download.SetRate(l.insideDownload.Rate().Lower(l.siteShare(siteDown, l.share.Download, now)))
+	l.upload.SetRate(l.insideUpload.Rate().Lower(l.siteShare(siteUp, l.share.Upload, now)))
 	l.siteDownload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Down))
 	l.siteUpload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Up))
 }
 
-func (l *Limits) caps() caps.Caps {
-	return caps.Caps{Download: l.machineDownload, Upload: l.machineUpload, LinkDownload: l.download, LinkUpload: l.upload, Crosses: l.meter.Crosses}
+// limit applies the limits to a connection with a node, an origin or an agent of another site.
+func (l *Limits) limit(wire *ratelimit.Conn) {
+	if l.meter.Crosses(wire) {
+		caps.Caps{Download: l.download, Upload: l.upload}.Limit(wire)
+	} else {
+		caps.Caps{Download: l.insideDownload, Upload: l.insideUpload}.Limit(wire)
+	}
+}
+
+// fetched returns the bytes of those connections so far.
+func (l *Limits) fetched() (down, up int64) {
+	return l.download.Passed() + l.insideDownload.Passed(), l.upload.Passed() + l.insideUpload.Passed()
 }
 
 // Slow lowers the download limit until release is called.
@@ -159,10 +169,8 @@ func (l *Limits) yields() bool {
 
 // transferred returns the swarm's traffic so far, including protocol overhead.
 func (l *Limits) transferred() yield.Bytes {
-	return yield.Bytes{
-		Down: l.machineDownload.Passed() + l.siteDownload.Passed(),
-		Up:   l.machineUpload.Passed() + l.siteUpload.Passed(),
-	}
+	down, up := l.fetched()
+	return yield.Bytes{Down: down + l.siteDownload.Passed(), Up: up + l.siteUpload.Passed()}
 }
 
 // RunYield adapts the limits to other traffic on the interface of the default route,
@@ -244,7 +252,8 @@ func (l *Limits) Run(ctx context.Context) error {
 		l.refresh(now)
 		rested := now.Sub(last) > 2*scheduleTick
 		if last = now; !rested { // after a rest, the old counts are the start of the measurement
-			down, site = l.machineDownload.Passed(), l.siteDownload.Passed()
+			down, _ = l.fetched()
+			site = l.siteDownload.Passed()
 		}
 		moved = l.transferred()
 		l.mu.Lock()

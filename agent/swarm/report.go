@@ -46,7 +46,8 @@ func (a *Reporter) Report() []api.SwarmMember {
 			continue
 		}
 		last := a.samples[hash]
-		next := sample{stats: stats, at: now, changed: last.changed, down: limits.machineDownload.Passed(), up: limits.machineUpload.Passed()}
+		next := sample{stats: stats, at: now, changed: last.changed}
+		next.down, next.up = limits.fetched()
 		if stats.Done != last.stats.Done || stats.ToPeers != last.stats.ToPeers {
 			next.changed = now
 		}

@@ -39,7 +39,7 @@ func newSource(list *nodes.List, client *http.Client, limits *Limits) *source {
 // capped limits the traffic of a connection.
 func capped(raw net.Conn, limits *Limits) net.Conn {
 	wire := socket.Wrap(raw)
-	limits.caps().Limit(wire)
+	limits.limit(wire)
 	return wire
 }
 

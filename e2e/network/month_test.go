@@ -111,12 +111,12 @@ func (m *month) whileIdle(t *testing.T, ready func()) {
 	t.Helper()
 	const (
 		settling = meteredPoll*3/2 + 30*time.Second // the first poll after a change is a whole one
-		counting = 15 * time.Minute
+		counting = 11 * time.Minute
 	)
 	ready()
 	s := &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}
 	s.found()
-	shops := []string{"north", "south", "west"}
+	shops := []string{"north", "south", "east", "west", "centre"}
 	for _, name := range append(shops, "metered") {
 		s.namedSite(name, netlab.Link{}, shopMachines)
 	}

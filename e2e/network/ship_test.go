@@ -188,3 +188,28 @@ func TestBundleCarriesPackagesAndImages(t *testing.T) {
 	ship.AwaitEngineAddress(cabin.host, images.DefaultAddress)
 	ship.Eventually("the engine pulls the image", func() bool { return cabin.engine.Pull(t.Context(), shore.registry.Host+"/app@"+shore.digest) == nil })
 }
+
+func TestCrewHasTheLastWord(t *testing.T) {
+	t.Parallel()
+	m := newSiteMesh(t)
+	m.site("office", netlab.Link{}, 1)
+	m.flags = []string{"--no-override-holds"}
+	m.site("ship", netlab.Link{}, 2)
+	m.Run("agent", "hold", "--for", "1h", "--data-dir", m.Path("office1"))
+	m.Run("agent", "hold", "--for", "1h", "--reason", "entering port", "--data-dir", m.Path("ship1"))
+	hook := m.Path("ship2", "hooks", "bridge")
+	require.NoError(t, os.WriteFile(hook, []byte("#!/bin/sh\necho on watch; exit 75\n"), 0o700))
+	payload := m.fresh("1", 1000)
+	var r harness.Rollout
+	m.RunJSON(&r, "rollout", "create", "app", "--version", "1", "--to", "all", "--override-holds-after", "1s")
+	m.Eventually("the office is overruled", func() bool { return m.has(payload, "office1") })
+	for id, reason := range map[string]string{"ship1": "entering port", "ship2": "on watch"} {
+		m.Eventually(id+" says whom it waits for", func() bool {
+			return strings.Contains(m.Run("commands", "show", r.ID+":"+id), reason+"; the machine's owner has forbidden to override that")
+		})
+		require.False(t, m.has(payload, id))
+	}
+	m.Run("agent", "hold", "--release", "--data-dir", m.Path("ship1"))
+	m.Eventually("the crew has let it pass", func() bool { return m.has(payload, "ship1") })
+	require.False(t, m.has(payload, "ship2"))
+}

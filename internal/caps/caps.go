@@ -1,4 +1,4 @@
-// Package caps says which bandwidth caps apply to a connection of an agent or a node.
+// Package caps says which bandwidth caps apply to a connection.
 //
 // It must never put the caps of a site on a connection that stays inside the site.
 package caps

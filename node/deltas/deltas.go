@@ -118,8 +118,6 @@ func (d *Deltas) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST "+deltaproto.Path, web.Agents, web.WithBody(d.Request)),
 		web.On("POST "+deltaproto.PathIndex, web.Agents, web.WithBody(d.Index)),
-		d.cfg.Mirror.Relayed(deltaproto.Path, web.WithBody(d.Request)),
-		d.cfg.Mirror.Relayed(deltaproto.PathIndex, web.WithBody(d.Index)),
 		web.On("POST "+pathFind, web.Nodes, web.WithBody(d.MeshFind)),
 		{Pattern: "POST " + pathForecast, Caller: web.Nodes, Handler: web.WithBody(d.MeshForecast), MaxBody: api.MaxPatchSet},
 		{Pattern: "POST /v1/deltas/forecast", Caller: web.Runners, Handler: web.WithBody(d.Forecast), MaxBody: api.MaxPatchSet, Doc: web.Doc{
@@ -156,6 +154,9 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 	}
 	if a, ok := d.known(&req); ok {
 		return a, nil
+	}
+	if d.cfg.Mirror.OnDemand() && !d.cfg.Mirror.Complete(req.Result) { // it would fetch the whole file before anybody has paid for it
+		return deltaproto.Answer{Outcome: deltaproto.NoBase}, nil
 	}
 	j, err := d.start(ctx, &req, caller.ID)
 	if err != nil {

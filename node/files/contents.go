@@ -20,8 +20,17 @@ func (f *Files) add(r *http.Request, c api.Content) (any, error) {
 	}
 	state := api.MirrorFetch{Node: f.Replica.ID, SHA256: c.SHA256, Size: c.Size, Ready: true}
 	if upload, err := f.Payloads.OpenUpload(c.SHA256); err == nil {
-		defer upload.Close()
-		return state, f.take(c, io.NewSectionReader(upload, 0, c.Size))
+		_ = upload.Close()
+		select { // a large file takes longer than a request may
+		case taken := <-f.taking.DoChan(c.SHA256, func() (any, error) { return nil, f.take(c) }):
+			if taken.Err != nil {
+				return nil, taken.Err
+			}
+			return state, f.notePublic(c)
+		case <-time.After(addWait):
+			state.Ready = false
+			return state, nil
+		}
 	}
 	if err := f.Mirror.Granted(r.Context(), c); err != nil {
 		return nil, err
@@ -35,16 +44,25 @@ func (f *Files) add(r *http.Request, c api.Content) (any, error) {
 	return state, nil
 }
 
-// take adds an upload to the mirror. An operator who has a part of an image may give it to the machines, although its
-// registry cannot be reached.
-func (f *Files) take(c api.Content, upload *io.SectionReader) error {
-	put, err := f.Mirror.PutFile(upload)
+// take adds an upload to the mirror.
+func (f *Files) take(c api.Content) error {
+	if f.Mirror.Complete(c) {
+		return nil
+	}
+	upload, err := f.Payloads.OpenUpload(c.SHA256)
 	if err != nil {
 		return err
 	}
-	if put.SHA256 != c.SHA256 {
+	defer upload.Close()
+	put, err := f.Mirror.PutFile(io.NewSectionReader(upload, 0, c.Size))
+	if err == nil && put.SHA256 != c.SHA256 {
 		return api.Errorf(api.CodeInvalid, "the upload %s does not have %d bytes", c.SHA256, c.Size)
 	}
+	return err
+}
+
+// notePublic lets machines have a part of an image that an operator has uploaded, although its registry cannot be reached.
+func (f *Files) notePublic(c api.Content) (err error) {
 	for _, origin := range c.Origins {
 		if o, ok := api.ImageOrigin(origin); ok && o.SHA256() == c.SHA256 {
 			err = errors.Join(err, f.Images.NotePublic(o, c))

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"slices"
 
+	"golang.org/x/sync/singleflight"
+
 	"redflag/api"
 	"redflag/internal/registry"
 	"redflag/node/access"
@@ -20,13 +22,15 @@ import (
 	"redflag/node/web"
 )
 
-// Files is the part of a node that serves these requests. Every field is required.
+// Files is the part of a node that serves these requests. Every exported field is required.
 type Files struct {
 	Replica  *replica.Replica
 	Prices   *prices.Prices
 	Payloads *payloads.Store
 	Mirror   *mirror.Mirror
 	Images   *images.Keeper
+
+	taking singleflight.Group // by SHA-256
 }
 
 // Routes returns the routes of this package.
@@ -72,7 +76,7 @@ func (f *Files) ofVersion(r *http.Request) (any, error) {
 }
 
 func (f *Files) list(ctx context.Context, lack *prices.Lack) api.Files {
-	out := api.Files{Machines: lack.Machines, Payloads: []api.Content{}, Contents: []api.Content{}}
+	out := api.Files{Machines: lack.Machines, LeftOut: lack.LeftOut, Payloads: []api.Content{}, Contents: []api.Content{}}
 	if a := lack.Payload; a != nil {
 		out.Payloads = append(out.Payloads, api.Content{SHA256: a.SHA256, Size: a.Length, Origins: []string{}})
 	}

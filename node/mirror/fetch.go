@@ -93,7 +93,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	}
 	regionsFirst := m.replica.Settings().Bool(api.SettingMirrorRegions)
 	if regionsFirst {
-		if from, ok := m.fromOtherRegion(ctx, c, p); ok {
+		if from, ok := m.fromOtherRegion(context.WithValue(ctx, hasOriginKey{}, true), c, p); ok {
 			return from, nil
 		}
 	}
@@ -103,7 +103,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 			return holder.ID, nil
 		}
 	}
-	if err != nil && !regionsFirst && ctx.Err() == nil { // the origin may have replaced it
+	if err != nil && ctx.Err() == nil { // the origin may have replaced it
 		if from, ok := m.fromOtherRegion(ctx, c, p); ok {
 			return from, nil
 		}
@@ -154,13 +154,15 @@ func (m *Mirror) responsible(sha256 string) gossip.Member {
 	return gossip.Member{ID: m.replica.ID}
 }
 
+// hasOriginKey marks the context of a search that need not ask the nodes that fetch on demand: the origin is still to be tried.
+type hasOriginKey struct{}
+
 func inRegion(ctx context.Context) bool { return ctx.Value(inRegionKey{}) == true }
 
 // nearestWith returns the nearest node of a region that has content, or for "" of the other regions.
 func (m *Mirror) nearestWith(ctx context.Context, c api.Content, region string) (gossip.Member, bool) {
 	has := map[string]bool{}
-	// A node that fetches on demand is asked only for what may have been put there.
-	request := nodes.Request{Path: "/v1/mesh/contents/" + c.SHA256, Region: region, Quiet: region != "", Ahead: len(c.Origins) > 0 && !m.OnDemand() || inRegion(ctx)}
+	request := nodes.Request{Path: "/v1/mesh/contents/" + c.SHA256, Region: region, Quiet: region != "", Ahead: inRegion(ctx) || ctx.Value(hasOriginKey{}) != nil}
 	for _, a := range nodes.Ask[api.ContentState](ctx, m.nodes, request) {
 		has[a.ID] = a.Value.Ready
 	}

@@ -42,10 +42,14 @@ func (m *Mirror) Relayed(path string, h web.Handler) web.Route {
 	return web.On("POST "+pathRelay+"{agent}"+path, web.Nodes, func(r *http.Request) (any, error) {
 		node := access.Identity(r.Context())
 		agent, ok := m.replica.State().Agent(r.PathValue("agent"))
-		if !ok || !agent.RevokedAt.IsZero() || agent.Region != node.Region {
+		if !ok || !agent.RevokedAt.IsZero() || agent.Region != node.Region || m.OnDemand() {
 			return nil, api.Errorf(api.CodeDenied, "node %s may not ask for agent %.64q", node.ID, r.PathValue("agent"))
 		}
 		ctx := access.WithIdentity(r.Context(), pki.Identity{ID: agent.ID, Role: pki.RoleAgent, Region: m.replica.Region})
-		return h(r.WithContext(context.WithValue(ctx, relayedKey{}, true)))
+		out, err := h(r.WithContext(context.WithValue(ctx, relayedKey{}, true)))
+		if api.CodeOf(err) == api.CodeUnavailable { // the caller takes that code for a break of its link, and asks again
+			return nil, api.Errorf(api.CodeConflict, "node %s: %v", m.replica.ID, err)
+		}
+		return out, err
 	})
 }

@@ -226,11 +226,11 @@ func (p *Store) evict(ctx context.Context, spare []string, bytes int64) (freed i
 	return freed
 }
 
-// holders asks the other living nodes which payloads they have completely. It returns
+// holders asks the other living nodes that are sources for all which payloads they have completely. It returns
 // the IDs of the nodes by info hash.
 func (p *Store) holders(ctx context.Context) map[string][]string {
 	out := map[string][]string{}
-	for _, a := range nodes.Ask[api.Health](ctx, p.nodes, nodes.Request{Path: "/v1/mesh/health"}) {
+	for _, a := range nodes.Ask[api.Health](ctx, p.nodes, nodes.Request{Path: "/v1/mesh/health", Ahead: true}) {
 		for _, hash := range a.Value.Seeding {
 			out[hash] = append(out[hash], a.ID)
 		}

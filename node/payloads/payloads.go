@@ -132,7 +132,7 @@ func (p *Store) Open(cfg p2p.Config) error {
 		return err
 	}
 	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.caps.Upload, p.caps.Download
-	cfg.LinkUpload, cfg.LinkDownload, cfg.Crosses = p.caps.LinkUpload, p.caps.LinkDownload, p.caps.Crosses
+	cfg.Limit = p.caps.Limit
 	cfg.Listed = func() bool { return true } // a node is the tracker, and needs no peers for a complete payload
 	cfg.Dropped = &p.dropped
 	var err error
@@ -378,8 +378,12 @@ func (p *Store) announce(_ context.Context, infoHash string, left int64) (api.An
 	p.mu.Lock()
 	origin := p.known[infoHash].OriginNode
 	p.mu.Unlock()
-	// A node that fetches on demand is a source only of what was published there.
-	members := slices.DeleteFunc(slices.Clone(p.nodes.Members()), func(m gossip.Member) bool { return m.ID != origin && p.nodes.OnDemand(m.ID) })
+	// A node that fetches on demand is a source only for its fellows, and of what may be nowhere else.
+	behind := p.nodes.Behind(p.replica.ID)
+	members := slices.DeleteFunc(slices.Clone(p.nodes.Members()), func(m gossip.Member) bool {
+		other := p.nodes.Behind(m.ID)
+		return other != "" && other != behind && origin != "" && m.ID != origin
+	})
 	local, fetching := RegionView(members, p.replica.Region, origin)
 	anyRegion := p.OnDemand() || p.fetchesFromOtherRegions(p.nodes.ActingCoordinator(p.replica.Region, members), local)
 	for _, m := range members {

@@ -3,6 +3,7 @@ package prices
 import (
 	"context"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -15,21 +16,24 @@ type Lack struct {
 	Payload  *api.Artifact // nil if all have it
 	Packages []api.Content // with the lists
 	Images   []api.ImageObject
-	Archs    []string
+	Archs    []string // empty for all
+	LeftOut  []string
 	// Layers has those that all of the machines have, by SHA-256.
 	Layers map[string]bool
 }
 
-// Everything returns what a machine needs that has nothing of a version. It has the architectures of the fleet.
+// Everything returns what a machine needs that has nothing of a version.
 func (p *Prices) Everything(artifact, version string) (l Lack, err error) {
 	o := &order{CreateRolloutRequest: api.CreateRolloutRequest{Kind: api.KindInstall, Artifact: artifact, Version: version}}
 	if err := p.resolve(o); err != nil {
 		return l, err
 	}
 	if l.Payload, l.Images = &o.payload, o.images(p.signed(artifact)); o.set != nil {
-		l.Packages = o.set.Contents()
+		l.Packages = o.set.IndexFiles()
+		for i := range o.set.Packages {
+			l.addPackage(&o.set.Packages[i])
+		}
 	}
-	p.Replica.State().EachAgent(func(a *api.Agent) { l.addArch(a.Labels[api.LabelArch]) })
 	return l, nil
 }
 
@@ -80,39 +84,49 @@ func (p *Prices) Lacks(ctx context.Context, r *api.Rollout, selector api.Selecto
 		l.Payload = &o.payload
 	}
 	if o.set != nil {
-		l.Machines, l.Packages = len(machines), append(o.set.IndexFiles(), p.packagesFor(machines, o.set)...)
+		l.Machines = len(machines)
+		p.addPackages(&l, machines, o.set)
 	}
 	return l, nil
 }
 
-// packagesFor returns the packages of a set that machines lack by their scans, and those that may come as new dependencies:
-// no scan lists them as an update, and one of the machines does not have them.
-func (p *Prices) packagesFor(machines fleet, set *api.PatchSet) (files []api.Content) {
+// addPackages adds the packages of a set that machines have in another version, or lack by their scans. One that they do not have
+// may come as a new dependency, unless it is an update of other machines and their own scans are as new as the set.
+func (p *Prices) addPackages(l *Lack, machines fleet, set *api.PatchSet) {
 	eachScan := p.Replica.State().EachScan
 	machines.needPackages(set, eachScan)
-	needed, listed := map[string]bool{}, map[string]bool{}
+	needed, listed, current := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, m := range machines {
 		for _, f := range m.needs {
 			needed[f.Result] = true
 		}
 	}
-	eachScan(func(_ string, _ *api.Inventory, lacks []*state.Patch) {
+	eachScan(func(id string, scan *api.Inventory, lacks []*state.Patch) {
+		current[id] = scan.Refreshed.After(set.Frozen.Add(-time.Hour))
 		for _, u := range lacks {
 			listed[u.Name] = true
 		}
 	})
-	lackedByOne := func(x *api.PatchPackage) bool {
+	mayNeed := func(x *api.PatchPackage) bool {
 		for id := range machines {
-			if p.PatchSets.Installed(id, x.Name, x.Arch) == "" {
+			if has := p.PatchSets.Installed(id, x.Name, x.Arch); has != x.Version && (has != "" || !listed[x.Name] || !current[id]) {
 				return true
 			}
 		}
 		return false
 	}
+	l.Packages = set.IndexFiles()
 	for _, x := range set.Packages {
-		if x.SHA256 != "" && (needed[x.SHA256] || !listed[x.Name] && lackedByOne(&x)) {
-			files = append(files, x.Content)
+		if x.SHA256 != "" && needed[x.SHA256] || mayNeed(&x) {
+			l.addPackage(&x)
 		}
 	}
-	return files
+}
+
+func (l *Lack) addPackage(x *api.PatchPackage) {
+	if x.SHA256 == "" {
+		l.LeftOut = append(l.LeftOut, "package "+x.Name+", which each machine fetches from its own source")
+	} else {
+		l.Packages = append(l.Packages, x.Content)
+	}
 }

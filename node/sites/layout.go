@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 )
 
 const (
@@ -23,7 +22,7 @@ type layout struct {
 	sites    map[string]*site    // by name
 	nodes    map[string]*site    // by node, for those inside a site
 	polled   map[string]bool     // the nodes that have had the last poll of a machine
-	served   map[string]bool     // their regions
+	served   map[string]bool     // the regions of those that serve more than their own site
 	routed   bool                // api.SettingSiteNetworks is set somewhere
 	settings uint64              // the version from which it was made
 	revoked  uint64              // likewise, of the list of revoked keys
@@ -65,6 +64,9 @@ func (st *site) accounts() (names []string) {
 	}
 	return names
 }
+
+// isHub reports whether the nodes of a site mainly serve other sites.
+func (st *site) isHub() bool { return len(st.guests) > len(st.machines) }
 
 // host returns the machine whose settings stand for the site.
 func (st *site) host() *machine {
@@ -115,7 +117,12 @@ func (s *Sites) regroup() *layout {
 	}
 	for _, m := range machines {
 		if a := s.accounts[m.Agent]; a != nil {
-			l.addPoll(m, a.Via, s.cfg.Replica.State())
+			l.addPoll(m, a.Via)
+		}
+	}
+	for _, n := range s.cfg.Replica.State().Nodes() {
+		if st := l.nodes[n.ID]; l.polled[n.ID] && (st == nil || st.isHub()) {
+			l.served[n.Region] = true
 		}
 	}
 	s.layout.Store(l)
@@ -168,11 +175,8 @@ func (l *layout) add(m *machine) {
 }
 
 // addPoll notes the node that a machine has polled last.
-func (l *layout) addPoll(m *machine, via string, st *state.Machine) {
-	if !l.polled[via] {
-		node, _ := st.Node(via)
-		l.polled[via], l.served[node.Region] = true, true
-	}
+func (l *layout) addPoll(m *machine, via string) {
+	l.polled[via] = true
 	if host := l.nodes[via]; host != nil && host.name != m.site {
 		host.guests = append(host.guests, m.Agent)
 	}

@@ -67,7 +67,7 @@ func (s *Sites) siteOf(agent *api.Agent) (_ *site, grouped bool) {
 
 func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {
 	s.update(agent.ID, agent.EnrolledAt, func(r *report) {
-		if at.Node == "" && at.Router == r.Place.Router { // its node is down, and still a part of the site
+		if at.Node == "" && at.Router == r.Place.Router && r.Place.Node != s.cfg.Replica.ID { // its node is down, and still a part of the site
 			at.Node = r.Place.Node
 		}
 		r.Place, r.Downloads, r.Opened = at, nil, agent.EnrolledAt.UnixMicro()

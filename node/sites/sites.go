@@ -111,23 +111,31 @@ func (s *Sites) Caps(agent *api.Agent, now time.Time) (down, up api.Rate) {
 	return down, up
 }
 
-// Behind implements nodes.Nodes.Behind. A node without a vote spares the link of the site that it is in. Until machines poll
-// its region it cannot know where it is, and spares its own. Other regions rely on the copies of a voter.
+// Behind implements nodes.Nodes.Behind. A node without a vote spares the link of the site that it is in, unless it mainly serves
+// other sites. Until machines poll its region it cannot know where it is, and spares its own. Other regions rely on the copies of
+// a voter.
 func (s *Sites) Behind(node string) string {
 	enrolled, known := s.cfg.Replica.State().Node(node)
 	if node == s.cfg.Replica.ID {
-		enrolled.NonVoter, enrolled.Region, known = s.cfg.NonVoter, s.cfg.Replica.Region, true
+		enrolled, known = api.Node{NonVoter: s.cfg.NonVoter, Region: s.cfg.Replica.Region, MeshAddr: s.cfg.Replica.MeshAddr}, true
 	}
 	if !known || !enrolled.NonVoter {
 		return ""
 	}
-	switch l := s.current(); {
-	case l.nodes[node] != nil:
-		return l.nodes[node].name
-	case l.served[enrolled.Region]:
+	l := s.current()
+	if st := l.nodes[node]; st != nil && (!st.isHub() || s.hasAllowance(st)) {
+		return st.name
+	}
+	if addr, err := netip.ParseAddrPort(enrolled.MeshAddr); l.served[enrolled.Region] || err == nil && addr.Addr().IsLoopback() {
 		return ""
 	}
 	return nodeAccount(node)
+}
+
+func (s *Sites) hasAllowance(st *site) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.termsOf(st).limit > 0
 }
 
 // Own is the site that a node is in.
@@ -147,6 +155,11 @@ func (s *Sites) Own(now time.Time) Own {
 	}
 	settings, nodes := s.cfg.Replica.State().SettingsFor(st.host().SettingsTarget), api.Rate(len(st.nodes))
 	down, up := settings.SiteCaps(now)
+	if !s.cfg.NonVoter || st.isHub() { // caps for all sites are not meant for a data centre that has a machine beside its node
+		if allDown, allUp := s.cfg.Replica.State().SettingsFor(api.SettingsTarget{Region: st.host().Region}).SiteCaps(now); down == allDown && up == allUp {
+			down, up = api.Unlimited, api.Unlimited
+		}
+	}
 	return Own{st.name, down / nodes, up / nodes, settings.SiteNetworks(), settings.Get(api.SettingSiteSchedule) != ""}
 }
 

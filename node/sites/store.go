@@ -58,7 +58,8 @@ func (s *Sites) merge(rec observed.Record) {
 	if a.saved = a.report; own != nil && own.At > a.At {
 		a.take(own.report)
 	}
-	if s.accounts[name] = a; own == nil || !own.placedLike(&a.report) || own.Arrived != a.Arrived || !slices.Equal(own.Stays, a.Stays) {
+	if s.accounts[name] = a; own == nil || !own.placedLike(&a.report) || own.Arrived != a.Arrived || !slices.Equal(own.Stays, a.Stays) ||
+		own.Via != a.Via && !s.layout.Load().polled[a.Via] {
 		s.moved.Store(true)
 	}
 }
@@ -67,8 +68,9 @@ func (s *Sites) merge(rec observed.Record) {
 func (s *Sites) planSave(name string, limit int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch wait, needed := s.accounts[name].saveAfter(limit); {
-	case needed && wait == 0:
+	a := s.accounts[name]
+	switch wait, needed := a.saveAfter(limit); {
+	case needed && wait == 0, s.cfg.NonVoter && a.Via != a.saved.Via: // whom such a node serves decides what it fetches
 		s.due[name] = time.Now()
 		s.wake()
 	case needed && s.due[name].IsZero():

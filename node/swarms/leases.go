@@ -31,7 +31,7 @@ func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease
 	}
 	budget, nodes := a.Site, api.Rate(max(1, len(t.nodes.Fellows())))
 	switch own := t.sites.Own(now); {
-	case own.Name != a.Site:
+	case own.Name != a.Site, own.Download == api.Unlimited && own.Upload == api.Unlimited:
 		down, up = down/nodes, up/nodes
 	case a.Crosses:
 		down, up = own.Download, own.Upload

@@ -265,7 +265,7 @@ func (t *Tracker) electFetcher(hash, region string, now time.Time) string {
 	if t.homeNode(hash, region).ID != t.replica.ID {
 		return ""
 	}
-	if _, fetching := t.payloads.Swarm.Stats(hash); fetching && region == t.replica.Region && t.nodes.OnDemand(t.replica.ID) {
+	if _, fetching := t.payloads.Swarm.Stats(hash); fetching && !t.payloads.Swarm.Has(hash) && region == t.replica.Region && t.nodes.OnDemand(t.replica.ID) {
 		return "" // its link is thin, and a fetcher would bring a second copy over it
 	}
 	if agent, ok := t.fetchers.get(hash, region, now); ok {

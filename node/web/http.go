@@ -47,13 +47,16 @@ type Stream struct {
 	Close func() error
 }
 
-// streamTimeout is the longest time for sending a stream.
-const streamTimeout = 30 * time.Minute
+// streamTimeout is the longest time for sending a stream, and one second more for each streamRate bytes.
+const (
+	streamTimeout = 30 * time.Minute
+	streamRate    = 128 << 10
+)
 
 // send writes the stream. After an error the caller must close the connection, so that
 // the client notices the missing part.
 func (s Stream) send(w http.ResponseWriter) error {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(streamTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(streamTimeout + time.Duration(s.Size/streamRate)*time.Second))
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Disposition", "attachment; filename="+strconv.Quote(s.Name))
 	w.Header().Set("Content-Length", strconv.FormatInt(s.Size, 10))

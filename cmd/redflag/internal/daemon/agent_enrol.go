@@ -49,7 +49,7 @@ already enrolled, it only starts the service, and applies --system, --allow-rebo
 			if err := enrolMachine(cmd, cfg, timeout); err != nil {
 				return err
 			}
-			return startEnrolled(cmd, system || cfg.AllowReboot)
+			return startEnrolled(cmd, service.Options{System: system || cfg.AllowReboot, Restart: cfg.NoOverrideHolds, KeepUnit: true})
 		},
 	}
 	f := cmd.Flags()
@@ -153,10 +153,10 @@ func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 }
 
 // startEnrolled starts the agent's service. If the package installed a unit, that unit is kept.
-func startEnrolled(cmd *cobra.Command, system bool) error {
+func startEnrolled(cmd *cobra.Command, o service.Options) error {
 	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent install-service, or in a container: redflag agent --config %s --data-dir %s\n", service.ConfigFile(), service.DefaultDataDir)
 		return nil
 	}
-	return installService(cmd, service.Options{System: system, KeepUnit: true})
+	return installService(cmd, o)
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +44,7 @@ leave this machine on.
 
 A stick cannot make a machine install anything: commands and signatures come from the
 cluster. A damaged or foreign file is named and ignored, and the rest is used. The exit code
-is 1 if a file was damaged. The command can be repeated.`,
+is 1 if a file was damaged, or did not fit. The command can be repeated.`,
 		Example: "  sudo redflag agent import /media/stick",
 		Args:    cli.ExactArgs("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,7 +65,9 @@ is 1 if a file was damaged. The command can be repeated.`,
 			err = result.importAll(cmd.Context(), agent, files, bar)
 			bar.Done()
 			var ending error
-			result.Imported, ending = agent.EndImport(cmd.Context()) // the site can use a part too
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), time.Minute) // the site can use a part too
+			defer cancel()
+			result.Imported, ending = agent.EndImport(ctx)
 			printIgnored(cmd, result.Ignored)
 			if err := cmp.Or(err, ending); err != nil {
 				return err
@@ -121,7 +124,7 @@ func importOne(ctx context.Context, agent *local.Agent, f stick.File, progress i
 	if unread := source.failed.Load(); unread != nil {
 		return "it cannot be read: " + (*unread).Error(), nil
 	}
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeInvalid {
+	if e, ok := errors.AsType[*api.Error](err); ok && (e.Code == api.CodeInvalid || e.Code == api.CodeTooLarge) {
 		return e.Message, nil
 	}
 	return "", err
@@ -153,8 +156,8 @@ func (r *importResult) print(cmd *cobra.Command) error {
 		return cli.Printf(cmd, "imported %s, %s; told %s of this site\n", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"))
 	})
 	if err == nil && slices.ContainsFunc(r.Ignored, func(i stick.Ignored) bool { return i.Damaged }) {
-		return api.Errorf(api.CodeInvalid, "the stick is damaged: what it lacks comes over the link, if the allowance has room").
-			WithHint("redflag stick replaces damaged files; then import again")
+		return api.Errorf(api.CodeInvalid, "not all files are imported: the rest comes over the link, if the allowance has room").
+			WithHint("redflag stick replaces damaged files; then import again, on a machine with enough disk")
 	}
 	return err
 }

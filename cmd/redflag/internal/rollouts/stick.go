@@ -112,7 +112,7 @@ func writeStick(ctx context.Context, client *api.Client, folder stick.Folder, fi
 		switch code := api.CodeOf(err); {
 		case err == nil:
 			out.Files, out.Bytes = out.Files+1, out.Bytes+c.Size
-		case code == api.CodeNotFound || code == api.CodeDenied && i > 0:
+		case ctx.Err() == nil && (code == api.CodeNotFound || client.Do(ctx, http.MethodGet, "/v1/nodes", nil, nil) == nil): // the node can give the others
 			out.LeftOut = append(out.LeftOut, fmt.Sprintf("%s: %v", cmp.Or(contentstore.ItemOf(c).Name, c.SHA256), err))
 		default:
 			return out, err
