@@ -34,8 +34,6 @@ func TestNodeOnBoardCostsLittleMore(t *testing.T) {
 	s.awaitUpdated(s.update("all"), s.servers)
 	ship, boat := s.routed("ship")-before["ship"], s.routed("boat")-before["boat"]
 	t.Logf("with a node %d bytes, without %d: %.2f times", ship, boat, float64(ship)/float64(boat))
-	t.Log(s.Run("mirror"), s.bill("ship").Bill.Traffic, s.bill("boat").Bill.Traffic)
-	os.WriteFile("/tmp/ship1.log", []byte(s.servers[0].Read("/var/log/agent.log")+s.servers[1].Read("/var/log/agent.log")+s.Log("ship")), 0o600)
 	require.Less(t, boat, int64(3_000_000), "the deltas have 2 MB")
 	require.Less(t, float64(ship), 1.15*float64(boat))
 

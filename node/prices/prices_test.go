@@ -156,6 +156,8 @@ func TestOnlyNewLayersCount(t *testing.T) {
 	all["old"].needs[0].delta = 1.2 * mb
 	require.InDelta(t, 1.3*mb, fleet{"a": all["old"]}.in(site, install()).Bytes, 0.2*mb)
 	site.Nodes = []string{"n2"}
+	require.InDelta(t, 1.3*mb, fleet{"a": all["old"]}.in(site, install()).Bytes, 0.2*mb)
+	all["old"].besideVoter = true
 	require.InDelta(t, 13*mb, fleet{"a": all["old"]}.in(site, install()).Bytes, 0.2*mb)
 }
 
