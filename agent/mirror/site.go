@@ -72,7 +72,7 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		}
 	}
 	if able {
-		whyWhole = m.rebuild(ctx, c, b, p)
+		whyWhole = m.despiteCongestion(ctx, func() error { return m.rebuild(ctx, c, b, p) })
 		if m.roles.Delete(c.SHA256); whyWhole == nil {
 			return "delta", nil
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -136,7 +137,13 @@ func (s *ships) update(to string) (rollouts []string) {
 func (s *ships) awaitUpdated(rollouts []string, machines []server) {
 	s.T.Helper()
 	for _, id := range rollouts {
-		r := s.AwaitRollout(id)
+		var r harness.Rollout
+		s.Within(5*time.Minute, "the rollout is done", func() bool {
+			if s.RunJSON(&r, "rollout", "show", id); r.State != "done" {
+				time.Sleep(5 * time.Second) // each look asks the node on board
+			}
+			return r.State == "done"
+		})
 		for _, m := range machines {
 			m.WantState("succeeded", s.CommandOf(r, m.Agent))
 		}

@@ -25,7 +25,8 @@ func TestNodeOnBoardCostsLittleMore(t *testing.T) {
 	s.addShip("ship", 2, true)
 	s.addShip("boat", 2, false)
 	s.begin()
-	s.Run("settings", "set", "poll.idle=10s")
+	s.Run("settings", "set", "poll.idle=10s", "site.download_limit=480kbit") // as the manual advises for a thin link
+	s.awaitPollsAfter(time.Now())
 	before := map[string]int64{}
 	for site, router := range s.sites {
 		require.NoError(t, router.Shape(satellite))
@@ -38,6 +39,7 @@ func TestNodeOnBoardCostsLittleMore(t *testing.T) {
 	require.Less(t, float64(ship), 1.15*float64(boat))
 
 	require.NoError(t, s.sites["boat"].Shape(fastLink))
+	s.Run("settings", "unset", "site.download_limit")
 	idle := s.routed("ship")
 	s.fresh("3", 2<<20)
 	require.Equal(t, "done", s.AwaitRollout(s.install("3", "label:site=boat")).State)

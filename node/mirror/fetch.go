@@ -26,6 +26,8 @@ import (
 const (
 	// answerWait is how long another node may take to answer a request for content.
 	answerWait = 2 * requestWait
+	// busyTries is how often a node asks another for content while its thin link is full.
+	busyTries = 4
 	// announceInterval is how often a node looks for new peers while it fetches content.
 	announceInterval = 3 * time.Second
 )
@@ -177,13 +179,20 @@ func (m *Mirror) nearestWith(ctx context.Context, c api.Content, region string) 
 
 // fromNode gets content from another node, which may have to fetch it first.
 func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Content, p *contentstore.Progress, count *counter) error {
-	busy := m.payloads.LinkBusy()
-	got, err := m.store.Pull(m.meter.WithPurpose(ctx, meter.OfContent(c.Restricted() || inRegion(ctx))), contentstore.Source{
-		Awaits: func(string) bool { return busy() },
+	ctx = m.meter.WithPurpose(ctx, meter.OfContent(c.Restricted() || inRegion(ctx)))
+	busy, wasBusy := m.payloads.LinkBusy(), m.payloads.LinkBusy()
+	from := contentstore.Source{
 		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience, InRegion: inRegion(ctx),
-	}, c, p)
-	count.Add(got.FromNodes + got.FromFallback)
-	return err
+		Awaits: func(string) bool { return busy() },
+	}
+	for try := 1; ; try++ {
+		got, err := m.store.Pull(ctx, from, c, p)
+		count.Add(got.FromNodes + got.FromFallback)
+		// On a full link a request can time out. Without its delta a machine would pay for the whole file.
+		if code := api.CodeOf(err); err == nil || try == busyTries || ctx.Err() != nil || code == api.CodeNotFound || code == api.CodeDenied || !wasBusy() {
+			return err
+		}
+	}
 }
 
 // announce returns the peers of this node for content: the node that has it, and the
