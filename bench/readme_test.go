@@ -10,17 +10,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func (r results) mb(suite, name string) string {
+	for _, row := range r.Suites[suite].Rows {
+		if row.Name == name {
+			return fmt.Sprintf("%.0f MB", row.Value)
+		}
+	}
+	return "not measured"
+}
+
+func (r results) monthOf(column string) string { return r.mb(month.id, column+": the month") }
+
 // readmeFigures returns the sentences of the README that have figures of the benchmarks.
 func (r results) readmeFigures() []string {
-	mb := func(suite, name string) string {
-		for _, row := range r.Suites[suite].Rows {
-			if row.Name == name {
-				return fmt.Sprintf("%.0f MB", row.Value)
-			}
-		}
-		return "not measured"
-	}
-	total := func(column string) string { return mb(month.id, column+": the month") }
+	mb, total := r.mb, r.monthOf
 	idle := r.Suites[idleBill.id].Rows[0]
 	return []string{
 		"**A month of a shop costs " + total("RedFlag") + "**",
@@ -43,4 +46,17 @@ func TestReadmeHasTheMeasuredFigures(t *testing.T) {
 		rest = strings.Replace(rest, sentence, "", 1)
 	}
 	require.Empty(t, regexp.MustCompile(`[0-9.,]+ ([kMG]B|%)`).FindAllString(rest, -1), "add each figure to readmeFigures")
+}
+
+func TestSitesPageHasTheMeasuredFigures(t *testing.T) {
+	r, err := load("../" + resultsFile)
+	require.NoError(t, err)
+	page, err := os.ReadFile("../docs/operations/sites.md")
+	require.NoError(t, err)
+	for _, cell := range []string{
+		r.monthOf("RedFlag"), "at most " + r.monthOf("RedFlag, one machine"),
+		r.monthOf("RedFlag, metered") + ", and " + r.mb(idleBill.id, "a node without a vote") + " more with a node",
+	} {
+		require.Contains(t, string(page), "| "+cell+" |")
+	}
 }
