@@ -209,7 +209,7 @@ func (p *Publisher) warnOfRegistries(ctx context.Context, registries map[string]
 	if len(registries) == 0 || p.Warn == nil || p.Client.Do(ctx, http.MethodGet, "/v1/settings", nil, &view) != nil {
 		return
 	}
-	allowed, _ := api.ParseOrigins(view.Settings.Get(api.SettingMirrorOrigins))
+	allowed, _ := api.ParseOrigins(view.Get(api.SettingMirrorOrigins))
 	for host := range registries {
 		if !allowed.AllowsHost(host) {
 			p.Warn("nodes serve the images of "+host+" only once it is allowed, although they need not reach it", "redflag mirror origins --allow "+host)

@@ -33,16 +33,19 @@ const (
 // Request makes content available to an agent of this region or to another node. It answers
 // when the content is ready, or after requestWait with the progress.
 func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error) {
-	c := req.Content
-	if err := c.Validate(); err != nil {
+	if err := req.Validate(); err != nil {
 		return nil, err
 	}
 	caller := access.Identity(r.Context())
 	m.counters.requests.Add(1)
-	ctx := registry.Authorized(r) //nolint:contextcheck // derived from the request's context
+	return m.request(registry.Authorized(r), caller, req)
+}
+
+func (m *Mirror) request(ctx context.Context, caller pki.Identity, req contentstore.Request) (any, error) {
+	c := req.Content
 	if req.StateOnly && !m.Complete(c) {
 		var state api.ContentState
-		if err := m.Relay(ctx, c.SHA256, contentstore.PathContents, req, &state); !errors.Is(err, ErrNoSupplier) { //nolint:contextcheck // derived from the request's context
+		if err := m.Relay(ctx, c.SHA256, contentstore.PathContents, req, &state); !errors.Is(err, ErrNoSupplier) {
 			return state, err
 		}
 	}
@@ -56,7 +59,7 @@ func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error)
 	if err := m.mayFetch(caller, c); err != nil {
 		return nil, err
 	}
-	return m.obtain(context.WithValue(ctx, inRegionKey{}, req.InRegion), c) //nolint:contextcheck // derived from the request's context
+	return m.obtain(context.WithValue(ctx, inRegionKey{}, req.InRegion), c)
 }
 
 // inRegionKey is the context key for contentstore.Request.InRegion.
