@@ -38,7 +38,7 @@ func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error)
 	}
 	caller := access.Identity(r.Context())
 	m.counters.requests.Add(1)
-	return m.request(registry.Authorized(r), caller, req)
+	return m.request(registry.Authorized(r), caller, req) //nolint:contextcheck // derived from the request's context
 }
 
 func (m *Mirror) request(ctx context.Context, caller pki.Identity, req contentstore.Request) (any, error) {

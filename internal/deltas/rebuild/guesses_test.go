@@ -118,7 +118,8 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 }
 
 func TestPackageIsSampledByItsControlFiles(t *testing.T) {
-	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-1") }
+	// Level 1 can write the same few bytes as level 3, depending on the time in them. This one leaves literals uncompressed.
+	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "--fast=1") }
 	made := probed(t, deb(t, "-Zzstd -z3"), today, other)
 	require.Zero(t, made.Closed)
 	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
