@@ -98,7 +98,7 @@ func NewPrivateRootOf(m *Mesh, flags ...string) *PrivateRoot {
 }
 
 // NewPrivateSystem is like NewPrivateRootOf for a copy of the system in a directory, on a host of a test network. The
-// copy has the installed packages of that system, unless that is this machine. Flags that name a region must name a node too.
+// copy has the installed packages of that system, unless that is this machine. Flags may name another region, and its node.
 func NewPrivateSystem(m *Mesh, on Runner, system, agent string, flags ...string) *PrivateRoot {
 	t := m.T
 	t.Helper()
@@ -106,7 +106,9 @@ func NewPrivateSystem(m *Mesh, on Runner, system, agent string, flags ...string)
 	dir := t.TempDir()
 	r.root = filepath.Join(dir, "root")
 	if !slices.Contains(flags, "--region") {
-		flags = append(flags, "--region", "eu", "--node", r.First.Runtime.Mesh)
+		flags = append([]string{"--region", "eu", "--node", r.First.Runtime.Mesh}, flags...)
+	} else if !slices.Contains(flags, "--node") {
+		flags = append(flags, "--node", r.First.Runtime.Mesh)
 	}
 	args := append([]string{
 		"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin, system,

@@ -118,8 +118,8 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 }
 
 func TestPackageIsSampledByItsControlFiles(t *testing.T) {
-	// Level 1 can write the same few bytes as level 3, depending on the time in them. This one leaves literals uncompressed.
-	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "--fast=1") }
+	t.Setenv("SOURCE_DATE_EPOCH", "1700000000") // with some times in them, both levels compress so few bytes alike
+	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-1") }
 	made := probed(t, deb(t, "-Zzstd -z3"), today, other)
 	require.Zero(t, made.Closed)
 	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
