@@ -118,7 +118,7 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 }
 
 func TestPackageIsSampledByItsControlFiles(t *testing.T) {
-	t.Setenv("SOURCE_DATE_EPOCH", "1700000000") // with some times in them, both levels compress so few bytes alike
+	t.Setenv("SOURCE_DATE_EPOCH", "1756789123") // with some times in them, both levels compress so few bytes alike
 	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-1") }
 	made := probed(t, deb(t, "-Zzstd -z3"), today, other)
 	require.Zero(t, made.Closed)
