@@ -120,7 +120,7 @@ func (e *Executor) changeGate(t *task) *wait {
 // heldBy says who holds a task back, and why a rollout that would override that does not.
 func (e *Executor) heldBy(t *task, h fmt.Stringer) api.Wait {
 	if e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() {
-		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner has forbidden to override that")
+		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner allows no override")
 	}
 	return waits.Because(waits.Hold, "held by "+h.String())
 }

@@ -23,6 +23,7 @@ type Mirror interface {
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
 	// FromStick passes a file that the site has imported to take, and reports whether that has succeeded.
 	FromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool
+	// OnStick reports whether the site has imported a file.
 	OnStick(context.Context, api.Content) bool
 	// Follow waits while a neighbour that may use deltas fetches a version.
 	Follow(ctx context.Context, artifact, version string)

@@ -98,7 +98,7 @@ type Mirror struct {
 	fromRepositories atomic.Int64 // bytes since the start
 
 	mu     sync.Mutex
-	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address
+	silent map[string]time.Time // when each skipped node or neighbour may be used again, by address; for an imported file also by its SHA-256
 	usage  api.MirrorUsage      // since the last report
 	total  api.MirrorUsage      // since the start
 }

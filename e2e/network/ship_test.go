@@ -205,7 +205,7 @@ func TestCrewHasTheLastWord(t *testing.T) {
 	m.Eventually("the office is overruled", func() bool { return m.has(payload, "office1") })
 	for id, reason := range map[string]string{"ship1": "entering port", "ship2": "on watch"} {
 		m.Eventually(id+" says whom it waits for", func() bool {
-			return strings.Contains(m.Run("commands", "show", r.ID+":"+id), reason+"; the machine's owner has forbidden to override that")
+			return strings.Contains(m.Run("commands", "show", r.ID+":"+id), reason+"; the machine's owner allows no override")
 		})
 		require.False(t, m.has(payload, id))
 	}

@@ -106,7 +106,7 @@ type bases struct {
 func (d *Deltas) installed() map[debbase.Package]bool {
 	state, agents := d.cfg.Replica.State(), []api.Agent{}
 	supplied := map[string]bool{d.cfg.Replica.Region: true}
-	for _, m := range d.cfg.Nodes.AliveByID() {
+	for _, m := range state.Nodes() {
 		if d.cfg.Nodes.OnDemand(m.ID) && d.cfg.Nodes.Supplying(m.Region) == d.cfg.Replica.Region {
 			supplied[m.Region] = true
 		}

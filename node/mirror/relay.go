@@ -21,13 +21,10 @@ const pathRelay = "/v1/mesh/relay/"
 // ErrNoSupplier means that this node has to answer a request by itself.
 var ErrNoSupplier = errors.New("no node supplies this one")
 
-// relayedKey is the context key that marks a request which another node has passed on.
-type relayedKey struct{}
-
 // Relay posts the request of the agent in ctx to the supplier of a file, which key names.
 func (m *Mirror) Relay(ctx context.Context, key, path string, in, out any) error {
 	caller := access.Identity(ctx)
-	if caller.Role != pki.RoleAgent || caller.Region != m.replica.Region || ctx.Value(relayedKey{}) != nil {
+	if caller.Role != pki.RoleAgent || caller.Region != m.replica.Region {
 		return ErrNoSupplier
 	}
 	supplier, ok := m.nodes.Supplier(key)
@@ -37,7 +34,8 @@ func (m *Mirror) Relay(ctx context.Context, key, path string, in, out any) error
 	return nodes.Client(m.capped, supplier.MeshAddr).Do(ctx, http.MethodPost, pathRelay+caller.ID+path, in, out)
 }
 
-// Relayed returns the route at which a supplier answers the requests for a path of agents.
+// Relayed returns the route at which a supplier answers the requests for a path of agents. A node that fetches on demand
+// refuses them, so none is passed on twice.
 func (m *Mirror) Relayed(path string, h web.Handler) web.Route {
 	return web.On("POST "+pathRelay+"{agent}"+path, web.Nodes, func(r *http.Request) (any, error) {
 		node := access.Identity(r.Context())
@@ -46,7 +44,7 @@ func (m *Mirror) Relayed(path string, h web.Handler) web.Route {
 			return nil, api.Errorf(api.CodeDenied, "node %s may not ask for agent %.64q", node.ID, r.PathValue("agent"))
 		}
 		ctx := access.WithIdentity(r.Context(), pki.Identity{ID: agent.ID, Role: pki.RoleAgent, Region: m.replica.Region})
-		out, err := h(r.WithContext(context.WithValue(ctx, relayedKey{}, true)))
+		out, err := h(r.WithContext(ctx))
 		if api.CodeOf(err) == api.CodeUnavailable { // the caller takes that code for a break of its link, and asks again
 			return nil, api.Errorf(api.CodeConflict, "node %s: %v", m.replica.ID, err)
 		}

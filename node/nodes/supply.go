@@ -3,6 +3,7 @@ package nodes
 import (
 	"slices"
 
+	"redflag/api"
 	"redflag/p2p/plan"
 	"redflag/regions/gossip"
 )
@@ -23,19 +24,15 @@ func (n *Nodes) Fellows() []gossip.Member {
 // nodes fetch on demand. All nodes choose the same one, because it has to keep the bases.
 func (n *Nodes) Supplying(region string) string {
 	var others []string
-	onDemand := false
 	for _, m := range n.AliveByID() {
-		switch {
-		case n.OnDemand(m.ID):
-			onDemand = onDemand || m.Region == region
-		case m.Region == region:
+		if enrolled, _ := n.replica.State().Node(m.ID); m.Region == region && !n.OnDemand(m.ID) {
 			return region
-		default:
-			if enrolled, _ := n.replica.State().Node(m.ID); !enrolled.NonVoter {
-				others = append(others, m.Region)
-			}
+		} else if !enrolled.NonVoter {
+			others = append(others, m.Region)
 		}
 	}
+	// A ship keeps its supplier, and so its bases, while its link is down.
+	onDemand := slices.ContainsFunc(n.replica.State().Nodes(), func(m api.Node) bool { return m.Region == region && n.OnDemand(m.ID) })
 	if !onDemand || len(others) == 0 {
 		return region
 	}

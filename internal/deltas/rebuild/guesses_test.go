@@ -117,10 +117,16 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
 }
 
+// The members are compressed as streams. dpkg-deb 1.21 does that only for large ones, and no coder has the header of its others.
 func TestPackageIsSampledByItsControlFiles(t *testing.T) {
-	t.Setenv("SOURCE_DATE_EPOCH", "1756789123") // with some times in them, both levels compress so few bytes alike
+	tier.Programs(t, "ar", "zstd")
+	const streamed = `rm root/usr/*z; echo 2.0 >debian-binary
+		for i in $(seq 100); do echo "$(echo $i | md5sum | cut -c-32)  usr/share/p/file-$i"; done >root/DEBIAN/md5sums
+		tar -C root/DEBIAN -c . | zstd -3 >control.tar.zst; tar -C root -c usr | zstd -3 >data.tar.zst
+		ar rc out debian-binary control.tar.zst data.tar.zst`
+	program, _ := versions(t, 60_000)
 	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-1") }
-	made := probed(t, deb(t, "-Zzstd -z3"), today, other)
+	made := probed(t, packed(t, program, streamed), today, other)
 	require.Zero(t, made.Closed)
 	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
 	other(t)
