@@ -76,7 +76,8 @@ func StartProcesses(tb testing.TB, o Options) *Processes {
 	for i := 1; i < o.Nodes; i++ {
 		p.succeeds(0, Request{Join: name(i)})
 	}
-	p.Must(Request{Tick: true})
+	// A node that has not yet read who the voters are refuses them its vote, and so could not replace a leader.
+	p.WaitConverged()
 	return p
 }
 
