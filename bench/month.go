@@ -25,7 +25,8 @@ programs in network namespaces. Idle traffic and the sums are computed; all else
 - **Without RedFlag** the machines run apt-get update each day, without translations. They get the payload as a Debian package,
   go one after the other so that the caches hit, and cost nothing while idle. The caches are apt-cacher-ng and docker-registry 2,
   which fetches a new layer twice.
-- **Idle traffic** is counted for 20 minutes in further shops, after a rollout, and scaled to 30 days.
+- **Idle traffic** is counted for 11 minutes in five further shops, after a rollout, and scaled to 30 days.
+  A metered shop has few polls in that time, so their mean size counts for each poll of the month.
 - **The first patch day** is that of one machine, from its enrolment on, when no source has its installed versions any more.
   A machine that lacks more than a month of updates pays for those too.`,
 	command: goTest("./e2e/network", "TestAMonthOfAShop"),
