@@ -46,6 +46,9 @@ func TestReadmeHasTheMeasuredFigures(t *testing.T) {
 		rest = strings.Replace(rest, sentence, "", 1)
 	}
 	require.Empty(t, regexp.MustCompile(`[0-9.,]+ ([kMG]B|%)`).FindAllString(rest, -1), "add each figure to readmeFigures")
+	for _, row := range r.Suites[month.id].Rows {
+		require.False(t, row.Missed(), row.Name)
+	}
 }
 
 func TestSitesPageHasTheMeasuredFigures(t *testing.T) {
