@@ -34,6 +34,7 @@ var readers = []struct {
 	{"first patch day", patchesAFleet},
 	{"readme", followsTheREADME},
 	{"keys", sharesKeys},
+	{"sites", feedsAShipFromAStick},
 }
 
 // TestManual prints each command with its output; run it with -v to see them.
