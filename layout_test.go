@@ -21,7 +21,7 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/protocol", "internal/secreturl"},
+	{"internal/protocol", "internal/rpmfile", "internal/secreturl"},
 	{"api", "internal/backoff", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/durable", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
 	{"internal/caps", "internal/meter", "internal/telemetry", "internal/textfile"},
@@ -30,7 +30,7 @@ var layers = [][]string{
 	{"internal/stick", "payload"},
 	{"consensus/state", "internal/deltas/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
-	{"internal/compose", "internal/deltas/debbase"},
+	{"internal/compose", "internal/deltas/pkgbase"},
 	{"internal/deltas/deltaproto"},
 	{"agent", "node"},
 	{"internal/notify", "publish"},

@@ -28,14 +28,14 @@ func (a *Agent) followPackages(ctx context.Context, machine *packages.Machine, l
 			a.log.Warn("setting ignored: the machine's agent would have to run with --os-updates", "setting", string(api.SettingAgentPackages))
 			continue
 		}
-		if err := a.switchPackages(machine, want); err != nil {
+		if err := a.switchPackages(ctx, machine, want); err != nil {
 			a.log.Warn("package managers not configured", "setting", string(api.SettingAgentPackages), "value", want, telemetry.KeyError, err)
 		}
 	}
 	return nil
 }
 
-func (a *Agent) switchPackages(machine *packages.Machine, want string) (err error) {
+func (a *Agent) switchPackages(ctx context.Context, machine *packages.Machine, want string) (err error) {
 	switch want {
 	case api.PackagesOn:
 		exe := a.cfg.Executable
@@ -44,11 +44,17 @@ func (a *Agent) switchPackages(machine *packages.Machine, want string) (err erro
 				return err
 			}
 		}
-		managers, err := machine.Enable(exe, mirror.Socket(a.cfg.DataDir))
+		managers, err := machine.Enable(ctx, exe, mirror.Socket(a.cfg.DataDir))
 		if err != nil {
 			return err
 		}
-		a.log.Info("package managers fetch packages by the agent", "managers", strings.Join(managers, " "))
+		for _, m := range managers {
+			if m.Bypass != "" {
+				a.log.Warn("package manager fetches packages by itself, except in patch sets", "managers", m.Name, "reason", m.Bypass)
+			} else {
+				a.log.Info("package managers fetch packages by the agent", "managers", m.Name)
+			}
+		}
 	case api.PackagesOff:
 		managers, err := machine.Disable()
 		if err != nil {

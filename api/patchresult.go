@@ -142,10 +142,15 @@ func trimChanges(all []PackageChange) (out []PackageChange) {
 	return out
 }
 
-// clean returns the first limit bytes of s as a single line without control characters.
+// clean returns s as a single line without control characters, of at most limit bytes. Of a longer one it leaves out the
+// middle: programs often name the cause last.
 func clean(s string, limit int) string {
+	const gap = " … "
 	s = strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r <= ' ' || r == 0x7F }), " ")
-	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
+	if half := (limit - len(gap)) / 2; len(s) > limit {
+		s = s[:half] + gap + s[len(s)-half:]
+	}
+	return strings.ToValidUTF8(s, "")
 }
 
 // ProposalArtifact is the artifact in a command of KindRehearsePatches. It differs from

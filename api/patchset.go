@@ -183,6 +183,8 @@ type PatchDraft struct {
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.
 	Superseded []string `json:"superseded,omitempty"`
+	// NoFile lists updates for which no frozen source has a file: theirs is in Set.Skipped, or on a machine's own disk.
+	NoFile []string `json:"no_file,omitempty"`
 	// Unsure lists the updates that are not known to be security updates, but whose changelog is not fully known.
 	Unsure []string `json:"unsure,omitempty"`
 	// Groups divides the selected machines into groups, largest first.

@@ -100,12 +100,12 @@ func enableContainerd(root, addr string, registries []string) (p Plan, err error
 	everything := filepath.Join(folders[0], "_default", hostsFile)
 	// containerd takes the first directory that matches, so _default hides the CAs in later ones.
 	if strings.Contains(cri.ConfigPath, ":") || ownersFile(folders[1:], "*") != "" {
-		if p, err = perRegistry(folders, addr, registries); err == nil {
+		if p, err = perRegistry(folders, hosts(addr, false), registries); err == nil {
 			err = p.add(remove(everything))
 		}
 		p.Notes = append(p.Notes, "containerd is configured for a list of registries, so that "+folders[1]+" stays in effect; --registry adds others")
 	} else {
-		p, err = write(everything, hosts(addr))
+		p, err = write(everything, hosts(addr, false))
 	}
 	if advice := cri.advice(); advice != "" {
 		p.Notes, p.Incomplete = append(p.Notes, advice), true

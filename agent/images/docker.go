@@ -54,7 +54,7 @@ func dockerHosts(root, addr string, registries []string) (p Plan, err error) {
 			others = append(others, r)
 		}
 	}
-	err = p.add(perRegistry([]string{certs}, addr, others))
+	err = p.add(perRegistry([]string{certs}, hosts(addr, asksForReferrers(root)), others))
 	return p, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
@@ -41,6 +42,20 @@ func runningDocker(root string) *process {
 		}
 	}
 	return nil
+}
+
+// asksForReferrers reports whether the Docker below root asks for the referrers of each image, as it does since 29.1.
+func asksForReferrers(root string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), engineWait)
+	defer cancel()
+	for _, dir := range []string{"usr/local/bin", "usr/bin", "usr/sbin"} {
+		out, _ := exec.CommandContext(ctx, filepath.Join(root, dir, "dockerd"), "--version").Output() // it is in one of them at most
+		var major, minor int
+		if _, err := fmt.Sscanf(string(out), "Docker version %d.%d", &major, &minor); err == nil {
+			return slices.Compare([]int{major, minor}, []int{29, 1}) >= 0
+		}
+	}
+	return false
 }
 
 // hangUp is SIGHUP, which package syscall does not have on every system.

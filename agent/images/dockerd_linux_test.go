@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -63,7 +64,7 @@ func TestDisableSaysThatDockerHasNotAnswered(t *testing.T) {
 func TestInsecureRegistriesOfDockerGetNoMirror(t *testing.T) {
 	root := machine(t, map[string]string{
 		dockerFile:                               `{"insecure-registries": ["a.example:5000", "http://b.example", "10.1.0.0/16"]}`,
-		"etc/docker/certs.d/10.1.9.9/hosts.toml": mark + hosts(addr), // of an earlier run
+		"etc/docker/certs.d/10.1.9.9/hosts.toml": mark + hosts(addr, false), // of an earlier run
 	})
 	startDocker(t, root, "--insecure-registry", "10.2.0.1", "--insecure-registry=10.2.0.2")
 	p, err := Enable(root, Docker, addr, []string{"a.example:5000", "b.example", "10.1.2.3:5000", "10.2.0.1", "10.2.0.2", "localhost:5000", "10.2.0.3"})
@@ -72,4 +73,16 @@ func TestInsecureRegistriesOfDockerGetNoMirror(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(root, dockerCerts, "*"))
 	require.NoError(t, err)
 	require.Equal(t, []string{filepath.Join(root, dockerCerts, "10.2.0.3")}, files)
+}
+
+func TestOnlyADockerThatKnowsReferrersGetsThem(t *testing.T) {
+	for version, knows := range map[string]bool{"20.10.24+dfsg1": false, "29.0.4": false, "29.1.0": true, "30.0.0": true} {
+		root := machine(t, map[string]string{"usr/bin/dockerd": "#!/bin/sh\necho Docker version " + version + ", build 1\n"})
+		require.NoError(t, os.Chmod(filepath.Join(root, "usr/bin/dockerd"), 0o755))
+		p, err := Enable(root, Docker, addr, []string{"ghcr.io"})
+		apply(t, p, err)
+		text, err := os.ReadFile(filepath.Join(root, dockerCerts, "ghcr.io", hostsFile))
+		require.NoError(t, err)
+		require.Equal(t, knows, strings.Contains(string(text), `"referrers"`), version)
+	}
 }

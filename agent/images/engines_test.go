@@ -151,7 +151,7 @@ func TestEachEngineIsRead(t *testing.T) {
 			Containerd,
 			map[string]string{
 				"etc/containerd/config.toml": criSection + "config_path = \"/etc/containerd/certs.d\"\n",
-				containerdFile:               "server = \"https://registry.example.org\"\n" + hosts(addr),
+				containerdFile:               "server = \"https://registry.example.org\"\n" + hosts(addr, false),
 			},
 			"", nil,
 		},

@@ -10,8 +10,14 @@ import (
 const hostsFile = "hosts.toml"
 
 // hosts returns the text of the file that makes containerd pull from a registry through the agent.
-func hosts(addr string) string {
-	return fmt.Sprintf("[host.%q]\n  capabilities = [\"pull\", \"resolve\"]\n", "http://"+addr)
+// With referrers, the engine asks the agent for those of an image too, and so needs no registry. An engine that does not
+// know this word refuses the file.
+func hosts(addr string, referrers bool) string {
+	capabilities := `"pull", "resolve"`
+	if referrers {
+		capabilities += `, "referrers"`
+	}
+	return fmt.Sprintf("[host.%q]\n  capabilities = [%s]\n", "http://"+addr, capabilities)
 }
 
 // ownersFile returns a file that the machine's owner has written for a registry in one of the
@@ -28,14 +34,14 @@ func ownersFile(folders []string, registry string) string {
 	return ""
 }
 
-// perRegistry writes a file for each registry into the first directory, unless that would hide
+// perRegistry writes a file with this text for each registry into the first directory, unless that would hide
 // the owner's certificates or mirrors in any of the directories.
-func perRegistry(folders []string, addr string, registries []string) (p Plan, err error) {
+func perRegistry(folders []string, text string, registries []string) (p Plan, err error) {
 	for _, r := range registries {
 		file := cmp.Or(ownersFile(folders, r), ownersFile(folders, "_default"))
 		if file != "" {
 			p.leave(r, file+" configures it")
-		} else if err := p.add(write(filepath.Join(folders[0], r, hostsFile), hosts(addr))); err != nil {
+		} else if err := p.add(write(filepath.Join(folders[0], r, hostsFile), text)); err != nil {
 			return p, err
 		}
 	}

@@ -47,7 +47,9 @@ func (h *Handler) manifest(ctx context.Context, o api.ImageObject) (*manifest, e
 	for _, p := range m.Parts {
 		h.memory.putPart(p.Object.URL(), part{Size: p.Size})
 	}
-	h.memory.putImage(o, registry.Layers(m.Parts))
+	if !m.Attestation { // it would take the place of an image whose layers are bases
+		h.memory.putImage(o, registry.Layers(m.Parts))
+	}
 	return m, nil
 }
 

@@ -73,16 +73,11 @@ func (h *Handler) blobs(ctx context.Context, image api.ImageObject) (blobs []reg
 }
 
 // runnable returns the manifests of an index that match this machine, or else those without a platform.
-func runnable(all []registry.Part) (parts []registry.Part) {
-	for _, p := range all {
-		if p.RunsOn(runtime.GOARCH) {
-			parts = append(parts, p)
-		}
-	}
-	if len(parts) > 0 {
+func runnable(all []registry.Part) []registry.Part {
+	if parts := registry.Select(all, func(p registry.Part) bool { return p.RunsOn(runtime.GOARCH) }); len(parts) > 0 {
 		return parts
 	}
-	return slices.DeleteFunc(all, func(p registry.Part) bool { return p.Platform != nil })
+	return registry.Select(all, func(p registry.Part) bool { return p.Platform == nil })
 }
 
 // fetch gets a blob through the mesh, or else from its registry.

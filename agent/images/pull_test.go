@@ -8,6 +8,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,8 +17,12 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	server "github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -184,4 +189,29 @@ func TestImageBeyondTheQuotaFailsBeforeItsFirstByte(t *testing.T) {
 		return 0
 	})
 	require.ErrorContains(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}), string(api.SettingAgentMirror))
+}
+
+func TestPrefetchTakesTheAttestationOfItsImage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	index, parts := v1.ImageIndex(empty.Index), map[string]api.Content{}
+	for _, arch := range []string{runtime.GOARCH, "other"} {
+		image, err := random.Image(1000, 1)
+		require.NoError(t, err)
+		layer := static.NewLayer([]byte(`{"built": "`+arch+`"}`), "application/vnd.in-toto+json")
+		proof, err := mutate.AppendLayers(empty.Image, layer)
+		require.NoError(t, err)
+		digest, _ := image.Digest()
+		sum, _ := layer.Digest()
+		parts[arch] = api.Content{SHA256: sum.Hex}
+		index = mutate.AppendManifests(index,
+			mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}},
+			mutate.IndexAddendum{Add: proof, Descriptor: v1.Descriptor{
+				Platform: &v1.Platform{OS: "unknown", Architecture: "unknown"}, Annotations: map[string]string{"vnd.docker.reference.digest": digest.String()},
+			}})
+	}
+	require.NoError(t, remote.WriteIndex(s.at(s.tag.Registry), index))
+	require.NoError(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}))
+	require.True(t, s.cfg.Mirror.Has(parts[runtime.GOARCH]))
+	require.False(t, s.cfg.Mirror.Has(parts["other"]))
 }

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/p2p/contentstore"
 )
 
@@ -100,7 +100,7 @@ func (a *Agent) Slow(ctx context.Context, to api.Rate) error {
 type Request struct {
 	api.Content
 	// Installed is the version of the package that the content replaces, if any.
-	Installed *debbase.Installed `json:"installed,omitempty"`
+	Installed *pkgbase.Installed `json:"installed,omitempty"`
 	// InstalledFile is the file of that version, if a source still offers it.
 	InstalledFile api.Content `json:"installed_file,omitzero"`
 	// List is set if the content is an unpacked list of packages. The agent then fetches at most a delta.

@@ -16,8 +16,8 @@ import (
 	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/durable"
 	"redflag/internal/meter"
@@ -55,7 +55,7 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{FastLink: 1}
 	case durable.DiskFailed(err): // also while it read the earlier version
 		return api.NoDelta{Unable: 1}
-	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, errNoLayer), errors.Is(err, ErrBaseChanged), errors.Is(err, debbase.ErrChanged):
+	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, errNoLayer), errors.Is(err, ErrBaseChanged), errors.Is(err, pkgbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
 	case errors.Is(err, errNoGain):
 		return api.NoDelta{NoGain: 1}
@@ -71,7 +71,7 @@ func NoDelta(err error) api.NoDelta {
 type base struct {
 	// file is a file of the store. With installed it is the package that was installed, and may be zero.
 	file      api.Content
-	installed *debbase.Installed
+	installed *pkgbase.Installed
 }
 
 // hint is what the caller of a fetch knows besides the content. It travels in the context, which a fetch keeps.
@@ -269,7 +269,7 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 		})
 	}
 	if b.installed != nil {
-		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(req.Installed, add) }))
+		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(ctx, req.Installed, add) }))
 	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); durable.DiskFailed(opening) {
 		return opening
 	} else if opening != nil {

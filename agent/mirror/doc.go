@@ -6,5 +6,5 @@
 //
 // It must never know a package manager, and never make one wait without progress: the
 // package manager can fetch everything by itself. Deltas are the exception to both: the mirror passes
-// an installed package on to debbase, and waits a limited time for a node or a neighbour that is at work.
+// an installed package on to pkgbase, and waits a limited time for a node or a neighbour that is at work.
 package mirror

@@ -1,7 +1,6 @@
 package packages
 
 import (
-	"cmp"
 	"context"
 	"net/url"
 	"slices"
@@ -50,12 +49,6 @@ func (m *Machine) Names() (names []string) {
 	return names
 }
 
-// partlySupported is a package manager with versions whose scans may miss updates.
-type partlySupported interface {
-	// Caveat names the machine's version if it is one of these.
-	Caveat(ctx context.Context) api.Caveat
-}
-
 // Scan says what the machine is, what is outdated on it, and what has to restart. It changes
 // nothing, does not wait long for a lock, and fetches nothing: it knows what the machine's last refresh of
 // its lists knew.
@@ -82,9 +75,6 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 			inv.Refreshed, inv.Blind = lists.Oldest(sources), m.blind(sources, inv.At)
 		} else if inv.Problem == "" {
 			inv.SetProblem(secreturl.Error(listsErr))
-		}
-		if partial, ok := manager.(partlySupported); ok {
-			inv.Blind = cmp.Or(inv.Blind, partial.Caveat(ctx))
 		}
 		if installed, err := manager.Packages(ctx); err == nil { // without a fingerprint, machines are told apart by their updates
 			inv.Fingerprint = api.NewPackageLines(installed).Digest()[:16]

@@ -91,7 +91,7 @@ func Plugins() (all []Plugin) {
 			all = append(all, plugin)
 		}
 	}
-	return all
+	return append(all, dnf.Action{Manager: dnf.New(&system.System{})})
 }
 
 // Patcher installs patch sets.

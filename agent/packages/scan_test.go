@@ -1,7 +1,6 @@
 package packages
 
 import (
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/tier"
@@ -165,8 +163,9 @@ func TestDnf5BesideThePythonPackageOfDnf4(t *testing.T) {
 	const cache = "var/cache/libdnf5/updates-0123456789abcdef/"
 	m := root(t, map[string]string{
 		"usr/bin/dnf": dnf5, "usr/bin/rpm": "#!/bin/sh\necho bash.x86_64 5.2.32-1.fc41\n", "usr/lib/python3.13/site-packages/dnf/__init__.py": "",
-		"etc/yum.repos.d/a.repo": "[updates]\nmirrorlist=https://mirrors.example.org/\n",
-		cache + "mirrorlist":     "https://m1.example.org/41/\n", cache + "repodata/a-primary.xml.zck": "",
+		"usr/share/dnf5/repos.d/a.repo":    "[updates]\nenabled=0\nmirrorlist=https://mirrors.example.org/\n[testing]\nbaseurl=https://testing.example.org/\n",
+		"etc/dnf/repos.override.d/99.repo": "[*]\nenabled=0\n[updates]\nenabled=1\n",
+		cache + "mirrorlist":               "https://m1.example.org/41/\n", cache + "repodata/a-primary.xml.zck": "",
 	})
 	inv := m.Scan(t.Context())
 	require.Empty(t, inv.Problem)
@@ -175,12 +174,21 @@ func TestDnf5BesideThePythonPackageOfDnf4(t *testing.T) {
 		{Name: "libnew", Candidate: "2.0-1.fc41", Arch: "x86_64", Security: true, Auto: true},
 	}, inv.Updates)
 	require.Equal(t, []string{"m1.example.org"}, inv.Sources)
-	require.True(t, inv.Caveat().Cause.Blind())
-	require.Contains(t, inv.Caveat().Reason, "dnf 5")
-	_, err := m.Enable("/usr/bin/redflag", "/run/socket")
-	require.ErrorContains(t, err, "dnf 5")
-	_, err = m.Manager().Prepare(t.Context(), &patchset.Job{}, io.Discard)
-	require.ErrorContains(t, err, "dnf 5")
+	require.Empty(t, inv.Caveat())
+	enabled, err := m.Enable(t.Context(), "/opt/my tools/redflag", "/run/socket")
+	require.NoError(t, err)
+	require.Equal(t, []Enabled{{"dnf", "dnf 5 needs the package libdnf5-plugin-actions"}}, enabled)
+	action, _ := m.Fact("etc/dnf/libdnf5-plugins/actions.d/redflag.actions")
+	require.Contains(t, action, `:/opt/my\ tools/redflag dnf5-action --socket /run/socket`)
+	require.NoFileExists(t, m.Path("usr/lib/python3.13/site-packages/dnf-plugins/redflag.py"))
+}
+
+func TestNewZypperPassesThePluginBy(t *testing.T) {
+	for library, bypass := range map[string]bool{"usr/lib64/libzypp.so.1735.3.15": false, "usr/lib64/libzypp.so.1735.3.16": true, "usr/lib/x86_64-linux-gnu/libzypp.so.1800.0.0": true} {
+		enabled, err := root(t, map[string]string{"usr/bin/zypper": "#!/bin/sh\n", library: ""}).Enable(t.Context(), "/usr/bin/redflag", "/run/socket")
+		require.NoError(t, err)
+		require.Equal(t, bypass, enabled[0].Bypass != "", library)
+	}
 }
 
 func TestAmazonLinuxIsFixedToItsRelease(t *testing.T) {

@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,6 +77,9 @@ func (s *System) Services(ctx context.Context, named ...string) (map[string]Serv
 	return parseServices(out), err
 }
 
+// endsByItself matches the services that look like daemons, and end when their work is done.
+var endsByItself = regexp.MustCompile(`-wait-online\.service$|^user@|^cloud-init`)
+
 // parseServices reads the output of systemctl show: lines of KEY=VALUE, and an empty line after each unit.
 func parseServices(out string) map[string]Service {
 	all := map[string]Service{}
@@ -97,7 +101,7 @@ func parseServices(out string) map[string]Service {
 			Failed:   is["ActiveState"] == "failed" || crashed,
 			Starting: !crashed && (is["ActiveState"] == "activating" || is["ActiveState"] == "deactivating" || strings.Trim(is["Job"], "0") != ""),
 			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
-			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || strings.HasSuffix(name, "-wait-online.service") || strings.HasPrefix(name, "user@"),
+			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || endsByItself.MatchString(name),
 		}
 		permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
 		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)

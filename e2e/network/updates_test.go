@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/pkgbase"
 )
 
 // serverPackages are packages of a Debian 12 server that get updates often.
@@ -33,21 +33,21 @@ func shell(t *testing.T, dir, script string, args ...string) string {
 }
 
 // offers returns the versions of packages that this machine's apt offers, the newest first.
-func offers(t *testing.T, names ...string) (all []debbase.Package) {
+func offers(t *testing.T, names ...string) (all []pkgbase.Package) {
 	t.Helper()
 	for line := range strings.Lines(shell(t, "/", `apt-cache madison "$@"`, names...)) {
 		if f := strings.Fields(line); f[len(f)-1] == "Packages" {
-			all = append(all, debbase.Package{Name: f[0], Version: f[2]})
+			all = append(all, pkgbase.Package{Name: f[0], Version: f[2]})
 		}
 	}
-	slices.SortFunc(all, debbase.NewestFirst)
+	slices.SortFunc(all, pkgbase.NewestFirst)
 	return slices.Compact(all)
 }
 
 // twoNewest returns the last two versions of each package, and those packages that are offered in only one.
-func twoNewest(t *testing.T, names ...string) (old, fresh, unchanged []debbase.Package) {
+func twoNewest(t *testing.T, names ...string) (old, fresh, unchanged []pkgbase.Package) {
 	t.Helper()
-	versions := map[string][]debbase.Package{}
+	versions := map[string][]pkgbase.Package{}
 	for _, p := range offers(t, names...) {
 		versions[p.Name] = slices.Compact(append(versions[p.Name], p))
 	}
@@ -62,7 +62,7 @@ func twoNewest(t *testing.T, names ...string) (old, fresh, unchanged []debbase.P
 }
 
 // download fetches packages from this machine's sources, and returns their paths in the order of their names.
-func download(t *testing.T, packages ...debbase.Package) []string {
+func download(t *testing.T, packages ...pkgbase.Package) []string {
 	t.Helper()
 	var specs []string
 	for _, p := range packages {
@@ -122,7 +122,7 @@ func newUpdates(t *testing.T) updates {
 }
 
 // serverUpdates returns the last two kernels, followed by the last two versions of serverPackages.
-func serverUpdates(t *testing.T) (old, fresh []debbase.Package) {
+func serverUpdates(t *testing.T) (old, fresh []pkgbase.Package) {
 	t.Helper()
 	old, fresh, _ = twoNewest(t, serverPackages...)
 	kernels := offers(t, strings.Fields(shell(t, "/", `apt-cache pkgnames linux-image- | grep -E "^linux-image-[0-9.]+-[0-9]+-$1$"`, runtime.GOARCH))...)
@@ -139,7 +139,7 @@ func imageUpdate(t *testing.T) *update {
 	old, fresh := t.TempDir(), t.TempDir()
 	required := shell(t, "/", `apt-cache show --no-all-versions '?priority(required)' libc6 libssl3 libstdc++6 libsystemd0 | sed -n 's/^Package: //p' | sort -u`)
 	before, after, unchanged := twoNewest(t, strings.Fields(required)...)
-	for dir, changed := range map[string][]debbase.Package{old: before, fresh: after} {
+	for dir, changed := range map[string][]pkgbase.Package{old: before, fresh: after} {
 		shell(t, dir, `for deb; do dpkg-deb -x $deb system; done`, download(t, slices.Concat(changed, unchanged)...)...)
 	}
 	shell(t, old, `install -D "$1" app/program`, harness.Binary(t))

@@ -30,3 +30,17 @@ func TestRouterBeneathAVPN(t *testing.T) {
 	require.False(t, alone.HasSpare, "a VPN is no link")
 	require.NotEqual(t, alone.Name("a"), alone.Name("b"))
 }
+
+func TestVPNOverPPPIsNoModem(t *testing.T) {
+	const (
+		overPPP = "ppp0\t00000000\t00000000\t0001\t0\t0\t50\t00000000\t0\t0\t0\nppp0\t0100000A\t00000000\t0005\t0\t0\t50\tFFFFFFFF\t0\t0\t0\n"
+		server  = "eth0\t077100CB\t0101A8C0\t0007\t0\t0\t100\tFFFFFFFF\t0\t0\t0\n"
+		cable   = "eth0\t00000000\t0101A8C0\t0003\t0\t0\t100\t00000000\t0\t0\t0\n"
+	)
+	router := func(routes string) Router {
+		return routerIn(routes, "192.168.1.1 0x1 0x2 3c:a6:2f:01:02:03 * eth0\n", func(device string) kind { return map[string]kind{"ppp0": ppp}[device] })
+	}
+	require.Equal(t, router(cable), router(overPPP+cable+server))
+	require.Equal(t, router(cable), router(overPPP+server), "the VPN has replaced the default route")
+	require.True(t, router(overPPP+cable).None, "a modem that is preferred to the cable")
+}

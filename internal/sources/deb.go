@@ -85,7 +85,7 @@ func debOffers(index *api.FrozenIndex, open Open, each func(Offer)) error {
 		return readList(r, func(p Package) {
 			each(Offer{
 				Name: p.Name, Arch: p.Arch, Version: p.Version, Source: p.Source, Build: p.Source + " " + p.Version,
-				Depends: p.Depends, Breaks: p.Breaks, Provides: p.Provides,
+				Depends: p.Depends, Breaks: p.Breaks, Provides: p.Provides, Variant: p.Variant, Phased: p.Phased,
 				File: api.Content{SHA256: p.SHA256, Size: p.Size, Origins: urls(url, p.File)},
 			})
 		})

@@ -24,6 +24,9 @@ type Package struct {
 	File   string
 	SHA256 string
 	Size   int64
+	// Variant and Phased are as in Offer.
+	Variant string
+	Phased  *int
 }
 
 // Limits of an unpacked list of packages, in bytes. Debian's main list has 50 MB, and its largest entry 76 kB.
@@ -80,6 +83,12 @@ func (p *Package) set(key, value string) {
 		p.Provides = appendNames(p.Provides, value)
 	case "Architecture":
 		p.Arch = value
+	case "Architecture-Variant":
+		p.Variant = value
+	case "Phased-Update-Percentage":
+		if percent, err := strconv.Atoi(value); err == nil && percent >= 0 && percent < 100 {
+			p.Phased = &percent
+		}
 	case "Version":
 		p.Version = value
 	case "Filename":

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/rpmfile"
 	"redflag/internal/sources/changelog"
 	"redflag/internal/sources/repomd"
 	"redflag/internal/tier"
@@ -95,7 +96,7 @@ func TestHugeEntriesAreRefused(t *testing.T) {
 	const control = "Package: a\nVersion: 2\nArchitecture: all\n"
 	logStart := "!<arch>\n" + debMember(t, "control.tar", "control", len(control)) + control +
 		debMember(t, "data.tar", "usr/share/doc/a/changelog.Debian", hugeEntry) + "a (2) stable; urgency=low\n"
-	rpmStart := binary.BigEndian.AppendUint32(append(make([]byte, 96), 0x8e, 0xad, 0xe8, 1, 0, 0, 0, 0, 0, 0, 0, 0), hugeEntry)
+	rpmStart := binary.BigEndian.AppendUint32(append(append([]byte(rpmfile.Magic), make([]byte, 92)...), 0x8e, 0xad, 0xe8, 1, 0, 0, 0, 0, 0, 0, 0, 0), hugeEntry)
 	for name, c := range map[string]struct {
 		read              func(io.Reader) error
 		head, part, limit string

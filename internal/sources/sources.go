@@ -31,11 +31,16 @@ type Offer struct {
 	SHA512 string
 	// Depends, Breaks and Provides are as in Package. See Format.ListsRelations.
 	Depends, Breaks, Provides []string
+	// Variant is that of Arch for which the file is built, such as amd64v3, or "".
+	Variant string
+	// Phased is the percentage of machines to which the distribution gives the update so far; nil for all. At 0 it has
+	// stopped the update.
+	Phased *int
 }
 
 // Memory estimates the bytes that a reader needs to keep the offer.
 func (o *Offer) Memory() int {
-	return bounded.Size(o.Name, o.Arch, o.Version, o.Source, o.Build, o.File.SHA256, o.SHA512) + bounded.Size(o.File.Origins...) +
+	return bounded.Size(o.Name, o.Arch, o.Version, o.Source, o.Build, o.Variant, o.File.SHA256, o.SHA512) + bounded.Size(o.File.Origins...) +
 		bounded.Size(o.Depends...) + bounded.Size(o.Breaks...) + bounded.Size(o.Provides...)
 }
 

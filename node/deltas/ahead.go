@@ -16,12 +16,11 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources"
-	"redflag/internal/sources/pkgversion"
 	"redflag/node/nodes"
 )
 
@@ -46,7 +45,7 @@ type ahead struct {
 // pair is a package of a patch set, by its SHA-256, and an earlier version that machines have.
 type pair struct {
 	result string
-	base   debbase.Package
+	base   pkgbase.Package
 }
 
 type outcome struct {
@@ -157,17 +156,15 @@ func count(f *api.DeltaForecast, size int64, answers []deltaproto.Answer) {
 }
 
 // earlierVersions returns a function that lists the installed versions from which machines would get to a package.
-func (d *Deltas) earlierVersions() func(api.PatchPackage) []debbase.Package {
-	families := map[[2]string][]debbase.Package{}
+func (d *Deltas) earlierVersions() func(api.PatchPackage) []pkgbase.Package {
+	families := map[pkgbase.Package][]pkgbase.Package{}
 	for p := range d.installed() {
-		key := [2]string{debbase.Family(p.Name), p.Arch}
-		families[key] = append(families[key], p)
+		families[p.Family()] = append(families[p.Family()], p)
 	}
-	return func(p api.PatchPackage) []debbase.Package {
-		all := slices.DeleteFunc(slices.Clone(families[[2]string{debbase.Family(p.Name), p.Arch}]), func(old debbase.Package) bool {
-			return !pkgversion.Debian(old.Version, p.Version)
-		})
-		slices.SortFunc(all, debbase.NewestFirst)
+	return func(of api.PatchPackage) []pkgbase.Package {
+		p := pkgbase.Of(of)
+		all := slices.DeleteFunc(slices.Clone(families[p.Family()]), func(old pkgbase.Package) bool { return !old.Older(p) })
+		slices.SortFunc(all, pkgbase.NewestFirst)
 		return all[:min(len(all), maxEarlier)]
 	}
 }
@@ -177,13 +174,13 @@ func (d *Deltas) earlierVersions() func(api.PatchPackage) []debbase.Package {
 func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair) (left []pair) {
 	d.ahead.running.Lock()
 	defer d.ahead.running.Unlock()
-	offered := sync.OnceValues(func() (map[debbase.Package]api.Content, error) { return d.offered(ctx, set, pairs) })
+	offered := sync.OnceValues(func() (map[pkgbase.Package]api.Content, error) { return d.offered(ctx, set, pairs) })
 	for _, p := range pairs {
 		result := set.Packages[slices.IndexFunc(set.Packages, func(x api.PatchPackage) bool { return x.SHA256 == p.result })].Content
-		base, ok := d.find(ctx, p.base)
+		base, ok := d.find(ctx, pkgbase.Name{Package: p.base})
 		var unread error
 		if !ok && !d.thrifty() {
-			var files map[debbase.Package]api.Content
+			var files map[pkgbase.Package]api.Content
 			files, unread = offered()
 			base = files[p.base]
 		}
@@ -209,8 +206,8 @@ func (d *Deltas) makeAhead(ctx context.Context, set *api.PatchSet, pairs []pair)
 
 // offered returns the files of the earlier versions that the sources of a set still have. An error means that
 // some of their lists were not read; the files of the others are valid.
-func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) (files map[debbase.Package]api.Content, unread error) {
-	files = map[debbase.Package]api.Content{}
+func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) (files map[pkgbase.Package]api.Content, unread error) {
+	files = map[pkgbase.Package]api.Content{}
 	for _, p := range pairs {
 		files[p.base] = api.Content{}
 	}
@@ -222,7 +219,7 @@ func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) (
 	}
 	for i := range set.Indexes {
 		err := sources.Offers(&set.Indexes[i], open, func(o sources.Offer) {
-			p := debbase.Package{Name: o.Name, Version: o.Version, Arch: o.Arch}
+			p := pkgbase.Of(api.PatchPackage{Name: o.Name, Version: o.Version, Arch: o.Arch, Content: o.File})
 			if _, wanted := files[p]; wanted && o.File.Validate() == nil {
 				files[p] = o.File
 			}
@@ -236,12 +233,12 @@ func (d *Deltas) offered(ctx context.Context, set *api.PatchSet, pairs []pair) (
 
 // makePackage makes the delta for machines that have all files of a package. If there are machines without
 // documentation, it makes theirs too.
-func (d *Deltas) makePackage(ctx context.Context, log hclog.Logger, result api.Content, installed debbase.Package, file api.Content) deltaproto.Answer {
-	name := debbase.Name{Package: installed}
+func (d *Deltas) makePackage(ctx context.Context, log hclog.Logger, result api.Content, installed pkgbase.Package, file api.Content) deltaproto.Answer {
+	name := pkgbase.Name{Package: installed}
 	err := d.cfg.Mirror.Keep(ctx, file)
 	if err == nil {
 		err = d.cfg.Mirror.Store().Section(file.SHA256, func(src *io.SectionReader) (err error) {
-			name.List, err = debbase.ListOf(ctx, src)
+			name.List, err = pkgbase.ListOf(ctx, src)
 			return err
 		})
 	}

@@ -2,14 +2,14 @@ package deltas
 
 import (
 	"context"
+	"io"
 	"maps"
 	"net/http"
 	"sync"
 	"time"
 
 	"redflag/api"
-	"redflag/internal/deltas/debbase"
-	"redflag/internal/sources/deb"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/node/nodes"
 	"redflag/p2p/contentstore"
 )
@@ -20,10 +20,10 @@ import (
 const pathFind = "/v1/mesh/deltas/base"
 
 // packages returns the packages in this node's mirror, by SHA-256.
-func (d *Deltas) packages() map[string]debbase.Package {
+func (d *Deltas) packages() map[string]pkgbase.Package {
 	d.catalogMu.Lock()
 	defer d.catalogMu.Unlock()
-	store, all := d.cfg.Mirror.Store(), map[string]debbase.Package{}
+	store, all := d.cfg.Mirror.Store(), map[string]pkgbase.Package{}
 	for _, item := range store.Items() {
 		if p, ok := d.catalog[item.SHA256]; ok {
 			all[item.SHA256] = p
@@ -32,28 +32,37 @@ func (d *Deltas) packages() map[string]debbase.Package {
 		}
 	}
 	d.catalog = maps.Clone(all)
-	maps.DeleteFunc(all, func(_ string, p debbase.Package) bool { return p.Name == "" })
+	maps.DeleteFunc(all, func(_ string, p pkgbase.Package) bool { return p.Name == "" })
 	return all
 }
 
 // identify returns the package that a file is, or zero.
-func identify(store *contentstore.Store, item contentstore.Item) debbase.Package {
+func identify(store *contentstore.Store, item contentstore.Item) pkgbase.Package {
 	f, err := store.Peek(item)
 	if err != nil {
-		return debbase.Package{}
+		return pkgbase.Package{}
 	}
 	defer f.Close()
-	p, err := deb.Open(f)
-	if err != nil {
-		return debbase.Package{}
-	}
-	return debbase.Package{Name: p.Control["Package"], Version: p.Control["Version"], Arch: p.Control["Architecture"]}
+	return pkgbase.Identify(f)
 }
 
-// here returns the file of a package in this node's mirror, without origins; zero if there is none.
-func (d *Deltas) here(wanted debbase.Package) api.Content {
+// here returns the file of a package in this node's mirror, without origins; zero if there is none. Of several builds,
+// such as those for the variants of an architecture, it takes the one with the wanted list, if that is named.
+func (d *Deltas) here(ctx context.Context, wanted pkgbase.Name) api.Content {
+	store := d.cfg.Mirror.Store()
 	for sum, p := range d.packages() {
-		if item, ok := d.cfg.Mirror.Store().Get(sum); ok && p == wanted {
+		item, ok := store.Get(sum)
+		if !ok || p != wanted.Package {
+			continue
+		}
+		list := wanted.List
+		if list != "" {
+			_ = store.Section(sum, func(src *io.SectionReader) (err error) { // a file that does not open fails when it is used
+				list, err = pkgbase.ListOf(ctx, src)
+				return err
+			})
+		}
+		if list == wanted.List {
 			return api.Content{SHA256: sum, Size: item.Size}
 		}
 	}
@@ -61,11 +70,11 @@ func (d *Deltas) here(wanted debbase.Package) api.Content {
 }
 
 // find returns the file of a package that a node of this region has.
-func (d *Deltas) find(ctx context.Context, wanted debbase.Package) (api.Content, bool) {
-	if c := d.here(wanted); c.SHA256 != "" {
+func (d *Deltas) find(ctx context.Context, wanted pkgbase.Name) (api.Content, bool) {
+	if c := d.here(ctx, wanted); c.SHA256 != "" {
 		return c, true
 	}
-	request := nodes.Request{Path: pathFind, Body: wanted, Region: d.cfg.Replica.Region, Within: requestWait, Quiet: true, Ahead: true}
+	request := nodes.Request{Path: pathFind, Body: wanted.Package, Region: d.cfg.Replica.Region, Within: requestWait, Quiet: true, Ahead: true}
 	for _, a := range nodes.Ask[api.Content](ctx, d.cfg.Nodes, request) {
 		if a.Value.Origins = nil; a.Value.Validate() == nil {
 			return a.Value, true
@@ -75,8 +84,8 @@ func (d *Deltas) find(ctx context.Context, wanted debbase.Package) (api.Content,
 }
 
 // MeshFind tells another node which file of this node is a package.
-func (d *Deltas) MeshFind(_ *http.Request, wanted debbase.Package) (any, error) {
-	return d.here(wanted), nil
+func (d *Deltas) MeshFind(r *http.Request, wanted pkgbase.Package) (any, error) {
+	return d.here(r.Context(), pkgbase.Name{Package: wanted}), nil
 }
 
 // IsBase reports whether a machine that this region supplies has a file of the mirror installed.
@@ -85,7 +94,7 @@ func (d *Deltas) IsBase(sha256 string) bool {
 	defer d.bases.mu.Unlock()
 	if time.Since(d.bases.at) > basesLife {
 		installed, packages := d.installed(), d.packages()
-		maps.DeleteFunc(packages, func(_ string, p debbase.Package) bool { return !installed[p] })
+		maps.DeleteFunc(packages, func(_ string, p pkgbase.Package) bool { return !installed[p] })
 		d.bases.files, d.bases.at = packages, time.Now()
 	}
 	_, ok := d.bases.files[sha256]
@@ -98,12 +107,12 @@ const basesLife = 10 * time.Minute
 // bases is the set of the mirror's files that machines have installed.
 type bases struct {
 	mu    sync.Mutex
-	files map[string]debbase.Package // by SHA-256
+	files map[string]pkgbase.Package // by SHA-256
 	at    time.Time
 }
 
-// installed returns the Debian packages of the machines that this region supplies, and that may use deltas.
-func (d *Deltas) installed() map[debbase.Package]bool {
+// installed returns the packages of the machines that this region supplies, and that may use deltas.
+func (d *Deltas) installed() map[pkgbase.Package]bool {
 	state, agents := d.cfg.Replica.State(), []api.Agent{}
 	supplied := map[string]bool{d.cfg.Replica.Region: true}
 	for _, m := range state.Nodes() {
@@ -116,13 +125,13 @@ func (d *Deltas) installed() map[debbase.Package]bool {
 			agents = append(agents, *a)
 		}
 	})
-	selected, all := map[string]bool{}, map[debbase.Package]bool{}
+	selected, all := map[string]bool{}, map[pkgbase.Package]bool{}
 	for _, a := range agents {
 		selected[a.ID] = state.SettingsFor(a.Target()).Get(api.SettingAgentDeltas) != api.DeltasNever
 	}
 	d.cfg.Installed(func(agent string) bool { return selected[agent] }, func(p *api.Package) {
-		if p.Kind == api.PackageDeb {
-			all[debbase.Package{Name: p.Name, Version: p.Version, Arch: p.Arch}] = true
+		if p.Kind == api.PackageDeb || p.Kind == api.PackageRPM {
+			all[pkgbase.Package{Name: p.Name, Version: p.Version, Arch: p.Arch, RPM: p.Kind == api.PackageRPM}] = true
 		}
 	})
 	return all

@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/registry"
 	"redflag/node/access"
@@ -77,7 +77,7 @@ type Deltas struct {
 	slim bool
 
 	catalogMu sync.Mutex
-	catalog   map[string]debbase.Package // what each file of the mirror is, by SHA-256; zero for no package
+	catalog   map[string]pkgbase.Package // what each file of the mirror is, by SHA-256; zero for no package
 
 	indexes indexes
 

@@ -15,8 +15,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
@@ -62,7 +62,7 @@ func (d *Deltas) make(ctx context.Context, req *deltaproto.Request, keep keeper)
 
 // notMade logs why there is no delta, and returns the answer for that reason.
 func notMade(log hclog.Logger, err error) deltaproto.Answer {
-	if errors.Is(err, errNoBase) || errors.Is(err, debbase.ErrChanged) {
+	if errors.Is(err, errNoBase) || errors.Is(err, pkgbase.ErrChanged) {
 		log.Info("delta not made", telemetry.KeyError, err)
 		return deltaproto.Answer{Outcome: deltaproto.NoBase}
 	}
@@ -82,7 +82,7 @@ func baseError(err error) error {
 func (d *Deltas) fetch(ctx context.Context, req *deltaproto.Request, keep keeper) (api.Content, error) {
 	base := req.Base
 	if req.Installed != nil && !d.cfg.Mirror.Complete(base) {
-		if found, ok := d.find(ctx, req.Installed.Package); ok && (base.SHA256 == "" || base.SHA256 == found.SHA256) {
+		if found, ok := d.find(ctx, *req.Installed); ok && (base.SHA256 == "" || base.SHA256 == found.SHA256) {
 			base = found
 		}
 	}
@@ -188,12 +188,12 @@ func outcomeOf(req *deltaproto.Request, made *rebuild.Made, size, whole int64) d
 }
 
 // withBase calls use with a file of the mirror or, if installed is not nil, with what a machine has of it.
-func (d *Deltas) withBase(ctx context.Context, installed *debbase.Name, file api.Content, use func(rebuild.Base) error) error {
+func (d *Deltas) withBase(ctx context.Context, installed *pkgbase.Name, file api.Content, use func(rebuild.Base) error) error {
 	return d.cfg.Mirror.Store().Section(file.SHA256, func(src *io.SectionReader) error {
 		if installed == nil {
 			return use(rebuild.File(src))
 		}
-		archive, err := debbase.Unpack(ctx, src, filepath.Join(d.scratch(), "unpacked"))
+		archive, err := pkgbase.Unpack(ctx, src, filepath.Join(d.scratch(), "unpacked"))
 		if err != nil {
 			return baseError(err)
 		}

@@ -113,8 +113,11 @@ func (f *Files) partsOf(ctx context.Context, image api.ImageObject, archs []stri
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range m.Parts {
-			if p.Size > 0 && p.Object.SHA256() != "" && (p.Platform == nil || len(archs) == 0 || slices.ContainsFunc(archs, p.RunsOn)) {
+		runs := func(p registry.Part) bool {
+			return p.Platform == nil || len(archs) == 0 || slices.ContainsFunc(archs, p.RunsOn)
+		}
+		for _, p := range registry.Select(m.Parts, runs) {
+			if p.Size > 0 && p.Object.SHA256() != "" {
 				parts = append(parts, p)
 			}
 		}

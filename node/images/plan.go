@@ -64,7 +64,7 @@ func (p *planner) next() plan {
 			continue
 		}
 		for _, one := range parts {
-			if layers := registry.Layers(read[one.Object].parts); len(layers) > 0 {
+			if layers := registry.Layers(read[one.Object].parts); len(layers) > 0 && one.Attests == "" {
 				key := image.Registry + "/" + image.Repository
 				if one.Platform != nil {
 					key += " " + one.Platform.String()
@@ -108,17 +108,18 @@ func (p *planner) partsOf(image api.ImageObject, read map[api.ImageObject]manife
 			continue
 		}
 		read[parts[i].Object], parts[i].Size = m, m.size
-		for _, named := range m.parts {
-			c := named.Content()
-			if c.SHA256 == "" || c.Size == 0 {
-				continue // the mesh does not carry these
-			}
-			if here := p.cfg.Mirror.Complete(c); here || named.Platform == nil || slices.ContainsFunc(p.architectures(), named.RunsOn) {
-				parts = append(parts, part{named, here || named.Object.Kind == api.ImageManifests || p.cfg.Mirror.Responsible(c)})
+		for _, named := range registry.Select(m.parts, p.wants) {
+			if c := named.Content(); c.SHA256 != "" && c.Size > 0 { // the mesh does not carry others
+				parts = append(parts, part{named, p.cfg.Mirror.Complete(c) || named.Object.Kind == api.ImageManifests || p.cfg.Mirror.Responsible(c)})
 			}
 		}
 	}
 	return parts
+}
+
+// wants reports whether machines of this region can run a part, or have pulled it.
+func (p *planner) wants(named registry.Part) bool {
+	return named.Platform == nil || slices.ContainsFunc(p.architectures(), named.RunsOn) || p.cfg.Mirror.Complete(named.Content())
 }
 
 // manifest reads a part if it is a manifest that this node has.

@@ -10,6 +10,7 @@ import (
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/registry"
 	"redflag/internal/sources"
+	"redflag/internal/sources/pkgversion"
 	"redflag/node/deltas"
 )
 
@@ -102,23 +103,29 @@ func (all fleet) needPackages(set *api.PatchSet, eachScan func(func(string, *api
 
 // findCompressors notes the machines that cannot rebuild packages. installed returns the version of an agent's package, or "".
 func (all fleet) findCompressors(eachScan func(func(string, *api.Inventory, []*state.Patch)), installed func(agent, name, arch string) string) {
-	type kind struct{ agent, arch, fingerprint string }
+	type kind struct{ agent, arch, fingerprint, manager string }
 	kinds := map[*machine]kind{}
 	eachScan(func(id string, scan *api.Inventory, lacks []*state.Patch) {
-		i := slices.IndexFunc(lacks, func(u *state.Patch) bool { return u.Arch != "all" })
-		if m := all[id]; m != nil && m.selected && scan.Manager == "apt" && i >= 0 {
-			kinds[m] = kind{id, lacks[i].Arch, cmp.Or(scan.Fingerprint, id)}
+		i := slices.IndexFunc(lacks, func(u *state.Patch) bool { return u.Arch != "all" && u.Arch != "noarch" })
+		if m := all[id]; m != nil && m.selected && i >= 0 {
+			kinds[m] = kind{id, lacks[i].Arch, cmp.Or(scan.Fingerprint, id), scan.Manager}
 		}
 	})
 	lacking := map[string]bool{} // by fingerprint
 	for m, k := range kinds {
 		if _, known := lacking[k.fingerprint]; !known {
 			has := func(name string) bool { return installed(k.agent, name, k.arch) != "" }
-			program := "xz-utils"
-			if installed(k.agent, "ubuntu-keyring", "all") != "" { // also on its derivatives
+			rpm := installed(k.agent, "rpm", k.arch)
+			tool, program := "dpkg", "xz-utils"
+			switch {
+			case k.manager != "apt" && pkgversion.RPM(rpm, "4.16"): // distributions have used zstd since then
+				tool, program = "rpm", "xz"
+			case k.manager != "apt":
+				tool, program = "rpm", "zstd"
+			case installed(k.agent, "ubuntu-keyring", "all") != "": // also on its derivatives
 				program = "zstd"
 			}
-			lacking[k.fingerprint] = has("dpkg") && !has(program) // without dpkg its packages are not known
+			lacking[k.fingerprint] = has(tool) && !has(program) // without the tool its packages are not known
 		}
 		m.lacksPrograms = lacking[k.fingerprint]
 	}

@@ -2,6 +2,7 @@ package ceremony
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"redflag/api"
@@ -48,7 +49,8 @@ func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u upda
 	for i := 0; i < len(d.Set.Packages); i++ {
 		to := a.offered.find(d.Set.Packages[i])[0]
 		for _, u := range updates {
-			if belongs(u, a.offered.find(u.PatchPackage)[0], to) && !slices.ContainsFunc(d.Set.Packages, u.is) {
+			x := a.offered.find(u.PatchPackage)[0]
+			if belongs(u, x, to) && (!a.stopped(u.PatchPackage) || x.sibling(to)) && !slices.ContainsFunc(d.Set.Packages, u.is) {
 				u.pending.For = cmp.Or(u.pending.For, to.Name)
 				a.include(d, u)
 				added = append(added, u)
@@ -84,12 +86,36 @@ func (a *Approval) join(d *api.PatchDraft, from Answer) (added []api.PackageChan
 	return added
 }
 
-// left counts the updates that machines lack and a draft does not have.
-func (a *Approval) left(d *api.PatchDraft) (n int) {
+// account names the updates that machines lack and a draft does not have, and those of the draft that are phased.
+func (a *Approval) account(d *Draft) {
+	d.LeftOut, d.Phased = nil, nil
 	for _, u := range a.updates {
 		if !slices.ContainsFunc(d.Set.Packages, u.is) {
-			n++
+			d.LeftOut = append(d.LeftOut, u.Name+" "+u.Version)
+		} else if percent := a.offered.find(u.PatchPackage)[0].Phased; percent != nil {
+			d.Phased = append(d.Phased, fmt.Sprintf("%s %s (%d %%)", u.Name, u.Version, *percent))
 		}
 	}
-	return n
+	d.Left = len(d.LeftOut)
+	d.Stopped = slices.DeleteFunc(slices.Compact(d.Stopped), func(name string) bool { return !slices.Contains(d.LeftOut, name) })
+}
+
+// stopped reports whether the distribution has stopped an update, usually for a regression, and nothing overrides that:
+// it is no security update, and the operator has not named it.
+func (a *Approval) stopped(p api.PatchPackage) bool {
+	percent := a.offered.find(p)[0].Phased
+	return percent != nil && *percent == 0 && !p.Security && !slices.Contains(a.Rule.Only, p.Name)
+}
+
+// dropStopped removes the stopped updates from a draft.
+func (a *Approval) dropStopped(d *Draft) {
+	packages, pending := d.Set.Packages, d.Pending
+	d.Set.Packages, d.Pending = []api.PatchPackage{}, []api.PatchPending{}
+	for i, p := range packages {
+		if a.stopped(p) {
+			d.Stopped = append(d.Stopped, p.Name+" "+p.Version)
+		} else {
+			d.Set.Packages, d.Pending = append(d.Set.Packages, p), append(d.Pending, pending[i])
+		}
+	}
 }

@@ -86,6 +86,9 @@ func (o *offered) add(x offer) error {
 		}
 		return o.kept.Use(x.Memory())
 	}
+	if known := &o.files[key][i]; x.Phased != nil && (known.Phased == nil || *x.Phased < *known.Phased) {
+		known.Phased = x.Phased
+	}
 	file := &o.files[key][i].File
 	for _, origin := range x.File.Origins {
 		if len(file.Origins) < api.MaxContentOrigins && !slices.Contains(file.Origins, origin) {

@@ -53,8 +53,13 @@ type Draft struct {
 	api.PatchDraft
 
 	Sources []Source `json:"sources"`
-	// Left counts the updates that the rule leaves out.
-	Left int `json:"left"`
+	// Left counts the updates that the rule leaves out, and LeftOut lists them.
+	Left    int      `json:"left"`
+	LeftOut []string `json:"left_out,omitempty"`
+	// Stopped lists those of them that the rule would select, but that the distribution has stopped.
+	Stopped []string `json:"stopped,omitempty"`
+	// Phased lists the selected updates that the distribution gives only to some machines so far, with their share.
+	Phased []string `json:"phased,omitempty"`
 	// Unknown lists the updates that the node named but that no package source has.
 	Unknown []string `json:"unknown,omitempty"`
 	// NoFix lists the updates that a scan reports as security updates but no package source marks as such.
@@ -96,8 +101,9 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.lookUp(out)
 	out.Set.Removals, out.Set.RemoveUnused, out.Set.Closed = a.Remove, !a.KeepUnused, true
 	a.Rule.Select(&out.PatchDraft, time.Now())
+	a.dropStopped(out)
 	a.complete(&out.PatchDraft)
-	out.Left = a.left(&out.PatchDraft)
+	a.account(out)
 	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
 		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
@@ -118,6 +124,9 @@ func (a *Approval) lookUp(d *Draft) {
 			continue
 		}
 		u := update{hint, pending[i]}
+		if len(a.updates) > 0 && a.updates[len(a.updates)-1].is(hint) { // for another variant of the architecture
+			continue
+		}
 		// Only the nodes read changelogs. As with CVEs, their answer selects a package but not its file.
 		u.Security = a.offered.security(found[0], hint.Security, u.pending.Installed)
 		if u.pending.FixesCVE && !u.Security {

@@ -96,7 +96,7 @@ func (a *Approval) joinAll(d *Draft, out *Rehearsal, answers []*Answer) bool {
 	for _, answer := range answers {
 		out.Added = append(out.Added, a.join(&d.PatchDraft, *answer)...)
 	}
-	d.Left = a.left(&d.PatchDraft)
+	a.account(d)
 	return len(out.Added) > before
 }
 

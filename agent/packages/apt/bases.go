@@ -3,7 +3,6 @@ package apt
 import (
 	"context"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
@@ -11,15 +10,15 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/deltas/debbase"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/pkgbase"
 )
 
 // bases finds the installed packages that apt's downloads replace, from which the agent may rebuild them. Without
 // one the agent fetches the whole file, so errors count as no answer.
 type bases struct {
 	database  dpkg.Database
-	installed func() []debbase.Package
+	installed func() []pkgbase.Package
 	files     func() map[aptVersion]aptFile
 }
 
@@ -35,11 +34,11 @@ func newBases(ctx context.Context, config Message, agent *local.Agent) *bases {
 
 func basesIn(ctx context.Context, database dpkg.Database, agent *local.Agent) *bases {
 	b := &bases{database: database}
-	b.installed = sync.OnceValue(func() (list []debbase.Package) {
+	b.installed = sync.OnceValue(func() (list []pkgbase.Package) {
 		all, _ := b.database.Packages(ctx)
 		for _, p := range all {
 			if p.Status.Complete() {
-				list = append(list, debbase.Package{Name: p.Name, Version: p.Version, Arch: p.Arch})
+				list = append(list, pkgbase.Package{Name: p.Name, Version: p.Version, Arch: p.Arch})
 			}
 		}
 		return list
@@ -68,16 +67,11 @@ func (b *bases) requestFor(wanted api.PatchPackage) local.Request {
 	if wanted.Size < deltaproto.LeastSize {
 		return r
 	}
-	family := debbase.Family(wanted.Name)
-	earlier := slices.DeleteFunc(slices.Clone(b.installed()), func(p debbase.Package) bool {
-		// A package that is installed again is being repaired.
-		return p.Arch != wanted.Arch || p.Name == wanted.Name && p.Version == wanted.Version || debbase.Family(p.Name) != family
-	})
-	if len(earlier) == 0 {
+	p, ok := pkgbase.Package{Name: wanted.Name, Version: wanted.Version, Arch: wanted.Arch}.BaseAmong(b.installed())
+	if !ok {
 		return r
 	}
-	p := slices.MinFunc(earlier, debbase.NewestFirst)
-	r.Installed = &debbase.Installed{Package: p, Root: b.database.Root(), Admin: b.database.Dir()}
+	r.Installed = &pkgbase.Installed{Package: p, Root: b.database.Root(), Admin: b.database.Dir()}
 	f := b.files()[aptVersion{p.Name, p.Arch, p.Version}]
 	if old := (api.Content{SHA256: f.SHA256, Size: f.Size, Origins: []string{f.URL}}); old.Validate() == nil {
 		r.InstalledFile = old
@@ -87,12 +81,12 @@ func (b *bases) requestFor(wanted api.PatchPackage) local.Request {
 
 // stillOffered returns the files of those installed versions that a source has. apt-get names none unless it has
 // all that it is asked for, so apt-cache selects them first.
-func stillOffered(ctx context.Context, installed []debbase.Package) map[aptVersion]aptFile {
+func stillOffered(ctx context.Context, installed []pkgbase.Package) map[aptVersion]aptFile {
 	ask := func(argv ...string) string {
 		out, _ := process.Ask(ctx, process.Question{Argv: argv, Codes: []int{aptFailed}})
 		return out
 	}
-	spec := func(p debbase.Package) string { return p.Name + ":" + p.Arch + "=" + p.Version }
+	spec := func(p pkgbase.Package) string { return p.Name + ":" + p.Arch + "=" + p.Version }
 	var all, offered []string
 	for _, p := range installed {
 		all = append(all, spec(p))
@@ -104,7 +98,7 @@ func stillOffered(ctx context.Context, installed []debbase.Package) map[aptVersi
 			return value
 		}
 		if field("Filename") != "" {
-			offered = append(offered, spec(debbase.Package{Name: field("Package"), Version: field("Version"), Arch: field("Architecture")}))
+			offered = append(offered, spec(pkgbase.Package{Name: field("Package"), Version: field("Version"), Arch: field("Architecture")}))
 		}
 	}
 	if len(offered) == 0 {

@@ -9,6 +9,7 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/sources/pkgversion"
 )
 
@@ -66,7 +67,7 @@ func (j *job) key(name, arch string) string {
 func (j *job) choose(ctx context.Context) (take []choice, err error) {
 	all := map[string]approved{}
 	for _, p := range j.Set.Packages {
-		if key := j.key(p.Name, p.Arch); !slices.ContainsFunc(p.Origins, func(url string) bool { return strings.HasSuffix(url, ".rpm") }) {
+		if key := j.key(p.Name, p.Arch); !pkgbase.Of(p).RPM {
 			all[key] = append(all[key], p)
 		}
 	}
@@ -84,7 +85,10 @@ func (j *job) choose(ctx context.Context) (take []choice, err error) {
 			take = append(take, choice{PackageChange: c})
 		}
 	}
-	return take, nil
+	if j.Back {
+		return take, nil
+	}
+	return take, j.keepHidden(ctx, all, known, take)
 }
 
 // chooseNew chooses the version of a package that an update may need.

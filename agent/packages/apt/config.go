@@ -75,7 +75,10 @@ func (own machineConfig) writeListsConfig(b *strings.Builder, dir string) {
 	for _, kind := range own.kinds {                                                           // apt ignores a whole source if one index is missing
 		set("Acquire::IndexTargets::deb::"+kind+"::DefaultEnabled", "false")
 	}
-	b.WriteString("#clear APT::Update::Post-Invoke-Success;\n") // these hooks would mark the machine's own lists as fresh
+	// These hooks would mark the machine's own lists as fresh, and on Ubuntu download outside the mesh.
+	for _, hook := range []string{"Pre-Invoke", "Post-Invoke", "Post-Invoke-Success"} {
+		fmt.Fprintf(b, "#clear APT::Update::%s;\n", hook)
+	}
 }
 
 // config returns the text of apt's configuration.
@@ -114,20 +117,11 @@ func (m *Manager) readConfig(ctx context.Context) (own machineConfig, err error)
 	if err != nil {
 		return own, err
 	}
-	for line := range strings.Lines(paths) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		value = strings.Trim(value, "'")
-		switch name {
-		case "METHODS":
-			own.methods = value
-		case "LISTS":
-			own.lists = append(own.lists, value)
-		default:
-			own.preferences, err = durable.ReadFile(value, api.MaxPatchSet)
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return own, fmt.Errorf("read apt's preferences: %w", err)
-			}
-		}
+	values := shellValues(paths)
+	own.methods, own.lists = values["METHODS"], []string{values["LISTS"]}
+	own.preferences, err = durable.ReadFile(values["PREFERENCES"], api.MaxPatchSet)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return own, fmt.Errorf("read apt's preferences: %w", err)
 	}
 	if m.AgentLists != "" {
 		own.lists = append(own.lists, filepath.Join(m.AgentLists, dirLists))

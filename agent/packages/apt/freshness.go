@@ -74,9 +74,28 @@ func findList(file string) (list, index string) {
 	return list, index
 }
 
+// replacedList returns the list that apt has fetched instead of file because it is for a better variant of the
+// architecture, or "".
+func replacedList(file string) string {
+	entries, _ := os.ReadDir(filepath.Dir(file))
+	plain := func(name string) string {
+		at := max(0, strings.LastIndex(name, "_binary-"))
+		return name[:at] + variant.ReplaceAllString(name[at:], "$1")
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(plain(e.Name()), plain(filepath.Base(file))) {
+			return filepath.Join(filepath.Dir(file), e.Name())
+		}
+	}
+	return ""
+}
+
 // readList describes the list of packages that an index calls name, and that apt keeps in file.
 func readList(name, file, codename string) (s lists.Source) {
 	list, index := findList(file)
+	if list == "" && strings.Contains(name, "binary-") {
+		list = replacedList(file)
+	}
 	release, err := readRelease(index)
 	if err != nil { // apt uses a trusted source without an index
 		return lists.Source{Checked: checked(list)}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/agent/local"
@@ -60,6 +61,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		}
 	}
 	if len(j.plan.Changes) > 0 && !of.Rehearsal {
+		j.plan.Files = j.chosenFiles(ctx)
 		if err := j.MayFetch(ctx, j.plan, basesIn(ctx, j.database(), local.New(j.Socket)).requestFor); err != nil {
 			return nil, err
 		}
@@ -71,6 +73,24 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		return nil, err
 	}
 	return j.plan, of.Keep(j.plan)
+}
+
+// chosenFiles returns Plan.Files. It asks apt only if the set has several files of a version.
+func (j *job) chosenFiles(ctx context.Context) (sums []string) {
+	versions := map[aptVersion]bool{}
+	for _, p := range j.Set.Packages {
+		versions[aptVersion{p.Name, p.Arch, p.Version}] = true
+	}
+	if len(versions) == len(j.Set.Packages) {
+		return nil
+	}
+	argv := j.argv(j.upgrade(j.plan.Changes, quiet, "--print-uris", "-o", "Debug::NoLocking=true", "-o", "Acquire::ForceHash=sha256", "-o", "Dir::Cache::archives=/nonexistent/")...)
+	out, _ := process.Ask(ctx, process.Question{Argv: argv, Env: env}) // the download reports an error
+	files, _ := parseFiles(strings.NewReader(out))
+	for _, f := range files {
+		sums = append(sums, f.SHA256)
+	}
+	return sums
 }
 
 // unrepaired adds patchset.ErrUnfinished to the error of a job that has had to leave a repair out.

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,13 +85,16 @@ func (j *job) missing(ctx context.Context, index api.FrozenIndex) error {
 	return nil
 }
 
+// ofVerifier matches what apt 3 says before the words of sqv, which would otherwise not fit into a result.
+var ofVerifier = regexp.MustCompile(`^.*error message is: `)
+
 // complaint returns the first line of apt's output about a source, such as why it refuses the
 // signature, or "".
 func complaint(output, url string) string {
 	root, suite, _ := strings.Cut(strings.TrimSuffix(strings.TrimSuffix(url, "./"), "/"), "/dists/")
 	for line := range strings.Lines(output) {
 		if strings.Contains(line, root+" "+suite) || strings.Contains(line, url) {
-			return strings.TrimSpace(line)
+			return ofVerifier.ReplaceAllString(strings.TrimSpace(line), "OpenPGP signature verification failed: ")
 		}
 	}
 	for line := range strings.Lines(output) { // apt uses another name for the source, such as a mirror list's

@@ -17,12 +17,12 @@ import (
 // options returns the arguments that come first in each call of a scan.
 func (m *Manager) options() []string {
 	if m.ListsDir == "" {
-		return m.Apt
+		return slices.Concat(m.Apt, m.more)
 	}
 	return slices.Concat(m.Apt, []string{
 		"-o", "Dir::State::Lists=" + filepath.Join(m.ListsDir, dirLists),
 		"-o", "Dir::Cache::pkgcache=" + filepath.Join(m.ListsDir, fileCache), "-o", "Dir::Cache::srcpkgcache=",
-	})
+	}, m.more)
 }
 
 // TimerOff reports whether an administrator has switched apt's daily refresh off.
@@ -49,7 +49,6 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	}
 	var b strings.Builder
 	own.writeListsConfig(&b, m.ListsDir)
-	b.WriteString("#clear APT::Update::Pre-Invoke;\n#clear APT::Update::Post-Invoke;\n")
 	config := filepath.Join(m.ListsDir, fileConfig)
 	if err := durable.WriteFile(config, []byte(b.String()), 0o644); err != nil {
 		return err

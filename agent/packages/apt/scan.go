@@ -14,10 +14,14 @@ import (
 )
 
 // Manager is apt on one machine.
-type Manager struct{ *system.System }
+type Manager struct {
+	*system.System
+
+	more []string // further options of a scan
+}
 
 // New returns the apt of a machine.
-func New(s *system.System) *Manager { return &Manager{s} }
+func New(s *system.System) *Manager { return &Manager{System: s} }
 
 // Locks that apt and dpkg hold while they change something.
 const (
@@ -89,11 +93,17 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 		return updates, err
 	}
 	kept := offers.keptBack(updates)
-	if updates = append(updates, kept...); len(updates) == 0 {
-		return nil, m.hasLists(ctx)
-	}
+	updates = append(updates, kept...)
 	offers.markSecurity(updates)
 	maps.Copy(files, m.locate(ctx, kept))
+	hidden, ofHidden, err := m.hidden(ctx, offers, updates)
+	if err != nil {
+		return updates, err
+	}
+	if updates = append(updates, hidden...); len(updates) == 0 {
+		return nil, m.hasLists(ctx)
+	}
+	maps.Copy(files, ofHidden)
 	auto, err := m.automatic(ctx)
 	if err != nil {
 		return updates, err

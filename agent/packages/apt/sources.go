@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,8 +76,12 @@ func versionOf(file string) (v aptVersion, ok bool) {
 			return v, false
 		}
 	}
-	return aptVersion{name: parts[0], version: parts[1], arch: parts[2]}, true
+	return aptVersion{name: parts[0], version: parts[1], arch: variant.ReplaceAllString(parts[2], "$1")}, true
 }
+
+// variant matches a variant of an architecture, such as amd64v3. apt has it in the names of files and lists, and the
+// architecture itself everywhere else.
+var variant = regexp.MustCompile(`(\d)v\d[\d.]*`)
 
 // Indexes returns the signed indexes of the machine's sources that name lists of packages.
 func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/api"
 	"redflag/internal/durable"
 )
 
@@ -34,16 +33,26 @@ func (m *Manager) pythonPackages() []string {
 
 // Enable implements packages.Fetcher.
 func (m *Manager) Enable(binary, socket string) error {
-	dirs := m.pythonPackages()
-	if len(dirs) == 0 || m.isDnf5(context.Background()) {
-		return api.Errorf(api.CodeInvalid, "dnf 5 fetches packages by itself: only dnf 4 can use the agent")
+	if m.isDnf5(context.Background()) {
+		return m.writeAction(binary, socket)
 	}
-	for _, dir := range dirs {
+	for _, dir := range m.pythonPackages() {
 		if err := writePlugin(dir+"-plugins", binary, socket); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Bypass says why dnf does not start what Enable has written, or is "".
+func (m *Manager) Bypass(ctx context.Context) string {
+	switch is5 := m.isDnf5(ctx); {
+	case is5 && !m.Exists(actionsConfig):
+		return "dnf 5 needs the package libdnf5-plugin-actions"
+	case !is5 && len(m.pythonPackages()) == 0:
+		return "it has no directory for plugins below /usr/lib"
+	}
+	return ""
 }
 
 func writePlugin(dir, binary, socket string) error {
@@ -56,6 +65,10 @@ func writePlugin(dir, binary, socket string) error {
 
 // Disable implements packages.Fetcher.
 func (m *Manager) Disable() (was bool, err error) {
+	if err = os.Remove(m.Path(actionFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	was = err == nil
 	for _, dir := range m.pythonPackages() {
 		dir += "-plugins"
 		err := os.Remove(filepath.Join(dir, pluginName))

@@ -22,8 +22,6 @@ const (
 	// maxRequest bounds a request of the plugin in bytes: an upgrade to the next release has
 	// some thousand packages.
 	maxRequest = 32 << 20
-	// maxConcurrent is the number of files that the agent is getting at the same time.
-	maxConcurrent = 32
 	// tellInterval is how often the progress of a file is told.
 	tellInterval = 200 * time.Millisecond
 )
@@ -74,6 +72,13 @@ func (m *Manager) RunPlugin(ctx context.Context, socket string, from io.Reader, 
 		return fmt.Errorf("read request: %w", err)
 	}
 	r := &run{agent: local.New(socket), cached: req.Cached, out: json.NewEncoder(to)}
+	r.bases = sync.OnceValue(func() *rpm.Bases {
+		if req.Staging != "" {
+			return rpm.NewBases(nil)
+		}
+		installed, _ := rpm.Installed(ctx, "rpm") // without them, packages come whole
+		return rpm.NewBases(installed)
+	})
 	limit, err := r.agent.Limit(ctx)
 	if err != nil {
 		return err
@@ -97,6 +102,7 @@ func (m *Manager) RunPlugin(ctx context.Context, socket string, from io.Reader, 
 type run struct {
 	agent  *local.Agent
 	cached string
+	bases  func() *rpm.Bases
 
 	mu  sync.Mutex
 	out *json.Encoder
@@ -112,7 +118,7 @@ func (r *run) tell(e Event) {
 // all gets the files, and returns the first error. It tries all of them.
 func (r *run) all(ctx context.Context, files []File) error {
 	var group errgroup.Group
-	group.SetLimit(maxConcurrent)
+	group.SetLimit(rpm.MaxConcurrent)
 	for _, f := range files {
 		group.Go(func() error {
 			err := r.get(ctx, f)
@@ -141,7 +147,7 @@ func (r *run) get(ctx context.Context, f File) error {
 		return err
 	}
 	told := time.Now()
-	if err := r.agent.Get(ctx, f.Content, f.Path, func(done int64) {
+	if err := r.agent.GetUpdate(ctx, r.bases().RequestFile(f.Content, filepath.Base(f.Path)), f.Path, func(done int64) {
 		if time.Since(told) > tellInterval {
 			told = time.Now()
 			r.tell(Event{Path: f.Path, Size: f.Size, Done: done})

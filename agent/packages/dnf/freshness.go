@@ -28,7 +28,7 @@ func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
 	cache := cmp.Or(m.ListsDir, m.cache(ctx))
 	repositories := rpm.Repositories(ctx, m.System, m.folders(ctx))
 	extended := slices.ContainsFunc(repositories, func(r rpm.Repository) bool { return slices.ContainsFunc(r.Indexes, extendedSupport.MatchString) })
-	fixed := !extended && m.fixedRelease()
+	fixed := !extended && m.fixedRelease(ctx)
 	for _, r := range repositories {
 		s := r.Lists(newestPrimary(cache, r.ID))
 		mirrors := r.Value("mirrorlist") + r.Value("metalink") // these answer with the current minor release
@@ -56,21 +56,18 @@ func checkedBy(r rpm.Repository, at, now time.Time) time.Time {
 	return at.Add(min(expire-week, week, now.Sub(at)))
 }
 
-// cache returns the directory with the machine's lists. dnf 4 and 5 do not read each other's.
+// cache returns the directory with the machine's lists.
 func (m *Manager) cache(ctx context.Context) string {
 	config, _ := durable.ReadFile(m.Path("etc/dnf/dnf.conf"), maxConfig) // dnf works without it
 	if found := ownCache.FindSubmatch(config); found != nil {
 		return m.Path(string(found[1]))
 	}
-	if m.isDnf5(ctx) {
-		return m.Path("var/cache/libdnf5")
-	}
-	return m.Path("var/cache/dnf")
+	return m.Path(m.dialect(ctx).folders.Mirrors)
 }
 
 // fixedRelease reports whether $releasever names a minor release. On Amazon Linux it does unless it is set to latest.
-func (m *Manager) fixedRelease() bool {
-	for _, dir := range slices.Backward(folders.Vars) {
+func (m *Manager) fixedRelease(ctx context.Context) bool {
+	for _, dir := range slices.Backward(m.folders(ctx).Vars) {
 		if release, ok := m.Fact(dir + "/releasever"); ok {
 			return strings.Contains(release, ".")
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,16 +20,21 @@ import (
 
 const (
 	dirCache = "cache"
+	// dirState replaces the directory in which dnf 5 has its lock, for calls that install nothing.
+	dirState = "state"
+	// withFiles makes dnf read the lists of files, as it always did before 4.19. A dependency on a file may need them.
+	withFiles = "--setopt=optional_metadata_types=filelists"
 	// formatSpec has dnf print packages as rpm.Spec does.
-	formatSpec = "--queryformat=%{name}-%{evr}.%{arch}"
+	formatSpec = "--queryformat=%{name}-%{evr}.%{arch}\n"
 )
 
 // env keeps dnf from bypassing the proxy that serves the frozen repositories.
 var env = []string{"no_proxy=", "NO_PROXY="}
 
-// job installs a patch set with dnf 4. It implements rpm.Solver.
+// job installs a patch set with dnf. It implements rpm.Solver.
 type job struct {
 	*patchset.Job
+	*dialect
 
 	plan  *patchset.Plan
 	proxy string // the dnf option that names the proxy
@@ -37,23 +43,20 @@ type job struct {
 
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
-	if m.isDnf5(ctx) {
-		return nil, api.Failf(api.ErrorUnsupported, "patch sets need dnf 4, and this machine has dnf 5")
-	}
-	d := &job{Job: of, plan: &patchset.Plan{}}
+	d := &job{Job: of, dialect: m.dialect(ctx), plan: &patchset.Plan{}}
 	if !of.Rehearsal && !of.Ahead && !of.Back {
 		if err := d.findDuplicates(ctx); err != nil {
 			return nil, err
 		}
 	}
 	rpm.GiveCached(ctx, of, m.cache(ctx), m.AgentLists)
-	return d.plan, rpm.Prepare(ctx, of, d.plan, d, rpm.Repositories(ctx, m.System, folders))
+	return d.plan, rpm.Prepare(ctx, of, d.plan, d, rpm.Repositories(ctx, m.System, d.folders))
 }
 
 // findDuplicates notes approved versions that are installed alongside the versions they replace: rpm
 // was interrupted, and has not run all scripts. dnf sees nothing to do for them.
 func (d *job) findDuplicates(ctx context.Context) error {
-	text, err := process.Ask(ctx, process.Question{Argv: d.argv("--quiet", "--disablerepo=*", "repoquery", "--duplicates", formatSpec)})
+	text, err := process.Ask(ctx, process.Question{Argv: d.planning("--quiet", "--disablerepo=*", "repoquery", "--duplicates", formatSpec)})
 	for spec := range strings.FieldsSeq(text) {
 		for _, p := range d.Set.Packages {
 			if c := (api.PackageChange{Name: p.Name, Arch: p.Arch, Version: p.Version}); rpm.Spec(c) == spec {
@@ -78,7 +81,7 @@ func (d *job) Use(ctx context.Context, repositories []rpm.Repository, proxy stri
 			d.plan.Options = append(d.plan.Options, "--setopt="+r.ID+".gpgkey="+keys)
 		}
 	}
-	return d.run(ctx, out, "makecache")
+	return d.run(ctx, out, d.planning("makecache"))
 }
 
 // Choose implements rpm.Solver. A version of another module stream is for other machines.
@@ -96,7 +99,7 @@ func (d *job) Choose(ctx context.Context, offered []api.PackageChange) ([]api.Pa
 	if err != nil || len(rest) == 0 {
 		return wanted, err
 	}
-	inStream, err := d.query(ctx, offered, "--disableexcludes=all")
+	inStream, err := d.query(ctx, offered, d.noExcludes...)
 	held, _ := rpm.Best(offered, func(c api.PackageChange) bool { return inStream(c) && patchset.Has(rest, c) })
 	for _, c := range held {
 		d.plan.KeepBack(c, api.KeptHold, "excluded on the machine: see dnf versionlock list, excludepkgs, and the priorities of its repositories")
@@ -115,23 +118,44 @@ func (d *job) query(ctx context.Context, packages []api.PackageChange, options .
 func (d *job) Simulate(ctx context.Context, wanted []api.PackageChange, erase bool) ([]api.PackageChange, string, error) {
 	output := &process.Tail{}
 	text, err := process.Ask(ctx, process.Question{
-		Argv: append(d.argv(d.proxy, "--assumeno"), d.upgrade(wanted, erase)...), Env: env, Codes: []int{dnfDeclined}, Timeout: patchset.FetchTime, Err: output,
+		Argv: append(d.planning(d.proxy, "--assumeno"), d.upgrade(wanted, erase)...), Env: env, Codes: []int{dnfDeclined}, Timeout: patchset.FetchTime, Err: output,
 	})
 	if err != nil {
 		return nil, "", err
 	}
-	changes := parseTable(text)
-	_, problem, _ := strings.Cut(output.String(), "\n Problem")
-	_, problem, _ = strings.Cut(problem, ":")
+	changes, problem := parseTable(text), d.problemIn(output.String())
+	if strings.Contains(problem, "nothing provides /") && !slices.Contains(d.plan.Options, withFiles) {
+		d.plan.Options = append(d.plan.Options, withFiles)
+		return d.Simulate(ctx, wanted, erase)
+	}
 	if len(changes) == 0 && problem == "" && !strings.Contains(text, "Nothing to do") && !strings.Contains(output.String(), "No packages marked") { // the exit code does not tell these cases apart
 		return nil, "", fmt.Errorf("dnf has no plan: %s", strings.TrimSpace(output.String()))
 	}
-	return changes, strings.Join(strings.Fields(strings.ReplaceAll(problem, "Operation aborted.", "")), " "), checkTable(text, changes)
+	return changes, problem, checkTable(text, changes)
+}
+
+var (
+	problemStart = regexp.MustCompile(`(?m)^ ?Problem[ \d]*:`)
+	// problemEnd matches what dnf 5 prints after the problems.
+	problemEnd = regexp.MustCompile(`(?m)^(Total size of|After this operation|You can try to add)`)
+)
+
+// problemIn returns dnf's explanation of why it skips packages in one line, or "".
+func (d *dialect) problemIn(output string) string {
+	parts := problemStart.Split(output, 2)
+	if len(parts) < 2 {
+		return ""
+	}
+	return strings.Join(strings.Fields(strings.ReplaceAll(problemEnd.Split(parts[1], 2)[0], d.aborted, "")), " ")
 }
 
 // Fetch implements rpm.Solver.
 func (d *job) Fetch(ctx context.Context, out io.Writer) error {
-	return d.run(ctx, out, append([]string{"--downloadonly"}, d.upgrade(d.plan.Wanted, d.plan.Erase)...)...)
+	call, how := d.argv, d.fetch
+	if d.Ahead { // it must neither wait for another dnf nor need room for the install; the later job checks the signatures
+		call, how = d.planning, []string{"--downloadonly"}
+	}
+	return d.run(ctx, out, call(slices.Concat(d.upgrade(d.plan.Wanted, d.plan.Erase), how)...))
 }
 
 // Command implements packages.Patcher.
@@ -140,12 +164,12 @@ func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transacti
 	if err != nil || len(plan.Wanted) == 0 { // without package names, dnf would upgrade everything
 		return transaction.Command{}, err
 	}
-	d := &job{Job: of, plan: plan}
+	d := &job{Job: of, dialect: m.dialect(context.Background()), plan: plan}
 	return transaction.Command{Argv: append(d.argv("--assumeyes", "--quiet", "--cacheonly"), d.upgrade(plan.Wanted, plan.Erase)...), Timeout: scriptTime}, nil
 }
 
-func (d *job) run(ctx context.Context, out io.Writer, args ...string) error {
-	err := process.Run(ctx, process.Command{Argv: append(d.argv("--assumeyes", "--quiet", d.proxy), args...), Env: env, Timeout: patchset.FetchTime, Out: out})
+func (d *job) run(ctx context.Context, out io.Writer, argv []string) error {
+	err := process.Run(ctx, process.Command{Argv: append(argv, "--assumeyes", "--quiet", d.proxy), Env: env, Timeout: patchset.FetchTime, Out: out})
 	if err != nil {
 		return errors.Join(err, d.keys)
 	}
@@ -153,32 +177,39 @@ func (d *job) run(ctx context.Context, out io.Writer, args ...string) error {
 }
 
 func (d *job) ask(ctx context.Context, args ...string) (string, error) {
-	return process.Ask(ctx, process.Question{Argv: append(d.argv("--assumeyes", "--quiet", d.proxy), args...), Env: env, Codes: []int{dnfUpdates}, Timeout: patchset.FetchTime})
+	return process.Ask(ctx, process.Question{Argv: append(d.planning("--assumeyes", "--quiet", d.proxy), args...), Env: env, Codes: []int{dnfUpdates}, Timeout: patchset.FetchTime})
 }
 
 // argv returns a call of dnf that sees the frozen repositories only. The machine's own
-// configuration stays in force: its keys, and what it excludes. Of dnf's plugins, only that
-// which locks versions is started.
+// configuration stays in force: its keys, its version locks, and what it excludes.
 func (d *job) argv(args ...string) []string {
 	return slices.Concat([]string{
-		"dnf", "--color=never", "--disableplugin=*", "--enableplugin=versionlock",
-		"--setopt=cachedir=" + filepath.Join(d.Dir, dirCache), "--setopt=install_weak_deps=0", "--setopt=clean_requirements_on_remove=0",
-		"--setopt=zchunk=0", "--setopt=deltarpm=0", "--setopt=retries=1", "--setopt=*.metalink=", "--setopt=*.mirrorlist=",
+		"dnf", "--setopt=color=never", "--setopt=cachedir=" + filepath.Join(d.Dir, dirCache),
+		"--setopt=install_weak_deps=0", "--setopt=clean_requirements_on_remove=0",
+		"--setopt=zchunk=0", "--setopt=retries=1", "--setopt=*.metalink=", "--setopt=*.mirrorlist=",
 		"--setopt=*.skip_if_unavailable=0", fmt.Sprintf("--setopt=*.timeout=%d", int(patchset.FetchTime.Seconds())),
-	}, d.plan.Options, args)
+	}, d.noPlugins, d.plan.Options, args)
+}
+
+// planning is argv for a call that installs nothing, and so need not wait for another dnf.
+func (d *job) planning(args ...string) []string {
+	if d.dialect == dnf5 {
+		args = append([]string{"--setopt=persistdir=" + filepath.Join(d.Dir, dirState)}, args...)
+	}
+	return d.argv(args...)
 }
 
 // upgrade returns the arguments that install the wanted versions. dnf itself adds new packages and
 // removes replaced ones.
 func (d *job) upgrade(wanted []api.PackageChange, erase bool) []string {
-	options, verb := []string{"--nobest"}, "upgrade"
+	options, verb := []string{"--setopt=best=0"}, "upgrade"
 	if erase {
-		options = []string{"--best", "--allowerasing"}
+		options = []string{"--setopt=best=1", "--allowerasing"}
 	}
 	if d.Back {
 		verb = "downgrade"
 	}
-	return slices.Concat(options, []string{verb}, specs(wanted))
+	return slices.Concat([]string{verb}, options, specs(wanted))
 }
 
 func specs(packages []api.PackageChange) (out []string) {

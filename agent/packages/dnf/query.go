@@ -24,9 +24,11 @@ func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (string,
 }
 
 // scratch returns the options that a confined agent needs: even for a query, dnf writes its log, its history,
-// and a lock in its cache. They name a temporary directory with links to the machine's lists.
+// and a lock in its cache. They name a temporary directory with links to the machine's lists. dnf 5 always needs
+// them, or it would wait for the lock of another dnf, which holds it even at its question.
 func (m *Manager) scratch(ctx context.Context) (options []string, remove func(), err error) {
-	if !rpm.Confined(m.System) {
+	confined := rpm.Confined(m.System)
+	if !confined && !m.isDnf5(ctx) {
 		return nil, func() {}, nil
 	}
 	dir, err := os.MkdirTemp("", "redflag-dnf-")
@@ -36,7 +38,7 @@ func (m *Manager) scratch(ctx context.Context) (options []string, remove func(),
 	remove = func() { _ = os.RemoveAll(dir) }
 	options = []string{"--setopt=logdir=" + dir, "--setopt=persistdir=" + dir}
 	linked := []string{m.Path("var/lib/dnf/modulefailsafe")}
-	if m.ListsDir == "" {
+	if confined && m.ListsDir == "" {
 		options = append(options, "--setopt=cachedir="+dir, "--setopt=system_cachedir="+dir)
 		cache := m.cache(ctx)
 		entries, _ := os.ReadDir(cache) // hasLists reports a missing cache

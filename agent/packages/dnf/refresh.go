@@ -13,7 +13,7 @@ import (
 
 // Refresh implements packages.Fetcher.
 func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
-	for _, r := range rpm.Repositories(ctx, m.System, folders) {
+	for _, r := range rpm.Repositories(ctx, m.System, m.dialect(ctx).folders) {
 		if err := m.copyLists(ctx, r.ID); err != nil {
 			return err
 		}
@@ -21,6 +21,9 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	options, err := m.pluginOptions(ctx, binary, socket)
 	if err != nil {
 		return err
+	}
+	if m.isDnf5(ctx) {
+		options = append(options, "--setopt=persistdir="+filepath.Join(m.ListsDir, dirState))
 	}
 	_, err = process.Ask(ctx, process.Question{Argv: m.call(append(options, "--quiet", "--assumeno", "--refresh", "makecache")...), Timeout: patchset.FetchTime})
 	return err

@@ -15,8 +15,11 @@ const restartTime = time.Minute
 // RebootReason implements packages.Scanner. dnf's needs-restarting ends with 1 if a reboot is needed, but
 // also after an error.
 func (m *Manager) RebootReason(ctx context.Context) *string {
-	program := m.Program("needs-restarting")
-	if program == "" {
+	argv := []string{m.Program("needs-restarting"), "--reboothint"}
+	if m.isDnf5(ctx) {
+		argv = []string{m.Program("dnf"), "needs-restarting", "--disable-repo=*"} // or it would fetch all lists again
+	}
+	if argv[0] == "" {
 		return nil
 	}
 	options, remove, err := m.scratch(ctx)
@@ -25,7 +28,7 @@ func (m *Manager) RebootReason(ctx context.Context) *string {
 	}
 	defer remove()
 	var out process.Tail
-	err = process.Run(ctx, process.Command{Argv: append([]string{program, "--reboothint"}, options...), Timeout: restartTime, Out: &out})
+	err = process.Run(ctx, process.Command{Argv: append(argv, options...), Timeout: restartTime, Out: &out})
 	var exit *exec.ExitError
 	switch {
 	case err == nil:

@@ -26,18 +26,11 @@ type Manager struct {
 	rpm.Lister
 	rpm.Patcher
 
-	dnf5 system.Cached[bool]
+	version5 system.Cached[bool]
 }
 
 // New returns the dnf of a machine.
 func New(s *system.System) *Manager { return &Manager{System: s, Lister: rpm.Lister{Of: s}} }
-
-// folders lists dnf's directories.
-var folders = rpm.Folders{
-	Repos:   []string{"etc/yum.repos.d", "etc/distro.repos.d"},
-	Vars:    []string{"etc/yum/vars", "etc/dnf/vars"},
-	Mirrors: "var/cache/dnf",
-}
 
 const (
 	// dnfUpdates is the exit code by which dnf says that there are updates.
@@ -55,9 +48,9 @@ func (m *Manager) Name() string { return "dnf" }
 // Present implements packages.Manager.
 func (m *Manager) Present() bool { return m.Program("dnf") != "" }
 
-// Locked looks at rpm's locks, and at the files into which dnf writes its process id.
+// Locked looks at the locks of rpm and dnf 5, and at the files into which dnf 4 writes its process id.
 func (m *Manager) Locked() *bool {
-	held := m.System.Locked("usr/lib/sysimage/rpm/.rpm.lock", "var/lib/rpm/.rpm.lock")
+	held := m.System.Locked("usr/lib/sysimage/rpm/.rpm.lock", "var/lib/rpm/.rpm.lock", "var/lib/dnf/system-repo.lock")
 	for _, pattern := range []string{"var/cache/dnf/*_lock.pid", "var/lib/dnf/*_lock.pid", "run/dnf/*_lock.pid"} {
 		files, err := filepath.Glob(m.Path(pattern))
 		if err != nil {
@@ -86,10 +79,7 @@ func (m *Manager) call(args ...string) []string {
 
 // folders returns dnf's directories for the lists that m reads.
 func (m *Manager) folders(ctx context.Context) rpm.Folders {
-	in := folders
-	if m.isDnf5(ctx) {
-		in.Mirrors = "var/cache/libdnf5"
-	}
+	in := m.dialect(ctx).folders
 	in.Mirrors = cmp.Or(m.ListsDir, in.Mirrors)
 	return in
 }
@@ -100,7 +90,7 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
-	all, err := m.check(ctx, m.withoutExcludes(ctx)...)
+	all, err := m.check(ctx, m.dialect(ctx).noExcludes...)
 	if err != nil {
 		return updates, err
 	}
@@ -118,7 +108,7 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	if err != nil {
 		return updates, err
 	}
-	advisories, err := m.ask(ctx, nil, append(m.withoutExcludes(ctx), "--quiet", "updateinfo", "list", "--updates", "--security")...)
+	advisories, err := m.ask(ctx, nil, slices.Concat(m.dialect(ctx).noExcludes, []string{"--quiet", "updateinfo", "list", "--updates", "--security"})...)
 	plan := m.plan(ctx)
 	skipped := parseSkipped(plan)
 	for i := range updates {
@@ -137,7 +127,7 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 // hasLists returns an error if dnf has repositories but no lists for any of them. dnf skips such
 // repositories, and then sees no updates.
 func (m *Manager) hasLists(ctx context.Context) error {
-	if len(rpm.Repositories(ctx, m.System, folders)) == 0 {
+	if len(rpm.Repositories(ctx, m.System, m.folders(ctx))) == 0 {
 		return nil
 	}
 	out, err := m.ask(ctx, nil, "--quiet", "repoquery", "--queryformat=%{arch}")
@@ -166,7 +156,7 @@ func (m *Manager) ofOtherVendor(ctx context.Context) func(api.PackageUpdate) boo
 		return "\n" + out // without an answer the update counts
 	})
 	offered := sync.OnceValue(func() string {
-		out, _ := m.ask(ctx, nil, append(m.withoutExcludes(ctx), "--quiet", "repoquery", "--upgrades", "--queryformat=%{name}-%{evr} %{vendor}\n")...)
+		out, _ := m.ask(ctx, nil, slices.Concat(m.dialect(ctx).noExcludes, []string{"--quiet", "repoquery", "--upgrades", "--queryformat=%{name}-%{evr} %{vendor}\n"})...)
 		return "\n" + out
 	})
 	vendor := func(text, key string) string {
@@ -184,16 +174,8 @@ func (m *Manager) ofOtherVendor(ctx context.Context) func(api.PackageUpdate) boo
 	}
 }
 
-// withoutExcludes returns the options with which dnf also sees excluded and locked packages.
-func (m *Manager) withoutExcludes(ctx context.Context) []string {
-	if m.isDnf5(ctx) {
-		return []string{"--setopt=disable_excludes=*"}
-	}
-	return []string{"--disableexcludes=all", "--disableplugin=versionlock"}
-}
-
 // plan returns the table of what an upgrade of everything would do, or "". dnf tells it to root only,
-// and to nobody while another dnf works.
+// and dnf 4 to nobody while another dnf works.
 func (m *Manager) plan(ctx context.Context) string {
 	out, _ := m.ask(ctx, []int{dnfDeclined}, "--assumeno", "--setopt=exit_on_lock=1", "--setopt=best=0", "upgrade")
 	return out
@@ -226,10 +208,13 @@ func hasAdvisory(list, name, arch string) bool {
 	return false
 }
 
+// noRepositories matches how dnf 4 and dnf 5 refuse a call on a machine without any.
+var noRepositories = regexp.MustCompile(`no enabled repositories|No matching repositories for \*`)
+
 func (m *Manager) check(ctx context.Context, options ...string) ([]api.PackageUpdate, error) {
 	args := slices.Concat(options, []string{"--quiet", "check-update"})
 	out, err := m.ask(ctx, []int{dnfUpdates}, args...)
-	if err != nil && strings.Contains(err.Error(), "no enabled repositories") { // Lists shows that
+	if err != nil && noRepositories.MatchString(err.Error()) { // Lists shows that
 		return nil, nil
 	}
 	if err != nil {

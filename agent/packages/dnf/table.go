@@ -1,6 +1,7 @@
 package dnf
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -35,9 +36,8 @@ func parseTable(text string) (changes []api.PackageChange) {
 			continue
 		}
 		if old, ok := strings.CutPrefix(content, "replacing "); ok {
-			f := strings.Fields(old)
-			if dot := strings.LastIndexByte(f[0], '.'); len(f) == 2 && dot > 0 && len(changes) > 0 {
-				changes = append(changes, api.PackageChange{Name: f[0][:dot], Arch: f[0][dot+1:], Installed: strings.TrimPrefix(f[1], "0:"), For: changes[len(changes)-1].Name})
+			if c, ok := replaced(strings.Fields(old), changes); ok {
+				changes = append(changes, c)
 			}
 			continue
 		}
@@ -62,10 +62,27 @@ func parseTable(text string) (changes []api.PackageChange) {
 	return changes
 }
 
+// replaced reads the row of a package that the last of changes replaces. dnf 5 has the usual columns there, and such a
+// row for the earlier version of each package too.
+func replaced(row []string, changes []api.PackageChange) (c api.PackageChange, ok bool) {
+	if len(row) < 2 || len(changes) == 0 {
+		return c, false
+	}
+	last := changes[len(changes)-1]
+	c.For = cmp.Or(last.For, last.Name)
+	if len(row) > 2 {
+		c.Name, c.Arch, c.Installed = row[0], row[1], strings.TrimPrefix(row[2], "0:")
+		return c, c.Name != c.For
+	}
+	dot := strings.LastIndexByte(row[0], '.')
+	c.Name, c.Arch, c.Installed = row[0][:max(0, dot)], row[0][dot+1:], strings.TrimPrefix(row[1], "0:")
+	return c, dot > 0
+}
+
 // unknown stands for a version that dnf's table does not show.
 const unknown = "?"
 
-var summaryLine = regexp.MustCompile(`(?m)^(?:Install|Upgrade|Downgrade|Remove) +(\d+) Package`)
+var summaryLine = regexp.MustCompile(`(?m)^(?:Install|Upgrade|Downgrade|Remove| (?:Installing|Upgrading|Downgrading|Removing):) +(\d+) [Pp]ackage`)
 
 // checkTable returns an error if there are fewer changes than dnf's own summary counts. A row that
 // was not parsed would be a change that was never compared with the patch set.

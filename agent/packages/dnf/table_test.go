@@ -37,3 +37,25 @@ Remove   2 Packages
 	require.NoError(t, checkTable(table, changes))
 	require.Error(t, checkTable(table, changes[:4]))
 }
+
+func TestPlanOfDnf5(t *testing.T) {
+	const text = `Package             Arch   Version Repository   Size
+Upgrading:
+ shop               noarch 0:2.0-1 test       1.0   B
+   replacing old    noarch 0:1.0-1 test       1.0   B
+   replacing older  noarch 2:1.0-1 test       1.0   B
+   replacing shop   noarch 0:1.0-1 test       1.0   B
+
+Transaction Summary:
+ Upgrading:          1 package
+ Replacing:          3 packages
+`
+	changes := parseTable(text)
+	require.Equal(t, []api.PackageChange{
+		{Name: "shop", Arch: "noarch", Installed: unknown, Version: "2.0-1"},
+		{Name: "old", Arch: "noarch", Installed: "1.0-1", For: "shop"},
+		{Name: "older", Arch: "noarch", Installed: "2:1.0-1", For: "shop"},
+	}, changes)
+	require.NoError(t, checkTable(text, changes))
+	require.Error(t, checkTable(text, nil))
+}

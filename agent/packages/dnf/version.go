@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redflag/agent/process"
-	"redflag/api"
 )
 
 // versionLife is how long the version of dnf is remembered while no package changes.
@@ -20,17 +19,9 @@ func (m *Manager) isDnf5(ctx context.Context) bool {
 	if name := filepath.Base(program); name == "dnf5" || name == "dnf-3" || program == "" {
 		return name == "dnf5"
 	}
-	return *m.dnf5.GetFor(m.PackagesChanged(), versionLife, func() *bool {
+	return *m.version5.GetFor(m.PackagesChanged(), versionLife, func() *bool {
 		var out process.Tail // a confined dnf prints its version, and then fails
 		_ = process.Run(ctx, process.Command{Argv: []string{program, "--version"}, Timeout: time.Minute, Out: &out})
 		return new(strings.Contains(out.String(), "dnf5 version"))
 	})
-}
-
-// Caveat says why scans with dnf 5 never count as proof that a machine lacks nothing.
-func (m *Manager) Caveat(ctx context.Context) api.Caveat {
-	if !m.isDnf5(ctx) {
-		return api.Caveat{}
-	}
-	return api.Caveat{Cause: api.CaveatNoManager, Reason: "dnf 5 is not fully supported: the machine lacks the listed updates, and perhaps others"}
 }

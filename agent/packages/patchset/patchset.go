@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"redflag/agent/local"
@@ -56,7 +57,7 @@ type Job struct {
 }
 
 // Afford returns an error if the packages for changes must not be fetched now. request adds the installed version to a
-// package; it is nil for a package manager without deltas.
+// package.
 type Afford func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error
 
 // MayFetch calls j.Afford.
@@ -64,7 +65,11 @@ func (j *Job) MayFetch(ctx context.Context, p *Plan, request func(api.PatchPacka
 	if j.Afford == nil {
 		return nil
 	}
-	return j.Afford(ctx, j.Set, p.Changes, request)
+	set := *j.Set
+	if p.Files != nil {
+		set.Packages = slices.DeleteFunc(slices.Clone(set.Packages), func(x api.PatchPackage) bool { return !slices.Contains(p.Files, x.SHA256) })
+	}
+	return j.Afford(ctx, &set, p.Changes, request)
 }
 
 // Clear removes the files of the job.

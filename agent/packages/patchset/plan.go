@@ -27,6 +27,9 @@ type Plan struct {
 	Result api.PatchResult `json:"result"`
 	// Used are the URLs of the sources that apt has read. Only the planning needs them.
 	Used []string `json:"-"`
+	// Files are the SHA-256 of the packages that the package manager has chosen, if it had a choice, such as between the
+	// variants of an architecture. Only the planning needs them.
+	Files []string `json:"-"`
 	// Wanted are the updates with which the package manager is called, if it takes their names.
 	// Erase says that it may remove packages for them.
 	Wanted []api.PackageChange `json:"wanted,omitempty"`

@@ -20,7 +20,7 @@ func (f *Frozen) fetch(ctx context.Context, file *frozenFile) (string, error) {
 		}
 	}
 	if c.SHA256 != "" {
-		name, err := f.fromMesh(ctx, c, file.File)
+		name, err := f.fromMesh(ctx, f.bases.Request(api.PatchPackage{Name: file.Name, Version: file.Version, Arch: file.Arch, Content: c}), file.File)
 		if err == nil || local.IsHeld(err) || file.Name == "" || file.SHA512 == "" && !file.from.HasSecret() {
 			return name, err
 		}
@@ -35,9 +35,9 @@ func (f *Frozen) fetch(ctx context.Context, file *frozenFile) (string, error) {
 func (f *Frozen) newName() string { return filepath.Join(f.dir, strconv.FormatInt(f.count.Add(1), 10)) }
 
 // fromMesh returns the path of a new file with this content, which has the checksum of want.
-func (f *Frozen) fromMesh(ctx context.Context, c api.Content, want repomd.File) (string, error) {
+func (f *Frozen) fromMesh(ctx context.Context, r local.Request, want repomd.File) (string, error) {
 	name := f.newName()
-	if err := f.agent.Get(ctx, c, name, func(int64) {}); err != nil {
+	if err := f.agent.GetUpdate(ctx, r, name, func(int64) {}); err != nil {
 		return "", err
 	}
 	return name, verify(name, want)

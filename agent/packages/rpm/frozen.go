@@ -40,6 +40,7 @@ func FrozenURL(id string) string { return "http://" + frozenHost + "/" + url.Pat
 type Frozen struct {
 	job      *patchset.Job
 	agent    *local.Agent
+	bases    *Bases
 	dir      string
 	approved map[string][]api.PatchPackage // by name
 	files    map[string]*frozenFile        // by the path in the URL
@@ -62,9 +63,9 @@ func (f *frozenFile) checksum() string { return cmp.Or(f.SHA256, f.SHA512) }
 
 // NewFrozen returns a Frozen without repositories. It keeps files in the job's directory while
 // the package manager copies them.
-func NewFrozen(job *patchset.Job) (*Frozen, error) {
+func NewFrozen(job *patchset.Job, installed Packages) (*Frozen, error) {
 	f := &Frozen{
-		job: job, agent: local.New(job.Socket), dir: filepath.Join(job.Dir, "files"),
+		job: job, agent: local.New(job.Socket), bases: NewBases(installed), dir: filepath.Join(job.Dir, "files"),
 		approved: map[string][]api.PatchPackage{}, files: map[string]*frozenFile{}, packages: map[string][]*frozenFile{}, ahead: map[string]string{},
 	}
 	for _, p := range job.Set.Packages {
@@ -124,6 +125,7 @@ func (f *Frozen) addPackages(ctx context.Context, id string, primary *frozenFile
 	// A rollback needs only its own packages for sure, and must not fail for the size of a repository.
 	kept, others, closed := bounded.Kept(), bounded.Kept(), f.job.Set.Closed && !f.job.Back
 	err = repomd.Packages(in, func(p repomd.Package) {
+		f.bases.note(&p, primary.from)
 		budget, approved := kept, f.approved[p.Name] != nil
 		if f.job.Back && !approved {
 			budget = others
@@ -144,7 +146,7 @@ func (f *Frozen) addPackages(ctx context.Context, id string, primary *frozenFile
 }
 
 func (f *Frozen) index(ctx context.Context, c api.Content) (*repomd.Index, error) {
-	file, err := f.fromMesh(ctx, c, repomd.File{SHA256: c.SHA256})
+	file, err := f.fromMesh(ctx, local.Request{Content: c}, repomd.File{SHA256: c.SHA256})
 	if err != nil {
 		return nil, err
 	}

@@ -71,7 +71,7 @@ func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver 
 
 // open returns the repositories that the set has, and skips the others.
 func (j *job) open(ctx context.Context, all []Repository) (frozen []Repository, err error) {
-	if j.frozen, err = NewFrozen(j.Job); err != nil {
+	if j.frozen, err = NewFrozen(j.Job, j.installed); err != nil {
 		return nil, err
 	}
 	for _, r := range all {

@@ -28,9 +28,9 @@ func (Patcher) Observe(ctx context.Context, of *patchset.Job) (*api.PatchResult,
 	return plan.Observe(func(c api.PackageChange) (string, bool) {
 		have := installed.Newest(c.Name, c.Arch)
 		if c.Version == "" {
-			return have, !slices.Contains(installed[c.Name+"."+c.Arch], c.Installed)
+			return have, !installed.Has(c.Name, c.Arch, c.Installed)
 		}
-		return have, slices.Contains(installed[c.Name+"."+c.Arch], c.Version) || (have != "" && !Older(have, c.Version) && !of.Back)
+		return have, installed.Has(c.Name, c.Arch, c.Version) || (have != "" && !Older(have, c.Version) && !of.Back)
 	}), nil
 }
 
@@ -54,6 +54,7 @@ func (Patcher) Cause(output string) (api.ErrorClass, string) {
 		words []string
 	}{
 		{api.ErrorDisk, []string{"No space left on device", "more space needed", "more space on the", "Read-only file system"}},
+		{api.ErrorVerify, []string{"PGP check for package"}}, // dnf 5 names the package after a line that says less
 		{api.ErrorVerify, []string{"GPG check FAILED", "is not signed", "Public key for", "Signature verification failed", "GPG signature verification", "signed with an unknown key"}},
 		{api.ErrorInstall, []string{"error: ", "Error: ", "scriptlet failed"}},
 	} {

@@ -33,7 +33,7 @@ func (j *job) solve(ctx context.Context) error {
 		if j.Rehearsal || len(j.plan.Wanted) == 0 {
 			return nil
 		}
-		if err := j.MayFetch(ctx, j.plan, nil); err != nil {
+		if err := j.MayFetch(ctx, j.plan, j.frozen.bases.Request); err != nil {
 			return err
 		}
 		wanted, err = j.fetch(ctx)
@@ -72,7 +72,7 @@ func (j *job) fetch(ctx context.Context) (others []api.PackageChange, err error)
 func refusal(output string, names ...string) string {
 	for line := range strings.Lines(output) {
 		class, reason := Patcher{}.Cause(line)
-		if class == api.ErrorVerify && slices.ContainsFunc(strings.Fields(line), func(word string) bool { return slices.Contains(names, word) }) {
+		if class == api.ErrorVerify && slices.ContainsFunc(strings.Fields(line), func(word string) bool { return slices.Contains(names, strings.Trim(word, `"`)) }) {
 			return reason
 		}
 	}
@@ -87,7 +87,7 @@ func (j *job) offered() (out []api.PackageChange) {
 	for _, p := range j.Set.Packages {
 		switch c := j.change(p); {
 		case c.Installed == "":
-		case slices.Contains(j.installed[p.Name+"."+p.Arch], p.Version):
+		case j.installed.Has(p.Name, p.Arch, p.Version):
 			settled = append(settled, c)
 		case j.offers[Spec(c)] != "" && Older(c.Installed, c.Version) != j.Back:
 			out, settled = append(out, c), append(settled, c)

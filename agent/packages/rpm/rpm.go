@@ -7,6 +7,7 @@ package rpm
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	version "github.com/knqyf263/go-rpm-version"
@@ -35,6 +36,11 @@ func Installed(ctx context.Context, program string) (Packages, error) {
 		}
 	}
 	return installed, nil
+}
+
+// Has reports whether a version of a package is installed.
+func (p Packages) Has(name, arch, version string) bool {
+	return slices.Contains(p[name+"."+arch], version)
 }
 
 // Newest returns the newest installed version of a package, "" for none. A package can change

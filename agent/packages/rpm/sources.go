@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/xml"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -30,7 +32,10 @@ const (
 // directories with one file per variable, and a directory with the cached results of mirror lists.
 type Folders struct {
 	Repos, Vars []string
-	Mirrors     string
+	// Overrides have .repo files that only change repositories, whose names may be patterns there. A file hides one
+	// of the same name in an earlier directory.
+	Overrides []string
+	Mirrors   string
 }
 
 // basearch is $basearch, where that is not the name that Go uses.
@@ -94,8 +99,14 @@ func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Re
 	if vars["releasever_major"] == "" {
 		vars["releasever_major"], vars["releasever_minor"], _ = strings.Cut(vars["releasever"], ".")
 	}
+	overrides := readOverrides(root, in.Overrides)
 	for _, file := range files(root, in.Repos, "*.repo") {
 		for _, r := range parseRepos(read(file)) {
+			for _, o := range overrides {
+				if ok, _ := path.Match(o.id, r.id); ok { // a malformed pattern matches nothing
+					maps.Copy(r.values, o.values)
+				}
+			}
 			if !slices.Contains([]string{"", "1", "yes", "true", "on"}, strings.ToLower(r.values["enabled"])) {
 				continue
 			}
@@ -158,6 +169,18 @@ func read(path string) string {
 type repo struct {
 	id     string
 	values map[string]string
+}
+
+// readOverrides returns the sections of Folders.Overrides in the order in which they apply.
+func readOverrides(root string, dirs []string) (all []repo) {
+	byName := map[string]string{}
+	for _, file := range files(root, dirs, "*.repo") {
+		byName[filepath.Base(file)] = file
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, parseRepos(read(byName[name]))...)
+	}
+	return all
 }
 
 // parseRepos reads a .repo file. A line that begins with a blank continues the value before.

@@ -12,13 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"redflag/agent/local"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/durable"
 	"redflag/internal/sources/repomd"
 )
 
@@ -26,10 +23,8 @@ const (
 	// answerWithin is how long the plugin may take. zypper ignores plugins that do not answer for
 	// 30 seconds, and fetches the packages that are still missing.
 	answerWithin = 25 * time.Second
-	// maxFrame limits the size of a zypper message in bytes. maxConcurrent limits how many files the agent
-	// fetches at the same time.
-	maxFrame      = 32 << 20
-	maxConcurrent = 32
+	// maxFrame limits the size of a zypper message in bytes.
+	maxFrame = 32 << 20
 	// cacheDir holds the files that zypper has fetched from each repository.
 	cacheDir = "var/cache/zypp"
 )
@@ -108,53 +103,15 @@ func fill(ctx context.Context, s *system.System, socket, body string) error {
 	if _, err := agent.Limit(ctx); err != nil {
 		return err
 	}
-	var unread error // an unreadable repository must not keep the other repositories from using the mesh
-	var group errgroup.Group
-	group.SetLimit(maxConcurrent)
+	var caches []rpm.Cache
 	for _, r := range rpm.Repositories(ctx, s, folders) {
-		err := listed(s.Path(cacheDir, "raw", r.ID), func(p repomd.Package) {
-			path := s.Path(cacheDir, "packages", r.ID, filepath.Clean("/"+p.Path))
-			if !packages[p.Spec()] || len(r.Addresses) == 0 || p.SHA256 == "" {
-				return
+		caches = append(caches, rpm.Cache{Repository: r, Lists: s.Path(cacheDir, "raw", r.ID, repomd.Dir), Wants: func(p *repomd.Package) string {
+			if !packages[p.Spec()] || p.SHA256 == "" {
+				return ""
 			}
 			delete(packages, p.Spec())
-			if _, err := os.Stat(path); err == nil {
-				return
-			}
-			group.Go(func() error {
-				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-					return err
-				}
-				c := p.At(r.Addresses[0].Root())
-				if err := agent.Get(ctx, c, path, func(int64) {}); err != nil {
-					return fmt.Errorf("%s: %w", filepath.Base(path), err)
-				}
-				return rpm.Verify(path, c.SHA256)
-			})
-		})
-		unread = errors.Join(unread, err)
+			return s.Path(cacheDir, "packages", r.ID, filepath.Clean("/"+p.Path))
+		}})
 	}
-	return errors.Join(unread, group.Wait())
-}
-
-// listed calls do with the packages of a repository, according to the lists in zypper's cache.
-func listed(dir string, do func(repomd.Package)) error {
-	b, err := durable.ReadFile(filepath.Join(dir, repomd.Dir, repomd.IndexName), repomd.MaxIndex)
-	if err != nil {
-		return err
-	}
-	index, err := repomd.ParseIndex(b)
-	if err != nil {
-		return err
-	}
-	used := index.Used()
-	if used == nil {
-		return nil
-	}
-	list, err := os.Open(filepath.Join(dir, repomd.Dir, used[0].Name()))
-	if err != nil {
-		return err
-	}
-	defer list.Close()
-	return repomd.Packages(list, do)
+	return rpm.Fill(ctx, agent, caches)
 }

@@ -1,11 +1,13 @@
 package zypper
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"redflag/internal/durable"
@@ -32,6 +34,14 @@ func (m *Manager) Enable(binary, socket string) error {
 		return err
 	}
 	return durable.WriteFile(path, fmt.Appendf(nil, script, quote(binary), quote(socket)), 0o755)
+}
+
+// Bypass says why zypper does not use the plugin, or is "".
+func (m *Manager) Bypass(context.Context) string {
+	if v := m.library(); slices.Compare(v, firstWithLatePlugins) >= 0 {
+		return fmt.Sprintf("libzypp %d.%d.%d starts plugins only after its downloads", v[0], v[1], v[2])
+	}
+	return ""
 }
 
 // Disable implements packages.Fetcher.

@@ -67,7 +67,9 @@ func (m *Manager) prepareRefresh(ctx context.Context, agent *local.Agent, r rpm.
 	if have, err := durable.ReadFile(path, repomd.MaxIndex); err == nil && bytes.Equal(have, index) && exists(m.cached("solv", r.ID, "solv")) {
 		return os.Chtimes(path, time.Now(), time.Now()) == nil
 	}
-	_ = m.fillCache(ctx, agent, r, index) // the agent logs what it could not fetch
+	if slices.Compare(m.library(), firstWithFreshLists) < 0 {
+		_ = m.fillCache(ctx, agent, r, index) // the agent logs what it could not fetch
+	}
 	return false
 }
 

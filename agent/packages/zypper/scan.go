@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/rpm"
@@ -96,12 +97,47 @@ func (m *Manager) queryEnv() []string {
 // ask runs a zypper query against the lists of packages that zypper already has. codes are
 // additional exit codes that count as success.
 func (m *Manager) ask(ctx context.Context, codes []int, args ...string) (*answer, error) {
-	argv := m.call(append([]string{"--no-refresh", "--xmlout"}, args...)...)
+	options, remove, err := m.scratch()
+	if err != nil {
+		return nil, err
+	}
+	defer remove()
+	argv := m.call(slices.Concat(options, []string{"--no-refresh", "--xmlout"}, args)...)
 	text, err := process.Ask(ctx, process.Question{Argv: argv, Env: append(m.queryEnv(), briefWait), Codes: append(codes, skippedRepository)})
 	if err != nil {
 		return nil, err
 	}
+	// Lists shows the repositories without lists. Any other that is skipped would hide its updates unnoticed.
+	if skipped := strings.Count(text, "Skipping repository"); skipped > 0 && skipped > len(m.withoutLists(ctx)) {
+		return nil, errors.New("zypper cannot read its lists of a repository; run on the machine: zypper clean -a, then zypper refresh")
+	}
 	return parse(text)
+}
+
+// scratch returns the options that a confined agent needs: newer versions of zypper skip a repository unless they can write
+// beside its lists. They name a temporary directory with links to these.
+func (m *Manager) scratch() (options []string, remove func(), err error) {
+	if !rpm.Confined(m.System) || m.ListsDir != "" {
+		return nil, func() {}, nil
+	}
+	dir, err := os.MkdirTemp("", "redflag-zypper-")
+	if err != nil {
+		return nil, nil, err
+	}
+	remove = func() { _ = os.RemoveAll(dir) }
+	found, _ := filepath.Glob(m.cached("raw", "*")) // the pattern is correct
+	for _, path := range found {
+		if err := os.Symlink(path, filepath.Join(dir, filepath.Base(path))); err != nil {
+			remove()
+			return nil, nil, err
+		}
+	}
+	return []string{"--raw-cache-dir", dir}, remove, nil
+}
+
+// withoutLists returns the repositories that zypper has never read.
+func (m *Manager) withoutLists(ctx context.Context) []rpm.Repository {
+	return slices.DeleteFunc(rpm.Repositories(ctx, m.System, folders), func(r rpm.Repository) bool { return exists(m.cached("solv", r.ID, "solv")) })
 }
 
 // Updates implements packages.Scanner. Security updates are those that zypper's security patches
@@ -148,7 +184,7 @@ func merge(updates []api.PackageUpdate, plan []api.PackageChange, security bool)
 // hasLists returns an error if zypper has repositories but no lists for any of them.
 func (m *Manager) hasLists(ctx context.Context) error {
 	all := rpm.Repositories(ctx, m.System, folders)
-	if len(all) == 0 || slices.ContainsFunc(all, func(r rpm.Repository) bool { return exists(m.cached("solv", r.ID, "solv")) }) {
+	if len(all) == 0 || len(m.withoutLists(ctx)) < len(all) {
 		return nil
 	}
 	return errors.New("zypper has no lists of packages; run on the machine: zypper refresh")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/deltas/debbase"
+	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
 )
 
@@ -31,7 +31,7 @@ type Request struct {
 	// Base is the earlier file. With Installed it is the package that was installed, and optional.
 	Base api.Content `json:"base,omitzero"`
 	// Installed names the files of a package that the agent has instead of Base.
-	Installed *debbase.Name `json:"installed,omitempty"`
+	Installed *pkgbase.Name `json:"installed,omitempty"`
 	// Unpacked asks for a plain patch of payload/delta between the contents of two compressed files.
 	Unpacked bool `json:"unpacked,omitempty"`
 	// Failed reports that the delta has not given Result. The node then offers it no longer.

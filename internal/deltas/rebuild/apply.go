@@ -34,7 +34,7 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 	}
 	defer discard(scratch)
 	err = <-background(func() error {
-		flattened, err := flatten(ctx, scratch, r.base, r.zips, base.fill)
+		flattened, err := flatten(ctx, scratch, r.base, r.forms(), base.fill)
 		if errors.Is(err, errTooLong) || err == nil && flattened != r.base {
 			err = delta.ErrVersions
 		}

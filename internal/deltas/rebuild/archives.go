@@ -12,11 +12,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"redflag/internal/rpmfile"
 )
 
 const (
-	magicAr  = "!<arch>\n"
-	magicRPM = "\xed\xab\xee\xdb"
+	magicAr = "!<arch>\n"
 	// tarHead is how many bytes identify an archive of tar(1). They end with magicTar.
 	tarHead, magicTar = 262, "ustar"
 	// maxInArchive is the size up to which a file within an archive is held in memory, in bytes. Of larger files, only
@@ -60,6 +61,9 @@ func (f *flat) rpm(src *io.SectionReader) ([]part, error) {
 	if at > src.Size() {
 		return nil, errDamaged
 	}
+	if f.newer {
+		f.header, _ = rpmfile.Read(whole(src)) // without it, the files in the archive stay as they are
+	}
 	return f.member(src, 0, at, src.Size()-at)
 }
 
@@ -68,45 +72,84 @@ func (f *flat) member(src *io.SectionReader, done, at, size int64) ([]part, erro
 	if err := f.plain(io.NewSectionReader(src, done, at-done)); err != nil {
 		return nil, err
 	}
-	return f.compressed(io.NewSectionReader(src, at, size), false)
+	src = io.NewSectionReader(src, at, size)
+	if !f.newer || !isTar(headOf(src, tarHead)) {
+		return f.compressed(src, false)
+	}
+	f.guesses.enterPlain()
+	parts, err := f.attempt(src, func() ([]part, error) { return f.archive(whole(src), isCompressed) })
+	f.opened = f.opened || len(parts) > 0
+	return parts, err
 }
 
 func isTar(head []byte) bool { return len(head) == tarHead && bytes.HasSuffix(head, []byte(magicTar)) }
 
-// tar adds all of src. If that is an archive of tar(1), it flattens the files within that wanted recognises.
-func (f *flat) tar(src io.Reader, wanted func(head []byte) bool) (parts []part, err error) {
+// archive adds all of src. If that is an archive of tar(1) or of rpm, it flattens the files within that wanted recognises.
+func (f *flat) archive(src io.Reader, wanted func(head []byte) bool) (parts []part, err error) {
 	in := bufio.NewReaderSize(src, 64<<10)
-	if head, _ := in.Peek(tarHead); isTar(head) {
-		if parts, err = f.tarFiles(in, wanted); err != nil {
-			return nil, err
+	to := &struct{ io.Writer }{f} // gets every byte that the reader of the archive reads or skips
+	if f.header != nil {
+		var files []rpmfile.File
+		if files, err = f.header.Files(); err == nil {
+			parts, err = f.files(in, rpmEntries{rpmfile.NewArchive(io.TeeReader(in, to), files)}, &to.Writer, wanted)
 		}
+		f.opened = f.opened || len(parts) > 0
+	} else if head, _ := in.Peek(tarHead); isTar(head) {
+		parts, err = f.files(in, tarEntries{tar.NewReader(io.TeeReader(in, to))}, &to.Writer, wanted)
+	}
+	if err != nil {
+		return nil, err
 	}
 	_, err = io.Copy(f, in)
 	return parts, err
 }
 
-func (f *flat) tarFiles(in *bufio.Reader, wanted func(head []byte) bool) (parts []part, err error) {
-	to := &struct{ io.Writer }{f} // gets every byte that files reads or skips
-	for files := tar.NewReader(io.TeeReader(in, to)); ; {
-		h, err := files.Next()
+// entries reads the files of an archive one by one, and never ahead.
+type entries interface {
+	io.Reader
+	// next returns the size of the next file, or 0 for another kind of entry. With sparse, that includes holes.
+	next() (size int64, sparse bool, err error)
+}
+
+type tarEntries struct{ *tar.Reader }
+
+func (e tarEntries) next() (size int64, sparse bool, err error) {
+	h, err := e.Next()
+	if err != nil || h.Typeflag != tar.TypeReg {
+		return 0, false, err
+	}
+	return h.Size, isSparse(h), nil
+}
+
+type rpmEntries struct{ *rpmfile.Archive }
+
+func (e rpmEntries) next() (size int64, sparse bool, err error) {
+	size, err = e.Next()
+	return size, false, err
+}
+
+// files adds the entries of an archive. They come from in, and all that is read of them goes to *to.
+func (f *flat) files(in *bufio.Reader, files entries, to *io.Writer, wanted func(head []byte) bool) (parts []part, err error) {
+	for {
+		size, sparse, err := files.next()
 		if errors.Is(err, io.EOF) {
 			return parts, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		head, _ := in.Peek(headLength) // Next reports an error
+		head, _ := in.Peek(headLength) // next reports an error
 		most := int64(maxInArchive)
-		if f.zips && isZip(head) && !isSparse(h) {
+		if f.newer && isZip(head) && !sparse {
 			most = f.limit - f.length
 		}
-		if h.Typeflag != tar.TypeReg || h.Size > most || h.Size < headLength || !wanted(head) {
+		if size > most || size < headLength || !wanted(head) {
 			continue
 		}
-		within, err := f.held(h.Size, func(w io.Writer) error {
-			to.Writer = w
-			_, err := io.CopyN(io.Discard, files, h.Size)
-			to.Writer = f
+		within, err := f.held(size, func(w io.Writer) error {
+			*to = w
+			_, err := io.CopyN(io.Discard, files, size)
+			*to = f
 			return err
 		})
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"strconv"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
@@ -28,6 +29,8 @@ type coder struct {
 	// inArchives says that files within an archive are flattened too. Most of those come from unknown programs,
 	// and one wrong guess spoils the whole delta.
 	inArchives bool
+	// sized says that the program is told the length of its input, as it is when it compresses a file.
+	sized bool
 }
 
 // headLength is how many bytes identify a coder.
@@ -35,8 +38,8 @@ const headLength = 40
 
 // Values in the headers of xz and zstd.
 const (
-	xzCRC32, xzCRC64   = 0x01, 0x04
-	xzDict1M, xzDict8M = 0x10, 0x16
+	xzCRC32, xzCRC64, xzSHA256                        = 0x01, 0x04, 0x0a
+	xzDict1M, xzDict2M, xzDict4M, xzDict8M, xzDict16M = 0x10, 0x12, 0x14, 0x16, 0x18
 
 	zstdChecked, zstdUnchecked = 0x04, 0x00
 	zstdWindow2M, zstdWindow8M = 0x58, 0x68
@@ -44,24 +47,47 @@ const (
 
 // coders are numbered by their position, so new ones are appended.
 var coders = []coder{
-	{func(head []byte) bool { return bytes.HasPrefix(head, []byte("\x1f\x8b\x08")) }, gziptokens.Encode, "", gziptokens.Decode, true},
+	{matches: isGzip, flatten: gziptokens.Encode, restore: gziptokens.Decode, inArchives: true},
 	// dpkg-deb. With several threads, however many, xz divides its output into blocks.
-	{xzWith(xzCRC64, xzDict8M, true), unxz, "xz -6 -T2", nil, false},
-	{xzWith(xzCRC64, xzDict8M, false), unxz, "xz -6 -T1", nil, false},
+	{matches: xzWith(xzCRC64, xzDict8M, true), flatten: unxz, command: "xz -6 -T2"},
+	{matches: xzWith(xzCRC64, xzDict8M, false), flatten: unxz, command: "xz -6 -T1"},
 	// Modules of Linux.
-	{xzWith(xzCRC32, xzDict1M, true), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T2", nil, true},
-	{xzWith(xzCRC32, xzDict1M, false), unxz, "xz --check=crc32 --lzma2=dict=1MiB -T1", nil, true},
+	{matches: xzWith(xzCRC32, xzDict1M, true), flatten: unxz, command: "xz --check=crc32 --lzma2=dict=1MiB -T2", inArchives: true},
+	{matches: xzWith(xzCRC32, xzDict1M, false), flatten: unxz, command: "xz --check=crc32 --lzma2=dict=1MiB -T1", inArchives: true},
 	// dpkg-deb -Zzstd.
-	{zstdWith(zstdChecked, zstdWindow8M), unzstd, "zstd -19 -T1", nil, false},
-	{zstdWith(zstdChecked, zstdWindow2M), unzstd, "zstd -3 -T1", nil, false},
+	{matches: zstdWith(zstdChecked, zstdWindow8M), flatten: unzstd, command: "zstd -19 -T1"},
+	{matches: zstdWith(zstdChecked, zstdWindow2M), flatten: unzstd, command: "zstd -3 -T1"},
 	// rpmbuild.
-	{zstdWith(zstdUnchecked, zstdWindow8M), unzstd, "zstd -19 --single-thread --no-check", nil, false},
-	{zstdWith(zstdUnchecked, zstdWindow2M), unzstd, "zstd -3 --single-thread --no-check", nil, false},
-	zipCoder: {isZip, gziptokens.EncodeZip, "", gziptokens.DecodeZip, true},
+	rpmCoder: {matches: zstdWith(zstdUnchecked, zstdWindow8M), flatten: unzstd, command: "zstd -19 --single-thread --no-check"},
+	{matches: zstdWith(zstdUnchecked, zstdWindow2M), flatten: unzstd, command: "zstd -3 --single-thread --no-check"},
+
+	firstNewer: {matches: isZip, flatten: gziptokens.EncodeZip, restore: gziptokens.DecodeZip, inArchives: true},
+	// Modules and firmware of Ubuntu.
+	{matches: isSizedZstd, flatten: unzstd, command: "zstd -19 -T1", inArchives: true, sized: true},
+	// rpmbuild with threads, which only the header of the package tells from rpmCoder.
+	rpmThreadsCoder: {matches: func([]byte) bool { return false }, flatten: unzstd, command: "zstd -19 -T1 --no-check"},
+	// rpmbuild with xz.
+	{matches: xzWith(xzSHA256, xzDict2M, false), flatten: unxz, command: "xz -2 -T1 --check=sha256"},
+	{matches: xzWith(xzSHA256, xzDict4M, true), flatten: unxz, command: "xz -3 -T2 --check=sha256"},
+	{matches: xzWith(xzSHA256, xzDict8M, false), flatten: unxz, command: "xz -5 -T1 --check=sha256"},
+	{matches: xzWith(xzSHA256, xzDict16M, false), flatten: unxz, command: "xz -7 -T1 --check=sha256"},
 }
 
-// zipCoder is the coder that only deltas with magicZips have.
-const zipCoder = 9
+const (
+	rpmCoder, rpmThreadsCoder = 7, 11
+	// firstNewer is the first coder that only deltas with magicNewer have.
+	firstNewer = 9
+	// mostSized bounds the input of a sized coder in bytes, which is held in memory.
+	mostSized = 64 << 20
+)
+
+func isGzip(head []byte) bool { return bytes.HasPrefix(head, []byte("\x1f\x8b\x08")) }
+
+// isSizedZstd recognises what zstd makes of a file: a frame with a checksum and the length of its content.
+func isSizedZstd(head []byte) bool {
+	var h zstd.Header
+	return h.Decode(head) == nil && h.HasFCS && h.HasCheckSum && h.DictionaryID == 0 && h.FrameContentSize <= mostSized
+}
 
 // isZip recognises zip files, such as jars, and the modules of a Java runtime, which have four bytes before one.
 func isZip(head []byte) bool {
@@ -93,7 +119,7 @@ func zstdWith(flags, window byte) func([]byte) bool {
 }
 
 func unxz(dst io.Writer, src io.Reader) error {
-	r, err := xz.ReaderConfig{DictCap: 8 << 20, SingleStream: true}.NewReader(src)
+	r, err := xz.ReaderConfig{DictCap: 16 << 20, SingleStream: true}.NewReader(src)
 	if err == nil {
 		_, err = io.Copy(dst, r)
 	}
@@ -121,6 +147,14 @@ func (c *coder) run(ctx context.Context, dst io.Writer, fill func(io.Writer) err
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	argv := strings.Fields(c.command)
+	if c.sized {
+		var input bytes.Buffer
+		if err := fill(&bounded{ctx: ctx, w: &input, left: mostSized}); err != nil {
+			return err
+		}
+		argv = append(argv, "--stream-size="+strconv.Itoa(input.Len()))
+		fill = func(w io.Writer) error { _, err := input.WriteTo(w); return err }
+	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env, cmd.Stdout = []string{}, dst // XZ_OPT and the like would change the output
 	in, err := cmd.StdinPipe()

@@ -8,6 +8,9 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
+
+	"redflag/internal/rpmfile"
 )
 
 // Base is what a delta starts from.
@@ -35,6 +38,18 @@ func Unpacked(each func(add func(*io.SectionReader) error) error) Base {
 	}}
 }
 
+// forms says what is flattened besides the forms of version 1. A base has only what its result has: a file that is
+// flat in only one of the two would cross the link even if it has not changed.
+type forms struct {
+	newer bool // those of version 2
+	sized bool // among them, the files of a sized coder
+}
+
+// allow reports whether a coder is among the forms.
+func (f forms) allow(coder int) bool {
+	return coder >= 0 && (coder < firstNewer || f.newer) && (f.sized || !coders[coder].sized)
+}
+
 // flat writes flat forms to a file. It takes a part back that turns out to be damaged or too long.
 type flat struct {
 	ctx    context.Context
@@ -46,18 +61,21 @@ type flat struct {
 	parts         int
 	err           error // of the file or of ctx, as opposed to one of the input
 
-	zips    bool     // zip files are flattened
-	guesses *guesses // nil for a base
+	forms
+	// opened says that the forms of version 2 have found parts in an archive that version 1 leaves closed.
+	opened  bool
+	header  *rpmfile.Header // of the package that is being added, with newer
+	guesses *guesses        // nil for a base
 }
 
 // flatten creates the file path, and returns its length. It fails if that would be more than most.
-func flatten(ctx context.Context, path string, most int64, zips bool, fill func(*flat) error) (int64, error) {
+func flatten(ctx context.Context, path string, most int64, with forms, fill func(*flat) error) (int64, error) {
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return 0, err
 	}
 	defer out.Close()
-	f := &flat{ctx: ctx, out: out, buffer: bufio.NewWriterSize(out, 256<<10), wanted: most, zips: zips}
+	f := &flat{ctx: ctx, out: out, buffer: bufio.NewWriterSize(out, 256<<10), wanted: most, forms: with}
 	if err := fill(f); err != nil {
 		return 0, err
 	}
@@ -123,24 +141,30 @@ func (f *flat) file(src *io.SectionReader) ([]part, error) {
 	switch head := headOf(src, tarHead); {
 	case bytes.HasPrefix(head, []byte(magicAr)):
 		return f.attempt(src, func() ([]part, error) { return f.deb(src) })
-	case bytes.HasPrefix(head, []byte(magicRPM)):
+	case bytes.HasPrefix(head, []byte(rpmfile.Magic)):
 		return f.attempt(src, func() ([]part, error) { return f.rpm(src) })
-	case f.zips && isTar(head) && coderOf(head, false) < 0:
+	case f.newer && isTar(head) && coderOf(head, false) < 0:
 		// Its other compressed files stay as they are, so that a tar without zip files keeps the flat form of version 1.
-		return f.attempt(src, func() ([]part, error) { return f.tar(whole(src), isZip) })
+		return f.attempt(src, func() ([]part, error) { return f.archive(whole(src), isZip) })
 	}
 	return f.compressed(src, false)
 }
 
 // coderOf returns the number of the coder for a file that begins with head, or -1.
 func coderOf(head []byte, inArchive bool) int {
-	return slices.IndexFunc(coders, func(c coder) bool { return c.matches(head) && (c.inArchives || !inArchive) })
+	return slices.IndexFunc(coders, func(c coder) bool { return c.matches(head) && (inArchive && c.inArchives || !inArchive && !c.sized) })
 }
+
+// isCompressed reports whether a file within an archive has a coder.
+func isCompressed(head []byte) bool { return coderOf(head, true) >= 0 }
 
 // compressed adds a file that may be compressed.
 func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error) {
 	p := part{at: f.length, coder: coderOf(headOf(src, headLength), inArchive)}
-	if p.coder < 0 || p.coder == zipCoder && !f.zips || f.parts == maxParts || !f.guesses.accept(f.ctx, p.coder, src, inArchive) {
+	if p.coder == rpmCoder && f.header != nil && strings.Contains(f.header.String(rpmfile.PayloadFlags), "T") {
+		p.coder = rpmThreadsCoder
+	}
+	if !f.allow(p.coder) || f.parts == maxParts || !f.guesses.accept(f.ctx, p.coder, src, inArchive) {
 		if !inArchive {
 			f.guesses.leave(src)
 		}
@@ -153,7 +177,7 @@ func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error)
 			err = c.flatten(f, in)
 		} else {
 			err = pipe(func(w io.Writer) error { return c.flatten(w, in) }, func(r io.Reader) (err error) {
-				p.parts, err = f.tar(r, func(head []byte) bool { return coderOf(head, true) >= 0 })
+				p.parts, err = f.archive(r, isCompressed)
 				return err
 			})
 		}

@@ -20,6 +20,8 @@ const (
 	mostWholeSample = 8 << 10
 	mostSample      = 64 << 10
 	sampleShare     = 25
+	// mostSizedCheck is the largest part of a sized coder that is checked, in bytes. Its beginning cannot be checked alone.
+	mostSizedCheck = 1 << 20
 )
 
 // guesses decides which parts of a result are flattened. A header only suggests the coder of a part, and a machine
@@ -29,6 +31,8 @@ type guesses struct {
 	size int64 // of the result
 	// unpacked says that the base has the files of an archive, with which the tokens of that archive have nothing in common.
 	unpacked bool
+	// plain says that the result is a package that compresses only single files, so that a delta gains nothing without them.
+	plain bool
 
 	byCoder map[int]*guess
 	// closed is the bytes of the result that stay compressed, apart from files within archives.
@@ -61,6 +65,9 @@ func (g *guesses) accept(ctx context.Context, coder int, src *io.SectionReader, 
 	if known.wrong || known.sample != nil || known.checks == enoughChecks {
 		return !known.wrong
 	}
+	if c.sized && src.Size() > mostSizedCheck {
+		return known.checks > 0
+	}
 	err := <-background(func() error { return c.reproduces(ctx, src) })
 	if err == nil {
 		known.checks++
@@ -68,7 +75,11 @@ func (g *guesses) accept(ctx context.Context, coder int, src *io.SectionReader, 
 	}
 	missing := errors.Is(err, ErrProgram)
 	switch short := src.Size() <= mostWholeSample; { // dpkg-deb compresses the control files first, and in the same way
-	case c.program() == "xz" && missing && short, c.program() == "zstd" && !missing && short && g.Version >= Version:
+	case c.sized && !g.plain: // a sample that fails would cost the whole package its delta
+		missing = false
+	case c.sized && src.Size() > mostSample: // a later part may do as a sample
+		return false
+	case c.sized, c.program() == "xz" && missing && short, c.program() == "zstd" && !missing && short && g.Version >= Version:
 		known.sample = headOf(src, int(src.Size()))
 	case c.program() == "zstd" && g.Version >= Version:
 		known.sample = firstBlock(ctx, headOf(src, int(min(g.size/sampleShare, mostSample))))
@@ -103,6 +114,13 @@ func firstBlock(ctx context.Context, head []byte) []byte {
 		}
 	}
 	return nil
+}
+
+// enterPlain notes that the result has an archive without compression.
+func (g *guesses) enterPlain() {
+	if g != nil {
+		g.plain = true
+	}
 }
 
 // leave counts a member of the result that is not flattened.
@@ -144,12 +162,15 @@ func (c *coder) reproduces(ctx context.Context, src *io.SectionReader) error {
 	if c.program() == "xz" {
 		checked, last, body, unpack = xzPrefix, xzLast, xzBody, unlzma2
 	}
+	if c.sized {
+		checked = mostSizedCheck
+	}
 	var plain, again bytes.Buffer
 	want := headOf(src, checked)
 	ended := unpack(&bounded{ctx: ctx, w: &plain, left: mostFlat(int64(len(want))) + zstdBlock}, bytes.NewReader(body(want))) == nil
 	switch short := int64(len(want)) == src.Size(); {
 	case ended && short:
-	case short && c.program() == "zstd" && plain.Len() >= zstdBlock: // of firstBlock
+	case short && c.program() == "zstd" && !c.sized && plain.Len() >= zstdBlock: // of firstBlock
 		plain.Truncate(zstdBlock)
 		plain.WriteByte(0) // so that the block is not the last one
 		last = zstdEnd
@@ -197,9 +218,8 @@ func usualBlocks(head []byte, size int64) bool {
 	in := bytes.NewReader(head[xzHeader+2:])
 	packed, _ := binary.ReadUvarint(in) // a damaged header fails when the part is flattened
 	plain, _ := binary.ReadUvarint(in)
-	block := uint64(3 << 20)
-	if head[7] == xzCRC64 {
-		block *= 8
-	}
+	var filter [3]byte // its kind, the length of its options, and the dictionary
+	_, _ = in.Read(filter[:])
+	block := uint64(3) << (filter[2]/2 + 12)
 	return plain == block || plain < block && packed+around >= uint64(size)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 
+	"redflag/internal/rpmfile"
 	"redflag/payload/delta"
 )
 
@@ -41,20 +42,20 @@ func Make(ctx context.Context, path string, base Base, result *io.SectionReader,
 	var r recipe
 	var err error
 	g := &guesses{Options: o, size: result.Size(), unpacked: base.unpacked, byCoder: map[int]*guess{}}
-	r.result, err = flatten(ctx, to, mostFlat(result.Size()), o.Version >= Version, func(f *flat) (err error) {
+	r.result, err = flatten(ctx, to, mostFlat(result.Size()), forms{o.Version >= Version, o.Version >= Version}, func(f *flat) (err error) {
 		f.guesses = g
 		r.parts, err = f.file(result)
+		r.newer = f.opened || uses(r.parts, func(coder int) bool { return coder >= firstNewer })
 		return err
 	})
 	if err != nil {
 		return Made{}, err
 	}
-	r.zips = hasZips(r.parts)
-	if r.base, err = flatten(ctx, from, 1<<50, r.zips, base.fill); err != nil {
+	if r.base, err = flatten(ctx, from, 1<<50, r.forms(), base.fill); err != nil {
 		return Made{}, err
 	}
 	made := Made{Needs: r.needs(), Version: 1, Probes: g.probes(ctx), Closed: g.closed}
-	if r.zips || g.doubted {
+	if r.newer || g.doubted {
 		made.Version = Version
 	}
 	_, err = create(path, func(w io.Writer) error {
@@ -104,7 +105,7 @@ func MakeFiles(ctx context.Context, path, base, result string, level int, allowe
 
 func mayBeCompressed(src *io.SectionReader) bool {
 	head := headOf(src, tarHead)
-	return coderOf(head, false) >= 0 || bytes.HasPrefix(head, []byte(magicAr)) || bytes.HasPrefix(head, []byte(magicRPM)) ||
+	return coderOf(head, false) >= 0 || bytes.HasPrefix(head, []byte(magicAr)) || bytes.HasPrefix(head, []byte(rpmfile.Magic)) ||
 		isTar(head) && holdsZip(src)
 }
 

@@ -45,8 +45,9 @@ func packed(tb testing.TB, program []byte, script string) []byte {
 		"root/usr/cut.gz":         gzipped(tb, program[:9000])[:999],
 		"root/usr/module.ko.xz":   piped(tb, program[1000:], "xz", "--check=crc32", "--lzma2=dict=1MiB", "-T1"),
 		"root/usr/threaded.ko.xz": piped(tb, program[:len(program)/8], "xz", "--check=crc32", "--lzma2=dict=1MiB", "-T4"),
+		"module":                  program[len(program)/2:],
 		"root/usr/by-somebody.xz": piped(tb, program[:999], "xz", "-6e"),
-		"p.spec":                  []byte("Name: p\nVersion: 1\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\n%description\n%install\ncp " + dir + "/root/usr/program %{buildroot}\n%files\n/program\n"),
+		"p.spec":                  []byte("Name: p\nVersion: 1\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\n%description\n%install\ncp " + dir + "/root/usr/program " + dir + "/root/usr/changelog.gz %{buildroot}\nln %{buildroot}/program %{buildroot}/same\nln -s program %{buildroot}/link\n%files\n/*\n"),
 	} {
 		require.NoError(tb, errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), content, 0o644)))
 	}
@@ -65,13 +66,19 @@ func TestPackagesGetSmallDeltas(t *testing.T) {
 	const rpmbuild = `rpmbuild --quiet -bb -D "_topdir $PWD" -D "_binary_payload %s" -D "__os_install_post %%{nil}" p.spec; mv RPMS/*/*.rpm out`
 	old, fresh := versions(t, tier.Size(200_000, 200_000, 600_000))
 	for name, tc := range map[string]struct{ script, programs string }{
-		"deb, xz":      {fmt.Sprintf(dpkgDeb, "-Zxz"), "xz"},
-		"deb, zstd":    {fmt.Sprintf(dpkgDeb, "-Zzstd"), "zstd xz"},
-		"deb, zstd 19": {fmt.Sprintf(dpkgDeb, "-Zzstd -z19"), "zstd xz"},
-		"rpm, zstd 19": {fmt.Sprintf(rpmbuild, "w19.zstdio"), "zstd"},
-		"rpm, zstd 3":  {fmt.Sprintf(rpmbuild, "w3.zstdio"), "zstd"},
-		"rpm, gzip":    {fmt.Sprintf(rpmbuild, "w9.gzdio"), ""},
-		"tar, xz":      {"tar -c root | xz -T1 >out", "xz"},
+		"deb, xz":                {fmt.Sprintf(dpkgDeb, "-Zxz"), "xz"},
+		"deb, zstd":              {fmt.Sprintf(dpkgDeb, "-Zzstd"), "zstd xz"},
+		"deb, zstd 19":           {fmt.Sprintf(dpkgDeb, "-Zzstd -z19"), "zstd xz"},
+		"rpm, zstd 19":           {fmt.Sprintf(rpmbuild, "w19.zstdio"), "zstd"},
+		"rpm, zstd 3":            {fmt.Sprintf(rpmbuild, "w3.zstdio"), "zstd"},
+		"rpm, threads":           {fmt.Sprintf(rpmbuild, "w19T2.zstdio"), "zstd"},
+		"rpm, xz 2":              {fmt.Sprintf(rpmbuild, "w2.xzdio"), "xz"},
+		"rpm, xz 3":              {fmt.Sprintf(rpmbuild, "w3T2.xzdio"), "xz"},
+		"rpm, xz 5":              {fmt.Sprintf(rpmbuild, "w5.xzdio"), "xz"},
+		"rpm, xz 7":              {fmt.Sprintf(rpmbuild, "w7.xzdio"), "xz"},
+		"deb, modules with zstd": {"zstd -q -19 module -o root/usr/a.ko.zst; " + fmt.Sprintf(dpkgDeb, "-Znone"), "zstd xz"},
+		"rpm, gzip":              {strings.Replace(fmt.Sprintf(rpmbuild, "w9.gzdio"), "-bb", "-bb -D '__spec_install_post rm %{buildroot}/changelog.gz'", 1), ""}, // tokens are no archive
+		"tar, xz":                {"tar -c root | xz -T1 >out", "xz"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

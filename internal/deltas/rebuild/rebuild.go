@@ -10,7 +10,7 @@
 // Stored deltas depend on this format, on the numbers of the coders, and on the flat form of every file. A delta
 // is either a patch of payload/delta between the files as they are, or
 //
-//	"RFR1", or "RFR2" if zip files are flattened too
+//	"RFR1", or "RFR2" with the flat forms of version 2
 //	uvarint  length of the flat base
 //	uvarint  length of the flat result
 //	parts    of the flat result
@@ -34,12 +34,12 @@ import (
 	"time"
 )
 
-// Version numbers what this package can do. Agents of b90709c have version 1, and do not send it. Version 2 flattens zip
-// files, and checks probes.
+// Version numbers what this package can do. Agents of b90709c have version 1, and do not send it. Version 2 checks probes,
+// has the coders from firstNewer on, and flattens the files in RPM packages and in Debian packages without compression.
 const Version = 2
 
 const (
-	magic, magicZips = "RFR1", "RFR2"
+	magic, magicNewer = "RFR1", "RFR2"
 	// mostGrowth is how many times as long as a file its flat form may be, plus slack bytes for the padding of
 	// small archives. A kernel package grows 6 times.
 	mostGrowth = 20

@@ -14,7 +14,7 @@ import (
 type recipe struct {
 	base, result int64 // lengths of the flat forms
 	parts        []part
-	zips         bool // the flat forms have the tokens of zip files
+	newer        bool // the flat forms are those of version 2
 }
 
 // part is a compressed part of a file.
@@ -54,14 +54,19 @@ func programsOf(names []string, parts []part) []string {
 	return names
 }
 
-func hasZips(parts []part) bool {
-	return slices.ContainsFunc(parts, func(p part) bool { return p.coder == zipCoder || hasZips(p.parts) })
+// forms returns those of the base.
+func (r *recipe) forms() forms {
+	return forms{r.newer, uses(r.parts, func(coder int) bool { return coders[coder].sized })}
+}
+
+func uses(parts []part, is func(coder int) bool) bool {
+	return slices.ContainsFunc(parts, func(p part) bool { return is(p.coder) || uses(p.parts, is) })
 }
 
 func (r *recipe) encode() []byte {
 	head := magic
-	if r.zips {
-		head = magicZips
+	if r.newer {
+		head = magicNewer
 	}
 	return appendParts(appendNumbers([]byte(head), r.base, r.result), r.parts, 0)
 }
@@ -84,7 +89,7 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 
 func hasRecipe(patch *bufio.Reader) bool {
 	head, _ := patch.Peek(len(magic)) // a shorter file has none
-	return string(head) == magic || string(head) == magicZips
+	return string(head) == magic || string(head) == magicNewer
 }
 
 // readRecipe reads the recipe for a file of this length.
@@ -95,7 +100,7 @@ func readRecipe(src *bufio.Reader, length int64) (recipe, error) {
 	head := make([]byte, len(magic))
 	_, _ = src.Read(head) // hasRecipe has buffered it
 	in := &recipeReader{src: src, partsLeft: maxParts}
-	r := recipe{zips: string(head) == magicZips, base: in.number(1 << 50), result: in.number(mostFlat(length))}
+	r := recipe{newer: string(head) == magicNewer, base: in.number(1 << 50), result: in.number(mostFlat(length))}
 	r.parts = in.parts(0, r.result, maxDepth)
 	if in.err != nil {
 		return recipe{}, fmt.Errorf("%w: %w", delta.ErrFormat, in.err)

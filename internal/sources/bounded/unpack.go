@@ -15,7 +15,7 @@ import (
 const maxWindow = 128 << 20
 
 // Unpack returns the plain text of a file, whose first bytes say how it is
-// compressed: with gzip, xz, bzip2, zstd or not at all. It does not limit the length of the text. The
+// compressed: with gzip, xz, bzip2, zstd, zchunk or not at all. It does not limit the length of the text. The
 // caller must call done afterwards.
 func Unpack(r io.Reader) (plain io.Reader, done func(), err error) {
 	in := bufio.NewReader(r)
@@ -32,13 +32,23 @@ func Unpack(r io.Reader) (plain io.Reader, done func(), err error) {
 	case strings.HasPrefix(string(head), "BZh"):
 		plain = bzip2.NewReader(in)
 	case string(head) == "\x28\xb5\x2f\xfd":
-		z, problem := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-		if problem != nil {
-			return nil, nil, problem
+		return unzstd(in)
+	case strings.HasPrefix(magicZchunk, string(head)):
+		options, err := zchunkOptionsOf(in)
+		if err != nil {
+			return nil, nil, err
 		}
-		plain, done = z, z.Close
+		return unzstd(in, options...)
 	default:
 		plain = in
 	}
 	return plain, done, err
+}
+
+func unzstd(r io.Reader, options ...zstd.DOption) (plain io.Reader, done func(), err error) {
+	z, err := zstd.NewReader(r, append(options, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))...)
+	if err != nil {
+		return nil, nil, err
+	}
+	return z, z.Close, nil
 }

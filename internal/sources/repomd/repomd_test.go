@@ -7,6 +7,7 @@ import (
 	"crypto/sha512"
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -88,6 +89,19 @@ func TestPackagesReadsAllCompressions(t *testing.T) {
 	}
 }
 
+// The files in testdata are those of zck(1): without a dictionary, with one that zstd has trained, as Fedora's lists
+// have, and with a plain text as one.
+func TestPackagesReadsZchunk(t *testing.T) {
+	for _, name := range []string{"plain", "trained", "text"} {
+		b, err := os.ReadFile("testdata/" + name + ".xml.zck")
+		require.NoError(t, err)
+		found := 0
+		require.NoError(t, Packages(bytes.NewReader(b), func(Package) { found++ }), name)
+		require.Equal(t, 12, found, name)
+		require.Error(t, Packages(bytes.NewReader(b[:len(b)-9]), func(Package) {}), name)
+	}
+}
+
 type nopCloser struct{ io.Writer }
 
 func (nopCloser) Close() error { return nil }
@@ -120,6 +134,9 @@ func FuzzParseIndex(f *testing.F) {
 func FuzzPackages(f *testing.F) {
 	f.Add([]byte(list(pkg("openssl", "1", "Packages/o/openssl.rpm"))))
 	f.Add([]byte("\x28\xb5\x2f\xfd"))
+	zchunk, err := os.ReadFile("testdata/trained.xml.zck")
+	require.NoError(f, err)
+	f.Add(zchunk)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = Packages(bytes.NewReader(b), func(p Package) {
 			if strings.Contains(p.Path, "..") && path.Clean(p.Path) != p.Path {

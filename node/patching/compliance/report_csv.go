@@ -52,6 +52,7 @@ func (rep *report) writeCSV(w io.Writer) error {
 			at: stamp(a.From.Unix()), until: stamp(a.Until.Unix()),
 		})
 	}
+	write(row{record: "scope", note: "not covered: software that apt, dnf or zypper do not manage, such as snaps, and fixes in sources that a machine does not have, such as Ubuntu Pro"})
 	if at := rep.strictSince(); at != 0 {
 		write(row{record: "rule", at: stamp(at), note: "before this time, a scan without a missing security update was enough"})
 	}

@@ -126,16 +126,17 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 	lacks.judge(ctx, p.Advisories)
 	for _, u := range lacks.sorted() {
 		if len(u.suppliers) == 0 {
-			if !fromSkipped(u, out.Set.Skipped) {
+			if u.local || fromSkipped(u, out.Set.Skipped) {
+				out.NoFile = append(out.NoFile, u.Name+" "+u.Candidate)
+			} else {
 				out.Superseded = append(out.Superseded, u.Name+" "+u.Candidate)
 			}
 			continue
 		}
-		out.Set.Packages = append(out.Set.Packages, api.PatchPackage{
-			Name: u.Name, Arch: u.Arch, Version: u.Candidate, Security: u.Security,
-			Content: u.file,
-		})
-		out.Pending = append(out.Pending, u.PatchPending)
+		for _, file := range u.files() {
+			out.Set.Packages = append(out.Set.Packages, api.PatchPackage{Name: u.Name, Arch: u.Arch, Version: u.Candidate, Security: u.Security, Content: file})
+			out.Pending = append(out.Pending, u.PatchPending)
+		}
 		if u.unsure && !u.Security {
 			out.Unsure = append(out.Unsure, u.Name)
 		}

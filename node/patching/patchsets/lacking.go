@@ -47,6 +47,9 @@ type source struct {
 // maxNamed is the number of agents that are named as examples.
 const maxNamed = 20
 
+// maxVariants bounds update.variants.
+const maxVariants = 8
+
 // update is an update with the machines that lack it.
 type update struct {
 	api.PackageUpdate
@@ -55,7 +58,11 @@ type update struct {
 	systems []string    // the systems of the machines, see systemOf
 	file    api.Content // empty until a package source offers the update
 	sha512  string      // of file, if its source states that
-	unsure  bool        // its changelog is not fully known
+	variant string      // of file
+	// variants has the files for other variants of the architecture.
+	variants map[string]api.Content
+	local    bool // a scan names no file for it, as for one on the machine's own disk
+	unsure   bool // its changelog is not fully known
 
 	from      map[string]bool    // all installed versions; true if the changelog or an advisory makes a security update
 	suppliers []api.PackageIndex // the indexes that offer file
@@ -73,6 +80,11 @@ func (l *lacking) offer(index string, o sources.Offer) {
 	case u == nil:
 	case len(u.suppliers) == 0:
 		u.file, u.sha512, u.suppliers = o.File, o.SHA512, []api.PackageIndex{{URL: index}}
+		u.variant, u.variants = o.Variant, map[string]api.Content{}
+	case u.variant != o.Variant:
+		if len(u.variants) < maxVariants {
+			u.variants[o.Variant] = o.File
+		}
 	case u.file.SHA256 != o.File.SHA256 || u.sha512 != o.SHA512:
 		u.unsure = true // the other build may fix more
 		if l.byUse(index, u.suppliers[0].URL) < 0 {
@@ -134,13 +146,11 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 	}
 	var more addition
 	for _, u := range patches {
-		if sources.OfManager(inv.Manager).ScansNameFiles && u.URL == "" { // the package is on the machine's own disk
-			continue
-		}
 		k := key(u.Name, u.Candidate, u.Arch)
 		if l.updates[k] == nil {
 			l.updates[k] = &update{PackageUpdate: u.PackageUpdate, PatchPending: api.PatchPending{Regions: []string{}, Since: u.Since}, from: map[string]bool{}}
 		}
+		l.updates[k].local = l.updates[k].local || sources.OfManager(inv.Manager).ScansNameFiles && u.URL == ""
 		l.updates[k].count(region, systemOf(inv), u)
 		if u.New() {
 			more.added = append(more.added, l.updates[k])
@@ -223,6 +233,15 @@ func (u *update) count(region, system string, lacks *state.Patch) {
 		u.Regions = append(u.Regions, region)
 		slices.Sort(u.Regions)
 	}
+}
+
+// files returns the file of the update for each variant of its architecture.
+func (u *update) files() []api.Content {
+	all := []api.Content{u.file}
+	for _, variant := range slices.Sorted(maps.Keys(u.variants)) {
+		all = append(all, u.variants[variant])
+	}
+	return all
 }
 
 // sorted returns the updates by name.

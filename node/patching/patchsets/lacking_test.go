@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/sources"
 	"redflag/internal/sources/changelog"
 	"redflag/node/observed"
@@ -44,4 +45,17 @@ func TestDraftKnowsWhatChangelogsSay(t *testing.T) {
 		got = append(got, [3]bool{u.Security, u.FixesCVE, u.unsure})
 	}
 	require.Equal(t, [][3]bool{{true, true, false}, {false, false, true}, {false, false, true}}, got)
+}
+
+func TestEachVariantKeepsItsFile(t *testing.T) {
+	const index = "http://deb/dists/stable/InRelease"
+	lacks := &lacking{sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
+	lacks.add("m1", "eu", &api.Inventory{Manager: "apt", Indexes: []api.PackageIndex{{URL: index}}},
+		[]*state.Patch{{PackageUpdate: api.PackageUpdate{Name: "web", Arch: "amd64", Installed: "1", Candidate: "2"}}})
+	files := []api.Content{{SHA256: strings.Repeat("a", 64)}, {SHA256: strings.Repeat("b", 64)}}
+	for i, variant := range []string{"", "amd64v3"} {
+		lacks.offer(index, sources.Offer{Name: "web", Arch: "amd64", Version: "2", Variant: variant, File: files[i]})
+	}
+	require.Equal(t, files, lacks.sorted()[0].files())
+	require.False(t, lacks.sorted()[0].unsure)
 }

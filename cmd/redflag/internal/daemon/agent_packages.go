@@ -26,8 +26,9 @@ They get each file from the agent of this machine, which gets it from peers or f
 node of the region. They directly fetch any file that the agent cannot provide, such
 as files from hosts that are not in the setting mirror.origins.
 
-dnf 4 is supported; dnf 5 fetches packages directly. zypper waits 25 seconds
-for the agent, and then fetches what is missing.`,
+dnf 5 needs its plugin for actions. zypper waits 25 seconds for the agent, and then
+fetches what is missing; since libzypp 17.38.16 it fetches everything by itself.
+Patch sets always use the mesh.`,
 		Example: "  redflag agent packages enable\n  redflag agent packages disable",
 	}
 	cmd.AddCommand(newAgentPackagesEnable(), newAgentPackagesDisable())
@@ -50,15 +51,31 @@ func newAgentPackagesEnable() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("find own binary: %w", err)
 			}
-			managers, err := packages.Of(&system.System{}).Enable(binary, mirror.Socket(dir))
+			managers, err := packages.Of(&system.System{}).Enable(cmd.Context(), binary, mirror.Socket(dir))
 			if err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "%s: packages come through the agent\n  next: redflag mirror origins, where an operator allows the hosts\n", strings.Join(managers, ", "))
+			return printEnabled(cmd, managers)
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "/var/lib/redflag-agent", "data directory of the agent")
 	return cmd
+}
+
+func printEnabled(cmd *cobra.Command, managers []packages.Enabled) error {
+	var through []string
+	text := ""
+	for _, m := range managers {
+		if m.Bypass == "" {
+			through = append(through, m.Name)
+		} else {
+			text += m.Name + " fetches by itself, outside caps and allowance: " + m.Bypass + "; only patch sets use the mesh\n"
+		}
+	}
+	if through != nil {
+		text = strings.Join(through, ", ") + ": packages come through the agent\n" + text
+	}
+	return cli.Printf(cmd, "%s  next: redflag mirror origins, where an operator allows the hosts\n", text)
 }
 
 func newAgentPackagesDisable() *cobra.Command {

@@ -45,6 +45,12 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if len(p.ByChangelog) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("selected because its changelog fixes a CVE, as the nodes have read it: "+someOf(p.ByChangelog)))
 	}
+	if len(p.LeftOut) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("not selected: "+strings.Join(p.LeftOut, ", ")))
+	}
+	if len(p.Phased) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("phased by the distribution, but installed on all machines: "+strings.Join(p.Phased, ", ")))
+	}
 	if len(p.Set.Packages) > 0 {
 		p.printRemovals(cmd.ErrOrStderr())
 		p.printDeltas(cmd.ErrOrStderr())
@@ -58,20 +64,20 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
 	}
-	for _, w := range []struct {
-		names      []string
-		text, next string
-	}{
-		{p.Superseded, "newer versions have replaced %s", "to approve the newer ones, scan the machines first: redflag rollout create --kind scan --to all"},
-		{p.Unknown, "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
-		{p.NoFix, "a scan calls it a security update, and no package source of the set does: %s", "to approve it anyway, use --only without --security"},
-		{p.Unsure, "left out, but may be a security update, because its changelog is not fully known: %s", "redflag patches says why; to approve it, use --only without --security"},
-		{p.Failed, "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
-		{p.Blind, "these machines may lack updates that their scans do not show: %s", "redflag patches --by machine says why"},
-		{p.SelfUpgrading, "automatic updates install versions other than the approved ones on %s", "switch them off there; redflag agents show names the program"},
+	all := func(names []string) string { return cli.Plain(strings.Join(names, ", ")) }
+	for _, w := range []struct{ names, text, next string }{
+		{all(p.Superseded), "newer versions have replaced %s", "to approve the newer ones, scan the machines first: redflag rollout create --kind scan --to all"},
+		{all(p.Stopped), "left out, because the distribution has stopped its phasing, usually for a regression: %s", "wait for its next version, or name it with --only"},
+		{all(p.NoFile), "left out, because its package source is left out or on a machine's own disk: %s", "repair that source, or serve it over HTTP"},
+		{all(p.Unknown), "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
+		{someOf(p.NoFix), "a scan calls it a security update, and no package source of the set does: %s", "to approve it anyway, use --only without --security"},
+		{someOf(p.Unsure), "left out, but may be a security update, because its changelog is not fully known: %s", "redflag patches says why; to approve it, use --only without --security"},
+		{someOf(p.Failed), "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
+		{someOf(p.Blind), "these machines may lack updates that their scans do not show: %s", "redflag patches --by machine says why"},
+		{someOf(p.SelfUpgrading), "automatic updates install versions other than the approved ones on %s", "switch them off there; redflag agents show names the program"},
 	} {
-		if len(w.names) > 0 {
-			cli.Warn(cmd, fmt.Sprintf(w.text, someOf(w.names)), w.next)
+		if w.names != "" {
+			cli.Warn(cmd, fmt.Sprintf(w.text, w.names), w.next)
 		}
 	}
 	if p.Unscanned > 0 {

@@ -1,17 +1,12 @@
-package debbase
+package pkgbase
 
 import (
 	"context"
-	"crypto/md5" //nolint:gosec // dpkg's own record
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-
-	"redflag/internal/durable"
 )
 
 // Installed is a package on this machine.
@@ -25,17 +20,17 @@ type Installed struct {
 // Check reads all files of the package, and returns the name of the base that the machine has. It leaves out files
 // that have changed, and those that not every user may read.
 func (p *Installed) Check(ctx context.Context) (*Name, error) {
-	l, _, err := p.read()
+	m, err := p.read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n := &Name{Package: p.Package, List: l.sum()}
-	for i, name := range l.files() {
+	n := &Name{Package: p.Package, List: m.id}
+	for i, name := range m.names() {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		switch {
-		case n.Slim && isOptional(name) || p.file(name, l[name], func(*io.SectionReader) error { return nil }) == nil:
+		case n.Slim && isOptional(name) || p.file(m, name, func(*io.SectionReader) error { return nil }) == nil:
 		case isOptional(name):
 			n.Slim = true
 		default:
@@ -49,33 +44,28 @@ func (p *Installed) Check(ctx context.Context) (*Name, error) {
 }
 
 // Each passes the files of the base n to add. It returns ErrChanged if they have changed since Check.
-func (p *Installed) Each(n *Name, add func(*io.SectionReader) error) error {
-	l, control, err := p.read()
+func (p *Installed) Each(ctx context.Context, n *Name, add func(*io.SectionReader) error) error {
+	m, err := p.read(ctx)
 	if err != nil {
 		return err
 	}
-	return l.each(n, control, add, func(name string) error { return p.file(name, l[name], add) })
+	return m.each(n, add, func(name string) error { return p.file(m, name, add) })
 }
 
-// read reads the list and the control files from dpkg's database.
-func (p *Installed) read() (list, map[string]string, error) {
-	prefix := filepath.Join(p.Admin, "info", p.Name+":"+p.Arch+".") // for a package that several architectures can have
-	if _, err := os.Stat(prefix + "list"); err != nil {
-		prefix = filepath.Join(p.Admin, "info", p.Name+".")
+func (p *Installed) read(ctx context.Context) (m *manifest, err error) {
+	if p.RPM {
+		m, err = p.fromRPM(ctx)
+	} else {
+		m, err = p.fromDpkg()
 	}
-	control := map[string]string{}
-	for _, name := range append([]string{"md5sums", "conffiles"}, controlFiles...) {
-		b, err := durable.ReadFile(prefix+name, maxControl)
-		if err != nil && (name == "md5sums" || !errors.Is(err, fs.ErrNotExist)) {
-			return nil, nil, fmt.Errorf("%w: %w", ErrChanged, err)
-		}
-		control[name] = string(b)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrChanged, err)
 	}
-	return parseList(control["md5sums"], control["conffiles"]), control, nil
+	return m, nil
 }
 
 // file passes an installed file to add, if it has its sum.
-func (p *Installed) file(name, want string, add adder) error {
+func (p *Installed) file(m *manifest, name string, add adder) error {
 	path := filepath.Join(p.Root, name)
 	info, err := os.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o004 == 0 {
@@ -86,9 +76,9 @@ func (p *Installed) file(name, want string, add adder) error {
 		return fmt.Errorf("%w: %w", ErrChanged, err)
 	}
 	defer f.Close()
-	sum := md5.New() //nolint:gosec // dpkg's own record
+	sum := m.newHash()
 	size, err := io.Copy(sum, f)
-	if err != nil || hex.EncodeToString(sum.Sum(nil)) != want {
+	if err != nil || hex.EncodeToString(sum.Sum(nil)) != m.files[name] {
 		return fmt.Errorf("%w: %s", ErrChanged, path)
 	}
 	return add(io.NewSectionReader(f, 0, size))
