@@ -110,6 +110,7 @@ test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and
 # One package at a time, because the long forms also require rates.
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
+	.ci/root trixie && .ci/root testing
 	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak simulate ARGS='-p 1 -timeout 45m'
 	$(MAKE) test-booted
 
@@ -191,7 +192,7 @@ FUZZ_CI := internal/sources/repomd:FuzzParseIndex:100000 internal/sources/repomd
   internal/secreturl:FuzzRedact:5000 internal/configfile:FuzzParse:5000 \
   agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
   agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
-  internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/debbase:FuzzUnpack:2000 \
+  internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/pkgbase:FuzzUnpack:2000 \
   publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.

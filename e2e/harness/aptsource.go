@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -25,6 +26,9 @@ import (
 
 // AptSource is a signed package source that the test serves over HTTP.
 type AptSource struct {
+	// Label is that of the next index. Without one, it is a source of security updates.
+	Label string
+
 	t    *testing.T
 	Host string // with the port
 	dir  string
@@ -131,7 +135,7 @@ apt-ftparchive packages pool > $d/Packages
 gzip -kf $d/Packages
 for f in $d/Packages*; do cp $f $d/by-hash/SHA256/$(sha256sum $f | cut -d' ' -f1); done
 o="-o APT::FTPArchive::Release"
-apt-ftparchive $o::Label=Test-Security $o::Suite=stable $o::Codename=stable $o::Architectures=all $o::Components=main $o::Acquire-By-Hash=yes \
+apt-ftparchive $o::Label=` + cmp.Or(s.Label, "Test-Security") + ` $o::Suite=stable $o::Codename=stable $o::Architectures=all $o::Components=main $o::Acquire-By-Hash=yes \
   -o APT::FTPArchive::MD5=false -o APT::FTPArchive::SHA1=false -o APT::FTPArchive::SHA512=false release dists/stable > ../Release
 gpg --homedir $gpg --batch --yes --clearsign -o ../InRelease ../Release
 mv ../InRelease dists/stable/InRelease`)

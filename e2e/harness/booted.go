@@ -55,9 +55,29 @@ func AgentPackage(t *testing.T, bin, version string) string {
 // agent from a package. settings are further lines of agent.yaml. It skips the test on a machine that does not support this.
 func BootPrivateRoot(t *testing.T, debPath string, settings ...string) *PrivateRoot {
 	t.Helper()
+	return BootPrivateSystem(t, "", debPath, settings...)
+}
+
+// NewerSystem returns the directory with a root of .ci/root. That of testing changes daily, so only a release uses it.
+func NewerSystem(t *testing.T, name string) string {
+	t.Helper()
+	if name == "testing" {
+		tier.Release(t, "needs Debian testing")
+	}
+	tier.Root(t)
+	dir := "/var/cache/redflag-tests/" + name
+	if _, err := os.Stat(filepath.Join(dir, ".packages")); err != nil {
+		tier.Missing(t, "there is no root of Debian "+name+": run .ci/root "+name)
+	}
+	return dir
+}
+
+// BootPrivateSystem is BootPrivateRoot for a copy of the system in a directory, without its installed packages.
+func BootPrivateSystem(t *testing.T, system, debPath string, settings ...string) *PrivateRoot {
+	t.Helper()
 	NeedPrivateRoots(t)
 	name := "booted" + strconv.Itoa(int(rootsMade.Add(1)))
-	machine := systemdtest.Boot(t, systemdtest.Config{Name: name})
+	machine := systemdtest.Boot(t, systemdtest.Config{Name: name, System: system})
 	r := &PrivateRoot{Mesh: SharedNode(t), Agent: name, holder: machine.Holder, root: machine.Root}
 	r.InstallByHand(debPath)
 	config := fmt.Sprintf("id: %s\nregion: eu\nnode: [%s]\ntoken: %s\nswarm-listen: 127.0.0.1:0\n", r.Agent, r.First.Runtime.Mesh, r.Run("token", "create"))

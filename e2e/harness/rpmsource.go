@@ -22,6 +22,12 @@ import (
 	"redflag/internal/tier"
 )
 
+// WithDnf and WithZypper give a machine another package manager. Debian's rpm would keep its database in the home directory.
+const (
+	WithDnf    = "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros"
+	WithZypper = WithDnf + "; rm /usr/bin/dnf"
+)
+
 // RPMSource is a repository for dnf, with signed packages and a signed index, that the test
 // serves over HTTP. Its list of mirrors is at /mirrors.
 type RPMSource struct {
@@ -33,6 +39,8 @@ type RPMSource struct {
 	Preamble map[string]string
 	// Changelog is the changelog for new packages.
 	Changelog string
+	// Payload is how rpmbuild compresses new packages.
+	Payload string
 
 	index string // the script that writes the metadata
 
@@ -48,7 +56,7 @@ func NewRPMSource(t *testing.T) *RPMSource {
 	tier.Programs(t, "dnf", "createrepo_c", "rpmbuild", "rpmsign", "gpg")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	s := &RPMSource{t: t, Host: ln.Addr().String(), Dir: t.TempDir(), index: createrepo, agents: map[string][]string{}}
+	s := &RPMSource{t: t, Host: ln.Addr().String(), Dir: t.TempDir(), Payload: "w0.gzdio", index: createrepo, agents: map[string][]string{}}
 	s.Sh("mkdir www")
 	s.NewKey()
 	s.Sh("gpg --homedir $gpg --batch --armor --export > key.asc")
@@ -134,20 +142,41 @@ func (s *RPMSource) Publish(version string, sizes map[string]int) {
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		content := make([]byte, sizes[name])
 		_, _ = rand.Read(content)
-		require.NoError(s.t, os.WriteFile(filepath.Join(s.Dir, "data"), content, 0o644))
-		spec := fmt.Sprintf("Name: %[1]s\nVersion: %[2]s\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\n%[4]s%%description\n"+
-			"%%install\ninstall -D %[3]s/data %%{buildroot}/usr/share/%[1]s/data-%[2]s\n%%files\n/usr/share/%[1]s\n", name, version, s.Dir, s.Preamble[name])
-		require.NoError(s.t, os.WriteFile(filepath.Join(s.Dir, "spec"), []byte(spec+"%changelog\n"+s.Changelog), 0o644))
-		s.Sh(`rpmbuild -bb --quiet --define "_topdir $PWD/build" --define "_rpmdir $PWD/www" --define "__os_install_post %{nil}" --define "_binary_payload w0.gzdio" \
-  --define '_build_name_fmt %%{NAME}-%%{VERSION}.rpm' spec`)
-		s.Sh(`rpmsign --addsign --define "__gpg $(command -v gpg)" --define "_gpg_path $gpg" --define "_gpg_name test@example.invalid" www/` + filepath.Base(s.RPM(name, version)))
+		s.BuildFile(name, version, content)
 	}
+	s.Index()
+}
+
+// BuildFile is Build for a package with one file.
+func (s *RPMSource) BuildFile(name, version string, content []byte) {
+	s.t.Helper()
+	files := s.t.TempDir()
+	require.NoError(s.t, os.WriteFile(filepath.Join(files, "data-"+version), content, 0o644))
+	s.Build(name, version, files)
+}
+
+// Build adds a signed package, which installs the files of a directory below /usr/share/NAME.
+func (s *RPMSource) Build(name, version, files string) {
+	s.t.Helper()
+	spec := fmt.Sprintf("Name: %[1]s\nVersion: %[2]s\nRelease: 1\nSummary: a test\nLicense: none\nBuildArch: noarch\nAutoReqProv: no\n%[4]s%%description\n"+
+		"%%install\nmkdir -p %%{buildroot}/usr/share/%[1]s\ncp -a %[3]s/* %%{buildroot}/usr/share/%[1]s\n%%files\n/usr/share/%[1]s\n", name, version, files, s.Preamble[name])
+	require.NoError(s.t, os.WriteFile(filepath.Join(s.Dir, "spec"), []byte(spec+"%changelog\n"+s.Changelog), 0o644))
+	s.Sh(`rpmbuild -bb --quiet --define "_topdir $PWD/build" --define "_rpmdir $PWD/www" --define "__os_install_post %{nil}" --define "_binary_payload ` + s.Payload + `" \
+  --define "_binaries_in_noarch_packages_terminate_build 0" --define "_build_id_links none" --define '_build_name_fmt %%{NAME}-%%{VERSION}-1.noarch.rpm' spec`)
+	s.Sh(`rpmsign --addsign --define "__gpg $(command -v gpg)" --define "_gpg_path $gpg" --define "_gpg_name test@example.invalid" www` + s.RPM(name, version))
+}
+
+// Index replaces the index.
+func (s *RPMSource) Index() {
+	s.t.Helper()
 	s.Sh(s.index + `
 gpg --homedir $gpg --batch --yes --armor --detach-sign www/repodata/repomd.xml`)
 }
 
 // RPM returns the URL path of a package.
-func (s *RPMSource) RPM(name, version string) string { return "/" + name + "-" + version + ".rpm" }
+func (s *RPMSource) RPM(name, version string) string {
+	return "/" + name + "-" + version + "-1.noarch.rpm"
+}
 
 // Requests returns the user agents that have fetched the files whose path contains text.
 func (s *RPMSource) Requests(text string) (agents []string) {

@@ -71,8 +71,7 @@ func (m bootedMachine) cyclePower() {
 
 func (m bootedMachine) kernel() string { return m.run("uname -r") }
 
-// enrolledFleet types the page up to the enrolment. Shorter polls, or rebuilding packages from deltas, would
-// keep an emulated processor busy.
+// enrolledFleet types the page up to the enrolment. Shorter polls would keep an emulated processor busy.
 func enrolledFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	f := newFleet(r, server, tills...)
 	f.you.run("redflag settings set poll.idle=10s agent.deltas=never")
@@ -97,6 +96,7 @@ func scannedFleet(r *reader) (f *fleet, canary, other bootedMachine) {
 func patchesBootedMachines(r *reader) {
 	f, canary, other := scannedFleet(r)
 	oldKernel := canary.kernel()
+	f.you.run("redflag settings set agent.deltas=always")
 	f.approve()
 
 	canary.write("slow.conf", `Unattended-Upgrade::Package-Whitelist { "sudo"; };
@@ -111,6 +111,9 @@ DPkg::Pre-Invoke { "touch /run/upgrading; until test -e /run/go-on; do sleep 2; 
 	f.awaitRunning("the soak of")
 	f.awaitWindow()
 	requirePatched(canary, oldKernel)
+	rebuilt := f.you.run("redflag logs --agent till-1 --since 2h --grep 'rebuilt from a delta'")
+	require.Contains(r.t, rebuilt, "delta_bytes")
+	r.t.Logf("packages that till-1 has rebuilt from deltas:\n%s", rebuilt)
 	canary.run("grep 'All upgrades installed' /var/log/unattended-upgrades/unattended-upgrades.log")
 	requireUnchanged(other)
 

@@ -21,14 +21,15 @@ func TestPatchSetWaitsForTheAllowance(t *testing.T) {
 				tier.Release(t, "it plans as dnf does")
 			}
 			t.Parallel()
-			m := machine(t)
+			m := machine(t, "")
 			m.Run("settings", "set", "site.monthly_limit=3MB", "--agent", m.Agent)
 			m.publish("1.0", "large")
 			m.Must(m.refresh + " && " + m.install + " large && redflag agent packages enable")
 			m.publish("2.0", "large")
 			m.Must(m.refresh)
 			m.Scan()
-			m.Approve(m.set+"0", "--to", "agent:"+m.Agent)
+			set := newSet()
+			m.Approve(set, "--to", "agent:"+m.Agent)
 			m.WantState("succeeded", m.FinishOnceAffordable(m.Agent, func() {
 				if name == "zypper" { // its plugins cannot stop it
 					return
@@ -36,7 +37,7 @@ func TestPatchSetWaitsForTheAllowance(t *testing.T) {
 				out, err := m.Sh(m.install + map[string]string{"apt": " large", "dnf": " large-2.0"}[name])
 				require.Error(t, err)
 				require.Contains(t, out, "site.monthly_limit is raised")
-			}, "rollout", "create", "patches", "--version", m.set+"0"))
+			}, "rollout", "create", "patches", "--version", set))
 			require.Contains(t, m.Must(m.installed), "large-2.0")
 			require.Equal(t, []string{"redflag"}, m.requests("large", "2.0"))
 		})

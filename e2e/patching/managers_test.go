@@ -4,12 +4,17 @@ package patching
 
 import (
 	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // managed is a machine with one package manager, and a package source.
@@ -19,29 +24,23 @@ type managed struct {
 	publish func(version string, names ...string)
 	// requests returns the user agents that have fetched a version of a package.
 	requests func(name, version string) []string
-	set      string // version of the patch set
 	kernels  string // the kernels that the machine has after the second kernel was installed
+	ownLists bool   // it fetches its lists itself, even for the agent
 	// Scripts of the machine's administrator.
 	install, refresh, lock, installed string
 	obstacles
 }
 
-// These scripts give a machine another package manager. Debian's rpm would keep its database in the home directory.
-const (
-	withDnf    = "rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query; mkdir -p /etc/rpm; echo %_dbpath /var/lib/rpm > /etc/rpm/macros"
-	withZypper = withDnf + "; rm /usr/bin/dnf"
-)
-
 // managers has a machine for each package manager. A new package manager needs an entry here.
-var managers = map[string]func(*testing.T) managed{
-	"apt": func(t *testing.T) managed {
+var managers = map[string]func(t *testing.T, system string) managed{
+	"apt": func(t *testing.T, system string) managed {
 		t.Helper()
-		r := boot(t)
+		r := boot(t, system)
 		s := harness.NewPatchSource(t, r)
 		s.Release("1.0")
 		s.Use(r)
 		return managed{
-			PrivateRoot: r, requests: s.Requests, set: "2028.1", kernels: "kernel-2.0",
+			PrivateRoot: r, requests: s.Requests, kernels: "kernel-2.0",
 			publish: func(version string, names ...string) {
 				var all []harness.Deb
 				for _, name := range names {
@@ -62,22 +61,22 @@ var managers = map[string]func(*testing.T) managed{
 			installed: "dpkg-query --show --showformat='${Package}-${Version}\n'", obstacles: aptObstacles(s),
 		}
 	},
-	"dnf": func(t *testing.T) managed {
+	"dnf": func(t *testing.T, system string) managed {
 		t.Helper()
-		return rpmMachine(t, harness.NewRPMSource(t).LikeAmazon(), dnfObstacles, "2028.2", withDnf, "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
+		return rpmMachine(t, system, harness.NewRPMSource(t).LikeAmazon(), dnfObstacles, harness.WithDnf, "dnf -qy install", "dnf -q makecache", "f() { echo excludepkgs=$1 >> /etc/dnf/dnf.conf; }; f")
 	},
-	"zypper": func(t *testing.T) managed {
+	"zypper": func(t *testing.T, system string) managed {
 		t.Helper()
-		return rpmMachine(t, harness.NewRPMSource(t).LikeSUSE("sha256"), zypperObstacles, "2028.3", withZypper+"; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
+		return rpmMachine(t, system, harness.NewRPMSource(t).LikeSUSE("sha256"), zypperObstacles, harness.WithZypper+"; printf '[main]\nmultiversion = provides:multiversion(kernel)\n' > /etc/zypp/zypp.conf",
 			"zypper --non-interactive install", "zypper --non-interactive --gpg-auto-import-keys refresh", "zypper addlock")
 	},
 }
 
 // boot returns a machine on which systemd runs the agent with the shipped unit and its drop-in.
-func boot(t *testing.T) *harness.PrivateRoot {
+func boot(t *testing.T, system string) *harness.PrivateRoot {
 	t.Helper()
 	harness.NeedPrivateRoots(t)
-	return harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"))
+	return harness.BootPrivateSystem(t, system, harness.AgentPackage(t, harness.Binary(t), "1.0"))
 }
 
 // checkWithoutDropIn requires that a scan under the unit alone finds what the scan with the drop-in has found.
@@ -87,9 +86,8 @@ func (m managed) checkWithoutDropIn(t *testing.T, want *api.Inventory) {
 	m.Must("mv " + dropIn + " /root" + restart)
 	got := m.scan()
 	require.Contains(t, m.Must("! touch /proc/$(systemctl show --property MainPID --value redflag-agent)/root/var/cache/probe"), "Read-only")
-	require.Empty(t, got.Caveat())
+	require.Equal(t, want.Caveat().Cause, got.Caveat().Cause) // newer managers know that the kernel needs a restart
 	require.True(t, got.At.After(want.At))
-	require.Empty(t, got.Reboot)
 	require.ElementsMatch(t, want.Updates, got.Updates)
 	require.Equal(t, want.Fingerprint, got.Fingerprint)
 	m.Must("mv /root/system.conf " + dropIn + restart)
@@ -107,9 +105,9 @@ func relations(version, needs string) map[string]string {
 	return map[string]string{"shop": needs + ": added\nConflicts: allowed\n", "rival": "Conflicts: tool\n"}
 }
 
-func rpmMachine(t *testing.T, s *harness.RPMSource, obstacles func(*harness.RPMSource) obstacles, set, prepare, install, refresh, lock string) managed {
+func rpmMachine(t *testing.T, system string, s *harness.RPMSource, obstacles func(*harness.RPMSource) obstacles, prepare, install, refresh, lock string) managed {
 	t.Helper()
-	r := boot(t)
+	r := boot(t, system)
 	s.Use(r)
 	r.Must(prepare)
 	r.Allow(s.Host)
@@ -126,34 +124,61 @@ func rpmMachine(t *testing.T, s *harness.RPMSource, obstacles func(*harness.RPMS
 			}
 			s.Publish(version, sizes)
 		},
-		kernels: "kernel-1.0 kernel-2.0", set: set, install: install, refresh: refresh, lock: lock, obstacles: obstacles(s),
+		kernels: "kernel-1.0 kernel-2.0", install: install, refresh: refresh, lock: lock, obstacles: obstacles(s),
 		installed: "rpm --query --all --queryformat '%{NAME}-%{VERSION}\\n' | grep -v gpg-pubkey",
 	}
 }
+
+// onEachSystem runs a test with a package manager of this machine, of Debian 13 and of testing, where dnf is dnf 5. Of the newer
+// ones, .ci/run has only the apt of Debian 13. Each run gets its own version for a patch set.
+func onEachSystem(t *testing.T, manager string, test func(t *testing.T, system, set string)) {
+	t.Helper()
+	for _, name := range []string{"", "trixie", "testing"} {
+		t.Run(strings.TrimSuffix(manager+" of "+name, " of "), func(t *testing.T) {
+			t.Parallel()
+			system := ""
+			if name != "" && manager != "apt" {
+				tier.Release(t, "repeats another with a newer "+manager)
+			}
+			if name != "" {
+				system = harness.NewerSystem(t, name)
+			}
+			test(t, system, newSet())
+		})
+	}
+}
+
+var setsMade atomic.Int32
+
+// newSet returns a version for a patch set that no other test on the shared node has.
+func newSet() string { return fmt.Sprint("2028.", setsMade.Add(1)) }
 
 // TestPackageManagers checks what every package manager must do: fetch packages through the mesh, report
 // what the machine lacks, install exactly what was approved, roll back to the previous versions, and say
 // what it keeps back or cannot see.
 func TestPackageManagers(t *testing.T) {
 	t.Parallel()
-	for name, machine := range managers {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m := machine(t)
+	for name := range managers {
+		onEachSystem(t, name, func(t *testing.T, system, set string) {
+			t.Helper()
+			m := managers[name](t, system)
+			m.ownLists = name == "zypper" && system != "" || name == "dnf" && strings.HasSuffix(system, "testing")
 			versions := func() string { return m.Must("{ " + m.installed + "; } | grep -v ^redflag | sort | xargs") }
 			all := []string{"kernel", "later", "locked", "rival", "shop"}
 			m.publish("1.0", append(all, "allowed", "tool")...)
-			m.Must(m.refresh + " && " + m.install + " kernel later locked rival shop && redflag agent packages enable")
+			m.Must(m.refresh + " && " + m.install + " kernel later locked rival shop")
+			promised := !strings.Contains(m.Must("redflag agent packages enable"), name+" fetches by itself")
 			m.publish("2.0", append(all, "added")...)
 			m.Must(m.refresh)
 			m.Scan()
 			m.Must(m.install + " allowed tool")
-			require.Equal(t, []string{"redflag"}, m.requests("tool", "1.0"), "the node has fetched it for the machine")
+			require.True(t, promised || name == "zypper" && system != "")
+			require.Equal(t, promised, slices.Equal([]string{"redflag"}, m.requests("tool", "1.0")), "the node has fetched it for the machine")
 
-			require.Contains(t, m.Approve(m.set, "--to", "agent:"+m.Agent, "--except", "later", "--allow-remove", "allowed"), "would remove allowed 1.0")
+			require.Contains(t, m.Approve(set, "--to", "agent:"+m.Agent, "--except", "later", "--allow-remove", "allowed"), "would remove allowed 1.0")
 			m.publish("3.0", "shop")
 			m.Must(m.lock + " locked")
-			done := m.RollOut("patches", m.set)
+			done := m.RollOut("patches", set)
 			m.WantState("kept_back", done)
 			require.Equal(t, "added-2.0 "+m.kernels+" later-1.0 locked-1.0 rival-1.0 shop-2.0 tool-1.0", versions())
 			require.Equal(t, 3, done.Log.Patches.Installed)

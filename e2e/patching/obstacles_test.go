@@ -49,7 +49,7 @@ func rpmObstacles(s *harness.RPMSource, program, dir, lists string) obstacles {
 }
 
 func dnfObstacles(s *harness.RPMSource) obstacles {
-	o := rpmObstacles(s, "dnf", "/etc/yum.repos.d", "/var/cache/dnf/*/repodata/*")
+	o := rpmObstacles(s, "dnf", "/etc/yum.repos.d", "/var/cache/*dnf*/*/repodata/*")
 	o.fix = "rm /etc/yum.repos.d/other.repo; mkdir -p /etc/dnf/vars; echo 9.2 > /etc/dnf/vars/releasever; sed -i 's,/mirrors,/mirrors?$releasever,' /etc/yum.repos.d/test.repo; dnf -qy makecache"
 	return o
 }
@@ -99,7 +99,7 @@ func (m managed) checkBlindSpots(t *testing.T) {
 	require.Empty(t, inv.Blind, "the agent has refreshed lists of its own")
 	require.True(t, slices.ContainsFunc(inv.Updates, func(u api.PackageUpdate) bool { return strings.HasPrefix(u.Candidate, "5.0") }), inv.Updates)
 	require.Greater(t, len(m.listRequests()), before)
-	require.Equal(t, directBefore, direct(), "the lists have come through the mesh")
+	require.Equal(t, m.ownLists, direct() > directBefore, "the lists have passed the mesh by")
 
 	m.source.Sh("ln -s . www/vault")
 	for _, row := range []struct {

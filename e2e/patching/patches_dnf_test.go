@@ -3,6 +3,8 @@
 package patching
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"testing"
 
@@ -15,15 +17,20 @@ import (
 // sign.
 func TestPatchSetForDnfNeedsBothSignatures(t *testing.T) {
 	t.Parallel()
-	r, s := newDnfMachine(t, "safe")
+	onEachSystem(t, "dnf", needsBothSignatures)
+}
+
+func needsBothSignatures(t *testing.T, system, set string) {
+	t.Helper()
+	r, s := newDnfSystem(t, system, "safe")
 	s.NewKey()
 	s.Publish("2.0", map[string]int{"safe": 1})
 	r.Must("sed -i s/repo_gpgcheck=1/repo_gpgcheck=0/ /etc/yum.repos.d/test.repo && dnf -q makecache")
 	r.Scan()
-	r.Approve("2027.1", "--to", "agent:"+r.Agent)
-	got := r.RollOut("patches", "2027.1")
+	r.Approve(set, "--to", "agent:"+r.Agent)
+	got := r.RollOut("patches", set)
 	require.Equal(t, "failed", got.State)
-	require.Contains(t, got.Failure.Message, "GPG")
+	require.Regexp(t, "GPG|PGP", got.Failure.Message)
 	require.Equal(t, "safe-1.0", rpms(r))
 
 	// A power cut before rpm has removed the old version leaves both versions. This must not count as success either.
@@ -31,17 +38,39 @@ func TestPatchSetForDnfNeedsBothSignatures(t *testing.T) {
 	require.NoError(t, err)
 	r.Write("/etc/safe.rpm", string(file), 0o644)
 	r.Must("rpm --install --nosignature /etc/safe.rpm")
-	got = r.RollOut("patches", "2027.1")
+	got = r.RollOut("patches", set)
 	require.Equal(t, "failed", got.State)
 	require.Contains(t, got.Failure.Message, "dnf remove --duplicates")
 }
 
-// newDnfMachine returns a machine that has dnf instead of apt, and version 1.0 of packages from
+// TestDnfKeepsAnUnsignedUpdateBack also has an update that depends on a file, and one that replaces a package.
+func TestDnfKeepsAnUnsignedUpdateBack(t *testing.T) {
+	t.Parallel()
+	onEachSystem(t, "dnf", func(t *testing.T, system, set string) {
+		t.Helper()
+		r, s := newDnfSystem(t, system, "forged", "old", "shop")
+		s.Preamble = map[string]string{"shop": "Requires: /usr/share/added/data-2.0\nObsoletes: old\n"}
+		s.Publish("2.0", map[string]int{"added": 1, "forged": 1, "shop": 1})
+		s.Sh(`rpmsign --delsign --define "__gpg $(command -v gpg)" www` + s.RPM("forged", "2.0"))
+		s.Index()
+		r.Must("dnf -qy makecache")
+		r.Scan()
+		r.Approve(set, "--to", "agent:"+r.Agent, "--allow-remove", "old")
+		done := r.RollOut("patches", set)
+		r.WantState("kept_back", done)
+		require.Equal(t, "added-2.0 forged-1.0 shop-2.0", rpms(r))
+		require.Len(t, done.Log.Patches.Kept, 1)
+		require.Contains(t, done.Log.Patches.Kept[0].Reason, "not signed")
+	})
+}
+
+// newDnfSystem returns a copy of the system in a directory that has dnf instead of apt, and version 1.0 of packages from
 // a repository.
-func newDnfMachine(t *testing.T, packages ...string) (*harness.PrivateRoot, *harness.RPMSource) {
+func newDnfSystem(t *testing.T, system string, packages ...string) (*harness.PrivateRoot, *harness.RPMSource) {
 	t.Helper()
+	harness.NeedPrivateRoots(t)
 	s := harness.NewRPMSource(t)
-	r := harness.NewPrivateRoot(t)
+	r := harness.NewPrivateSystem(harness.SharedNode(t), nil, cmp.Or(system, "/"), fmt.Sprint("dnf", setsMade.Add(1)), "--swarm-listen", "127.0.0.1:0")
 	sizes, names := map[string]int{}, ""
 	for _, name := range packages {
 		sizes[name] = 1
@@ -49,7 +78,7 @@ func newDnfMachine(t *testing.T, packages ...string) (*harness.PrivateRoot, *har
 	}
 	s.Publish("1.0", sizes)
 	s.Use(r)
-	r.Must("rm /usr/bin/apt-get /usr/bin/dpkg /usr/bin/dpkg-query && dnf -qy install" + names)
+	r.Must(harness.WithDnf + "; dnf -qy install" + names)
 	r.Allow(s.Host)
 	return r, s
 }

@@ -28,7 +28,7 @@ func suseMachine(t *testing.T, paidURL string, paid, open *harness.RPMSource) *h
 	}
 	r.Write("/srv/repo/repoindex.xml", `<repoindex ttl="0"><repo alias="update" name="update" enabled="true" autorefresh="true" url="`+paidURL+`"/></repoindex>`, 0o644)
 	r.Write("/usr/lib/zypp/plugins/services/openSUSE", "#!/bin/sh\necho '[oss]\nbaseurl=http://"+open.Host+"?mediahandler=curl2'\n", 0o755)
-	r.Must(patient + withZypper + "; zypper addservice --refresh dir:/srv SLES && zypper -n --gpg-auto-import-keys refresh --services && zypper -n install paid open")
+	r.Must(patient + harness.WithZypper + "; zypper addservice --refresh dir:/srv SLES && zypper -n --gpg-auto-import-keys refresh --services && zypper -n install paid open")
 	return r
 }
 

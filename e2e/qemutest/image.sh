@@ -2,7 +2,7 @@
 # Builds what the machines of this package need: image.sh FOLDER. It needs root, mmdebstrap,
 # apt-utils, gpg, fdisk, openssh-client, 3 GB, and an apt that knows Debian's two archives.
 #
-#   disk.raw   Debian 12 with GRUB, Docker, needrestart and unattended-upgrades, which lacks updates
+#   disk.raw   Debian 13 with GRUB, Docker, needrestart and unattended-upgrades, which lacks updates
 #   www/       a signed package source with these updates, and with the versions before
 #   ssh-key    for root
 #
@@ -16,10 +16,10 @@ if [ -e "$folder" ] && [ ! -e "$folder/.stamp" ]; then
   exit 1
 fi
 
-installed=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,zstd,grub-pc,e2fsprogs,iproute2,procps,tzdata
-installed+=,sudo,curl,ca-certificates,openssh-server,unattended-upgrades,needrestart,docker.io,apparmor
+installed=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,zstd,xz-utils,grub-pc,e2fsprogs,iproute2,procps,tzdata
+installed+=,sudo,curl,ca-certificates,openssh-server,unattended-upgrades,needrestart,docker.io,docker-cli,docker-compose,apparmor
 # The disk has the older version of these, and of the other packages that are built with them.
-outdated="linux-image-cloud-amd64 libc6 libssl3 systemd openssh-server sudo"
+outdated="linux-image-cloud-amd64 libc6 libssl3t64 systemd openssh-server sudo"
 
 mirror() { apt-get indextargets --format '$(REPO_URI)' "Label: $1" | sed -n 1p | grep .; }
 
@@ -53,7 +53,7 @@ install_debian() {
   # The mounts of mmdebstrap end with the namespace, even if it is killed.
   unshare --mount mmdebstrap --quiet --variant=apt --format=directory --include="$installed" --dpkgopt=force-unsafe-io \
     --setup-hook='cp -r initramfs-tools "$1/etc" && install -D pins "$1/etc/apt/preferences.d/pins"' \
-    bookworm root "$folder/apt/sources.list"
+    trixie root "$folder/apt/sources.list"
   rm -f root/etc/apt/{preferences.d,sources.list.d}/* root/etc/dpkg/dpkg.cfg.d/99mmdebstrap root/etc/resolv.conf
 }
 
@@ -83,8 +83,9 @@ publish_updates() {
   : >root/etc/apt/sources.list
   debian apt-get -o Dir::State::status="$folder/root/var/lib/dpkg/status" --simulate dist-upgrade |
     sed -nE 's/^Inst (\S+) \[(\S+)\] \((\S+) .*/\1=\2 \1=\3/p' >updates
-  publish bookworm Debian $(cut -d' ' -f1 updates)
-  publish bookworm-security Debian-Security $(cut -d' ' -f2 updates)
+  publish trixie Debian $(cut -d' ' -f1 updates)
+  publish trixie-security Debian-Security $(cut -d' ' -f2 updates)
+  rm www/pool/trixie/linux-image-[0-9]* # so the new kernel comes whole: an emulated processor would rebuild it for too long
   gpgconf --kill gpg-agent
 }
 
@@ -108,13 +109,6 @@ END
   systemctl --quiet --root root enable identity
   systemctl --quiet --root root disable docker.service containerd.service # docker.socket starts them
   systemctl --quiet --root root mask getty.target e2scrub_reap.service apt-daily{,-upgrade}.timer # or the hour would matter
-}
-
-# install_compose takes Compose 2 from Debian 13, because Debian 12 lacks it.
-install_compose() {
-  use_suites "$main trixie"
-  (cd apt && debian apt-get -qq download docker-compose && dpkg -x docker-compose_*.deb compose)
-  install -D -t root/usr/local/lib/docker/cli-plugins "$(find apt/compose -type f -name docker-compose -size +1M)"
 }
 
 # write_disk does the work of grub-install, which would need a block device. The first update of a
@@ -141,11 +135,10 @@ rm -rf --one-file-system "$folder"
 mkdir -p "$folder"
 cd "$folder"
 touch .stamp
-use_suites "$main bookworm" "$security bookworm-security"
+use_suites "$main trixie" "$security trixie-security"
 install_debian
 publish_updates
 configure
-install_compose
 write_disk
 rm -rf --one-file-system root apt gnupg initramfs-tools pins
 echo "$stamp" >.stamp

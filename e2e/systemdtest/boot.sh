@@ -1,21 +1,24 @@
-# boot.sh DIR NAME SHARED... becomes the first process of a machine whose files are below DIR.
+# boot.sh DIR NAME SYSTEM SHARED... becomes the first process of a machine whose files are below DIR, and
+# begin as a copy of the directory SYSTEM.
 set -e
 mount -t tmpfs -o size=3g,mode=755 none "$1"
 cd "$1"
 echo "$2" >/proc/sys/kernel/hostname
-shift 2
+system=$3
+shift 3
 mkdir -p up work root dpkg/info dpkg/updates dpkg/triggers
 touch dpkg/status dpkg/available
-mount -t overlay none -o lowerdir=/,upperdir=up,workdir=work root
+mount -t overlay none -o lowerdir="$system",upperdir=up,workdir=work root
 cd root
 mount -t proc none proc
+test "$system" = / || mount -o bind,ro proc/sys proc/sys # or a newer systemd would change the limits of this kernel
 mount --rbind /dev dev
 mount -t tmpfs none run
 mount -t tmpfs -o mode=1777 none tmp
 mount --bind ../dpkg var/lib/dpkg
 mount -t tmpfs none sys
 mkdir -p sys/fs/cgroup
-if test -d /sys/fs/cgroup/systemd; then
+if test "$system" = / && test -d /sys/fs/cgroup/systemd; then
   mount -t tmpfs none sys/fs/cgroup
   mkdir sys/fs/cgroup/systemd
   mount -t cgroup -o none,name=systemd none sys/fs/cgroup/systemd

@@ -33,6 +33,7 @@ const patience = time.Minute
 // Config describes a machine.
 type Config struct {
 	Name    string   // its host name
+	System  string   // the directory of which it is a copy; empty for this machine
 	Network string   // path of its network namespace; empty to use the test's namespace
 	Shared  []string // directories that the machine sees at the same paths, and can change
 }
@@ -53,10 +54,10 @@ func Boot(t *testing.T, c Config) *Machine {
 	dir := t.TempDir()
 	m := &Machine{Root: filepath.Join(dir, "root")}
 	m.Holder = exec.CommandContext(context.WithoutCancel(t.Context()), "sh", append([]string{
-		"-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, controlGroup(t),
+		"-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, controlGroup(t, c.System != ""),
 		"nsenter", "--net=" + cmp.Or(c.Network, "/proc/self/ns/net"),
 		"unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--cgroup", "--uts", "--ipc",
-		"sh", "-c", bootScript, "sh", dir, c.Name,
+		"sh", "-c", bootScript, "sh", dir, c.Name, cmp.Or(c.System, "/"),
 	}, c.Shared...)...)
 	m.Holder.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 	m.Holder.Stderr = os.Stderr
@@ -94,8 +95,8 @@ func (m *Machine) Path(name string) string {
 }
 
 // controlGroup creates a control group for one systemd. The group is removed along with everything that systemd creates
-// in it.
-func controlGroup(t *testing.T) string {
+// in it. systemd 256 and later need version 2, also on a host that uses version 1 beside it.
+func controlGroup(t *testing.T, version2 bool) string {
 	t.Helper()
 	const mounted = "/sys/fs/cgroup"
 	parent := filepath.Join(mounted, "systemd")
@@ -103,6 +104,8 @@ func controlGroup(t *testing.T) string {
 		b, err := os.ReadFile("/proc/self/cgroup")
 		require.NoError(t, err)
 		parent = filepath.Join(mounted, strings.TrimPrefix(strings.TrimSpace(string(b)), "0::"))
+	} else if version2 {
+		parent = filepath.Join(mounted, "unified")
 	}
 	group, err := os.MkdirTemp(parent, "redflag-test-") //nolint:usetesting // this is a control group, not a temporary directory
 	if err != nil {
