@@ -51,7 +51,7 @@ func followsTheQuickStart(r *reader) {
 	you.run(hurry)
 	r.open("morning.md").rest(you)
 	r.open("settings.md").rest(you)
-	r.open("bandwidth.md").with("poll.idle=15m", "poll.idle=3s").rest(you) // an agent that polls meanwhile keeps to it
+	r.open("bandwidth.md").with("set poll.idle=10m", "set poll.idle=3s").rest(you) // an agent that polls meanwhile keeps to it
 	r.open("troubleshooting.md").rest(you)
 	r.open("docs/metrics.md").before("otlp.endpoint", you)
 	r.open("network.md").skipTo("curl").through("redflag health", you)
