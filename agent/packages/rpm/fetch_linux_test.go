@@ -44,7 +44,7 @@ func TestHeldPackageIsNotFetched(t *testing.T) {
 		Path: "curl.rpm", Size: int64(len(content)), SHA256: fmt.Sprintf("%x", sha256.Sum256(content)), SHA512: fmt.Sprintf("%x", sha512.Sum512(content)),
 	}}, from}
 	fetch := func(refusal error) error {
-		_, err := (&Frozen{agent: refusingAgent(t, refusal, content), dir: t.TempDir()}).fetch(t.Context(), file)
+		_, err := (&Frozen{bases: NewBases(nil), agent: refusingAgent(t, refusal, content), dir: t.TempDir()}).fetch(t.Context(), file)
 		return err
 	}
 	require.NoError(t, fetch(contentstore.ErrStalled))
