@@ -10,8 +10,8 @@ import (
 const hostsFile = "hosts.toml"
 
 // hosts returns the text of the file that makes containerd pull from a registry through the agent.
-// With referrers, the engine asks the agent for those of an image too, and so needs no registry. An engine that does not
-// know this word refuses the file.
+// With referrers, the engine also asks the agent for an image's referrers, and so needs no registry. Earlier engines
+// refuse a file with that capability.
 func hosts(addr string, referrers bool) string {
 	capabilities := `"pull", "resolve"`
 	if referrers {

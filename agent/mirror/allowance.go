@@ -117,11 +117,8 @@ type Needed struct {
 	Context func(context.Context) context.Context
 }
 
-// Package returns the Needed for a package. request adds its installed version, and may be nil.
+// Package returns the Needed for a package. request adds its installed version.
 func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) Needed {
-	if request == nil {
-		return Needed{Content: p.Content}
-	}
 	return Needed{p.Content, func(ctx context.Context) context.Context { return withInstalled(ctx, request(p)) }}
 }
 

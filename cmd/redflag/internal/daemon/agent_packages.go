@@ -28,7 +28,7 @@ as files from hosts that are not in the setting mirror.origins.
 
 dnf 5 needs its plugin for actions. zypper waits 25 seconds for the agent, and then
 fetches what is missing; since libzypp 17.38.16 it fetches everything by itself.
-Patch sets always use the mesh.`,
+Patch sets need no plugin.`,
 		Example: "  redflag agent packages enable\n  redflag agent packages disable",
 	}
 	cmd.AddCommand(newAgentPackagesEnable(), newAgentPackagesDisable())
