@@ -88,10 +88,13 @@ test-race: $(TESTERS) ## Run all tests of the packages with concurrency, with th
 test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)
 	@$(call RUN_TESTS,,-p 4 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(filter $(TIERED),$(ALL_TESTED)))))
 
-test-dashboard: dashboard $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
+$(GOBIN)/provider: $(wildcard e2e/provider/*)
+	go build -C e2e/provider -o $@ .
+
+test-dashboard: dashboard $(GOBIN)/provider $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
 	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),$(if $(PICTURES),-timeout 25m) ./e2e/dashboard)
 
-test-manual: package $(TESTERS) ## Type the manual on machines with the package (root)
+test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 4 ./e2e/manual)
 
 BOOTED ?= /var/cache/redflag-tests/booted
@@ -121,6 +124,7 @@ lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 # checkout they do not find the comments that excuse a line.
 lint: $(GOBIN)/golangci-lint ## Run the linters, and check the format
 	GOLANGCI_LINT_CACHE=$(GOBIN)/linters.cache $(GOBIN)/golangci-lint run ./...
+	cd e2e/provider && GOLANGCI_LINT_CACHE=$(GOBIN)/linters.cache $(GOBIN)/golangci-lint run
 
 # Without the database there is nothing to compare with, and the check is skipped. It must not
 # take longer than the tests, so it reads the symbols of the binary.
@@ -193,7 +197,7 @@ FUZZ_CI := internal/sources/repomd:FuzzParseIndex:100000 internal/sources/repomd
   agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
   agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
   internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/pkgbase:FuzzUnpack:2000 \
-  publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
+  internal/idtoken:FuzzToken:20000 publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.
 # `make fuzz` includes all dependencies, and compiles them for minutes.

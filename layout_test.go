@@ -23,8 +23,8 @@ import (
 var layers = [][]string{
 	{"internal/protocol", "internal/rpmfile", "internal/secreturl"},
 	{"api", "internal/backoff", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/durable", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
-	{"internal/caps", "internal/meter", "internal/telemetry", "internal/textfile"},
+	{"internal/durable", "internal/idtoken", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
+	{"internal/caps", "internal/issuer", "internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
 	{"internal/stick", "payload"},
@@ -55,7 +55,7 @@ var rooms = map[string][][]string{
 	},
 	"cmd/redflag": {
 		{"internal/approvals", "internal/cli", "internal/demo"},
-		{"internal/keys"},
+		{"internal/keys", "internal/login"},
 		{"internal/artifacts"},
 		{"internal/rollouts"},
 		{"internal/patches"},
@@ -67,9 +67,10 @@ var rooms = map[string][][]string{
 		{"commandarchive", "dashboard", "web"},
 		{"longpoll"},
 		{"mesh", "observed", "replica"},
+		{"view"},
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},
-		{"identity", "logs", "payloads", "presence"},
+		{"identity", "logs", "payloads", "presence", "signin"},
 		{"events", "mirror", "sites"},
 		{"deltas", "images", "patching/advisories"},
 		{"patching/compliance", "patching/history", "patching/patches", "patching/patchsets"},
@@ -81,7 +82,7 @@ var rooms = map[string][][]string{
 
 // tools lists the directories of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
-var tools = []string{"bench", "e2e", "examples", "internal/memnet", "internal/testport", "internal/tier", "trust/attack"}
+var tools = []string{"bench", "e2e", "examples", "internal/memnet", "internal/testissuer", "internal/testport", "internal/tier", "trust/attack"}
 
 // forbidden lists further dependencies that must not exist, direct or not.
 var forbidden = []struct{ from, to, reason string }{
@@ -93,6 +94,7 @@ var forbidden = []struct{ from, to, reason string }{
 	{"agent", "internal/netlab", "an agent must not change networks"},
 	{"trust/pki", "trust/signing", "members have no offline keys"},
 	{"trust/online", "trust/signing", "nodes have no offline keys"},
+	{"internal/idtoken", "github.com", "an upgrade of a library must not change which sign-ins of the log apply"},
 	{"consensus/state", "github.com/hashicorp", "the state machine must not know Raft, and must not log"},
 }
 

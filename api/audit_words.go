@@ -83,7 +83,9 @@ func about(text string) func(auditedRequest) string {
 
 // auditWords has the words for each action in the audit log.
 var auditWords = map[string]func(auditedRequest) string{
-	"POST /v1/rollouts":               rolloutWords,
+	"POST /v1/rollouts": func(r auditedRequest) string {
+		return strings.TrimSuffix(rolloutWords(r)+": "+r.text("reason", ""), ": ")
+	},
 	"POST /v1/rollouts/{id}/pause":    about("paused the rollout {}"),
 	"POST /v1/rollouts/{id}/resume":   about("resumed the rollout {}"),
 	"POST /v1/rollouts/{id}/cancel":   about("aborted the rollout {}"),
@@ -135,7 +137,15 @@ var auditWords = map[string]func(auditedRequest) string{
 	"DELETE /v1/operators/{id}":       about("revoked the operator {}"),
 	"POST /v1/operators/self/upgrade": about("replaced an API token by a key"),
 	"POST /v1/operators/recover":      about("recovered an operator with the root keys"),
-	"operator recovered":              about("recovered the operator {}"),
+	"PUT /v1/providers/{name}":        about("set the provider {}"),
+	"DELETE /v1/providers/{name}":     about("removed the provider {}"),
+	"POST /v1/sign-in":                about("tried to sign in"),
+	"DELETE /v1/sign-in":              about("signed out"),
+	"signed in": func(r auditedRequest) string {
+		return "signed in at " + r.id + " as " + r.text("role", "") + " for " + r.text("scope", "all") + "; the subject is " + r.text("sub", "")
+	},
+	"issuer keys":        func(r auditedRequest) string { return "stated the keys of the provider " + r.id + ": " + r.detail },
+	"operator recovered": about("recovered the operator {}"),
 
 	"POST /v1/acceptances":        func(r auditedRequest) string { return "accepted updates that are kept back: " + r.text("reason", "") },
 	"DELETE /v1/acceptances/{id}": about("withdrew the acceptance {}"),

@@ -51,6 +51,8 @@ type LogQuery struct {
 	Grep        string    `json:"grep,omitempty"`  // words that the line contains, in this order
 	Level       string    `json:"level,omitempty"` // minimum severity
 	Limit       int       `json:"limit,omitempty"`
+	// Sources, if there are any, are the only ones whose lines match.
+	Sources []string `json:"sources,omitempty"`
 	// Newest orders the lines from the newest to the oldest.
 	Newest bool `json:"newest,omitempty"`
 	// After is the last line of the previous page.

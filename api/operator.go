@@ -11,7 +11,7 @@ type OperatorRole string
 
 // The roles of operators. Each role includes the permissions of the previous one.
 const (
-	OperatorViewer OperatorRole = "viewer"   // read everything
+	OperatorViewer OperatorRole = "viewer"   // read
 	OperatorRuns   OperatorRole = "operator" // create and cancel rollouts, publish
 	OperatorAdmin  OperatorRole = "admin"    // change trust, tokens, settings and operators
 )
@@ -36,12 +36,12 @@ const MaxOperatorLife = 366 * 24 * time.Hour
 // the cluster. It is an admin until it is revoked.
 const Founder = "founder"
 
-// Operator is a person with a key, or a program with an API token. The cluster has only
-// the public half of both.
+// Operator is a person with a key, a program with an API token, or the session of somebody who has signed in at a
+// provider. The cluster has only the public half of each key.
 type Operator struct {
 	ID   string       `json:"id" cbor:"1,keyasint"`
 	Role OperatorRole `json:"role" cbor:"2,keyasint"`
-	// Scope limits the agents that the operator may act on; nil for all.
+	// Scope limits the agents that the operator may act on; nil for all. See Sight for reading.
 	Scope     *Selector `json:"scope,omitempty" cbor:"3,keyasint,omitempty"`
 	CreatedAt time.Time `json:"created_at" cbor:"4,keyasint"`
 	ExpiresAt time.Time `json:"expires_at,omitzero" cbor:"5,keyasint,omitzero"`
@@ -49,6 +49,19 @@ type Operator struct {
 	CreatedBy string    `json:"created_by,omitempty" cbor:"7,keyasint,omitempty"`
 	// Token says that the operator is a program with an API token instead of a key.
 	Token bool `json:"token,omitempty" cbor:"8,keyasint,omitempty"`
+	// ScopeOnly limits reading to the scope too. That of a viewer is always limited.
+	ScopeOnly bool `json:"scope_only,omitempty" cbor:"9,keyasint,omitempty"`
+	// Provider is where the operator has signed in, and Subject what identifies the person or the job there.
+	Provider string `json:"provider,omitempty" cbor:"10,keyasint,omitempty"`
+	Subject  string `json:"subject,omitempty" cbor:"11,keyasint,omitempty"`
+}
+
+// Sight returns the agents that the operator may read about, or nil for all.
+func (o *Operator) Sight() *Selector {
+	if o.ScopeOnly || o.Role == OperatorViewer {
+		return o.Scope
+	}
+	return nil
 }
 
 // Live reports whether the operator's key or token is valid at now.
@@ -78,6 +91,8 @@ type CreateOperatorRequest struct {
 	// Renew replaces the valid key of an operator with this ID and role, which is refused
 	// otherwise.
 	Renew bool `json:"renew,omitempty"`
+	// ScopeOnly is that of Operator.
+	ScopeOnly bool `json:"scope_only,omitempty"`
 }
 
 // Validate returns an error for an operator that cannot be created.
@@ -88,8 +103,8 @@ func (r *CreateOperatorRequest) Validate() error {
 	if r.ID == Founder && !r.Renew {
 		return Errorf(CodeConflict, "%s is the operator that founded the cluster", Founder).WithHint("choose another name")
 	}
-	if r.Role.Rank() < 0 {
-		return Errorf(CodeInvalid, "role %q is not known", r.Role).WithHint("use %s, %s or %s", OperatorViewer, OperatorRuns, OperatorAdmin)
+	if err := checkAccess(r.Role, r.Scope); err != nil {
+		return err
 	}
 	if len(r.PublicKey) == 0 {
 		return Errorf(CodeInvalid, "the request has no public key for the operator, and an admin needs one").
@@ -105,13 +120,23 @@ func (r *CreateOperatorRequest) Validate() error {
 	if ttl := time.Duration(r.TTL); ttl < time.Minute || ttl > MaxOperatorLife {
 		return Errorf(CodeInvalid, "a lifetime of %s is out of range", ttl).WithHint("use 1m to 8784h")
 	}
-	if r.Scope != nil {
-		if r.Role == OperatorAdmin {
-			return Errorf(CodeInvalid, "an admin has no scope: an admin could widen it").WithHint("use the role %s", OperatorRuns)
-		}
-		return r.Scope.Validate()
+	if r.ScopeOnly && r.Scope == nil {
+		return Errorf(CodeInvalid, "--scope-only needs a scope").WithHint("pass --scope, such as customer=acme")
 	}
 	return nil
+}
+
+// checkAccess returns a CodeInvalid error if nobody can have this role with this scope.
+func checkAccess(role OperatorRole, scope *Selector) error {
+	switch {
+	case role.Rank() < 0:
+		return Errorf(CodeInvalid, "role %.40q is not known", role).WithHint("use %s, %s or %s", OperatorViewer, OperatorRuns, OperatorAdmin)
+	case scope == nil:
+		return nil
+	case role == OperatorAdmin:
+		return Errorf(CodeInvalid, "an admin has no scope: an admin could widen it").WithHint("use the role %s", OperatorRuns)
+	}
+	return scope.Validate()
 }
 
 // UpgradeOperatorRequest replaces the caller's API token, which a version without keys has

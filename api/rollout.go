@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // RolloutState is the state of a rollout.
@@ -36,6 +37,11 @@ type Rollout struct {
 	CreatedAt     time.Time    `json:"created_at"`
 	ExpiresAt     time.Time    `json:"expires_at,omitzero"`
 	State         RolloutState `json:"state"`
+	// CreatedBecause is the Reason of the request.
+	CreatedBecause string `json:"created_because,omitempty"`
+	// Partial means that the rollout has machines outside of the reader's scope. Its selector, its counts and its state are
+	// those of the reader's machines, and what could name others is left out.
+	Partial bool `json:"partial,omitempty"`
 	// Renews means that ExpiresAt moves on for as long as a wave is unopened or an agent that is online has not finished.
 	Renews bool `json:"renews,omitempty"`
 	// Reason says why the rollout is paused or halted.
@@ -386,7 +392,12 @@ type CreateRolloutRequest struct {
 	// AllowUnknownKind accepts a kind that this version does not know, for agents
 	// of a newer version.
 	AllowUnknownKind bool `json:"allow_unknown_kind,omitempty"`
+	// Reason tells auditors why, such as the number of a change request. It is in the audit log and in the report.
+	Reason string `json:"reason,omitempty"`
 }
+
+// maxRolloutReason is the largest length of CreateRolloutRequest.Reason, in bytes.
+const maxRolloutReason = 300
 
 // Validate returns a CodeInvalid error if the request cannot be carried out.
 func (r *CreateRolloutRequest) Validate() error {
@@ -411,6 +422,9 @@ func (r *CreateRolloutRequest) ValidateForm() error {
 	}
 	if err := r.Kind.CheckSubject(r.Artifact, r.Version); err != nil {
 		return err
+	}
+	if len(r.Reason) > maxRolloutReason || strings.ContainsFunc(r.Reason, unicode.IsControl) {
+		return Errorf(CodeInvalid, "the reason must be one line of up to %d bytes", maxRolloutReason).WithHint("name a ticket instead of quoting it")
 	}
 	if err := r.Plan.validateForm(); err != nil {
 		return err

@@ -37,6 +37,7 @@ const (
 	SettingPollConnections SettingKey = "poll.connections"
 	SettingEnrolBudget     SettingKey = "enrol.budget"
 	SettingHistoryAge      SettingKey = "history.age"
+	SettingAuditAge        SettingKey = "audit.age"
 	SettingHistoryPerAgent SettingKey = "history.per_agent"
 	SettingArchiveSize     SettingKey = "history.archive_size"
 	SettingWindows         SettingKey = "maintenance.windows"
@@ -189,6 +190,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingEnrolBudget, Type: SettingInt, Default: "200", Min: "1", Max: "10000", Scope: ScopeNode, Unit: "enrolments per second", Description: "requests to enrol or to renew an expired certificate that a node handles"},
 	{Key: SettingHistoryAge, Type: SettingDuration, Default: "2160h", Min: "1h", Max: "87600h", Scope: ScopeCluster, Description: "how long finished commands stay in the replicated state, and changes in the history of a machine"},
 	{Key: SettingHistoryPerAgent, Type: SettingInt, Default: "100", Min: "1", Max: "10000", Scope: ScopeCluster, Description: "how many finished commands of each agent stay in the replicated state"},
+	{Key: SettingAuditAge, Type: SettingDuration, Default: "8760h", Min: "720h", Max: "87600h", Scope: ScopeCluster, Description: "how long the audit log keeps a record, within 256 MiB"},
 	{Key: SettingArchiveSize, Type: SettingBytes, Default: "256MiB", Min: "16MiB", Max: "1TiB", Scope: ScopeNode, Description: "disk for archived commands on a node"},
 	{Key: SettingWindows, Type: SettingText, Unit: unitOfWindows, Check: checkWindows, Scope: ScopeAgent, Description: "when commands that change a machine may run on it; if their rollout has windows too, both must be open; empty for always"},
 	{Key: SettingFreeze, Type: SettingText, Unit: unitOfFreeze, Check: checkFreezes, Scope: ScopeAgent, Description: "days on which only rollbacks and urgent rollouts may change a machine; the values of all layers add up, and ; alone drops those of wider layers"},

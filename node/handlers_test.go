@@ -17,6 +17,7 @@ import (
 	"redflag/node/access"
 	"redflag/node/identity"
 	"redflag/node/members"
+	"redflag/node/metadata"
 	"redflag/node/payloads"
 	"redflag/node/replica/replicatest"
 	"redflag/node/rollouts"
@@ -41,7 +42,7 @@ func serveHandlers(t *testing.T) *handlers {
 		Replica: r.Replica, Web: srv, Audit: access.NewAudit(r.Replica, log), SealingKey: func() ([]byte, error) { return key, nil },
 		Guesses: &web.Guesses{}, Logger: log,
 	})
-	store := payloads.New(payloads.Config{Replica: r.Replica, Logger: log})
+	store := payloads.New(payloads.Config{Replica: r.Replica, Metadata: metadata.New(r.Replica, nil, nil, log), Logger: log})
 	ro := rollouts.New(rollouts.Config{Replica: r.Replica, Guard: gate, Logger: log})
 	m := members.New(members.Config{Replica: r.Replica, Guard: gate, Identity: identity.New(identity.Config{Logger: log}), Logger: log})
 	mux := http.NewServeMux()

@@ -38,6 +38,7 @@ import (
 	"redflag/node/replica"
 	"redflag/node/rollouts"
 	"redflag/node/settings"
+	"redflag/node/signin"
 	"redflag/node/sites"
 	"redflag/node/snapshots"
 	"redflag/node/swarms"
@@ -224,6 +225,9 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.guard = access.NewGuard(access.Config{
 		Replica: n.replica, Web: n.web, Audit: n.audit, SealingKey: n.sealingKey, Guesses: guesses, Logger: n.log,
 	})
+	n.signIn = signin.New(signin.Config{
+		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Sign: n.identity.Credentials().Sign, Logger: n.log,
+	})
 	n.members = members.New(members.Config{
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
 		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Caps: n.caps},
@@ -256,9 +260,10 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Presence: n.presence, Archive: history, Logger: n.log,
 	})
 	n.rollouts.Sites, n.rollouts.Restarts, n.agents.Unfinished = n.sites.Namer, n.metadata.Restarts, n.rollouts.Unfinished
+	n.rollouts.Visible = n.metadata.Visible
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
 	n.events = events.New(events.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, WaitOf: n.rollouts.WaitOf, Clock: n.cfg.Clock, Logger: n.log,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, WaitOf: n.rollouts.WaitOf, AgentsOfSite: n.sites.AgentsOf, Clock: n.cfg.Clock, Logger: n.log,
 	})
 	n.health = health.New(health.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Guard: n.guard, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
@@ -334,7 +339,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },
 		n.health.Run, n.rollouts.KeepHistory,
 		n.logs.Run, n.logs.KeepOwn, n.logs.Trim,
-		n.members.KeepIdentity, n.members.ProposeConfirmations,
+		n.members.KeepIdentity, n.members.ProposeConfirmations, n.signIn.Witness,
 		n.audit.Run, n.audit.LogApplied, n.export.Run, n.metrics.Run,
 	} {
 		g.Go(func() error { return part(ctx) })

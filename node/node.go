@@ -46,6 +46,7 @@ import (
 	"redflag/node/replica"
 	"redflag/node/rollouts"
 	"redflag/node/settings"
+	"redflag/node/signin"
 	"redflag/node/sites"
 	"redflag/node/snapshots"
 	"redflag/node/swarms"
@@ -81,6 +82,7 @@ type Node struct {
 	presence  *presence.Registry
 	audit     *access.Audit
 	guard     *access.Guard
+	signIn    *signin.SignIn
 	members   *members.Members
 	metadata  *metadata.Metadata
 	payloads  *payloads.Store

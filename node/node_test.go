@@ -51,6 +51,7 @@ type running struct {
 	mesh     string
 	api      string
 	stop     func()
+	targets  []string // those that publishes has listed, in JSON
 }
 
 // start bootstraps a cluster of one node, which stops when the test ends. It takes longer than

@@ -42,7 +42,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	n.changelogs = &advisories.Reader{Advisories: fixes, Replica: n.replica, Nodes: n.nodes, Mirror: n.mirror, Logger: n.log}
 	n.compliance = &compliance.Compliance{
 		Replica: n.replica, Store: store, Inventory: n.inventory, Advisories: fixes, Commands: n.rollouts.EachCommand, Logger: n.log,
-		Current: n.hasObservations,
+		Current: n.hasObservations, Visible: n.metadata.Visible,
 	}
 	n.patches = patches.New(n.replica, fixes, n.compliance)
 	n.events.Lacking = n.compliance.Lacking
@@ -53,7 +53,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	n.images.OnLayers(n.deltas.PrepareLayer)
 	n.patchsets = patchsets.New(patchsets.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Advisories: fixes,
-		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Logger: n.log,
+		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Visible: n.metadata.Visible, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
 	n.history = &history.History{

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,10 +96,16 @@ func (r *running) requests(method, path string, in any) context.Context {
 // publishes adds an artifact to the replicated state, whose payload no node has.
 func (r *running) publishes(a api.Artifact, meta state.Metadata) {
 	r.t.Helper()
-	custom, err := json.Marshal(api.TargetCustom{Name: a.Name, Version: a.Version, InfoHash: a.InfoHash, PieceLength: a.PieceLength, Coding: a.Coding})
+	r.publishesFor(a, meta, nil)
+}
+
+// publishesFor is publishes for some machines only.
+func (r *running) publishesFor(a api.Artifact, meta state.Metadata, only *api.TargetFor) {
+	r.t.Helper()
+	custom, err := json.Marshal(api.TargetCustom{Name: a.Name, Version: a.Version, InfoHash: a.InfoHash, PieceLength: a.PieceLength, Coding: a.Coding, For: only})
 	require.NoError(r.t, err)
-	meta.Bytes = fmt.Appendf(nil, `{"signed":{"version":%d,"targets":{%q:{"length":%d,"hashes":{"sha256":%q},"custom":%s}}}}`,
-		meta.Version, api.TargetPath(a.Name, a.Version), a.Length, a.SHA256, custom)
+	r.targets = append(r.targets, fmt.Sprintf(`%q:{"length":%d,"hashes":{"sha256":%q},"custom":%s}`, api.TargetPath(a.Name, a.Version), a.Length, a.SHA256, custom))
+	meta.Bytes = fmt.Appendf(nil, `{"signed":{"version":%d,"targets":{%s}}}`, meta.Version, strings.Join(r.targets, ","))
 	a.OriginNode = r.node.self.ID
 	ctx := r.requests(http.MethodPost, "/v1/artifacts", api.PublishRequest{Name: a.Name, Version: a.Version, Targets: meta.Bytes})
 	_, err = r.node.replica.Propose(ctx, state.TypePublishArtifact, state.PublishArtifact{Artifact: a, Targets: meta, Snapshot: meta, Timestamp: meta})

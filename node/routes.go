@@ -16,7 +16,7 @@ func (n *Node) routes() []web.Route {
 	all := slices.Concat(
 		n.health.Routes(), n.events.Routes(), n.logs.Routes(), n.metrics.Routes(), n.nodes.Routes(), n.leader.Routes(), n.presence.Routes(),
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
-		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.audit.Routes(), n.snapshots.Routes(),
+		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.signIn.Routes(), n.audit.Routes(), n.snapshots.Routes(),
 		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.deltas.Routes(), n.prices.Routes(), n.files.Routes(),
 		[]web.Route{n.mirror.Relayed(deltaproto.Path, web.WithBody(n.deltas.Request)), n.mirror.Relayed(deltaproto.PathIndex, web.WithBody(n.deltas.Index))},
 
@@ -64,11 +64,11 @@ func (n *Node) admit(r web.Route) web.Handler {
 	case web.Nodes:
 		return n.guard.AsMember(r.Handler, pki.RoleNode)
 	case web.Operators: // the requests of consensus/state say which role may make a change
-		return n.replica.Traced(n.guard.AsOperator(r.Handler))
+		return n.replica.Traced(n.guard.AsOperator(n.guard.InSight(r.Sight, r.Handler)))
 	case web.Runners:
-		return n.guard.AsRole(api.OperatorRuns, r.Handler)
+		return n.guard.AsRole(api.OperatorRuns, n.guard.InSight(r.Sight, r.Handler))
 	case web.Admins:
-		return n.guard.AsRole(api.OperatorAdmin, r.Handler)
+		return n.guard.AsRole(api.OperatorAdmin, n.guard.InSight(r.Sight, r.Handler))
 	case web.Strangers, web.Anybody:
 		return r.Handler
 	}

@@ -1,9 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"crypto/tls"
+	"encoding/json"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testissuer"
 	"redflag/internal/tier"
 	"redflag/node/replica"
 	"redflag/trust/pki"
@@ -143,4 +147,77 @@ func TestRecordedJoinIsRefused(t *testing.T) {
 	require.NotEmpty(t, resp.SealingKey)
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodDelete, "/v1/tokens/"+token.Token.ID, nil, nil))
 	require.Equal(t, api.CodeDenied, api.CodeOf(join()))
+}
+
+// The thief of a node has its keys, sees the tokens that it receives, and writes to the log past all handlers.
+func TestStolenNodeSignsNobodyIn(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, patient)
+	honest := r.join("n2", nonVoter)
+	c, st := r.letIn("n1", "n2"), r.node.replica.State()
+	writes := func(typ state.EntryType, entry any) error {
+		result, err := r.node.replica.Cluster.Propose(t.Context(), typ, entry)
+		return cmp.Or(err, result.Err())
+	}
+	signsIn := func(req api.SignInRequest) error {
+		return writes(state.TypeSignIn, state.SignIn{Request: req, Node: "n1"})
+	}
+	change := func(key api.OperatorKey) error {
+		values := map[api.SettingKey]string{api.SettingPollIdle: "30s"}
+		body, err := json.Marshal(api.SettingsChange{Values: values})
+		require.NoError(t, err)
+		entry, err := state.Sign(key.Request(http.MethodPatch, "/v1/settings", body, time.Now()), state.EditSettings{Layer: "cluster", Values: values, By: key.Operator})
+		require.NoError(t, err)
+		return writes(state.TypeSigned, entry)
+	}
+	anna := c.ticket("anna")
+	session := c.signIn(anna)
+	viewer := c.signIn(c.ticket("bo", testissuer.Claims{"aud": "page"}))
+	require.NoError(t, change(*session.Key), "this is how an admin's change looks")
+	require.NoError(t, session.Do(t.Context(), http.MethodDelete, "/v1/sign-in", nil, nil))
+	people, settings, thief := st.People(), st.Settings().Version, c.ticket("eve")
+
+	for name, attempt := range map[string]func(*testing.T){
+		"a swapped key": func(t *testing.T) {
+			received := c.ticket("cleo")
+			received.PublicKey = thief.PublicKey
+			require.ErrorContains(t, signsIn(received.SignInRequest), "issued for another key")
+		},
+		"a replayed token": func(t *testing.T) {
+			require.ErrorContains(t, signsIn(anna.SignInRequest), "was used before")
+			require.ErrorContains(t, change(*session.Key), "has ended")
+		},
+		"a token for another cluster": func(t *testing.T) { // whose thief has chosen the key
+			elsewhere := thief
+			elsewhere.Token = c.ticket("cleo", testissuer.Claims{"nonce": api.KeyBinding("another", thief.PublicKey)}).Token
+			require.ErrorContains(t, signsIn(elsewhere.SignInRequest), "another cluster")
+		},
+		"one lying witness": func(t *testing.T) {
+			forger := &company{running: r, issuer: testissuer.New(t, c.issuer.URL), provider: c.provider}
+			states := func(node string, times int) error {
+				e := state.WitnessKeys{Provider: c.provider.Name, NodeID: node, Number: c.stored().Statements[node].Number + 1}
+				e.Keys = append(c.issuer.Keys(), slices.Repeat(forger.issuer.Keys(), times)...)
+				e.PublicKey, e.Signature = r.node.identity.Credentials().Sign(e.Claim(c.stored()))
+				return writes(state.TypeWitnessKeys, e)
+			}
+			require.NoError(t, states("n1", 2))
+			require.ErrorContains(t, states("n2", 1), "not stated by a witness")
+			require.ErrorContains(t, signsIn(forger.ticket("eve").SignInRequest), "a key that the cluster does not know")
+			forger.provider.Keys = forger.issuer.Keys()
+			require.Equal(t, api.CodeDenied, api.CodeOf(writes(state.TypePutProvider, state.PutProvider{Provider: forger.provider})))
+		},
+		"a viewer's token for a change": func(t *testing.T) { // the node's page has chosen this key, for somebody in the group of admins
+			require.Equal(t, api.CodeDenied, api.CodeOf(change(*viewer.Key)))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			attempt(t)
+			applied, other := st.Applied(), honest.node.replica.State()
+			require.True(t, eventually(func() bool { return other.Applied() >= applied }))
+			require.Equal(t, people, other.People())
+			require.Equal(t, settings, other.Settings().Version)
+			p, _ := other.Provider(c.provider.Name)
+			require.Equal(t, c.issuer.Keys(), p.Accepted())
+		})
+	}
 }

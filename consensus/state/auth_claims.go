@@ -32,6 +32,9 @@ var claims = map[EntryType]claim{
 	TypeAnnounce: {from: func(e body, node string) bool { return e.(Announce).NodeID == node }},
 	TypeAudit:    {from: func(e body, node string) bool { return e.(Audit).node() == node }},
 
+	TypeSignIn:      {from: func(e body, node string) bool { return e.(SignIn).Node == node }}, // proves an ID token
+	TypeWitnessKeys: {from: func(e body, node string) bool { return e.(WitnessKeys).NodeID == node }},
+
 	TypeRecordBackup: {from: func(e body, node string) bool { return e.(RecordBackup).NodeID == node }},
 
 	// The leader makes these, and accepts them from no other node.
@@ -199,7 +202,7 @@ func (t *tx) movesTask(e CreateRollout) bool {
 	var last rolloutRow
 	return ok && try > 1 && e.CreatedBy == "" && t.get(idKey(keyRollout, api.PoolRollout(task, try-1)), &last) && t.inPool(e) &&
 		e.Kind == last.Kind && e.Artifact == last.Artifact && e.Version == last.Version && e.RollbackOf == "" && e.RetryOf == "" &&
-		fills(api.Plan{}, e.plan())
+		(e.Reason == "" || !t.uses(LevelAccess)) && fills(api.Plan{}, e.plan())
 }
 
 // taskMoved reports whether the task of a pool's rollout was given to another agent.

@@ -13,7 +13,7 @@ import (
 // NewRollout returns the rollout that an operator with this scope has requested.
 func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollout, error) {
 	selector, err := req.Selector.Within(scope)
-	return CreateRollout{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: selector, Plan: &req.Plan}, err
+	return CreateRollout{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: selector, Plan: &req.Plan, Reason: req.Reason}, err
 }
 
 // MayRenew reports whether a requested rollout waits for as long as it has work: an install without an expiry.
@@ -96,7 +96,7 @@ func NewToken(req api.CreateTokenRequest, id string, secretHash []byte) CreateTo
 // NewOperator returns the entry that creates or renews an operator. by is the admin who requested it.
 func NewOperator(req api.CreateOperatorRequest, by string, expires time.Time) PutOperator {
 	return PutOperator{Operator: api.Operator{
-		ID: req.ID, Role: req.Role, Scope: req.Scope, Token: req.Token, CreatedBy: by, ExpiresAt: expires,
+		ID: req.ID, Role: req.Role, Scope: req.Scope, ScopeOnly: req.ScopeOnly, Token: req.Token, CreatedBy: by, ExpiresAt: expires,
 	}, PublicKey: req.PublicKey, Renew: req.Renew}
 }
 

@@ -24,43 +24,43 @@ var requests = []request{
 	operators("POST /v1/rollouts", derive(func(r requested[api.CreateRolloutRequest], got CreateRollout) (CreateRollout, bool) {
 		want, err := NewRollout(r.body, r.by.Scope)
 		return r.complete(want, got), err == nil
-	})).withScope(),
+	})).withScope(1),
 	operators("POST /v1/rollouts/{id}/cancel", derive(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		var of rolloutRow
 		if !r.tx.get(idKey(keyRollout, r.id), &of) {
 			return CancelRollout{r.id}, true // apply reports that the rollout does not exist
 		}
 		selector, err := of.Selector.Within(r.by.Scope)
-		return CancelRollout{r.id}, err == nil && sameSelector(selector, of.Selector)
-	})).withScope(),
+		return CancelRollout{r.id}, (err == nil && sameSelector(selector, of.Selector)) || (r.tx.uses(LevelAccess) && r.steers(r.id))
+	})).withScope(1),
 	operators("POST /v1/rollouts/{id}/pause", derive(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
-		return ChangeRollout{ID: r.id, Action: api.RolloutPause, Reason: r.body.Reason}, true
-	})),
+		return ChangeRollout{ID: r.id, Action: api.RolloutPause, Reason: r.body.Reason}, r.steers(r.id)
+	})).withScope(LevelAccess),
 	operators("POST /v1/rollouts/{id}/resume", derive(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
-		return ChangeRollout{ID: r.id, Action: api.RolloutResume, Reason: r.body.Reason}, true
-	})),
+		return ChangeRollout{ID: r.id, Action: api.RolloutResume, Reason: r.body.Reason}, r.steers(r.id)
+	})).withScope(LevelAccess),
 	operators("POST /v1/rollouts/{id}/rollback", derive(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
-		return CancelRollout{r.tx.undoneWith(r.id)}, true
+		return CancelRollout{r.tx.undoneWith(r.id)}, r.steers(r.id)
 	}), derive(func(r requested[api.RollbackRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.original(r.tx.undoneWith(r.id))
-		return r.complete(NewRollback(r.body, of, got.Members), got), ok // the node knows which agents have the version
-	})),
+		return r.complete(NewRollback(r.body, of, got.Members), got), ok && r.steers(r.id) && r.reaches(got.Members) // the node knows which agents have the version
+	})).withScope(LevelAccess),
 	operators("POST /v1/rollouts/{id}/retry", derive(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.original(r.id)
-		return r.complete(NewRetry(r.body, of, got.Members), got), ok && r.tx.allIn(r.id, got.Members, api.State.Failed)
-	})),
-	operators("DELETE /v1/desired/{id}", derive(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, true })),
+		return r.complete(NewRetry(r.body, of, got.Members), got), ok && r.tx.allIn(r.id, got.Members, api.State.Failed) && r.steers(r.id) && r.reaches(got.Members)
+	})).withScope(LevelAccess),
+	operators("DELETE /v1/desired/{id}", derive(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, r.steers(r.id) })).withScope(LevelAccess),
 	operators("POST /v1/commands/{id}/cancel", derive(func(r requested[none], _ CancelCommand) (CancelCommand, bool) {
-		return CancelCommand{r.id}, true
-	})),
+		return CancelCommand{r.id}, r.steers(r.id)
+	})).withScope(LevelAccess),
 	operators("POST /v1/commands/{id}/retry", derive(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		id, _, _ := api.SplitCommandID(r.id)
 		of, ok := r.tx.original(id)
 		if !ok {
-			return got, true // apply reports that the command does not exist
+			return got, r.by.Scope == nil && (got.RetryOf == r.id || !r.tx.uses(LevelAccess)) // apply reports that the command does not exist
 		}
-		return r.complete(NewCommandRetry(r.body, of, r.id), got), true
-	})),
+		return r.complete(NewCommandRetry(r.body, of, r.id), got), r.steers(r.id)
+	})).withScope(LevelAccess),
 	operators("POST /v1/pool/tasks", derive(func(r requested[api.PoolTaskRequest], got CreateRollout) (CreateRollout, bool) {
 		return r.complete(NewPoolTask(r.body, 1, got.Selector), got), r.tx.inPool(got)
 	})),
@@ -89,7 +89,8 @@ var requests = []request{
 		return want, err == nil
 	})),
 
-	{pattern: "POST /v1/operators/self/upgrade", role: api.OperatorViewer, scoped: true},
+	{pattern: "POST /v1/operators/self/upgrade", role: api.OperatorViewer, scopedFrom: 1},
+	viewers("DELETE /v1/sign-in", derive(func(r requested[none], _ SignOut) (SignOut, bool) { return SignOut{r.by.ID}, true })).withScope(LevelAccess),
 
 	admins("DELETE /v1/nodes/{id}", derive(func(r requested[none], got RemoveNode) (RemoveNode, bool) {
 		since, _ := time.Parse(time.RFC3339, r.query.Get("since"))
@@ -138,17 +139,25 @@ var requests = []request{
 	admins("POST /v1/operators", derive(func(r requested[api.CreateOperatorRequest], got PutOperator) (PutOperator, bool) {
 		expires := got.Operator.ExpiresAt // based on the node's clock, which may be slightly off
 		latest := r.tx.now.Add(time.Duration(r.body.TTL) + requestLife)
+		if !r.tx.uses(LevelAccess) { // earlier versions ignore the field
+			r.body.ScopeOnly = got.Operator.ScopeOnly
+		}
 		return NewOperator(r.body, r.by.ID, expires), !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
 	})),
 	admins("DELETE /v1/operators/{id}", derive(func(r requested[none], _ RevokeOperator) (RevokeOperator, bool) { return RevokeOperator{r.id}, true })),
+	admins("PUT /v1/providers/{name}", derive(func(r requested[api.Provider], _ PutProvider) (PutProvider, bool) {
+		return PutProvider{r.body}, r.body.Name == r.id
+	})),
+	admins("DELETE /v1/providers/{name}", derive(func(r requested[none], _ RemoveProvider) (RemoveProvider, bool) { return RemoveProvider{r.id}, true })),
 }
 
 // request is what operators can do with one route.
 type request struct {
 	pattern string // method and path, with one wildcard at most
 	role    api.OperatorRole
-	scoped  bool // for operators with a scope too: allow checks it
-	entries map[EntryType]check
+	// scopedFrom is the level from which operators with a scope may send it too, or 0. Its entries check the scope.
+	scopedFrom int
+	entries    map[EntryType]check
 }
 
 func operators(pattern string, entries ...allowed) request {
@@ -165,9 +174,15 @@ func admins(pattern string, entries ...allowed) request {
 	return r
 }
 
-// withScope admits operators with a scope.
-func (r request) withScope() request {
-	r.scoped = true
+func viewers(pattern string, entries ...allowed) request {
+	r := operators(pattern, entries...)
+	r.role = api.OperatorViewer
+	return r
+}
+
+// withScope admits operators with a scope, from a level on.
+func (r request) withScope(level int) request {
+	r.scopedFrom = level
 	return r
 }
 
@@ -235,7 +250,7 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 			WithHint("if it should, add it to the requests of consensus/state")
 	case by.Role.Rank() < rule.role.Rank():
 		return api.Errorf(api.CodeDenied, "%s is a %s, this needs the role %s", by.ID, by.Role, rule.role)
-	case by.Scope != nil && !rule.scoped:
+	case by.Scope != nil && (rule.scopedFrom == 0 || !t.uses(rule.scopedFrom)):
 		return api.Errorf(api.CodeDenied, "%s has a scope, and this is about all agents", by.ID)
 	case !check(t, by, signed, id, change):
 		return api.Errorf(api.CodeDenied, "the change is not what %s has requested with %.300s %.300s", by.ID, r.Method, r.Path).
@@ -245,13 +260,14 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 }
 
 // RequestRule returns which operators can make the request of a route, by its pattern. ok is
-// false if the request changes nothing that is replicated.
-func RequestRule(pattern string) (role api.OperatorRole, scoped, ok bool) {
+// false if the request changes nothing that is replicated. scopedFrom is the level from which operators with a
+// scope can, or 0.
+func RequestRule(pattern string) (role api.OperatorRole, scopedFrom int, ok bool) {
 	i := slices.IndexFunc(requests, func(r request) bool { return r.pattern == pattern })
 	if i < 0 {
-		return "", false, false
+		return "", 0, false
 	}
-	return requests[i].role, requests[i].scoped, true
+	return requests[i].role, requests[i].scopedFrom, true
 }
 
 // findRequest returns the element of requests for a method and a path, and the value of the
@@ -293,6 +309,9 @@ func (r requested[B]) complete(want, got CreateRollout) CreateRollout {
 		plan.Retries = chosen.Retries
 	}
 	want.Renews = got.Renews && MayRenew(want) // below LevelStops, nodes leave it out
+	if !r.tx.uses(LevelAccess) {               // earlier versions ignore the field
+		want.Reason = got.Reason
+	}
 	plan.NoTurns = plan.NoTurns && r.tx.uses(LevelStops)
 	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, chosen.Timeout), cmp.Or(plan.Expiry, chosen.Expiry)
 	want.ID, want.CreatedBy, want.CorrelationID, want.Plan = cmp.Or(want.ID, got.ID), r.by.ID, got.CorrelationID, &plan

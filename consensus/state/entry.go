@@ -90,6 +90,12 @@ const (
 
 	TypeAccept             EntryType = 140
 	TypeWithdrawAcceptance EntryType = 141
+
+	TypePutProvider    EntryType = 150
+	TypeRemoveProvider EntryType = 151
+	TypeWitnessKeys    EntryType = 152
+	TypeSignIn         EntryType = 153
+	TypeSignOut        EntryType = 154
 )
 
 // body is the content of an entry. apply validates each record before it changes
@@ -153,6 +159,12 @@ var bodies = map[EntryType]func([]byte) (body, error){
 
 	TypeAccept:             decodeAs[Accept],
 	TypeWithdrawAcceptance: decodeAs[WithdrawAcceptance],
+
+	TypePutProvider:    decodeAs[PutProvider],
+	TypeRemoveProvider: decodeAs[RemoveProvider],
+	TypeWitnessKeys:    decodeAs[WitnessKeys],
+	TypeSignIn:         decodeAs[SignIn],
+	TypeSignOut:        decodeAs[SignOut],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies

@@ -36,13 +36,15 @@ func LevelClaim(nodeID string, level int) []byte {
 // proven reports whether the level was signed with the node's enrolled key.
 func (e Announce) proven(t *tx) bool {
 	var n api.Node
-	if !t.get(idKey(keyNode, e.NodeID), &n) {
-		return false
-	}
-	sum := sha256.Sum256(e.PublicKey)
-	key, err := x509.ParsePKIXPublicKey(e.PublicKey)
+	return t.get(idKey(keyNode, e.NodeID), &n) && signedByNode(n.KeyID, e.PublicKey, LevelClaim(e.NodeID, e.Level), e.Signature)
+}
+
+// signedByNode reports whether the key with an ID has signed a text. der is its public half, in PKIX.
+func signedByNode(keyID string, der, text, signature []byte) bool {
+	sum := sha256.Sum256(der)
+	key, err := x509.ParsePKIXPublicKey(der)
 	public, ok := key.(ed25519.PublicKey)
-	return err == nil && ok && hex.EncodeToString(sum[:]) == n.KeyID && ed25519.Verify(public, LevelClaim(e.NodeID, e.Level), e.Signature)
+	return err == nil && ok && hex.EncodeToString(sum[:]) == keyID && ed25519.Verify(public, text, signature)
 }
 
 type levelsRow struct {

@@ -2,12 +2,19 @@ package state
 
 import (
 	"encoding/binary"
+	"time"
 
 	"redflag/api"
 )
 
-// keptAudit is the number of audit records in the replicated state.
-const keptAudit = 100_000
+// maxAuditBytes limits the records of the audit log. Below LevelAccess, keptAudit limits their number instead.
+const (
+	maxAuditBytes = 256 << 20
+	keptAudit     = 100_000
+)
+
+// expiredPerRequest is the largest number of old records that one entry deletes.
+const expiredPerRequest = 1000
 
 // maxDetail is the largest length of each text in an audit record, in bytes.
 const maxDetail = 1024
@@ -51,12 +58,79 @@ func (t *tx) audit(r api.AuditRecord) *api.Error {
 	t.get(keyAuditHead, &last)
 	r.Seq, r.At, r.Prev = last.Seq+1, t.now, last.Hash
 	r.Hash = r.Digest()
-	t.put(auditKey(r.Seq), r)
 	t.put(keyAuditHead, r)
-	if r.Seq > keptAudit {
-		t.delete(auditKey(r.Seq - keptAudit))
+	if !t.uses(LevelAccess) {
+		t.put(auditKey(r.Seq), r)
+		if r.Seq > keptAudit {
+			t.delete(auditKey(r.Seq - keptAudit))
+		}
+		return nil
 	}
+	span := t.auditSpan(r.Seq)
+	b, err := marshal(r)
+	t.fail(err)
+	t.putBytes(auditKey(r.Seq), b)
+	span.Bytes += int64(len(b))
+	for span.Bytes > maxAuditBytes {
+		if !t.dropAudit(&span, time.Time{}) {
+			break
+		}
+	}
+	t.put(keyAuditSpan, span)
 	return nil
+}
+
+// auditSpan is the number of the oldest record, and the size of all.
+type auditSpan struct {
+	First uint64 `cbor:"1,keyasint"`
+	Bytes int64  `cbor:"2,keyasint"`
+}
+
+// auditSpan returns the span of the log, whose next record has the number next. It measures a log of an earlier level.
+func (t *tx) auditSpan(next uint64) (span auditSpan) {
+	if t.get(keyAuditSpan, &span) {
+		return span
+	}
+	span.First = next
+	from, to := kindSpan(keyAudit)
+	t.fail(scanRows(t.batch, from, to, func(key, value []byte) (bool, error) {
+		span.First, span.Bytes = min(span.First, binary.BigEndian.Uint64(key[1:])), span.Bytes+int64(len(value))
+		return true, nil
+	}))
+	return span
+}
+
+// dropAudit deletes the oldest record, unless there is none, or before is set and the record is not older.
+func (t *tx) dropAudit(span *auditSpan, before time.Time) (dropped bool) {
+	t.fail(viewRow(t.batch, auditKey(span.First), func(b []byte) error {
+		var r api.AuditRecord
+		err := unmarshal(b, &r)
+		if dropped = before.IsZero() || r.At.Before(before); dropped {
+			span.Bytes -= int64(len(b))
+		}
+		return err
+	}))
+	if dropped {
+		t.delete(auditKey(span.First))
+		span.First++
+	}
+	return dropped && t.err == nil
+}
+
+// expireAudit deletes records that are older than api.SettingAuditAge. Only a signed request may call it: the
+// operator's clock then confirms the time, with which a stolen leader could otherwise empty the log.
+func (t *tx) expireAudit() {
+	var span auditSpan
+	if !t.get(keyAuditSpan, &span) {
+		return
+	}
+	before := t.now.Add(-t.machine.index.clusterSettings().Duration(api.SettingAuditAge))
+	for range expiredPerRequest {
+		if !t.dropAudit(&span, before) {
+			break
+		}
+	}
+	t.put(keyAuditSpan, span)
 }
 
 func auditKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{keyAudit}, seq) }

@@ -45,6 +45,10 @@ const (
 	levelFounder    = 11 // the founder's key can be renewed
 	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
 
+	// LevelAccess is the level from which people sign in at providers, operators with a scope steer their rollouts,
+	// rollouts have a reason, and the audit log is kept by age.
+	LevelAccess = 11
+
 	// LevelStops is the level from which an assignment owns the switch, the plan and the tally of its rollouts, and
 	// the freezes of all layers add up; see rollout_switch.go. Rows that follow its rules have the field Stops.
 	LevelStops = 11
@@ -89,6 +93,7 @@ var levels = map[EntryType]int{
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
 	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
+	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

@@ -144,6 +144,7 @@ func (e RemoveNode) apply(t *tx) []*api.Error {
 	}
 	if e.Stolen {
 		t.recordTheft(e)
+		t.distrustWitness(e.ID)
 	}
 	t.delete(key)
 	t.revoke(n.KeyID, time.Time{})

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -241,7 +242,8 @@ func union(encoded [][]byte) (*roaring.Bitmap, error) {
 
 // Working returns up to limit agents that a rollout is waiting for: they may have their
 // command, have not finished it, and are online.
-func (m *Machine) Working(rolloutID string, limit int) []string {
+// Unless among is nil, only its agents count.
+func (m *Machine) Working(rolloutID string, among *roaring.Bitmap, limit int) []string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	a := m.index.byID[rolloutID]
@@ -249,7 +251,7 @@ func (m *Machine) Working(rolloutID string, limit int) []string {
 		return nil
 	}
 	var ids []string
-	for it := a.working().Iterator(); it.HasNext() && len(ids) < limit; {
+	for it := roaring.And(a.working(), cmp.Or(among, m.index.all)).Iterator(); it.HasNext() && len(ids) < limit; {
 		ids = append(ids, m.index.agents[it.Next()].id)
 	}
 	return ids

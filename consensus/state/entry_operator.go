@@ -28,6 +28,8 @@ type Operator struct {
 	api.Operator `cbor:"1,keyasint"`
 	SecretHash   []byte `cbor:"2,keyasint"`
 	PublicKey    []byte `cbor:"3,keyasint,omitempty"`
+	// Person is the person whose session this is, or who has created the operator in a session.
+	Person string `cbor:"4,keyasint,omitempty"`
 }
 
 func (PutOperator) entryType() EntryType { return TypePutOperator }
@@ -35,6 +37,9 @@ func (PutOperator) entryType() EntryType { return TypePutOperator }
 func (e PutOperator) level() int {
 	if e.Operator.ID == api.Founder && e.Renew {
 		return levelFounder
+	}
+	if e.Operator.ScopeOnly {
+		return LevelAccess
 	}
 	if e.Operator.Scope != nil && e.Operator.Scope.HasAlternatives() {
 		return levelAlternatives
@@ -60,6 +65,9 @@ func (e PutOperator) put(t *tx) *api.Error {
 	if e.Operator.Token && e.Operator.Role == api.OperatorAdmin {
 		return api.Errorf(api.CodeInvalid, "an API token cannot have the role %s", api.OperatorAdmin)
 	}
+	if err := t.checkBesideSessions(&e.Operator); err != nil {
+		return err
+	}
 	if live {
 		if subtle.ConstantTimeCompare(have.SecretHash, e.SecretHash) == 1 && bytes.Equal(have.PublicKey, e.PublicKey) {
 			return nil
@@ -69,8 +77,9 @@ func (e PutOperator) put(t *tx) *api.Error {
 				WithHint("renew it: %s; to change its role or scope, revoke it first: redflag operator revoke %s", have.RenewCommand(), have.ID)
 		}
 	}
-	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey}
+	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person}
 	row.CreatedAt, row.RevokedAt = t.now, time.Time{}
+	row.ScopeOnly = row.ScopeOnly && t.uses(LevelAccess)
 	if row.ID == api.Founder {
 		row.ExpiresAt = time.Time{}
 	}
@@ -146,8 +155,8 @@ func (t *tx) dropFounderToken() {
 	}
 }
 
-// RevokeOperator revokes an operator's key or token. The last admin cannot be revoked,
-// because nobody could create another one.
+// RevokeOperator revokes an operator's key or token, or a person, whom the ID of a session names too. The last admin
+// with a key cannot be revoked, because nobody could create another one.
 type RevokeOperator struct {
 	ID string `cbor:"1,keyasint"`
 }
@@ -159,6 +168,9 @@ func (e RevokeOperator) apply(t *tx) []*api.Error { return single(e.revoke(t)) }
 func (e RevokeOperator) revoke(t *tx) *api.Error {
 	row, ok := t.operator(e.ID)
 	if !ok {
+		if t.revokePerson(e.ID) {
+			return nil
+		}
 		if e.ID == api.Founder { // of a version without keys; it was revoked before
 			return nil
 		}
@@ -196,16 +208,7 @@ func (t *tx) operators() (ops []Operator) {
 	if op, ok := founder(t.machine.index.identity); ok {
 		ops = append(ops, op)
 	}
-	from, to := kindSpan(keyOperator)
-	if t.err == nil {
-		t.err = scanRows(t.batch, from, to, func(_, v []byte) (bool, error) {
-			var row Operator
-			err := unmarshal(v, &row)
-			ops = append(ops, row)
-			return true, err
-		})
-	}
-	return ops
+	return append(ops, allRows[Operator](t, keyOperator)...)
 }
 
 // Operators returns all operators, the first one of a version without keys before the others.
@@ -218,9 +221,9 @@ func (m *Machine) Operators() []Operator {
 	return rows
 }
 
-// Operator returns an operator.
+// Operator returns an operator or a session.
 func (m *Machine) Operator(id string) (row Operator, ok bool) {
-	if m.read(idKey(keyOperator, id), &row) || id != api.Founder {
+	if row = signer(m.read, id); row.ID != "" || id != api.Founder {
 		return row, row.ID != ""
 	}
 	c, _ := m.Cluster()

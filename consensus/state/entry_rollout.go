@@ -34,10 +34,15 @@ type CreateRollout struct {
 	RetryOf string `cbor:"11,keyasint,omitempty"`
 	// Renews means that the operator has given an install no expiry, so that it waits for as long as it has work.
 	Renews bool `cbor:"12,keyasint,omitempty"`
+	// Reason is that of api.CreateRolloutRequest.
+	Reason string `cbor:"13,keyasint,omitempty"`
 }
 
 // level implements withLevel.
 func (e CreateRollout) level() int {
+	if e.Reason != "" {
+		return LevelAccess
+	}
 	if p := e.plan(); e.Renews || p.NoTurns || waits.HasNewWindows(p.Windows) || waits.HasNewWindows(p.FetchWindows) {
 		return LevelStops
 	}
@@ -78,6 +83,9 @@ func (CreateRollout) entryType() EntryType { return TypeCreateRollout }
 func (e CreateRollout) apply(t *tx) []*api.Error { return single(e.create(t)) }
 
 func (e CreateRollout) create(t *tx) *api.Error {
+	if !t.uses(LevelAccess) {
+		e.Reason = ""
+	}
 	if err := e.validate(); err != nil {
 		return err
 	}
@@ -89,8 +97,7 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		return nil
 	}
 	if e.Kind.NeedsPublished() && (e.Artifact != "" || e.Kind.NeedsArtifact()) && !t.hasArtifact(e.Artifact, e.Version) {
-		return api.Errorf(api.CodeNotFound, "artifact %s %s is not published", e.Artifact, e.Version).
-			WithHint("redflag publish uploads and signs it")
+		return NotPublished(e.Artifact, e.Version)
 	}
 	if err := e.checkRetry(t); err != nil {
 		return err
@@ -139,6 +146,11 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	return nil
 }
 
+// NotPublished returns the error for a version that does not exist.
+func NotPublished(artifact, version string) *api.Error {
+	return api.Errorf(api.CodeNotFound, "artifact %s %s is not published", artifact, version).WithHint("redflag publish uploads and signs it")
+}
+
 func (e CreateRollout) plan() api.Plan {
 	if e.Plan == nil {
 		return api.Plan{}
@@ -148,7 +160,7 @@ func (e CreateRollout) plan() api.Plan {
 
 func (e CreateRollout) validate() *api.Error {
 	asked := api.CreateRolloutRequest{
-		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version, Selector: e.Selector, Plan: e.plan(),
+		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version, Selector: e.Selector, Plan: e.plan(), Reason: e.Reason,
 		AllowUnknownKind: true, // the proposing node may have a newer version
 	}
 	asked.Plan.Expiry = cmp.Or(asked.Plan.Expiry, api.DefaultExpiry) // only the proposing node may choose a longer default
@@ -259,7 +271,7 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version,
 		Selector: e.Selector, CorrelationID: e.CorrelationID, CreatedBy: e.CreatedBy,
 		CreatedAt: t.now, Index: t.index, Agents: agents,
-		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.uses(LevelStops), Renews: e.Renews,
+		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.uses(LevelStops), Renews: e.Renews, Because: e.Reason,
 	}
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
 	return row

@@ -73,7 +73,7 @@ func (e signed) level() int { return LevelOfBody(e.change) }
 func (e signed) apply(t *tx) []*api.Error {
 	op, err := t.verify(&e.Request)
 	if err == nil {
-		err = t.authorize(op, &e.Signed, e.change)
+		err = t.authorize(op.Operator, &e.Signed, e.change)
 	}
 	if err != nil {
 		t.refuse("node "+e.Node, e.Request.Method+" "+e.Request.Path, e.Type, err.Code)
@@ -86,6 +86,7 @@ func (e signed) apply(t *tx) []*api.Error {
 	if slices.Contains(done, e.Type) {
 		return single(api.Errorf(api.CodeConflict, "the request was carried out before").WithHint("sign a new one"))
 	}
+	t.by = op
 	errs := e.change.apply(t)
 	for _, err := range errs {
 		if err != nil {
@@ -101,14 +102,21 @@ func (e signed) apply(t *tx) []*api.Error {
 }
 
 // verify returns the operator that has signed a request.
-func (t *tx) verify(r *api.SignedRequest) (api.Operator, *api.Error) {
+func (t *tx) verify(r *api.SignedRequest) (Operator, *api.Error) {
 	var c Cluster
 	if !t.get(keyCluster, &c) {
-		return api.Operator{}, notFounded()
+		return Operator{}, notFounded()
 	}
-	var row Operator
-	t.get(idKey(keyOperator, r.Operator), &row)
-	return row.Operator, checkWhole(r, c.ID, &row, t.now)
+	row := signer(t.get, r.Operator)
+	return row, checkWhole(r, c.ID, &row, t.now)
+}
+
+// signer returns the operator or the session with an ID, or the zero Operator.
+func signer(get getter, id string) (row Operator) {
+	if !get(idKey(keyOperator, id), &row) {
+		get(idKey(keySession, id), &row)
+	}
+	return row
 }
 
 func checkWhole(r *api.SignedRequest, cluster string, by *Operator, now time.Time) *api.Error {
@@ -124,6 +132,9 @@ func CheckRequest(r *api.SignedRequest, cluster string, op api.Operator, public 
 	if !r.Verify(cluster, public) {
 		return api.Errorf(api.CodeUnauthenticated, "the signature of operator %.128q is not valid here", r.Operator).
 			WithHint("is the credential file from this cluster, and the newest one? Without any admin: redflag operator recover")
+	}
+	if !op.Live(now) && op.Provider != "" {
+		return api.Errorf(api.CodeUnauthenticated, "the session %s has ended", op.ID).WithHint("redflag login")
 	}
 	if !op.Live(now) {
 		return api.Errorf(api.CodeUnauthenticated, "the key of operator %s is revoked or has expired", op.ID).
@@ -144,10 +155,26 @@ func (e signed) record(t *tx) {
 	if n := len(e.Request.Body); n > 8*maxDetail {
 		detail = fmt.Sprintf("%d bytes", n)
 	}
+	if rollout, ok := e.change.(CreateRollout); ok && rollout.Reason != "" && t.uses(LevelAccess) {
+		detail = withReasonFirst(rollout.Reason, string(e.Request.Body))
+	}
 	_ = t.audit(api.AuditRecord{ // only refuses texts that are too long
 		Who: e.Request.Operator, Action: r.pattern, Target: cut(strings.TrimSuffix(e.Request.Path, "?")), Detail: detail,
 		From: cut(e.From), Node: cut(e.Node), CorrelationID: cut(e.CorrelationID), Signed: true,
 	})
+	t.expireAudit()
+}
+
+// withReasonFirst returns the beginning of a request's JSON object. The reason comes first, so that it is not cut off.
+func withReasonFirst(reason, object string) string {
+	detail := `{"reason":` + quoted(reason) + "," + strings.TrimPrefix(strings.TrimSpace(object), "{")
+	return strings.ToValidUTF8(detail[:min(len(detail), maxDetail)], "")
+}
+
+// quoted returns a text as a string of JSON. Unlike encoding/json, it is the same in every version of Go.
+func quoted(s string) string {
+	plain := strings.Map(func(r rune) rune { return max(r, ' ') }, s)
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(plain) + `"`
 }
 
 // refuse records a change that nobody was allowed to make. The record has the code of the error

@@ -1,11 +1,14 @@
 package state
 
 import (
+	"crypto/ed25519"
 	"encoding/hex"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/idtoken"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files of the current entry schema")
@@ -128,6 +132,38 @@ func samplesOfLevel10() []body {
 	}
 }
 
+// samplesOfLevel11 returns entries for the cluster c1. The first must get the log index index.
+func samplesOfLevel11(t *testing.T, index uint64) []body {
+	t.Helper()
+	var saved struct { // a token for bob's key, from epoch
+		Keys  []api.IssuerKey
+		Token string
+	}
+	b, err := os.ReadFile("testdata/schema1/id-token.json")
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(b, &saved))
+	token, err := idtoken.Parse(saved.Token)
+	require.NoError(t, err)
+	p := Provider{Index: index, Provider: api.Provider{
+		Name: "company", Kind: api.ProviderPeople, Issuer: "https://login.example.org", ClientID: "cli", ViewerClientID: "page",
+		AuthURL: "https://login.example.org/auth", Scopes: []string{"openid"}, Session: api.Duration(time.Hour), Keys: saved.Keys,
+		Rules:     []api.ProviderRule{{Claims: map[string]string{"groups": "it"}, Role: api.OperatorRuns, Scope: &api.Selector{Regions: []string{"eu"}}}},
+		Witnesses: []string{"n1"}, SingleWitness: true,
+	}}
+	stated := WitnessKeys{Provider: p.Name, NodeID: "n1", Number: 1, Keys: saved.Keys, PublicKey: nodeKeys["n1"].public}
+	stated.Signature = ed25519.Sign(nodeKeys["n1"].private, stated.Claim(&p))
+	reasoned := rollout("r9", api.Selector{All: true})
+	reasoned.Reason = "CHG-1"
+	return []body{
+		PutProvider{p.Provider},
+		stated,
+		SignIn{Request: api.SignInRequest{Provider: p.Name, Token: saved.Token, PublicKey: bob.Public()}, Node: "n1", From: "192.0.2.1:5"},
+		SignOut{"bob+" + token.ID()},
+		RemoveProvider{p.Name},
+		reasoned,
+	}
+}
+
 // bob is the key of an operator, always the same one.
 var bob, _ = api.TokenKey("c1", "rfo.bob.secret")
 
@@ -170,7 +206,7 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
-	for i, b := range append(samples(), samplesOfLevel10()...) {
+	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1)) {
 		entry, err := EncodeEntry(b.entryType(), epoch.Add(time.Duration(i)*time.Second), b)
 		require.NoError(t, err)
 		name := fmt.Sprintf("%02d.hex", b.entryType())
@@ -201,6 +237,12 @@ func TestGoldenEntries(t *testing.T) {
 	sum, err = r.Hash()
 	require.NoError(t, err)
 	golden(t, "state-10.hex", sum)
+	r = fleet(t)
+	r.must(firstNode, InitCluster{ClusterID: "c1", Authorities: []byte("pem"), OperatorTokenHash: digest("operator")}, announce("n1", 11))
+	r.must(samplesOfLevel11(t, r.index+1)...)
+	sum, err = r.Hash()
+	require.NoError(t, err)
+	golden(t, "state-11.hex", sum)
 }
 
 func golden(t *testing.T, name string, got []byte) {

@@ -176,6 +176,11 @@ func (m *Machine) Cancels(agentID string, limit int) []string {
 // Commands returns up to limit commands after a command id, newest rollout first.
 // after is "" for the first page. Trimmed commands are not included.
 func (m *Machine) Commands(f CommandFilter, after string, limit int) []api.Command {
+	return m.CommandsAmong(nil, f, after, limit)
+}
+
+// CommandsAmong is Commands for some agents, or for all if agents is nil.
+func (m *Machine) CommandsAmong(agents *roaring.Bitmap, f CommandFilter, after string, limit int) []api.Command {
 	limit = page(limit)
 	afterRollout, _, resumed := api.SplitCommandID(after)
 	var out []api.Command
@@ -186,7 +191,7 @@ func (m *Machine) Commands(f CommandFilter, after string, limit int) []api.Comma
 		if resumed && id != afterRollout {
 			continue
 		}
-		out = m.rolloutCommands(out, id, f, after, limit)
+		out = m.rolloutCommands(out, id, agents, f, after, limit)
 		resumed, after = false, ""
 	}
 	return out
@@ -203,7 +208,7 @@ func (m *Machine) rolloutIDs(only string) []string {
 
 // rolloutCommands appends the commands of one rollout to out until it has limit
 // elements, in the order in which the agents enrolled.
-func (m *Machine) rolloutCommands(out []api.Command, id string, f CommandFilter, after string, limit int) []api.Command {
+func (m *Machine) rolloutCommands(out []api.Command, id string, agents *roaring.Bitmap, f CommandFilter, after string, limit int) []api.Command {
 	_, afterAgent, afterTry, _ := api.SplitTryID(after)
 	v, ok := m.openView(id, f.Agent, afterAgent)
 	if !ok {
@@ -212,6 +217,9 @@ func (m *Machine) rolloutCommands(out []api.Command, id string, f CommandFilter,
 	defer func() { m.fail(v.rows.Close()) }()
 	if !v.mayMatch(&f) {
 		return out
+	}
+	if agents != nil {
+		v.members.And(agents)
 	}
 	for set := v.members.Iterator(); set.HasNext() && len(out) < limit; {
 		ordinal := set.Next()

@@ -11,9 +11,13 @@ import (
 
 // Assignments returns the assignments in force, with the number of agents of each. They are
 // sorted by artifact, and the newest comes first.
-func (m *Machine) Assignments() []api.Assignment {
+func (m *Machine) Assignments() []api.Assignment { return m.AssignmentsIn(nil) }
+
+// AssignmentsIn is Assignments for the agents of a scope, which is nil for all.
+func (m *Machine) AssignmentsIn(scope *api.Selector) []api.Assignment {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	own := m.index.selected(*cmp.Or(scope, &api.Selector{All: true}))
 	var out []api.Assignment
 	taken := map[[2]string]*roaring.Bitmap{} // the agents of newer assignments, by artifact, and for patch sets by version
 	for _, a := range m.index.assignments {
@@ -22,9 +26,9 @@ func (m *Machine) Assignments() []api.Assignment {
 			key[1] = a.row.Version
 		}
 		taken[key] = cmp.Or(taken[key], roaring.New())
-		agents := roaring.AndNot(roaring.And(m.index.all, m.index.covered(a)), taken[key])
+		agents := roaring.AndNot(roaring.And(own, m.index.covered(a)), taken[key])
 		taken[key].Or(agents)
-		if !agents.IsEmpty() || m.index.awaitsAgents(a) {
+		if !agents.IsEmpty() || (m.index.awaitsAgents(a) && m.index.inside(a.row.Selector, scope)) {
 			one := a.row.public()
 			one.Agents = int(agents.GetCardinality())
 			out = append(out, one)

@@ -17,13 +17,15 @@ func (m *Machine) concernsLocked(rolloutID string) (out []api.Concern) {
 		var row executionRow
 		ordinal := ordinalOf(key)
 		_, err := getRow(m.db, executionKey(rolloutID, ordinal), &row)
-		e := row.Evidence
-		out = append(out, api.Concern{
-			AgentID: m.index.agents[ordinal].id, Kind: e.Concern, Since: e.Since, State: row.State, Phase: e.Phase, Problem: e.Problem,
-		})
+		out = append(out, row.Evidence.concern(m.index.agents[ordinal].id, row.State))
 		return len(out) < maxConcerns, err
 	}))
 	return out
+}
+
+// concern returns the concern about an agent whose command is in a state.
+func (e *evidence) concern(agentID string, state api.State) api.Concern {
+	return api.Concern{AgentID: agentID, Kind: e.Concern, Since: e.Since, State: state, Phase: e.Phase, Problem: e.Problem}
 }
 
 // Instruct tells an agent that announces its changes what the rollout of a command needs from it.

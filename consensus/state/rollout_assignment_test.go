@@ -227,7 +227,7 @@ func TestWavesOpenInTheSameOrderEverywhere(t *testing.T) {
 		r.must(planned(version("new", "1.0.0"), api.Plan{Waves: staged.Waves[:1]}))
 		var both Reports
 		for _, id := range []string{"old", "new"} {
-			agent := r.Working(id, 1)[0]
+			agent := r.Working(id, nil, 1)[0]
 			command := api.CommandID(id, agent)
 			r.must(lease(agent, command))
 			both.Agents = append(both.Agents, report(agent, says("p-"+id, command, api.StateSucceeded)).Agents...)

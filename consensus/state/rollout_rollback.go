@@ -152,8 +152,8 @@ func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 }
 
 // Observed returns the IDs of up to limit agents that have a version, in the order in which they
-// enrolled, and the total number of such agents.
-func (m *Machine) Observed(limit int, observed ...Holders) (ids []string, all int, err error) {
+// enrolled, and the total number of such agents. Unless among is nil, only its agents count.
+func (m *Machine) Observed(among *roaring.Bitmap, limit int, observed ...Holders) (ids []string, all int, err error) {
 	have := roaring.New()
 	for _, o := range observed {
 		some, err := decodeBitmap(o.Have)
@@ -165,6 +165,9 @@ func (m *Machine) Observed(limit int, observed ...Holders) (ids []string, all in
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	have.And(m.index.all)
+	if among != nil {
+		have.And(among)
+	}
 	for it := have.Iterator(); it.HasNext() && len(ids) < limit; {
 		ids = append(ids, m.index.agents[it.Next()].id)
 	}

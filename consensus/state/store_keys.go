@@ -41,6 +41,11 @@ const (
 	keyRevoked         = 0x40 // key id
 	keyAudit           = 0x41 // sequence number
 	keyOperator        = 0x42 // operator id
+	keyProvider        = 0x43 // name
+	keySession         = 0x44 // operator id
+	keySessionOrder    = 0x45 // number of the session: its id
+	keyPerson          = 0x46 // name
+	keySubject         = 0x47 // hash of an issuer and a subject: the person's name
 	keyCoordinator     = 0x50 // region: its coordinator
 	keyTheft           = 0x5C // id of a stolen node
 	keyShared          = 0x5E // number: a value that several inventories have
@@ -54,6 +59,7 @@ var (
 	keyApplied     = metaKey("applied")
 	keyRevocations = metaKey("revocations")
 	keyAuditHead   = metaKey("audit_head")
+	keyAuditSpan   = metaKey("audit_span")
 	keyBackup      = metaKey("backup")
 	keyCluster     = metaKey("cluster")
 	keyEventHead   = metaKey("event_head")
@@ -63,6 +69,7 @@ var (
 	keyNextShared  = metaKey("next_shared")
 	keyRequestHead = metaKey("request_head")
 	keyRestore     = metaKey("restore")
+	keySessionHead = metaKey("session_head")
 	keySettings    = metaKey("settings")
 	keySignedOnly  = metaKey("signed_only")
 	keyTick        = metaKey("tick")

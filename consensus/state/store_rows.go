@@ -30,6 +30,7 @@ type Cluster struct {
 type tokenRow struct {
 	Token      api.Token `cbor:"1,keyasint"`
 	SecretHash []byte    `cbor:"2,keyasint"`
+	Person     string    `cbor:"3,keyasint,omitempty"` // who has created it in a session
 }
 
 type agentRow struct {
@@ -104,6 +105,8 @@ type rolloutRow struct {
 	RenewedAt time.Time `cbor:"24,keyasint,omitzero"`
 	// ExpiredStopped means that the rollout was paused or halted when it expired.
 	ExpiredStopped bool `cbor:"25,keyasint,omitempty"`
+	// Because is the reason that the operator has given.
+	Because string `cbor:"26,keyasint,omitempty"`
 }
 
 // limited reports whether the rollout is only for its members, and not for others that match its

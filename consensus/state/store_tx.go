@@ -24,6 +24,7 @@ type tx struct {
 	assigned map[*assignment]bool      // assignments that change; written at the end as well
 	parts    []int                     // for a Batch: the number of results of each record
 	level    int                       // the new entry level of the cluster, if it changes
+	by       Operator                  // who has signed the entry; zero if nobody has
 	outcomes []Outcome
 	err      error
 }
@@ -174,4 +175,18 @@ func (t *tx) anyIn(from, to []byte) bool {
 		})
 	}
 	return found
+}
+
+// allRows returns all rows of a kind.
+func allRows[T any](t *tx, kind byte) (all []T) {
+	from, to := kindSpan(kind)
+	if t.err == nil {
+		t.err = scanRows(t.batch, from, to, func(_, v []byte) (bool, error) {
+			var row T
+			err := unmarshal(v, &row)
+			all = append(all, row)
+			return true, err
+		})
+	}
+	return all
 }

@@ -77,7 +77,7 @@ func newBrowser(m *harness.Mesh, chromium, base string) *browser {
 		chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-software-rasterizer", true), chromedp.Flag("force-prefers-reduced-motion", true),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("force-color-profile", "srgb"),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"),
 		chromedp.UserDataDir(t.TempDir()),
 	)
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), opts...)
@@ -114,7 +114,10 @@ func (b *browser) listen(ev any) {
 		}
 	case *network.EventRequestWillBeSent:
 		u, err := url.Parse(ev.Request.URL)
-		if err != nil || (u.Scheme != "data" && u.Scheme != "blob" && "http://"+u.Host != b.base) {
+		b.mu.Lock()
+		base := b.base
+		b.mu.Unlock()
+		if err != nil || (u.Scheme != "data" && u.Scheme != "blob" && "http://"+u.Host != base) {
 			b.trouble("a request to another host: %s", ev.Request.URL)
 		}
 	}

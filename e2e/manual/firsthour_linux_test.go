@@ -67,10 +67,6 @@ func followsTheQuickStart(r *reader) {
 	p.skipTo("third version").through("snapshot inspect", you)
 	you.run("redflag operator create job --role admin --out job.json; redflag operator renew --credential job.json")
 
-	r.open("ci.md").rest(you)
-	r.open("ci.md").with("1.0.0", "1.1.0").skipTo("mktemp").rest(you)
-	you.run("rm ci.json; redflag operator renew ci --out ci.json; redflag operator revoke ci")
-
 	quick.rest(you)
 	you.run("test ! -e ~/redflag-try")
 }

@@ -34,6 +34,7 @@ var readers = []struct {
 	{"first patch day", patchesAFleet},
 	{"readme", followsTheREADME},
 	{"keys", sharesKeys},
+	{"sign-in", letsPeopleIn},
 	{"sites", feedsAShipFromAStick},
 }
 

@@ -130,6 +130,8 @@ type auditQueue struct {
 	waiting []api.AuditRecord
 	logged  int // how many of them are in the node's log
 	dropped int
+	// counted is when the number of dropped events was last taken. The next one is due after strangersEvery.
+	counted time.Time
 }
 
 func (q *auditQueue) put(r api.AuditRecord) {
@@ -151,18 +153,25 @@ func (q *auditQueue) drop() {
 	q.dropped++
 }
 
-func (q *auditQueue) isEmpty() bool {
+// due returns the time until there is something to take. ok is false if there will be nothing.
+func (q *auditQueue) due() (in time.Duration, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.waiting) == 0 && q.dropped == 0
+	if len(q.waiting) > 0 {
+		return 0, true
+	}
+	return strangersEvery - time.Since(q.counted), q.dropped > 0
 }
 
-func (q *auditQueue) take() (records []api.AuditRecord, dropped int) {
+// take returns the first events, and the number of dropped ones if that is due or all is set.
+func (q *auditQueue) take(all bool) (records []api.AuditRecord, dropped int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	k := min(len(q.waiting), 100)
-	records, q.waiting = q.waiting[:k:k], q.waiting[k:]
-	dropped, q.dropped, q.logged = q.dropped, 0, max(0, q.logged-k)
+	records, q.waiting, q.logged = q.waiting[:k:k], q.waiting[k:], max(0, q.logged-k)
+	if q.dropped > 0 && (all || time.Since(q.counted) >= strangersEvery) {
+		dropped, q.dropped, q.counted = q.dropped, 0, time.Now()
+	}
 	return records, dropped
 }
 
@@ -192,7 +201,7 @@ func (a *Audit) Event(r *http.Request, who, action, target, detail string) {
 	if who == Stranger {
 		source = web.SourceOf(r.RemoteAddr)
 	}
-	if !a.events.allow(source, time.Now()) {
+	if now := time.Now(); !a.events.allow(source, now) || (who == Stranger && !a.events.strangers.AllowN(now, 1)) {
 		a.queue.drop()
 		return
 	}
@@ -209,6 +218,8 @@ type eventRates struct {
 	each web.Sources
 	once sync.Once
 	all  *rate.Limiter
+	// strangers limits for the long run those who cannot be revoked, so that they cannot fill a year's log.
+	strangers *rate.Limiter
 }
 
 const (
@@ -216,17 +227,25 @@ const (
 	eventBurst      = 2 * api.MaxIncidents
 	eventsPerSecond = 5 // of all
 	eventsBurst     = 500
+	strangersEvery  = 10 * time.Minute
+	strangersBurst  = 2000
 )
 
 func (e *eventRates) allow(who string, now time.Time) bool {
-	e.once.Do(func() { e.all = rate.NewLimiter(eventsPerSecond, eventsBurst) })
+	e.once.Do(func() {
+		e.all, e.strangers = rate.NewLimiter(eventsPerSecond, eventsBurst), rate.NewLimiter(rate.Every(strangersEvery), strangersBurst)
+	})
 	return e.each.Allow(who, now, eventsPerMinute, eventBurst) && e.all.AllowN(now, 1)
 }
 
 // Run replicates queued events until ctx ends. Without a leader they stay queued, and are logged.
 func (a *Audit) Run(ctx context.Context) error {
 	for round := range backoff.Rounds(ctx, a.replica.Pause(auditEvery), &a.queue.added) {
-		if a.queue.isEmpty() {
+		in, pending := a.queue.due()
+		if pending && in > 0 {
+			round.Within(in)
+		}
+		if !pending || in > 0 {
 			continue
 		}
 		round.Again()
@@ -236,7 +255,7 @@ func (a *Audit) Run(ctx context.Context) error {
 		if !a.replica.Cluster.HasLeader() {
 			continue // each try would log the records again, on a ship for days
 		}
-		if _, err := a.writeAuditBatch(ctx); err != nil && ctx.Err() == nil {
+		if _, err := a.writeAuditBatch(ctx, false); err != nil && ctx.Err() == nil {
 			a.log.Warn("audit events not replicated yet", telemetry.KeyError, err)
 		}
 	}
@@ -252,7 +271,7 @@ func (a *Audit) Flush(ctx context.Context) error {
 		return nil
 	}
 	for {
-		if more, err := a.writeAuditBatch(ctx); !more || err != nil {
+		if more, err := a.writeAuditBatch(ctx, true); !more || err != nil {
 			return err
 		}
 	}
@@ -260,8 +279,8 @@ func (a *Audit) Flush(ctx context.Context) error {
 
 // writeAuditBatch replicates the first events of the queue, and reports whether there
 // were any. If that fails, it queues them again.
-func (a *Audit) writeAuditBatch(ctx context.Context) (bool, error) {
-	records, dropped := a.queue.take()
+func (a *Audit) writeAuditBatch(ctx context.Context, all bool) (bool, error) {
+	records, dropped := a.queue.take(all)
 	if dropped > 0 {
 		records = append(records, api.AuditRecord{Who: "node " + a.replica.ID, Action: "audit events dropped", Detail: strconv.Itoa(dropped), Node: a.replica.ID})
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"reflect"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -156,17 +155,19 @@ func (g *Guard) AsRole(least api.OperatorRole, h web.Handler) web.Handler {
 		}
 		if op.Role.Rank() < least.Rank() {
 			g.audit.Event(r, op.ID, "denied: "+r.Pattern, r.URL.Path, "needs the role "+string(least))
-			return nil, api.Errorf(api.CodeDenied, "%s is a %s, this needs the role %s", op.ID, op.Role, least).
-				WithHint("ask an admin for: redflag operator create NAME --role %s --out FILE", least)
+			denied := api.Errorf(api.CodeDenied, "%s is a %s, this needs the role %s", op.ID, op.Role, least)
+			if op.Provider != "" {
+				return nil, denied.WithHint("the rules of the provider %s decide the role; on a node's own page, everybody is a viewer", op.Provider)
+			}
+			return nil, denied.WithHint("ask an admin for: redflag operator create NAME --role %s --out FILE", least)
 		}
 		ctx := context.WithValue(r.Context(), operatorKey{}, op)
 		if isRead(r) {
 			return h(r.WithContext(ctx))
 		}
-		if _, scoped, _ := state.RequestRule(r.Pattern); op.Scope != nil && !scoped {
+		if err := g.checkScoped(&op, r.Pattern); err != nil {
 			g.audit.Event(r, op.ID, "denied: "+r.Pattern, r.URL.Path, "the operator has a scope")
-			return nil, api.Errorf(api.CodeDenied, "%s may act on some agents only, and this is about all", op.ID).
-				WithHint("redflag operator whoami shows the scope")
+			return nil, err
 		}
 		if request != nil {
 			ctx = replica.WithRequest(ctx, request)
@@ -183,14 +184,14 @@ func (g *Guard) caller(r *http.Request) (api.Operator, *replica.Request, error) 
 			WithHint("pass --credential FILE; the first node wrote operator.json in its data directory")
 	}
 	op, request, err := g.authenticate(r)
-	return op, request, g.failed(r, err, "denied: "+r.Pattern, r.URL.Path)
+	return op, request, g.Failed(r, err, "denied: "+r.Pattern, r.URL.Path)
 }
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-// failed counts and audits err if it says that a caller is not an operator. It returns the
+// Failed counts and audits err if it says that a caller is not an operator. It returns the
 // error for the caller.
-func (g *Guard) failed(r *http.Request, err error, action, target string) error {
+func (g *Guard) Failed(r *http.Request, err error, action, target string) error {
 	if api.CodeOf(err) != api.CodeUnauthenticated {
 		return err
 	}
@@ -245,15 +246,6 @@ func readBody(r *http.Request) ([]byte, error) {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(b))
 	return b, err
-}
-
-// WithinScope refuses a selector with agents outside of the operator's scope.
-func WithinScope(ctx context.Context, s api.Selector) error {
-	narrowed, err := s.Within(OperatorOf(ctx).Scope)
-	if err == nil && !reflect.DeepEqual(narrowed, s) {
-		err = api.Errorf(api.CodeDenied, "this reaches agents outside of your scope").WithHint("redflag operator whoami")
-	}
-	return err
 }
 
 // OperatorID returns the ID of the operator that made a request.

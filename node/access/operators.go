@@ -12,13 +12,13 @@ import (
 	"redflag/node/web"
 )
 
-// ListOperators answers all operators.
+// ListOperators answers all operators, and after them all who have signed in.
 func (g *Guard) ListOperators(*http.Request) (any, error) {
 	out := []api.Operator{}
 	for _, op := range g.replica.State().Operators() {
 		out = append(out, op.Operator)
 	}
-	return out, nil
+	return append(out, g.replica.State().People()...), nil
 }
 
 // Whoami answers the caller of the request.
@@ -43,7 +43,7 @@ func (g *Guard) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (
 		return api.CreateOperatorResponse{Operator: op.Operator, Token: key.APIToken()}, nil
 	}
 	if req.Scope != nil {
-		web.Warn(r.Context(), g.replica.Unknown(*req.Scope)...)
+		web.Warn(r.Context(), append(g.replica.Unknown(r.Context(), *req.Scope), OpenLabels(g.replica.State().Tokens(), req.Scope)...)...)
 	}
 	return op.Operator, nil
 }
@@ -85,7 +85,7 @@ func (g *Guard) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest)
 	return nil, nil
 }
 
-// RevokeOperator makes an operator's key or token invalid.
+// RevokeOperator makes an operator's key or token invalid, or ends a person's sessions.
 func (g *Guard) RevokeOperator(r *http.Request) (any, error) {
 	_, err := g.replica.Propose(r.Context(), state.TypeRevokeOperator, state.RevokeOperator{ID: r.PathValue("id")})
 	return nil, err

@@ -12,7 +12,7 @@ func (g *Guard) Routes() []web.Route {
 			ID: "recoverOperator", Summary: "Create an admin that the offline root keys have signed, if no other admin is left",
 			In: api.RecoverOperatorRequest{}, Out: api.Operator{},
 		}},
-		{Pattern: "GET /v1/operators/self", Caller: web.Operators, Handler: g.Whoami, Doc: web.Doc{
+		{Pattern: "GET /v1/operators/self", Caller: web.Operators, Sight: web.Common, Handler: g.Whoami, Doc: web.Doc{
 			ID: "getSelf", Summary: "The operator that sends the request",
 			Out: api.Whoami{},
 		}},
@@ -27,7 +27,7 @@ func (g *Guard) Routes() []web.Route {
 		{Pattern: "DELETE /v1/operators/{id}", Caller: web.Operators, Handler: g.RevokeOperator, Doc: web.Doc{
 			ID: "revokeOperator", Summary: "Revoke an operator's key or token",
 		}},
-		{Pattern: "POST /v1/operators/self/upgrade", Caller: web.Operators, Handler: web.WithBody(g.UpgradeOperator), Doc: web.Doc{
+		{Pattern: "POST /v1/operators/self/upgrade", Caller: web.Operators, Sight: web.Common, Handler: web.WithBody(g.UpgradeOperator), Doc: web.Doc{
 			ID: "upgradeSelf", Summary: "Replace an API token from a version without keys by a key",
 			In: api.UpgradeOperatorRequest{},
 		}},

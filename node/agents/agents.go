@@ -13,6 +13,7 @@ import (
 	"redflag/node/nodes"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -45,17 +46,26 @@ func New(cfg Config) *Agents {
 // ShowAgent returns an agent with its last poll, its inventory and its unfinished commands.
 func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 	id := r.PathValue("id")
-	a, ok := ag.replica.State().Agent(id)
-	if !ok {
-		return nil, api.Errorf(api.CodeNotFound, "there is no agent %q", id).WithHint("list the agents: redflag agents")
+	a, err := view.Of(r.Context(), ag.replica).Agent(id)
+	if err != nil {
+		return nil, err
 	}
 	if inv, ok := ag.replica.State().Inventory(id); ok {
 		inv.Blind, a.Inventory = blindness(inv), inv
 	}
 	a.Commands = ag.Unfinished(r.Context(), id)
 	shown := []api.Agent{a}
-	ag.presence.AddTo(r.Context(), shown)
+	ag.addPolls(r.Context(), shown)
 	return shown[0], nil
+}
+
+// addPolls adds to agents their last polls.
+func (ag *Agents) addPolls(ctx context.Context, agents []api.Agent) {
+	ag.presence.AddTo(ctx, agents)
+	v := view.Of(ctx, ag.replica)
+	for i := range agents {
+		agents[i].Presence = v.Presence(agents[i].Presence)
+	}
 }
 
 // MoveAgent moves an agent to another region.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -12,6 +13,7 @@ import (
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/presence"
+	"redflag/node/view"
 )
 
 // maxExplained is how many of an agent's latest commands are searched for a failure.
@@ -71,8 +73,8 @@ func (ag *Agents) desiredEverywhere(ctx context.Context, selector api.Selector) 
 
 // ListDesired returns the versions that are assigned, with the number of agents that have them.
 func (ag *Agents) ListDesired(r *http.Request) (any, error) {
-	assigned := append([]api.Assignment{}, ag.replica.State().Assignments()...)
-	counts := ag.desiredEverywhere(r.Context(), api.Selector{All: true}).Counts
+	v := view.Of(r.Context(), ag.replica)
+	assigned, counts := v.Assignments(), ag.desiredEverywhere(r.Context(), v.All()).Counts
 	for i := range assigned {
 		a := &assigned[i]
 		a.Current = min(counts[a.Rollout].Current, a.Agents) // an agent that changes its node is online at both
@@ -83,9 +85,9 @@ func (ag *Agents) ListDesired(r *http.Request) (any, error) {
 
 // ShowDesired compares one agent with the versions that are assigned to it.
 func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
-	id := r.PathValue("id")
-	if _, ok := ag.replica.State().Agent(id); !ok {
-		return nil, api.Errorf(api.CodeNotFound, "there is no agent %q", id).WithHint("list the agents: redflag agents")
+	id, v := r.PathValue("id"), view.Of(r.Context(), ag.replica)
+	if _, err := v.Agent(id); err != nil {
+		return nil, err
 	}
 	seen := ag.presence.Everywhere(r.Context(), presence.Query{Agents: []string{id}})[id]
 	if seen == nil {
@@ -94,6 +96,10 @@ func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
 	all := append([]api.Desired{}, ag.replica.State().Desired(id, seen.Installed, false)...)
 	commands := ag.Unfinished(r.Context(), id)
 	for i := range all {
+		if d := &all[i]; d.Version != "" && !v.Inside(d.Selector) {
+			d.Selector = v.Selector(d.Selector)
+			d.Reason, _, _ = strings.Cut(d.Reason, ": ") // what follows is why its rollout has stopped
+		}
 		ag.explain(&all[i], id, seen, commands)
 	}
 	return all, nil
@@ -141,12 +147,11 @@ func (ag *Agents) explainFailure(d *api.Desired, agentID string) {
 
 // Unassign removes the assignment of a rollout.
 func (ag *Agents) Unassign(r *http.Request) (any, error) {
-	id, assigned := r.PathValue("id"), ag.replica.State().Assignments()
-	i := slices.IndexFunc(assigned, func(a api.Assignment) bool { return a.Rollout == id })
-	if i < 0 {
+	id := r.PathValue("id")
+	if !slices.ContainsFunc(view.Of(r.Context(), ag.replica).Assignments(), func(a api.Assignment) bool { return a.Rollout == id }) {
 		return nil, api.Errorf(api.CodeNotFound, "rollout %q has no assignment", id).WithHint("list what is assigned: redflag desired")
 	}
-	if err := access.WithinScope(r.Context(), assigned[i].Selector); err != nil {
+	if err := access.MaySteer(r.Context(), ag.replica.State(), id); err != nil {
 		return nil, err
 	}
 	if _, err := ag.replica.Propose(r.Context(), state.TypeUnassign, state.Unassign{Rollout: id}); err != nil {

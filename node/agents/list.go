@@ -23,7 +23,7 @@ func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
 	} else if page, err = ag.sorted(r.Context(), by, q.Get("after"), limit, match); err != nil {
 		return nil, err
 	}
-	ag.presence.AddTo(r.Context(), page.Items)
+	ag.addPolls(r.Context(), page.Items)
 	if q.Get("scan") == "true" {
 		ag.addScans(page.Items)
 	}

@@ -19,6 +19,7 @@ import (
 	"redflag/node/nodes"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -52,6 +53,8 @@ type Config struct {
 	Logger hclog.Logger
 	// WaitOf returns the wait of most commands of a rollout, or nil.
 	WaitOf func(ctx context.Context, rolloutID string) *api.Wait
+	// AgentsOfSite returns the agents of a site.
+	AgentsOfSite func(name string) []string
 }
 
 // New returns Events.
@@ -142,9 +145,13 @@ func (ev *Events) list(r *http.Request) (api.EventList, error) {
 	ctx, st := r.Context(), rp.State()
 	cluster, _ := st.Cluster()
 	list := api.EventList{Items: []api.FleetEvent{}, Cluster: cluster.ID, Seq: st.Applied()}
+	v := view.Of(ctx, rp)
 	for e := range q.candidates(st) {
-		if q.matches(e) {
-			list.Items = append(list.Items, ev.withWait(ctx, describe(st, e, listedAgents)))
+		if !q.matches(e) {
+			continue
+		}
+		if shown, ok := ev.describeFor(v, e, listedAgents); ok {
+			list.Items = append(list.Items, ev.withWait(ctx, shown))
 		}
 		if len(list.Items) == q.limit {
 			list.Next = strconv.FormatUint(e.Seq, 10)
@@ -160,7 +167,11 @@ func (ev *Events) Show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ev.withWait(r.Context(), describe(ev.cfg.Replica.State(), e, shownAgents)), nil
+	shown, ok := ev.describeFor(view.Of(r.Context(), ev.cfg.Replica), e, shownAgents)
+	if !ok {
+		return nil, noEvent(r.PathValue("id"))
+	}
+	return ev.withWait(r.Context(), shown), nil
 }
 
 // withWait adds to the event of a running rollout that waits what it waits for now.
@@ -179,7 +190,11 @@ func (ev *Events) find(id string) (*state.Event, error) {
 			return e, nil
 		}
 	}
-	return nil, api.Errorf(api.CodeNotFound, "there is no event %.40q", id).WithHint("list the events: redflag events --all")
+	return nil, noEvent(id)
+}
+
+func noEvent(id string) error {
+	return api.Errorf(api.CodeNotFound, "there is no event %.40q", id).WithHint("list the events: redflag events --all")
 }
 
 // Acknowledge records that an operator knows of an event.

@@ -10,15 +10,15 @@ import (
 func (ev *Events) Routes() []web.Route {
 	return []web.Route{
 		web.On("GET "+pathObservation, web.Nodes, longpoll.Changed(ev.lookPause, ev.MeshObservation)),
-		{Pattern: "GET /v1/events", Caller: web.Operators, Handler: ev.List, Doc: web.Doc{
+		{Pattern: "GET /v1/events", Caller: web.Operators, Sight: web.Scoped, Handler: ev.List, Doc: web.Doc{
 			ID: "listEvents", Summary: "A page of events, the newest first. To follow them, send oldest=true, and the last seq as after.",
 			Out: api.EventList{}, Query: web.Paged("state", "severity", "since", "oldest"),
 		}},
-		{Pattern: "GET /v1/events.atom", Caller: web.Operators, Handler: ev.Feed, Basic: true, Doc: web.Doc{
+		{Pattern: "GET /v1/events.atom", Caller: web.Operators, Sight: web.Scoped, Handler: ev.Feed, Basic: true, Doc: web.Doc{
 			ID: "getEventFeed", Summary: "The newest events as an Atom feed. An API token can be sent as the password of basic authentication.",
 			Media: mediaAtom, Query: []string{"limit", "state", "severity", "since"},
 		}},
-		{Pattern: "GET /v1/events/{id}", Caller: web.Operators, Handler: ev.Show, Doc: web.Doc{
+		{Pattern: "GET /v1/events/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: ev.Show, Doc: web.Doc{
 			ID: "getEvent", Summary: "One event, with up to 10,000 of its agents", Out: api.FleetEvent{},
 		}},
 		{Pattern: "POST /v1/events/{id}/acknowledge", Caller: web.Operators, Handler: ev.Acknowledge, Doc: web.Doc{

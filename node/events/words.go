@@ -70,6 +70,11 @@ var expiryWords = map[Expiring]wording{
 
 // describe returns an event with readable text and up to limit of its agents.
 func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
+	return describeWith(st, e, limit, nil)
+}
+
+// describeWith is describe with other words for some kinds.
+func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.EventKind]wording) api.FleetEvent {
 	out := api.FleetEvent{
 		ID: e.ID, Seq: e.Seq, Kind: e.Kind, Subject: e.Subject, Severity: e.Severity, State: e.State(), Count: e.Count,
 		OpenedAt: e.OpenedAt, ChangedAt: e.ChangedAt, AcknowledgedAt: e.AcknowledgedAt, AcknowledgedBy: e.AcknowledgedBy,
@@ -79,6 +84,7 @@ func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
 	if e.Kind == api.EventRegionSilent && e.Part != "" {
 		words = cutOffWords
 	}
+	words = cmp.Or(other[e.Kind], words)
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
 	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims
 	if out.State != api.EventResolved {

@@ -68,7 +68,7 @@ func (f *Files) ofRollout(r *http.Request, selector api.Selector) (any, error) {
 }
 
 func (f *Files) ofVersion(r *http.Request) (any, error) {
-	lack, err := f.Prices.Everything(r.PathValue("name"), r.PathValue("version"))
+	lack, err := f.Prices.Everything(r.Context(), r.PathValue("name"), r.PathValue("version"))
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,32 @@ type Credential struct {
 	// Authorities is the PEM bundle of the CAs that have signed the servers'
 	// certificates. It is empty for plain HTTP on loopback and for a public CA.
 	Authorities string `json:"authorities,omitempty"`
+	// SignIn is set instead of Key in a file without a secret, whose users sign in.
+	SignIn *SignIn `json:"sign_in,omitempty"`
+}
+
+// Cluster returns the ID of the credential's cluster, or "" if it has only an API token.
+func (c *Credential) Cluster() string {
+	switch {
+	case c.Key != nil:
+		return c.Key.Cluster
+	case c.SignIn != nil:
+		return c.SignIn.Cluster
+	}
+	return ""
+}
+
+// SignIn says where the users of a credential file sign in. They never learn that from a node, which could name a
+// page of its own.
+type SignIn struct {
+	Cluster  string           `json:"cluster"`
+	Provider string           `json:"provider"`
+	Kind     api.ProviderKind `json:"kind"`
+	Issuer   string           `json:"issuer"`
+	ClientID string           `json:"client_id,omitempty"`
+	// ClientSecret is for providers that demand one even of programs that cannot keep it.
+	ClientSecret string   `json:"client_secret,omitempty"`
+	Scopes       []string `json:"scopes,omitempty"`
 }
 
 // Config is the part of a node's configuration that its identity needs.

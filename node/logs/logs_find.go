@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/telemetry/logstore"
 	"redflag/node/nodes"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -23,6 +24,11 @@ func (l *Logs) Find(r *http.Request) (any, error) {
 	q, err := logQuery(r)
 	if err != nil {
 		return nil, err
+	}
+	if v := view.Of(r.Context(), l.replica); !v.Whole() {
+		if q.Sources = v.Names().Agents; len(q.Sources) == 0 {
+			return api.LogPage{Items: []api.LogLine{}}, nil
+		}
 	}
 	own, err := l.store.Find(r.Context(), q)
 	if err != nil {

@@ -309,6 +309,7 @@ func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any,
 		return resp, nil
 	}
 	m.addLines(&resp)
+	web.Warn(r.Context(), access.OpenLabels([]api.Token{token}, access.Scopes(m.replica.State())...)...)
 	web.Warn(r.Context(), m.replica.UnknownRegion(req.Region, "")...)
 	return resp, nil
 }

@@ -28,7 +28,7 @@ func (m *Mirror) Routes() []web.Route {
 			ID: "listOrigins", Summary: "Hosts from which machines install packages, and whether nodes may fetch from them",
 			Out: []api.OriginUse{},
 		}},
-		{Pattern: "GET /v1/images", Caller: web.Operators, Handler: m.Images, Doc: web.Doc{
+		{Pattern: "GET /v1/images", Caller: web.Operators, Sight: web.Scoped, Handler: m.Images, Doc: web.Doc{
 			ID: "listImages", Summary: "Container images of the machines, the most used first. With image, also the machines that lack it, without a digest.",
 			Out: []api.ImageUse{}, Query: []string{"image"},
 		}},

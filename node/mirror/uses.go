@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -44,7 +45,11 @@ func (m *Mirror) Images(r *http.Request) (any, error) {
 			web.Warn(r.Context(), fmt.Sprintf("machines whose container engine has not answered the last scan, and may have more images: %d", unknown))
 		}
 	}()
+	v := view.Of(r.Context(), m.replica)
 	m.replica.State().EachInventory(func(agent string, inv *api.Inventory) {
+		if !v.Has(agent) {
+			return
+		}
 		has := false
 		unknown += web.Btoi(inv.ImagesUnknown)
 		for _, image := range inv.Images {

@@ -28,6 +28,8 @@ type Request struct {
 	Within time.Duration
 	// Region limits the request to the nodes of one region, and needs Quiet; "" for all.
 	Region string
+	// Only limits the request to some nodes, and needs Quiet too; nil for all.
+	Only []string
 	// Ahead leaves out the nodes that fetch on demand.
 	Ahead bool
 	// Quiet leaves out the warning about missing answers, for callers that handle them in their own way.
@@ -62,7 +64,7 @@ func travel(trips int, rtt time.Duration) time.Duration {
 // If ctx belongs to a request, the response to that request warns about the nodes that have not answered.
 func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
 	others := slices.DeleteFunc(n.AliveByID(), func(m gossip.Member) bool {
-		return m.ID == n.replica.ID || r.Region != "" && m.Region != r.Region || r.Ahead && n.OnDemand(m.ID)
+		return m.ID == n.replica.ID || r.Region != "" && m.Region != r.Region || r.Only != nil && !slices.Contains(r.Only, m.ID) || r.Ahead && n.OnDemand(m.ID)
 	})
 	trips := coldTrips // periodic work must keep its pace, and copes with missing answers
 	if access.OperatorOf(ctx).ID != "" {

@@ -152,7 +152,20 @@ func (p *Store) List(r *http.Request, limit int) (any, error) {
 	if after != "" && (!ok || !api.ValidID(name) || !api.ValidID(version)) {
 		return nil, web.NotACursor(after)
 	}
-	return web.NewPage(p.replica.State().ArtifactsAfter(name, version, limit), limit, func(a api.Artifact) string { return a.Name + "/" + a.Version }), nil
+	var items []api.Artifact
+	for visible := p.metadata.Visible(r.Context()); len(items) < limit; {
+		page := p.replica.State().ArtifactsAfter(name, version, limit-len(items))
+		if len(page) == 0 {
+			break
+		}
+		for _, a := range page {
+			if name, version = a.Name, a.Version; visible(a.Name, a.Version) {
+				a.Deltas = slices.DeleteFunc(a.Deltas, func(d api.Delta) bool { return !visible(a.Name, d.FromVersion) })
+				items = append(items, a)
+			}
+		}
+	}
+	return web.NewPage(items, limit, func(a api.Artifact) string { return a.Name + "/" + a.Version }), nil
 }
 
 // Publish makes an uploaded payload an artifact. It verifies the targets metadata that

@@ -8,7 +8,7 @@ import (
 // Routes returns the routes of this package.
 func (p *Store) Routes() []web.Route {
 	return []web.Route{
-		{Pattern: "GET /v1/artifacts", Caller: web.Operators, Handler: web.With(web.PageLimit, p.List), Doc: web.Doc{
+		{Pattern: "GET /v1/artifacts", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.PageLimit, p.List), Doc: web.Doc{
 			ID: "listArtifacts", Summary: "A page of published artifacts",
 			Out: web.Page[api.Artifact]{}, Query: web.Paged(),
 		}},

@@ -23,9 +23,9 @@ type Lack struct {
 }
 
 // Everything returns what a machine needs that has nothing of a version.
-func (p *Prices) Everything(artifact, version string) (l Lack, err error) {
+func (p *Prices) Everything(ctx context.Context, artifact, version string) (l Lack, err error) {
 	o := &order{CreateRolloutRequest: api.CreateRolloutRequest{Kind: api.KindInstall, Artifact: artifact, Version: version}}
-	if err := p.resolve(o); err != nil {
+	if err := p.resolve(ctx, o); err != nil {
 		return l, err
 	}
 	if l.Payload, l.Images = &o.payload, o.images(p.signed(artifact)); o.set != nil {
@@ -49,7 +49,7 @@ func (p *Prices) Lacks(ctx context.Context, r *api.Rollout, selector api.Selecto
 		return l, api.Errorf(api.CodeInvalid, "rollout %s brings no files", r.ID).WithHint("choose one that installs or fetches a version: redflag rollout list")
 	}
 	o := &order{CreateRolloutRequest: api.CreateRolloutRequest{Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Selector: selector}}
-	if err := p.resolve(o); err != nil {
+	if err := p.resolve(ctx, o); err != nil {
 		return l, err
 	}
 	machines, signed := p.machines(ctx, o), p.signed(o.Artifact)

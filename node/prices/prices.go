@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/access"
 	"redflag/node/deltas"
 	"redflag/node/images"
@@ -22,6 +23,8 @@ import (
 	"redflag/node/patching/patchsets"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/sites"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -44,7 +47,7 @@ type Prices struct {
 func (p *Prices) Routes() []web.Route {
 	return []web.Route{
 		{Pattern: "POST " + pathFacts, Caller: web.Nodes, Handler: web.WithBody(p.meshFacts), MaxBody: api.MaxPatchSet},
-		{Pattern: "GET /v1/price", Caller: web.Operators, Handler: web.With(web.SelectorOf, p.show), Doc: web.Doc{
+		{Pattern: "GET /v1/price", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.SelectorOf, p.show), Doc: web.Doc{
 			ID: "getPrice", Summary: "What a rollout would cost the link of each site, and which sites cannot afford it",
 			Out: api.Price{}, Query: []string{"select", "kind", "artifact", "version", "proposal", "urgent", "plan"},
 		}},
@@ -92,7 +95,7 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 	if q.Has("proposal") {
 		err = p.propose(o, q.Get("proposal"))
 	} else {
-		err = p.resolve(o)
+		err = p.resolve(r.Context(), o)
 	}
 	if err != nil {
 		return nil, err
@@ -101,7 +104,7 @@ func (p *Prices) show(r *http.Request, selector api.Selector) (any, error) {
 	if price.Machines == 0 {
 		return nil, api.Errorf(api.CodeInvalid, "no agent matches %q", o.Selector.String()).WithHint("redflag agents shows their regions and labels")
 	}
-	web.Warn(r.Context(), p.Replica.Unknown(o.Selector)...)
+	web.Warn(r.Context(), p.Replica.Unknown(r.Context(), o.Selector)...)
 	if q.Has("plan") {
 		if err := p.Preview(r.Context(), o.CreateRolloutRequest, downloads(o.Kind) && hasAllowance(&price), &price); err != nil {
 			return nil, err
@@ -125,7 +128,7 @@ func (p *Prices) Allowances(ctx context.Context, req api.CreateRolloutRequest) (
 		return false, nil
 	}
 	o := &order{CreateRolloutRequest: req, patience: warningTime}
-	if err := p.resolve(o); err != nil {
+	if err := p.resolve(ctx, o); err != nil {
 		return true, []string{"whether all sites can afford this is not known: " + err.Error()}
 	}
 	price := p.estimate(ctx, o)
@@ -146,7 +149,7 @@ func (p *Prices) propose(o *order, proposal string) (err error) {
 }
 
 // resolve finds the payload and the patch set of an order.
-func (p *Prices) resolve(o *order) (err error) {
+func (p *Prices) resolve(ctx context.Context, o *order) (err error) {
 	if !o.Kind.Valid() {
 		return api.Errorf(api.CodeInvalid, "%.40q is not a kind of command", o.Kind).WithHint("use one of %v", api.Kinds)
 	}
@@ -154,8 +157,8 @@ func (p *Prices) resolve(o *order) (err error) {
 		return err
 	}
 	var ok bool
-	if o.payload, ok = p.Replica.State().Artifact(o.Artifact, o.Version); !ok {
-		return api.Errorf(api.CodeNotFound, "artifact %s %s is not published", o.Artifact, o.Version).WithHint("redflag publish uploads and signs it")
+	if o.payload, ok = p.Replica.State().Artifact(o.Artifact, o.Version); !ok || !p.Metadata.Visible(ctx)(o.Artifact, o.Version) {
+		return state.NotPublished(o.Artifact, o.Version)
 	}
 	if o.Artifact == api.PatchesArtifact {
 		o.set, err = p.PatchSets.Approved(o.payload)
@@ -164,10 +167,10 @@ func (p *Prices) resolve(o *order) (err error) {
 }
 
 func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
-	var sites []api.SiteDetail
+	var all []api.SiteDetail
 	var machines fleet
 	var wg sync.WaitGroup
-	wg.Go(func() { o.survey(ctx, func(ctx context.Context) { sites = p.Sites(ctx) }) })
+	wg.Go(func() { o.survey(ctx, func(ctx context.Context) { all = p.Sites(ctx) }) })
 	o.survey(ctx, func(ctx context.Context) { machines = p.machines(ctx, o) })
 	signed := p.signed(o.Artifact)
 	if o.payload.Length > 0 {
@@ -182,15 +185,25 @@ func (p *Prices) estimate(ctx context.Context, o *order) api.Price {
 	o.survey(ctx, func(ctx context.Context) { p.findDeltas(ctx, machines) })
 	wg.Wait()
 	var spending []api.SitePrice
-	for i := range sites {
-		if s := &sites[i]; slices.ContainsFunc(s.Nodes, p.votes) {
-			if s.MonthlyLimit > 0 || s.DownloadLimit != api.Unlimited {
+	v := view.Of(ctx, p.Replica)
+	for i := range all {
+		s := &all[i]
+		if !v.Has(s.Agents...) {
+			s.Name = sites.Shared
+		}
+		if slices.ContainsFunc(s.Nodes, p.votes) {
+			if s.Name != sites.Shared && (s.MonthlyLimit > 0 || s.DownloadLimit != api.Unlimited) {
 				spending = append(spending, api.SitePrice{Site: s.Name})
 			}
 			machines.addVoter(s)
 		}
 	}
-	price := machines.price(o, sites)
+	price := machines.price(o, all)
+	for i, s := range price.Sites {
+		if s.Site == sites.Shared {
+			price.Sites[i].Left = 0 // it shows what others have used
+		}
+	}
 	if len(spending) > 0 && o.payload.Length > 0 {
 		price.Notes = append(price.Notes, "not included: the voting node in "+named(spending)+" fetches every payload and package, whatever they are for; run it with --non-voter")
 	}

@@ -180,10 +180,15 @@ func (rp *Replica) Rollout(id string) (api.Rollout, error) {
 			WithHint("try again in a few seconds, or use another node")
 	}
 	if !ok {
-		return rollout, api.Errorf(api.CodeNotFound, "there is no rollout %q", id).WithHint("list the rollouts: redflag rollout list")
+		return rollout, NoRollout(id)
 	}
 	rollout.Describe(time.Now())
 	return rollout, nil
+}
+
+// NoRollout returns the error for a rollout that does not exist.
+func NoRollout(id string) error {
+	return api.Errorf(api.CodeNotFound, "there is no rollout %q", id).WithHint("list the rollouts: redflag rollout list")
 }
 
 // behind reports whether the state may lack changes that other nodes have acknowledged: after

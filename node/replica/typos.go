@@ -1,18 +1,23 @@
 package replica
 
 import (
+	"context"
 	"slices"
 
 	"redflag/api"
 	"redflag/internal/text"
+	"redflag/node/web"
 )
 
 // unknownWords holds the start of the warning for each kind of name.
 var unknownWords = map[string]string{"region": "no agent is in the region ", "agent": "there is no agent ", "label": "no agent has the label "}
 
 // Unknown returns a warning for each name in a selector that no agent has. Such a name may be a
-// typo, or be meant for agents that enrol later.
-func (rp *Replica) Unknown(s api.Selector) (warnings []string) {
+// typo, or be meant for agents that enrol later. A reader with a scope gets none: they say which names others have.
+func (rp *Replica) Unknown(ctx context.Context, s api.Selector) (warnings []string) {
+	if web.ScopeOf(ctx) != nil {
+		return nil
+	}
 	for _, u := range rp.State().Unknown(s) {
 		warnings = append(warnings, unknownWords[u.Term]+u.Name+suggestion(u.Name, u.Known))
 	}

@@ -20,7 +20,7 @@ func TestUnknownNames(t *testing.T) {
 
 	s, err := api.ParseSelector("region:eu,su", "label:role=till,til", "agent:a1,a9")
 	require.NoError(t, err)
-	require.Equal(t, []string{"no agent is in the region su: did you mean us?", "there is no agent a9", "no agent has the label role=til: did you mean role=till?"}, r.Unknown(s))
+	require.Equal(t, []string{"no agent is in the region su: did you mean us?", "there is no agent a9", "no agent has the label role=til: did you mean role=till?"}, r.Unknown(t.Context(), s))
 	require.Equal(t, []string{"the region eus has no node and no other agent: did you mean eu?"}, r.UnknownRegion("eus", "a1"))
 	require.Empty(t, r.UnknownRegion("eu", "a1"))
 	require.Len(t, r.UnknownRegion("us", "a2"), 1, "it is the only one there")

@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"redflag/internal/waits"
 	"redflag/node/presence"
 	"redflag/node/replica/replicatest"
+	"redflag/node/view"
 )
 
 // BenchmarkSchedule plans three waves for 100,000 machines in 250 sites. Each site has its own windows and freeze,
@@ -87,13 +89,13 @@ func BenchmarkUpcoming(b *testing.B) {
 	}
 	ro := New(Config{Replica: r.Replica, Presence: polls})
 	ro.Restarts = func(api.Kind, string, string) api.RebootPolicy { return api.RebootAlways }
-	ro.Sites = func() func(string) string {
+	ro.Sites = func(*view.View) func(string) string {
 		return func(agent string) string { a, _, _ := r.State().Member(agent); return a.Labels["site"] }
 	}
 	for b.Loop() {
 		here, err := polls.MeshSightings(nil, api.Selector{All: true})
 		require.NoError(b, err)
-		got := ro.upcoming(api.Selector{All: true}, 7*day, newSurvey([]presence.Sightings{here.(presence.Sightings)}))
+		got := ro.upcoming(view.Of(context.Background(), r.Replica), api.Selector{All: true}, 7*day, newSurvey([]presence.Sightings{here.(presence.Sightings)}))
 		_, err = json.Marshal(got)
 		require.NoError(b, err)
 		listed := got.Later

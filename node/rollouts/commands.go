@@ -1,7 +1,10 @@
 package rollouts
 
 import (
+	"cmp"
+	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -9,6 +12,7 @@ import (
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/commandarchive"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -23,15 +27,16 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	after := r.URL.Query().Get("after")
+	after, v := r.URL.Query().Get("after"), view.Of(r.Context(), ro.replica)
 	if before, archived, err := archiveCursor(after); archived {
 		if err != nil {
 			return nil, err
 		}
 		items, next, err := ro.archived(r.Context(), commandarchive.Query{Filter: filter, Before: before, Limit: limit})
+		items = slices.DeleteFunc(items, func(c api.Command) bool { return !v.Has(c.AgentID) })
 		return web.Page[api.Command]{Items: append([]api.Command{}, items...), Next: next}, err
 	}
-	items := ro.replica.State().Commands(filter, after, limit)
+	items := ro.replica.State().CommandsAmong(v.Agents(), filter, after, limit)
 	ro.addProgress(r.Context(), items)
 	ro.addKept(items)
 	p := web.NewPage(items, limit, func(c api.Command) string { return c.ID })
@@ -80,6 +85,9 @@ func commandFilter(r *http.Request) (api.CommandList, error) {
 
 // ShowCommand returns a command with its timeline.
 func (ro *Rollouts) ShowCommand(r *http.Request) (any, error) {
+	if err := ro.checkOwn(r.Context(), r.PathValue("id")); err != nil {
+		return nil, err
+	}
 	c, err := ro.command(r.PathValue("id"))
 	if err != nil || c.Archived {
 		old, ok := ro.fromArchive(r.Context(), r.PathValue("id"))
@@ -98,14 +106,35 @@ func (ro *Rollouts) ShowCommand(r *http.Request) (any, error) {
 func (ro *Rollouts) command(id string) (api.Command, error) {
 	c, ok := ro.replica.State().Command(id)
 	if !ok {
-		return c, api.Errorf(api.CodeNotFound, "there is no command %.300q", id).WithHint("list the commands: redflag commands list")
+		return c, noCommand(id)
 	}
 	return c, nil
+}
+
+func noCommand(id string) error {
+	return api.Errorf(api.CodeNotFound, "there is no command %.300q", id).WithHint("list the commands: redflag commands list")
+}
+
+// checkOwn refuses the command of an agent that the reader does not see.
+func (ro *Rollouts) checkOwn(ctx context.Context, id string) error {
+	if _, agent, _ := api.SplitCommandID(id); !view.Of(ctx, ro.replica).Has(agent) {
+		return noCommand(id)
+	}
+	return nil
+}
+
+// steeredCommand returns a command that the operator of a request may cancel or retry.
+func (ro *Rollouts) steeredCommand(ctx context.Context, id string) (api.Command, error) {
+	c, err := ro.command(id)
+	return c, cmp.Or(ro.checkOwn(ctx, id), err, access.MaySteer(ctx, ro.replica.State(), id))
 }
 
 // CancelCommand cancels one command. An agent that already has it stops with its next poll.
 func (ro *Rollouts) CancelCommand(r *http.Request) (any, error) {
 	id := r.PathValue("id")
+	if _, err := ro.steeredCommand(r.Context(), id); err != nil && access.OperatorOf(r.Context()).Scope != nil { // for others the leader decides
+		return nil, err
+	}
 	if _, err := ro.replica.Propose(r.Context(), state.TypeCancelCommand, state.CancelCommand{CommandID: id}); err != nil {
 		return nil, err
 	}
@@ -116,7 +145,7 @@ func (ro *Rollouts) CancelCommand(r *http.Request) (any, error) {
 // RetryCommand creates a rollout that repeats a command on the same agent, with the windows, gates
 // and time limits of the original rollout.
 func (ro *Rollouts) RetryCommand(r *http.Request, req api.RetryRequest) (any, error) {
-	c, err := ro.command(r.PathValue("id"))
+	c, err := ro.steeredCommand(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -129,14 +158,15 @@ func (ro *Rollouts) RetryCommand(r *http.Request, req api.RetryRequest) (any, er
 
 // Retry creates a rollout that repeats a finished one for all agents on which it failed.
 func (ro *Rollouts) Retry(r *http.Request, req api.RetryRequest) (any, error) {
-	of, err := ro.replica.Rollout(r.PathValue("id"))
+	of, err := ro.steered(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
-	if err := access.WithinScope(r.Context(), of.Selector); err != nil {
+	members, _, err := ro.replica.State().FailedOf(of.ID)
+	if err != nil {
 		return nil, err
 	}
-	members, agents, err := ro.replica.State().FailedOf(of.ID)
+	members, agents, err := ro.ownOf(r.Context(), members)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -8,18 +9,37 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/text"
+	"redflag/node/view"
+	"redflag/node/web"
 )
+
+// checkVisible refuses a version that the operator does not see, as the state machine refuses one that does not exist.
+func (ro *Rollouts) checkVisible(ctx context.Context, e state.CreateRollout) error {
+	if web.ScopeOf(ctx) == nil || !e.Kind.NeedsPublished() || e.Artifact == "" || ro.Visible(ctx)(e.Artifact, e.Version) {
+		return nil
+	}
+	return state.NotPublished(e.Artifact, e.Version)
+}
+
+// knownNames returns the regions and the keys of labels that the operator sees.
+func (ro *Rollouts) knownNames(ctx context.Context) (regions, keys []string) {
+	if v := view.Of(ctx, ro.replica); !v.Whole() {
+		return slices.Sorted(maps.Keys(v.Names().Regions)), slices.Sorted(maps.Keys(v.Names().Labels))
+	}
+	ofNodes, ofAgents := ro.replica.State().RegionNames()
+	return append(ofNodes, ofAgents...), ro.replica.State().LabelKeys()
+}
 
 // checkPlan refuses a plan with a name that would silently switch off one of its brakes. A repeated request passes,
 // whatever has become of the fleet since: the state machine compares it with its rollout.
-func (ro *Rollouts) checkPlan(e state.CreateRollout) error {
+func (ro *Rollouts) checkPlan(ctx context.Context, e state.CreateRollout) error {
 	if _, exists := ro.replica.State().Rollout(e.ID); exists {
 		return nil
 	}
-	if err := ro.checkRegionOrder(e.Plan, e.Selector); err != nil || len(e.Plan.PerLabel) == 0 {
+	regions, known := ro.knownNames(ctx)
+	if err := ro.checkRegionOrder(e.Plan, e.Selector, regions); err != nil {
 		return err
 	}
-	known := ro.replica.State().LabelKeys()
 	for _, key := range slices.Sorted(maps.Keys(e.Plan.PerLabel)) {
 		if !slices.Contains(known, key) {
 			return api.Errorf(api.CodeInvalid, "--per-label names %s, and no machine has such a label", key).
@@ -31,9 +51,7 @@ func (ro *Rollouts) checkPlan(e state.CreateRollout) error {
 
 // checkRegionOrder refuses a region order that would release all agents of a rollout at once, because
 // none of the agents is in the regions that it names.
-func (ro *Rollouts) checkRegionOrder(plan *api.Plan, selector api.Selector) error {
-	ofNodes, ofAgents := ro.replica.State().RegionNames()
-	known := append(ofNodes, ofAgents...)
+func (ro *Rollouts) checkRegionOrder(plan *api.Plan, selector api.Selector, known []string) error {
 	agents, first := ro.replica.CountAgents(selector), 0
 	for _, region := range plan.RegionOrder {
 		first += agents[region]

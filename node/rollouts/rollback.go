@@ -11,6 +11,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
 	"redflag/node/presence"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -27,7 +28,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err := req.Plan.Validate(); err != nil {
 		return nil, err
 	}
-	of, err := ro.replica.Rollout(r.PathValue("id"))
+	of, err := ro.steered(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +39,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if of, err = ro.replica.Rollout(ro.replica.State().UndoneWith(of.ID)); err != nil {
 		return nil, err
 	}
-	if err := ro.checkPlan(state.NewRollback(req, of, nil)); err != nil { // a refusal must not abort the rollout
+	if err := ro.checkPlan(r.Context(), state.NewRollback(req, of, nil)); err != nil { // a refusal must not abort the rollout
 		return nil, err
 	}
 	steers := ro.replica.State().Steers(of.ID) // then the rollback at least keeps the version from further machines
@@ -51,7 +52,11 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err != nil {
 		return nil, err
 	}
-	members, agents, busy, err := ro.replica.State().HoldersOf(of.ID, observed...)
+	members, _, busy, err := ro.replica.State().HoldersOf(of.ID, observed...)
+	if err != nil {
+		return nil, err
+	}
+	members, agents, err := ro.ownOf(r.Context(), members)
 	if err != nil {
 		return nil, err
 	}
@@ -72,20 +77,20 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 		return nil, err
 	}
 	ro.addRemaining(r.Context(), &created)
-	web.Warn(r.Context(), append(warnings, ro.stillInstalling(of, "abort")...)...)
+	web.Warn(r.Context(), append(warnings, ro.stillInstalling(r.Context(), of, "abort")...)...)
 	return created, nil
 }
 
 // stillInstalling warns about other rollouts that bring machines the version of one that was stopped: such as one that
 // waits for the night, or a finished one for new machines. They are not stopped with it: they may be for other agents,
 // or belong to another operator.
-func (ro *Rollouts) stillInstalling(of api.Rollout, verb string) (warnings []string) {
-	st := ro.replica.State()
+func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb string) (warnings []string) {
+	st, v := ro.replica.State(), view.Of(ctx, ro.replica)
 	for _, r := range st.Rollouts() {
 		goesOn := r.State == api.RolloutRunning || (verb == "abort" && !r.State.Ended())
 		assigns := r.State == api.RolloutDone && st.Steers(r.ID)
 		same := r.Kind == api.KindInstall && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
-		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings {
+		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings && v.Narrow(&r) {
 			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout %s %s", r.Artifact, r.Version, verb, r.ID))
 		}
 	}
@@ -101,7 +106,7 @@ func (ro *Rollouts) addRemaining(ctx context.Context, r *api.Rollout) {
 	observed, err := ro.presence.Holders(ctx, presence.Version{Artifact: r.Artifact, Version: r.Undoes})
 	if err == nil {
 		r.Remaining = &api.Remaining{}
-		r.Remaining.IDs, r.Remaining.Agents, err = ro.replica.State().Observed(maxNamed, observed...)
+		r.Remaining.IDs, r.Remaining.Agents, err = ro.replica.State().Observed(view.Of(ctx, ro.replica).Agents(), maxNamed, observed...)
 		slices.Sort(r.Remaining.IDs)
 	}
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"redflag/node/nodes"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -31,8 +32,10 @@ type Rollouts struct {
 	PatchSet  func(api.Artifact) (*api.PatchSet, error)
 	Installed func(selected func(agent string) bool, each func(*api.Package))
 	// Sites returns a function that names the site of an agent, and Restarts is that of package metadata. Set them too.
-	Sites    func() func(agent string) string
+	Sites    func(*view.View) func(agent string) string
 	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
+	// Visible is that of package metadata. Only readers with a scope need it.
+	Visible func(context.Context) func(name, version string) bool
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
@@ -73,13 +76,18 @@ func (ro *Rollouts) List(r *http.Request) (any, error) {
 			return nil, web.NotACursor(after)
 		}
 	}
-	items, next := ro.replica.State().RolloutsBefore(before, limit)
-	p := web.Page[api.Rollout]{Items: append([]api.Rollout{}, items...)}
-	for i := range p.Items {
-		p.Items[i].Describe(time.Now())
+	p, v := web.Page[api.Rollout]{Items: []api.Rollout{}}, view.Of(r.Context(), ro.replica)
+	for more := true; more && len(p.Items) < limit; more = before > 0 {
+		var items []api.Rollout
+		items, before = ro.replica.State().RolloutsBefore(before, limit-len(p.Items))
+		for i := range items {
+			if items[i].Describe(time.Now()); v.Narrow(&items[i]) {
+				p.Items = append(p.Items, items[i])
+			}
+		}
 	}
-	if next > 0 {
-		p.Next = strconv.FormatUint(next, 10)
+	if before > 0 {
+		p.Next = strconv.FormatUint(before, 10)
 	}
 	return p, nil
 }
@@ -100,7 +108,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err != nil {
 		return nil, err
 	}
-	if err := ro.checkPlan(entry); err != nil {
+	if err := cmp.Or(ro.checkVisible(r.Context(), entry), ro.checkPlan(r.Context(), entry)); err != nil {
 		return nil, err
 	}
 	entry.Renews = ro.renews(entry)
@@ -108,7 +116,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	warnings = append(warnings, ro.foresee(entry, ro.replica.State().Selected(entry.Selector), time.Now())...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
-		web.Warn(r.Context(), append(ro.replica.Unknown(entry.Selector), warnings...)...)
+		web.Warn(r.Context(), append(ro.replica.Unknown(r.Context(), entry.Selector), warnings...)...)
 	}
 	return created, err
 }
@@ -136,7 +144,7 @@ func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (
 	if err != nil {
 		return api.Rollout{}, err
 	}
-	rollout, err := ro.replica.Rollout(entry.ID)
+	rollout, err := view.Of(ctx, ro.replica).Rollout(entry.ID)
 	if err != nil {
 		return api.Rollout{}, err
 	}
@@ -149,7 +157,8 @@ func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (
 // Show returns a rollout. Its transfer statistics include the progress of running commands, as the
 // agents have reported it in their last polls.
 func (ro *Rollouts) Show(r *http.Request) (any, error) {
-	rollout, err := ro.replica.Rollout(r.PathValue("id"))
+	v := view.Of(r.Context(), ro.replica)
+	rollout, err := v.Rollout(r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +169,7 @@ func (ro *Rollouts) Show(r *http.Request) (any, error) {
 	for _, p := range ro.presence.Everywhere(r.Context(), presence.Query{Rollout: rollout.ID}) {
 		for _, progress := range p.Progress {
 			c, ok := ro.replica.State().Command(progress.CommandID)
-			if !ok || c.RolloutID != rollout.ID || c.State.Terminal() {
+			if !ok || c.RolloutID != rollout.ID || c.State.Terminal() || !v.Has(c.AgentID) {
 				continue
 			}
 			rollout.Transfer.Add(progress.Transfer)
@@ -177,19 +186,39 @@ func (ro *Rollouts) Show(r *http.Request) (any, error) {
 // Cancel aborts a rollout, with its follow-ups and retries.
 func (ro *Rollouts) Cancel(r *http.Request) (any, error) {
 	id := r.PathValue("id")
-	known, err := ro.replica.Rollout(id)
+	known, err := ro.steered(r.Context(), id)
 	if err != nil {
-		return nil, err
-	}
-	if err := access.WithinScope(r.Context(), known.Selector); err != nil {
 		return nil, err
 	}
 	if _, err := ro.replica.Propose(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: id}); err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout aborted", "rollout", id)
-	web.Warn(r.Context(), ro.stillInstalling(known, "abort")...)
-	return ro.replica.Rollout(id)
+	web.Warn(r.Context(), ro.stillInstalling(r.Context(), known, "abort")...)
+	return view.Of(r.Context(), ro.replica).Rollout(id)
+}
+
+// steered returns a rollout that the operator of a request may steer.
+func (ro *Rollouts) steered(ctx context.Context, id string) (api.Rollout, error) {
+	r, err := view.Of(ctx, ro.replica).Rollout(id)
+	if err == nil {
+		err = access.MaySteer(ctx, ro.replica.State(), id)
+	}
+	return r, err
+}
+
+// ownOf returns those of some members of a rollout that are in the operator's scope, and their number. Members stay in
+// their rollout when their labels change.
+func (ro *Rollouts) ownOf(ctx context.Context, members []byte) ([]byte, int, error) {
+	set, err := state.DecodeAgents(members)
+	if err != nil {
+		return nil, 0, err
+	}
+	if scope := access.OperatorOf(ctx).Scope; scope != nil {
+		set.And(ro.replica.State().Selected(*scope))
+		members, err = state.EncodeAgents(set)
+	}
+	return members, int(set.GetCardinality()), err
 }
 
 // Pause pauses a rollout: no further machine begins its change.
@@ -208,14 +237,19 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 		return nil, err
 	}
 	id := r.PathValue("id")
+	if access.OperatorOf(r.Context()).Scope != nil { // for others the leader decides, which may know more than this node
+		if _, err := ro.steered(r.Context(), id); err != nil {
+			return nil, err
+		}
+	}
 	entry := state.ChangeRollout{ID: id, Action: action, Reason: req.Reason}
 	if _, err := ro.replica.Propose(r.Context(), state.TypeChangeRollout, entry); err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout changed", "rollout", id, "action", string(action), "reason", req.Reason)
-	changed, err := ro.replica.Rollout(id)
+	changed, err := view.Of(r.Context(), ro.replica).Rollout(id)
 	if err == nil && action == api.RolloutPause {
-		web.Warn(r.Context(), ro.stillInstalling(changed, "pause")...)
+		web.Warn(r.Context(), ro.stillInstalling(r.Context(), changed, "pause")...)
 	}
 	return changed, err
 }

@@ -25,55 +25,55 @@ func (ro *Rollouts) Routes() []web.Route {
 			ID: "createPoolTask", Summary: "Give a task to an agent of the pool. Repeating a request with the same id has no effect.",
 			In: api.PoolTaskRequest{}, Out: api.PoolTask{},
 		}},
-		{Pattern: "GET /v1/upcoming", Caller: web.Operators, Handler: web.With(web.SelectorOf, ro.Upcoming), Doc: web.Doc{
+		{Pattern: "GET /v1/upcoming", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.SelectorOf, ro.Upcoming), Doc: web.Doc{
 			ID: "getUpcoming", Summary: "Which machines will change or restart within a time, and what waits for a person",
 			Out: api.Upcoming{}, Query: []string{"select", "within"},
 		}},
-		{Pattern: "GET /v1/rollouts", Caller: web.Operators, Handler: ro.List, Doc: web.Doc{
+		{Pattern: "GET /v1/rollouts", Caller: web.Operators, Sight: web.Scoped, Handler: ro.List, Doc: web.Doc{
 			ID: "listRollouts", Summary: "A page of rollouts, newest first",
 			Out: web.Page[api.Rollout]{}, Query: web.Paged(),
 		}},
-		{Pattern: "POST /v1/rollouts", Caller: web.Operators, Handler: web.WithBody(ro.Create), Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(ro.Create), Doc: web.Doc{
 			ID: "createRollout", Summary: "Create a rollout",
 			In: api.CreateRolloutRequest{}, Out: api.Rollout{}, Once: true,
 		}},
-		{Pattern: "GET /v1/rollouts/{id}", Caller: web.Operators, Handler: ro.Show, Doc: web.Doc{
+		{Pattern: "GET /v1/rollouts/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Show, Doc: web.Doc{
 			ID: "getRollout", Summary: "One rollout",
 			Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/cancel", Caller: web.Operators, Handler: ro.Cancel, Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/cancel", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Cancel, Doc: web.Doc{
 			ID: "abortRollout", Summary: "Abort a rollout for good, with its follow-ups: cancel waiting commands, and request agents to stop running ones",
 			Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/pause", Caller: web.Operators, Handler: ro.Pause, Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/pause", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Pause, Doc: web.Doc{
 			ID: "pauseRollout", Summary: "Pause a rollout, with its follow-ups: no further machine begins its change",
 			In: api.ChangeRolloutRequest{}, Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/resume", Caller: web.Operators, Handler: ro.Resume, Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/resume", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Resume, Doc: web.Doc{
 			ID: "resumeRollout", Summary: "Resume a paused or halted rollout",
 			In: api.ChangeRolloutRequest{}, Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/rollback", Caller: web.Operators, Handler: web.WithBody(ro.RollBack), Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/rollback", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(ro.RollBack), Doc: web.Doc{
 			ID: "rollBackRollout", Summary: "Abort a rollout, and return all agents on which it succeeded to the previous version",
 			In: api.RollbackRequest{}, Out: api.Rollout{},
 		}},
-		{Pattern: "POST /v1/rollouts/{id}/retry", Caller: web.Operators, Handler: web.WithBody(ro.Retry), Doc: web.Doc{
+		{Pattern: "POST /v1/rollouts/{id}/retry", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(ro.Retry), Doc: web.Doc{
 			ID: "retryRollout", Summary: "Create a rollout that repeats this one for all agents on which it failed",
 			In: api.RetryRequest{}, Out: api.Rollout{},
 		}},
-		{Pattern: "GET /v1/commands", Caller: web.Operators, Handler: ro.ListCommands, Doc: web.Doc{
+		{Pattern: "GET /v1/commands", Caller: web.Operators, Sight: web.Scoped, Handler: ro.ListCommands, Doc: web.Doc{
 			ID: "listCommands", Summary: "A page of commands, newest rollout first, archived commands last",
 			Out: web.Page[api.Command]{}, Query: web.Paged("rollout", "agent", "artifact", "correlation", "state", "failed", "class", "since", "until"),
 		}},
-		{Pattern: "GET /v1/commands/{id}", Caller: web.Operators, Handler: ro.ShowCommand, Doc: web.Doc{
+		{Pattern: "GET /v1/commands/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: ro.ShowCommand, Doc: web.Doc{
 			ID: "getCommand", Summary: "One command with its timeline and execution log",
 			Out: api.CommandDetail{},
 		}},
-		{Pattern: "POST /v1/commands/{id}/cancel", Caller: web.Operators, Handler: ro.CancelCommand, Doc: web.Doc{
+		{Pattern: "POST /v1/commands/{id}/cancel", Caller: web.Operators, Sight: web.Scoped, Handler: ro.CancelCommand, Doc: web.Doc{
 			ID: "cancelCommand", Summary: "Cancel a command",
 			Out: api.Command{},
 		}},
-		{Pattern: "POST /v1/commands/{id}/retry", Caller: web.Operators, Handler: web.WithBody(ro.RetryCommand), Doc: web.Doc{
+		{Pattern: "POST /v1/commands/{id}/retry", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(ro.RetryCommand), Doc: web.Doc{
 			ID: "retryCommand", Summary: "Retry a failed command, as a new rollout",
 			In: api.RetryRequest{}, Out: api.Rollout{},
 		}},

@@ -14,6 +14,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/waits"
 	"redflag/node/presence"
+	"redflag/node/view"
 )
 
 // Upcoming returns the changes that the selected machines have ahead of them.
@@ -22,7 +23,7 @@ func (ro *Rollouts) Upcoming(r *http.Request, selector api.Selector) (any, error
 	if err != nil || within <= 0 || within > waits.Horizon {
 		return nil, api.Errorf(api.CodeInvalid, "within must be a time of up to %d days", waits.Horizon/day).WithHint("write it as 24h or 7d")
 	}
-	return ro.upcoming(selector, within, ro.survey(r.Context())), nil
+	return ro.upcoming(view.Of(r.Context(), ro.replica), selector, within, ro.survey(r.Context())), nil
 }
 
 // survey has the last polls of all agents.
@@ -92,7 +93,7 @@ func membersOf(c *state.Course) *roaring.Bitmap {
 	return all
 }
 
-func (ro *Rollouts) upcoming(selector api.Selector, within time.Duration, seen *survey) api.Upcoming {
+func (ro *Rollouts) upcoming(v *view.View, selector api.Selector, within time.Duration, seen *survey) api.Upcoming {
 	st, now := ro.replica.State(), time.Now().UTC()
 	out := api.Upcoming{From: now, Until: now.Add(within), Changes: []api.UpcomingChange{}, Stopped: []api.UpcomingChange{}}
 	selected := st.Selected(selector)
@@ -101,8 +102,9 @@ func (ro *Rollouts) upcoming(selector api.Selector, within time.Duration, seen *
 		if !course.Kind.ChangesMachine() || !members.Intersects(selected) {
 			continue
 		}
+		course.Stopped = v.Wait(course.Stopped, course.ID)
 		f := newForecast(&course, calendarsOf(st, course.Kind, &course.Plan, members, course.Sent, seen.sighting), now)
-		for _, c := range ro.changesOf(f, roaring.And(members, selected), seen) {
+		for _, c := range ro.changesOf(v, f, roaring.And(members, selected), seen) {
 			switch {
 			case c.At.IsZero():
 				out.Stopped = append(out.Stopped, *c)
@@ -122,15 +124,16 @@ func (ro *Rollouts) upcoming(selector api.Selector, within time.Duration, seen *
 }
 
 // changesOf groups some members of a rollout by their sites and their waits.
-func (ro *Rollouts) changesOf(f *forecast, members *roaring.Bitmap, seen *survey) (all []*api.UpcomingChange) {
+func (ro *Rollouts) changesOf(v *view.View, f *forecast, members *roaring.Bitmap, seen *survey) (all []*api.UpcomingChange) {
 	type key struct {
 		site, dependsOn string
 		wait            api.Wait
 	}
-	groups, siteOf := map[key]*api.UpcomingChange{}, ro.Sites()
+	groups, siteOf := map[key]*api.UpcomingChange{}, ro.Sites(v)
 	restarts := ro.Restarts(f.Kind, f.Artifact, cmp.Or(f.Undoes, f.Version))
 	for ordinal, agent := range ro.replica.State().AgentsOf(members) {
 		m := seen.member(f.ID, ordinal)
+		m.step.Wait = v.Wait(m.step.Wait, f.ID)
 		k := key{site: siteOf(agent.ID), wait: f.changeWaitOf(m)}
 		if k.wait.EndsBy != api.EndsByPerson {
 			k.dependsOn = f.dependsOn(m, k.wait.Code)

@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/waits"
 	"redflag/node/presence"
+	"redflag/node/view"
 )
 
 // waitingSample is the number of agents that are asked why a rollout waits for them.
@@ -37,12 +38,12 @@ func (ro *Rollouts) addProgress(ctx context.Context, commands []api.Command) {
 	}
 	polls := ro.presence.Everywhere(ctx, presence.Query{Agents: agents})
 	for id, open := range byRollout {
-		ro.addWaits(id, open, polls)
+		ro.addWaits(view.Of(ctx, ro.replica), id, open, polls)
 	}
 }
 
 // addWaits is addProgress for the commands of one rollout.
-func (ro *Rollouts) addWaits(rolloutID string, commands []*api.Command, polls map[string]*api.Presence) {
+func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Command, polls map[string]*api.Presence) {
 	st, sight := ro.replica.State(), ro.presence.Sighter()
 	courses := st.Courses(rolloutID)
 	if len(courses) == 0 { // it has finished meanwhile
@@ -55,7 +56,7 @@ func (ro *Rollouts) addWaits(rolloutID string, commands []*api.Command, polls ma
 		m, p := &members[i], polls[c.AgentID]
 		m.ordinal, _ = st.Ordinal(c.AgentID)
 		if m.Sighting = sight(&agent, p); p != nil {
-			m.step, m.told = ro.stepOf(p, c)
+			m.step, m.told = ro.stepOf(v.Presence(p), c)
 		}
 		seen[m.ordinal] = m.Sighting
 		ordinals.Add(m.ordinal)
@@ -69,6 +70,7 @@ func (ro *Rollouts) addWaits(rolloutID string, commands []*api.Command, polls ma
 		}
 		return presence.Sighting{Zone: waits.AnyZone}
 	})
+	course.Stopped = v.Wait(course.Stopped, rolloutID)
 	f := newForecast(course, calendars, time.Now())
 	for i, c := range commands {
 		if w := f.waitOf(members[i]); w.Code != "" {
@@ -99,15 +101,16 @@ func (ro *Rollouts) stepOf(p *api.Presence, c *api.Command) (presence.Step, bool
 
 // WaitOf returns the wait of most of the commands that a rollout waits for, or nil.
 func (ro *Rollouts) WaitOf(ctx context.Context, rolloutID string) *api.Wait {
-	r, _ := ro.replica.State().Rollout(rolloutID)
+	r, _ := view.Of(ctx, ro.replica).Rollout(rolloutID)
 	ro.explainWaiting(ctx, &r)
 	return r.Wait
 }
 
 // explainWaiting adds to a rollout what most of the agents in question are doing, or why they wait.
 func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
+	v := view.Of(ctx, ro.replica)
 	if stop := ro.replica.State().Stopped(api.CommandID(r.ID, "-")); stop.Code != "" {
-		r.Wait = &stop
+		r.Wait = new(v.Wait(stop, r.ID))
 	}
 	if r.State != api.RolloutRunning || r.Working() == 0 {
 		return
@@ -119,7 +122,7 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 		return
 	}
 	var sample []api.Command
-	for _, id := range ro.replica.State().Working(r.ID, waitingSample) {
+	for _, id := range ro.replica.State().Working(r.ID, v.Agents(), waitingSample) {
 		sample = append(sample, slices.DeleteFunc(ro.replica.State().Unfinished(id), func(c api.Command) bool { return c.RolloutID != r.ID })...)
 	}
 	ro.addProgress(ctx, sample)

@@ -30,7 +30,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	if err != nil {
 		return err
 	}
-	if err := ro.checkPlan(e); err != nil {
+	if err := ro.checkPlan(ctx, e); err != nil {
 		return err
 	}
 	members := ro.replica.State().Selected(e.Selector)

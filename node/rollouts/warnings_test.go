@@ -122,12 +122,12 @@ func TestPerLabel(t *testing.T) {
 
 	e := s.entry("reboot", `"per_label": {"ring": 1}`, "")
 	e.Selector = api.Selector{Agents: []string{"m2"}}
-	require.NoError(t, s.ro.checkPlan(e), "another machine of the fleet has the label")
+	require.NoError(t, s.ro.checkPlan(t.Context(), e), "another machine of the fleet has the label")
 	s.Must(state.TypeCreateRollout, e)
 	s.Must(state.TypeLabelAgent, state.LabelAgent{AgentID: "m1", Remove: []string{"ring"}})
-	require.NoError(t, s.ro.checkPlan(e), "a repeated request")
+	require.NoError(t, s.ro.checkPlan(t.Context(), e), "a repeated request")
 	e.ID = "r2"
-	require.Error(t, s.ro.checkPlan(e))
+	require.Error(t, s.ro.checkPlan(t.Context(), e))
 }
 
 func TestPackagesThatNoCanaryHas(t *testing.T) {

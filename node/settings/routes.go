@@ -8,11 +8,11 @@ import (
 // Routes returns the routes of this package.
 func (st *Settings) Routes() []web.Route {
 	return []web.Route{
-		{Pattern: "GET /v1/settings", Caller: web.Operators, Handler: st.Show, Doc: web.Doc{
+		{Pattern: "GET /v1/settings", Caller: web.Operators, Sight: web.Scoped, Handler: st.Show, Doc: web.Doc{
 			ID: "getSettings", Summary: "The settings with their schema. With agent or node, the effective values for it.",
 			Out: api.SettingsView{}, Query: []string{"agent", "node"}, ETag: true,
 		}},
-		{Pattern: "GET /v1/settings/explain", Caller: web.Operators, Handler: st.Explain, Doc: web.Doc{
+		{Pattern: "GET /v1/settings/explain", Caller: web.Operators, Sight: web.Scoped, Handler: st.Explain, Doc: web.Doc{
 			ID: "explainSettings", Summary: "The layers that determine the settings of an agent or a node",
 			Out: []api.SettingExplained{}, Query: []string{"agent", "node", "key"},
 		}},

@@ -1,6 +1,8 @@
 package settings
 
 import (
+	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"redflag/internal/waits"
 	"redflag/node/access"
 	"redflag/node/replica"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -27,15 +30,39 @@ func New(r *replica.Replica, log hclog.Logger) *Settings { return &Settings{repl
 
 // Show returns the settings of the cluster, an agent or a node.
 func (st *Settings) Show(r *http.Request) (any, error) {
-	view := api.SettingsView{Settings: st.replica.State().Settings(), Layers: st.replica.State().SettingsLayers(), Specs: api.SettingSpecs}
+	shown := api.SettingsView{Settings: st.replica.State().Settings(), Layers: st.replica.State().SettingsLayers(), Specs: api.SettingSpecs}
 	target, named, err := st.settingsTarget(r)
 	if err != nil {
 		return nil, err
 	}
 	if named {
-		view.Settings = st.replica.State().SettingsFor(target)
+		shown.Settings = st.replica.State().SettingsFor(target)
 	}
-	return web.Tagged{Version: view.Version, Value: view}, nil
+	if v := view.Of(r.Context(), st.replica); !v.Whole() {
+		narrow(&shown, v)
+	}
+	return web.Tagged{Version: shown.Version, Value: shown}, nil
+}
+
+// narrow leaves the settings of agents, on the layers that apply to one of the reader's.
+func narrow(s *api.SettingsView, v *view.View) {
+	s.Specs = slices.DeleteFunc(slices.Clone(s.Specs), func(spec api.SettingSpec) bool { return !isForAgents(spec.Key) })
+	s.Values = maps.Clone(s.Values)
+	maps.DeleteFunc(s.Values, func(key api.SettingKey, _ string) bool { return !isForAgents(key) })
+	applies := map[string]bool{}
+	s.Layers = slices.DeleteFunc(s.Layers, func(value api.SettingValue) bool {
+		layer := value.Layer.String()
+		if _, known := applies[layer]; !known {
+			applies[layer] = v.Any(func(a *api.Agent) bool { return value.Layer.Covers(a.Target()) })
+		}
+		return !applies[layer] || !isForAgents(value.Key)
+	})
+}
+
+// isForAgents reports whether a setting is about single agents. Others can name any machine or package source.
+func isForAgents(key api.SettingKey) bool {
+	spec, _ := api.Spec(key)
+	return spec.Scope == api.ScopeAgent || spec.Scope == api.ScopeEvery
 }
 
 // settingsTarget returns the agent or node that the query parameters agent and node name.
@@ -46,14 +73,11 @@ func (st *Settings) settingsTarget(r *http.Request) (t api.SettingsTarget, named
 	case agent != "" && node != "":
 		return t, false, api.Errorf(api.CodeInvalid, "the parameters agent and node exclude each other").WithHint("use one of them")
 	case agent != "":
-		a, ok := st.replica.State().Agent(agent)
-		if !ok {
-			return t, false, api.Errorf(api.CodeNotFound, "there is no agent %q", agent).WithHint("list the agents: redflag agents")
-		}
-		return a.Target(), true, nil
+		a, err := view.Of(r.Context(), st.replica).Agent(agent)
+		return a.Target(), true, err
 	case node != "":
 		m, ok := st.replica.State().Node(node)
-		if !ok {
+		if !ok || web.ScopeOf(r.Context()) != nil {
 			return t, false, api.Errorf(api.CodeNotFound, "there is no node %q", node).WithHint("list the nodes: redflag nodes")
 		}
 		return api.SettingsTarget{Node: m.ID, Region: m.Region}, true, nil
@@ -99,7 +123,7 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 		return nil, err
 	}
 	telemetry.For(r.Context(), st.log).Info("settings changed", "layer", req.Layer.String(), "values", req.Values, "index", res.Index)
-	web.Warn(r.Context(), st.unknown(req.Layer)...)
+	web.Warn(r.Context(), st.unknown(r.Context(), req.Layer)...)
 	return st.Show(r)
 }
 
@@ -111,7 +135,7 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
 			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version may not read %q", key, value).WithHint("write %s", portable)
 		}
-		if key == api.SettingSiteNetworks && level < state.LevelForms {
+		if (key == api.SettingSiteNetworks || key == api.SettingAuditAge) && level < state.LevelForms {
 			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version do not know it", key).
 				WithHint("upgrade all nodes first: redflag nodes shows their versions")
 		}
@@ -142,9 +166,9 @@ func ignoredByEarlierNodes(key api.SettingKey, value string) bool {
 }
 
 // unknown returns a warning if a layer applies to no member. The cluster refuses unknown agents and nodes.
-func (st *Settings) unknown(l api.SettingsLayer) []string {
+func (st *Settings) unknown(ctx context.Context, l api.SettingsLayer) []string {
 	if l.Kind == api.LayerRegion {
 		return st.replica.UnknownRegion(l.Name, "")
 	}
-	return st.replica.Unknown(api.Selector{Labels: l.Labels})
+	return st.replica.Unknown(ctx, api.Selector{Labels: l.Labels})
 }

@@ -28,7 +28,7 @@ func (st *Settings) Explain(r *http.Request) (any, error) {
 	layers, effective := st.replica.State().ExplainSettings(target), st.replica.State().SettingsFor(target)
 	out := []api.SettingExplained{}
 	for _, spec := range api.SettingSpecs {
-		if only != "" && only != spec.Key {
+		if (only != "" && only != spec.Key) || (web.ScopeOf(r.Context()) != nil && !isForAgents(spec.Key)) {
 			continue
 		}
 		e := api.SettingExplained{Key: spec.Key, Value: spec.Default, Default: true, Layers: layers[spec.Key]}

@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/text"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -21,17 +22,25 @@ const forecastDays = 30
 func (s *Sites) Routes() []web.Route {
 	return []web.Route{
 		{Pattern: "POST " + pathNews, Caller: web.Nodes, Handler: web.WithBody(s.meshNews), MaxBody: api.MaxBody},
-		{Pattern: "GET /v1/sites", Caller: web.Operators, Handler: s.list, Doc: web.Doc{
+		{Pattern: "GET /v1/sites", Caller: web.Operators, Sight: web.Scoped, Handler: s.list, Doc: web.Doc{
 			ID: "listSites", Summary: "A page of sites by name, each with its bill for the current period", Out: web.Page[api.Site]{}, Query: []string{"after"},
 		}},
-		{Pattern: "GET /v1/sites/{name}", Caller: web.Operators, Handler: s.show, Doc: web.Doc{
+		{Pattern: "GET /v1/sites/{name}", Caller: web.Operators, Sight: web.Scoped, Handler: s.show, Doc: web.Doc{
 			ID: "getSite", Summary: "One site with its machines, the days of its period, and earlier periods", Out: api.SiteDetail{},
 		}},
 	}
 }
 
 func (s *Sites) list(r *http.Request) (any, error) {
-	return pageOf(s.All(r.Context()), r.URL.Query().Get("after")), nil
+	_, all := s.visible(r.Context())
+	return pageOf(all, r.URL.Query().Get("after")), nil
+}
+
+// visible is survey for the sites whose machines the reader sees all.
+func (s *Sites) visible(ctx context.Context) (*layout, []api.SiteDetail) {
+	v := view.Of(ctx, s.cfg.Replica)
+	l, all := s.survey(ctx)
+	return l, slices.DeleteFunc(all, func(d api.SiteDetail) bool { return !v.Has(d.Agents...) })
 }
 
 // pageSites is large because each page takes a survey of the fleet. It still fits into api.MaxBody.
@@ -53,15 +62,19 @@ func pageOf(all []api.SiteDetail, after string) web.Page[api.Site] {
 
 func (s *Sites) show(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	l, all := s.survey(r.Context())
+	l, all := s.visible(r.Context())
 	i := slices.IndexFunc(all, func(d api.SiteDetail) bool { return d.Name == name })
 	if i >= 0 {
 		return s.withHistory(r.Context(), l.sites[name], all[i])
 	}
 	hint := "redflag sites lists them"
-	if m := l.machines[name]; m != nil {
+	var known []string
+	for _, d := range all {
+		known = append(known, d.Name)
+	}
+	if m := l.machines[name]; m != nil && slices.Contains(known, m.site) {
 		hint = "that machine is in the site " + m.site
-	} else if similar := text.Similar(name, slices.Sorted(maps.Keys(l.sites))); similar != "" {
+	} else if similar := text.Similar(name, known); similar != "" {
 		hint = "did you mean " + similar + "? " + hint
 	}
 	return nil, api.Errorf(api.CodeNotFound, "there is no site %.100q", name).WithHint("%s", hint)
@@ -89,6 +102,9 @@ func (s *Sites) survey(ctx context.Context) (l *layout, all []api.SiteDetail) {
 	s.takeOwn()
 	l = s.regroup() // operators may have labelled or revoked machines that do not poll
 	scans, warnings := s.scans(), l.warnings()
+	if web.ScopeOf(ctx) != nil { // these name other sites and their machines
+		warnings = nil
+	}
 	for _, site := range s.bills(l) {
 		d := api.SiteDetail{Site: site}
 		d.Warnings = append(d.Warnings, warnings[d.Name]...)

@@ -21,6 +21,7 @@ import (
 	"redflag/node/observed"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/view"
 )
 
 // Config configures Sites. Every field is required.
@@ -82,14 +83,33 @@ func (s *Sites) Of(agent string) string {
 }
 
 // Namer returns a function that returns the name of an agent's site, as listings have it now.
-func (s *Sites) Namer() func(agent string) string {
-	l := s.current()
+// A site that has machines outside of the view is called Shared.
+func (s *Sites) Namer(v *view.View) func(agent string) string {
+	l, inside := s.current(), map[string]bool{}
 	return func(agent string) string {
-		if m := l.machines[agent]; m != nil {
-			return m.site
+		m := l.machines[agent]
+		if m == nil {
+			return ""
 		}
-		return ""
+		if _, known := inside[m.site]; !known {
+			inside[m.site] = v.Has(l.sites[m.site].agents...)
+		}
+		if !inside[m.site] {
+			return Shared
+		}
+		return m.site
 	}
+}
+
+// Shared stands for the name of a site that has machines outside of a reader's scope.
+const Shared = "(shared)"
+
+// AgentsOf returns the agents of a site. The caller must not change them.
+func (s *Sites) AgentsOf(name string) []string {
+	if st := s.current().sites[name]; st != nil {
+		return st.agents
+	}
+	return nil
 }
 
 // Earlier reports whether an agent has only polled without a meter, as those up to 1fa3513 do.

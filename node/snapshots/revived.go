@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -18,6 +19,12 @@ func revived(restored, present *state.Machine) (commands []string) {
 	for _, op := range restored.Operators() {
 		if now, ok := present.Operator(op.ID); ok && op.Live(time.Now()) && !now.RevokedAt.IsZero() {
 			commands = append(commands, "redflag operator revoke "+op.ID)
+		}
+	}
+	before := restored.People()
+	for _, person := range present.People() {
+		if !person.RevokedAt.IsZero() && slices.ContainsFunc(before, func(p api.Operator) bool { return p.ID == person.ID && !p.RevokedAt.Equal(person.RevokedAt) }) {
+			commands = append(commands, "redflag operator revoke "+person.ID)
 		}
 	}
 	for _, token := range restored.Tokens() {

@@ -58,12 +58,14 @@ func PageLimit(r *http.Request) (int, error) {
 	return v, nil
 }
 
-// SelectorOf parses the selector of a query. Without terms it selects all agents.
-func SelectorOf(r *http.Request) (api.Selector, error) {
-	if terms := r.URL.Query()["select"]; len(terms) > 0 {
-		return api.ParseSelector(terms...)
+// SelectorOf parses the selector of a query, and narrows it to the reader's scope. Without terms it selects all agents.
+func SelectorOf(r *http.Request) (s api.Selector, err error) {
+	if terms := r.URL.Query()["select"]; len(terms) == 0 {
+		s.All = true
+	} else if s, err = api.ParseSelector(terms...); err != nil {
+		return s, err
 	}
-	return api.Selector{All: true}, nil
+	return s.Within(ScopeOf(r.Context()))
 }
 
 // ValidInfoHash reports whether s has the form of an info hash: 40 lower-case hex digits.

@@ -11,6 +11,7 @@ import (
 type Route struct {
 	Pattern string // method and path, as for http.ServeMux
 	Caller  Caller
+	Sight   Sight // only for the operator API
 	Handler Handler
 	Doc     Doc // only for the operator API
 	// MaxBody is the maximum body size in bytes, if it differs from the default for these callers.

@@ -16,6 +16,7 @@ import (
 	"redflag/cmd/redflag/internal/daemon"
 	"redflag/cmd/redflag/internal/fleet"
 	"redflag/cmd/redflag/internal/keys"
+	"redflag/cmd/redflag/internal/login"
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/cmd/redflag/internal/rollouts"
 	"redflag/internal/outbound"
@@ -66,7 +67,7 @@ func New(version string) *cobra.Command {
 		&cobra.Group{ID: "trust", Title: "Manage keys and access:"},
 	)
 	root.AddCommand(slices.Concat(
-		keys.Commands(), artifacts.Commands(), rollouts.Commands(), patches.Commands(), fleet.Commands(), daemon.Commands(),
+		keys.Commands(), login.Commands(), artifacts.Commands(), rollouts.Commands(), patches.Commands(), fleet.Commands(), daemon.Commands(),
 	)...)
 	root.AddCommand(newVersionCommand())
 	root.InitDefaultCompletionCmd() // now, so that RefuseUnknown covers it

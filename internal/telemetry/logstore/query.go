@@ -73,6 +73,10 @@ func conditions(q api.LogQuery) (where string, args []any) {
 	if q.Source != "" {
 		add("source = ?", q.Source)
 	}
+	if len(q.Sources) > 0 {
+		list, _ := json.Marshal(q.Sources) // cannot fail for strings
+		add("source IN (SELECT value FROM json_each(?))", string(list))
+	}
 	if !q.Since.IsZero() {
 		add("at >= ?", q.Since.UnixNano())
 	}

@@ -1,6 +1,7 @@
 package compliance
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strconv"
@@ -8,11 +9,24 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/access"
+	"redflag/node/view"
 )
 
-// ListAcceptances returns all acceptances, oldest first.
-func (c *Compliance) ListAcceptances(*http.Request) (any, error) {
-	return c.Replica.State().Acceptances(), nil
+// ListAcceptances returns the acceptances, oldest first.
+func (c *Compliance) ListAcceptances(r *http.Request) (any, error) {
+	return c.acceptances(r.Context()), nil
+}
+
+// acceptances returns those that concern the reader's machines.
+func (c *Compliance) acceptances(ctx context.Context) []api.Acceptance {
+	v := view.Of(ctx, c.Replica)
+	all := slices.DeleteFunc(c.Replica.State().Acceptances(), func(a api.Acceptance) bool { return !v.Any(a.Selector.Matches) })
+	for i := range all {
+		if a := &all[i]; !v.Inside(a.Selector) {
+			a.Selector, a.Reason = v.Selector(a.Selector), view.Withheld
+		}
+	}
+	return all
 }
 
 // Accept records an acceptance, and returns it.

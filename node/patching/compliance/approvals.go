@@ -68,6 +68,21 @@ func (c *Compliance) approvals(ctx context.Context, p period) (all []approval, e
 			all = append(all, a)
 		}
 	})
+	if web.ScopeOf(ctx) != nil {
+		all = c.approvalsInSight(ctx, all)
+	}
 	slices.SortStableFunc(all, func(a, b approval) int { return cmp.Compare(a.At, b.At) })
 	return all, err
+}
+
+// approvalsInSight returns the approvals of the sets that a reader with a scope sees, without the numbers of their
+// audit records: those count what others do.
+func (c *Compliance) approvalsInSight(ctx context.Context, all []approval) (own []approval) {
+	visible := c.Visible(ctx)
+	for _, a := range all {
+		if a.Record = 0; visible(api.PatchesArtifact, a.Set) {
+			own = append(own, a)
+		}
+	}
+	return own
 }

@@ -43,9 +43,12 @@ type Compliance struct {
 	Current func() bool
 	// Commands calls f with the selected commands, including archived ones.
 	Commands func(ctx context.Context, filter api.CommandList, f func(*api.Command)) error
-	Logger   hclog.Logger
+	// Visible is that of package metadata. Only readers with a scope need it.
+	Visible func(context.Context) func(name, version string) bool
+	Logger  hclog.Logger
 
-	approved sync.Map // keys of the approvals that are already stored
+	approved sync.Map               // keys of the approvals that are already stored
+	reasoned atomic.Pointer[string] // key of the newest rollout that saveReasons has looked at
 
 	lacking replica.Memo[[2]uint64, map[string]time.Time] // by the positions of the state and of Store
 
@@ -83,15 +86,15 @@ func (c *Compliance) warnUnlessCurrent(ctx context.Context) {
 // Routes returns the routes of this package.
 func (c *Compliance) Routes() []web.Route {
 	return []web.Route{
-		{Pattern: "GET /v1/compliance", Caller: web.Operators, Handler: c.Show, Doc: web.Doc{
+		{Pattern: "GET /v1/compliance", Caller: web.Operators, Sight: web.Scoped, Handler: c.Show, Doc: web.Doc{
 			ID: "getCompliance", Summary: "The machines without missing security updates on each day, how long fixes took, and the machines beyond the limit",
 			Out: api.Compliance{}, Query: []string{"select", "by", "days", "month", "limit_days"},
 		}},
-		{Pattern: "GET /v1/report", Caller: web.Operators, Handler: c.Report, Doc: web.Doc{
+		{Pattern: "GET /v1/report", Caller: web.Operators, Sight: web.Scoped, Handler: c.Report, Doc: web.Doc{
 			ID: "getReport", Summary: "A report for auditors as a file: what was patched, what is missing and since when, who approved, and what failed",
 			Media: "application/octet-stream", Query: []string{"select", "by", "days", "month", "limit_days", "format"},
 		}},
-		{Pattern: "GET /v1/acceptances", Caller: web.Operators, Handler: c.ListAcceptances, Doc: web.Doc{
+		{Pattern: "GET /v1/acceptances", Caller: web.Operators, Sight: web.Scoped, Handler: c.ListAcceptances, Doc: web.Doc{
 			ID: "listAcceptances", Summary: "The decisions to live without updates that machines keep back, also those that have ended",
 			Out: []api.Acceptance{},
 		}},

@@ -24,6 +24,7 @@ const (
 	keySet      = "fixes/"    // followed by gap.Set
 	keyClosed   = "closed/"   // followed by random text; holds gaps that ended together, by agent
 	keyApproval = "approval/" // followed by the version of a patch set
+	keyReason   = "reason/"   // followed by the ID of a rollout
 )
 
 // history is an in-memory copy of stored records.
@@ -177,6 +178,7 @@ func (c *Compliance) Expire(ctx context.Context, now time.Time) error {
 	return errors.Join(
 		c.Store.Expire(ctx, keyClosed, before, nil),
 		c.Store.Expire(ctx, keyApproval, before, nil),
+		c.Store.Expire(ctx, keyReason, before, nil),
 		c.Store.Expire(ctx, keySet, now.Add(-2*setRefresh), func(key string) bool { return used[key] }),
 		c.Store.Expire(ctx, keyStanding, before, func(key string) bool {
 			a, _, ok := c.Replica.State().Member(strings.TrimPrefix(key, keyStanding))

@@ -3,6 +3,7 @@ package compliance
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"time"
 
@@ -86,7 +87,7 @@ func (c *Compliance) save(ctx context.Context, h *history, agents []string) erro
 		}
 	}
 	clear(h.closed)
-	return c.saveApprovals(ctx)
+	return errors.Join(c.saveApprovals(ctx), c.saveReasons(ctx))
 }
 
 // missingSets returns the sets that have to be stored for the given gaps.

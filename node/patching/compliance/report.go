@@ -20,6 +20,7 @@ type report struct {
 	machines    []machine
 	fixes       map[fix]api.Fixes
 	approvals   []approval
+	reasons     []reason
 	failures    []failure
 	restarts    []restart
 	acceptances []api.Acceptance // that held at some time of the period
@@ -103,7 +104,10 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	if rep.approvals, err = c.approvals(ctx, q.period); err != nil {
 		return nil, err
 	}
-	rep.acceptances = slices.DeleteFunc(c.Replica.State().Acceptances(), func(a api.Acceptance) bool {
+	if rep.reasons, err = c.reasons(ctx, rep); err != nil {
+		return nil, err
+	}
+	rep.acceptances = slices.DeleteFunc(c.acceptances(ctx), func(a api.Acceptance) bool {
 		return a.From.Unix() > q.to || a.Until.Unix() < q.from || !slices.ContainsFunc(rep.machines, func(m machine) bool { return a.Selector.Matches(m.Agent) })
 	})
 	rep.restarts = rep.restartsDue()

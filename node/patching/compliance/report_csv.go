@@ -23,7 +23,7 @@ type row struct {
 	cause, until                                       string
 }
 
-// writeCSV writes a row for each machine, finding, pending restart, acceptance, approval and failure.
+// writeCSV writes a row for each machine, finding, pending restart, acceptance, approval, reason and failure.
 func (rep *report) writeCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	write := func(r row) { // out.Error reports a failure
@@ -58,6 +58,9 @@ func (rep *report) writeCSV(w io.Writer) error {
 	}
 	for _, a := range rep.approvals {
 		write(row{record: "approved", patchSet: a.Set, operator: a.Who, at: stamp(a.At)})
+	}
+	for _, r := range rep.reasons {
+		write(row{record: "rollout", agent: r.Selector.String(), name: r.What, operator: r.Who, at: stamp(r.At), command: r.Rollout, note: r.Text})
 	}
 	for _, f := range rep.failures {
 		write(row{record: "failed", agent: f.Agent, region: f.Region, status: string(f.State), at: stamp(f.At), patchSet: f.Set, command: f.Command, note: f.Reason})

@@ -47,7 +47,7 @@ func (rep *report) writeHTML(w io.Writer) error {
 		"Accepted": rep.updateRows(func(f finding) bool { return f.accepted != nil }),
 		"Patched":  rep.updateRows(func(f finding) bool { return f.until != 0 }),
 		"Machines": rep.machineRows(), "Acceptances": rep.acceptances, "Strict": rep.strictSince(),
-		"Approvals": rep.approvals, "Failures": rep.failures, "Restarts": rep.restarts,
+		"Approvals": rep.approvals, "Reasons": rep.reasons, "Failures": rep.failures, "Restarts": rep.restarts,
 	})
 }
 

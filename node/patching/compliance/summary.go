@@ -33,7 +33,7 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 		return nil, err
 	}
 	c.catchUp(ctx, h, q.now)
-	acceptances := c.Replica.State().Acceptances()
+	acceptances := c.acceptances(ctx)
 	for a := range c.Replica.AgentsAfter("") {
 		if q.selector.Matches(a) {
 			all = append(all, h.machine(a, acceptances))

@@ -15,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/node/patching/inventory"
 	"redflag/node/replica"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -42,7 +43,7 @@ type History struct {
 // Routes returns the routes of this package.
 func (h *History) Routes() []web.Route {
 	return []web.Route{
-		{Pattern: "GET /v1/agents/{id}/history", Caller: web.Operators, Handler: web.With(web.PageLimit, h.Show), Doc: web.Doc{
+		{Pattern: "GET /v1/agents/{id}/history", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.PageLimit, h.Show), Doc: web.Doc{
 			ID: "getAgentHistory", Summary: "What commands have changed on a machine, and what has changed otherwise, newest first",
 			Out: []api.MachineChange{}, Query: []string{"limit"},
 		}},
@@ -58,8 +59,8 @@ type doubt struct {
 // Show returns the latest entries of a machine's history, and warns about what they may lack.
 func (h *History) Show(r *http.Request, limit int) (any, error) {
 	ctx, agent := r.Context(), r.PathValue("id")
-	if _, ok := h.Replica.State().Agent(agent); !ok {
-		return nil, api.Errorf(api.CodeNotFound, "there is no agent %q", agent).WithHint("list the agents: redflag agents")
+	if _, err := view.Of(ctx, h.Replica).Agent(agent); err != nil {
+		return nil, err
 	}
 	m := &machine{history: h, sets: map[string]patchSet{}}
 	changes := h.changesOf(ctx, agent)

@@ -24,11 +24,11 @@ func (inv *Inventory) Routes() []web.Route {
 	filters := web.Paged("select", "name", "version", "below", "source", "kind")
 	return []web.Route{
 		web.On("POST /v1/inventory", web.Agents, web.WithBody(inv.Receive)),
-		{Pattern: "GET /v1/packages", Caller: web.Operators, Handler: inv.List, Doc: web.Doc{
+		{Pattern: "GET /v1/packages", Caller: web.Operators, Sight: web.Scoped, Handler: inv.List, Doc: web.Doc{
 			ID: "listPackages", Summary: "A page of the packages, images and payloads that machines have installed. name and source may contain *, and version 5.6.1 matches 1:5.6.1-2. With source, version and below compare the version of the source.",
 			Out: api.PackageList{}, Query: filters,
 		}},
-		{Pattern: "GET /v1/packages/agents", Caller: web.Operators, Handler: inv.ListAgents, Doc: web.Doc{
+		{Pattern: "GET /v1/packages/agents", Caller: web.Operators, Sight: web.Scoped, Handler: inv.ListAgents, Doc: web.Doc{
 			ID: "listPackageAgents", Summary: "A page of the agents whose machines have these packages",
 			Out: web.Page[api.PackageAgent]{}, Query: filters,
 		}},

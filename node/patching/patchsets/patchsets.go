@@ -26,6 +26,7 @@ import (
 	"redflag/node/payloads"
 	"redflag/node/presence"
 	"redflag/node/replica"
+	"redflag/node/view"
 	"redflag/payload/pack"
 )
 
@@ -67,6 +68,8 @@ type Config struct {
 	OnApproval func(*api.PatchSet)
 	// Earlier reports whether an agent runs a version up to 1fa3513.
 	Earlier func(agent string) bool
+	// Visible is that of package metadata.
+	Visible func(context.Context) func(name, version string) bool
 	Logger  hclog.Logger
 }
 
@@ -248,7 +251,21 @@ func (p *PatchSets) read(a api.Artifact) (*keptSet, error) {
 // List returns the approved sets that the nodes keep, and how far each region has their
 // files.
 func (p *PatchSets) List(r *http.Request) (any, error) {
-	return p.status(r.Context()), nil
+	all, v := p.status(r.Context()), view.Of(r.Context(), p.Replica)
+	if v.Whole() {
+		return all, nil
+	}
+	visible := p.Visible(r.Context())
+	all = slices.DeleteFunc(all, func(s api.PatchSetStatus) bool { return !visible(api.PatchesArtifact, s.Version) })
+	for i := range all {
+		all[i].Regions = slices.DeleteFunc(all[i].Regions, func(g api.PatchRegionStatus) bool { return !v.Names().Regions[g.Region] })
+		for j := range all[i].Regions {
+			if g := &all[i].Regions[j]; g.Problem != "" { // it names a package source, which may be another's
+				g.Problem = "a file cannot be fetched; an operator without a scope sees why"
+			}
+		}
+	}
+	return all, nil
 }
 
 func (p *PatchSets) status(ctx context.Context) []api.PatchSetStatus {

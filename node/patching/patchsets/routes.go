@@ -9,7 +9,7 @@ import (
 func (p *PatchSets) Routes() []web.Route {
 	return []web.Route{
 		web.On("GET /v1/mesh/patchsets", web.Nodes, p.MeshState),
-		{Pattern: "GET /v1/patchsets", Caller: web.Operators, Handler: p.List, Doc: web.Doc{
+		{Pattern: "GET /v1/patchsets", Caller: web.Operators, Sight: web.Scoped, Handler: p.List, Doc: web.Doc{
 			ID: "listPatchSets", Summary: "The newest approved patch sets, and how far each region has their files",
 			Out: []api.PatchSetStatus{},
 		}},

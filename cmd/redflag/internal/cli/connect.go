@@ -54,6 +54,18 @@ func Connect(cmd *cobra.Command) (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cred.SignIn != nil {
+		session, err := ReadSession(cred.SignIn)
+		if err != nil {
+			return nil, err
+		}
+		cred.Key = session.Key
+	}
+	return ConnectWith(cmd, cred)
+}
+
+// ConnectWith is ClientFor with the nodes that earlier commands have learned of.
+func ConnectWith(cmd *cobra.Command, cred identity.Credential) (*api.Client, error) {
 	known := ServersFor(cred)
 	if known == nil || cmd.Flags().Changed("server") {
 		return ClientFor(cmd, cred)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -66,9 +67,11 @@ func UpgradeCredential(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
+	if old.SignIn != nil {
+		return Printf(cmd, "%s has no API token: its users sign in\n", path)
+	}
 	if old.Key != nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s has a key already\n", path)
-		return err
+		return Printf(cmd, "%s has a key already\n", path)
 	}
 	nextPath := path + ".new"
 	next, err := ReadCredential(nextPath)
@@ -126,4 +129,21 @@ func Whoami(cmd *cobra.Command, client *api.Client) (self api.Whoami, err error)
 		err = api.Errorf(api.CodeUnavailable, "the node runs a version that does not know keys of operators").WithHint("upgrade all nodes first")
 	}
 	return self, err
+}
+
+// SeesAll reports whether the caller may read about the whole cluster. Commands ask before a request that they can do
+// without, because its refusal would be in the audit log.
+func SeesAll(ctx context.Context, client *api.Client) bool {
+	var self api.Whoami
+	return (client.Key != nil || client.Bearer != "") && client.Do(ctx, http.MethodGet, "/v1/operators/self", nil, &self) == nil && self.Sight() == nil
+}
+
+// Sharable returns the caller's credential without its secret, and with all known nodes.
+func Sharable(cmd *cobra.Command) (identity.Credential, error) {
+	path, _ := cmd.Flags().GetString("credential")
+	cred, err := ReadCredential(path)
+	if known := ServersFor(cred); known != nil {
+		cred.Servers = known.Known
+	}
+	return identity.Credential{Servers: cred.Servers, Authorities: cred.Authorities}, err
 }

@@ -38,6 +38,7 @@ var (
 	regionObject    = object{plural: "regions", list: unpaged("/v1/regions", func(r api.Region) string { return r.Name })}
 	siteObject      = object{plural: "sites", list: paged("/v1/sites", func(s api.Site) string { return s.Name })}
 	operatorObject  = object{plural: "operators", listing: "operator list", list: unpaged("/v1/operators", func(o api.Operator) string { return o.ID })}
+	providerObject  = object{plural: "providers", listing: "provider list", list: unpaged("/v1/providers", func(p api.ProviderStatus) string { return p.Name })}
 	artifactObject  = object{plural: "artifacts", list: paged("/v1/artifacts", ArtifactName)}
 	rolloutObject   = object{plural: "rollouts", listing: "rollout list", list: paged("/v1/rollouts", func(r api.Rollout) string { return r.ID }), prefix: "r-", length: 28}
 	tokenObject     = object{plural: "tokens", listing: "token list", list: paged("/v1/tokens", func(t api.Token) string { return t.ID }), prefix: "t-", length: 18}
@@ -59,7 +60,7 @@ var ArgumentsOf = map[string][]object{
 	"commands": {commandObject}, "commands show": {commandObject}, "commands retry": {commandObject}, "commands cancel": {commandObject},
 	"settings set": {settingObject}, "settings unset": {settingObject}, "settings explain": {settingObject},
 	"sites": {siteObject}, "sites show": {siteObject},
-	"nodes remove": {nodeObject}, "operator revoke": {operatorObject}, "token revoke": {tokenObject},
+	"nodes remove": {nodeObject}, "operator revoke": {operatorObject}, "token revoke": {tokenObject}, "provider remove": {providerObject},
 }
 
 // flagObjects is what flags of the operator's commands name.
@@ -235,14 +236,14 @@ func selectors(cmd *cobra.Command, c *api.Client, typed string) ([]string, error
 		}
 		return ids, err
 	}
-	regions, err := regionObject.list(cmd, c, "")
-	if err != nil {
+	var counts api.AgentSummary // unlike the list of regions, a reader with a scope gets it
+	if err := c.Do(cmd.Context(), http.MethodGet, "/v1/agent-counts", nil, &counts); err != nil {
 		return nil, err
 	}
 	agents, err := api.List[api.Agent](cmd.Context(), c, "/v1/agents", nil, MaxCompletions)
 	out := []string{"all", "agent:"}
-	for _, r := range regions {
-		out = append(out, "region:"+r)
+	for _, r := range counts.Regions {
+		out = append(out, "region:"+r.Region)
 	}
 	for _, a := range agents {
 		for k, v := range a.Labels {

@@ -43,10 +43,10 @@ type Servers struct {
 // ServersFor returns the list for a credential, or nil if it has no CA for the nodes.
 func ServersFor(cred identity.Credential) *Servers {
 	dir, err := os.UserCacheDir()
-	if err != nil || cred.Authorities == "" || cred.Key == nil || !api.ValidID(cred.Key.Cluster) {
+	if err != nil || cred.Authorities == "" || !api.ValidID(cred.Cluster()) {
 		return nil
 	}
-	fresh := Servers{Credential: cred.Servers, Known: cred.Servers, path: filepath.Join(dir, "redflag", "servers-"+cred.Key.Cluster+".json"), age: serversAge}
+	fresh := Servers{Credential: cred.Servers, Known: cred.Servers, path: filepath.Join(dir, "redflag", "servers-"+cred.Cluster()+".json"), age: serversAge}
 	s := fresh
 	b, err := durable.ReadFile(s.path, 64<<10)
 	if err != nil || json.Unmarshal(b, &s) != nil || !slices.Equal(s.Credential, cred.Servers) || len(s.Known) == 0 {
@@ -68,7 +68,7 @@ func (s *Servers) refresh(ctx context.Context, client *api.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var nodes []api.Node
-	if client.Do(ctx, http.MethodGet, "/v1/nodes", nil, &nodes) != nil {
+	if !SeesAll(ctx, client) || client.Do(ctx, http.MethodGet, "/v1/nodes", nil, &nodes) != nil {
 		return
 	}
 	known := reachable(client.Server(), nodes, s.Known)

@@ -3,9 +3,9 @@ package fleet
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -15,8 +15,10 @@ import (
 	"redflag/cmd/redflag/internal/approvals"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
+	"redflag/cmd/redflag/internal/login"
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/node/dashboard"
+	"redflag/node/identity"
 	"redflag/node/web"
 )
 
@@ -31,37 +33,31 @@ func newDashboardCommand() *cobra.Command {
 
 The pages come from this binary, so that a stolen node cannot change them. The command forwards
 their requests to a node that responds, and checks its certificate, which browsers do not accept.
-Sign in with your credential file. The command runs until you stop it with Ctrl-C.
+Sign in with your credential file, or at your provider if the file is one for redflag login.
+The command runs until you stop it with Ctrl-C.
 
 The Patches page can approve updates if this machine has the signing keys. This command then
 checks and signs the set, as redflag patches approve does. The page asks for the passphrase each
 time. The keys reach neither the browser nor a node.`,
 		Example: "  redflag dashboard\n  redflag dashboard --listen 127.0.0.1:8080",
 		Args:    cli.ExactArgs(),
-		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
-			self, err := cli.Whoami(cmd, client)
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			at, stranger, err := login.Connect(cmd)
 			if err != nil {
 				return err
 			}
-			if cmd.PostRun != nil { // refreshes the list of nodes, so that the loss of one does not end this command
-				cmd.PostRun(cmd, nil)
-				if client, err = cli.Connect(cmd); err != nil {
-					return err
-				}
-			}
-			l, err := (&net.ListenConfig{}).Listen(cmd.Context(), "tcp", listen)
-			if err != nil && !cmd.Flag("listen").Changed { // another dashboard has the port, or the swarm of an agent
-				l, err = (&net.ListenConfig{}).Listen(cmd.Context(), "tcp", "127.0.0.1:0")
-			}
+			l, err := listenLocally(cmd, listen)
 			if err != nil {
-				return api.Errorf(api.CodeInvalid, "cannot listen: %v", err).WithHint("choose another address with --listen 127.0.0.1:PORT")
+				return err
 			}
-			if ip, ok := l.Addr().(*net.TCPAddr); !ok || !ip.IP.IsLoopback() {
-				return errors.Join(cli.Usagef("--listen %s is not a loopback address: without TLS, others could read what you see", listen), l.Close())
+			defer l.Close()
+			d := &localDashboard{cmd: cmd, address: "http://" + l.Addr().String() + "/", at: at, stranger: stranger}
+			d.prepare = func(client *api.Client) approvals.Prepare { return patches.Approver(client, keysAt, role, keyrings) }
+			if err := d.start(); err != nil {
+				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "open http://%s/ and sign in as %s with %s\n", l.Addr(), self.ID, cmd.Flag("credential").Value)
-			return serveDashboard(cmd.Context(), l, client, patches.Approver(client, keysAt, role, keyrings))
-		}),
+			return d.serve(cmd.Context(), l)
+		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser; if the default port is taken, a free one")
 	cmd.Flags().StringVar(&keysAt, "keys", keys.DefaultDir(), "directory of the signing keys, for approving patches")
@@ -71,15 +67,81 @@ time. The keys reach neither the browser nor a node.`,
 	return cmd
 }
 
-// serveDashboard serves the pages on l until ctx ends, and forwards their requests to the API. The
-// browser signs them, so that other programs on this machine cannot use the address.
-func serveDashboard(ctx context.Context, l net.Listener, client *api.Client, prepare approvals.Prepare) error {
+// listenLocally opens the port for the browser.
+func listenLocally(cmd *cobra.Command, address string) (net.Listener, error) {
+	l, err := (&net.ListenConfig{}).Listen(cmd.Context(), "tcp", address)
+	if err != nil && !cmd.Flag("listen").Changed { // another dashboard has the port, or the swarm of an agent
+		l, err = (&net.ListenConfig{}).Listen(cmd.Context(), "tcp", "127.0.0.1:0")
+	}
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "cannot listen: %v", err).WithHint("choose another address with --listen 127.0.0.1:PORT")
+	}
+	if ip, ok := l.Addr().(*net.TCPAddr); !ok || !ip.IP.IsLoopback() {
+		return nil, errors.Join(cli.Usagef("--listen %s is not a loopback address: without TLS, others could read what you see", address), l.Close())
+	}
+	return l, nil
+}
+
+// localDashboard serves the pages, and forwards their requests to the API. The browser signs them, so that other
+// programs on this machine cannot use the address.
+type localDashboard struct {
+	cmd     *cobra.Command
+	address string
+	prepare func(*api.Client) approvals.Prepare
+	// at and stranger, a client without a key, are nil unless the operator signs in at a provider.
+	at       *identity.SignIn
+	stranger *api.Client
+
+	routes atomic.Pointer[http.ServeMux] // those that need the operator's key, which a sign-in replaces
+	signIn signInState
+}
+
+// localAPI writes the answers of this process.
+var localAPI = web.NewServer("", hclog.NewNullLogger(), func(string, int, time.Duration) {})
+
+// start connects to the cluster, after a sign-in if that is needed, and says where the pages are.
+func (d *localDashboard) start() error {
+	self, err := d.connect()
+	if d.at != nil {
+		return d.startSession(err)
+	}
+	if err != nil {
+		return err
+	}
+	return cli.Printf(d.cmd, "open %s and sign in as %s with %s\n", d.address, self.ID, d.cmd.Flag("credential").Value)
+}
+
+// connect makes the routes for the present key of the credential.
+func (d *localDashboard) connect() (self api.Whoami, _ error) {
+	client, err := cli.Connect(d.cmd)
+	if err != nil {
+		return self, err
+	}
+	if self, err = cli.Whoami(d.cmd, client); err != nil {
+		return self, err
+	}
+	if d.cmd.PostRun != nil { // refreshes the list of nodes, so that the loss of one does not end this command
+		d.cmd.PostRun(d.cmd, nil)
+		if client, err = cli.Connect(d.cmd); err != nil {
+			return self, err
+		}
+	}
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", nodeProxy{client})
+	mux.Handle(approvals.Prefix, approvals.Handler(d.cmd.Context(), localAPI, client.Key, d.prepare(client)))
+	d.routes.Store(mux)
+	return self, nil
+}
+
+// serve serves on l until ctx ends.
+func (d *localDashboard) serve(ctx context.Context, l net.Listener) error {
+	mux := http.NewServeMux()
+	keyed := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { d.routes.Load().ServeHTTP(w, r) })
+	mux.Handle("/v1/", keyed)
+	mux.Handle(approvals.Prefix, keyed)
 	mux.Handle("/", dashboard.Handler())
-	hosts := web.NewServer("", hclog.NewNullLogger(), func(string, int, time.Duration) {})
-	mux.Handle(approvals.Prefix, approvals.Handler(ctx, hosts, client.Key, prepare))
-	server := &http.Server{Handler: hosts.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}
+	d.addSignInRoutes(ctx, mux)
+	server := &http.Server{Handler: localAPI.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {

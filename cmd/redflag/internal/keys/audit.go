@@ -23,7 +23,7 @@ func newAuditCommand() *cobra.Command {
 		Use:     "audit",
 		GroupID: "trust",
 		Short:   "Show and verify the audit log",
-		Long: `Show and verify the audit log: who changed what, and from where, oldest first.
+		Long: `Show and verify the audit log: who changed what, signed in or was refused, and from where, oldest first.
 
 --json prints the requests themselves, with the node that received them and their
 correlation id.`,
@@ -50,7 +50,7 @@ correlation id.`,
 				return cli.Printf(cmd, "the hash chain of %d records is intact\n", len(records))
 			}
 			if since != "" && len(records) > 0 && records[0].Seq > 1 && records[0].At.After(filter.Since) {
-				cli.Warn(cmd, "the audit log has dropped the records before "+cli.Stamp(records[0].At), "export it regularly with --csv")
+				cli.Warn(cmd, "the audit log has dropped the records before "+cli.Stamp(records[0].At), "raise the setting "+string(api.SettingAuditAge)+", or export the log regularly with --csv")
 			}
 			kept := []api.AuditRecord{}
 			for _, r := range records {

@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/consensus/state"
 )
 
 func newOperatorCommand() *cobra.Command {
@@ -25,10 +26,11 @@ A person has a credential file with a key, which signs each request. Every node 
 the signature, so that no node can make a change by itself. A program that cannot sign,
 such as Prometheus or curl, has an API token instead, and cannot be an admin.
 
-A viewer can read everything. An operator can also publish and create rollouts. An admin
-can also change settings, registration tokens, trust and operators. A scope limits the
-agents that an operator can act on. The credential that the first node wrote belongs to the
-admin "founder"; revoke it once there is another admin.`,
+A viewer can read. An operator can also publish, and create and steer rollouts. An admin
+can also change settings, registration tokens, trust and operators. A scope limits what a viewer
+reads, and the agents that an operator acts on. The credential that the first node wrote belongs
+to the admin "founder"; revoke it once there is another admin. People can also sign in with
+their company's account: see redflag provider.`,
 		Example: "  redflag operator create alice --role operator --scope region:eu-west --out alice.json",
 	}
 	cli.AddClientFlags(cmd)
@@ -59,22 +61,33 @@ operator who can make changes has a key, the cluster accepts only signed changes
 		},
 	}
 	cmd.AddCommand(newOperatorCreate(), newOperatorRenew(), newOperatorRecover(), list, self, upgrade, &cobra.Command{
-		Use: "revoke NAME", Short: "Revoke an operator's key or token",
+		Use: "revoke NAME", Short: "Revoke an operator's key or token, or end the sessions of a person",
+		Long: `Revoke an operator's key or token, or end the sessions of a person.
+
+For somebody who has signed in, this also revokes the viewers and the registration tokens that
+the person has created. Disable the account at the provider first, or its owner can sign in again.`,
 		Example: "  redflag operator revoke alice", Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(args[0]), nil, nil); err != nil {
+			name := args[0]
+			if strings.Contains(name, "@") {
+				name = state.PersonName(name)
+			}
+			if err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(name), nil, nil); err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "%s is revoked\n", args[0])
+			return cli.Printf(cmd, "%s is revoked\n", name)
 		},
 	})
 	return cmd
 }
 
+const scopeOnlyHelp = "let an operator read only about its scope, as a viewer does"
+
 func newOperatorCreate() *cobra.Command {
 	var role, out string
 	var scope []string
 	var ttl time.Duration
+	var scopeOnly bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an operator with a credential file, or with an API token",
@@ -86,7 +99,7 @@ a program. The key is created by this command; the cluster only gets its public 
   redflag operator create prometheus --ttl 1y`,
 		Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := api.CreateOperatorRequest{ID: args[0], Role: api.OperatorRole(role), TTL: api.Duration(ttl), Token: out == ""}
+			req := api.CreateOperatorRequest{ID: args[0], Role: api.OperatorRole(role), TTL: api.Duration(ttl), Token: out == "", ScopeOnly: scopeOnly}
 			if len(scope) > 0 {
 				s, err := api.ParseSelector(strings.Join(scope, ","))
 				if err != nil {
@@ -107,7 +120,8 @@ a program. The key is created by this command; the cluster only gets its public 
 	}
 	f := cmd.Flags()
 	f.StringVar(&role, "role", string(api.OperatorViewer), "viewer, operator or admin")
-	f.StringSliceVar(&scope, "scope", nil, "agents that the operator can act on (default: all): "+cli.TermsHelp)
+	f.StringSliceVar(&scope, "scope", nil, "agents that a viewer can read about, or an operator act on (default: all): "+cli.TermsHelp)
+	f.BoolVar(&scopeOnly, "scope-only", false, scopeOnlyHelp)
 	f.DurationVar(&ttl, "ttl", 90*24*time.Hour, "lifetime of the key or token")
 	f.StringVar(&out, "out", "", "write a credential file with a key instead of printing an API token")
 	cli.AddJSONFlag(cmd)
@@ -161,15 +175,11 @@ func validity(op *api.Operator) string {
 // writeNewCredential writes a credential file for a new operator, with the servers and
 // authorities of the caller's file.
 func writeNewCredential(cmd *cobra.Command, out string, key api.OperatorKey) error {
-	path, _ := cmd.Flags().GetString("credential")
-	cred, err := cli.ReadCredential(path)
+	cred, err := cli.Sharable(cmd)
 	if err != nil {
 		return err
 	}
-	if known := cli.ServersFor(cred); known != nil {
-		cred.Servers = known.Known
-	}
-	cred.Key, cred.Token = &key, ""
+	cred.Key = &key
 	return cli.CreateCredential(out, cred)
 }
 
@@ -181,12 +191,17 @@ func operatorList(cmd *cobra.Command, _ []string) error {
 			switch {
 			case !o.RevokedAt.IsZero():
 				state = "revoked"
+			case o.Provider != "":
+				state = "signs in at " + o.Provider
 			case !o.Live(time.Now()):
 				state = "expired"
 			}
 			scope := "all"
 			if o.Scope != nil {
 				scope = o.Scope.String()
+			}
+			if o.Scope != nil && o.Sight() == nil {
+				scope += " (reads all)"
 			}
 			rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
 		}

@@ -50,12 +50,12 @@ no longer valid. Without such a file, pass --server and --ca.`,
 				op, err := ceremony.SignRecovery(cmd.Context(), client, repo, request)
 				return printRecovered(cmd, op, err)
 			}
-			key := api.NewOperatorKey(cred.Key.Cluster, args[0])
+			key := api.NewOperatorKey(cred.Cluster(), args[0])
 			req, err := repo.NewRecovery(args[0], key.Public(), time.Now())
 			if err != nil {
 				return err
 			}
-			cred.Key, cred.Token = &key, ""
+			cred.Key, cred.Token, cred.SignIn = &key, "", nil
 			if err := cli.CreateCredential(out, cred); err != nil {
 				return err
 			}
@@ -82,7 +82,7 @@ func lostCredential(cmd *cobra.Command, ca string) (cred identity.Credential, er
 	if ca == "" {
 		path, _ := cmd.Flags().GetString("credential")
 		cred, err = cli.ReadCredential(path)
-		if (err == nil && cred.Key == nil) || api.CodeOf(err) == api.CodeUnauthenticated {
+		if (err == nil && cred.Cluster() == "") || api.CodeOf(err) == api.CodeUnauthenticated {
 			return cred, api.Errorf(api.CodeInvalid, "%s is not there, or has no key that names the cluster", path).
 				WithHint("pass --server https://HOST:7421 and --ca FILE, with identity/ca.pem from the data directory of a node")
 		}

@@ -17,6 +17,7 @@ import (
 func newOperatorRenew() *cobra.Command {
 	var out string
 	var ttl time.Duration
+	var scopeOnly bool
 	cmd := &cobra.Command{
 		Use:   "renew [NAME]",
 		Short: "Replace the key or API token of an operator by a new one (admins only)",
@@ -42,9 +43,15 @@ ends at the time that an admin chose.`,
 			if self.Role != api.OperatorAdmin {
 				return api.Errorf(api.CodeDenied, "%s is not an admin", self.ID).WithHint("ask an admin for: redflag operator renew %s --out FILE", name)
 			}
+			if self.Provider != "" && name == self.ID {
+				return api.Errorf(api.CodeConflict, "a session cannot be renewed").WithHint("redflag login")
+			}
 			req, err := renewalOf(cmd, client, name)
 			if err != nil {
 				return err
+			}
+			if cmd.Flags().Changed("scope-only") {
+				req.ScopeOnly = scopeOnly
 			}
 			if ttl != 0 && name == api.Founder {
 				return cli.Usagef("the key of %s does not expire, so it takes no --ttl", name)
@@ -66,6 +73,7 @@ ends at the time that an admin chose.`,
 		}),
 	}
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new key or token (default: that of the old one)")
+	cmd.Flags().BoolVar(&scopeOnly, "scope-only", false, scopeOnlyHelp+" (default: as before)")
 	cmd.Flags().StringVar(&out, "out", "", "credential file for the new key")
 	cli.AddJSONFlag(cmd)
 	return cmd
@@ -118,6 +126,8 @@ func renewalOf(cmd *cobra.Command, client *api.Client, name string) (req api.Cre
 	switch {
 	case i < 0:
 		return req, api.Errorf(api.CodeNotFound, "there is no operator %q", name).WithHint("list them: redflag operator list")
+	case ops[i].Provider != "":
+		return req, api.Errorf(api.CodeConflict, "%s signs in at %s, and has no key to renew", name, ops[i].Provider).WithHint("%s runs: redflag login", name)
 	case ops[i].ExpiresAt.IsZero() && name != api.Founder:
 		return req, api.Errorf(api.CodeConflict, "the key of %s does not expire", name).
 			WithHint("create an admin with another name, and revoke %s: redflag operator create NAME --role admin --out FILE", name)
@@ -126,7 +136,7 @@ func renewalOf(cmd *cobra.Command, client *api.Client, name string) (req api.Cre
 	// The two times are of different clocks.
 	ttl := op.ExpiresAt.Sub(op.CreatedAt).Round(time.Minute)
 	return api.CreateOperatorRequest{
-		ID: op.ID, Role: op.Role, Scope: op.Scope, Token: op.Token, Renew: true,
+		ID: op.ID, Role: op.Role, Scope: op.Scope, ScopeOnly: op.ScopeOnly, Token: op.Token, Renew: true,
 		TTL: api.Duration(min(max(ttl, time.Minute), api.MaxOperatorLife)),
 	}, nil
 }

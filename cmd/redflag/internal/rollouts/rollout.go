@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -105,6 +106,7 @@ func newRolloutCreate() *cobra.Command {
 	f.BoolVar(&watch, "watch", false, watchHelp)
 	f.BoolVar(&dry, "dry-run", false, "show what it would cost each site, how long it would take, which sites cannot afford it and what cannot work, and create nothing")
 	f.BoolVar(&yes, "yes", false, yesRebootHelp)
+	f.StringVar(&req.Reason, "reason", "", "why, for the audit log and the report, such as the number of a change request")
 	plan.add(cmd)
 	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)
 	return cmd
@@ -210,6 +212,7 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 	screen := NewRegionScreen(os.Stderr)
 	answered := true
 	var forecastAt time.Time
+	seesAll := sync.OnceValue(func() bool { return cli.SeesAll(cmd.Context(), client) }) // a forecast is about the whole swarm
 	for {
 		r, err := getRollout(cmd.Context(), client, id)
 		if err != nil && api.CodeOf(err) != api.CodeUnavailable {
@@ -222,7 +225,7 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 		if err == nil {
 			if r.State.Ended() {
 				screen.forecast = ""
-			} else if r.Kind == api.KindInstall && time.Since(forecastAt) >= forecastInterval {
+			} else if r.Kind == api.KindInstall && time.Since(forecastAt) >= forecastInterval && seesAll() {
 				forecastAt = time.Now()
 				screen.forecast = getForecast(cmd.Context(), client, id)
 			}
@@ -252,6 +255,12 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	out := cmd.OutOrStdout()
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
 	fmt.Fprintf(out, "%s  %s  to %s\n%s: %s\n", r.ID, what, r.Selector, r.Outcome(), countText(r))
+	if r.Partial {
+		fmt.Fprintln(out, "these are your machines; the rollout has others too")
+	}
+	if r.CreatedBecause != "" {
+		fmt.Fprintf(out, "created because: %s\n", cli.Plain(r.CreatedBecause))
+	}
 	failures := printReasons(cmd, r)
 	printReplaced(cmd, r)
 	for _, c := range r.Concerns {
@@ -285,6 +294,8 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 	failed, stopped := "redflag commands --failed --rollout "+r.ID, r.State == api.RolloutHalted || r.State == api.RolloutPaused
 	switch {
+	case stopped && r.Partial:
+		return "ask an operator without a scope"
 	case stopped && r.Kind != api.KindInstall:
 		return "redflag rollout resume " + r.ID + ", or abort instead of resume"
 	case stopped:

@@ -102,7 +102,7 @@ export type Counts = Partial<Record<CommandState, number>>;
 export interface RegionCounts { region: string; counts: Counts; transfer: Transfer }
 export interface Rollout {
   id: string; kind: string; artifact?: string; version?: string; selector: Selector; correlation_id: string;
-  created_by?: string; created_at: string; state: string; agents: number; counts: Counts;
+  created_by?: string; created_because?: string; partial?: boolean; created_at: string; state: string; agents: number; counts: Counts;
   regions?: RegionCounts[]; transfer: Transfer;
   plan: Plan; expires_at?: string; renews?: boolean; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
   offline?: number; waiting?: string; wait?: Wait; lost?: number; unwell?: number; soaking?: number; soak_until?: string; ready?: number; concerns?: Concern[];
@@ -143,7 +143,7 @@ export interface SitePrice {
   site: string; bytes: number; incomplete?: boolean; seconds?: number; measured?: boolean; allowance?: string; until?: string; left?: number;
 }
 
-export interface CreateRollout { id: string; kind: string; artifact?: string; version?: string; selector: Selector; plan?: Plan }
+export interface CreateRollout { id: string; kind: string; artifact?: string; version?: string; selector: Selector; plan?: Plan; reason?: string }
 
 export interface Failure { class: string; message: string }
 export interface Command {
@@ -175,6 +175,7 @@ export interface AuditRecord {
 }
 export interface OperatorInfo {
   id: string; role: 'viewer' | 'operator' | 'admin'; scope?: Selector; created_at: string; expires_at?: string; revoked_at?: string; created_by?: string;
+  provider?: string;
 }
 export interface CAStatus { stage: string; since?: string; bundle: string; authorities: { id: string; not_after: string }[]; waiting?: string[] }
 

@@ -1,11 +1,12 @@
-import { Alert, Button, Center, FileButton, Group, PasswordInput, Stack, Text, Title } from '@mantine/core';
+import { Alert, Button, Center, Divider, FileButton, Group, Loader, PasswordInput, Stack, Text, Title } from '@mantine/core';
 import { IconLogin2 } from '@tabler/icons-react';
-import { useMutation, useQueryClient } from '@tanstack/react-query';
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useState } from 'react';
 import { Problem } from '../api/problem';
 import flag from '../flag.svg';
 import { ProblemNote } from '../ui/Settled';
 import { sentence } from '../ui/format';
+import { providers, type Provider } from './provider';
 import { session, useEnded, useNotice } from './session';
 
 /** secretIn returns the key or the API token in the pasted text, which can be the content of operator.json. */
@@ -21,7 +22,22 @@ function secretIn(text: string): string {
   }
 }
 
+/** Providers has a button for each provider at which the operator can sign in. */
+function Providers({ list }: { list: Provider[] }) {
+  const begin = useMutation({ mutationFn: (p: Provider) => p.begin() });
+  return (
+    <>
+      {list.map((p) => <Button key={p.name} loading={begin.isPending} onClick={() => begin.mutate(p)}>Sign in at {p.name}</Button>)}
+      {list.some((p) => p.viewer) && <Text size="xs" c="dimmed">On this page you can then read. To make changes, run <span className="rf-mono">redflag dashboard</span> on your own machine.</Text>}
+      {begin.isError && <ProblemNote error={begin.error} />}
+      <Divider label="or" />
+    </>
+  );
+}
+
 export function Login() {
+  const offered = useQuery({ queryKey: ['sign-in'], queryFn: providers, meta: { still: true } });
+  const list = offered.data ?? [];
   const notice = useNotice();
   const ended = useEnded();
   const [text, setText] = useState('');
@@ -34,6 +50,7 @@ export function Login() {
     },
     onSuccess: () => client.invalidateQueries(),
   });
+  if (offered.isPending && offered.failureCount === 0) return <Center mih="100vh"><Loader size="sm" aria-label="Loading" /></Center>;
   return (
     <Center mih="100vh" p="md" component="main">
       <form
@@ -46,11 +63,12 @@ export function Login() {
             <img src={flag} alt="" width={26} height={26} />
             <Title order={1}>RedFlag</Title>
           </Group>
-          {notice !== '' && <Alert color="yellow" variant="outline" title={ended ? 'Your session has ended' : 'Signed out'} role="status"><Text size="sm">{sentence(notice)}{ended && ' Your unsaved input is kept until you sign in again.'}</Text></Alert>}
+          {notice !== '' && <Alert color="yellow" variant="outline" title={ended ? 'Your session has ended' : 'Signed out'} role="status"><Text size="sm">{sentence(notice)}{ended && list.length === 0 && ' Your unsaved input is kept until you sign in again.'}</Text></Alert>}
+          {list.length > 0 && <Providers list={list} />}
           <PasswordInput
             label="Credential"
             description="Paste the content of your credential file (operator.json), or an API token. The key in the file stays in this browser."
-            size="sm" autoFocus autoComplete="off" spellCheck={false} required
+            size="sm" autoFocus={list.length === 0} autoComplete="off" spellCheck={false} required
             value={text} onChange={(e) => setText(e.currentTarget.value)}
             visibilityToggleButtonProps={{ 'aria-label': 'Show the credential' }}
           />
@@ -59,7 +77,7 @@ export function Login() {
             <FileButton accept="application/json" onChange={(f) => void f?.text().then((t) => { setText(t); signIn.mutate(t); })}>
               {(props) => <Button {...props} variant="subtle" color="gray">Open operator.json…</Button>}
             </FileButton>
-            <Button type="submit" loading={signIn.isPending} leftSection={<IconLogin2 size={15} aria-hidden />}>Sign in</Button>
+            <Button type="submit" variant={list.length > 0 ? 'default' : undefined} loading={signIn.isPending} leftSection={<IconLogin2 size={15} aria-hidden />}>Sign in</Button>
           </Group>
         </Stack>
       </form>

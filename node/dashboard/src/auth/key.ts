@@ -10,8 +10,8 @@ export interface Credential {
   token?: string;
 }
 
-const encode = (text: string) => new TextEncoder().encode(text);
-const hex = (bytes: ArrayBuffer) => Array.from(new Uint8Array(bytes), (b) => b.toString(16).padStart(2, '0')).join('');
+export const encode = (text: string) => new TextEncoder().encode(text);
+export const hex = (bytes: ArrayBuffer) => Array.from(new Uint8Array(bytes), (b) => b.toString(16).padStart(2, '0')).join('');
 const base64url = (bytes: ArrayBuffer) =>
   btoa(String.fromCharCode(...new Uint8Array(bytes))).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
 
@@ -46,10 +46,10 @@ export async function authorization(by: Credential, method: string, path: string
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
 
 /** newKey creates a key for an operator, as api.NewOperatorKey does. It returns the text for a credential file, and the public half in base64. */
-export async function newKey(cluster: string, operator: string): Promise<{ text: string; publicKey: string }> {
+export async function newKey(cluster: string, operator: string): Promise<{ text: string; secret: string; publicKey: string }> {
   const secret = Array.from(crypto.getRandomValues(new Uint8Array(26)), (b) => alphabet[b % 32]).join('');
   const { x = '' } = await crypto.subtle.exportKey('jwk', await importKey(secret, true));
-  return { text: `rfk.${cluster}.${operator}.${secret}`, publicKey: `${x.replaceAll('-', '+').replaceAll('_', '/')}=` };
+  return { text: `rfk.${cluster}.${operator}.${secret}`, secret, publicKey: `${x.replaceAll('-', '+').replaceAll('_', '/')}=` };
 }
 
 /** parseKey returns the parts of a key or an API token; an operator's name may contain dots. */

@@ -1,12 +1,14 @@
 import { useSyncExternalStore } from 'react';
 import { Problem, problemOf } from '../api/problem';
 import type { Selector } from '../api/types';
+import { isIdle, touch, watchIdle } from './idle';
 import { authorization, importKey, parseKey, saved, type Credential } from './key';
+import { lockedItem, returnedKey } from './provider';
 
 export type Role = 'viewer' | 'operator' | 'admin';
 const ranks: Record<Role, number> = { viewer: 0, operator: 1, admin: 2 };
 
-export interface Operator { id: string; role: Role; scope?: Selector; expires_at?: string; cluster_id?: string; token?: boolean }
+export interface Operator { id: string; role: Role; scope?: Selector; expires_at?: string; cluster_id?: string; token?: boolean; scope_only?: boolean; provider?: string }
 interface Opened { operator: Operator; credential: Credential }
 
 /** Undefined until the node has answered, null if nobody is signed in. */
@@ -17,6 +19,7 @@ let ended = false;
 const listeners = new Set<() => void>();
 
 function become(next: Opened | null, why = '', byItself = false) {
+  if (next) localStorage.removeItem(lockedItem);
   opened = next;
   notice = why;
   ended = byItself;
@@ -38,22 +41,35 @@ async function open(credential: Credential): Promise<Opened> {
 const tabs = new BroadcastChannel('redflag');
 tabs.addEventListener('message', () => { if (opened) become(null); });
 
+/** lock forgets the key of an operator who is away. */
+async function lock() {
+  localStorage.setItem(lockedItem, '');
+  become(null, 'the dashboard has locked after 15 minutes without input', opened !== undefined);
+  await saved.forget();
+}
+
+watchIdle(() => { if (opened) void lock(); });
+
 export const session = {
   /** The header that proves who sends a request. */
   async authorize(method: string, path: string, body?: string): Promise<Record<string, string>> {
     return opened ? { Authorization: await authorization(opened.credential, method, path, body) } : {};
   },
-  /** Signs in with the key that this browser has kept, if there is one. */
+  /** Finishes a sign-in at a provider, or signs in with the key that this browser has kept, if there is one. */
   async resume() {
     try {
+      const key = await returnedKey();
+      if (key !== undefined) return await session.signIn(key);
       const credential = await saved.load();
-      become(credential ? await open(credential) : null);
+      if (credential && isIdle()) return await lock();
+      return become(credential ? await open(credential) : null);
     } catch (err) {
-      become(null, err instanceof Problem ? err.message : '');
+      return become(null, err instanceof Problem ? [err.message, err.hint.startsWith('redflag ') ? '' : err.hint].filter(Boolean).join('; ') : '');
     }
   },
   /** Signs in with a key or an API token. */
   async signIn(text: string) {
+    touch();
     const parts = parseKey(text);
     if (parts && parts.cluster !== '') {
       const next = await open({ operator: parts.operator, cluster: parts.cluster, key: await importKey(parts.secret) });
@@ -69,6 +85,7 @@ export const session = {
   },
   isOpen: () => Boolean(opened),
   async close() {
+    localStorage.setItem(lockedItem, ''); // the next person at this browser must not come in without a password
     become(null);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a BroadcastChannel has one origin
     tabs.postMessage('signed out');
@@ -98,4 +115,10 @@ export function useMay(role: Role, bounded = false): boolean {
   const operator = useOperator();
   if (!operator || ranks[operator.role] < ranks[role]) return false;
   return bounded || role === 'viewer' || operator.scope === undefined;
+}
+
+/** useSeesAll reports whether the operator may read about the whole cluster. Otherwise pages leave out what the node would refuse. */
+export function useSeesAll(): boolean {
+  const operator = useOperator();
+  return Boolean(operator) && (operator?.scope === undefined || (operator.role !== 'viewer' && operator.scope_only !== true));
 }

@@ -17,6 +17,7 @@ import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
 import { bytes, isTime, plain } from '../ui/format';
+import { IfSeesAll } from '../ui/IfSeesAll';
 import { Page } from '../ui/Page';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
@@ -133,7 +134,7 @@ function Identity({ agent: a }: { agent: Agent }) {
         ['State', <Status key="s" state={state} />],
         ...(a.presence?.copies ? [['Copied identity', `several machines poll with it, from ${a.presence.copies.join(' and ')}; see redflag health`] as [string, ReactNode]] : []),
         ['Last poll', <Ago key="l" at={a.presence?.last_poll} never="none since the nodes started" />],
-        ['Node', a.presence?.node ? <Link key="n" to="/nodes" className="rf-link">{a.presence.node}</Link> : 'none'],
+        ['Node', a.presence?.node ? <IfSeesAll key="n" otherwise={a.presence.node}><Link to="/nodes" className="rf-link">{a.presence.node}</Link></IfSeesAll> : 'none'],
         ['Region', <Link key="r" to="/agents" search={{ select: `region:${a.region}` }} className="rf-link">{a.region}</Link>],
         ['Labels', <Group key="b" gap={6}><Labels labels={a.labels} /><Label ids={[a.id]} size="compact-xs" /></Group>],
         ['Own labels, for signed constraints', a.presence ? <Labels key="o" labels={a.presence.machine?.labels} /> : 'unknown'],
@@ -222,7 +223,7 @@ function AgentSettings({ id }: { id: string }) {
   const explained = useQuery(queries.explain('agent', id));
   const layer = `agent:${id}`;
   return (
-    <Card title="Settings that differ from the default" flush actions={<Link to="/settings" search={{ layer }} className="rf-link"><Text size="xs">Set for this agent</Text></Link>}>
+    <Card title="Settings that differ from the default" flush actions={<IfSeesAll><Link to="/settings" search={{ layer }} className="rf-link"><Text size="xs">Set for this agent</Text></Link></IfSeesAll>}>
       <Settled query={explained} what="settings">
         {(list) => {
           const set = list.filter((e) => !e.default);

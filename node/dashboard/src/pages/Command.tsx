@@ -144,7 +144,7 @@ function Timeline({ command: c }: { command: Command }) {
 function Cancel({ command: c }: { command: Command }) {
   return (
     <ConfirmButton
-      title={`Cancel this command of ${c.agent_id}?`} action="Cancel on 1 agent" danger cli={`redflag commands cancel ${c.id}`}
+      bounded title={`Cancel this command of ${c.agent_id}?`} action="Cancel on 1 agent" danger cli={`redflag commands cancel ${c.id}`}
       onConfirm={() => call('POST', `/v1/commands/${encodeURIComponent(c.id)}/cancel`)}
       body={<Text size="sm">{c.state === 'pending' ? `${c.agent_id} has not received it yet: it is cancelled at once.` : `${c.agent_id} has received it: the agent is requested to stop, and reports whether it could.`}</Text>}
     >

@@ -3,6 +3,7 @@ import { IconX } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
 import { useNavigate } from '@tanstack/react-router';
 import { anyFailure, queries } from '../api/queries';
+import { useSeesAll } from '../auth/session';
 import { commandsRoute } from '../router';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
@@ -83,7 +84,7 @@ export function Commands() {
 
 /** Classes shows the number of failures of each error class; a click filters by that class. */
 function Classes({ chosen, choose }: { chosen: string | undefined; choose: (c: string | undefined) => void }) {
-  const failures = useQuery(queries.updates('class', '720h', '1h'));
+  const failures = useQuery({ ...queries.updates('class', '720h', '1h'), enabled: useSeesAll() });
   const sums = (failures.data?.series ?? []).filter((s) => s.name !== 'none')
     .map((s) => ({ name: s.name, n: (s.points ?? []).reduce((sum, p) => sum + Object.values(p.counts).reduce((a, b) => a + b, 0), 0) }))
     .filter((s) => s.n > 0);

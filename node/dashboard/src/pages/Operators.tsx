@@ -21,11 +21,12 @@ import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 
 const may: Record<string, string> = {
-  viewer: 'read everything', operator: 'read, publish, and manage rollouts', admin: 'do everything, including settings, keys, tokens, nodes and operators',
+  viewer: 'read', operator: 'read, publish, and manage rollouts', admin: 'do everything, including settings, keys, tokens, nodes and operators',
 };
 
 function stateOf(o: OperatorInfo, now: number): string {
   if (isTime(o.revoked_at)) return 'revoked';
+  if (o.provider !== undefined) return 'active'; // the provider decides who can sign in again
   return isTime(o.expires_at) && new Date(o.expires_at).getTime() < now ? 'expired' : 'active';
 }
 
@@ -39,7 +40,7 @@ export function Operators() {
           <Table
             label="Operators" rows={list ?? []} rowKey={(o) => o.id} faded={(o) => stateOf(o, now) !== 'active'}
             columns={[
-              { name: 'Operator', cell: (o) => <b>{o.id}</b> },
+              { name: 'Operator', cell: (o) => <><b className="rf-break">{o.id}</b>{o.provider && <span className="rf-calm"> at {o.provider}</span>}</> },
               { name: 'State', cell: (o) => <Status state={stateOf(o, now)} /> },
               { name: 'Role', cell: (o) => o.role },
               { name: 'Can', wide: true, cell: (o) => may[o.role] },
@@ -60,7 +61,14 @@ function Revoke({ operator: o }: { operator: OperatorInfo }) {
     <ConfirmButton
       needs="admin" size="compact-xs" danger title={`Revoke ${o.id}?`} action="Revoke 1 operator" cli={`redflag operator revoke ${o.id}`}
       onConfirm={() => call('DELETE', `/v1/operators/${encodeURIComponent(o.id)}`)}
-      body={<Text size="sm">The key or token of {o.id} becomes invalid at once. The changes that {o.id} made, and their records in the audit log, stay.</Text>}
+      body={(
+        <Text size="sm">
+          {o.provider
+            ? `The sessions of ${o.id} end at once, with the viewers and the tokens that they have created. Disable the account at ${o.provider} too, or its owner can sign in again.`
+            : `The key or token of ${o.id} becomes invalid at once.`}
+          {' '}The changes that {o.id} made, and their records in the audit log, stay.
+        </Text>
+      )}
     >
       Revoke…
     </ConfirmButton>

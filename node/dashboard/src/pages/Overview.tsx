@@ -3,7 +3,7 @@ import { useQuery } from '@tanstack/react-query';
 import { Link } from '@tanstack/react-router';
 import { anyFailure, queries } from '../api/queries';
 import type { Activity, AgentSummary, Health, Node, Rollout } from '../api/types';
-import { useMay } from '../auth/session';
+import { useMay, useSeesAll } from '../auth/session';
 import { Card, Stat } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
@@ -17,8 +17,9 @@ import { Table } from '../ui/Table';
 import { Attention, Resolved } from './overview/Attention';
 
 export function Overview() {
-  const health = useQuery(queries.health());
-  const nodes = useQuery(queries.nodes());
+  const seesAll = useSeesAll();
+  const health = useQuery({ ...queries.health(), enabled: seesAll });
+  const nodes = useQuery({ ...queries.nodes(), enabled: seesAll });
   const agents = useQuery(queries.agentSummary([]));
   const rollouts = useQuery(queries.rollouts());
   const artifacts = useQuery(queries.artifacts());
@@ -38,13 +39,15 @@ export function Overview() {
             : <Empty title="There are no active rollouts">{all[0] && <>The last one was <Link to="/rollouts/$id" params={{ id: all[0].id }} className="rf-link">{rolloutName(all[0])}</Link>.</>}</Empty>)}
         </Settled>
       </Card>
-      <SimpleGrid cols={{ base: 1, lg: 2 }} spacing="md">
+      <SimpleGrid cols={{ base: 1, lg: seesAll ? 2 : 1 }} spacing="md">
         <Card title="Regions" flush>
           <Settled query={agents} what="the number of agents">{(s) => <Regions summary={s} nodes={nodes.data ?? []} />}</Settled>
         </Card>
-        <Card title="Nodes" flush actions={<Link to="/nodes" className="rf-link"><Text size="xs">Health</Text></Link>}>
-          <Settled query={nodes} what="nodes">{(list) => <Nodes nodes={list} health={health.data ?? []} />}</Settled>
-        </Card>
+        {seesAll && (
+          <Card title="Nodes" flush actions={<Link to="/nodes" className="rf-link"><Text size="xs">Health</Text></Link>}>
+            <Settled query={nodes} what="nodes">{(list) => <Nodes nodes={list} health={health.data ?? []} />}</Settled>
+          </Card>
+        )}
       </SimpleGrid>
       <Resolved />
     </Page>
@@ -56,8 +59,9 @@ function Figures({ nodes, agents, active }: { nodes: Node[] | undefined; agents:
   const silent = agents ? agents.agents - agents.online : 0;
   const halted = active?.filter((r) => r.state === 'halted').length ?? 0;
   const leader = nodes?.find((n) => n.leader)?.id;
+  const seesAll = useSeesAll();
   return (
-    <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
+    <SimpleGrid cols={{ base: 2, md: seesAll ? 4 : 3 }} spacing="sm">
       <Insecure list={patches} />
       <Stat
         label="Agents online" value={agents ? `${count(agents.online)} of ${count(agents.agents)}` : '…'}
@@ -67,10 +71,12 @@ function Figures({ nodes, agents, active }: { nodes: Node[] | undefined; agents:
         label="Active rollouts" value={active ? count(active.length) : '…'}
         note={halted > 0 ? <Status state="halted" label={`${count(halted)} halted`} /> : <Link to="/commands" search={{ state: anyFailure, since: '24h' }} className="rf-link">Show recent failures</Link>}
       />
-      <Stat
-        label="Nodes alive" value={nodes ? `${nodes.filter((n) => n.alive).length} of ${nodes.length}` : '…'}
-        note={nodes && (leader ? `leader ${leader}` : <Status state="critical" label="no leader" />)}
-      />
+      {seesAll && (
+        <Stat
+          label="Nodes alive" value={nodes ? `${nodes.filter((n) => n.alive).length} of ${nodes.length}` : '…'}
+          note={nodes && (leader ? `leader ${leader}` : <Status state="critical" label="no leader" />)}
+        />
+      )}
     </SimpleGrid>
   );
 }
@@ -101,6 +107,7 @@ function FirstSteps({ signed, agents, published }: { signed: boolean; agents: nu
 const activities: Activity[] = ['idle', 'downloading', 'installing', 'failing', 'degraded'];
 
 function Regions({ summary, nodes }: { summary: AgentSummary; nodes: Node[] }) {
+  const seesAll = useSeesAll();
   const names = [...new Set([...summary.regions.map((r) => r.region), ...nodes.map((n) => n.region)])].toSorted();
   if (names.length === 0) return <Empty title="There are no regions yet" />;
   return (
@@ -108,7 +115,7 @@ function Regions({ summary, nodes }: { summary: AgentSummary; nodes: Node[] }) {
       label="Regions" rows={names} rowKey={(r) => r}
       columns={[
         { name: 'Region', cell: (r) => <Link to="/agents" search={{ select: `region:${r}` }} className="rf-link"><b>{r}</b></Link> },
-        { name: 'Nodes', right: true, cell: (r) => count(nodes.filter((n) => n.region === r && n.alive).length) },
+        ...(seesAll ? [{ name: 'Nodes', right: true, cell: (r: string) => count(nodes.filter((n) => n.region === r && n.alive).length) }] : []),
         { name: 'Agents', right: true, cell: (r) => count(summary.regions.find((g) => g.region === r)?.agents ?? 0) },
         {
           name: 'Activity', cell: (r) => {

@@ -41,7 +41,7 @@ export function RolloutPage() {
     <Page
       name={name}
       title={<Group gap="sm">{name}{rollout.data && <Text span size="sm"><Status state={outcome(rollout.data)} /></Text>}</Group>}
-      actions={<><CopyCli command={`redflag rollout show ${id} --watch`} />{rollout.data && <Actions key={id} rollout={rollout.data} />}</>}
+      actions={<><CopyCli command={`redflag rollout show ${id} --watch`} />{rollout.data && !rollout.data.partial && <Actions key={id} rollout={rollout.data} />}</>}
     >
       <Settled query={rollout} what="this rollout">{(r) => <Progress rollout={r} />}</Settled>
       <Card
@@ -120,6 +120,8 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ['Kind', words(r.kind)],
             ['To', <Target key="t" selector={r.selector} />],
             ['Created', <span key="c"><Ago at={r.created_at} />{r.created_by ? ` by ${r.created_by}` : ''}</span>],
+            ...(r.created_because ? [['Because', r.created_because] as [string, ReactNode]] : []),
+            ...(r.partial ? [['Shown', 'your machines only; the rollout has others too'] as [string, ReactNode]] : []),
             ...(r.rollback_of ? [['Rolls back', <Link key="u" to="/rollouts/$id" params={{ id: r.rollback_of }} className="rf-link rf-mono">{r.rollback_of}</Link>] as [string, ReactNode]] : []),
             ...(r.retry_of ? [['Retry of', <Link key="y" to={r.retry_of.includes(':') ? '/commands/$id' : '/rollouts/$id'} params={{ id: r.retry_of }} className="rf-link rf-mono">{r.retry_of}</Link>] as [string, ReactNode]] : []),
             ...(r.follow_up_of && !r.retry_of ? [['Follows up on', <Link key="f" to="/rollouts/$id" params={{ id: r.follow_up_of }} className="rf-link rf-mono">{r.follow_up_of}</Link>] as [string, ReactNode]] : []),

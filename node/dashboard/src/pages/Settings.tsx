@@ -23,7 +23,7 @@ import { WindowsButton } from './settings/Windows';
 
 const titles: Record<string, string> = {
   common: 'Common settings', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
-  retention: 'Retention', swarm: 'Swarm', retry: 'Retry', rollout: 'Rollouts', metrics: 'Metrics', trust: 'Trust', command: 'Commands', cluster: 'Cluster',
+  audit: 'Audit log', retention: 'Retention', swarm: 'Swarm', retry: 'Retry', rollout: 'Rollouts', metrics: 'Metrics', trust: 'Trust', command: 'Commands', cluster: 'Cluster',
   maintenance: 'Maintenance windows', site: 'Sites', pool: 'Pool tasks', enrol: 'Enrolment', history: 'History of commands', publish: 'Publishing', otlp: 'OpenTelemetry', region: 'Regions', mirror: 'Mirror of packages and images',
 };
 

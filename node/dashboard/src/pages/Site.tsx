@@ -9,6 +9,7 @@ import { AgentLink } from '../ui/AgentLink';
 import { Card, Facts, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { billed, count, plural, sentence, shellQuote } from '../ui/format';
+import { IfSeesAll } from '../ui/IfSeesAll';
 import { Page } from '../ui/Page';
 import { rate } from '../ui/rates';
 import { Settled } from '../ui/Settled';
@@ -71,7 +72,7 @@ function Figures({ site: s }: { site: Site }) {
 function About({ site: s }: { site: SiteDetail }) {
   const agents = s.agents ?? [];
   return (
-    <Card title="Link and machines" actions={<Text size="xs"><Link to="/settings" search={{ q: 'site.' }} className="rf-link">Caps and allowances</Link></Text>}>
+    <Card title="Link and machines" actions={<Text size="xs"><IfSeesAll><Link to="/settings" search={{ q: 'site.' }} className="rf-link">Caps and allowances</Link></IfSeesAll></Text>}>
       <Facts rows={[
         ['Region', s.region],
         ['Measured rate', s.rate ? rate(measured(s)) : 'not measured yet'],

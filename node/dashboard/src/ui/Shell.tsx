@@ -8,13 +8,15 @@ import {
 import { useQueryClient } from '@tanstack/react-query';
 import { Link, Outlet, useRouterState } from '@tanstack/react-router';
 import { useEffect } from 'react';
-import { session, useMay, useOperator, type Role } from '../auth/session';
+import { session, useMay, useOperator, useSeesAll, type Role } from '../auth/session';
 import flag from '../flag.svg';
 import { setPaused, usePaused } from './clock';
+import { OutOfScope } from './Denied';
 import { Freshness, IncompleteBanner, StaleBanner } from './Freshness';
 import { shortcuts, useKeys } from './keys';
 
-interface Place { to: string; name: string; icon: Icon; group?: string; role?: Role }
+/** A place that is about the whole cluster is closed to an operator who reads within a scope. */
+interface Place { to: string; name: string; icon: Icon; group?: string; role?: Role; whole?: boolean }
 
 const places: Place[] = [
   { to: '/', name: 'Overview', icon: IconLayoutDashboard },
@@ -23,15 +25,15 @@ const places: Place[] = [
   { to: '/rollouts', name: 'Rollouts', icon: IconActivity },
   { to: '/upcoming', name: 'Upcoming', icon: IconCalendarTime },
   { to: '/commands', name: 'History', icon: IconClipboardList },
-  { to: '/swarm', name: 'Swarm', icon: IconBroadcast },
+  { to: '/swarm', name: 'Swarm', icon: IconBroadcast, whole: true },
   { to: '/patches', name: 'Patches', icon: IconBandage },
-  { to: '/mirror', name: 'Mirror', icon: IconPackages },
-  { to: '/trends', name: 'Metrics', icon: IconChartLine, group: 'Observe' },
+  { to: '/mirror', name: 'Mirror', icon: IconPackages, whole: true },
+  { to: '/trends', name: 'Metrics', icon: IconChartLine, group: 'Observe', whole: true },
   { to: '/logs', name: 'Logs', icon: IconFileText },
-  { to: '/nodes', name: 'Nodes', icon: IconServer },
-  { to: '/settings', name: 'Settings', icon: IconAdjustments, group: 'Manage' },
-  { to: '/trust', name: 'Trust', icon: IconShieldLock, role: 'admin' },
-  { to: '/audit', name: 'Audit', icon: IconTerminal2 },
+  { to: '/nodes', name: 'Nodes', icon: IconServer, whole: true },
+  { to: '/settings', name: 'Settings', icon: IconAdjustments, group: 'Manage', whole: true },
+  { to: '/trust', name: 'Trust', icon: IconShieldLock, role: 'admin', whole: true },
+  { to: '/audit', name: 'Audit', icon: IconTerminal2, whole: true },
 ];
 
 /** Shell is the frame around every page: header and navigation. */
@@ -41,6 +43,8 @@ export function Shell() {
   const path = useRouterState({ select: (s) => s.location.pathname });
   const admin = useMay('admin');
   const signedIn = useMay('viewer');
+  const seesAll = useSeesAll();
+  const closed = signedIn && !seesAll && places.find((p) => p.whole && p.to === path.replace(/\/$/, ''));
   useKeys(helpModal.toggle);
   useEffect(close, [path, close]);
   return (
@@ -69,7 +73,7 @@ export function Shell() {
       </AppShell.Header>
       <AppShell.Navbar p={8} style={{ background: 'var(--rf-card)', borderColor: 'var(--rf-line)' }} aria-label="Pages">
         <ScrollArea>
-          {places.filter((p) => p.role !== 'admin' || admin).map((p) => (
+          {places.filter((p) => (p.role !== 'admin' || admin) && (!p.whole || seesAll)).map((p) => (
             <div key={p.to}>
               {p.group !== undefined && <div className="rf-nav-group">{p.group}</div>}
               <Link to={p.to} className="rf-nav" activeOptions={{ exact: p.to === '/', includeSearch: false }}>
@@ -83,7 +87,7 @@ export function Shell() {
       <AppShell.Main id="main" tabIndex={-1} style={{ outline: 'none' }}>
         <StaleBanner />
         <IncompleteBanner key={path} />
-        <Outlet />
+        {closed ? <OutOfScope what={closed.name} /> : <Outlet />}
       </AppShell.Main>
       <Modal opened={help && signedIn} onClose={helpModal.close} title="Keyboard shortcuts">
         <Table fz="sm">
@@ -104,7 +108,7 @@ export function Shell() {
 function WhoAmI() {
   const operator = useOperator();
   if (!operator) return null;
-  return <Text size="xs" c="dimmed" className="rf-nowrap" visibleFrom="sm" px={6}>{operator.id} ({operator.role})</Text>;
+  return <Text size="xs" c="dimmed" className="rf-nowrap" visibleFrom="sm" px={6}>{operator.provider ? operator.id.split('+')[0] : operator.id} ({operator.role})</Text>;
 }
 
 function PauseButton() {

@@ -5,7 +5,7 @@ import { useState, type ReactNode } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { Assignment, FleetEvent, Health, Rollout } from '../../api/types';
-import { useMay } from '../../auth/session';
+import { useMay, useSeesAll } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Card, Fold } from '../../ui/Card';
 import { count, plain, plural, sentence, shortID } from '../../ui/format';
@@ -23,20 +23,21 @@ const most = 8;
 /** Attention lists what is wrong now: the worst first, and what somebody has acknowledged last. */
 export function Attention() {
   const events = useQuery(queries.unresolved());
-  const health = useQuery(queries.health());
+  const seesAll = useSeesAll();
+  const health = useQuery({ ...queries.health(), enabled: seesAll });
   const rollouts = useQuery(queries.rollouts()).data ?? [];
   const desired = useQuery(queries.desired()).data ?? [];
   const [all, setAll] = useState(false);
   const known = events.data ?? [];
   const list = [...known.map(ofEvent), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
-  const unanswered = [events, health].find((q) => q.data === undefined);
+  const unanswered = (seesAll ? [events, health] : [events]).find((q) => q.data === undefined);
   return (
     <Card title="Needs attention" flush>
       <Concerns list={all ? list : list.slice(0, most)} />
       {!all && list.length > most && <Button variant="subtle" m={6} onClick={() => setAll(true)}>Show {count(list.length - most)} more</Button>}
       {unanswered?.isError && <ProblemNote title="This list is not complete" error={unanswered.error} />}
       {unanswered?.isPending && <Text size="sm" p="sm" c="dimmed" aria-busy>Waiting for the nodes…</Text>}
-      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Status state="ok" label="Nothing. All checks pass." /></Text>}
+      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Status state="ok" label={seesAll ? 'Nothing. All checks pass.' : 'Nothing about your machines.'} /></Text>}
     </Card>
   );
 }

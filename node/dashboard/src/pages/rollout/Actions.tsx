@@ -48,7 +48,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
     <>
       {live && (
         <ConfirmButton
-          title={`Pause ${name}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
+          bounded title={`Pause ${name}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
           body={(
             <Fates fates={[[open, 'waiting: no command'], [busy, 'with a command: only a change that has begun goes on'], [finished(r), 'finished: not affected']]}>
               {reach.pause}
@@ -60,7 +60,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
       )}
       {isStopped(r) && (
         <ConfirmButton
-          variant="filled" title={`Resume ${name}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
+          bounded variant="filled" title={`Resume ${name}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
           body={(
             <Fates fates={[[open, `waiting in ${regionsOf(r)}: get their commands, wave by wave`], [busy, 'with a command: may begin'], [failures(r), 'failed: not retried']]}>
               {r.state === 'halted' && 'You accept the open wave as it is, and the count of failures restarts. '}
@@ -73,7 +73,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
       )}
       {live && turnTexts(r.plan).length > 0 && (
         <ConfirmButton
-          title={`Resume the stopped sites of ${name}?`} action="Resume sites" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
+          bounded title={`Resume the stopped sites of ${name}?`} action="Resume sites" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
           body={<Text size="sm">A machine that fails or falls silent in its turn stops its site, or the machines with its label. The others then change again, although that machine may still be broken.</Text>}
         >
           Resume sites…
@@ -127,7 +127,7 @@ function RollBack({ rollout: r }: { rollout: Rollout }) {
   const turns = turnTexts(r.plan);
   return (
     <ConfirmButton
-      title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'agent')}` : 'Roll back'} danger
+      bounded title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'agent')}` : 'Roll back'} danger
       cli={`redflag rollout rollback ${r.id}${atOnce ? ' --per-site 0' : ''}`} onConfirm={(id) => rollBack({ id, plan: atOnce ? { no_turns: true } : {} })}
       body={(
         <Stack gap="sm">
@@ -155,7 +155,7 @@ function RetryFailed({ rollout: r }: { rollout: Rollout }) {
   const stopped = r.state !== 'done' || r.wave < r.waves;
   return (
     <ConfirmButton
-      title="Retry the agents that failed?" action={`Retry ${plural(failedCommands(r), 'agent')}`} onConfirm={(id) => retry({ id })}
+      bounded title="Retry the agents that failed?" action={`Retry ${plural(failedCommands(r), 'agent')}`} onConfirm={(id) => retry({ id })}
       cli={`redflag rollout retry ${r.id}`}
       body={(
         <Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]}>

@@ -3,6 +3,7 @@ import { IconAlertTriangle } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
 import { queries } from '../../api/queries';
 import type { AgentSummary, Artifact, Plan } from '../../api/types';
+import { useSeesAll } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Facts } from '../../ui/Card';
 import { useNow } from '../../ui/clock';
@@ -14,8 +15,10 @@ import { opens, windowText } from '../../ui/window';
 export const inRegion = (hit: AgentSummary | undefined) => (region: string) => hit?.regions.find((r) => r.region === region)?.agents ?? 0;
 
 /** Affected shows the agents that a selection affects, when, and how much data their regions will fetch. */
-export function Affected({ hit, artifact, plan }: { hit: AgentSummary; artifact: Artifact | undefined; plan: Plan }) {
-  const health = useQuery(queries.health());
+export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; artifact: Artifact | undefined; plan: Plan }) {
+  const seesAll = useSeesAll();
+  const health = useQuery({ ...queries.health(), enabled: seesAll });
+  const artifact = seesAll ? chosen : undefined; // only the nodes' health says which regions have it
   if (hit.agents === 0) {
     return <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />} title="No agent matches"><Text size="sm">The rollout would have no effect. Check the selection.</Text></Alert>;
   }

@@ -1,8 +1,9 @@
-import { SegmentedControl, Select, Stack, Text } from '@mantine/core';
+import { SegmentedControl, Select, Stack, Text, TextInput } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { Link } from '@tanstack/react-router';
 import { queries } from '../../api/queries';
 import type { Artifact } from '../../api/types';
+import { useSeesAll } from '../../auth/session';
 import { Card, Facts } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { bytes } from '../../ui/format';
@@ -19,6 +20,7 @@ export function Operation({ draft, set }: Fields) {
         {draft.kind === 'scan' && <Text size="sm">Each machine asks its package manager for missing updates. A scan installs nothing.</Text>}
         {draft.kind === 'reboot' && <Text size="sm">Only agents that run with <span className="rf-mono">--allow-reboot</span> obey. Use waves, so that the machines are not all down at once.</Text>}
         {needsArtifact(draft) && <Settled query={artifacts} what="artifacts">{(list) => <Subject draft={draft} set={set} list={list} />}</Settled>}
+        <TextInput label="Reason" description="For the audit log and the report" placeholder="CHG-1042" maxLength={300} value={draft.reason} onChange={(e) => set({ reason: e.currentTarget.value })} />
       </Stack>
     </Card>
   );
@@ -51,8 +53,9 @@ function Subject({ draft, set, list }: Fields & { list: Artifact[] }) {
 
 /** Signed shows the checks and the reboot policy of a version. A rollout cannot set them: a check can run any command, so it needs the signing keys. */
 function Signed({ artifact }: { artifact: Artifact | undefined }) {
-  const targets = useQuery(queries.targets()).data;
-  if (artifact === undefined) return <Text size="xs" c="dimmed">Health checks and the reboot policy are signed with each version, when it is published or approved.</Text>;
+  const seesAll = useSeesAll();
+  const targets = useQuery({ ...queries.targets(), enabled: seesAll }).data;
+  if (artifact === undefined || !seesAll) return <Text size="xs" c="dimmed">Health checks and the reboot policy are signed with each version, when it is published or approved.</Text>;
   const custom = targets?.[`${artifact.name}/${artifact.version}`]?.custom;
   const checks = custom?.install?.checks?.map((c) => `${c.kind}:${c.target}`).join(', ') ?? 'none';
   const patches = artifact.name === 'patches';

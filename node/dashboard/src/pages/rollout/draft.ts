@@ -9,7 +9,7 @@ export interface Draft {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
   waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; soak: string; gates: Gates; retry: boolean;
   fetchAhead: boolean; fetchWindows: string[]; urgent: boolean; keepEarlier: boolean; perSite: number; perLabel: string[]; overrideHolds: string;
-  noTurns: boolean; expiry: string;
+  noTurns: boolean; expiry: string; reason: string;
 }
 
 /** Fields are the properties of a part of the form. */
@@ -26,7 +26,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
     waves: '', order: [], windows: [], success: 100, halt: 10, soak: '', gates: {}, retry: true,
-    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', noTurns: false, expiry: '',
+    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', noTurns: false, expiry: '', reason: '',
   };
 }
 
@@ -116,7 +116,7 @@ export function badWindows(windows: string[]): string | undefined {
 /** requestOf returns the request that creates the rollout. */
 export function requestOf(d: Draft, id: string, scope: Selector | undefined): CreateRollout & { plan: Plan } {
   return {
-    id, kind: d.kind, selector: selectorOf(d, scope), plan: planOf(d),
+    id, kind: d.kind, selector: selectorOf(d, scope), plan: planOf(d), ...(d.reason.trim() !== '' && { reason: d.reason.trim() }),
     ...(needsArtifact(d) && { artifact: d.artifact ?? 'ARTIFACT' }), ...(d.kind === 'install' && { version: d.version ?? 'VERSION' }),
   };
 }
@@ -124,7 +124,7 @@ export function requestOf(d: Draft, id: string, scope: Selector | undefined): Cr
 /** commandOf returns the command line that does the same as a request. */
 export function commandOf(r: CreateRollout & { plan: Plan }): string {
   const what = r.artifact === undefined ? `--kind ${r.kind}` : `${shellQuote(r.artifact)}${flags('version', [r.version]) || ' --rollback'}`;
-  return `redflag rollout create ${what}${flags('to', terms(r.selector))}${planFlags(r.plan)} --watch`;
+  return `redflag rollout create ${what}${flags('to', terms(r.selector))}${planFlags(r.plan)}${flags('reason', [r.reason])} --watch`;
 }
 
 /** isComplete reports whether all fields of a draft are filled in and valid. */

@@ -1,0 +1,142 @@
+package fleet
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/login"
+	"redflag/node/web"
+)
+
+// Every user of this machine can reach the dashboard's port. So the page gets the key of the session only for a code
+// that works once, from the terminal or from the browser's return from the provider. And only the person who has started
+// the command can sign in again, because that opens the way to the signing keys.
+
+// codeLife is how long a code for the key works.
+const codeLife = 5 * time.Minute
+
+type signInState struct {
+	mu      sync.Mutex
+	subject string
+	key     *api.OperatorKey
+	code    string
+	until   time.Time
+
+	beginning sync.Mutex
+	cancel    func() // ends the sign-in that is running, and waits for that
+}
+
+// startSession signs in unless the session works, which connected says, and prints the address for the browser.
+func (d *localDashboard) startSession(connected error) error {
+	if d.at.Kind != api.ProviderPeople {
+		return cli.Usagef("the provider %s is for jobs\n  next: use a credential file for people", d.at.Provider)
+	}
+	var link string
+	switch {
+	case connected == nil:
+		link = d.link()
+	case api.CodeOf(connected) != api.CodeUnauthenticated:
+		return connected
+	default:
+		if _, err := login.Ask(d.cmd, d.stranger, d.at, true, func() string { link = d.link(); return link }); err != nil {
+			return err
+		}
+		if _, err := d.connect(); err != nil {
+			return err
+		}
+		if link != "" { // the browser is on its way there
+			return cli.Printf(d.cmd, "the dashboard is at %s\n", d.address)
+		}
+		link = d.link()
+	}
+	return cli.Printf(d.cmd, "open %s\n", link)
+}
+
+// link returns the address of the page, with a new code for the key of the saved session.
+func (d *localDashboard) link() string {
+	session, err := cli.ReadSession(d.at)
+	s := &d.signIn
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil || (s.subject != "" && s.subject != session.Subject) { // another command has replaced it
+		return d.address
+	}
+	s.subject, s.key, s.code, s.until = session.Subject, session.Key, rand.Text(), time.Now().Add(codeLife)
+	return d.address + "#code=" + s.code
+}
+
+func (d *localDashboard) addSignInRoutes(ctx context.Context, mux *http.ServeMux) {
+	for pattern, h := range map[string]web.Handler{
+		"GET /local/sign-in": func(*http.Request) (any, error) {
+			if d.at == nil {
+				return nil, nil
+			}
+			return map[string]string{"provider": d.at.Provider}, nil
+		},
+		"POST /local/sign-in": func(*http.Request) (any, error) { return d.signInAgain(ctx) },
+		"POST /local/session": web.WithBody(d.signIn.redeem),
+	} {
+		mux.Handle(pattern, localAPI.Serve(web.MaxSmallBody, func(r *http.Request) (any, error) {
+			if !isFetch(r) {
+				return nil, api.Errorf(api.CodeDenied, "only the pages of the dashboard may request this")
+			}
+			return h(r)
+		}))
+	}
+}
+
+// redeem answers a code with the key.
+func (s *signInState) redeem(_ *http.Request, req struct{ Code string }) (any, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.code == "" || time.Now().After(s.until) || subtle.ConstantTimeCompare([]byte(req.Code), []byte(s.code)) != 1 {
+		return nil, api.Errorf(api.CodeUnauthenticated, "this link was used before, or is too old")
+	}
+	s.code = ""
+	return map[string]any{"key": s.key}, nil
+}
+
+// signInAgain begins a sign-in that lasts until ctx ends at most, and answers with the provider's page.
+func (d *localDashboard) signInAgain(ctx context.Context) (any, error) {
+	s := &d.signIn
+	s.beginning.Lock()
+	defer s.beginning.Unlock()
+	s.mu.Lock()
+	subject := s.subject
+	s.mu.Unlock()
+	if subject == "" {
+		return nil, api.Errorf(api.CodeInvalid, "this dashboard has no provider").WithHint("sign in with your credential file")
+	}
+	if s.cancel != nil {
+		s.cancel()
+	}
+	flow, err := login.Begin(ctx, d.stranger, d.at, subject)
+	if err == nil {
+		err = flow.Listen(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	s.cancel = func() { cancel(); running.Wait() }
+	running.Go(func() {
+		_, err := flow.Await(ctx, nil, nil, func() string {
+			if _, err := d.connect(); err != nil {
+				cli.PrintWarning(d.cmd, err.Error())
+			}
+			return d.link()
+		})
+		if err != nil && !errors.Is(err, context.Canceled) {
+			cli.PrintWarning(d.cmd, err.Error())
+		}
+	})
+	return map[string]string{"url": flow.URL}, nil
+}

@@ -1,0 +1,196 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+
+	"redflag/api"
+	"redflag/internal/idtoken"
+	"redflag/internal/issuer"
+	"redflag/node/identity"
+)
+
+// The provider sends the browser back to this address. The port is fixed, because not every provider allows any.
+const (
+	returnPort = "7423"
+	returnPath = "/signed-in"
+	returnURL  = "http://localhost:" + returnPort + returnPath
+)
+
+// flowTime is how long a person has to sign in.
+const flowTime = 15 * time.Minute
+
+// Flow is one sign-in of a person: the authorization code flow with PKCE.
+type Flow struct {
+	// URL is the provider's page for the browser.
+	URL string
+
+	client   *api.Client
+	at       *identity.SignIn
+	subject  string
+	key      api.OperatorKey
+	provider *oidc.Provider
+	oauth    oauth2.Config
+	state    string
+	verifier string
+
+	listeners []net.Listener
+}
+
+// Begin starts a sign-in. Unless subject is empty, only that person can finish it, and must prove to be there.
+func Begin(ctx context.Context, client *api.Client, at *identity.SignIn, subject string) (*Flow, error) {
+	provider, err := issuer.Discover(ctx, at.Issuer)
+	if err != nil {
+		return nil, err
+	}
+	if provider.Endpoint().AuthURL == "" {
+		return nil, api.Errorf(api.CodeInvalid, "the issuer %s has no page at which people sign in", at.Issuer).WithHint("for a pipeline, the provider needs --jobs or --unbound")
+	}
+	f := &Flow{
+		client: client, at: at, subject: subject, key: api.NewOperatorKey(at.Cluster, ""), provider: provider, state: rand.Text(), verifier: oauth2.GenerateVerifier(),
+		oauth: oauth2.Config{ClientID: at.ClientID, ClientSecret: at.ClientSecret, Endpoint: provider.Endpoint(), RedirectURL: returnURL, Scopes: at.Scopes},
+	}
+	f.oauth.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a first try in another style could use up the code
+	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(f.verifier), oidc.Nonce(api.KeyBinding(at.Cluster, f.key.Public()))}
+	if subject != "" {
+		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
+	}
+	f.URL = f.oauth.AuthCodeURL(f.state, options...)
+	return f, nil
+}
+
+// Listen opens the port to which the browser returns. Await closes it.
+func (f *Flow) Listen(ctx context.Context) error {
+	var lc net.ListenConfig
+	l, err := lc.Listen(ctx, "tcp", "127.0.0.1:"+returnPort)
+	if err != nil {
+		return api.Errorf(api.CodeConflict, "the browser cannot return to this program: %v", err).WithHint("end the other sign-in, or use redflag login --no-browser")
+	}
+	f.listeners = append(f.listeners, l)
+	if l, err := lc.Listen(ctx, "tcp", "[::1]:"+returnPort); err == nil { // not every machine has IPv6
+		f.listeners = append(f.listeners, l)
+	}
+	return nil
+}
+
+// errForeign means that an answer is not that of this sign-in, which goes on.
+var errForeign = errors.New("this is not the address at which the browser has ended in this sign-in")
+
+// Await waits until the browser returns, or its address arrives on pasted, and registers the session. It reports other
+// pasted lines to complain. After a success it sends the browser to the address that next returns, unless that is "".
+func (f *Flow) Await(ctx context.Context, pasted <-chan string, complain func(error), next func() string) (api.Whoami, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, flowTime, api.Errorf(api.CodeUnauthenticated, "nobody has signed in within %s", flowTime).WithHint("redflag login"))
+	defer cancel()
+	type result struct {
+		self api.Whoami
+		err  error
+	}
+	done := make(chan result, 1)
+	var first sync.Once // browsers repeat requests, and a code works once
+	finish := func(answer url.Values) (r result) {
+		if r.err = errForeign; answer.Get("state") == f.state {
+			first.Do(func() { r.self, r.err = f.finish(ctx, answer) })
+		}
+		return r
+	}
+	server := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		r := finish(req.URL.Query())
+		respond(w, req, r.err, next)
+		if !errors.Is(r.err, errForeign) {
+			_ = http.NewResponseController(w).Flush() // before the server closes
+			done <- r
+		}
+	})}
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer server.Close()
+	for _, l := range f.listeners {
+		serving.Go(func() { _ = server.Serve(l) }) // it ends with Close
+	}
+	for {
+		select {
+		case r := <-done:
+			return r.self, r.err
+		case <-ctx.Done():
+			return api.Whoami{}, context.Cause(ctx)
+		case line, open := <-pasted:
+			if !open && len(f.listeners) == 0 {
+				return api.Whoami{}, api.Errorf(api.CodeUnauthenticated, "the input has ended without the browser's address").WithHint("run redflag login in a terminal")
+			}
+			if !open {
+				pasted = nil
+				continue
+			}
+			_, query, _ := strings.Cut(strings.Trim(line, " \t\r\"'<>"), "?")
+			query, _, _ = strings.Cut(query, "#")
+			answer, _ := url.ParseQuery(query) // what cannot be read lacks the state
+			if r := finish(answer); !errors.Is(r.err, errForeign) {
+				return r.self, r.err
+			}
+			complain(errForeign)
+		}
+	}
+}
+
+// respond tells the browser how the sign-in has ended.
+func respond(w http.ResponseWriter, r *http.Request, err error, next func() string) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Referrer-Policy", "no-referrer")
+	text, status, to := "You are signed in to RedFlag. You can close this tab.\n", http.StatusOK, ""
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		text, status = fmt.Sprintf("You are not signed in: %s\nNext: %s\n", e.Message, cmp.Or(e.Hint, "try again")), http.StatusForbidden
+	} else if err != nil {
+		text, status = fmt.Sprintf("You are not signed in: %v\n", err), http.StatusBadRequest
+	} else {
+		to = next()
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
+	if to != "" {
+		http.Redirect(w, r, to, http.StatusSeeOther)
+	} else {
+		w.WriteHeader(status)
+	}
+	_, _ = io.WriteString(w, text)
+}
+
+// finish exchanges the code in the provider's answer for an ID token, and registers the key.
+func (f *Flow) finish(ctx context.Context, answer url.Values) (api.Whoami, error) {
+	refused := func(format string, args ...any) (api.Whoami, error) {
+		return api.Whoami{}, api.Errorf(api.CodeUnauthenticated, format, args...).WithHint("try again; if it stays so, show this to the admin of the provider %s", f.at.Provider)
+	}
+	if answer.Has("error") {
+		return refused("the provider has refused: %.100s %.500s", answer.Get("error"), answer.Get("error_description"))
+	}
+	tokens, err := f.oauth.Exchange(issuer.Context(ctx), answer.Get("code"), oauth2.VerifierOption(f.verifier))
+	if err != nil {
+		return refused("the provider gives no token: %.500v", err)
+	}
+	text, _ := tokens.Extra("id_token").(string)
+	token, err := idtoken.Parse(text)
+	if err == nil {
+		_, err = f.provider.Verifier(&oidc.Config{ClientID: f.at.ClientID}).Verify(issuer.Context(ctx), text)
+	}
+	if err != nil {
+		return refused("the provider's ID token cannot be used: %.500v", err)
+	}
+	if f.subject != "" && token.Subject() != f.subject {
+		return api.Whoami{}, api.Errorf(api.CodeDenied, "somebody else has started this dashboard").WithHint("start your own: redflag dashboard")
+	}
+	return register(ctx, f.client, f.at, f.key, text)
+}

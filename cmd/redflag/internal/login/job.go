@@ -1,0 +1,53 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/issuer"
+	"redflag/node/identity"
+)
+
+// asJob signs in with the token of the job that runs this process.
+func asJob(ctx context.Context, client *api.Client, at *identity.SignIn) (api.Whoami, error) {
+	key := api.NewOperatorKey(at.Cluster, "")
+	if at.Kind == api.ProviderUnbound {
+		token := strings.TrimSpace(os.Getenv("REDFLAG_ID_TOKEN"))
+		if token == "" {
+			return api.Whoami{}, api.Errorf(api.CodeUnauthenticated, "REDFLAG_ID_TOKEN is not set").
+				WithHint("give the job an ID token of that name, with the audience %s", at.Cluster)
+		}
+		return register(ctx, client, at, key, token)
+	}
+	token, err := jobToken(ctx, api.KeyBinding(at.Cluster, key.Public()))
+	if err != nil {
+		return api.Whoami{}, err
+	}
+	return register(ctx, client, at, key, token)
+}
+
+// jobToken requests a token for an audience from the runner of GitHub Actions.
+func jobToken(ctx context.Context, audience string) (string, error) {
+	address, err := url.Parse(os.Getenv("ACTIONS_ID_TOKEN_REQUEST_URL"))
+	if err != nil || address.Host == "" {
+		return "", api.Errorf(api.CodeUnauthenticated, "this is no job of GitHub Actions that may have a token").WithHint(`give the job "permissions: id-token: write"`)
+	}
+	query := address.Query()
+	query.Set("audience", audience)
+	address.RawQuery = query.Encode()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
+	if err != nil {
+		return "", fmt.Errorf("request the job's token: %w", err)
+	}
+	req.Header.Set("Authorization", "Bearer "+os.Getenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
+	var answer struct{ Value string }
+	if err := issuer.Fetch(req, &answer); err != nil {
+		return "", api.Errorf(api.CodeUnavailable, "the runner gives no token: %v", err).WithHint("run the job again")
+	}
+	return answer.Value, nil
+}

@@ -1,0 +1,129 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/idtoken"
+	"redflag/node/identity"
+)
+
+func newLoginCommand() *cobra.Command {
+	var noBrowser bool
+	cmd := &cobra.Command{
+		Use:     "login",
+		GroupID: "trust",
+		Short:   "Sign in with your company's account, or as a job of a pipeline",
+		Long: `Sign in with your company's account, or as a job of a pipeline.
+
+This needs the credential file that your admin has written with redflag provider set. The command
+opens the provider's page in your browser, and registers a key that the other commands use until
+the session ends. Without a browser, as over SSH, open the printed address on any computer, and
+paste back the address at which the browser ends.
+
+In a job of GitHub Actions the command fetches the job's token. In one of GitLab it reads the
+token from REDFLAG_ID_TOKEN.`,
+		Example: "  redflag login\n  redflag login --no-browser --credential company.json",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			at, client, err := connect(cmd)
+			if err != nil {
+				return err
+			}
+			var self api.Whoami
+			if at.Kind == api.ProviderPeople {
+				self, err = Ask(cmd, client, at, !noBrowser, func() string { return "" })
+			} else {
+				self, err = asJob(cmd.Context(), client, at)
+			}
+			if err != nil {
+				return err
+			}
+			return cli.Print(cmd, self, func(self api.Whoami) error { return cli.Printf(cmd, "%s\n", describe(&self)) })
+		},
+	}
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the provider's address instead of opening it")
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+func describe(self *api.Whoami) string {
+	agents := "all agents"
+	if self.Scope != nil {
+		agents = self.Scope.String()
+	}
+	return fmt.Sprintf("signed in as %s until %s, with the role %s for %s", self.ID, cli.Stamp(self.ExpiresAt), self.Role, agents)
+}
+
+func newLogoutCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "logout",
+		GroupID: "trust",
+		Short:   "End the session of redflag login",
+		Example: "  redflag logout",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			at, _, err := connect(cmd)
+			if err != nil {
+				return err
+			}
+			err = cli.Do(cmd, http.MethodDelete, "/v1/sign-in", nil, nil)
+			cmd.PostRun = nil // it would use the key
+			if err := cli.ForgetSession(at); err != nil {
+				return err
+			}
+			if err != nil && api.CodeOf(err) != api.CodeUnauthenticated { // such a session has ended already
+				cli.Warn(cmd, "the key is deleted here, but no node has ended its session: "+err.Error(), "if somebody has a copy, ask an admin for: redflag operator revoke NAME")
+			}
+			return cli.Printf(cmd, "signed out of %s\n", at.Provider)
+		},
+	}
+	cli.AddClientFlags(cmd)
+	return cmd
+}
+
+// connect is Connect for a command that needs a provider.
+func connect(cmd *cobra.Command) (*identity.SignIn, *api.Client, error) {
+	at, client, err := Connect(cmd)
+	if api.CodeOf(err) == api.CodeUnauthenticated || (err == nil && at == nil) {
+		err = api.Errorf(api.CodeInvalid, "%s is not a file for signing in", cmd.Flag("credential").Value).
+			WithHint("ask an admin for the file of redflag provider set --out, and save it there or pass it with --credential; a file with a key needs no sign-in")
+	}
+	return at, client, err
+}
+
+// Connect returns where the users of the credential file sign in, and a client without a key. Both are nil if the file
+// has a key of its own.
+func Connect(cmd *cobra.Command) (*identity.SignIn, *api.Client, error) {
+	cred, err := cli.ReadCredential(cmd.Flag("credential").Value.String())
+	if err != nil || cred.SignIn == nil {
+		return nil, nil, err
+	}
+	client, err := cli.ConnectWith(cmd, cred)
+	return cred.SignIn, client, err
+}
+
+// register sends an ID token with the key that it was issued for, and saves the session.
+func register(ctx context.Context, client *api.Client, at *identity.SignIn, key api.OperatorKey, text string) (self api.Whoami, _ error) {
+	token, err := idtoken.Parse(text)
+	if err != nil {
+		return self, api.Errorf(api.CodeUnauthenticated, "%v", err).WithHint("show this to the admin of the provider %s", at.Provider)
+	}
+	req := api.SignInRequest{Provider: at.Provider, Token: text, PublicKey: key.Public()}
+	if err := client.Do(api.WithCorrelation(ctx, ""), http.MethodPost, "/v1/sign-in", req, &self); err != nil {
+		return self, err
+	}
+	if !api.ValidID(self.ID) || !strings.HasSuffix(self.ID, "+"+token.ID()) {
+		return self, api.Errorf(api.CodeDenied, "the node has answered with the session %.200q, which is not that of your token", self.ID).
+			WithHint("tell an admin, and use another node: --server")
+	}
+	key.Operator = self.ID
+	return self, cli.WriteSession(at, cli.Session{Key: &key, Expires: self.ExpiresAt, Subject: token.Subject()})
+}

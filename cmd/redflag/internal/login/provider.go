@@ -1,0 +1,229 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/issuer"
+	"redflag/node/identity"
+)
+
+func newProviderCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "provider",
+		GroupID: "trust",
+		Short:   "Let people and pipelines sign in with OpenID Connect",
+		Example: "  redflag provider list",
+	}
+	cli.AddClientFlags(cmd)
+	list := &cobra.Command{
+		Use: "list", Short: "List the providers, with their rules and witnesses", Example: "  redflag provider list --json", Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cli.ShowList(cmd, "/v1/providers", func(all []api.ProviderStatus) error { return printProviders(cmd, all) })
+		},
+	}
+	cli.AddJSONFlag(cli.WithLimit(list))
+	cmd.AddCommand(newProviderSet(), list, &cobra.Command{
+		Use: "remove NAME", Short: "Remove a provider, and end its sessions", Example: "  redflag provider remove company", Args: cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.Do(cmd, http.MethodDelete, "/v1/providers/"+url.PathEscape(args[0]), nil, nil); err != nil {
+				return err
+			}
+			return cli.Printf(cmd, "%s is removed, and its sessions have ended\n", args[0])
+		},
+	})
+	return cmd
+}
+
+// providerFlags are the flags of provider set.
+type providerFlags struct {
+	api.Provider
+	rules         []string
+	session       time.Duration
+	jobs, unbound bool
+	secret, out   string
+}
+
+func newProviderSet() *cobra.Command {
+	var p providerFlags
+	cmd := &cobra.Command{
+		Use:   "set NAME",
+		Short: "Create or replace a provider (admins with a key only)",
+		Long: `Create or replace a provider. Each call needs all flags, so keep them in a file for --config.
+
+At the provider, register a client without a secret for the address ` + returnURL + `.
+The command fetches the issuer's keys, and writes a credential file that has no secret: give it
+to everybody who runs redflag login.
+
+The first --rule that fits a token gives the role and the scope. Other rules end all sessions.
+Two or more --witness nodes follow the issuer when it changes its keys. Without them, repeat
+this command after each change.`,
+		Example: `  redflag provider set company --issuer https://login.example.org --client-id redflag --witness eu1 --witness us1 \
+      --rule "admin if groups=it-admins" --rule "operator in region:eu-west if groups=it-europe" --out company.json
+  redflag provider set github --issuer https://token.actions.githubusercontent.com --jobs --witness eu1 --witness us1 \
+      --rule "operator if repository_id=1234 and ref=refs/heads/main" --out github.json`,
+		Args: cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p.Name = args[0]
+			return p.set(cmd)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&p.Issuer, "issuer", "", "address of the issuer, exactly as its tokens have it")
+	f.StringVar(&p.ClientID, "client-id", "", "client for redflag login; it must serve nothing else")
+	f.StringArrayVar(&p.rules, "rule", nil, `"ROLE [in SCOPE] if CLAIM=VALUE [and CLAIM=VALUE]"; may be repeated`)
+	f.StringSliceVar(&p.Witnesses, "witness", nil, "node that can reach the issuer; may be repeated")
+	f.StringVar(&p.out, "out", "", "write the credential file for signing in")
+	f.DurationVar(&p.session, "session", 0, "how long a sign-in lasts (default 8h, at most 24h; for jobs 1h)")
+	f.StringVar(&p.ViewerClientID, "viewer-client-id", "", "second client, for the nodes' own pages; its tokens give only reading")
+	f.StringSliceVar(&p.Scopes, "oauth-scope", nil, "what to request besides openid (default profile,email)")
+	f.StringVar(&p.secret, "client-secret", "", "for a provider that demands one, as Google does; it is in the --out file, and so no secret")
+	f.BoolVar(&p.SingleWitness, "single-witness", false, "trust the only --witness alone: whoever steals that node can sign in as anybody")
+	f.BoolVar(&p.jobs, "jobs", false, "for the jobs of GitHub Actions instead of people")
+	f.BoolVar(&p.unbound, "unbound", false, "for the jobs of GitLab, whose tokens name no key: a stolen node that receives one can act as the job")
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+func (p *providerFlags) set(cmd *cobra.Command) error {
+	if err := cmp.Or(p.complete(), p.checkOut()); err != nil {
+		return err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	cred, err := cli.Sharable(cmd)
+	if err != nil {
+		return err
+	}
+	if client.Key == nil {
+		return api.Errorf(api.CodeDenied, "this needs an admin with a key").WithHint("redflag operator upgrade")
+	}
+	if err := p.fetch(cmd.Context()); err != nil {
+		return err
+	}
+	var set api.ProviderStatus
+	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPut, "/v1/providers/"+p.Name, p.Provider, &set); err != nil {
+		return err
+	}
+	if len(p.Witnesses) < 2 && !p.SingleWitness {
+		cli.Warn(cmd, "sign-ins will fail once the issuer has changed its keys, until you repeat this command", "name two nodes that can reach the issuer, with --witness")
+	}
+	if p.out != "" {
+		cred.SignIn = &identity.SignIn{
+			Cluster: client.Key.Cluster, Provider: p.Name, Kind: p.Kind, Issuer: p.Issuer, ClientID: p.ClientID, ClientSecret: p.secret, Scopes: p.Scopes,
+		}
+		if err := cli.WriteCredential(p.out, cred); err != nil {
+			return fmt.Errorf("the provider is set, but %s is not written: %w\n  next: repeat the command with another --out", p.out, err)
+		}
+	}
+	return cli.Print(cmd, set, func(api.ProviderStatus) error { return p.printSet(cmd, client.Key.Cluster) })
+}
+
+// complete makes a provider of the flags, and checks all that needs no answer of the issuer.
+func (p *providerFlags) complete() error {
+	if p.Issuer == "" {
+		return cli.Usagef("missing --issuer\n  next: pass the address that the provider calls its issuer, such as https://login.example.org/realms/staff")
+	}
+	p.Kind, p.Session = api.ProviderJobs, api.Duration(cmp.Or(p.session, time.Hour))
+	switch {
+	case p.unbound:
+		p.Kind = api.ProviderUnbound
+	case !p.jobs:
+		p.Kind, p.Session = api.ProviderPeople, api.Duration(cmp.Or(p.session, 8*time.Hour))
+		if len(p.Scopes) == 0 {
+			p.Scopes = []string{"profile", "email"}
+		}
+		p.Scopes = append([]string{"openid"}, slices.DeleteFunc(p.Scopes, func(s string) bool { return s == "openid" })...)
+	}
+	for _, text := range p.rules {
+		rule, err := parseRule(text)
+		if err != nil {
+			return err
+		}
+		p.Rules = append(p.Rules, rule)
+	}
+	draft := p.Provider
+	if draft.Keys = []api.IssuerKey{{}}; draft.ViewerClientID != "" {
+		draft.AuthURL = draft.Issuer
+	}
+	return draft.Validate()
+}
+
+// checkOut refuses to replace any file but an earlier one for signing in.
+func (p *providerFlags) checkOut() error {
+	if _, err := os.Lstat(p.out); p.out == "" || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if have, err := cli.ReadCredential(p.out); err != nil || have.SignIn == nil || have.Key != nil {
+		return api.Errorf(api.CodeConflict, "%s exists, and is not a file for signing in", p.out).WithHint("nothing was changed; name another file")
+	}
+	return nil
+}
+
+// fetch adds what the issuer says of itself.
+func (p *providerFlags) fetch(ctx context.Context) error {
+	described, err := issuer.Discover(ctx, p.Issuer)
+	if err != nil {
+		return err
+	}
+	if p.ViewerClientID != "" {
+		p.AuthURL = described.Endpoint().AuthURL
+	}
+	if p.Keys, err = issuer.Keys(ctx, described); err != nil {
+		return err
+	}
+	return p.Validate()
+}
+
+func (p *providerFlags) printSet(cmd *cobra.Command, cluster string) error {
+	text := fmt.Sprintf("%s is set, with %s and %s of the issuer\n", p.Name, cli.Counted(len(p.Rules), "rule"), cli.Counted(len(p.Keys), "key"))
+	if p.Kind == api.ProviderUnbound {
+		text += "the audience of the jobs' tokens must be " + cluster + "\n"
+	}
+	if p.out != "" {
+		text += fmt.Sprintf("wrote %s, which has no secret\n  next: redflag login --credential %[1]s\n", p.out)
+	}
+	return cli.Printf(cmd, "%s", text)
+}
+
+func printProviders(cmd *cobra.Command, all []api.ProviderStatus) error {
+	if len(all) == 0 {
+		return cli.Printf(cmd, "There are no providers. To add one: redflag provider set --help\n")
+	}
+	out := cmd.OutOrStdout()
+	for _, p := range all {
+		fmt.Fprintf(out, "%s  %s  for %s, sessions of %s\n", cli.Plain(p.Name), cli.Plain(p.Issuer), cli.Plain(p.Kind), p.Session)
+		var details []string
+		for _, rule := range p.Rules {
+			details = append(details, "rule: "+ruleText(rule))
+		}
+		details = append(details, "keys: "+cmp.Or(strings.Join(p.Accepted, " "), "none, so nobody can sign in; repeat redflag provider set"))
+		for _, node := range p.Witnesses {
+			switch at, member := p.Stated[node]; {
+			case !member:
+				details = append(details, "witness "+node+" is no longer a node: repeat redflag provider set with another")
+			case at.IsZero():
+				details = append(details, "witness "+node+" has not stated the keys yet; if that stays so, see redflag logs --node "+node)
+			default:
+				details = append(details, "witness "+node+" has stated its keys at "+cli.Stamp(at))
+			}
+		}
+		cli.PrintIndented(out, details)
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package login
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"redflag/api"
+)
+
+var (
+	ruleForm = regexp.MustCompile(`^(\S+)(?:\s+in\s+(.+?))?\s+if\s+(.+)$`)
+	// nextClaim matches only where a claim follows, because groups have names such as "Research and Development".
+	nextClaim = regexp.MustCompile(`\s+and\s+([^\s=]+\s*=)`)
+)
+
+// parseRule reads "ROLE [in SCOPE] if CLAIM=VALUE [and CLAIM=VALUE…]".
+func parseRule(text string) (rule api.ProviderRule, _ error) {
+	bad := api.Errorf(api.CodeInvalid, "the rule %.200q is not understood", text).
+		WithHint(`write "viewer if groups=staff", or "operator in customer=acme if groups=acme-it and amr=mfa"`)
+	m := ruleForm.FindStringSubmatch(strings.TrimSpace(text))
+	if m == nil {
+		return rule, bad
+	}
+	rule.Role, rule.Claims = api.OperatorRole(strings.ToLower(m[1])), map[string]string{}
+	if m[2] != "" && m[2] != "all" {
+		scope, err := api.ParseSelector(m[2])
+		if err != nil {
+			return rule, err
+		}
+		rule.Scope = &scope
+	}
+	for condition := range strings.SplitSeq(nextClaim.ReplaceAllString(m[3], "\n$1"), "\n") {
+		claim, value, _ := strings.Cut(condition, "=")
+		claim, value = strings.TrimSpace(claim), strings.Trim(strings.TrimSpace(value), `"'`)
+		if claim == "" || value == "" || strings.ContainsAny(claim, " \t") {
+			return rule, bad
+		}
+		if _, twice := rule.Claims[claim]; twice {
+			return rule, api.Errorf(api.CodeInvalid, "the rule %.200q names the claim %s twice", text, claim).WithHint("for either value, write two rules")
+		}
+		rule.Claims[claim] = value
+	}
+	return rule, nil
+}
+
+// ruleText is the inverse of parseRule.
+func ruleText(rule api.ProviderRule) string {
+	text := string(rule.Role)
+	if rule.Scope != nil {
+		text += " in " + rule.Scope.String()
+	}
+	var conditions []string
+	for _, claim := range slices.Sorted(maps.Keys(rule.Claims)) {
+		conditions = append(conditions, claim+"="+rule.Claims[claim])
+	}
+	return text + " if " + strings.Join(conditions, " and ")
+}

@@ -1,0 +1,224 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+// Whoever can add a key to those of an issuer can sign in as anybody. So an admin signs the first keys, and names the
+// nodes that follow the issuer's changes: the witnesses. A key counts only while two of them state it. Votes are not
+// counted instead, because a stolen leader chooses who votes.
+
+const maxProviders = 32
+
+// getter reads a row of a transaction or of the machine, and reports whether it exists.
+type getter func(key []byte, v any) bool
+
+// Provider is a provider, with what its witnesses have stated.
+type Provider struct {
+	api.Provider `cbor:"1,keyasint"`
+	// Index is the log index at which an admin has set it. Statements name it, so that none outlives the admin's keys.
+	Index      uint64               `cbor:"2,keyasint"`
+	Statements map[string]Statement `cbor:"3,keyasint,omitempty"` // by witness
+}
+
+// Statement is what a witness has last stated.
+type Statement struct {
+	KeyID  string          `cbor:"1,keyasint"`           // of the node when the admin named it
+	Number uint64          `cbor:"2,keyasint,omitempty"` // 0 until it has stated anything
+	At     time.Time       `cbor:"3,keyasint,omitzero"`
+	Keys   []api.IssuerKey `cbor:"4,keyasint,omitempty"`
+}
+
+// Accepted returns the keys that count.
+func (p *Provider) Accepted() (keys []api.IssuerKey) {
+	need, stated := 2, 0
+	if p.SingleWitness {
+		need = 1
+	}
+	type material struct{ id, key string }
+	witnesses := map[material]map[string]bool{}
+	for _, node := range slices.Sorted(maps.Keys(p.Statements)) {
+		if p.Statements[node].Number > 0 {
+			stated++
+		}
+		for _, k := range p.Statements[node].Keys {
+			m := material{k.ID, string(k.Key)}
+			if witnesses[m] == nil {
+				witnesses[m] = map[string]bool{}
+			}
+			if !witnesses[m][node] && len(witnesses[m]) == need-1 {
+				keys = append(keys, k)
+			}
+			witnesses[m][node] = true
+		}
+	}
+	if stated < need {
+		return p.Keys
+	}
+	return keys
+}
+
+// admitsAs reports whether two providers give the same sessions to the same tokens.
+func (p *Provider) admitsAs(o *api.Provider) bool {
+	return p.Kind == o.Kind && p.Issuer == o.Issuer && p.ClientID == o.ClientID && p.ViewerClientID == o.ViewerClientID &&
+		p.Session <= o.Session && equal(p.Rules, o.Rules)
+}
+
+// PutProvider creates or replaces a provider. If that changes who gets what, the provider's sessions end.
+type PutProvider struct {
+	Provider api.Provider `cbor:"1,keyasint"`
+}
+
+func (PutProvider) entryType() EntryType { return TypePutProvider }
+
+func (e PutProvider) apply(t *tx) []*api.Error { return single(e.put(t)) }
+
+func (e PutProvider) put(t *tx) *api.Error {
+	if err := t.refuseSession("change providers"); err != nil {
+		return err
+	}
+	if err := e.Provider.Validate(); err != nil {
+		return refusal(err)
+	}
+	if err := e.checkOthers(allRows[Provider](t, keyProvider)); err != nil {
+		return err
+	}
+	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}}
+	for _, id := range row.Witnesses {
+		var n api.Node
+		if !t.get(idKey(keyNode, id), &n) {
+			return api.Errorf(api.CodeNotFound, "the witness %.128q is not a node", id).WithHint("list the nodes: redflag nodes")
+		}
+		row.Statements[id] = Statement{KeyID: n.KeyID}
+	}
+	var before Provider
+	if t.get(idKey(keyProvider, row.Name), &before) && !before.admitsAs(&row.Provider) {
+		t.endSessionsAt(row.Name)
+	}
+	t.put(idKey(keyProvider, row.Name), row)
+	return nil
+}
+
+// checkOthers refuses a provider that would let a token for a node's page give more than reading.
+func (e PutProvider) checkOthers(all []Provider) *api.Error {
+	p := &e.Provider
+	others := slices.DeleteFunc(all, func(o Provider) bool { return o.Name == p.Name })
+	if len(others) >= maxProviders {
+		return api.Errorf(api.CodeConflict, "the cluster has %d providers", maxProviders).WithHint("remove one: redflag provider list")
+	}
+	for _, o := range others {
+		if o.Issuer == p.Issuer && p.ClientID != "" && o.ClientID != "" && (o.ViewerClientID == p.ClientID || o.ClientID == p.ViewerClientID) {
+			return api.Errorf(api.CodeConflict, "the provider %s uses one of these client IDs for the other purpose", o.Name).
+				WithHint("register one client for the CLI, and another for the nodes' pages")
+		}
+	}
+	return nil
+}
+
+// RemoveProvider removes a provider, and ends its sessions.
+type RemoveProvider struct {
+	Name string `cbor:"1,keyasint"`
+}
+
+func (RemoveProvider) entryType() EntryType { return TypeRemoveProvider }
+
+func (e RemoveProvider) apply(t *tx) []*api.Error {
+	if err := t.refuseSession("change providers"); err != nil {
+		return single(err)
+	}
+	if !t.get(idKey(keyProvider, e.Name), &Provider{}) {
+		return single(noProvider(e.Name))
+	}
+	t.endSessionsAt(e.Name)
+	t.delete(idKey(keyProvider, e.Name))
+	return single(nil)
+}
+
+func noProvider(name string) *api.Error {
+	return api.Errorf(api.CodeNotFound, "there is no provider %.128q", name).WithHint("an admin lists them with redflag provider list")
+}
+
+// WitnessKeys is the statement of a witness about the keys of an issuer.
+type WitnessKeys struct {
+	Provider string `cbor:"1,keyasint"`
+	NodeID   string `cbor:"2,keyasint"`
+	// Number rises with each statement, so that nobody can bring back an earlier one.
+	Number uint64          `cbor:"3,keyasint"`
+	Keys   []api.IssuerKey `cbor:"4,keyasint"`
+	// PublicKey (PKIX DER) and Signature prove that the node itself has stated this; see Claim.
+	PublicKey []byte `cbor:"5,keyasint"`
+	Signature []byte `cbor:"6,keyasint"`
+}
+
+// Claim returns the text that a witness signs with its key.
+func (e WitnessKeys) Claim(of *Provider) []byte {
+	text := fmt.Appendf(nil, "redflag-issuer-keys/1\x00%s\x00%s\x00%s\x00%d\x00%d", e.NodeID, of.Name, of.Issuer, of.Index, e.Number)
+	for _, k := range e.Keys {
+		text = fmt.Appendf(text, "\x00%x\x00%x", k.ID, k.Key)
+	}
+	return text
+}
+
+func (WitnessKeys) entryType() EntryType { return TypeWitnessKeys }
+
+func (e WitnessKeys) apply(t *tx) []*api.Error { return single(e.state(t)) }
+
+func (e WitnessKeys) state(t *tx) *api.Error {
+	var p Provider
+	if !t.get(idKey(keyProvider, e.Provider), &p) {
+		return noProvider(e.Provider)
+	}
+	var n api.Node
+	last, named := p.Statements[e.NodeID]
+	if !named || !t.get(idKey(keyNode, e.NodeID), &n) || n.KeyID != last.KeyID || !signedByNode(last.KeyID, e.PublicKey, e.Claim(&p), e.Signature) {
+		return api.Errorf(api.CodeDenied, "these keys are not stated by a witness of the provider %s, as it is set now", p.Name)
+	}
+	if e.Number <= last.Number {
+		return api.Errorf(api.CodeStale, "witness %s has made a later statement", e.NodeID)
+	}
+	if err := api.CheckIssuerKeys(e.Keys); err != nil {
+		return refusal(err)
+	}
+	p.Statements[e.NodeID] = Statement{KeyID: last.KeyID, Number: e.Number, At: t.now, Keys: e.Keys}
+	t.put(idKey(keyProvider, p.Name), p)
+	return t.audit(api.AuditRecord{Who: "node " + e.NodeID, Action: "issuer keys", Target: p.Name, Detail: cut(strings.Join(KeyIDs(e.Keys), " ")), Node: e.NodeID})
+}
+
+// KeyIDs returns the IDs of an issuer's keys.
+func KeyIDs(keys []api.IssuerKey) []string {
+	ids := make([]string, len(keys))
+	for i, k := range keys {
+		ids[i] = k.ID
+	}
+	return ids
+}
+
+// distrustWitness takes back what a stolen node has stated, and ends the sessions that its thief could have made.
+func (t *tx) distrustWitness(node string) {
+	for _, p := range allRows[Provider](t, keyProvider) {
+		last, named := p.Statements[node]
+		if named {
+			last.Keys = nil
+			p.Statements[node] = last
+			t.put(idKey(keyProvider, p.Name), p)
+		}
+		if p.Kind == api.ProviderUnbound || (named && p.SingleWitness) {
+			t.endSessionsAt(p.Name)
+		}
+	}
+}
+
+// Providers returns all providers, sorted by name.
+func (m *Machine) Providers() []Provider { return readAll[Provider](m, keyProvider) }
+
+// Provider returns a provider.
+func (m *Machine) Provider(name string) (p Provider, ok bool) {
+	ok = m.read(idKey(keyProvider, name), &p)
+	return p, ok
+}

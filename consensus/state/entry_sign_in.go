@@ -1,0 +1,210 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/ed25519"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/idtoken"
+)
+
+// tokenAge is how far the time at which an ID token was issued may be from the time of the log.
+const tokenAge = 15 * time.Minute
+
+// maxSubject is the largest length of a subject, in bytes, as OpenID Connect has it.
+const maxSubject = 255
+
+// SignIn registers a key as a session. Every node verifies the ID token, and that it was issued for this key, so no
+// node vouches for anybody. Repeating it is accepted.
+type SignIn struct {
+	Request api.SignInRequest `cbor:"1,keyasint"`
+	// Node has received the request, from the address From. Both are claims of that node, for the audit log.
+	Node string `cbor:"2,keyasint"`
+	From string `cbor:"3,keyasint,omitempty"`
+}
+
+func (SignIn) entryType() EntryType { return TypeSignIn }
+
+func (e SignIn) apply(t *tx) []*api.Error {
+	a, err := admit(t.get, &e.Request, t.now)
+	if err != nil {
+		t.refuse("node "+e.Node, "POST /v1/sign-in", TypeSignIn, err.Code)
+		return single(err)
+	}
+	if a.known {
+		return single(nil)
+	}
+	t.addSession(&a)
+	s, scope := &a.session, "all"
+	if s.Scope != nil {
+		scope = s.Scope.String()
+	}
+	detail := `{"role":` + quoted(string(s.Role)) + `,"sub":` + quoted(s.Subject) + `,"name":` + quoted(truncate(a.claimedName, maxID)) + `,"scope":` + quoted(scope) + "}"
+	return single(t.audit(api.AuditRecord{
+		Who: s.ID, Action: "signed in", Target: s.Provider, Detail: truncate(detail, maxDetail), From: cut(e.From), Node: cut(e.Node), Signed: true,
+	}))
+}
+
+// CheckSignIn returns the session that a request would give at the time now, or the error with which SignIn would refuse it.
+// That has CodeStale if the token's key is unknown, and CodeDenied only if the token is genuine. Nodes call it before
+// they propose, so that strangers cannot fill the log.
+func (m *Machine) CheckSignIn(r *api.SignInRequest, now time.Time) (api.Operator, *api.Error) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	a, err := admit(m.readLocked, r, now)
+	return a.session.Operator, err
+}
+
+// admission is what a valid sign-in leads to.
+type admission struct {
+	session     Operator
+	known       bool // the session exists already
+	issuer      string
+	claimedName string
+}
+
+// admit decides a sign-in. It changes nothing.
+func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api.Error) {
+	var p Provider
+	var c Cluster
+	if !get(keyCluster, &c) || !get(idKey(keyProvider, r.Provider), &p) {
+		return a, noProvider(r.Provider)
+	}
+	token, err := p.verify(r.Token, now)
+	if err != nil {
+		return a, err
+	}
+	viewer, err := p.checkBinding(token, c.ID, r.PublicKey)
+	if err != nil {
+		return a, err
+	}
+	rule, err := p.ruleFor(token)
+	if err != nil {
+		return a, err
+	}
+	if viewer {
+		rule.Role = api.OperatorViewer
+	}
+	issued := token.Time("iat")
+	a.issuer, a.claimedName = p.Issuer, cmp.Or(token.Text("preferred_username"), token.Text("email"), token.Text("sub"))
+	who := personOf(get, p.Issuer, token.Subject(), a.claimedName)
+	a.session = Operator{PublicKey: r.PublicKey, Person: who.ID, Operator: api.Operator{
+		ID: who.ID + "+" + token.ID(), Role: rule.Role, Scope: rule.Scope, ScopeOnly: rule.Scope != nil,
+		CreatedAt: issued, ExpiresAt: issued.Add(time.Duration(p.Session)), Provider: p.Name, Subject: token.Subject(),
+	}}
+	var head sessionHead
+	get(keySessionHead, &head)
+	have := signer(get, a.session.ID)
+	switch a.known = have.ID != ""; {
+	case !issued.After(who.NotBefore):
+		return a, api.Errorf(api.CodeDenied, "%s was revoked after this token was issued", who.ID)
+	case a.known && (!bytes.Equal(have.PublicKey, r.PublicKey) || !have.RevokedAt.IsZero()), !a.known && !issued.After(head.Forgotten):
+		return a, api.Errorf(api.CodeDenied, "this token of %s was used before", who.ID).WithHint("sign in again, with a new token")
+	case a.known:
+		a.session = have
+	}
+	return a, nil
+}
+
+func badToken(format string, args ...any) *api.Error {
+	return api.Errorf(api.CodeUnauthenticated, format, args...)
+}
+
+// verify returns a token if the issuer has signed it, and it is fresh.
+func (p *Provider) verify(text string, now time.Time) (*idtoken.Token, *api.Error) {
+	token, err := idtoken.Parse(text)
+	if err != nil {
+		return nil, badToken("%v", err).WithHint("let the provider sign with RS256 or ES256, and send only the groups that the rules need")
+	}
+	if issuer := token.Text("iss"); issuer != p.Issuer {
+		return nil, badToken("the token is of the issuer %.200q, which is not that of the provider %s", issuer, p.Name)
+	}
+	switch err := token.Verify(p.Accepted()); {
+	case errors.Is(err, idtoken.ErrUnknownKey):
+		return nil, api.Errorf(api.CodeStale, "%v: %.100q", err, token.KeyID).
+			WithHint("try again in five minutes; if it stays so, an admin looks at redflag provider list, and repeats redflag provider set")
+	case err != nil:
+		return nil, badToken("%v", err)
+	}
+	if issued := token.Time("iat"); !now.Before(token.Time("exp")) || now.Sub(issued).Abs() > tokenAge {
+		return nil, badToken("the token has expired or is not fresh: it was issued at %s, and here it is %s", issued.Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
+			WithHint("sign in again, and check the clocks of the nodes")
+	}
+	if subject := token.Subject(); subject == "" || len(subject) > maxSubject {
+		return nil, badToken("the token has no subject of up to %d bytes", maxSubject)
+	}
+	return token, nil
+}
+
+// checkBinding refuses a token that was not issued for this cluster and this key. viewer is true for one of the nodes' pages.
+func (p *Provider) checkBinding(token *idtoken.Token, cluster string, key []byte) (viewer bool, _ *api.Error) {
+	if len(key) != ed25519.PublicKeySize {
+		return false, badToken("the request has no key")
+	}
+	binding := api.KeyBinding(cluster, key)
+	switch p.Kind {
+	case api.ProviderUnbound:
+		if token.Text("aud") != cluster {
+			return false, badToken("the token is not for this cluster").WithHint("give it the audience %s", cluster)
+		}
+		return false, nil
+	case api.ProviderJobs:
+		if token.Text("aud") == binding {
+			return false, nil
+		}
+	case api.ProviderPeople:
+		client := token.Client()
+		if client == "" || (client != p.ClientID && client != p.ViewerClientID) {
+			return false, badToken("the token is for the client %.100q, which is not one of the provider %s", client, p.Name)
+		}
+		if token.Text("nonce") == binding {
+			return client != p.ClientID, nil
+		}
+	}
+	return false, badToken("the token was issued for another key or another cluster")
+}
+
+// ruleFor returns the first rule that fits a token. Its refusal shows the claims that the rules look at.
+func (p *Provider) ruleFor(token *idtoken.Token) (api.ProviderRule, *api.Error) {
+	received := map[string]bool{"sub": true}
+	for _, rule := range p.Rules {
+		fits := true
+		for claim, value := range rule.Claims {
+			fits, received[claim] = fits && token.Has(claim, value), true
+		}
+		if fits {
+			return rule, nil
+		}
+	}
+	var claims []string
+	for _, claim := range slices.Sorted(maps.Keys(received)) {
+		claims = append(claims, claim+"="+cmp.Or(strings.Join(token.Values(claim), ","), "(missing)"))
+	}
+	hint := "show this to an admin, who adds you to a group or adds a rule"
+	if received["email"] && token.Text("email_verified") != "true" {
+		hint += "; the provider has not verified the email address, so it does not count"
+	}
+	return api.ProviderRule{}, api.Errorf(api.CodeDenied, "no rule of the provider %s fits these claims: %.2000s", p.Name, strings.Join(claims, " ")).WithHint("%s", hint)
+}
+
+// SignOut ends a session.
+type SignOut struct {
+	ID string `cbor:"1,keyasint"`
+}
+
+func (SignOut) entryType() EntryType { return TypeSignOut }
+
+func (e SignOut) apply(t *tx) []*api.Error {
+	var s Operator
+	if !t.get(idKey(keySession, e.ID), &s) {
+		return single(api.Errorf(api.CodeConflict, "%.128s has not signed in, but has a key", e.ID).WithHint("an admin ends it with redflag operator revoke"))
+	}
+	t.endSession(s)
+	return single(nil)
+}

@@ -1,0 +1,175 @@
+package state
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"strconv"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+// A person is whoever has signed in, also a job. The issuer's subject identifies a person, who keeps the name from the
+// first sign-in. Each sign-in is a session: an operator with the ID NAME+TOKEN. Sessions have rows of their own, so
+// that they do not count as admins, and nobody is warned of their expiry.
+
+// keptSessions is the number of sessions that the state keeps. Like keptRequests, it does not depend on the time.
+const keptSessions = 10_000
+
+// maxPersonName leaves room in an ID for a number and a token's ID, in bytes.
+const maxPersonName = 96
+
+type personRow struct {
+	// Operator is the last session, with the person's name. RevokedAt is set if none has followed the last revocation.
+	api.Operator `cbor:"1,keyasint"`
+	// NotBefore is the time of the last revocation. Tokens from before are refused.
+	NotBefore time.Time `cbor:"2,keyasint,omitzero"`
+}
+
+type sessionHead struct {
+	Number uint64 `cbor:"1,keyasint"` // of the last session
+	// Forgotten is when the newest token was issued whose session is no longer kept. Older ones could be replays.
+	Forgotten time.Time `cbor:"2,keyasint,omitzero"`
+}
+
+func subjectKey(issuer, subject string) []byte {
+	sum := sha256.Sum256([]byte(issuer + "\x00" + subject))
+	return append([]byte{keySubject}, sum[:]...)
+}
+
+func sessionOrderKey(number uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{keySessionOrder}, number)
+}
+
+// PersonName returns the name for what a provider calls somebody, such as anna_example.org for anna@example.org.
+func PersonName(claimed string) string {
+	name := strings.Map(func(r rune) rune {
+		if r == '+' || !api.ValidID("x"+string(r)) {
+			return '_'
+		}
+		return r
+	}, claimed)
+	return cmp.Or(strings.TrimLeft(name[:min(len(name), maxPersonName)], ".-"), "person")
+}
+
+// personOf returns the person with a subject. A new one gets a name that nobody has or had.
+func personOf(get getter, issuer, subject, claimed string) (p personRow) {
+	var name string
+	if get(subjectKey(issuer, subject), &name) {
+		get(idKey(keyPerson, name), &p)
+		return p
+	}
+	p.ID = PersonName(claimed)
+	for n := 2; p.ID == api.Founder || get(idKey(keyPerson, p.ID), &personRow{}) || get(idKey(keyOperator, p.ID), &Operator{}); n++ {
+		p.ID = PersonName(claimed) + "-" + strconv.Itoa(n)
+	}
+	return p
+}
+
+// addSession stores a new session with its person, and forgets the oldest session.
+func (t *tx) addSession(a *admission) {
+	s := &a.session
+	var p personRow
+	if !t.get(idKey(keyPerson, s.Person), &p) {
+		p.CreatedAt = t.now
+		t.put(subjectKey(a.issuer, s.Subject), s.Person)
+	}
+	first, last := p.CreatedAt, p.ExpiresAt
+	p.Operator = s.Operator
+	if p.ID, p.CreatedAt = s.Person, first; last.After(p.ExpiresAt) {
+		p.ExpiresAt = last
+	}
+	t.put(idKey(keyPerson, p.ID), p)
+
+	var head sessionHead
+	t.get(keySessionHead, &head)
+	head.Number++
+	t.put(idKey(keySession, s.ID), s)
+	t.put(sessionOrderKey(head.Number), s.ID)
+	var id string
+	var oldest Operator
+	if head.Number > keptSessions && t.get(sessionOrderKey(head.Number-keptSessions), &id) && t.get(idKey(keySession, id), &oldest) {
+		if oldest.CreatedAt.After(head.Forgotten) {
+			head.Forgotten = oldest.CreatedAt
+		}
+		t.delete(idKey(keySession, id))
+		t.delete(sessionOrderKey(head.Number - keptSessions))
+	}
+	t.put(keySessionHead, head)
+}
+
+// endSession ends a session for good, also one that has expired: a stolen leader can set the time back.
+func (t *tx) endSession(s Operator) {
+	if s.RevokedAt.IsZero() {
+		s.RevokedAt = t.now
+		t.put(idKey(keySession, s.ID), s)
+	}
+}
+
+// endSessionsAt ends the sessions of a provider.
+func (t *tx) endSessionsAt(provider string) {
+	for _, s := range allRows[Operator](t, keySession) {
+		if s.Provider == provider {
+			t.endSession(s)
+		}
+	}
+}
+
+// revokePerson ends the sessions of a person, and revokes the operators and registration tokens that these have created.
+// id is a name or the ID of a session. It reports whether there is such a person.
+func (t *tx) revokePerson(id string) bool {
+	name, _, _ := strings.Cut(id, "+")
+	var p personRow
+	if !t.get(idKey(keyPerson, name), &p) {
+		return false
+	}
+	p.RevokedAt, p.NotBefore = t.now, t.now
+	t.put(idKey(keyPerson, name), p)
+	for _, s := range allRows[Operator](t, keySession) {
+		if s.Person == name {
+			t.endSession(s)
+		}
+	}
+	for _, op := range allRows[Operator](t, keyOperator) {
+		if op.Person == name && op.RevokedAt.IsZero() {
+			op.RevokedAt = t.now
+			t.put(idKey(keyOperator, op.ID), op)
+		}
+	}
+	for _, row := range allRows[tokenRow](t, keyToken) {
+		if row.Person == name {
+			row.Token.Revoked = true
+			t.put(idKey(keyToken, row.Token.ID), row)
+		}
+	}
+	return true
+}
+
+// refuseSession refuses a change by which somebody who has signed in could outlast a revocation.
+func (t *tx) refuseSession(what string) *api.Error {
+	if t.by.Provider == "" {
+		return nil
+	}
+	return api.Errorf(api.CodeDenied, "%s has signed in, and so cannot %s", t.by.ID, what).WithHint("this needs an admin with a key: pass --credential FILE")
+}
+
+// checkBesideSessions refuses an operator that has a person's name, or that a session may not create.
+func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
+	if name, _, _ := strings.Cut(op.ID, "+"); t.get(idKey(keyPerson, name), &personRow{}) && !t.get(idKey(keyOperator, op.ID), &Operator{}) {
+		return api.Errorf(api.CodeConflict, "%s is somebody who signs in", name).WithHint("choose another name")
+	}
+	if op.Role != api.OperatorViewer {
+		return t.refuseSession("give anybody a key that makes changes")
+	}
+	return nil
+}
+
+// People returns all who have signed in, each with the role and the end of the last session.
+func (m *Machine) People() (all []api.Operator) {
+	for _, p := range readAll[personRow](m, keyPerson) {
+		all = append(all, p.Operator)
+	}
+	return all
+}

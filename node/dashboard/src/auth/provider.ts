@@ -1,0 +1,77 @@
+import { Problem, problemOf } from '../api/problem';
+import { encode, hex, newKey } from './key';
+
+// "redflag dashboard" signs in by itself, and gives the page the key for a code. A node's page makes a key, and has the
+// provider send an ID token for it. That goes to a client of its own, whose tokens give only reading.
+
+/** Provider is one at which the operator can sign in. begin sends the browser there. */
+export interface Provider { name: string; viewer: boolean; begin: () => Promise<void> }
+
+interface Offered { name: string; auth_url: string; client_id: string; scopes: string[] }
+interface Begun { cluster: string; provider: string; secret: string; publicKey: string; state: string; place: string }
+
+const item = 'redflag-sign-in';
+const place = () => window.location.pathname + window.location.search;
+
+async function ask<T>(path: string, body?: unknown): Promise<T> {
+  const res = await fetch(path, { cache: 'no-store', ...(body !== undefined && { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }) });
+  const text = await res.text();
+  if (!res.ok) throw problemOf(res.status, text, '');
+  return JSON.parse(text) as T;
+}
+
+/** providers returns where the operator can sign in. Pages of "redflag dashboard" never ask a node, which could name any address. */
+export async function providers(): Promise<Provider[]> {
+  const res = await fetch('/local/sign-in', { cache: 'no-store' });
+  if (res.headers.get('Content-Type')?.startsWith('text/html') !== true) { // a node answers with the page itself
+    const { provider } = await res.json() as { provider?: string };
+    return provider === undefined ? [] : [{ name: provider, viewer: false, begin: beginLocally }];
+  }
+  const offer = await ask<{ cluster: string; providers: Offered[] }>('/v1/sign-in');
+  return offer.providers.map((p) => ({ name: p.name, viewer: true, begin: () => beginAtNode(offer.cluster, p) }));
+}
+
+async function beginLocally() {
+  sessionStorage.setItem(item, JSON.stringify({ place: place() }));
+  window.location.assign((await ask<{ url: string }>('/local/sign-in', {})).url);
+}
+
+async function beginAtNode(cluster: string, p: Offered) {
+  const { secret, publicKey } = await newKey(cluster, '');
+  const key = Uint8Array.from(atob(publicKey), (c) => c.charCodeAt(0));
+  const nonce = hex(await crypto.subtle.digest('SHA-256', encode(`redflag sign-in\n${cluster}\n${hex(key.buffer)}`))); // as api.KeyBinding
+  const state = crypto.randomUUID();
+  const again = localStorage.getItem(lockedItem) !== null;
+  sessionStorage.setItem(item, JSON.stringify({ cluster, provider: p.name, secret, publicKey, state, place: place() } satisfies Begun));
+  const url = new URL(p.auth_url);
+  const query = { client_id: p.client_id, response_type: 'id_token', scope: p.scopes.join(' '), redirect_uri: `${window.location.origin}/`, state, nonce, ...(again && { prompt: 'login' }) };
+  for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
+  window.location.assign(url);
+}
+
+/** lockedItem is set after a lock or a sign-out. The provider must then ask for the password, or anybody could unlock them. */
+export const lockedItem = 'redflag-locked';
+
+/** takeAnswer removes a code or a provider's answer from the address, and returns to the page at which the sign-in began. */
+function takeAnswer(): { answer: URLSearchParams; begun: Partial<Begun> } | undefined {
+  const answer = new URLSearchParams(window.location.hash.slice(1));
+  if (!answer.has('code') && !answer.has('state')) return undefined;
+  const begun = JSON.parse(sessionStorage.getItem(item) ?? '{}') as Partial<Begun>;
+  sessionStorage.removeItem(item);
+  window.history.replaceState(null, '', window.location.origin + (begun.place ?? place()));
+  return { answer, begun };
+}
+
+// This runs when the module loads, so before the router reads the address.
+const returned = takeAnswer();
+
+/** returnedKey finishes the sign-in from which the browser has returned, if it has, and returns the text of its key. */
+export async function returnedKey(): Promise<string | undefined> {
+  if (returned === undefined) return undefined;
+  const { answer, begun } = returned;
+  if (!answer.has('state')) return (await ask<{ key: string }>('/local/session', { code: answer.get('code') })).key;
+  if (answer.get('state') !== begun.state) throw new Problem('unauthenticated', 'This sign-in did not begin in this tab.', '', 0, '');
+  if (answer.has('error')) throw new Problem('unauthenticated', `The provider has refused: ${answer.get('error_description') ?? answer.get('error')}`, '', 0, '');
+  const { id } = await ask<{ id: string }>('/v1/sign-in', { provider: begun.provider, token: answer.get('id_token'), public_key: begun.publicKey });
+  return `rfk.${begun.cluster}.${id}.${begun.secret}`;
+}

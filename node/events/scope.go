@@ -1,0 +1,76 @@
+package events
+
+import (
+	"strings"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/view"
+)
+
+// scopedWords replace the words that count or name what a reader with a scope does not see.
+var scopedWords = map[api.EventKind]wording{
+	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}", "see why: redflag rollout show {subject}"},
+	api.EventRegionSilent:    {"region {subject} is cut off: {share} do not answer", cutOffWords.advice},
+	api.EventSecurityOverdue: {"{agents} {has} overdue security updates{names}", regionWords[api.EventSecurityOverdue].advice},
+}
+
+// describeFor is describe for a reader. ok is false if the event is not about the reader's agents. Kinds that this
+// function does not know are not.
+func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.FleetEvent, ok bool) {
+	st := ev.cfg.Replica.State()
+	if v.Whole() {
+		return describe(st, e, limit), true
+	}
+	own, affected := *e, roaring.And(decode(e.Agents), v.Agents())
+	own.Finding = about(e.Finding, affected)
+	subject, _, _ := strings.Cut(e.Subject, "/")
+	switch {
+	case rolloutWords[e.Kind] != wording{}:
+		ok = ev.narrowToRollout(v, &own, e.Count)
+	case regionWords[e.Kind] != wording{}:
+		if inRegion := st.EnrolledByRegion()[subject]; inRegion != nil {
+			own.Of = int(inRegion.AndCardinality(v.Agents()))
+		}
+		ok = !affected.IsEmpty()
+	case siteWords[e.Kind] != wording{}:
+		agents := ev.cfg.AgentsOfSite(e.Subject)
+		ok = len(agents) > 0 && v.Has(agents...)
+	}
+	if !ok {
+		return api.FleetEvent{}, false
+	}
+	return describeWith(st, &own, limit, scopedWords), true
+}
+
+// narrowToRollout counts the event of a rollout again, and reports whether it concerns the reader. own has the reader's
+// affected agents already, and count is that of the whole event.
+func (ev *Events) narrowToRollout(v *view.View, own *state.Event, count int) bool {
+	r, err := v.Rollout(own.Subject)
+	if _, err := v.Rollout(own.Part); err != nil {
+		own.Part = ""
+	}
+	switch {
+	case own.Kind == api.EventRolloutFailed || own.Kind == api.EventRolloutHarmed: // these name their agents
+		if own.Kind == api.EventRolloutHarmed {
+			own.Count = max(own.Count, r.Lost+r.Unwell)
+		}
+		own.Of = max(own.Count, r.Agents)
+		return own.Count > 0
+	case err != nil:
+		return false
+	case !r.Partial:
+		own.Count = count
+		return true
+	case own.Kind == api.EventRolloutFinished:
+		own.Count, own.Of = succeeded(&r), r.Agents
+		return own.Count > 0
+	case own.Kind == api.EventRolloutWaiting:
+		own.Count, own.Of = min(count, r.Agents), r.Agents
+		return r.State != api.RolloutDone
+	}
+	own.Count, own.Of = r.Failures(), Finished(&r)
+	return own.Count > 0 || own.Kind == api.EventRolloutHalted
+}
