@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/view"
 	"redflag/node/web"
 	"redflag/trust/pki"
 )
@@ -86,18 +86,17 @@ var samples = map[string][]string{
 }
 
 // customer gives a customer machines, with all that machines leave behind. Every name and text has the customer's name.
-// It returns the ID of an event.
-func (r *running) customer(t *testing.T, name string, version int64) uint64 {
+// It also returns the ID of an event.
+func (r *running) customer(t *testing.T, name string, version int64) (machines []*member, event uint64) {
 	t.Helper()
 	scope := api.Selector{Labels: map[string]string{"customer": name}}
-	var first *member
 	for i, site := range []string{name + "-shop", name + "-shop", name + "-depot"} {
 		token := agentToken
 		token.Labels = map[string]string{"customer": name, "site": site, name + "-kind": "x"}
 		m := &member{running: r, id: fmt.Sprint(name, "-", i+1)}
 		creds, err := r.enrol(m.id, r.token(token))
 		require.NoError(t, err)
-		m.client, first = r.meshClient(creds.NodeClientTLS(pki.ALPNHTTP)), cmp.Or(first, m)
+		m.client, machines = r.meshClient(creds.NodeClientTLS(pki.ALPNHTTP)), append(machines, m)
 		m.poll(api.PollRequest{Activity: api.ActivityIdle, Link: &api.Link{Meter: api.LinkMeter{Epoch: 1}}})
 		r.order(m.id+"-scan", api.Plan{}, m.id)
 		m.awaitCommand()
@@ -112,6 +111,7 @@ func (r *running) customer(t *testing.T, name string, version int64) uint64 {
 		}
 		require.NoError(t, m.client.Do(t.Context(), http.MethodPost, "/v1/inventory", installed.Report(nil), nil))
 	}
+	first := machines[0]
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: name + "-failed", Kind: api.KindScan, Selector: api.Selector{Agents: []string{first.id}}, Reason: "for " + name}, nil)
 	first.fails(name + "-failed")
 	r.publishesFor(api.Artifact{
@@ -121,18 +121,17 @@ func (r *running) customer(t *testing.T, name string, version int64) uint64 {
 	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"lib" + name}, Selector: scope, Reason: name + " says so", Until: time.Now().Add(time.Hour)}, nil)
 	_, err := r.patch(api.SettingsChange{Values: map[api.SettingKey]string{api.SettingPollIdle: "2m"}, Layer: layer(t, "agent:"+first.id)})
 	require.NoError(t, err)
-	var id uint64
 	require.True(t, eventually(func() bool {
 		var list api.EventList
 		require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/events", nil, &list))
 		for _, e := range list.Items {
 			if e.Rollout == name+"-failed" {
-				id = e.ID
+				event = e.ID
 			}
 		}
-		return id != 0
+		return event != 0
 	}))
-	return id
+	return machines, event
 }
 
 // moving matches what differs between two answers without telling anything: times, and positions in logs.
@@ -176,9 +175,8 @@ func answerTo(t *testing.T, as *api.Client, method, target, body string) string 
 func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 	t.Parallel()
 	r := start(t)
-	acme := r.create(api.CreateOperatorRequest{
-		ID: "sam", Role: api.OperatorRuns, Scope: &api.Selector{Labels: map[string]string{"customer": "acme"}}, ScopeOnly: true, TTL: api.Duration(time.Hour),
-	})
+	scope := api.Selector{Labels: map[string]string{"customer": "acme"}}
+	acme := r.create(api.CreateOperatorRequest{ID: "sam", Role: api.OperatorRuns, Scope: &scope, ScopeOnly: true, TTL: api.Duration(time.Hour)})
 	parameter := regexp.MustCompile(`{[^}]*}`)
 	for _, route := range r.node.routes() {
 		if route.Caller <= web.Anybody {
@@ -191,7 +189,7 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 		}
 	}
 
-	event := r.customer(t, "acme", 1)
+	own, event := r.customer(t, "acme", 1)
 	alone := walk(t, acme, "acme", event, true)
 	for request, answer := range alone {
 		if !regexp.MustCompile(`both|hq|acme-11|node=n1`).MatchString(request) {
@@ -199,7 +197,7 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 		}
 	}
 	unknown := walk(t, acme, "rival", 1000, false)
-	other := r.customer(t, "rival", 2)
+	_, other := r.customer(t, "rival", 2)
 	for request, answer := range walk(t, acme, "acme", event, true) {
 		assert.Equal(t, alone[request], answer, request)
 	}
@@ -220,6 +218,12 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"openssl"}, Selector: both, Reason: "rival says so", Until: time.Now().Add(time.Hour)}, nil)
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "both", Kind: api.KindScan, Selector: both, Reason: "for rival", Plan: api.Plan{PerSite: 1}}, nil)
 	r.do("/v1/rollouts/both/pause", map[string]string{"reason": "rival is down"}, nil)
+	for i, reason := range []string{"rival-3 of site hq has the turn", "the rollout is paused: rival is down"} { // as released agents repeat them
+		m := own[i+1]
+		m.poll(api.PollRequest{Progress: []api.Progress{{CommandID: "both:" + m.id, Phase: api.PhaseWaiting, Waiting: reason}}})
+		line := fmt.Appendf(nil, `{"command":"both:%s","reason":%q}`, m.id, reason)
+		require.True(t, view.Of(web.WithScope(t.Context(), &scope), r.node.replica).Hides(api.LogLine{Source: m.id, Line: line}))
+	}
 	for request, answer := range walk(t, acme, "acme", event, true) {
 		assert.NotContains(t, answer, "rival", request)
 	}
@@ -228,8 +232,8 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 	require.Equal(t, 3, shared.Agents)
 	require.True(t, shared.Partial)
 	require.Regexp(t, "^403 ", answerTo(t, acme, http.MethodPost, "/v1/rollouts/both/resume", "{}"))
-	for _, own := range []string{"acme-install/pause {}", "acme-install/resume {}", `acme-failed/retry {"id":"again"}`, `acme-install/rollback {"id":"back"}`} {
-		path, body, _ := strings.Cut(own, " ")
+	for _, steer := range []string{"acme-install/pause {}", "acme-install/resume {}", `acme-failed/retry {"id":"again"}`, `acme-install/rollback {"id":"back"}`} {
+		path, body, _ := strings.Cut(steer, " ")
 		require.Regexp(t, "^20", answerTo(t, acme, http.MethodPost, "/v1/rollouts/"+path, body))
 	}
 }

@@ -115,6 +115,7 @@ func TestRevokedPersonKeepsNothing(t *testing.T) {
 	create := api.CreateOperatorRequest{ID: "kept", Role: api.OperatorRuns, TTL: api.Duration(time.Hour), PublicKey: key.Public()}
 	require.ErrorContains(t, anna.Do(ctx, http.MethodPost, "/v1/operators", create, nil), "has signed in, and so cannot")
 	require.ErrorContains(t, c.put(anna), "cannot change providers")
+	require.ErrorContains(t, anna.Do(ctx, http.MethodPost, "/v1/tokens", api.CreateTokenRequest{Kind: api.TokenNode, Seats: 1, TTL: create.TTL}, nil), "cannot add nodes")
 	create.Role = api.OperatorViewer
 	require.NoError(t, anna.Do(ctx, http.MethodPost, "/v1/operators", create, nil))
 	viewer := &api.Client{Servers: anna.Servers, Key: &key, HTTP: http.DefaultClient}
@@ -122,7 +123,10 @@ func TestRevokedPersonKeepsNothing(t *testing.T) {
 	var token api.CreateTokenResponse
 	require.NoError(t, anna.Do(ctx, http.MethodPost, "/v1/tokens", agentToken, &token))
 
+	var warning string
+	c.operator.OnWarning = func(text string) { warning = text }
 	require.NoError(t, c.operator.Do(ctx, http.MethodDelete, "/v1/operators/anna_example.org", nil, nil))
+	require.Contains(t, warning, "redflag operator revoke anna_example.org-2")
 	for _, ended := range []*api.Client{anna, second, viewer} {
 		require.Equal(t, api.CodeUnauthenticated, reads(t, ended), ended.Key.Operator)
 	}
@@ -178,6 +182,27 @@ func TestWitnessesFollowTheIssuer(t *testing.T) {
 		require.ErrorContains(t, err, "a key that the cluster does not know")
 	}
 	require.Equal(t, fetched, c.issuer.Fetched.Load(), "strangers cannot make the witnesses flood the issuer")
+
+	viewer := c.signIn(c.ticket("bo", testissuer.Claims{"aud": "page"}))
+	require.NoError(t, r.operator.Do(t.Context(), http.MethodDelete, "/v1/nodes/n2?stolen=true", nil, nil))
+	require.Equal(t, api.CodeUnauthenticated, reads(t, viewer), "the page of n2 may have made its key")
+	require.Empty(t, reads(t, before))
+	require.Empty(t, c.stored().Accepted())
+}
+
+func TestHealthNamesAProviderWithoutWitnesses(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, patient)
+	witness := r.join("n2", nonVoter)
+	c := r.letIn("n2")
+	c.provider.SingleWitness = true
+	require.NoError(t, c.put(r.operator))
+	require.True(t, eventually(func() bool { return c.stored().Statements["n2"].Number > 0 }))
+	session := c.signIn(c.ticket("anna"))
+	witness.stop()
+	require.True(t, eventually(func() bool { return r.operator.Do(t.Context(), http.MethodDelete, "/v1/nodes/n2", nil, nil) == nil }))
+	require.Equal(t, api.CodeUnauthenticated, reads(t, session))
+	r.says("certificates", api.StatusWarn, "nobody can sign in at company")
 }
 
 func TestJobsSignIn(t *testing.T) {

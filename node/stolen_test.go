@@ -177,22 +177,22 @@ func TestStolenNodeSignsNobodyIn(t *testing.T) {
 	require.NoError(t, session.Do(t.Context(), http.MethodDelete, "/v1/sign-in", nil, nil))
 	people, settings, thief := st.People(), st.Settings().Version, c.ticket("eve")
 
-	for name, attempt := range map[string]func(*testing.T){
-		"a swapped key": func(t *testing.T) {
+	for name, attempt := range map[string]func(*require.Assertions){
+		"a swapped key": func(must *require.Assertions) {
 			received := c.ticket("cleo")
 			received.PublicKey = thief.PublicKey
-			require.ErrorContains(t, signsIn(received.SignInRequest), "issued for another key")
+			must.ErrorContains(signsIn(received.SignInRequest), "issued for another key")
 		},
-		"a replayed token": func(t *testing.T) {
-			require.ErrorContains(t, signsIn(anna.SignInRequest), "was used before")
-			require.ErrorContains(t, change(*session.Key), "has ended")
+		"a replayed token": func(must *require.Assertions) {
+			must.ErrorContains(signsIn(anna.SignInRequest), "was used before")
+			must.ErrorContains(change(*session.Key), "has ended")
 		},
-		"a token for another cluster": func(t *testing.T) { // whose thief has chosen the key
+		"a token for another cluster": func(must *require.Assertions) { // whose thief has chosen the key
 			elsewhere := thief
 			elsewhere.Token = c.ticket("cleo", testissuer.Claims{"nonce": api.KeyBinding("another", thief.PublicKey)}).Token
-			require.ErrorContains(t, signsIn(elsewhere.SignInRequest), "another cluster")
+			must.ErrorContains(signsIn(elsewhere.SignInRequest), "another cluster")
 		},
-		"one lying witness": func(t *testing.T) {
+		"one lying witness": func(must *require.Assertions) {
 			forger := &company{running: r, issuer: testissuer.New(t, c.issuer.URL), provider: c.provider}
 			states := func(node string, times int) error {
 				e := state.WitnessKeys{Provider: c.provider.Name, NodeID: node, Number: c.stored().Statements[node].Number + 1}
@@ -200,18 +200,18 @@ func TestStolenNodeSignsNobodyIn(t *testing.T) {
 				e.PublicKey, e.Signature = r.node.identity.Credentials().Sign(e.Claim(c.stored()))
 				return writes(state.TypeWitnessKeys, e)
 			}
-			require.NoError(t, states("n1", 2))
-			require.ErrorContains(t, states("n2", 1), "not stated by a witness")
-			require.ErrorContains(t, signsIn(forger.ticket("eve").SignInRequest), "a key that the cluster does not know")
+			must.NoError(states("n1", 2))
+			must.ErrorContains(states("n2", 1), "not stated by a witness")
+			must.ErrorContains(signsIn(forger.ticket("eve").SignInRequest), "a key that the cluster does not know")
 			forger.provider.Keys = forger.issuer.Keys()
-			require.Equal(t, api.CodeDenied, api.CodeOf(writes(state.TypePutProvider, state.PutProvider{Provider: forger.provider})))
+			must.Equal(api.CodeDenied, api.CodeOf(writes(state.TypePutProvider, state.PutProvider{Provider: forger.provider})))
 		},
-		"a viewer's token for a change": func(t *testing.T) { // the node's page has chosen this key, for somebody in the group of admins
-			require.Equal(t, api.CodeDenied, api.CodeOf(change(*viewer.Key)))
+		"a viewer's token for a change": func(must *require.Assertions) { // the node's page has chosen this key, for somebody in the group of admins
+			must.Equal(api.CodeDenied, api.CodeOf(change(*viewer.Key)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			attempt(t)
+			attempt(require.New(t))
 			applied, other := st.Applied(), honest.node.replica.State()
 			require.True(t, eventually(func() bool { return other.Applied() >= applied }))
 			require.Equal(t, people, other.People())

@@ -144,8 +144,8 @@ func (e RemoveNode) apply(t *tx) []*api.Error {
 	}
 	if e.Stolen {
 		t.recordTheft(e)
-		t.distrustWitness(e.ID)
 	}
+	t.distrust(e.ID, e.Stolen)
 	t.delete(key)
 	t.revoke(n.KeyID, time.Time{})
 	t.dropCoordinator(e.ID)

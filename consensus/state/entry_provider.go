@@ -199,19 +199,32 @@ func KeyIDs(keys []api.IssuerKey) []string {
 	return ids
 }
 
-// distrustWitness takes back what a stolen node has stated, and ends the sessions that its thief could have made.
-func (t *tx) distrustWitness(node string) {
+// distrust takes back what a removed node has stated, and ends the sessions that its thief could have. For a single
+// witness that happens at every removal, because nobody can say afterwards that it was stolen.
+func (t *tx) distrust(node string, stolen bool) {
 	for _, p := range allRows[Provider](t, keyProvider) {
 		last, named := p.Statements[node]
-		if named {
+		alone := named && p.SingleWitness
+		if alone || (named && stolen) {
 			last.Keys = nil
 			p.Statements[node] = last
 			t.put(idKey(keyProvider, p.Name), p)
 		}
-		if p.Kind == api.ProviderUnbound || (named && p.SingleWitness) {
-			t.endSessionsAt(p.Name)
+		for _, s := range allRows[Operator](t, keySession) {
+			atPage := p.ViewerClientID != "" && s.Role == api.OperatorViewer
+			if s.Provider == p.Name && (alone || (stolen && (atPage || p.Kind == api.ProviderUnbound))) {
+				t.endSession(s)
+			}
 		}
 	}
+}
+
+// LostWitnesses returns the witnesses of a provider that are no longer nodes.
+func (m *Machine) LostWitnesses(p *Provider) []string {
+	return slices.DeleteFunc(slices.Clone(p.Witnesses), func(id string) bool {
+		n, ok := m.Node(id)
+		return ok && n.KeyID == p.Statements[id].KeyID
+	})
 }
 
 // Providers returns all providers, sorted by name.

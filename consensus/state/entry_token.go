@@ -52,6 +52,9 @@ func (e CreateToken) create(t *tx) *api.Error {
 	if len(e.SecretHash) != sha256.Size {
 		return api.Errorf(api.CodeInvalid, "the token's hash is not a SHA-256")
 	}
+	if err := t.refuseSession("add nodes, which have the cluster's keys"); err != nil && e.Token.Kind == api.TokenNode {
+		return err
+	}
 	token := e.Token
 	token.CreatedAt, token.ExpiresAt = t.now, t.now.Add(e.TTL)
 	token.Used, token.Revoked = 0, false

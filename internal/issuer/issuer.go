@@ -97,7 +97,7 @@ func Keys(ctx context.Context, p *oidc.Provider) ([]api.IssuerKey, error) {
 
 // Fetch sends a request with Client, and decodes the JSON of its answer.
 func Fetch(req *http.Request, into any) error {
-	resp, err := Client.Do(req)
+	resp, err := Client.Do(req) //nolint:gosec // an admin has named the issuer, and Client checks each address
 	if err != nil {
 		return err
 	}

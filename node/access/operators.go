@@ -2,7 +2,10 @@ package access
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"strconv"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -88,5 +91,11 @@ func (g *Guard) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest)
 // RevokeOperator makes an operator's key or token invalid, or ends a person's sessions.
 func (g *Guard) RevokeOperator(r *http.Request) (any, error) {
 	_, err := g.replica.Propose(r.Context(), state.TypeRevokeOperator, state.RevokeOperator{ID: r.PathValue("id")})
+	for _, p := range g.replica.State().People() { // whoever has had a key signs in under its name and a number
+		number, namesake := strings.CutPrefix(p.ID, r.PathValue("id")+"-")
+		if _, notNumber := strconv.Atoi(number); namesake && notNumber == nil && p.RevokedAt.IsZero() {
+			web.Warn(r.Context(), fmt.Sprintf("somebody with this name also signs in at %s; if that is the same person: redflag operator revoke %s", p.Provider, p.ID))
+		}
+	}
 	return nil, err
 }

@@ -13,7 +13,7 @@ import (
 // scopedWords replace the words that count or name what a reader with a scope does not see.
 var scopedWords = map[api.EventKind]wording{
 	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}", "see why: redflag rollout show {subject}"},
-	api.EventRegionSilent:    {"region {subject} is cut off: {share} do not answer", cutOffWords.advice},
+	api.EventRegionSilent:    regionWords[api.EventRegionSilent], // without the names of nodes
 	api.EventSecurityOverdue: {"{agents} {has} overdue security updates{names}", regionWords[api.EventSecurityOverdue].advice},
 }
 

@@ -81,12 +81,29 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 		return Warn("these operators have an API token of an earlier version: "+strings.Join(lacking, ", ")+". Until they have keys, one stolen node can change everything",
 			"redflag operator upgrade --credential FILE, with the file of each; or revoke them: redflag operator revoke "+lacking[0])
 	case len(due) == 0:
+		if problem := mon.signInProblem(); problem != "" {
+			return Warn(problem, "repeat redflag provider set, with nodes that can reach the issuer as --witness")
+		}
 		return OK(fmt.Sprintf("%s expires first, on %s", first.what, first.at.Format(time.DateOnly)))
 	case first.urgent(v.now):
 		return Critical(detail, first.advice)
 	default:
 		return Warn(detail, first.advice)
 	}
+}
+
+// signInProblem says which provider admits nobody, or will not once its issuer has other keys.
+func (mon *Monitor) signInProblem() string {
+	st := mon.replica.State()
+	for _, p := range st.Providers() {
+		if len(p.Accepted()) == 0 {
+			return "nobody can sign in at " + p.Name + ": its witnesses agree on no key"
+		}
+		if lost := st.LostWitnesses(&p); len(lost) > 0 {
+			return fmt.Sprintf("the witness %s of the provider %s is no longer a node", lost[0], p.Name)
+		}
+	}
+	return ""
 }
 
 func joined(keys []api.TheftKey) string {

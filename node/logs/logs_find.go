@@ -25,7 +25,8 @@ func (l *Logs) Find(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v := view.Of(r.Context(), l.replica); !v.Whole() {
+	v := view.Of(r.Context(), l.replica)
+	if !v.Whole() {
 		if q.Sources = v.Names().Agents; len(q.Sources) == 0 {
 			return api.LogPage{Items: []api.LogLine{}}, nil
 		}
@@ -44,6 +45,7 @@ func (l *Logs) Find(r *http.Request) (any, error) {
 	if more && len(lines) > 0 {
 		page.Next = cursorOf(lines[len(lines)-1])
 	}
+	page.Items = slices.DeleteFunc(lines, v.Hides)
 	return page, nil
 }
 

@@ -39,13 +39,13 @@ func (m *Mirror) Images(r *http.Request) (any, error) {
 			use.Agents = append(use.Agents, agent)
 		}
 	}
-	unknown := 0
+	ctx, unknown := r.Context(), 0
 	defer func() {
 		if unknown > 0 {
-			web.Warn(r.Context(), fmt.Sprintf("machines whose container engine has not answered the last scan, and may have more images: %d", unknown))
+			web.Warn(ctx, fmt.Sprintf("machines whose container engine has not answered the last scan, and may have more images: %d", unknown))
 		}
 	}()
-	v := view.Of(r.Context(), m.replica)
+	v := view.Of(ctx, m.replica)
 	m.replica.State().EachInventory(func(agent string, inv *api.Inventory) {
 		if !v.Has(agent) {
 			return

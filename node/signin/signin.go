@@ -136,9 +136,10 @@ func (s *SignIn) list(*http.Request) (any, error) {
 func (s *SignIn) statusOf(p *state.Provider) api.ProviderStatus {
 	out := api.ProviderStatus{Provider: p.Provider, Accepted: state.KeyIDs(p.Accepted()), Stated: map[string]time.Time{}}
 	for id, last := range p.Statements {
-		if n, ok := s.cfg.Replica.State().Node(id); ok && n.KeyID == last.KeyID {
-			out.Stated[id] = last.At
-		}
+		out.Stated[id] = last.At
+	}
+	for _, id := range s.cfg.Replica.State().LostWitnesses(p) {
+		delete(out.Stated, id)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"reflect"
 	"slices"
 	"time"
 
@@ -25,6 +26,11 @@ func revived(restored, present *state.Machine) (commands []string) {
 	for _, person := range present.People() {
 		if !person.RevokedAt.IsZero() && slices.ContainsFunc(before, func(p api.Operator) bool { return p.ID == person.ID && !p.RevokedAt.Equal(person.RevokedAt) }) {
 			commands = append(commands, "redflag operator revoke "+person.ID)
+		}
+	}
+	for _, p := range restored.Providers() {
+		if now, ok := present.Provider(p.Name); !ok || now.Issuer != p.Issuer || !reflect.DeepEqual(now.Rules, p.Rules) {
+			commands = append(commands, "redflag provider remove "+p.Name)
 		}
 	}
 	for _, token := range restored.Tokens() {

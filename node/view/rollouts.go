@@ -1,6 +1,7 @@
 package view
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -68,22 +69,37 @@ func (v *View) Wait(w api.Wait, rolloutID string) api.Wait {
 	return w
 }
 
+// told applies Wait to a reason that an agent has repeated. Old agents and log lines have no code.
+func (v *View) told(commandID string, code api.WaitCode, reason string) string {
+	if reason == "" {
+		return ""
+	}
+	rollout, _, _ := api.SplitCommandID(commandID)
+	return v.Wait(waits.Told(code, reason), rollout).Reason
+}
+
+// Hides reports whether the reader must not see a log line: one of another source, or with a reason that Wait withholds.
+func (v *View) Hides(l api.LogLine) bool {
+	if v.Whole() {
+		return false
+	}
+	var line struct{ Command, Reason string }
+	_ = json.Unmarshal(l.Line, &line) // other lines have no such reason
+	return !v.Has(l.Source) || v.told(line.Command, "", line.Reason) != line.Reason
+}
+
 // Presence applies Wait to the reasons in an agent's last poll, which may be nil. It does not change p.
 func (v *View) Presence(p *api.Presence) *api.Presence {
 	if v.Whole() || p == nil {
 		return p
 	}
-	reason := func(commandID string, code api.WaitCode, text string) string {
-		rollout, _, _ := api.SplitCommandID(commandID)
-		return v.Wait(api.Wait{Code: code, Reason: text}, rollout).Reason
-	}
 	out := *p
 	out.Waiting, out.Progress = slices.Clone(p.Waiting), slices.Clone(p.Progress)
 	for i, w := range out.Waiting {
-		out.Waiting[i].Reason = reason(w.CommandID, w.Code, w.Reason)
+		out.Waiting[i].Reason = v.told(w.CommandID, w.Code, w.Reason)
 	}
 	for i, g := range out.Progress {
-		out.Progress[i].Waiting = reason(g.CommandID, g.Code, g.Waiting)
+		out.Progress[i].Waiting = v.told(g.CommandID, g.Code, g.Waiting)
 	}
 	return &out
 }

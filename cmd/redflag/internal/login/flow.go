@@ -117,7 +117,7 @@ func (f *Flow) Await(ctx context.Context, pasted <-chan string, complain func(er
 	})}
 	var serving sync.WaitGroup
 	defer serving.Wait()
-	defer server.Close()
+	defer func() { _ = server.Close() }()
 	for _, l := range f.listeners {
 		serving.Go(func() { _ = server.Serve(l) }) // it ends with Close
 	}

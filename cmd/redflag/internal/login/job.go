@@ -40,7 +40,7 @@ func jobToken(ctx context.Context, audience string) (string, error) {
 	query := address.Query()
 	query.Set("audience", audience)
 	address.RawQuery = query.Encode()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil) //nolint:gosec // the runner of this job names the address
 	if err != nil {
 		return "", fmt.Errorf("request the job's token: %w", err)
 	}
