@@ -197,7 +197,7 @@ func siteRows(sites, machines int) []string {
 var fleetRows = []string{
 	"enrolments per second", "idle polls in a minute", "errors and refusals", "polls that took over 250 ms",
 	"poll, worst second, p99", "processor time of an idle poll", "rollout to all of them", "errors during the rollout", "polls during the rollout that took over 250 ms",
-	"processor time of a poll during the rollout", "node, most memory",
+	"slowest poll during the rollout", "handshakes for a command", "processor time of a command, beyond idle polls", "node, most memory",
 }
 
 // herdRows returns the rows that make fleet writes for one herd.

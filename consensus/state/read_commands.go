@@ -82,7 +82,7 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 		switch {
 		case gate == nil:
 		case wait.Code == "":
-			wait = gate(&c, &r.row.Plan, m.payloadLocked(&c))
+			wait = gate(&c, &r.row.Plan, m.payloadLocked(r, &c))
 		default:
 			gate(&c, &r.row.Plan, 0)
 		}
@@ -108,11 +108,21 @@ func (m *Machine) RolloutSize(id string) int {
 	return 0
 }
 
-// payloadLocked returns the size of the download for a command, in bytes.
-func (m *Machine) payloadLocked(c *api.Command) int64 {
+// payloadSize is the last answer of payloadLocked. In a rush, all polls ask for the same.
+type payloadSize struct {
+	of      *activeRollout
+	version string
+	bytes   int64
+}
+
+// payloadLocked returns the size of the download for a command of a rollout, in bytes.
+func (m *Machine) payloadLocked(r *activeRollout, c *api.Command) int64 {
+	if last := m.payload.Load(); last != nil && last.of == r && last.version == c.Version {
+		return last.bytes
+	}
 	var a api.Artifact
-	if c.Kind.NeedsVersion() {
-		m.readLocked(artifactKey(c.Artifact, c.Version), &a)
+	if c.Kind.NeedsVersion() && m.readLocked(artifactKey(c.Artifact, c.Version), &a) {
+		m.payload.Store(&payloadSize{r, c.Version, a.Length})
 	}
 	return a.Length
 }

@@ -50,16 +50,18 @@ func (m *Machine) StandingOf(commandID string, site Site) Standing {
 	if m.closed {
 		return Standing{}
 	}
-	c, err := m.index.command(m.db, rolloutID, agentID, try)
-	m.fail(err)
-	if c == nil || c.active == nil || c.state().Terminal() {
-		return Standing{Over: err == nil}
+	var s Standing
+	a := m.index.byID[rolloutID]
+	ordinal, known := m.index.ordinals[agentID]
+	if a == nil || !known || try > 1 || !a.pending.Contains(ordinal) || a.row.stateOf(nil).Terminal() { // a pending one has no row, and to find that out takes longest
+		c, err := m.index.command(m.db, rolloutID, agentID, try)
+		m.fail(err)
+		if c == nil || c.active == nil || c.state().Terminal() {
+			return Standing{Over: err == nil}
+		}
+		s.Ready = c.row != nil && c.row.Evidence.Ready
 	}
-	s := Standing{Stopped: m.index.mayChange(nil, c.active, c.ordinal), Halted: c.active.state == api.RolloutHalted}
-	s.NoTurn = m.index.waitForTurn(c.active, c.ordinal, site)
-	if c.row != nil {
-		s.Ready = c.row.Evidence.Ready
-	}
+	s.Stopped, s.Halted, s.NoTurn = m.index.mayChange(nil, a, ordinal), a.state == api.RolloutHalted, m.index.waitForTurn(a, ordinal, site)
 	return s
 }
 

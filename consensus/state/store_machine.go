@@ -47,6 +47,8 @@ type Machine struct {
 	// is applied after that.
 	broken  atomic.Pointer[error]
 	stopped chan struct{}
+
+	payload atomic.Pointer[payloadSize]
 }
 
 // Entry is a log entry with its index.

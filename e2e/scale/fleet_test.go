@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,6 +26,7 @@ const (
 	pollCost = "polls"
 	herds    = "herds"
 	thinLink = "snapshot"
+	confined = "confined"
 )
 
 // fleetRun is how large a fleet is and what it does. REDFLAG_FLEET sets the
@@ -38,7 +41,7 @@ func fleetSize(t *testing.T) fleetRun {
 	t.Helper()
 	s := os.Getenv("REDFLAG_FLEET")
 	switch s {
-	case pollCost, herds, thinLink:
+	case pollCost, herds, thinLink, confined:
 		t.Skip("something else is measured")
 	case "":
 		tier.CI(t, "runs hundreds of agents")
@@ -56,16 +59,7 @@ func TestFleet(t *testing.T) {
 	if os.Getenv("REDFLAG_FLEET") != "" { // a test alone leaves the system as it is
 		hugePages(t)
 	}
-	m := harness.NewMesh(t)
-	// The settings that docs/scaling.md gives for a node with few cores.
-	m.Env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}
-	n1 := m.Found()
-	busy := min(run.interval, 5*time.Second).String()
-	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.pending="+busy, "poll.installing="+busy,
-		"poll.budget=5000", "poll.connections=1000", "enrol.budget=5000")
-	m.Publish("1.0.0", harness.Random(1, 1<<10))
-
-	f := startFleet(m, run, n1)
+	m, _, f := smallNode(t, run)
 	enrolled := f.enrolled()
 	t.Logf("%d agents enrolled in %.1f s", run.agents, enrolled)
 	f.settle()
@@ -78,25 +72,93 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "poll, worst second, p99", idle.P99, "ms", "")
 	harness.LeaveRow(t, "processor time of an idle poll", idle.NodeCPU, "µs", "")
 
-	began := time.Now()
+	slow := "≤ 2"
+	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // a neighbour takes a core
+		loop := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
+		require.NoError(t, loop.Start())
+		t.Cleanup(func() { _ = loop.Wait() })
+		slow = "≤ 5"
+	}
+	rolling := f.rollOut(m, run)
+	harness.LeaveRow(t, "rollout to all of them", rolling.Seconds, "s", "≤ 300")
+	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", slow)
+	harness.LeaveRow(t, "slowest poll during the rollout", rolling.Max, "ms", "≤ 2,000")
+	harness.LeaveRow(t, "handshakes for a command", float64(rolling.Handshook)/float64(run.agents), "", "")
+	harness.LeaveRow(t, "processor time of a command, beyond idle polls", 1000*(rolling.NodeCores-idle.NodeCores)*rolling.Seconds/float64(run.agents), "ms", "")
+	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
+}
+
+// TestConfinedNode is the rollout of TestFleet in two minutes: a smaller fleet, and a node with a part of a core. Set
+// REDFLAG_BINARY to compare versions.
+func TestConfinedNode(t *testing.T) {
+	if os.Getenv("REDFLAG_FLEET") != confined {
+		t.Skip("needs REDFLAG_FLEET=confined, and root")
+	}
+	run := fleetRun{agents: 8000, interval: 15 * time.Second, steady: 10 * time.Second}
+	m, node, f := smallNode(t, run)
+	f.enrolled()
+	f.settle()
+	confine(t, node.Cmd.Process.Pid, 0.25)
+	idle := f.windows(run.steady)
+	idle.log(t, "idle")
+	rolling := f.rollOut(m, run)
+	t.Logf("the node took %.1f s of processor time", rolling.NodeCores*rolling.Seconds)
+}
+
+// confine limits a process to a part of a core, with a control group of either version.
+func confine(t *testing.T, pid int, cores float64) {
+	t.Helper()
+	const period = 10_000 // µs; with the default, every poll could wait a tenth of a second
+	quota := int(cores * period)
+	root, files := "/sys/fs/cgroup/cpu", [][2]string{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
+	if _, err := os.Stat(root); err != nil {
+		root, files = "/sys/fs/cgroup", [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
+	}
+	group, err := os.MkdirTemp(root, "redflag") //nolint:usetesting // its place makes it a control group
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		_ = os.WriteFile(root+"/cgroup.procs", fmt.Append(nil, pid), 0) // it may have ended
+		require.NoError(t, os.Remove(group))
+	})
+	for _, file := range append(files, [2]string{"cgroup.procs", fmt.Sprint(pid)}) {
+		require.NoError(t, os.WriteFile(group+"/"+file[0], []byte(file[1]), 0))
+	}
+}
+
+// smallNode starts a node with the settings that docs/scaling.md gives for few cores, and its fleet.
+func smallNode(t *testing.T, run fleetRun) (*harness.Mesh, *harness.Proc, *fleet) {
+	t.Helper()
+	m := harness.NewMesh(t)
+	m.Env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}
+	n1 := m.Found()
+	busy := min(run.interval, 5*time.Second).String()
+	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.pending="+busy, "poll.installing="+busy,
+		"poll.budget=5000", "poll.connections="+strconv.Itoa(max(run.agents/100, 1)), "enrol.budget=5000")
+	m.Publish("1.0.0", harness.Random(1, 1<<10))
+	return m, n1, startFleet(m, run, n1)
+}
+
+// rollOut installs a version on all agents, and returns the figures of that time. It logs those of every five seconds.
+func (f *fleet) rollOut(m *harness.Mesh, run fleetRun) (all fleetWindow) {
+	f.t.Helper()
 	var r harness.Rollout
 	m.RunJSON(&r, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
-	var rolling fleetWindow
-	m.Within(10*time.Minute, "the rollout ends", func() bool {
-		rolling.add(f.until(time.Now()))
+	var lately fleetWindow
+	m.Within(20*time.Minute, "the rollout ends", func() bool {
+		w := f.until(time.Now())
+		all.add(w)
 		r.Counts = nil
 		m.RunJSON(&r, "rollout", "show", r.ID)
+		if lately.add(w); lately.Seconds >= 5 {
+			lately.log(f.t, fmt.Sprintf("%.0f s, %d done", all.Seconds, r.Counts["succeeded"]))
+			lately = fleetWindow{}
+		}
 		return r.State == "done"
 	})
-	rolling.log(t, "rollout")
-	took := time.Since(began)
-	t.Logf("rollout to %d agents done in %s", run.agents, took.Round(100*time.Millisecond))
-	require.Equal(t, run.agents, r.Counts["succeeded"])
-	harness.LeaveRow(t, "rollout to all of them", took.Seconds(), "s", "")
-	require.NoError(t, row.Check("errors during the rollout", float64(rolling.failed()), "", "0"))
-	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 5")
-	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
-	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
+	all.log(f.t, "rollout")
+	require.Equal(f.t, run.agents, r.Counts["succeeded"])
+	require.NoError(f.t, row.Check("errors during the rollout", float64(all.failed()), "", "0"))
+	return all
 }
 
 // TestPollCost measures what a poll costs a node, over a connection that is

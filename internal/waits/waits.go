@@ -60,7 +60,7 @@ var table = map[api.WaitCode]struct {
 	Behind:  {api.EndsByMachines, "behind another command"},
 	Hold:    {api.EndsByMachines, "the machine is held"},
 	Gate:    {api.EndsByMachines, "a gate of the rollout is closed"},
-	Busy:    {api.EndsByMachines, "the node is busy with other agents, and has told this one when to come back"},
+	Busy:    {api.EndsByMachines, "the node is busy and sets the pace: it has told this machine when to come back"},
 	NoNode:  {api.EndsByMachines, "no node can be reached"},
 	Offline: {api.EndsByMachines, "the agent is offline"},
 	Other:   {api.EndsByMachines, "the agent has a reason that this version does not know"},

@@ -39,16 +39,16 @@ type gauge struct {
 }
 
 // observe counts a poll. Occasionally it makes the poll queue for a processor once more, behind all
-// other work, and measures how long that takes.
-func (g *gauge) observe() {
-	if now := time.Now(); g.count(now) {
+// other work, and measures how long that takes. While the node is starting commands, polls are not what keeps it busy.
+func (g *gauge) observe(starting bool) {
+	if now := time.Now(); g.count(now, starting) {
 		runtime.Gosched()
 		g.waited(time.Since(now))
 	}
 }
 
 // count counts a poll, and reports whether a measurement is due.
-func (g *gauge) count(now time.Time) bool {
+func (g *gauge) count(now time.Time, starting bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if span := now.Sub(g.second); span >= time.Second {
@@ -56,7 +56,7 @@ func (g *gauge) count(now time.Time) bool {
 		g.second, g.polls, g.busy = now, 0, 0
 	}
 	g.polls++
-	if g.delay >= busyDelay {
+	if g.delay >= busyDelay && !starting {
 		g.busy++
 	}
 	if now.Sub(g.sampled) < sampleEvery {
@@ -89,13 +89,6 @@ func (g *gauge) pressure() float64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return float64(g.delay) / float64(busyDelay)
-}
-
-// rate returns the number of polls per second that the node has answered lately.
-func (g *gauge) rate() float64 {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.served
 }
 
 // budget returns the number of polls per second to plan with: the capacity, up to limit.

@@ -155,6 +155,13 @@ func (p *pace) load(budget int) int {
 	return int(100 * p.demand / float64(budget))
 }
 
+// rate returns the polls per second that the agents' settings ask for.
+func (p *pace) rate() float64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.demand
+}
+
 func (p *pace) setLocked(agentID string, a paced) {
 	if have, ok := p.agents[agentID]; ok {
 		p.demand -= 1 / have.base.Seconds()

@@ -121,7 +121,7 @@ func (pl *Polls) admit(agentID string) error {
 	if err := pl.pace.admit(agentID, pl.replica.PollBudget()); err != nil {
 		return err
 	}
-	pl.gauge.observe()
+	pl.gauge.observe(pl.starts.relieves(time.Now()))
 	return nil
 }
 
@@ -182,7 +182,7 @@ func lastingHash(resp *api.PollResponse) uint32 {
 		sum += maphash.Comparable(hashSeed, shortpoll.Coarse(resp.Allowance))
 	}
 	for _, n := range resp.Nodes {
-		n.Load, n.RTT = min(n.Load/overloaded, 1), 0
+		n.Load, n.RTT = min(n.Load/overloaded, 1, len(resp.Nodes)-1), 0 // nobody can leave the only node
 		sum += maphash.Comparable(hashSeed, n)
 	}
 	if len(resp.Waiting) > 0 || len(resp.Soak) > 0 {

@@ -16,73 +16,79 @@ import (
 func TestSmallFleetsNeverWait(t *testing.T) {
 	var s starts
 	now := time.Now()
-	for i := range 10 * leastStarts {
-		require.True(t, s.admit(true, now.Add(time.Duration(i)*time.Second/leastStarts)))
+	for range freeStarts {
+		require.True(t, s.admit(10, false, now))
 	}
 }
 
-// 1,000 agents per second poll a node that can start 500 of them. The others return after all agents
-// have polled once, at a rate that the node can serve.
-func TestHeldBackAgentsGetTurns(t *testing.T) {
+// rush simulates a rollout to 100,000 agents that poll once a minute. cores returns what the node has at a time. A
+// command takes 3 ms of them, half of that two seconds after its start, and a poll without one 0.4 ms.
+func rush(cores func(at time.Duration) float64) (took, longestQueue time.Duration) {
+	const step, agents = 10 * time.Millisecond, 100_000
 	var s starts
 	began := time.Now()
-	returns := map[time.Duration]int{}
-	var last time.Duration
-	for ms := range 60_000 {
-		at := time.Duration(ms) * time.Millisecond
-		if s.admit(ms%1000 >= 500, began.Add(at)) {
-			continue
-		}
-		wait, ok := s.place(time.Minute, 500, began.Add(at))
-		require.True(t, ok)
-		require.Greater(t, at+wait, max(last, time.Minute), "in the order of their arrival")
-		last = at + wait
-		returns[last.Truncate(time.Second)]++
+	polls, later := map[time.Duration]int{}, map[time.Duration]float64{}
+	for i := range agents {
+		polls[(time.Duration(i)*time.Minute/agents).Truncate(step)]++
 	}
-	require.InDelta(t, 500, returns[80*time.Second], 10)
-	require.Equal(t, last, s.line(began))
-	_, ok := s.place(10*time.Second, 500, began.Add(time.Minute))
-	require.False(t, ok, "an agent with a short interval does not stay away for so long")
+	var queue float64 // seconds of work
+	for left := agents; left > 0; took += step {
+		delay := time.Duration(queue / cores(took) * float64(time.Second))
+		for range polls[took] {
+			if now := began.Add(took); s.admit(float64(delay)/float64(busyDelay), false, now) {
+				left, queue = left-1, queue+0.0015
+				later[took+2*time.Second] += 0.0015
+			} else {
+				queue += 0.0004
+				polls[(took+s.book(time.Minute, now)).Truncate(step)]++
+			}
+		}
+		queue, longestQueue = max(0, queue+later[took]-cores(took)*step.Seconds()), max(longestQueue, delay)
+	}
+	return took, longestQueue
 }
 
-// 2,000 agents per second have commands due.
-func TestStartsAreEvenOnceTheNodeWasBusy(t *testing.T) {
+func TestPaceFollowsWhatTheNodeCanDo(t *testing.T) {
+	for name, tc := range map[string]struct {
+		cores  func(time.Duration) float64
+		within time.Duration
+	}{
+		"a large node holds nobody back": {func(time.Duration) float64 { return 16 }, 61 * time.Second},
+		"two cores":                      {func(time.Duration) float64 { return 2 }, 240 * time.Second},
+		"one core":                       {func(time.Duration) float64 { return 1 }, 480 * time.Second},
+		"a neighbour comes and goes": {func(at time.Duration) float64 {
+			if at > 100*time.Second && at < 130*time.Second {
+				return 1.3
+			}
+			return 2
+		}, 260 * time.Second},
+	} {
+		took, longestQueue := rush(tc.cores)
+		t.Log(name, took, longestQueue)
+		require.Less(t, took, tc.within, name)
+		require.Less(t, longestQueue, 250*time.Millisecond, name)
+	}
+}
+
+func TestNobodyIsSentAwayForLong(t *testing.T) {
 	var s starts
 	now := time.Now()
-	run := func(d time.Duration, busy bool) (admitted int) {
-		for range d / (time.Second / 2000) {
-			if now = now.Add(time.Second / 2000); s.admit(busy, now) {
-				admitted++
-			}
-		}
-		return admitted
+	s.admit(0, false, now)
+	require.Zero(t, s.yield(1000, now))
+	for range 10_000 {
+		require.LessOrEqual(t, s.book(10*time.Second, now), longestLine*10*time.Second)
 	}
-	require.Equal(t, 2000, run(time.Second, false), "a node that keeps up holds nobody back")
-	require.InDelta(t, 20*leastStarts, run(20*time.Second, true), leastStarts)
-	require.InDelta(t, pacedStarts/4, run(time.Second/4, false), 20, "no burst follows the pause")
-	run(time.Minute, false)
-	require.Equal(t, 2000, run(time.Second, false), "the pace grows while the node keeps up")
-
-	run(20*time.Second, true)
-	refused := 0
-	for i := range 30 { // fewer than leastStarts, but all at once
-		now = now.Add(time.Second)
-		for range leastStarts / 2 {
-			if !s.admit(true, now) && time.Duration(i)*time.Second > rushGap {
-				refused++
-			}
-		}
-	}
-	require.Zero(t, refused, "the pace ends with the rush")
-	require.Equal(t, 2000, run(time.Second, false))
+	require.Positive(t, s.yield(1000, now))
+	require.Zero(t, s.yield(0.1, now), "so few polls are no burden")
+	require.True(t, s.admit(10, false, now.Add(time.Minute)), "the pace ends with the rush")
 }
 
 func TestCapacityIsMeasured(t *testing.T) {
 	var g gauge
-	now := time.Now()
+	now, starting := time.Now(), false
 	run := func(seconds, perSecond int, wait time.Duration) {
 		for range seconds * perSecond {
-			if now = now.Add(time.Second / time.Duration(perSecond)); g.count(now) {
+			if now = now.Add(time.Second / time.Duration(perSecond)); g.count(now, starting) {
 				g.waited(wait)
 			}
 		}
@@ -96,6 +102,11 @@ func TestCapacityIsMeasured(t *testing.T) {
 	require.Greater(t, g.pressure(), 1.0)
 	require.Equal(t, 5000, g.budget(5000), "so few polls are not what keeps the machine busy")
 
+	starting = true
+	run(12, 2000, 100*time.Millisecond)
+	require.Equal(t, 5000, g.budget(5000), "nor are they while it starts commands")
+
+	starting = false
 	run(12, 2000, 100*time.Millisecond)
 	require.InDelta(t, 1600, g.budget(5000), 10)
 	require.Equal(t, 1000, g.budget(1000), "the setting is an upper limit")
@@ -130,8 +141,8 @@ func TestUrgentCommandsOvertake(t *testing.T) {
 	r.Must(state.TypeCreateRollout, state.CreateRollout{ID: "one", Kind: api.KindCollectLogs, Selector: api.Selector{Agents: []string{"a1"}}})
 
 	pl, now := New(Config{Replica: r.Replica}), time.Now()
-	for range leastStarts {
-		pl.starts.admit(false, now)
+	for range freeStarts {
+		pl.starts.admit(0, false, now)
 	}
 	sent := func(wait time.Duration, due ...api.Command) int {
 		pl.gauge.delay = wait
@@ -143,8 +154,13 @@ func TestUrgentCommandsOvertake(t *testing.T) {
 	large, small := due[0], due[1]
 	require.Equal(t, 1, sent(0, large))
 	require.Equal(t, 0, sent(busyDelay, large))
-	require.Equal(t, 1, sent(busyDelay, small, large))
+	require.Equal(t, 1, sent(busyDelay, small))
 	require.Equal(t, 2, sent(busyDelay, large, small), "the commands of one agent keep their order")
 	require.Equal(t, 1, sent(busyDelay, api.Command{RolloutID: "all", Kind: api.KindRollback}))
-	require.Equal(t, 0, sent(urgentPressure*busyDelay, small))
+	for range freeStarts {
+		sent(busyDelay, small)
+	}
+	require.Equal(t, 0, sent(busyDelay, small))
+	large.State = api.StateLeased
+	require.Equal(t, 1, sent(busyDelay, large, small), "a lost answer is repeated")
 }
