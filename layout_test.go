@@ -35,6 +35,7 @@ var layers = [][]string{
 	{"agent", "node"},
 	{"internal/notify", "publish"},
 	{"publish/ceremony"},
+	{"internal/policy"},
 	{"cmd"},
 }
 

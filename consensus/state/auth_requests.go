@@ -88,6 +88,11 @@ var requests = []request{
 		want.Snapshot, want.Timestamp = got.Snapshot, got.Timestamp
 		return want, err == nil
 	})),
+	operators("PUT /v1/trust/roles/{role}", derive(func(r requested[api.RoleUpdate], got PutTrust) (PutTrust, bool) {
+		want := NewRoleUpdate(r.id, r.body)
+		want.Snapshot, want.Timestamp = got.Snapshot, got.Timestamp
+		return want, r.tx.uses(LevelWithdrawals)
+	})),
 
 	{pattern: "POST /v1/operators/self/upgrade", role: api.OperatorViewer, scopedFrom: 1},
 	viewers("DELETE /v1/sign-in", derive(func(r requested[none], _ SignOut) (SignOut, bool) { return SignOut{r.by.ID}, true })).withScope(LevelAccess),

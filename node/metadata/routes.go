@@ -21,6 +21,10 @@ func (m *Metadata) Routes() []web.Route {
 			ID: "updateTrust", Summary: "Replace signed metadata with newer versions",
 			In: api.TrustUpdate{},
 		}},
+		{Pattern: "PUT /v1/trust/roles/{role}", Caller: web.Operators, Handler: web.WithBody(m.UpdateRole), Doc: web.Doc{
+			ID: "updateRole", Summary: "Replace the metadata of targets or of a delegated role: renew it, or withdraw versions",
+			In: api.RoleUpdate{},
+		}},
 		{Pattern: "POST /v1/trust/online-key", Caller: web.Operators, Handler: m.NextOnlineKey, Doc: web.Doc{
 			ID: "createOnlineKey", Summary: "Create the next online key, for a new root to name",
 			Out: map[string]any{},
