@@ -205,6 +205,14 @@ type TrustStatus struct {
 	Seen map[string]SignedVersions `json:"seen,omitempty"`
 	// FirstLevel is the level of the cluster's log when it got its first root, or 0 if that was 10 or less.
 	FirstLevel int `json:"first_level,omitempty"`
+	// Level is the level of the cluster's log. Nodes of earlier versions send none.
+	Level int `json:"level,omitempty"`
+}
+
+// RoleUpdate is the next metadata of the targets role or of a delegated role. It renews the role, or withdraws
+// versions.
+type RoleUpdate struct {
+	Targets []byte `json:"targets"`
 }
 
 // TrustUpdate is offline-signed metadata from an operator. Root may be sent alone.

@@ -94,6 +94,10 @@ type Install struct {
 	// Slots describes the two slots of an InstallSWUpdate. Each key is the selection that writes a
 	// slot, such as "stable,copy1". Its value is the kernel argument that the slot boots with.
 	Slots map[string]string `json:"slots,omitempty"`
+	// Confined limits an InstallPatches to packages that the machine verifies with its own keys, also in
+	// package sources that it otherwise trusts without a signature. Such an install can have nothing else
+	// that runs on the machine. A role that may sign only patch sets must set it.
+	Confined bool `json:"confined,omitempty"`
 }
 
 // Kind returns the install type. A nil Install is a plain file.
@@ -169,6 +173,9 @@ func (h HealthCheck) Validate() error {
 func (i *Install) Validate() error {
 	if i == nil {
 		return nil
+	}
+	if err := i.validateConfined(); err != nil {
+		return err
 	}
 	switch i.Kind() {
 	case InstallFile, InstallDeb, InstallSelf, InstallPatches, InstallMSI, InstallEXE, InstallRAUC, InstallSWUpdate:

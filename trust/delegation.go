@@ -2,10 +2,13 @@ package trust
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"redflag/trust/internal/extras"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 )
@@ -26,6 +29,8 @@ type Delegation struct {
 	Keys      []string // key ids
 	Threshold int
 	Paths     []string // patterns such as app/*
+	// PatchSetsOnly limits the role to patch sets with api.Install.Confined.
+	PatchSetsOnly bool
 }
 
 // Role names are part of file names, and on Windows and macOS these are not
@@ -62,7 +67,7 @@ func Delegations(targets []byte) ([]Delegation, error) {
 	}
 	var out []Delegation
 	for _, r := range m.Signed.Delegations.Roles {
-		out = append(out, Delegation{Role: r.Name, Keys: r.KeyIDs, Threshold: r.Threshold, Paths: r.Paths})
+		out = append(out, Delegation{Role: r.Name, Keys: r.KeyIDs, Threshold: r.Threshold, Paths: r.Paths, PatchSetsOnly: extras.PatchSetsOnly(&r)})
 	}
 	return out, nil
 }
@@ -70,7 +75,8 @@ func Delegations(targets []byte) ([]Delegation, error) {
 // CheckDelegated verifies the metadata of a delegated role, like CheckTargets. The
 // caller must have verified targets. They must delegate to the role's keys, and
 // each path in the file must belong to this role: of several matching patterns the
-// first one counts. A delegated role must not delegate further.
+// first one counts. A delegated role must not delegate further, and must keep to the
+// limit of its delegation.
 func CheckDelegated(targets []byte, role string, file []byte, now time.Time) (TargetsSummary, error) {
 	delegator, err := Parse[metadata.TargetsType](targets)
 	if err != nil {
@@ -90,12 +96,22 @@ func CheckDelegated(targets []byte, role string, file []byte, now time.Time) (Ta
 	if m.Signed.Delegations != nil {
 		return TargetsSummary{}, fmt.Errorf("role %s: %w: it delegates further", role, ErrMalformed)
 	}
-	for path := range m.Signed.Targets {
-		if owner := ownerOf(delegator.Signed.Delegations, path); owner != role {
-			return TargetsSummary{}, fmt.Errorf("role %s: %w: it may not sign %.300q, only %s", role, ErrSignature, path, pathsOf(delegator.Signed.Delegations, role))
+	d := delegator.Signed.Delegations
+	for _, path := range slices.AppendSeq(extras.Withdrawn(&m.Signed), maps.Keys(m.Signed.Targets)) {
+		if ownerOf(d, path) != role {
+			return TargetsSummary{}, fmt.Errorf("role %s: %w: it may not sign %.300q, only %s", role, ErrSignature, path, pathsOf(d, role))
 		}
 	}
-	return summarise(&m.Signed)
+	for path, file := range m.Signed.Targets { // also withdrawn ones, which agents of earlier versions would install
+		t, err := targetOf(path, file)
+		if err == nil {
+			err = checkLimit(d, role, &t)
+		}
+		if err != nil {
+			return TargetsSummary{}, err
+		}
+	}
+	return summarise(&m.Signed, extras.Withdrawn(&delegator.Signed))
 }
 
 // ownerOf returns the role that may sign a path, or "".

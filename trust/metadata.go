@@ -17,7 +17,7 @@ const (
 	MaxRootLength      = 64 << 10
 	MaxTimestampLength = 16 << 10
 	MaxSnapshotLength  = 256 << 10
-	MaxTargetsLength   = 2 << 20 // per targets role; enough for about 5,000 targets
+	MaxTargetsLength   = 2 << 20 // per targets role; a version with one delta takes about 820
 )
 
 // maxKeys limits the signatures of a file and the keys of a role. go-tuf compares

@@ -13,6 +13,8 @@ type RoleStatus struct {
 	Threshold int       `json:"threshold"`
 	Expires   time.Time `json:"expires,omitzero"` // zero if unknown
 	Paths     []string  `json:"paths,omitempty"`  // patterns, for a delegated role
+	// PatchSetsOnly is that of Delegation.
+	PatchSetsOnly bool `json:"patch_sets_only,omitempty"`
 }
 
 // Roles returns the top-level roles according to root, and the delegated roles
@@ -44,7 +46,7 @@ func Roles(root, targets []byte) ([]RoleStatus, error) {
 	}
 	delegated, err := Delegations(targets)
 	for _, d := range delegated {
-		out = append(out, RoleStatus{Role: d.Role, Keys: d.Keys, Threshold: d.Threshold, Paths: d.Paths})
+		out = append(out, RoleStatus{Role: d.Role, Keys: d.Keys, Threshold: d.Threshold, Paths: d.Paths, PatchSetsOnly: d.PatchSetsOnly})
 	}
 	return out, err
 }

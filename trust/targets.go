@@ -2,7 +2,11 @@ package trust
 
 import (
 	"fmt"
+	"slices"
 	"time"
+
+	"redflag/api"
+	"redflag/trust/internal/extras"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 )
@@ -12,6 +16,11 @@ type TargetsSummary struct {
 	Version int64
 	Expires time.Time
 	Targets map[string]Target // by path
+	// Withdrawn has the paths of the versions that this role or the targets role has withdrawn, sorted. None of
+	// them is in Targets.
+	Withdrawn []string
+	// Policies has the last date that each standing policy has dealt with, by its name.
+	Policies map[string]string
 }
 
 // CheckTargets verifies targets metadata and returns its content: root must trust
@@ -38,17 +47,37 @@ func CheckTargets(root, targets []byte, now time.Time) (TargetsSummary, error) {
 	if err := checkExpiry(metadata.TARGETS, m.Signed.Expires, now); err != nil {
 		return TargetsSummary{}, err
 	}
-	return summarise(&m.Signed)
+	return summarise(&m.Signed, nil)
 }
 
-func summarise(signed *metadata.TargetsType) (TargetsSummary, error) {
+// summarise returns the content of a file. above has the paths that the targets role has withdrawn.
+func summarise(signed *metadata.TargetsType, above []string) (TargetsSummary, error) {
 	s := TargetsSummary{Version: signed.Version, Expires: signed.Expires, Targets: make(map[string]Target, len(signed.Targets))}
+	s.Withdrawn, s.Policies = slices.Sorted(slices.Values(append(extras.Withdrawn(signed), above...))), extras.Policies(signed)
 	for path, file := range signed.Targets {
 		t, err := targetOf(path, file)
 		if err != nil {
 			return TargetsSummary{}, err
 		}
-		s.Targets[path] = t
+		if _, withdrawn := slices.BinarySearch(s.Withdrawn, api.TargetPath(t.Custom.Name, t.Custom.Version)); !withdrawn {
+			s.Targets[path] = t
+		}
 	}
 	return s, nil
+}
+
+// The log of a cluster carries a role's file twice, once in base64 inside the operator's signed request. That, and not
+// MaxTargetsLength, limits what can be published.
+const (
+	fullTargets    = 1 << 20 // bytes
+	crowdedTargets = fullTargets / 4 * 3
+)
+
+// CheckRoom returns an error with a hint if a role's file of this many bytes will soon have no room for more versions.
+func CheckRoom(role string, length int) *api.Error {
+	if length < crowdedTargets {
+		return nil
+	}
+	return api.Errorf(api.CodeTooLarge, "the signed %s metadata is %d %% full, and then takes no more versions", role, min(100, 100*length/fullTargets)).
+		WithHint("withdraw old versions: redflag artifacts withdraw NAME VERSION")
 }

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,10 +109,13 @@ func (v *Verifier) Target(ctx context.Context, fetch FetchFunc, path string) (Ta
 	var t Target
 	err := v.with(ctx, fetch, func(s *session) error {
 		file, err := s.lookup(path)
-		if err != nil {
+		if err := cmp.Or(CheckWithdrawn(v.dir, path), err); err != nil {
 			return err
 		}
 		if t, err = targetOf(path, file); err != nil {
+			return err
+		}
+		if err := s.checkSigner(&t); err != nil {
 			return err
 		}
 		return t.Validate()

@@ -13,12 +13,16 @@ const (
 	Terms = 2
 	// Calendars is the first number that is sent. Such an agent names the codes of its waits, its time zone and its own
 	// windows. It knows windows on a date, after a monthly day, and in its own zone. It applies deltas that look
-	// into zip files.
+	// into zip files. It enforces the limit of a role that signs only patch sets, and knows withdrawals.
 	Calendars = 3
 
 	// Current is the number of this version.
 	Current = Calendars
 )
+
+// LevelWithdrawals is the level of the log from which nodes follow withdrawals, and the limit of a role that signs only
+// patch sets. Signers ask for it, because earlier nodes accept such metadata and ignore both.
+const LevelWithdrawals = 11
 
 // Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
 func Of(sent int, terms bool) int {

@@ -2,6 +2,7 @@ package attack
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -387,7 +388,7 @@ func (w *world) order(id, version string) {
 }
 
 func (w *world) command(c api.Command) {
-	c.AgentID, c.Artifact = "a1", "app"
+	c.AgentID, c.Artifact = "a1", cmp.Or(c.Artifact, "app")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.queue = append(w.queue, c)

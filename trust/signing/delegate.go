@@ -12,15 +12,18 @@ import (
 
 	"redflag/api"
 	"redflag/trust"
+	"redflag/trust/internal/extras"
 )
 
 // DelegationChange changes a delegated role, or creates it.
 type DelegationChange struct {
 	Role string
 	// Paths replaces the patterns of the role. If it is nil, an existing role keeps
-	// its patterns and a new role gets ROLE/*.
+	// its patterns and a new role gets ROLE/*, or patches/* if it signs only patch sets.
 	Paths []string
-	Grant []crypto.PublicKey
+	// PatchSetsOnly sets or lifts the limit of trust.Delegation. If it is nil, the role stays as it is.
+	PatchSetsOnly *bool
+	Grant         []crypto.PublicKey
 	// Revoke lists ids of keys to remove from the role.
 	Revoke    []string
 	Threshold int // 0 keeps it; a new role has 1
@@ -33,7 +36,35 @@ func (r *Repository) ChangeDelegation(s Staged, c DelegationChange, now time.Tim
 	if err := trust.CheckRole(c.Role); err != nil {
 		return s, api.Errorf(api.CodeInvalid, "%v", err)
 	}
-	return r.renew(s, now, c.apply)
+	return r.renew(s, now, func(t *metadata.TargetsType) error {
+		if err := c.apply(t); err != nil || len(c.Grant) == 0 && c.PatchSetsOnly == nil { // nothing may hold up a revocation
+			return err
+		}
+		return r.checkLimitedKeys(t.Delegations)
+	})
+}
+
+// checkLimitedKeys refuses a key that has a role for patch sets only, and also one without that limit.
+func (r *Repository) checkLimitedKeys(d *metadata.Delegations) error {
+	if d == nil {
+		return nil
+	}
+	for _, role := range d.Roles {
+		if !extras.PatchSetsOnly(&role) {
+			continue
+		}
+		for _, id := range role.KeyIDs {
+			inRoot, err := r.InRoot(id)
+			if err != nil {
+				return err
+			}
+			if inRoot || slices.ContainsFunc(d.Roles, func(o metadata.DelegatedRole) bool { return !extras.PatchSetsOnly(&o) && slices.Contains(o.KeyIDs, id) }) {
+				return api.Errorf(api.CodeInvalid, "%s may sign only patch sets, but its key %s would have another role too", role.Name, id).
+					WithHint("give each role a key of its own: redflag keys new")
+			}
+		}
+	}
+	return nil
 }
 
 // RolesOf returns the delegated roles of a key.
@@ -68,7 +99,11 @@ func (c DelegationChange) apply(t *metadata.TargetsType) error {
 		}
 		// Terminating means that agents consult no further role for a path that
 		// this one matches.
-		d.Roles = append(d.Roles, metadata.DelegatedRole{Name: c.Role, Threshold: 1, Terminating: true, Paths: []string{c.Role + "/*"}})
+		product := c.Role
+		if c.PatchSetsOnly != nil && *c.PatchSetsOnly {
+			product = api.PatchesArtifact
+		}
+		d.Roles = append(d.Roles, metadata.DelegatedRole{Name: c.Role, Threshold: 1, Terminating: true, Paths: []string{product + "/*"}})
 		i = len(d.Roles) - 1
 	}
 	role := &d.Roles[i]
@@ -107,6 +142,9 @@ func (c DelegationChange) change(d *metadata.Delegations, role *metadata.Delegat
 	}
 	if c.Threshold != 0 {
 		role.Threshold = c.Threshold
+	}
+	if c.PatchSetsOnly != nil {
+		extras.SetPatchSetsOnly(role, *c.PatchSetsOnly)
 	}
 	if c.Paths == nil {
 		return nil

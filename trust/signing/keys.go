@@ -38,9 +38,10 @@ const (
 	pemPrivate = "PRIVATE KEY" // PKCS #8
 	pemPublic  = "PUBLIC KEY"  // PKIX
 
-	plainExt   = ".pem" // PKCS #8, not encrypted
-	sealedExt  = ".age" // the same, encrypted with a passphrase
-	publicExt  = ".pub" // the public key, readable without a passphrase
+	plainExt   = ".pem"     // PKCS #8, not encrypted
+	sealedExt  = ".age"     // the same, encrypted with a passphrase
+	publicExt  = ".pub"     // the public key, readable without a passphrase
+	commandExt = ".command" // the arguments of a program that signs, as a JSON list
 	maxKeyFile = 64 << 10
 
 	// defaultWork is age's own default cost per guess of a passphrase: 2^18 rounds
@@ -69,6 +70,8 @@ type Key struct {
 	Name   string           `json:"name"` // of its file; empty for a key from Options.Signers
 	Sealed bool             `json:"sealed"`
 	Public crypto.PublicKey `json:"-"`
+	// Command means that a program signs for the key; see NewCommandKey.
+	Command bool `json:"command,omitempty"`
 }
 
 // keyring is the directory of keys, with the keys from the options.
@@ -103,15 +106,26 @@ func (k *keyring) passphrase() (string, error) {
 	return phrase, nil
 }
 
+// keyExts are the extensions of the files that can sign.
+var keyExts = []string{plainExt, sealedExt, commandExt}
+
+// checkNew returns an error if a new key cannot have this name.
+func (k *keyring) checkNew(name string) error {
+	if err := api.CheckID("key name", name); err != nil {
+		return err
+	}
+	for _, ext := range keyExts {
+		if _, err := os.Lstat(k.path(name, ext)); err == nil {
+			return fmt.Errorf("%s: %w", k.path(name, ext), ErrKeysExist)
+		}
+	}
+	return nil
+}
+
 // create creates an Ed25519 key that only the owner can read.
 func (k *keyring) create(name string) (crypto.Signer, error) {
-	if err := api.CheckID("key name", name); err != nil {
+	if err := k.checkNew(name); err != nil {
 		return nil, err
-	}
-	for _, ext := range []string{plainExt, sealedExt} {
-		if _, err := os.Lstat(k.path(name, ext)); err == nil {
-			return nil, fmt.Errorf("%s: %w", k.path(name, ext), ErrKeysExist)
-		}
 	}
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -210,7 +224,7 @@ func (k *keyring) list() ([]Key, error) {
 	var keys []Key
 	for _, e := range entries {
 		ext := filepath.Ext(e.Name())
-		if ext != plainExt && ext != sealedExt {
+		if !slices.Contains(keyExts, ext) {
 			continue
 		}
 		name := strings.TrimSuffix(e.Name(), ext)
@@ -222,7 +236,7 @@ func (k *keyring) list() ([]Key, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read key %s: %w", name, err)
 		}
-		keys = append(keys, Key{ID: id, Name: name, Sealed: ext == sealedExt, Public: public})
+		keys = append(keys, Key{ID: id, Name: name, Sealed: ext == sealedExt, Command: ext == commandExt, Public: public})
 	}
 	for _, s := range k.opts.Signers {
 		id, err := tufsign.KeyID(s.Public())
@@ -302,6 +316,9 @@ func (k *keyring) signers(ids []string) ([]crypto.Signer, error) {
 }
 
 func (k *keyring) signer(key Key) (crypto.Signer, error) {
+	if key.Command {
+		return k.loadCommand(key)
+	}
 	if key.Name != "" {
 		return k.load(key)
 	}
@@ -323,8 +340,11 @@ func MarshalPublicKey(public crypto.PublicKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: pemPublic, Bytes: der}), nil
 }
 
-// ParsePublicKey parses the result of MarshalPublicKey.
+// ParsePublicKey parses the result of MarshalPublicKey, or the same in DER, as tokens export it.
 func ParsePublicKey(text []byte) (crypto.PublicKey, error) {
+	if public, err := x509.ParsePKIXPublicKey(text); err == nil {
+		return public, nil
+	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != pemPublic {
 		return nil, api.Errorf(api.CodeInvalid, "this is not a public key in PEM").WithHint("pass the .pub file next to the key")

@@ -8,12 +8,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
+	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/trust"
+	"redflag/trust/internal/extras"
 )
 
 // ErrTargetExists means that this version was signed before with other content. A
@@ -121,9 +124,13 @@ func (r *Repository) addTargets(role string, current []byte, ts []trust.Target, 
 	if err != nil {
 		return nil, err
 	}
+	withdrawn := extras.Withdrawn(&m.Signed)
 	for _, t := range ts {
 		if err := t.Validate(); err != nil {
 			return nil, err
+		}
+		if slices.Contains(withdrawn, api.TargetPath(t.Custom.Name, t.Custom.Version)) {
+			return nil, api.Errorf(api.CodeConflict, "%s %s was withdrawn, and its name stays used", t.Custom.Name, t.Custom.Version).WithHint("use a new version")
 		}
 		if old, ok := named[t.Path]; ok && !old.Equal(t) {
 			return nil, ErrTargetExists
@@ -134,6 +141,11 @@ func (r *Repository) addTargets(role string, current []byte, ts []trust.Target, 
 			return nil, err
 		}
 	}
+	return r.signNext(d, m, now)
+}
+
+// signNext signs m as the next version of a role's metadata.
+func (r *Repository) signNext(d signingRole, m *targetsMetadata, now time.Time) ([]byte, error) {
 	m.Signed.Version++
 	m.Signed.Expires = expiry(now, TargetsLifetime)
 	m.ClearSignatures()

@@ -11,6 +11,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/trust"
+	"redflag/trust/internal/extras"
 )
 
 // Review describes the changes in s, for a person to read before signing: the files
@@ -89,6 +90,12 @@ func reviewDelegations(was, next *metadata.Delegations) []string {
 		a, b := before[name], after[name]
 		if a.Threshold != b.Threshold || !slices.Equal(a.Paths, b.Paths) {
 			lines = append(lines, fmt.Sprintf("  %s may sign %s with %d signatures", name, strings.Join(b.Paths, ", "), b.Threshold))
+		}
+		switch was, is := extras.PatchSetsOnly(&a), extras.PatchSetsOnly(&b); {
+		case is && !was:
+			lines = append(lines, "  "+name+" may sign only patch sets")
+		case was && !is:
+			lines = append(lines, "  "+name+" is no longer limited to patch sets: it may sign payloads of every type")
 		}
 		lines = append(lines, reviewKeys(name, a.KeyIDs, b.KeyIDs)...)
 	}
@@ -176,6 +183,17 @@ func reviewTargets(was, next *metadata.TargetsType) []string {
 	for path := range was.Targets {
 		if next.Targets[path] == nil {
 			lines = append(lines, "  may not be installed any more: "+path)
+		}
+	}
+	before, after := extras.Withdrawn(was), extras.Withdrawn(next)
+	for _, path := range after {
+		if _, known := slices.BinarySearch(before, path); !known {
+			lines = append(lines, "  is withdrawn for good: "+path)
+		}
+	}
+	for _, path := range before {
+		if _, stays := slices.BinarySearch(after, path); !stays {
+			lines = append(lines, "  is no longer withdrawn: "+path)
 		}
 	}
 	slices.Sort(lines)

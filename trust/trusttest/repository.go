@@ -16,9 +16,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
 	"redflag/trust"
+	"redflag/trust/internal/tufsign"
 	"redflag/trust/online"
 	"redflag/trust/signing"
 )
@@ -99,6 +101,35 @@ func (r *Repository) Publish(name, version, fileName string, payload []byte, inf
 	require.NoError(r.tb, r.keys.Commit(targets))
 	r.serve(targets)
 	return target
+}
+
+// Withdraw signs and serves the withdrawal of a version.
+func (r *Repository) Withdraw(path string) {
+	r.tb.Helper()
+	targets, err := r.keys.Amend(trust.RoleTargets, nil, signing.Amendment{Withdraw: []string{path}}, r.now)
+	require.NoError(r.tb, err)
+	require.NoError(r.tb, r.keys.Commit(targets))
+	r.serve(targets)
+}
+
+// ServeLimited serves targets that a thief has signed with the key of the role "timer", which may sign patch sets only,
+// at any path. It returns the role's file.
+func (r *Repository) ServeLimited(targets ...trust.Target) []byte {
+	r.tb.Helper()
+	key := newKey(r.tb)
+	change := signing.DelegationChange{Role: "timer", Paths: []string{"*/*"}, PatchSetsOnly: new(true), Grant: []crypto.PublicKey{key.Public()}}
+	staged, err := r.keys.ChangeDelegation(signing.Staged{}, change, r.now)
+	require.NoError(r.tb, err)
+	require.NoError(r.tb, r.keys.Commit(staged.Targets))
+	m := metadata.Targets(r.now.Add(time.Hour))
+	m.Signed.Version = versionOf(r.tb, staged.Targets)
+	for _, t := range targets {
+		m.Signed.Targets[t.Path] = fileOf(r.tb, t)
+	}
+	file, err := tufsign.Sign(m, key)
+	require.NoError(r.tb, err)
+	r.ServeRole("timer", file)
+	return file
 }
 
 // serve serves targets with a new snapshot and timestamp.

@@ -18,8 +18,8 @@ func Add[T metadata.Roles](m *metadata.Metadata[T], signers ...crypto.Signer) ([
 			return nil, err
 		}
 		m.Signatures = slices.DeleteFunc(m.Signatures, func(have metadata.Signature) bool { return have.KeyID == id })
-		if _, err := m.Sign(adapter{s}); err != nil {
-			return nil, fmt.Errorf("sign: %w", err)
+		if err := signWith(m, s); err != nil {
+			return nil, err
 		}
 	}
 	file, err := m.ToBytes(false)

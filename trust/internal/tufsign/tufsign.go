@@ -5,6 +5,7 @@
 package tufsign
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -24,8 +25,8 @@ import (
 func Sign[T metadata.Roles](m *metadata.Metadata[T], signers ...crypto.Signer) ([]byte, error) {
 	m.ClearSignatures()
 	for _, s := range signers {
-		if _, err := m.Sign(adapter{s}); err != nil {
-			return nil, fmt.Errorf("sign: %w", err)
+		if err := signWith(m, s); err != nil {
+			return nil, err
 		}
 	}
 	file, err := m.ToBytes(false)
@@ -33,6 +34,27 @@ func Sign[T metadata.Roles](m *metadata.Metadata[T], signers ...crypto.Signer) (
 		return nil, fmt.Errorf("encode: %w", err)
 	}
 	return file, nil
+}
+
+// signWith adds one signature. go-tuf drops the error of a signer, which says what is wrong with a token.
+func signWith[T metadata.Roles](m *metadata.Metadata[T], key crypto.Signer) error {
+	signer := &reporting{adapter: adapter{key}}
+	if _, err := m.Sign(signer); err != nil {
+		return fmt.Errorf("sign: %w", cmp.Or(signer.err, err))
+	}
+	return nil
+}
+
+// reporting is an adapter that keeps its last error.
+type reporting struct {
+	adapter
+	err error
+}
+
+// SignMessage implements signature.Signer.
+func (r *reporting) SignMessage(message io.Reader, _ ...signature.SignOption) (signed []byte, _ error) {
+	signed, r.err = r.adapter.SignMessage(message)
+	return signed, r.err
 }
 
 // adapter adapts a crypto.Signer to go-tuf.
