@@ -47,6 +47,8 @@ const (
 // Targets looks up signed targets.
 type Targets interface {
 	Target(ctx context.Context, path string) (trust.Target, error)
+	// CheckWithdrawn returns an error if the machine has seen the withdrawal of the version at path.
+	CheckWithdrawn(path string) error
 	// Versions returns the signed versions of the product that has the target at path.
 	Versions(ctx context.Context, path string) ([]string, error)
 }

@@ -78,6 +78,8 @@ func (s *shelf) Target(_ context.Context, path string) (trust.Target, error) {
 	return t, nil
 }
 
+func (*shelf) CheckWithdrawn(string) error { return nil }
+
 func (s *shelf) Versions(context.Context, string) (all []string, err error) {
 	for _, t := range s.signed {
 		all = append(all, t.Custom.Version)

@@ -98,11 +98,12 @@ func (e *Executor) verify(ctx context.Context, t *task, version string) (trust.T
 }
 
 // lookUp returns the signed target at path. A command that has its payload looks again after a wait, because
-// a key may have been revoked since. If it reaches no node then, the signatures that it has checked count.
+// a key may have been revoked since. If it reaches no node then, the signatures that it has checked count,
+// unless the machine has seen the version's withdrawal.
 func (e *Executor) lookUp(ctx context.Context, t *task, path string) (target trust.Target, err error) {
 	fetched := t.Fetched != nil && t.Fetched.Target.Path == path
 	if fetched && e.offline() {
-		return t.Fetched.Target, nil
+		return t.Fetched.Target, e.targets.CheckWithdrawn(path)
 	}
 	look := func() error {
 		return e.retry(ctx, t.log, func() (err error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"redflag/agent/install"
 	"redflag/agent/versions"
@@ -44,8 +45,12 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	if err != nil {
 		return err
 	}
-	if prev == nil && cur != nil && t.cmd.ReturnTo != "" {
+	withdrawn := prev != nil && e.isWithdrawn(ctx, prev)
+	if (prev == nil || withdrawn) && cur != nil && t.cmd.ReturnTo != "" {
 		return e.returnTo(ctx, t, cur)
+	}
+	if withdrawn {
+		return api.Failf(api.ErrorNoPrevious, "%s %s, the version before the current one, was withdrawn", name, prev.Version)
 	}
 	if prev == nil {
 		return api.Failf(api.ErrorNoPrevious, "there is no version of %s before the current one", name)
@@ -62,6 +67,23 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	prev.Newest, prev.AwaitsHooks = newestOf(cur), false
 	t.Install = &install.Progress{New: *prev, Old: cur, Kept: true}
 	return e.continueInstall(ctx, t)
+}
+
+// newsTime is how long a rollback waits for the newest metadata. It must also work without a link.
+const newsTime = 30 * time.Second
+
+// isWithdrawn reports whether a kept version was withdrawn, as far as the machine can find out.
+func (e *Executor) isWithdrawn(ctx context.Context, r *versions.Record) bool {
+	if r.InfoHash == "" { // it is the machine's own record of what it had before, which nobody has signed
+		return false
+	}
+	path := api.TargetPath(r.Name, r.Version)
+	if !e.offline() {
+		ctx, cancel := context.WithTimeout(ctx, newsTime)
+		defer cancel()
+		_, _ = e.targets.Target(ctx, path) // only its refresh matters: a kept version needs no valid signature
+	}
+	return e.targets.CheckWithdrawn(path) != nil
 }
 
 // returnTo installs the previous version on a machine that has not kept that version, or never

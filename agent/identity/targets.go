@@ -52,6 +52,9 @@ func (s *Targets) Target(ctx context.Context, path string) (trust.Target, error)
 	})
 }
 
+// CheckWithdrawn returns an error if this machine has seen the withdrawal of the version at path. It fetches nothing.
+func (s *Targets) CheckWithdrawn(path string) error { return trust.CheckWithdrawn(s.dir, path) }
+
 // Versions returns the signed versions of the product that has the target at path.
 func (s *Targets) Versions(ctx context.Context, path string) ([]string, error) {
 	return lookUp(ctx, s, func(v *trust.Verifier, fetch trust.FetchFunc) ([]string, error) {

@@ -25,6 +25,7 @@ import (
 // left: then the record of the last one is continued.
 func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
 	before, saved := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}, plan.Saved
+	confined := job.New.Install.Confined // a rollback trusts an index no more than the set from which it has it
 	for _, c := range plan.Changes {
 		if c.Installed != "" && c.Version != "" {
 			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
@@ -39,6 +40,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 	}
 	if last != nil {
 		if old, err := p.patchJob(job, *last, true); err == nil { // its indexes are more likely to have them
+			confined = confined || old.Confined
 			before.Indexes = slices.Concat(old.Set.Indexes, slices.DeleteFunc(slices.Clone(set.Indexes), func(i api.FrozenIndex) bool {
 				return slices.ContainsFunc(old.Set.Indexes, func(o api.FrozenIndex) bool { return o.Origins[0] == i.Origins[0] })
 			}))
@@ -56,7 +58,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 	}
 	old := versions.Record{
 		Name: job.New.Name, Version: adoptedVersion("before." + job.New.Version), FileName: "before.json",
-		Install: &api.Install{Type: api.InstallPatches},
+		Install: &api.Install{Type: api.InstallPatches, Confined: confined},
 	}
 	err = p.store.Put(&old, func(dir string) error {
 		return errors.Join(durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate), durable.WriteJSON(filepath.Join(dir, fileSaved), saved))

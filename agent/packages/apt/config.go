@@ -32,6 +32,8 @@ type machineConfig struct {
 	methods     string   // directory of apt's transports
 	lists       []string // directories in which the machine and the agent have lists
 	preferences []byte   // text of the file with the preferences
+	sourceList  string   // the file with package sources
+	sourceParts string   // the directory with more of them
 	kinds       []string // kinds of indexes other than lists of packages
 }
 
@@ -48,6 +50,11 @@ func (j *job) configure(ctx context.Context) (err error) {
 	}
 	if err := durable.WriteFile(filepath.Join(j.Dir, filePins), j.own.preferences, 0o644); err != nil {
 		return err
+	}
+	if j.Confined {
+		if err := j.confineSources(); err != nil {
+			return fmt.Errorf("copy apt's package sources: %w", err)
+		}
 	}
 	transport := Transport{Binary: j.Binary, Socket: j.Socket, PatchSet: j.File, Own: j.own.methods}
 	if err := transport.Write(filepath.Join(j.Dir, dirMethods)); err != nil {
@@ -98,6 +105,9 @@ func (j *job) config() []byte {
 	for _, option := range []string{"Install-Suggests", "Get::AllowUnauthenticated", "Get::AutomaticRemove", "Get::AutomaticRemove::Kernels", "Get::Purge", "Get::Fix-Missing"} {
 		set("APT::"+option, "false") // override what administrators have set for their own apt calls
 	}
+	if j.Confined {
+		j.writeConfinedConfig(set)
+	}
 	if j.Back {
 		set("APT::Get::allow-downgrades", "true")
 		j.writeSavedConfig(&b)
@@ -113,12 +123,14 @@ func (m *Manager) readConfig(ctx context.Context) (own machineConfig, err error)
 		text, err := process.Ask(ctx, process.Question{Argv: slices.Concat([]string{"apt-config"}, m.Apt, args), Env: env})
 		return text, wrap("read apt's configuration", err)
 	}
-	paths, err := ask("shell", "METHODS", "Dir::Bin::Methods/d", "LISTS", "Dir::State::Lists/d", "PREFERENCES", "Dir::Etc::Preferences/f")
+	paths, err := ask("shell", "METHODS", "Dir::Bin::Methods/d", "LISTS", "Dir::State::Lists/d", "PREFERENCES", "Dir::Etc::Preferences/f",
+		"SOURCES", "Dir::Etc::SourceList/f", "PARTS", "Dir::Etc::SourceParts/d")
 	if err != nil {
 		return own, err
 	}
 	values := shellValues(paths)
 	own.methods, own.lists = values["METHODS"], []string{values["LISTS"]}
+	own.sourceList, own.sourceParts = values["SOURCES"], values["PARTS"]
 	own.preferences, err = durable.ReadFile(values["PREFERENCES"], api.MaxPatchSet)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return own, fmt.Errorf("read apt's preferences: %w", err)

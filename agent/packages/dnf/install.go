@@ -74,8 +74,14 @@ func (d *job) Use(ctx context.Context, repositories []rpm.Repository, proxy stri
 	if d.Set.Closed && !d.Set.RemoveUnused {
 		d.plan.Options = []string{"--setopt=installonly_limit=0"}
 	}
+	if d.Confined {
+		d.plan.Options = append(d.plan.Options, "--setopt=gpgcheck=1", "--setopt=localpkg_gpgcheck=1")
+	}
 	for _, r := range repositories {
 		d.plan.Options = append(d.plan.Options, "--repo="+r.ID, "--setopt="+r.ID+".baseurl="+rpm.FrozenURL(r.ID))
+		if d.Confined {
+			d.plan.Options = append(d.plan.Options, "--setopt="+r.ID+".gpgcheck=1")
+		}
 		keys, problem := r.FetchKeys(ctx, d.Dir)
 		if d.keys = errors.Join(d.keys, problem); keys != "" {
 			d.plan.Options = append(d.plan.Options, "--setopt="+r.ID+".gpgkey="+keys)

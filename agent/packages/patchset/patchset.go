@@ -29,6 +29,8 @@ type Job struct {
 	// Set is what to install, and File where it is on the disk.
 	Set  *api.PatchSet
 	File string
+	// Confined says that only packages count that the machine verifies with its own keys; see api.Install.
+	Confined bool
 	// Back says that the versions are older than the installed ones.
 	Back bool
 	// Rehearsal says that the job only plans, and fetches no packages.

@@ -2,6 +2,7 @@ package zypper
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +75,7 @@ func (z *job) Use(ctx context.Context, repositories []rpm.Repository, proxy stri
 }
 
 // write writes a .repo file for each frozen repository. The signature settings in the machine's own
-// file stay in force.
+// file stay in force, but the packages of a confined set always need a signature.
 func (z *job) write(repositories []rpm.Repository, proxy string) error {
 	dir := filepath.Join(z.Dir, dirRepos)
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
@@ -88,7 +89,13 @@ func (z *job) write(repositories []rpm.Repository, proxy string) error {
 		var text bytes.Buffer
 		fmt.Fprintf(&text, "[%s]\nname=%s\nenabled=1\nautorefresh=1\nbaseurl=%s/?proxy=%s&proxyport=%s&timeout=%d\n", r.ID, r.ID, rpm.FrozenURL(r.ID), at.Hostname(), at.Port(), longestWait)
 		for _, key := range []string{"gpgcheck", "repo_gpgcheck", "pkg_gpgcheck", "gpgkey", "priority"} {
-			if value := r.Value(key); value != "" {
+			value := r.Value(key)
+			if z.Confined && key == "repo_gpgcheck" {
+				value = cmp.Or(value, r.Value("gpgcheck")) // the index is checked as before
+			} else if z.Confined && strings.HasSuffix(key, "gpgcheck") {
+				value = "1"
+			}
+			if value != "" {
 				fmt.Fprintf(&text, "%s=%s\n", key, value)
 			}
 		}
