@@ -36,6 +36,10 @@ func (e PublishArtifact) publish(t *tx) *api.Error {
 	if err := e.validate(); err != nil {
 		return err
 	}
+	withdraws := t.uses(LevelWithdrawals) && slices.Contains(withdrawnPaths(e.Targets.Bytes), api.TargetPath(e.Artifact.Name, e.Artifact.Version))
+	if withdraws || t.isWithdrawn(e.Artifact.Name, e.Artifact.Version) {
+		return StaysUsed(e.Artifact.Name, e.Artifact.Version)
+	}
 	key := artifactKey(e.Artifact.Name, e.Artifact.Version)
 	var have api.Artifact
 	if t.get(key, &have) {

@@ -158,7 +158,7 @@ func (t *tx) addSignedArtifacts(file []byte) {
 	})
 	for _, v := range versions {
 		key := artifactKey(v.Name, v.Version)
-		if t.get(key, &api.Artifact{}) {
+		if t.get(key, &api.Artifact{}) || t.isWithdrawn(v.Name, v.Version) {
 			continue
 		}
 		if a, _, err := SignedArtifact(file, v.Name, v.Version); err == nil && (PublishArtifact{Artifact: a}).validate() == nil {

@@ -96,6 +96,9 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		}
 		return nil
 	}
+	if e.Kind.NeedsPublished() && t.isWithdrawn(e.Artifact, e.Version) {
+		return api.Errorf(api.CodeConflict, "%s %s was withdrawn", e.Artifact, e.Version).WithHint("redflag artifacts lists the versions that can be rolled out")
+	}
 	if e.Kind.NeedsPublished() && (e.Artifact != "" || e.Kind.NeedsArtifact()) && !t.hasArtifact(e.Artifact, e.Version) {
 		return NotPublished(e.Artifact, e.Version)
 	}
@@ -298,14 +301,14 @@ func equal(a, b any) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-// hasArtifact reports whether a version is published, or any version if version is
-// "".
+// hasArtifact reports whether a version is published. If version is "", a withdrawn one counts too, because machines
+// can still roll it back.
 func (t *tx) hasArtifact(name, version string) bool {
 	if version != "" {
 		return t.get(artifactKey(name, version), &api.Artifact{})
 	}
-	prefix := artifactKey(name, "")
-	return t.anyIn(prefix, prefixEnd(prefix))
+	published, withdrawn := artifactKey(name, ""), withdrawnKey(name, "")
+	return t.anyIn(published, prefixEnd(published)) || t.anyIn(withdrawn, prefixEnd(withdrawn))
 }
 
 func (t *tx) addRollout(row rolloutRow, members *roaring.Bitmap) {

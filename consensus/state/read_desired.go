@@ -28,7 +28,7 @@ func (m *Machine) AssignmentsIn(scope *api.Selector) []api.Assignment {
 		taken[key] = cmp.Or(taken[key], roaring.New())
 		agents := roaring.AndNot(roaring.And(own, m.index.covered(a)), taken[key])
 		taken[key].Or(agents)
-		if !agents.IsEmpty() || (m.index.awaitsAgents(a) && m.index.inside(a.row.Selector, scope)) {
+		if !a.row.Withdrawn && (!agents.IsEmpty() || (m.index.awaitsAgents(a) && m.index.inside(a.row.Selector, scope))) {
 			one := a.row.public()
 			one.Agents = int(agents.GetCardinality())
 			out = append(out, one)
@@ -138,7 +138,7 @@ func (m *Machine) AssignedVersions(artifact string) (versions []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.index.assignments {
-		if a.row.Artifact == artifact && !slices.Contains(versions, a.row.Version) {
+		if a.row.Artifact == artifact && !a.row.Withdrawn && !slices.Contains(versions, a.row.Version) {
 			versions = append(versions, a.row.Version)
 		}
 	}

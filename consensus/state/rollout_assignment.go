@@ -55,6 +55,8 @@ type assignmentRow struct {
 	Done []byte `cbor:"22,keyasint,omitempty"`
 	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one back.
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
+	// Withdrawn means that the version was withdrawn. The assignment is aborted, and remains only for rollbacks.
+	Withdrawn bool `cbor:"24,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.

@@ -80,6 +80,8 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	case len(due) == 0 && len(lacking) > 0:
 		return Warn("these operators have an API token of an earlier version: "+strings.Join(lacking, ", ")+". Until they have keys, one stolen node can change everything",
 			"redflag operator upgrade --credential FILE, with the file of each; or revoke them: redflag operator revoke "+lacking[0])
+	case len(due) == 0 && mon.signed(v).crowded != Finding{}:
+		return mon.signed(v).crowded
 	case len(due) == 0:
 		if problem := mon.signInProblem(); problem != "" {
 			return Warn(problem, "repeat redflag provider set, with nodes that can reach the issuer as --witness")

@@ -110,19 +110,20 @@ var healthChecks = []healthCheck{
 
 // Monitor runs the health checks and keeps the last results. It is safe for concurrent use.
 type Monitor struct {
-	cfg      Config
-	replica  *replica.Replica
-	nodes    *nodes.Nodes
-	guard    *access.Guard
-	metadata *metadata.Metadata
-	payloads *payloads.Store
-	logs     *logs.Logs
-	creds    *pki.Credentials
-	log      hclog.Logger
-	created  time.Time // has a reading of the monotonic clock
-	ends     replica.Memo[expiryInputs, []expiry]
-	rollouts replica.Memo[uint64, []api.Rollout] // by the applied index
-	watched  backoff.Signal                      // reports that somebody has asked for the results
+	cfg         Config
+	replica     *replica.Replica
+	nodes       *nodes.Nodes
+	guard       *access.Guard
+	metadata    *metadata.Metadata
+	payloads    *payloads.Store
+	logs        *logs.Logs
+	creds       *pki.Credentials
+	log         hclog.Logger
+	created     time.Time // has a reading of the monotonic clock
+	ends        replica.Memo[expiryInputs, []expiry]
+	rollouts    replica.Memo[uint64, []api.Rollout] // by the applied index
+	signedFiles replica.Memo[int64, signedView]     // by the version of the snapshot
+	watched     backoff.Signal                      // reports that somebody has asked for the results
 
 	mu     sync.Mutex
 	checks []api.Check

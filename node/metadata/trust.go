@@ -37,7 +37,7 @@ func (md *Metadata) statusOf(c state.Cluster) api.TrustStatus {
 	restore := md.replica.State().LastRestore()
 	status := api.TrustStatus{
 		ClusterID: c.ID, OnlineKey: c.OnlineKeyPublic, NextOnlineKey: c.NextOnlineKeyPublic, Versions: md.replica.State().TrustVersions(),
-		MinVersion: restore.MinVersion, FirstLevel: md.replica.State().FirstLevel(),
+		MinVersion: restore.MinVersion, FirstLevel: md.replica.State().FirstLevel(), Level: md.replica.State().Level(),
 	}
 	// A root must not lead agents back to a CA that is being replaced, or that a thief has.
 	stolen := slices.ContainsFunc(md.replica.State().Thefts(), func(t api.Theft) bool { return slices.Contains(t.Left, api.TheftCA) })
@@ -78,6 +78,9 @@ func (md *Metadata) NextOnlineKey(r *http.Request) (any, error) {
 // the same log entry contains the snapshot and timestamp signed with it, so that agents
 // never get a root without matching metadata.
 func (md *Metadata) Update(r *http.Request, req api.TrustUpdate) (any, error) {
+	if err := md.checkLevel(req); err != nil {
+		return nil, err
+	}
 	entry := state.NewTrust(req)
 	root, _ := md.Current(state.RoleRoot)
 	for _, earlier := range req.EarlierRoots {

@@ -175,6 +175,11 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 	if err := errors.Join(api.CheckID("artifact", req.Name), api.CheckID("version", req.Version)); err != nil {
 		return nil, err
 	}
+	p.publishing.RLock()
+	defer p.publishing.RUnlock()
+	if p.replica.State().IsWithdrawn(req.Name, req.Version) {
+		return nil, state.StaysUsed(req.Name, req.Version)
+	}
 	summary, named, err := p.checkTargets(req.Role, req.Targets)
 	if err != nil {
 		return nil, err

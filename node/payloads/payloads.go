@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -62,6 +63,8 @@ type Store struct {
 
 	retries nodes.Retries
 	dropped backoff.Signal
+	// publishing is held for reading during a publication, whose payload may be that of a withdrawn version.
+	publishing sync.RWMutex
 
 	mu     sync.Mutex
 	known  map[string]api.Artifact // by info hash
@@ -206,11 +209,18 @@ func (p *Store) Run(ctx context.Context) error {
 	defer wg.Wait()
 	// After a restore, many payloads may be nowhere. Waiting for them must not hold up new ones.
 	usual, perhapsLost := make(chan struct{}, maxFetches), make(chan struct{}, maxFetches)
-	refreshed := uint64(0)
+	refreshed, swept := uint64(0), map[string]int64(nil)
 	for round := range p.nodes.Rounds(ctx, 500*time.Millisecond, &p.dropped) {
 		if applied := p.replica.State().Applied(); applied != refreshed {
 			refreshed = applied
 			p.refresh()
+		}
+		if versions := p.replica.State().TrustVersions(); !maps.Equal(versions, swept) {
+			if p.dropWithdrawn() {
+				swept = versions
+			} else {
+				round.Again()
+			}
 		}
 		p.recordUploads(time.Now())
 		quota, needed := p.replica.Settings().Bytes(api.SettingNodeCacheQuota), map[string]bool(nil)
