@@ -33,8 +33,13 @@ contents:
     dst: /usr/lib/systemd/system/redflag-node.service
   - src: packaging/redflag-notify.service
     dst: /usr/lib/systemd/system/redflag-notify.service
+  - src: packaging/redflag-patches.service
+    dst: /usr/lib/systemd/system/redflag-patches.service
+  - src: packaging/redflag-patches.timer
+    dst: /usr/lib/systemd/system/redflag-patches.timer
   # Not agent.yaml and node.yaml themselves: a unit starts as soon as its file exists.
   - {dst: /etc/redflag, type: dir}
+  - {dst: /etc/redflag/policies, type: dir}
   - {src: packaging/agent.yaml.example, dst: /etc/redflag/agent.yaml.example, type: config|noreplace}
   - {src: packaging/node.yaml.example, dst: /etc/redflag/node.yaml.example, type: config|noreplace}
   - {src: help/bash, dst: /usr/share/bash-completion/completions/redflag}

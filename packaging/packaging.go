@@ -11,15 +11,17 @@ import (
 	"strings"
 )
 
-//go:embed *.service *.conf *.openrc *.init
+//go:embed *.service *.timer *.conf *.openrc *.init
 var files embed.FS
 
 // The units, and the drop-in that lets the agent change the whole system.
 const (
-	AgentUnit   = "redflag-agent.service"
-	NodeUnit    = "redflag-node.service"
-	NotifyUnit  = "redflag-notify.service"
-	AgentSystem = "redflag-agent-system.conf"
+	AgentUnit    = "redflag-agent.service"
+	NodeUnit     = "redflag-node.service"
+	NotifyUnit   = "redflag-notify.service"
+	PatchesUnit  = "redflag-patches.service"
+	PatchesTimer = "redflag-patches.timer"
+	AgentSystem  = "redflag-agent-system.conf"
 
 	// The scripts for machines without systemd.
 	AgentOpenRC = "redflag-agent.openrc"

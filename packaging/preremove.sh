@@ -12,7 +12,7 @@ case "$1" in
       redflag agent images disable >/dev/null || true # without the agent, engines ask the registries
     fi
     if test -z "$DPKG_ROOT" && command -v systemctl >/dev/null && test -d /run/systemd/system; then
-      systemctl disable --now redflag-agent.service redflag-node.service redflag-notify.service || true
+      systemctl disable --now redflag-agent.service redflag-node.service redflag-notify.service redflag-patches.timer || true
     fi
     ;;
 esac

@@ -116,7 +116,7 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 	if err := p.syncRole(ctx); err != nil {
 		return api.Artifact{}, err
 	}
-	how, err := p.measured(path, how)
+	how, err := p.measured(path, p.confined(how))
 	if err != nil {
 		return api.Artifact{}, err
 	}
@@ -149,6 +149,17 @@ func (p *Publisher) syncRole(ctx context.Context) error {
 		return err
 	}
 	return SyncTargets(ctx, p.Client, p.Keys)
+}
+
+// confined returns how with the mark that a role needs which signs only patch sets. Validate then refuses all else.
+func (p *Publisher) confined(how *api.Install) *api.Install {
+	roles, _ := trust.Delegations(p.Keys.Targets()) // signing reports a damaged file
+	if !slices.ContainsFunc(roles, func(d trust.Delegation) bool { return d.Role == p.Role && d.PatchSetsOnly }) {
+		return how
+	}
+	out := *cmp.Or(how, &api.Install{})
+	out.Confined = true
+	return &out
 }
 
 // measured completes how with the unpacked size of the archive at path.
@@ -247,6 +258,9 @@ func (p *Publisher) sign(ctx context.Context, ts []trust.Target) (api.Artifact, 
 		targets, err := p.signed(current, ts)
 		if try == 1 && (err == nil || errors.Is(err, signing.ErrIncomplete)) {
 			p.warnOfType(current, ts[0], func() bool { return p.mayHaveOldCLIs(ctx) })
+			if crowded := trust.CheckRoom(p.role(), len(targets)); crowded != nil {
+				p.warn(crowded.Message, crowded.Hint)
+			}
 		}
 		if errors.Is(err, signing.ErrIncomplete) {
 			return api.Artifact{}, p.stage(targets, ts, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -31,6 +32,10 @@ func updateTrust(ctx context.Context, client *api.Client, repo *signing.Reposito
 		if update.Targets == nil && status.Versions[trust.RoleTargets] < targetsVersion(repo.Targets()) {
 			update.Targets = repo.Targets()
 		}
+	}
+	// Only admins may send more than the file of one role.
+	if role, file, ok := publication(signing.Staged{Root: update.Root, Targets: update.Targets, Roles: update.Roles}); ok && status.Level >= protocol.LevelWithdrawals {
+		return client.Do(ctx, http.MethodPut, "/v1/trust/roles/"+role, api.RoleUpdate{Targets: file}, nil)
 	}
 	return client.Do(ctx, http.MethodPut, "/v1/trust", update, nil)
 }

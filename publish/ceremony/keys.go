@@ -148,6 +148,10 @@ func (k *Keys) replace(role string) (old string, next crypto.PublicKey, err erro
 		return "", nil, err
 	}
 	for _, key := range mine {
+		if key.Command { // its successor would be a file
+			return "", nil, api.Errorf(api.CodeInvalid, "the key %s of the role %s is a command, so its successor cannot be created here", key.Name, role).
+				WithHint("add another with redflag keys new --command and keys add or keys delegate, then: redflag keys revoke %s", key.ID)
+		}
 		if key.Name != "" {
 			created, err := signing.NewKey(k.Dir, fmt.Sprintf("%s-%s", role, time.Now().UTC().Format("20060102-150405")), k.New)
 			return key.ID, created.Public, err
@@ -203,6 +207,11 @@ func (k *Keys) renewRole(ctx context.Context, staged signing.Staged, role string
 
 // Delegate changes which keys may sign a product.
 func (k *Keys) Delegate(ctx context.Context, change signing.DelegationChange) (Result, error) {
+	if change.PatchSetsOnly != nil && *change.PatchSetsOnly {
+		if err := k.checkLevel(ctx); err != nil {
+			return Result{}, err
+		}
+	}
 	staged, err := k.Repo.ChangeDelegation(signing.Staged{}, change, time.Now())
 	if err != nil {
 		return Result{}, err

@@ -16,7 +16,7 @@ func newArtifactsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "artifacts",
 		GroupID: "operate",
-		Short:   "List published artifacts, show their deltas, write .torrent files",
+		Short:   "List published artifacts, show their deltas, write .torrent files, withdraw versions",
 		Example: `  redflag artifacts --json
   redflag artifacts show app 1.4.0`,
 		Args: cli.ExactArgs(),
@@ -26,7 +26,7 @@ func newArtifactsCommand() *cobra.Command {
 		Use: "list", Short: "List published artifacts", Example: "  redflag artifacts list", Args: cli.ExactArgs(), RunE: listArtifacts,
 	}
 	cli.WithLimit(cmd)
-	cmd.AddCommand(cli.WithLimit(list), newArtifactShowCommand(), newArtifactTorrentCommand())
+	cmd.AddCommand(cli.WithLimit(list), newArtifactShowCommand(), newArtifactTorrentCommand(), newArtifactWithdrawCommand())
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	return cmd

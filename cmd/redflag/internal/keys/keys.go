@@ -240,7 +240,11 @@ func printDelegations(cmd *cobra.Command, roles []keysRole) error {
 	var rows [][]string
 	for _, r := range roles {
 		if len(r.Paths) > 0 {
-			rows = append(rows, []string{r.Role, strings.Join(r.Paths, " "), cli.OrDash(r.Problem)})
+			may := strings.Join(r.Paths, " ")
+			if r.PatchSetsOnly {
+				may += " (patch sets only)"
+			}
+			rows = append(rows, []string{r.Role, may, cli.OrDash(r.Problem)})
 		}
 	}
 	if len(rows) == 0 {

@@ -6,36 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/textfile"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
-
-func newKeysNew() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "new NAME",
-		Short: "Create a key on this machine, for the holders of the root keys to add to a role",
-		Long: `Create a key on this machine, for the holders of the root keys to add to a role.
-
-Send only the .pub file to them, for redflag keys add. They send back 1.root.json,
-root.json and targets.json: put these into the --keys directory.`,
-		Example: "  redflag keys new alice --keys ./alice",
-		Args:    cli.ExactArgs("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			key, err := signing.NewKey(Dir(cmd), args[0], newKeyOptions(cmd))
-			if err != nil {
-				return err
-			}
-			return cli.Printf(cmd, "created key %s; its public key is in %s\n  next, on a machine with a root key: redflag keys add targets --public-key %s.pub\n",
-				key.ID, signing.PublicKeyPath(Dir(cmd), args[0]), args[0])
-		},
-	}
-	addPlainKeysFlag(cmd)
-	return cmd
-}
 
 func newKeysAdd() *cobra.Command {
 	var file, name string
@@ -72,11 +47,7 @@ func addedKey(cmd *cobra.Command, file, name string) (crypto.PublicKey, error) {
 		key, err := signing.NewKey(Dir(cmd), name, newKeyOptions(cmd))
 		return key.Public, err
 	}
-	text, err := textfile.Read(file, textfile.MaxSize)
-	if err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
-	}
-	return signing.ParsePublicKey(text)
+	return readPublicKey(file)
 }
 
 func newKeysRevoke() *cobra.Command {
@@ -157,19 +128,24 @@ the copy of the keys that was used last: one that is older than what agents have
 	return cmd
 }
 
-// changeKeys opens the keys of this machine with the cluster's metadata, changes them, and prints
-// the result.
-func changeKeys(cmd *cobra.Command, change func(context.Context, *ceremony.Keys) (ceremony.Result, error)) error {
+// Ceremony opens the keys of this machine, and updates their metadata from the cluster.
+func Ceremony(cmd *cobra.Command) (*ceremony.Keys, error) {
 	repo, err := signing.Open(Dir(cmd), Options(cmd))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	client, err := cli.Connect(cmd)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	k := &ceremony.Keys{Client: client, Repo: repo, Dir: Dir(cmd), New: newKeyOptions(cmd)}
-	if err := k.Sync(cmd.Context()); err != nil {
+	return k, k.Sync(cmd.Context())
+}
+
+// changeKeys changes the keys of this machine, and prints the result.
+func changeKeys(cmd *cobra.Command, change func(context.Context, *ceremony.Keys) (ceremony.Result, error)) error {
+	k, err := Ceremony(cmd)
+	if err != nil {
 		return err
 	}
 	r, err := change(cmd.Context(), k)

@@ -6,9 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/textfile"
 	"redflag/publish/ceremony"
 	"redflag/trust/signing"
 )
@@ -16,6 +14,7 @@ import (
 func newKeysDelegate() *cobra.Command {
 	var change signing.DelegationChange
 	var files, names []string
+	var limited bool
 	cmd := &cobra.Command{
 		Use:   "delegate ROLE",
 		Short: "Delegate the signing of one product to other keys",
@@ -26,16 +25,24 @@ default ROLE/*. The holders of its keys then publish on their own, with redflag 
 --role ROLE. Agents and nodes reject all other paths from them. If the patterns of two
 roles match a path, the role that was created first is responsible for it.
 
+With --patch-sets-only the role can only choose among packages that machines verify with the
+keys of their own package sources. Its sets can have checks of the kinds unit and tcp, and
+its paths are patches/* by default. Give such a key to redflag patches run.
+
 Run the command again to add keys, change the threshold or replace the patterns. Remove
 a key with redflag keys revoke, and the whole role with --remove.`,
 		Example: `  redflag keys delegate app --public-key dev.pub
   redflag keys delegate app --public-key dev.pub --public-key build.pub --threshold 2
   redflag keys delegate tools --name tools --path 'tools/*' --path 'tools-*/*'
+  redflag keys delegate patches --patch-sets-only --public-key timer.pub
   redflag keys delegate app --remove`,
 		Args: cli.ExactArgs("ROLE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change.Role = args[0]
-			if change.Remove && (len(files)+len(names)+len(change.Paths) > 0 || change.Threshold != 0) {
+			if cmd.Flags().Changed("patch-sets-only") {
+				change.PatchSetsOnly = &limited
+			}
+			if change.Remove && (len(files)+len(names)+len(change.Paths) > 0 || change.Threshold != 0 || limited) {
 				return cli.Usagef("--remove cannot be combined with other flags")
 			}
 			if change.Threshold < 0 {
@@ -54,6 +61,7 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 	f.StringArrayVar(&names, "name", nil, "create a key here, with this name, instead; may be repeated")
 	f.StringArrayVar(&change.Paths, "path", nil, "pattern of payloads that the role may sign, NAME/VERSION with * and ?; may be repeated; replaces the previous patterns")
 	f.IntVar(&change.Threshold, "threshold", 0, "number of its keys that must sign; 0 keeps it, the default of a new role is 1")
+	f.BoolVar(&limited, "patch-sets-only", false, "let the role sign nothing but patch sets; the limit stays until you pass --patch-sets-only=false")
 	f.BoolVar(&change.Remove, "remove", false, "remove the role: agents reject everything that it has signed")
 	addPlainKeysFlag(cmd)
 	return cmd
@@ -62,11 +70,7 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 func delegatedKeys(cmd *cobra.Command, files, names []string) ([]crypto.PublicKey, error) {
 	var keys []crypto.PublicKey
 	for _, file := range files {
-		text, err := textfile.Read(file, textfile.MaxSize)
-		if err != nil {
-			return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
-		}
-		key, err := signing.ParsePublicKey(text)
+		key, err := readPublicKey(file)
 		if err != nil {
 			return nil, err
 		}

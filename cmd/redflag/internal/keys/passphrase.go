@@ -50,7 +50,7 @@ func newKeyOptions(cmd *cobra.Command) signing.Options {
 }
 
 func addPlainKeysFlag(cmd *cobra.Command) {
-	cmd.Flags().Bool("plain-keys", false, "create keys without a passphrase, for tests: anyone with a copy of the file can sign")
+	cmd.Flags().Bool("plain-keys", false, "create keys without a passphrase, for tests and timers: anyone with a copy of the file can sign")
 }
 
 // Passphrase returns the passphrase from the flag, the environment or the terminal, which asks twice for a new one.

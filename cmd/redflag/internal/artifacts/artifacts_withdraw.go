@@ -1,0 +1,69 @@
+package artifacts
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/trust/signing"
+)
+
+// withdrawal is what artifacts withdraw prints as JSON.
+type withdrawal struct {
+	Artifact  string   `json:"artifact"`
+	Withdrawn []string `json:"withdrawn"`
+}
+
+func newArtifactWithdrawCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "withdraw ARTIFACT VERSION...",
+		Short: "Take back the signature of versions, so that nobody can install them again",
+		Long: `Take back the signature of versions, so that nobody can install them again.
+
+This cannot be undone, and the name of a version stays used. Its rollouts are aborted, its
+assignments end, and the nodes delete its payload. An agent that has seen the withdrawal
+refuses the version from any node, and does not roll back to a copy that it has kept.
+
+Machines that have the version keep it: roll it back, or roll out a later one. Publish that
+one first if it should come as a delta.
+
+The targets keys can withdraw every version, and the key of a delegated role its own. If
+several people must sign, the change is staged for redflag keys sign.`,
+		Example: `  redflag artifacts withdraw app 1.4.0
+  redflag artifacts withdraw app 1.0.0 1.1.0 1.2.0 --keys ./dev`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			return cli.ExactArgs("ARTIFACT", "VERSION")(cmd, args[:min(len(args), 2)])
+		},
+		RunE: func(cmd *cobra.Command, args []string) error { return withdraw(cmd, args[0], args[1:]) },
+	}
+	cmd.Flags().String("keys", keys.DefaultDir(), "directory of the signing keys")
+	keys.AddPassphraseFlags(cmd)
+	return cmd
+}
+
+func withdraw(cmd *cobra.Command, name string, versions []string) error {
+	k, err := keys.Ceremony(cmd)
+	if err != nil {
+		return err
+	}
+	r, err := k.Withdraw(cmd.Context(), name, versions)
+	if r.SetAside != "" {
+		cli.Warn(cmd, "this replaces a change that was waiting for signatures, and is now in "+r.SetAside, "make that change again if it is still wanted")
+	}
+	switch {
+	case err != nil:
+		return err
+	case !r.Sent:
+		return fmt.Errorf("the withdrawal is staged in %s: %w", r.Dir, signing.ErrIncomplete)
+	case cli.WantsJSON(cmd):
+		return cli.PrintJSON(cmd.OutOrStdout(), withdrawal{name, versions})
+	}
+	if name == api.PatchesArtifact {
+		cli.Warn(cmd, "a later patch set can have the same packages", "leave out a bad one with --except, or with except: in a policy")
+	}
+	return cli.Printf(cmd, "withdrew %s %s; machines that have it keep it\n  next: redflag rollout rollback ID, or roll out a later version\n", name, strings.Join(versions, ", "))
+}

@@ -1,0 +1,75 @@
+package keys
+
+import (
+	"crypto"
+
+	"github.com/mattn/go-shellwords"
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/textfile"
+	"redflag/trust/signing"
+)
+
+func newKeysNew() *cobra.Command {
+	var file, command string
+	cmd := &cobra.Command{
+		Use:   "new NAME",
+		Short: "Create a key on this machine, for the holders of the root keys to add to a role",
+		Long: `Create a key on this machine, for the holders of the root keys to add to a role.
+
+Send only the .pub file to them, for redflag keys add. They send back 1.root.json,
+root.json and targets.json: put these into the --keys directory.
+
+With --command the key is in a hardware token or a key service, and a program signs. The
+program gets the 32 bytes of a SHA-256 on its input, and prints their ECDSA P-256 signature
+in DER. It has your environment, and can ask for a PIN on /dev/tty. It signs once now, as a
+test. Each signature is verified with --public-key.`,
+		Example: `  redflag keys new alice --keys ./alice
+  redflag keys new token --public-key token.der --command \
+      "pkcs11-tool --id 01 --pin env:PIN --sign --mechanism ECDSA --signature-format openssl"`,
+		Args: cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			var key signing.Key
+			switch {
+			case (file == "") != (command == ""):
+				return cli.Usagef("--command and --public-key go together")
+			case command != "":
+				key, err = newCommandKey(Dir(cmd), args[0], file, command)
+			default:
+				key, err = signing.NewKey(Dir(cmd), args[0], newKeyOptions(cmd))
+			}
+			if err != nil {
+				return err
+			}
+			return cli.Printf(cmd, "created key %s; its public key is in %s\n  next, on a machine with a root key: redflag keys add targets --public-key %s.pub\n",
+				key.ID, signing.PublicKeyPath(Dir(cmd), args[0]), args[0])
+		},
+	}
+	cmd.Flags().StringVar(&command, "command", "", "program that signs, with its arguments; quotes group words, and no shell is started")
+	cmd.Flags().StringVar(&file, "public-key", "", "file with the public key of --command, in PEM or DER")
+	addPlainKeysFlag(cmd)
+	return cmd
+}
+
+func newCommandKey(dir, name, file, command string) (signing.Key, error) {
+	public, err := readPublicKey(file)
+	if err != nil {
+		return signing.Key{}, err
+	}
+	words := shellwords.NewParser()
+	argv, err := words.Parse(command)
+	if err != nil || words.Position >= 0 { // it has stopped at a character such as | or >
+		return signing.Key{}, cli.Usagef("--command is not one program with its arguments\n  next: close its quotes, and put pipes and redirections into a script")
+	}
+	return signing.NewCommandKey(dir, name, public, argv)
+}
+
+func readPublicKey(file string) (crypto.PublicKey, error) {
+	text, err := textfile.Read(file, textfile.MaxSize)
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "cannot read the public key: %v", err)
+	}
+	return signing.ParsePublicKey(text)
+}

@@ -1,0 +1,177 @@
+package patches
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/internal/policy"
+	"redflag/publish/ceremony"
+)
+
+const runLong = `Do what is due under standing policies: approve updates, and roll them out.
+
+A policy is a YAML file. Run this every hour, as redflag-patches.timer does, on a machine that
+is no node, with the key of a role that signs only patch sets (redflag keys delegate --help).
+
+  when: second tuesday 02:00-05:00 Europe/Berlin
+  security: true
+  wave: label:ring=canary
+  soak: 1h
+  window: daily 02:00-05:00 Europe/Berlin
+
+  when            the dates, as a window; it does not limit when machines change, as window does
+  name            the end of the names of its sets and rollouts, DATE-NAME (default: the file's name)
+  scan            whether the machines scan first (default true)
+  withdraw-after  the age from which it withdraws its sets that are no longer assigned (default: never)
+
+The other keys are flags of patches approve:
+  to, security, older-than, only, except, from, reboot, check, check-within, step-timeout,
+  allow-remove, keep-unused, keyring, source-urls, confirmed-only (default true), rehearse-within
+and of rollout create:
+  wave, region-order, soak, success-threshold, max-failure-ratio, window, gate, per-site,
+  per-label, fetch-ahead, fetch-window, urgent, override-holds-after, retry, no-retry, timeout, expires
+
+While the window of a date is open, each run looks for missing updates until it finds some. If no
+run has dealt with the last date, the next one does, however late. A run keeps no state on this
+machine, and can be repeated or killed at any point. It renews the signature of its role.
+
+A run fails if something needs a person: a rollout of the policy is paused or halted, and then
+nothing new starts; or root, targets or the credential expire soon, and then it does its work first.`
+
+func newPatchesRun() *cobra.Command {
+	var paths []string
+	var dry bool
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Do what is due under standing policies: approve updates, and roll them out",
+		Long:  runLong,
+		Example: `  redflag patches run -f monthly.yaml --dry-run
+  redflag patches run -f monthly.yaml -f critical.yaml --keys ./timer`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return runPolicies(cmd, paths, dry) },
+	}
+	f := cmd.Flags()
+	f.StringArrayVarP(&paths, "file", "f", []string{"/etc/redflag/policies"}, "policy, or directory whose .yaml files are policies; may be repeated")
+	f.BoolVar(&dry, "dry-run", false, "print the next dates and what would be approved today; this needs no key, and commands no machine")
+	f.String("keys", keys.DefaultDir(), "directory of the signing keys")
+	keys.AddPassphraseFlags(cmd)
+	return cmd
+}
+
+// runReport is what patches run prints as JSON.
+type runReport struct {
+	Policies []policyReport `json:"policies"`
+	// Problems has all that has failed, or needs a person.
+	Problems []string `json:"problems"`
+}
+
+type policyReport struct {
+	policy.Outcome
+
+	// Draft is what a dry run would approve.
+	Draft *ceremony.Draft `json:"draft,omitempty"`
+}
+
+// runPolicies runs each valid policy, whatever becomes of the others.
+func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
+	files, err := policyFiles(paths)
+	if err != nil {
+		return err
+	}
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	policies, problems := readPolicies(files, client, cmd.ErrOrStderr())
+	runner := &policy.Runner{
+		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
+		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) { _ = (&preview{Draft: d, Rehearsal: r}).print(cmd) }, // it is only for the log
+	}
+	if !dry && len(policies) > 0 {
+		expiring, expired := openRunner(cmd, runner)
+		if problems = append(problems, expiring...); expired {
+			policies = nil
+		}
+	}
+	report := runReport{Policies: []policyReport{}, Problems: []string{}}
+	for _, p := range policies {
+		var one policyReport
+		if dry {
+			one.Outcome, one.Draft, err = runner.Preview(cmd.Context(), p)
+		} else {
+			one.Outcome, err = runner.Run(cmd.Context(), p)
+		}
+		if cmd.Context().Err() != nil {
+			return cmd.Context().Err()
+		}
+		if err != nil {
+			problems = append(problems, about(p.Name, err))
+		}
+		if report.Policies = append(report.Policies, one); !cli.WantsJSON(cmd) {
+			one.print(cmd, runner)
+		}
+	}
+	return report.finish(cmd, problems)
+}
+
+// openRunner gives a runner its keys. The results are those of policy.Runner.Expiring.
+func openRunner(cmd *cobra.Command, runner *policy.Runner) (problems []error, expired bool) {
+	var err error
+	if runner.Keys, err = keys.Ceremony(cmd); err != nil {
+		return []error{err}, true
+	}
+	return runner.Expiring(cmd.Context())
+}
+
+// finish prints the problems, and returns the exit code of the first.
+func (r *runReport) finish(cmd *cobra.Command, problems []error) error {
+	for _, err := range problems {
+		cli.Report(cmd.ErrOrStderr(), err)
+		r.Problems = append(r.Problems, err.Error())
+	}
+	if cli.WantsJSON(cmd) {
+		if err := cli.PrintJSON(cmd.OutOrStdout(), r); err != nil {
+			return err
+		}
+	}
+	if len(problems) > 0 {
+		return cli.ExitWith(cli.ExitCode(problems[0]))
+	}
+	return nil
+}
+
+func (r *policyReport) print(cmd *cobra.Command, runner *policy.Runner) {
+	say := func(text string) { fmt.Fprintln(cmd.OutOrStdout(), r.Policy+": "+cli.Plain(text)) }
+	if r.Renewed != "" {
+		say("renewed the role " + r.Renewed)
+	}
+	switch r.Result {
+	case policy.NotDue:
+		say("nothing is due")
+	case policy.Due:
+		say(r.Date + " is due: the next run deals with it")
+	case policy.Quiet:
+		say("no update is missing for " + r.Date)
+	case policy.Unchanged:
+		say("nothing new is missing for " + r.Date + ": " + r.Set + " has it all")
+	case policy.RolledOut:
+		say("approved " + r.Set + ", and created its rollout: redflag rollout show " + r.Set)
+	case policy.Stopped: // an error or a warning says so
+	}
+	if len(r.Withdrawn) > 0 {
+		say("withdrew " + strings.Join(r.Withdrawn, ", "))
+	}
+	dates := make([]string, len(r.Next))
+	for i, at := range r.Next {
+		dates[i] = at.Format("Mon 2006-01-02 15:04 MST")
+	}
+	say("next dates: " + cli.OrDash(strings.Join(dates, ", ")))
+	if r.Draft != nil {
+		say("today it would approve " + cli.Counted(len(r.Draft.Set.Packages), "package"))
+		runner.Show(r.Draft, nil)
+	}
+}

@@ -1,0 +1,127 @@
+package patches
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/policy"
+)
+
+// policyFlags are the flags of "patches approve" that are keys of a policy too.
+var policyFlags = []string{
+	"to", "security", "older-than", "only", "except", "from", "reboot", "check", "check-within", "step-timeout", "allow-remove", "keep-unused",
+	"keyring", "source-urls", "confirmed-only", "rehearse-within",
+}
+
+// policyFiles returns the files that paths name. Of a directory these are its YAML files.
+func policyFiles(paths []string) (files []string, err error) {
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return nil, cli.Usagef("%w\n  next: name a policy, or a directory of policies, with --file", err)
+		}
+		if !info.IsDir() {
+			files = append(files, path)
+			continue
+		}
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			return nil, cli.WrongUsage(err)
+		}
+		for _, e := range entries {
+			if ext := strings.ToLower(filepath.Ext(e.Name())); (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(e.Name(), ".") {
+				files = append(files, filepath.Join(path, e.Name()))
+			}
+		}
+	}
+	if len(files) == 0 {
+		return nil, cli.Usagef("there is no policy in %s\n  next: write one, such as monthly.yaml; redflag patches run --help shows how", strings.Join(paths, ", "))
+	}
+	return files, nil
+}
+
+// readPolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.
+func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Policy, error) {
+	a, p, when := &approval{}, &policy.Policy{}, ""
+	approve, keys := a.command(), &cobra.Command{Use: "redflag patches run"}
+	keys.SetErr(warnings)
+	f := keys.Flags()
+	for _, name := range policyFlags {
+		f.AddFlag(approve.Flags().Lookup(name))
+	}
+	a.confirmedOnly = true // nobody reads the warning about a source for which only a node vouches
+	f.StringVar(&p.Name, "name", strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), "")
+	f.StringVar(&when, "when", "", "")
+	f.BoolVar(&p.Scan, "scan", true, "")
+	f.DurationVar(&p.WithdrawAfter, "withdraw-after", 0, "")
+	plan := rollouts.AddPlanFlags(keys)
+	cli.ReadValues(keys)
+	if err := cli.ApplyFile(keys, file); err != nil {
+		return nil, err
+	}
+	if when == "" {
+		return nil, cli.Usagef("%s does not say when\n  next: add a line such as when: second tuesday 02:00-05:00 Europe/Berlin", file)
+	}
+	a.relativeTo(filepath.Dir(file))
+	var errs [4]error
+	p.When, errs[0] = policy.ParseWhen(when)
+	p.Install, errs[1] = a.install()
+	p.Approval, errs[2] = a.ceremony(client, cli.NewBar(io.Discard))
+	p.Plan, errs[3] = plan()
+	err := cmp.Or(errs[:]...)
+	if err == nil {
+		err = p.Validate()
+	}
+	return p, about(file, err)
+}
+
+// relativeTo makes the paths of a policy relative to its directory: a timer has no working directory of its own.
+func (a *approval) relativeTo(dir string) {
+	complete := func(path *string) {
+		if *path != "" && !filepath.IsAbs(*path) {
+			*path = filepath.Join(dir, *path)
+		}
+	}
+	complete(&a.sourceURLs)
+	for i := range a.keyrings {
+		complete(&a.keyrings[i])
+	}
+}
+
+// readPolicies returns the valid policies in files, and an error for each other file.
+func readPolicies(files []string, client *api.Client, warnings io.Writer) (all []*policy.Policy, problems []error) {
+	for _, file := range files {
+		p, err := readPolicy(file, client, warnings)
+		if err == nil && slices.ContainsFunc(all, func(o *policy.Policy) bool { return strings.EqualFold(o.Name, p.Name) }) {
+			err = cli.Usagef("%s: another policy has the name %s\n  next: give each its own, with name:", file, p.Name)
+		}
+		if err != nil {
+			problems = append(problems, err)
+		} else {
+			all = append(all, p)
+		}
+	}
+	return all, problems
+}
+
+// about says which policy an error belongs to. Of an api.Error only the message and the hint are printed.
+func about(subject string, err error) error {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return api.Errorf(e.Code, "%s: %s", subject, e.Message).WithHint("%s", e.Hint)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", subject, err)
+	}
+	return nil
+}

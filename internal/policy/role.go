@@ -1,0 +1,158 @@
+package policy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+const (
+	day = 24 * time.Hour
+	// renewBefore is how long before its expiry a run renews its role. Nodes warn 30 days before.
+	renewBefore = 45 * day
+	// signatureNotice and credentialNotice are how long before their expiry runs begin to fail. Nodes warn as early.
+	signatureNotice  = 30 * day
+	credentialNotice = 7 * day
+)
+
+// Expiring returns an error for each signature and credential that only a person can renew, and that expires soon.
+// expired is true if no policy can work any more.
+func (r *Runner) Expiring(ctx context.Context) (problems []error, expired bool) {
+	note := func(what string, at time.Time, notice time.Duration, next string) {
+		if left := time.Until(at); !at.IsZero() && left < notice {
+			verb := "expires"
+			if left <= 0 {
+				verb, expired = "has expired", true
+			}
+			problems = append(problems, fmt.Errorf("%s %s on %s, and no policy works without it\n  next: %s", what, verb, at.UTC().Format(time.DateOnly), next))
+		}
+	}
+	roles, err := trust.Roles(r.Keys.Repo.Root(), r.Keys.Repo.Targets())
+	if err != nil {
+		return []error{err}, true
+	}
+	for _, role := range roles { // only root and targets have an expiry here
+		note("the signed "+role.Role+" metadata", role.Expires, signatureNotice, "on the computer with the "+role.Role+" key: redflag keys renew "+role.Role)
+	}
+	self, err := get[api.Whoami](ctx, r.Client, "/v1/operators/self")
+	if err != nil {
+		return append(problems, err), true
+	}
+	if self.Role.Rank() < api.OperatorRuns.Rank() || self.Scope != nil {
+		denied := api.Errorf(api.CodeDenied, "the credential of %s may not publish", self.ID).WithHint("use one with the role operator, and without a scope")
+		return append(problems, denied), true
+	}
+	note("the credential of "+self.ID, self.ExpiresAt, credentialNotice, self.RenewCommand()+", and replace the file on this machine")
+	return problems, expired
+}
+
+// prepare makes sure that this machine can sign for the policy, and renews its role if that is due.
+func (r *run) prepare(ctx context.Context) error {
+	status, err := trustStatus(ctx, r.Client)
+	if err != nil {
+		return err
+	}
+	if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil {
+		return err
+	}
+	mine, err := r.Keys.Repo.Keys()
+	if err != nil {
+		return err
+	}
+	if mine = slices.DeleteFunc(mine, func(k signing.Key) bool { return !slices.Contains(r.role.Keys, k.ID) }); len(mine) < r.role.Threshold {
+		return api.Errorf(api.CodeDenied, "%s has %d of the %d keys that must sign for the role %s", r.Keys.Dir, len(mine), r.role.Threshold, r.role.Role).
+			WithHint("pass their directory with --keys; redflag keys status lists the keys")
+	}
+	if time.Until(r.signed.Expires) < renewBefore || r.signed.Version < status.MinVersion {
+		if _, err := r.Keys.Renew(ctx, r.role.Role); err != nil {
+			return err
+		}
+		r.out.Renewed = r.role.Role
+		if status, err = trustStatus(ctx, r.Client); err != nil {
+			return err
+		}
+		if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil { // after a restore it has more than before
+			return err
+		}
+	}
+	return r.checkRestore(ctx, status)
+}
+
+// readRole finds the role that is responsible for the policy's sets, and reads what it has signed.
+func (r *run) readRole(ctx context.Context, status api.TrustStatus, targets []byte) error {
+	roles, err := trust.Delegations(targets)
+	if err != nil {
+		return err
+	}
+	target := api.TargetPath(api.PatchesArtifact, r.setOf(time.Now().Format(time.DateOnly)))
+	i := slices.IndexFunc(roles, func(d trust.Delegation) bool {
+		return slices.ContainsFunc(d.Paths, func(pattern string) bool { ok, _ := path.Match(pattern, target); return ok })
+	})
+	switch {
+	case i < 0:
+		return api.Errorf(api.CodeDenied, "no delegated role may sign %s", target).
+			WithHint("create a key with redflag keys new, then: redflag keys delegate patches --patch-sets-only --public-key FILE")
+	case !roles[i].PatchSetsOnly:
+		return api.Errorf(api.CodeDenied, "the role %s may sign more than patch sets, so its key must not be on a timer", roles[i].Role).
+			WithHint("redflag keys delegate %s --patch-sets-only", roles[i].Role)
+	}
+	r.role = roles[i]
+	file, err := currentFile(ctx, r.Client, status, r.role.Role)
+	if err != nil {
+		return err
+	}
+	r.signed, _ = trust.CheckDelegated(targets, r.role.Role, file, time.Time{}) // a renewal replaces a file that does not verify
+	if crowded := trust.CheckRoom(r.role.Role, len(file)); crowded != nil {
+		r.Warn(crowded.Message, "add withdraw-after: 180d to the policy")
+	}
+	return nil
+}
+
+// checkRestore returns an error until a person has looked after a restored cluster: it may have lost the stop of a rollout.
+func (r *run) checkRestore(ctx context.Context, status api.TrustStatus) error {
+	if status.MinVersion == 0 {
+		return nil
+	}
+	events, err := api.List[api.FleetEvent](ctx, r.Client, "/v1/events", url.Values{"state": {"unresolved"}}, 0)
+	for _, e := range events {
+		if e.Kind == api.EventClusterRestored {
+			return api.Errorf(api.CodeConflict, "nothing starts while the restore of the cluster is not resolved").WithHint("check the cluster, then: redflag events resolve %d", e.ID)
+		}
+	}
+	return err
+}
+
+func trustStatus(ctx context.Context, client *api.Client) (api.TrustStatus, error) {
+	return get[api.TrustStatus](ctx, client, "/v1/trust")
+}
+
+// currentFile returns the cluster's metadata of a role, or nil.
+func currentFile(ctx context.Context, client *api.Client, status api.TrustStatus, role string) ([]byte, error) {
+	version, ok := status.Versions[role]
+	if !ok {
+		return nil, nil
+	}
+	return client.Raw(ctx, fmt.Sprintf("/v1/tuf/%d.%s.json", version, role), trust.MaxTargetsLength)
+}
+
+func get[T any](ctx context.Context, client *api.Client, path string) (out T, err error) {
+	err = client.Do(ctx, http.MethodGet, path, nil, &out)
+	return out, err
+}
+
+// warning returns the arguments of Runner.Warn for an error.
+func warning(err error) (message, next string) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return e.Message, e.Hint
+	}
+	return err.Error(), ""
+}

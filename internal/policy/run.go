@@ -1,0 +1,234 @@
+package policy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+// Result says what a run has done about the last date of a policy.
+type Result string
+
+// The results.
+const (
+	NotDue    Result = "not_due"    // an earlier run has dealt with the date
+	Due       Result = "due"        // only of a preview: the next run deals with the date
+	Quiet     Result = "quiet"      // no update is missing
+	Unchanged Result = "unchanged"  // the last set has the updates that are missing
+	RolledOut Result = "rolled_out" // the rollout was created
+	Stopped   Result = "stopped"    // a rollout of the policy is paused or halted
+)
+
+// Outcome describes a run of one policy.
+type Outcome struct {
+	Policy string `json:"policy"`
+	// Result is empty if the run has failed before it had one.
+	Result Result `json:"result,omitempty"`
+	// Date is the last one that was due, and Next has the starts of the following ones.
+	Date string      `json:"date,omitempty"`
+	Next []time.Time `json:"next"`
+	// Set names the patch set and the rollout that the result is about.
+	Set string `json:"set,omitempty"`
+	// Renewed is the role whose signature the run has renewed, and Withdrawn has the old sets that it has withdrawn.
+	Renewed   string   `json:"renewed,omitempty"`
+	Withdrawn []string `json:"withdrawn,omitempty"`
+}
+
+// nextDates is the length of Outcome.Next.
+const nextDates = 3
+
+// Runner runs policies against one cluster.
+type Runner struct {
+	Client *api.Client
+	// Keys signs. Preview does without it.
+	Keys *ceremony.Keys
+	// Level is the zstd level of patch sets.
+	Level int
+	// Warn reports a problem that does not stop a run, and the next step.
+	Warn func(message, next string)
+	// Show gets each draft that a run makes, with its rehearsal or nil.
+	Show func(*ceremony.Draft, *ceremony.Rehearsal)
+}
+
+// run is one run of one policy.
+type run struct {
+	*Runner
+	*Policy
+
+	out      Outcome
+	due      occasion
+	role     trust.Delegation
+	signed   trust.TargetsSummary // by the role; empty if its file is missing or does not verify
+	rollouts []api.Rollout        // of the policy's sets, without follow-ups, the newest first
+}
+
+func (r *Runner) newRun(p *Policy) *run {
+	now := time.Now()
+	due, _ := lastOccasion(p.When, now)
+	return &run{Runner: r, Policy: p, due: due, out: Outcome{Policy: p.Name, Date: due.date, Next: nextStarts(p.When, now, nextDates)}}
+}
+
+// Run does what is due for a valid policy.
+func (r *Runner) Run(ctx context.Context, p *Policy) (Outcome, error) {
+	one := r.newRun(p)
+	err := one.run(api.WithCorrelation(ctx, ""))
+	return one.out, err
+}
+
+// Preview returns where a valid policy stands, and what it would approve now. It signs nothing, and commands no machine.
+func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Draft, error) {
+	one := r.newRun(p)
+	status, err := trustStatus(ctx, r.Client)
+	if err != nil {
+		return one.out, nil, err
+	}
+	targets, err := currentFile(ctx, r.Client, status, trust.RoleTargets)
+	if err == nil {
+		err = one.readRole(ctx, status, targets)
+	}
+	if err != nil {
+		r.Warn(warning(err))
+	}
+	if err := one.readRollouts(ctx); err != nil {
+		return one.out, nil, err
+	}
+	if one.out.Result = Due; one.isDone() {
+		one.out.Result = NotDue
+	}
+	if err := one.checkStops(); err != nil {
+		r.Warn(warning(err))
+	}
+	draft, err := p.Approval.Draft(ctx)
+	return one.out, draft, err
+}
+
+func (r *run) run(ctx context.Context) error {
+	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	if err := r.readRollouts(ctx); err != nil {
+		return err
+	}
+	if err := r.checkStops(); err != nil {
+		return err
+	}
+	if r.isDone() {
+		r.out.Result = NotDue
+		return nil
+	}
+	if err := r.deal(ctx); err != nil {
+		return err
+	}
+	if found := r.out.Result != Quiet && r.out.Result != Unchanged; !found && time.Now().Before(r.due.end) {
+		return nil
+	}
+	return r.finish(ctx)
+}
+
+// isDone reports whether the role has signed that the policy has dealt with its last date. Without that note, the first
+// update after a quiet date would go out at once. A date in the future comes from a wrong clock, or from a thief.
+func (r *run) isDone() bool {
+	noted := r.signed.Policies[r.Name]
+	return r.due.date == "" || noted >= r.due.date && noted <= time.Now().AddDate(0, 0, 1).Format(time.DateOnly)
+}
+
+func (r *run) readRollouts(ctx context.Context) error {
+	all, err := api.List[api.Rollout](ctx, r.Client, "/v1/rollouts", nil, 0)
+	r.rollouts = slices.DeleteFunc(all, func(o api.Rollout) bool {
+		_, own := r.dateOf(o.Version)
+		return !own || o.Kind != api.KindInstall || o.Artifact != api.PatchesArtifact || o.FollowUpOf != ""
+	})
+	return err
+}
+
+// checkStops returns an error while a rollout of the policy waits for a person. Late machines can halt an earlier one too.
+func (r *run) checkStops() error {
+	for _, o := range r.rollouts {
+		if o.State == api.RolloutHalted || o.State == api.RolloutPaused {
+			r.out.Result, r.out.Set = Stopped, o.Version
+			return api.Errorf(api.CodeConflict, "nothing starts while rollout %s is %s", o.ID, o.State).
+				WithHint("redflag rollout show %s; then resume it, or leave out the bad package with except: and abort it or roll it back", o.ID)
+		}
+	}
+	return nil
+}
+
+// deal does the steps for the last date that no earlier run has done.
+func (r *run) deal(ctx context.Context) error {
+	set := r.setOf(r.due.date)
+	path := api.TargetPath(api.PatchesArtifact, set)
+	if slices.Contains(r.signed.Withdrawn, path) || slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set }) {
+		r.out.Result = NotDue
+		return nil
+	}
+	if _, approved := r.signed.Targets[path]; !approved {
+		if approved, err := r.approve(ctx, set); err != nil || !approved {
+			return err
+		}
+	}
+	if err := r.awaitRegions(ctx, set); err != nil {
+		return err
+	}
+	if _, err := r.Client.CreateRollout(ctx, r.rollout(set)); err != nil {
+		return err
+	}
+	r.out.Result, r.out.Set = RolledOut, set
+	return nil
+}
+
+// regionTime is how long a rollout waits until all regions have the files of its set. Machines can wait for the rest.
+const regionTime = 10 * time.Minute
+
+func (r *run) awaitRegions(ctx context.Context, set string) error {
+	limited, cancel := context.WithTimeout(ctx, regionTime)
+	defer cancel()
+	if status, err := r.Approval.Wait(limited, set); ctx.Err() == nil && (err != nil || !status.Complete()) {
+		r.Warn("not all regions have the files of "+set+" yet", "the nodes try again; redflag patches sets shows the progress")
+	}
+	return ctx.Err()
+}
+
+// finish signs that the date is dealt with, and withdraws old sets.
+func (r *run) finish(ctx context.Context) error {
+	old, err := r.oldSets(ctx)
+	if err != nil {
+		return err
+	}
+	change := signing.Amendment{Policy: r.Name, Date: r.due.date}
+	for _, set := range old {
+		change.Withdraw = append(change.Withdraw, api.TargetPath(api.PatchesArtifact, set))
+	}
+	if _, err := r.Keys.Amend(ctx, r.role.Role, change); err != nil {
+		return fmt.Errorf("sign that %s is dealt with: %w", r.due.date, err)
+	}
+	r.out.Withdrawn = old
+	return nil
+}
+
+// oldSets returns the policy's sets that are older than WithdrawAfter, and that no machine can still be due.
+func (r *run) oldSets(ctx context.Context) (old []string, err error) {
+	if r.WithdrawAfter == 0 {
+		return nil, nil
+	}
+	assigned, err := get[[]api.Assignment](ctx, r.Client, "/v1/desired")
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range r.signed.Targets {
+		set := t.Custom.Version
+		date, own := r.dateOf(set)
+		inUse := slices.ContainsFunc(assigned, func(a api.Assignment) bool { return a.Artifact == api.PatchesArtifact && a.Version == set }) ||
+			slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set && !o.State.Ended() })
+		if own && !inUse && time.Since(date) > r.WithdrawAfter {
+			old = append(old, set)
+		}
+	}
+	slices.Sort(old)
+	return old, nil
+}
