@@ -70,6 +70,21 @@ func (r *PrivateRoot) Scan() {
 	r.WantState("succeeded", r.CommandOf(made, r.Agent))
 }
 
+// DelegatePatchSets creates a role that may sign only the patch sets that match a pattern. It returns a directory with
+// nothing but that role's key and the metadata.
+func (m *Mesh) DelegatePatchSets(role, pattern string) (dir string) {
+	m.T.Helper()
+	shared.signing.Lock()
+	defer shared.signing.Unlock()
+	dir = m.T.TempDir()
+	m.Run("keys", "new", role, "--keys", dir)
+	m.Run("keys", "delegate", role, "--patch-sets-only", "--path", "patches/"+pattern, "--public-key", filepath.Join(dir, "keys", role+".pub"))
+	for _, name := range []string{"1.root.json", "root.json", "targets.json"} {
+		require.NoError(m.T, os.WriteFile(filepath.Join(dir, name), Must(os.ReadFile(m.Path("keys", name))), 0o600))
+	}
+	return dir
+}
+
 // Approve approves a patch set, and returns what the command printed.
 func (r *PrivateRoot) Approve(version string, flags ...string) string {
 	r.T.Helper()

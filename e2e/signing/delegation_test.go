@@ -119,14 +119,19 @@ func keysStatus(m *harness.Mesh) map[string]roleStatus {
 // post sends a request that no command of ours would, and returns the answer or the error.
 func post(m *harness.Mesh, path string, body any) string {
 	m.T.Helper()
-	var cred identity.Credential
-	require.NoError(m.T, harness.ReadJSON(m.Path("n1", "operator.json"), &cred))
 	text, err := json.Marshal(body)
 	require.NoError(m.T, err)
-	client := &api.Client{Servers: []string{m.First.Runtime.API}, Key: cred.Key, HTTP: http.DefaultClient}
-	answer, err := client.Exchange(m.T.Context(), path, "application/json", text, api.MaxBody)
+	answer, err := admin(m).Exchange(m.T.Context(), path, "application/json", text, api.MaxBody)
 	if err != nil {
 		return err.Error()
 	}
 	return string(answer)
+}
+
+// admin returns a client with the credential of the first admin.
+func admin(m *harness.Mesh) *api.Client {
+	m.T.Helper()
+	var cred identity.Credential
+	require.NoError(m.T, harness.ReadJSON(m.Path("n1", "operator.json"), &cred))
+	return &api.Client{Servers: []string{m.First.Runtime.API}, Key: cred.Key, HTTP: http.DefaultClient}
 }

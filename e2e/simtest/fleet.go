@@ -2,11 +2,13 @@ package simtest
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"testing"
 
@@ -16,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/command"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 	"redflag/node"
 	"redflag/publish"
 	"redflag/trust/signing"
@@ -30,6 +33,7 @@ type Fleet struct {
 
 	mu       sync.Mutex // for releases, and for the records and states of all machines
 	releases []*Release
+	source   *Source // nil until Serve
 }
 
 // RunFleet calls f on the simulated clock, with a node that has signing keys and no machines yet.
@@ -65,15 +69,20 @@ func (f *Fleet) Set(agentID string, key api.SettingKey, value string) {
 // Type runs redflag with arguments on the node's host. It returns the subcommand with its flags, what the
 // operator sees, and whether the exit code is 0.
 func (f *Fleet) Type(args ...string) (cmd *cobra.Command, output string, ok bool) {
+	args = append(args[:len(args):len(args)], "--credential", f.Credential())
+	if args[0] == "keys" || slices.Contains(args, "withdraw") {
+		args = append(args, "--keys", f.Publisher.Dir)
+	}
+	return f.Run(f.T.Context(), f.Node.Host, args...)
+}
+
+// Run is Type for a program with a credential and keys of its own, which reaches the node through network.
+func (f *Fleet) Run(ctx context.Context, network sockets.Network, args ...string) (cmd *cobra.Command, output string, ok bool) {
 	var out bytes.Buffer
 	root := command.New("simulated")
 	root.SetOut(&out)
 	root.SetErr(&out)
-	args = append(args[:len(args):len(args)], "--credential", f.Credential(), "--server", f.Node.Operator.Servers[0])
-	if args[0] == "keys" {
-		args = append(args, "--keys", f.Publisher.Dir)
-	}
-	cmd, err := command.Run(f.T.Context(), root, f.Node.Host, args)
+	cmd, err := command.Run(ctx, root, network, append(args[:len(args):len(args)], "--server", f.Node.Operator.Servers[0]))
 	if err != nil {
 		fmt.Fprintln(&out, "exit code", command.Report(root, err))
 	}

@@ -21,8 +21,9 @@ import (
 
 const (
 	arch = "amd64"
-	// sourceURL is the package source of all machines. Nothing is fetched from it.
-	sourceURL = "http://127.72.9.1/debian"
+	// sourceURL is the package source of all machines. Nothing answers there before Fleet.Serve.
+	sourceURL = "http://" + sourceIP + "/debian"
+	sourceIP  = "127.72.9.1"
 )
 
 // PackageNames are the packages that each machine has, at first in version 1.
@@ -48,14 +49,12 @@ type manager struct {
 	*boot
 }
 
-func (*manager) Name() string                                         { return "apt" }
-func (*manager) Present() bool                                        { return true }
-func (*manager) SelfUpgrades(context.Context) string                  { return "" }
-func (*manager) RebootReason(context.Context) *string                 { return new("") }
-func (*manager) Indexes(context.Context) ([]api.PackageIndex, error)  { return nil, nil }
-func (*manager) Updates(context.Context) ([]api.PackageUpdate, error) { return nil, nil }
-func (*manager) Cause(string) (api.ErrorClass, string)                { return "", "" }
-func (*manager) Finish(time.Duration) transaction.Command             { return transaction.Command{} }
+func (*manager) Name() string                             { return "apt" }
+func (*manager) Present() bool                            { return true }
+func (*manager) SelfUpgrades(context.Context) string      { return "" }
+func (*manager) RebootReason(context.Context) *string     { return new("") }
+func (*manager) Cause(string) (api.ErrorClass, string)    { return "", "" }
+func (*manager) Finish(time.Duration) transaction.Command { return transaction.Command{} }
 
 func (*manager) Unfinished(context.Context) (broken, waiting []api.PackageChange, err error) {
 	return nil, nil, nil

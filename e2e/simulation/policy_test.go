@@ -1,0 +1,320 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/simtest"
+	"redflag/internal/memnet"
+	"redflag/internal/tier"
+)
+
+// timer is the machine that runs standing policies, with a key for patch sets and the credential of an operator.
+type timer struct {
+	*simtest.Fleet
+	source *simtest.Source
+	dir    string
+}
+
+// withTimer calls f with a canary, two other machines, and a timer that has no policy yet.
+func withTimer(t *testing.T, f func(*timer)) {
+	t.Helper()
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	simtest.RunFleet(t, func(fleet *simtest.Fleet) {
+		r := &timer{Fleet: fleet, source: fleet.Serve(), dir: fleet.T.TempDir()}
+		fleet.Set("", api.SettingPollIdle, "15m") // polls take most of the time of a simulation
+		fleet.NewMachine("lab-1", "lab").SetUp(map[string]string{"ring": "canary"})
+		fleet.NewMachine("shop-1", "shop").SetUp(nil)
+		fleet.NewMachine("shop-2", "shop").SetUp(nil)
+		_, output, ok := fleet.Run(fleet.T.Context(), fleet.Node.Host, "keys", "new", "timer", "--keys", r.dir, "--plain-keys")
+		require.True(fleet.T, ok, output)
+		r.person("keys", "delegate", "patches", "--patch-sets-only", "--public-key", filepath.Join(r.dir, "keys", "timer.pub"))
+		for _, name := range []string{"1.root.json", "root.json", "targets.json"} {
+			require.NoError(fleet.T, os.WriteFile(filepath.Join(r.dir, name), must(os.ReadFile(filepath.Join(fleet.Publisher.Dir, name))), 0o600))
+		}
+		r.person("operator", "create", "timer", "--role", "operator", "--ttl", "1y", "--out", filepath.Join(r.dir, "operator.json"))
+		f(r)
+	})
+}
+
+// person types a command that must succeed.
+func (r *timer) person(args ...string) string {
+	r.T.Helper()
+	_, output, ok := r.Type(args...)
+	require.True(r.T, ok, output)
+	return output
+}
+
+// policy writes a policy. A simulated machine cannot rehearse.
+func (r *timer) policy(name, text string) {
+	r.T.Helper()
+	text += "\nrehearse-within: 0s\nkeyring: " + r.source.Keyring + "\n"
+	require.NoError(r.T, os.WriteFile(filepath.Join(r.dir, name+".yaml"), []byte(text), 0o600))
+}
+
+func (r *timer) args(more ...string) []string {
+	return append([]string{"patches", "run", "-f", r.dir, "--keys", r.dir, "--credential", filepath.Join(r.dir, "operator.json")}, more...)
+}
+
+// fire is one run.
+func (r *timer) fire(flags ...string) (output string, ok bool) {
+	_, output, ok = r.Run(r.T.Context(), r.Node.Host, r.args(flags...)...)
+	return output, ok
+}
+
+// says requires a run to succeed with a text.
+func (r *timer) says(text string, flags ...string) string {
+	r.T.Helper()
+	output, ok := r.fire(flags...)
+	require.True(r.T, ok, output)
+	require.Contains(r.T, output, text)
+	return output
+}
+
+// sets returns the published patch sets, and the IDs of the rollouts that install any, without follow-ups.
+func (r *timer) sets() (sets, rollouts []string) {
+	for _, a := range must(api.List[api.Artifact](r.T.Context(), r.Node.Operator, "/v1/artifacts", nil, 0)) {
+		sets = append(sets, a.Version)
+	}
+	for _, o := range must(api.List[api.Rollout](r.T.Context(), r.Node.Operator, "/v1/rollouts", nil, 0)) {
+		if o.Kind == api.KindInstall && o.FollowUpOf == "" {
+			rollouts = append(rollouts, o.ID)
+		}
+	}
+	slices.Sort(rollouts)
+	return sets, rollouts
+}
+
+// changes lists what a machine has begun to install, and when.
+func (r *timer) changes(machine, layout string) (all []string) {
+	for _, c := range r.Machine(machine).Record().Changes {
+		all = append(all, c.Release.Version+" "+c.Began.UTC().Format(layout))
+	}
+	return all
+}
+
+func (r *timer) unresolved() (kinds []string) {
+	var list api.EventList
+	r.Node.Do(http.MethodGet, "/v1/events?state=unresolved", nil, &list)
+	for _, e := range list.Items {
+		kinds = append(kinds, string(e.Kind)+" "+e.Subject)
+	}
+	return kinds
+}
+
+// sleepUntil waits for a time such as "Jan 2 15:04" in the year of the simulation.
+func sleepUntil(when string) { time.Sleep(time.Until(simulated(when))) }
+
+func simulated(when string) time.Time {
+	return must(time.Parse("2006 Jan 2 15:04", fmt.Sprint(simtest.Start.Year(), " ", when)))
+}
+
+const monthly = `when: second tuesday 06:00-09:00
+security: true
+wave: label:ring=canary
+soak: 3h
+window: daily 02:00-05:00
+withdraw-after: 60d
+`
+
+// TestFiveMonthsOfAPolicy runs the timer every hour. Until May, a person does nothing but follow its warnings.
+func TestFiveMonthsOfAPolicy(t *testing.T) {
+	tier.Release(t, "simulates months")
+	withTimer(t, func(r *timer) {
+		t := r.T
+		r.policy("monthly", monthly)
+		var renewals []string
+		stopped := 0
+		runUntil := func(when string) {
+			for end := simulated(when); time.Now().Before(end); time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(time.Hour))) {
+				switch output, ok := r.fire(); {
+				case ok:
+				case strings.Contains(output, "redflag keys renew targets"):
+					renewals = append(renewals, time.Now().UTC().Format("Jan 2"))
+					r.person("keys", "renew", "targets")
+				default:
+					require.Contains(t, output, "nothing starts while rollout 2035-05-08-monthly is halted")
+					stopped++
+				}
+			}
+		}
+		release := func(when, name string, fault simtest.Fault, pkg, version string) {
+			runUntil(when)
+			r.source.Release(name, fault, map[string]string{pkg: version})
+		}
+		release("Jan 5 12:00", "january", "", "openssl", "2")
+		release("Feb 20 12:00", "march", "", "curl", "2") // a week after the quiet date
+		runUntil("Mar 10 12:00")
+		sleepUntil("Mar 17 12:00") // the timer's machine is off
+		release("Apr 9 23:00", "april", "", "openssl", "3")
+		release("May 1 12:00", "may", simtest.Kills, "sudo", "2")
+		require.Zero(t, stopped)
+		release("Jun 1 12:00", "june", "", "tzdata", "2")
+		runUntil("Jun 14 12:00")
+
+		const layout = "Jan 2 15h"
+		require.Equal(t, []string{"january Jan 10 02h", "march Mar 18 02h", "april Apr 11 02h", "may May 9 02h"}, r.changes("lab-1", layout))
+		others := []string{"january Jan 11 02h", "march Mar 19 02h", "april Apr 12 02h"}
+		for _, name := range []string{"shop-1", "shop-2"} {
+			require.Equal(t, others, r.changes(name, layout))
+			require.Equal(t, map[string]string{"curl": "2", "openssl": "3", "sudo": "1", "tzdata": "1"}, r.Machine(name).Record().Packages)
+		}
+		sets, _ := r.sets()
+		require.Equal(t, []string{"2035-03-13-monthly", "2035-04-10-monthly", "2035-05-08-monthly"}, sets, "that of January is withdrawn")
+		require.Equal(t, []string{"Mar 2", "May 1"}, renewals)
+		require.Greater(t, stopped, 35*24)
+		require.Subset(t, r.unresolved(), []string{"rollout_halted 2035-05-08-monthly", "security_overdue r1"})
+
+		r.policy("monthly", monthly+"except: sudo")
+		r.person("rollout", "abort", "2035-05-08-monthly")
+		r.Machine("lab-1").On()
+		runUntil("Jun 18 12:00")
+		require.Equal(t, append(others, "june Jun 16 02h"), r.changes("shop-1", layout))
+		require.Equal(t, map[string]string{"curl": "2", "openssl": "3", "sudo": "1", "tzdata": "2"}, r.Machine("shop-2").Record().Packages)
+	})
+}
+
+// TestPoliciesSideBySide has a daily policy for one package, a monthly one for all, and a file with a mistake.
+func TestPoliciesSideBySide(t *testing.T) {
+	tier.CI(t, "simulates days")
+	withTimer(t, func(r *timer) {
+		t := r.T
+		r.policy("critical", "when: daily 06:00-07:00\nonly: openssl\nwindow: wed 02:00-05:00")
+		r.policy("monthly", "when: every first thursday")
+		r.says("monthly: no update is missing for 2034-12-07")
+		r.source.Release("first", "", map[string]string{"openssl": "2", "curl": "2"})
+		r.says("monthly: nothing is due")
+
+		sleepUntil("Jan 1 06:00")
+		r.person("rollout", "create", "--kind", "scan", "--to", "all", "--watch")
+		preview := r.says("critical: 2035-01-01 is due", "--dry-run")
+		require.Contains(t, preview, "critical: today it would approve 1 package")
+		require.Contains(t, preview, "monthly: next dates: Thu 2035-01-04 00:00 UTC, Thu 2035-02-01 00:00 UTC, Thu 2035-03-01 00:00 UTC\nmonthly: today it would approve 2 packages")
+		sets, _ := r.sets()
+		require.Empty(t, sets)
+
+		r.policy("broken", "when: daily\nsecurty: true")
+		output, ok := r.fire()
+		require.False(t, ok)
+		require.Contains(t, output, "approved 2035-01-01-critical")
+		require.Contains(t, output, "broken.yaml:2: securty: this key is not known")
+		require.NoError(t, os.Remove(filepath.Join(r.dir, "broken.yaml")))
+		r.says(`"result": "not_due"`, "--json")
+
+		sleepUntil("Jan 2 06:00")
+		r.says("nothing new is missing for 2035-01-02: 2035-01-01-critical has it all")
+		r.person("rollout", "pause", "2035-01-01-critical")
+		output, ok = r.fire()
+		require.False(t, ok)
+		require.Contains(t, output, "critical: nothing starts while rollout 2035-01-01-critical is paused")
+		require.Contains(t, output, "monthly: nothing is due")
+		r.person("rollout", "resume", "2035-01-01-critical")
+
+		sleepUntil("Jan 4 00:30")
+		r.says("approved 2035-01-04-monthly")
+		time.Sleep(time.Hour)
+		require.Equal(t, []string{"first Wed 02h", "first Thu 00h"}, r.changes("shop-1", "Mon 15h"))
+		require.Equal(t, map[string]string{"curl": "2", "openssl": "2", "sudo": "1", "tzdata": "1"}, r.Machine("shop-2").Record().Packages)
+	})
+}
+
+// TestPolicyAfterAPersonHasActed does not bring an aborted set back, nor one that the targets key has withdrawn. Once the
+// timer stops, the machines become overdue.
+func TestPolicyAfterAPersonHasActed(t *testing.T) {
+	withTimer(t, func(r *timer) {
+		t := r.T
+		r.person("settings", "set", "events.security_after=36h")
+		r.policy("daily", "when: daily 00:00-01:00\nwindow: sun 02:00-05:00")
+		r.source.Release("bad", "", map[string]string{"sudo": "2"})
+		r.says("approved 2035-01-01-daily")
+		r.person("rollout", "abort", "2035-01-01-daily")
+		sleepUntil("Jan 2 02:00")
+		r.says("the missing updates are those of 2035-01-01-daily, which was aborted")
+		r.person("artifacts", "withdraw", "patches", "2035-01-01-daily")
+		r.says("nothing is due")
+		sets, _ := r.sets()
+		require.Empty(t, sets)
+		require.NotContains(t, r.unresolved(), "security_overdue r1")
+		sleepUntil("Jan 2 14:00")
+		require.Contains(t, r.unresolved(), "security_overdue r1")
+		require.Empty(t, r.changes("shop-1", time.DateOnly))
+
+		r.person("keys", "delegate", "patches", "--patch-sets-only=false")
+		output, ok := r.fire()
+		require.False(t, ok)
+		require.Contains(t, output, "its key must not be on a timer")
+	})
+}
+
+// dying is the network of a process that is killed when an answer arrives, so that it never learns what became of its request.
+type dying struct {
+	*memnet.Host
+	answers atomic.Int64 // that it still gets
+	kill    context.CancelFunc
+}
+
+func (d *dying) Dial(ctx context.Context, dialer *net.Dialer, network, addr string) (net.Conn, error) {
+	if d.answers.Load() < 0 {
+		return nil, net.ErrClosed
+	}
+	conn, err := d.Host.Dial(ctx, dialer, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return dyingConn{conn, d}, nil
+}
+
+type dyingConn struct {
+	net.Conn
+	of *dying
+}
+
+func (c dyingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if strings.HasPrefix(string(p[:n]), "HTTP/") && c.of.answers.Add(-1) < 0 {
+		c.of.kill()
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+// TestPolicyCanBeKilled kills a run at each of its requests. The next run leaves one set and one rollout.
+func TestPolicyCanBeKilled(t *testing.T) {
+	tier.Release(t, "runs a policy a hundred times")
+	withTimer(t, func(r *timer) {
+		t := r.T
+		r.person("settings", "set", "poll.idle=1m")
+		var want []string
+		for n, finished := 0, false; !finished; n++ {
+			name, version := fmt.Sprintf("p%03d", n), fmt.Sprint(n+2)
+			r.policy("only", "when: monday\nname: "+name)
+			r.source.Release(name, "", map[string]string{"curl": version})
+			ctx, kill := context.WithCancel(t.Context())
+			network := &dying{Host: r.Node.Host, kill: kill}
+			network.answers.Store(int64(n))
+			_, _, finished = r.Run(ctx, network, r.args()...)
+			kill()
+			r.says(name + ": next dates")
+			r.says(name + ": nothing is due")
+			time.Sleep(5 * time.Minute)
+			want = append(want, "2035-01-01-"+name)
+			sets, rollouts := r.sets()
+			require.Equal(t, want, sets)
+			require.Equal(t, want, rollouts)
+			require.Equal(t, version, r.Machine("shop-1").Record().Packages["curl"])
+		}
+		require.Greater(t, len(want), 20)
+	})
+}
