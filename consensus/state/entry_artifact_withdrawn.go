@@ -43,7 +43,7 @@ func withdrawnPaths(file []byte) (paths []string) {
 // withdrawSigned withdraws the published versions that the new file of a role withdraws. The targets role can withdraw
 // any version, and a delegated role only those that no other role has signed.
 func (t *tx) withdrawSigned(f roleFile) {
-	if !t.uses(LevelWithdrawals) {
+	if !t.uses(LevelWithdrawals) || !listsVersions(f.role) {
 		return
 	}
 	foreign := sync.OnceValue(func() map[string]bool { return t.signedByOthers(f.role) })
@@ -56,11 +56,16 @@ func (t *tx) withdrawSigned(f roleFile) {
 	}
 }
 
+// listsVersions reports whether a role is targets or a delegated one.
+func listsVersions(role string) bool {
+	return role != RoleRoot && role != RoleSnapshot && role != RoleTimestamp
+}
+
 // signedByOthers returns the paths of the versions in the current files of all roles but one.
 func (t *tx) signedByOthers(role string) map[string]bool {
 	paths := map[string]bool{}
 	for other, version := range t.trustVersions() {
-		if other == role || t.err != nil {
+		if other == role || !listsVersions(other) || t.err != nil {
 			continue
 		}
 		t.fail(viewRow(t.batch, idKey(keyTrustFile, roleFile{role: other}.name(version)), func(file []byte) error {

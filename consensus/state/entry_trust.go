@@ -170,9 +170,7 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 	}
 	t.put(keyTrust, versions)
 	for _, f := range files {
-		if f.role != RoleRoot && f.role != RoleSnapshot && f.role != RoleTimestamp {
-			t.withdrawSigned(f)
-		}
+		t.withdrawSigned(f)
 	}
 	if level := t.levels().Level; before[RoleRoot] == 0 && level >= LevelStops {
 		t.put(keyFirstLevel, level)

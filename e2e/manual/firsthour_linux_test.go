@@ -73,6 +73,7 @@ func followsTheQuickStart(r *reader) {
 
 // sharesKeys goes through every ceremony, with three nodes and two agents.
 func sharesKeys(r *reader) {
+	r.needs("softhsm2-util", "pkcs11-tool")
 	you := r.machine("you")
 	you.run("export REDFLAG_CREDENTIAL=~/n1/operator.json REDFLAG_PLAIN_KEYS=true; echo payload >app.bin")
 	you.start("redflag node --id n1 --region eu --data-dir n1 --mesh-listen 127.0.0.1:7420")
@@ -89,6 +90,7 @@ func sharesKeys(r *reader) {
 			" --metered yes --download-limit 8mbit --upload-limit 2mbit")
 		you.awaitAgent(id)
 	}
+	you.run("export PIN=1234; softhsm2-util --init-token --free --label example --pin $PIN --so-pin 5678")
 	p.rest(you)
 
 	// A machine that no longer exists blocks a rotation.

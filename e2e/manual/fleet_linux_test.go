@@ -47,6 +47,14 @@ func patchesAFleet(r *reader) {
 	f.you.awaitRollout(f.rollout)
 	require.Equal(r.t, "3.0.22-1", other.version("openssl"))
 	f.reportAndBackUp()
+
+	source.run("sh distribution.sh openssl=3.0.23-1")
+	f.you.run("redflag settings unset --label ring=canary maintenance.windows; redflag patches run --help")
+	f.you.write("critical.yaml", r.open("patching.md").file("withdraw-after"))
+	f.you.run("redflag patches run -f critical.yaml --dry-run")
+	f.with("reboot: always", "reboot: never").rest(f.you)
+	f.you.run("systemctl start redflag-patches") // as the timer would in a minute
+	other.await("dpkg-query --show openssl", "3.0.23-1")
 }
 
 // newFleet installs the package, starts the node, and creates the keys.
@@ -123,6 +131,6 @@ func (f *fleet) reportAndBackUp() {
 	f.through("redflag report", f.you)
 	f.you.run("redflag compliance --help")
 	f.you.run("grep till-2 redflag-report-*.csv | grep openssl")
-	f.with("sudo redflag", "sudo REDFLAG_PASSPHRASE=another-example redflag").rest(f.server)
+	f.with("sudo redflag", "sudo REDFLAG_PASSPHRASE=another-example redflag").through("redflag backup", f.server)
 	f.server.run("REDFLAG_PASSPHRASE=another-example redflag backup verify /var/backups/redflag.backup")
 }

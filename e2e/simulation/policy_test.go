@@ -230,7 +230,7 @@ func TestPoliciesSideBySide(t *testing.T) {
 	})
 }
 
-// TestPolicyAfterAPersonHasActed does not bring an aborted set back, nor one that the targets key has withdrawn. Once the
+// TestPolicyAfterAPersonHasActed does not repeat an aborted set, which the targets key can then withdraw. Once the
 // timer stops, the machines become overdue.
 func TestPolicyAfterAPersonHasActed(t *testing.T) {
 	withTimer(t, func(r *timer) {

@@ -67,7 +67,8 @@ func (r *run) scan(ctx context.Context, id string) error {
 	began := time.Now()
 	for pause := (backoff.Backoff{Base: time.Second, Limit: 15 * time.Second}); err == nil && !scan.State.Ended(); {
 		if scan.OnlyOffline() { // or their commands would be listed as failures on each date
-			return r.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil)
+			_ = r.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil) // it also ends by itself
+			return nil
 		}
 		if time.Since(began) > scanTime {
 			r.Warn(fmt.Sprintf("%d machines have not scanned yet, so their last scans count", scan.Unfinished()), "redflag rollout show "+id)
