@@ -91,14 +91,18 @@ func TestFullMetadata(t *testing.T) {
 	require.NoError(t, err)
 	var targets []trust.Target
 	withdraw := []string{"artifacts", "withdraw", "old"}
-	for i := range 240 {
+	for i := range 266 {
 		target := trusttest.Target("old", fmt.Sprint(i+1), "old", []byte("old"), strings.Repeat("0", 40), 1<<18)
 		target.Custom.Install = &api.Install{Params: map[string]string{"TEXT": strings.Repeat("x", 4070)}}
 		targets, withdraw = append(targets, target), append(withdraw, target.Custom.Version)
 	}
-	file, err := repo.AddTargets(trust.RoleTargets, nil, targets, time.Now())
-	require.NoError(t, err)
-	require.NoError(t, admin(m).Do(t.Context(), http.MethodPut, "/v1/trust", api.TrustUpdate{Targets: file}, nil))
+	put := func(targets []trust.Target) error {
+		file, err := repo.AddTargets(trust.RoleTargets, nil, targets, time.Now())
+		require.NoError(t, err)
+		return admin(m).Do(t.Context(), http.MethodPut, "/v1/trust", api.TrustUpdate{Targets: file}, nil)
+	}
+	require.Equal(t, api.CodeTooLarge, api.CodeOf(put(targets)), "a tenth more does not fit into the log")
+	require.NoError(t, put(targets[:240]))
 
 	const warning = "the signed targets metadata is 99 % full"
 	require.NoError(t, os.WriteFile(m.Path("app.bin"), []byte("app"), 0o600))
@@ -107,7 +111,7 @@ func TestFullMetadata(t *testing.T) {
 	require.Contains(t, errOut, warning)
 	health, _, _ := m.Try("health")
 	require.Contains(t, health, warning)
-	m.Run(withdraw...)
+	m.Run(withdraw[:100]...)
 	health, _, _ = m.Try("health")
 	require.NotContains(t, health, "% full")
 }

@@ -79,7 +79,7 @@ func (f *Fleet) Type(args ...string) (cmd *cobra.Command, output string, ok bool
 // Run is Type for a program with a credential and keys of its own, which reaches the node through network.
 func (f *Fleet) Run(ctx context.Context, network sockets.Network, args ...string) (cmd *cobra.Command, output string, ok bool) {
 	var out bytes.Buffer
-	root := command.New("simulated")
+	root := command.New("simulated") //nolint:contextcheck // Run passes it
 	root.SetOut(&out)
 	root.SetErr(&out)
 	cmd, err := command.Run(ctx, root, network, append(args[:len(args):len(args)], "--server", f.Node.Operator.Servers[0]))
