@@ -44,6 +44,7 @@ var parameters = map[string]string{
 	"package":     "name of a package of the operating system",
 	"region":      "name of a region",
 	"rollout":     "ID of a rollout",
+	"role":        "targets, or the name of a delegated role",
 	"security":    "true for security updates only",
 	"image":       "beginning of the name of an image, such as docker.io/library/debian",
 	"select":      "all, region:NAME, label:KEY=VALUE or agent:ID; may be repeated",
