@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -129,16 +130,18 @@ window: daily 02:00-05:00
 withdraw-after: 60d
 `
 
-// TestFiveMonthsOfAPolicy runs the timer every hour. Until May, a person does nothing but follow its warnings.
+// TestFiveMonthsOfAPolicy has a person who does nothing but follow the timer's warnings, until a set has halted.
 func TestFiveMonthsOfAPolicy(t *testing.T) {
 	tier.Release(t, "simulates months")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.policy("monthly", monthly)
+		const pause = 6 * time.Hour // cobra keeps half a megabyte of each run in this process
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 30))
 		var renewals []string
 		stopped := 0
 		runUntil := func(when string) {
-			for end := simulated(when); time.Now().Before(end); time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(time.Hour))) {
+			for end := simulated(when); time.Now().Before(end); time.Sleep(time.Until(time.Now().Truncate(pause).Add(pause))) {
 				switch output, ok := r.fire(); {
 				case ok:
 				case strings.Contains(output, "redflag keys renew targets"):
@@ -158,7 +161,7 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 		release("Feb 20 12:00", "march", "", "curl", "2") // a week after the quiet date
 		runUntil("Mar 10 12:00")
 		sleepUntil("Mar 17 12:00") // the timer's machine is off
-		release("Apr 9 23:00", "april", "", "openssl", "3")
+		release("Apr 9 18:00", "april", "", "openssl", "3")
 		release("May 1 12:00", "may", simtest.Kills, "sudo", "2")
 		require.Zero(t, stopped)
 		release("Jun 1 12:00", "june", "", "tzdata", "2")
@@ -174,7 +177,7 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 		sets, _ := r.sets()
 		require.Equal(t, []string{"2035-03-13-monthly", "2035-04-10-monthly", "2035-05-08-monthly"}, sets, "that of January is withdrawn")
 		require.Equal(t, []string{"Mar 2", "May 1"}, renewals)
-		require.Greater(t, stopped, 35*24)
+		require.Greater(t, stopped, 35*4)
 		require.Subset(t, r.unresolved(), []string{"rollout_halted 2035-05-08-monthly", "security_overdue r1"})
 
 		r.policy("monthly", monthly+"except: sudo")
