@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -88,6 +89,7 @@ func TestThiefsSourceForApt(t *testing.T) {
 		r.Write(list, "deb [trusted=yes] http://"+own.Host+" stable main\n", 0o644)
 		r.Must("apt-get -q update")
 		evil := approve()
+		require.Regexp(t, `(?m)^`+evil+` +2 `, r.Run("patches", "sets"), "it has both packages")
 
 		for name, prepare := range map[string]string{
 			"a source that the machine lacks":   ":",
@@ -105,7 +107,8 @@ func TestThiefsSourceForApt(t *testing.T) {
 		}
 
 		t.Log("the targets key can approve the same")
-		r.Must("rm -f /etc/apt/*.d/*own*; echo 'deb [trusted=yes] http://" + own.Host + " stable main' >" + list)
+		r.Must("rm -f /etc/apt/*.d/*own*; echo 'deb [trusted=yes] http://" + own.Host + " stable main' >" + list + "; apt-get -q update")
+		r.Scan()
 		r.Approve(set, "--to", "agent:"+r.Agent, "--rehearse-within", "0s")
 		r.Succeeds("patches", set)
 		require.FileExists(t, r.Path("/ran"))
@@ -127,7 +130,12 @@ func TestThiefsKeyForRPM(t *testing.T) {
 			approve := thief(r)
 			s.Publish("2.0", map[string]int{"tool": 1})
 			r.Must(refresh)
-			r.Succeeds("patches", approve())
+			if got := r.RollOut("patches", approve()); got.State != "succeeded" {
+				// The libzypp of Debian testing cannot read what rpm 6 says about a signature, and so accepts no package.
+				require.Equal(t, "zypper testing", manager+" "+filepath.Base(system), "%+v", got.Failure)
+				require.Equal(t, "shop-1.0 tool-1.0", rpms(r))
+				return
+			}
 
 			s.NewKey()
 			s.Publish("2.0", map[string]int{"shop": 1})

@@ -88,4 +88,16 @@ func TestNodesKeepOldAgentsWithinTheLimit(t *testing.T) {
 		method, path, _ := strings.Cut(path, " ")
 		require.ErrorContains(t, admin(m).Do(t.Context(), method, path, body, nil), "it may sign only patch sets", path)
 	}
+
+	t.Log("the released CLI keeps the limit and a withdrawal, and its agent accepts such metadata")
+	m.Publish("1", []byte("one"))
+	m.Run("artifacts", "withdraw", "app", "1")
+	old := *m
+	old.Bin = harness.ReleasedBinary(t, "b90709c")
+	require.Contains(t, fails(&old, "publish", m.Path("app.bin"), "--name", "app", "--version", "1"), "its name stays used")
+	old.Publish("2", []byte("two"))
+	require.Contains(t, m.Run("keys", "status"), "patches/* (patch sets only)")
+	require.Contains(t, string(harness.Must(os.ReadFile(m.Path("keys", "targets.json")))), `"x-redflag-withdrawn":["app/1"]`)
+	m.RollOut("--version", "2", "--to", "all")
+	require.Equal(t, "two", m.Installed("old"))
 }

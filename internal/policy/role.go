@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,18 +74,22 @@ func (r *run) prepare(ctx context.Context) error {
 			WithHint("pass their directory with --keys; redflag keys status lists the keys")
 	}
 	if time.Until(r.signed.Expires) < renewBefore || r.signed.Version < status.MinVersion {
-		if _, err := r.Keys.Renew(ctx, r.role.Role); err != nil {
-			return err
-		}
-		r.out.Renewed = r.role.Role
-		if status, err = trustStatus(ctx, r.Client); err != nil {
-			return err
-		}
-		if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil { // after a restore it has more than before
-			return err
-		}
+		err = r.renew(ctx)
 	}
-	return r.checkRestore(ctx, status)
+	return cmp.Or(r.checkRestore(ctx, status), err) // a restore also explains why the renewal has failed
+}
+
+// renew renews the role, and reads it again: a restored cluster then has all that the role has signed since the backup.
+func (r *run) renew(ctx context.Context) error {
+	if _, err := r.Keys.Renew(ctx, r.role.Role); err != nil {
+		return err
+	}
+	r.out.Renewed = r.role.Role
+	status, err := trustStatus(ctx, r.Client)
+	if err != nil {
+		return err
+	}
+	return r.readRole(ctx, status, r.Keys.Repo.Targets())
 }
 
 // readRole finds the role that is responsible for the policy's sets, and reads what it has signed.

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"crypto"
+	"path/filepath"
 
 	"github.com/mattn/go-shellwords"
 	"github.com/spf13/cobra"
@@ -62,6 +63,11 @@ func newCommandKey(dir, name, file, command string) (signing.Key, error) {
 	argv, err := words.Parse(command)
 	if err != nil || words.Position >= 0 { // it has stopped at a character such as | or >
 		return signing.Key{}, cli.Usagef("--command is not one program with its arguments\n  next: close its quotes, and put pipes and redirections into a script")
+	}
+	if len(argv) > 0 && filepath.Base(argv[0]) != argv[0] { // it will also sign in other directories
+		if argv[0], err = filepath.Abs(argv[0]); err != nil {
+			return signing.Key{}, err
+		}
 	}
 	return signing.NewCommandKey(dir, name, public, argv)
 }
