@@ -98,6 +98,9 @@ func TestThiefsSourceForApt(t *testing.T) {
 			"the same as a stanza":              "printf 'Types: deb\nURIs: http://" + own.Host + "\nSuites: stable\nComponents: main\nTrusted: yes\n' >/etc/apt/sources.list.d/own.sources",
 			"a machine that needs no signature": "echo 'deb http://" + own.Host + " stable main' >" + list + `; echo 'Acquire::AllowInsecureRepositories "true"; APT::Get { AllowUnauthenticated "true"; force-yes "true"; };' >/etc/apt/apt.conf.d/99own`,
 		} {
+			if tier.Size(true, true, false) && name != "a source that it trusts" { // a release tries them all
+				continue
+			}
 			r.Must("rm -f /etc/apt/*.d/*own*; " + prepare)
 			got := r.RollOut("patches", evil)
 			require.Equal(t, []string{"1.0 install ok installed", "2.0 install ok installed"}, []string{r.Dpkg("web"), r.Dpkg("tool")}, "%s: %+v %+v", name, got, got.Failure)

@@ -83,7 +83,7 @@ func TestWithdraw(t *testing.T) {
 
 // TestFullMetadata fills targets until it is nearly full. Publishing still works, and withdrawing makes room.
 func TestFullMetadata(t *testing.T) {
-	tier.CI(t, "signs a megabyte several times")
+	tier.Release(t, "signs a megabyte several times")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	m.Found()
