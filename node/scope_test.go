@@ -33,7 +33,7 @@ var closedRoutes = []string{
 	"POST /v1/pool/tasks", "GET /v1/providers", "DELETE /v1/providers/{name}", "PUT /v1/providers/{name}", "GET /v1/regions",
 	"GET /v1/rollouts/{id}/files", "GET /v1/rollouts/{id}/swarm", "POST /v1/sealing-key/rotate", "PATCH /v1/settings",
 	"GET /v1/settings/history", "POST /v1/settings/history/{change}/undo", "GET /v1/snapshot", "GET /v1/swarm/{hash}/data",
-	"GET /v1/targets/{name}/{file}", "GET /v1/tokens", "POST /v1/tokens", "DELETE /v1/tokens/{id}", "GET /v1/trust", "PUT /v1/trust",
+	"GET /v1/targets/{name}/{file}", "GET /v1/tokens", "POST /v1/tokens", "DELETE /v1/tokens/{id}", "GET /v1/trust", "PUT /v1/trust", "PUT /v1/trust/roles/{role}",
 	"POST /v1/trust/online-key", "GET /v1/tuf/{file}", "GET /v1/unknown-agents", "PUT /v1/uploads/{sha256}",
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,7 +46,9 @@ func TestPatchDayRunsItself(t *testing.T) {
 	r.Eventually("it is compliant", func() bool {
 		var list api.PatchList
 		r.RunJSON(&list, "patches", "--agent", r.Agent)
-		return list.Scanned == 1 && list.Outdated == 0 && strings.Contains(r.Run("compliance", "--select", "agent:"+r.Agent), "100")
+		var compliance api.Compliance
+		r.RunJSON(&compliance, "compliance", "--select", "agent:"+r.Agent)
+		return list.Scanned == 1 && list.Outdated == 0 && compliance.Total.Percent() == 100
 	})
 	require.Regexp(t, `(?m)^\d{4}-\d\d-\d\d-nightly .* timer$`, r.Run("patches", "sets"))
 	r.Must("systemctl start " + packaging.PatchesUnit) // it fails if the run does

@@ -20,6 +20,7 @@ import (
 	"redflag/e2e/simtest"
 	"redflag/internal/memnet"
 	"redflag/internal/tier"
+	"redflag/trust/signing"
 )
 
 // timer is the machine that runs standing policies, with a key for patch sets and the credential of an operator.
@@ -258,6 +259,30 @@ func TestPolicyAfterAPersonHasActed(t *testing.T) {
 		output, ok := r.fire()
 		require.False(t, ok)
 		require.Contains(t, output, "its key must not be on a timer")
+	})
+}
+
+// TestPolicyKeepsItsSetsWithANewKey replaces the timer's key twice: with a run in between, and without.
+func TestPolicyKeepsItsSetsWithANewKey(t *testing.T) {
+	withTimer(t, func(r *timer) {
+		t := r.T
+		r.policy("daily", "when: daily 00:00-01:00")
+		r.source.Release("first", "", map[string]string{"sudo": "2"})
+		r.says("approved 2035-01-01-daily")
+		replace := func(old, name string, between func()) {
+			keys := must(must(signing.Open(r.dir, signing.Options{})).Keys())
+			_, output, ok := r.Run(t.Context(), r.Node.Host, "keys", "new", name, "--keys", r.dir, "--plain-keys")
+			require.True(t, ok, output)
+			r.person("keys", "delegate", "patches", "--public-key", filepath.Join(r.dir, "keys", name+".pub"))
+			between()
+			r.person("keys", "revoke", keys[slices.IndexFunc(keys, func(k signing.Key) bool { return k.Name == old })].ID)
+		}
+		replace("timer", "second", func() { r.says("renewed") })
+		r.says("nothing is due")
+		replace("second", "third", func() {})
+		output, ok := r.fire()
+		require.False(t, ok)
+		require.Contains(t, output, "a renewal would drop its sets")
 	})
 }
 

@@ -103,10 +103,10 @@ func (r *run) draft(ctx context.Context) (*ceremony.Draft, error) {
 		return nil, err
 	}
 	lacking := slices.Concat(draft.NoFile, draft.Unknown)
-	if len(draft.Set.Skipped) > 0 && len(lacking) > 0 && time.Since(r.due.start) < sourceTime {
+	if len(draft.Set.Skipped) > 0 && len(lacking) > 0 && (len(wanted(draft)) == 0 || time.Since(r.due.start) < sourceTime) { // such a date is not quiet
 		source := draft.Set.Skipped[0]
 		return nil, api.Errorf(api.CodeUnavailable, "no package source that can be approved has %s; %s is left out: %s", lacking[0], source.URL, source.Reason).
-			WithHint("repair the source; runs after %s approve without it", r.due.start.Add(sourceTime).Format("15:04 MST"))
+			WithHint("repair the source, or leave the package out with except:; runs after %s approve any other updates", r.due.start.Add(sourceTime).Format("15:04 MST"))
 	}
 	if len(wanted(draft)) == 0 { // its warnings say what is left out
 		r.Show(draft, nil)

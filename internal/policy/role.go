@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/theupdateframework/go-tuf/v2/metadata"
+
 	"redflag/api"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -73,7 +75,8 @@ func (r *run) prepare(ctx context.Context) error {
 		return api.Errorf(api.CodeDenied, "%s has %d of the %d keys that must sign for the role %s", r.Keys.Dir, len(mine), r.role.Threshold, r.role.Role).
 			WithHint("pass their directory with --keys; redflag keys status lists the keys")
 	}
-	if time.Until(r.signed.Expires) < renewBefore || r.signed.Version < status.MinVersion {
+	isNew := func(k signing.Key) bool { return !slices.Contains(r.signers, k.ID) } // so that the old one can be revoked
+	if slices.ContainsFunc(mine, isNew) || time.Until(r.signed.Expires) < renewBefore || r.signed.Version < status.MinVersion {
 		err = r.renew(ctx)
 	}
 	return cmp.Or(r.checkRestore(ctx, status), err) // a restore also explains why the renewal has failed
@@ -115,7 +118,21 @@ func (r *run) readRole(ctx context.Context, status api.TrustStatus, targets []by
 	if err != nil {
 		return err
 	}
-	r.signed, _ = trust.CheckDelegated(targets, r.role.Role, file, time.Time{}) // a renewal replaces a file that does not verify
+	if file == nil {
+		return nil
+	}
+	if r.signed, err = trust.CheckDelegated(targets, r.role.Role, file, time.Time{}); err != nil {
+		return api.Errorf(api.CodeConflict, "what the role %s has signed is no longer valid, and a renewal would drop its sets and withdrawals: %v", r.role.Role, err).
+			WithHint("if its key was stolen, or its limit is new, begin anew: redflag keys renew %s; otherwise add the old key again, until a run has signed with the new one", r.role.Role)
+	}
+	parsed, err := trust.Parse[metadata.TargetsType](file)
+	if err != nil {
+		return err
+	}
+	r.signers = nil
+	for _, s := range parsed.Signatures {
+		r.signers = append(r.signers, s.KeyID)
+	}
 	if crowded := trust.CheckRoom(r.role.Role, len(file)); crowded != nil {
 		r.Warn(crowded.Message, "add withdraw-after: 180d to the policy")
 	}

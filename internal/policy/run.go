@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -64,7 +65,8 @@ type run struct {
 	out      Outcome
 	due      occasion
 	role     trust.Delegation
-	signed   trust.TargetsSummary // by the role; empty if its file is missing or does not verify
+	signed   trust.TargetsSummary // by the role; empty if it has no file
+	signers  []string             // the IDs of the keys that have signed that file
 	rollouts []api.Rollout        // of the policy's sets, without follow-ups, the newest first
 }
 
@@ -173,6 +175,9 @@ func (r *run) deal(ctx context.Context) error {
 		}
 	}
 	if err := r.awaitRegions(ctx, set); err != nil {
+		return err
+	}
+	if err := cmp.Or(r.readRollouts(ctx), r.checkStops()); err != nil { // the steps above can take an hour
 		return err
 	}
 	if _, err := r.Client.CreateRollout(ctx, r.rollout(set)); err != nil {
