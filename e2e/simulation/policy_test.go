@@ -226,7 +226,7 @@ func TestPoliciesSideBySide(t *testing.T) {
 		require.Contains(t, output, "monthly: nothing is due")
 		r.person("rollout", "resume", "2035-01-01-critical")
 
-		sleepUntil("Jan 4 00:30")
+		sleepUntil("Jan 4 00:00") // the scan and the install wait for a poll each
 		r.says("approved 2035-01-04-monthly")
 		time.Sleep(time.Hour)
 		require.Equal(t, []string{"first Wed 02h", "first Thu 00h"}, r.changes("shop-1", "Mon 15h"))
