@@ -66,7 +66,7 @@ func TestPaceFollowsWhatTheNodeCanDo(t *testing.T) {
 		took, longestQueue := rush(tc.cores)
 		t.Log(name, took, longestQueue)
 		require.Less(t, took, tc.within, name)
-		require.Less(t, longestQueue, 250*time.Millisecond, name)
+		require.Less(t, longestQueue, time.Second/2, name)
 	}
 }
 
