@@ -88,17 +88,17 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 }
 
-// TestConfinedNode is the rollout of TestFleet in two minutes: a smaller fleet, and a node with a part of a core. Set
+// TestConfinedNode is the rollout of TestFleet in a few minutes: half its polls, and a node with half a core. Set
 // REDFLAG_BINARY to compare versions.
 func TestConfinedNode(t *testing.T) {
 	if os.Getenv("REDFLAG_FLEET") != confined {
 		t.Skip("needs REDFLAG_FLEET=confined, and root")
 	}
-	run := fleetRun{agents: 8000, interval: 15 * time.Second, steady: 10 * time.Second}
+	run := fleetRun{agents: 16_000, interval: 20 * time.Second, steady: 10 * time.Second}
 	m, node, f := smallNode(t, run)
 	f.enrolled()
 	f.settle()
-	confine(t, node.Cmd.Process.Pid, 0.25)
+	confine(t, node.Cmd.Process.Pid, 0.5)
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
 	rolling := f.rollOut(m, run)

@@ -7,9 +7,14 @@ import (
 	"time"
 )
 
-// The pace of starts follows from the pressure alone: at 0 it is twice the recent rate, at 1 it is leastStarts. So it
-// settles where the pressure is one half, whatever a command costs and whoever else uses the machine.
+// The pace of starts is the recent rate, times a factor that falls with the pressure. So it settles where that factor is
+// 1, whatever a command costs and whoever else uses the machine.
 const (
+	// steadyPressure is where the factor is 1. At a pressure of 1 it is 0.
+	steadyPressure = 1.0 / 3
+	// startGrowth is the largest factor. With a larger one the node is saturated most of the time, and has no room for
+	// a garbage collection.
+	startGrowth = 1.12
 	// leastStarts per second let every rollout end. Any node bears them.
 	leastStarts = 5
 	// startMemory is the time over which the recent rate is averaged. Most of the work for a command comes within it.
@@ -50,11 +55,11 @@ func (s *starts) admit(pressure float64, urgent bool, now time.Time) bool {
 		s.began, s.admitted, s.recent, s.paced, s.booked = now, 0, 0, false, map[int64]int{}
 	}
 	s.last, s.recent = now, s.recent*math.Exp(-passed.Seconds()/startMemory.Seconds())
-	if !s.paced && pressure >= 0.5 && s.admitted >= freeStarts {
+	if !s.paced && pressure >= steadyPressure && s.admitted >= freeStarts {
 		s.paced, s.credit = true, 0
 	}
 	if s.paced {
-		perSecond := leastStarts + 2*s.recent*max(0, 1-pressure)
+		perSecond := leastStarts + s.recent*min(max(0, 1-pressure)/(1-steadyPressure), startGrowth)
 		s.credit = min(s.credit+perSecond*passed.Seconds(), max(leastStarts, perSecond*startBurst.Seconds()))
 		if s.credit < 1 && (!urgent || s.credit < 1-freeStarts) {
 			return false
