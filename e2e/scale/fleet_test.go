@@ -72,20 +72,22 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "poll, worst second, p99", idle.P99, "ms", "")
 	harness.LeaveRow(t, "processor time of an idle poll", idle.NodeCPU, "µs", "")
 
-	slow := "≤ 2"
-	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // a neighbour takes a core
-		loop := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
-		require.NoError(t, loop.Start())
-		t.Cleanup(func() { _ = loop.Wait() })
-		slow = "≤ 5"
-	}
-	rolling := f.rollOut(m, run)
+	rolling := f.rollOut(m, run, "1.0.0")
 	harness.LeaveRow(t, "rollout to all of them", rolling.Seconds, "s", "≤ 300")
-	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", slow)
+	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 2")
 	harness.LeaveRow(t, "slowest poll during the rollout", rolling.Max, "ms", "≤ 2,000")
 	harness.LeaveRow(t, "handshakes for a command", float64(rolling.Handshook)/float64(run.agents), "", "")
 	harness.LeaveRow(t, "processor time of a command, beyond idle polls", 1000*(rolling.NodeCores-idle.NodeCores)*rolling.Seconds/float64(run.agents), "ms", "")
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
+
+	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // another rollout, beside a neighbour that takes a core
+		m.Publish("2.0.0", harness.Random(2, 1<<10))
+		loop := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
+		require.NoError(t, loop.Start())
+		t.Cleanup(func() { _ = loop.Wait() })
+		beside := f.rollOut(m, run, "2.0.0")
+		t.Logf("beside a busy loop: %.0f s, %.2f %% over 250 ms, slowest %.0f ms", beside.Seconds, 100*float64(beside.Slow)/float64(beside.Polls), beside.Max)
+	}
 }
 
 // TestConfinedNode is the rollout of TestFleet in a few minutes: half its polls, and a node with half a core. Set
@@ -101,7 +103,7 @@ func TestConfinedNode(t *testing.T) {
 	confine(t, node.Cmd.Process.Pid, 0.5)
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
-	rolling := f.rollOut(m, run)
+	rolling := f.rollOut(m, run, "1.0.0")
 	t.Logf("the node took %.1f s of processor time", rolling.NodeCores*rolling.Seconds)
 }
 
@@ -139,10 +141,10 @@ func smallNode(t *testing.T, run fleetRun) (*harness.Mesh, *harness.Proc, *fleet
 }
 
 // rollOut installs a version on all agents, and returns the figures of that time. It logs those of every five seconds.
-func (f *fleet) rollOut(m *harness.Mesh, run fleetRun) (all fleetWindow) {
+func (f *fleet) rollOut(m *harness.Mesh, run fleetRun, version string) (all fleetWindow) {
 	f.t.Helper()
 	var r harness.Rollout
-	m.RunJSON(&r, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
+	m.RunJSON(&r, "rollout", "create", "app", "--version", version, "--to", "all")
 	var lately fleetWindow
 	m.Within(20*time.Minute, "the rollout ends", func() bool {
 		w := f.until(time.Now())

@@ -34,7 +34,7 @@ type gauge struct {
 
 	second      time.Time // when the counts below began
 	polls, busy int       // all polls, and those that found the node busy
-	served      float64   // moving average of the polls per second
+	served      float64   // polls per second; it follows a lower rate slowly
 	capacity    float64   // polls per second; 0 until the node has been saturated
 }
 
@@ -70,7 +70,7 @@ func (g *gauge) count(now time.Time, starting bool) bool {
 // busy, the node has answered as many as it can.
 func (g *gauge) estimateLocked(span time.Duration) {
 	rate := float64(g.polls) / span.Seconds()
-	g.served = (g.served + rate) / 2
+	g.served = max(rate, g.served+(rate-g.served)/sampleWeight) // a second with a snapshot or a garbage collection says little
 	if g.busy == g.polls && headroom*g.served >= leastCapacity {
 		g.capacity = headroom * g.served
 		return

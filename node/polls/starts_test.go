@@ -54,19 +54,19 @@ func TestPaceFollowsWhatTheNodeCanDo(t *testing.T) {
 		within time.Duration
 	}{
 		"a large node holds nobody back": {func(time.Duration) float64 { return 16 }, 61 * time.Second},
-		"two cores":                      {func(time.Duration) float64 { return 2 }, 240 * time.Second},
+		"two cores":                      {func(time.Duration) float64 { return 2 }, 260 * time.Second},
 		"one core":                       {func(time.Duration) float64 { return 1 }, 480 * time.Second},
 		"a neighbour comes and goes": {func(at time.Duration) float64 {
 			if at > 100*time.Second && at < 130*time.Second {
 				return 1.3
 			}
 			return 2
-		}, 260 * time.Second},
+		}, 280 * time.Second},
 	} {
 		took, longestQueue := rush(tc.cores)
 		t.Log(name, took, longestQueue)
 		require.Less(t, took, tc.within, name)
-		require.Less(t, longestQueue, time.Second/2, name)
+		require.Less(t, longestQueue, 250*time.Millisecond, name)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestCapacityIsMeasured(t *testing.T) {
 	require.Less(t, g.pressure(), 1.0)
 	require.Equal(t, 5000, g.budget(5000))
 
-	run(5, 50, time.Millisecond)
+	run(15, 50, time.Millisecond)
 	run(5, 50, 100*time.Millisecond)
 	require.Greater(t, g.pressure(), 1.0)
 	require.Equal(t, 5000, g.budget(5000), "so few polls are not what keeps the machine busy")
@@ -110,6 +110,8 @@ func TestCapacityIsMeasured(t *testing.T) {
 	run(12, 2000, 100*time.Millisecond)
 	require.InDelta(t, 1600, g.budget(5000), 10)
 	require.Equal(t, 1000, g.budget(1000), "the setting is an upper limit")
+	run(2, 700, 100*time.Millisecond)
+	require.Greater(t, g.budget(5000), 1300, "one stall does not stretch all intervals for minutes")
 
 	run(120, 100, time.Millisecond)
 	require.Equal(t, 5000, g.budget(5000), "it recovers")
