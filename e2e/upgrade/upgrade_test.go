@@ -179,4 +179,4 @@ func (r released) checkEqualStates() {
 }
 
 // busyRow matches the keys of the audit log, of remembered requests, of the clock and of the index.
-var busyRow = regexp.MustCompile("^(?s:\x01(applied|audit_head|tick|request_head)|[\x41\x50\x5a\x5b])")
+var busyRow = regexp.MustCompile("^(?s:\x01(applied|audit_head|audit_span|tick|request_head)|[\x41\x50\x5a\x5b])")
