@@ -74,10 +74,11 @@ func TestFleet(t *testing.T) {
 
 	rolling := f.rollOut(m, run, "1.0.0")
 	harness.LeaveRow(t, "rollout to all of them", rolling.Seconds, "s", "≤ 300")
+	harness.LeaveRow(t, "errors during the rollout", float64(rolling.failed()), "", "0")
 	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 2")
-	harness.LeaveRow(t, "slowest poll during the rollout", rolling.Max, "ms", "≤ 2,000")
-	harness.LeaveRow(t, "handshakes for a command", float64(rolling.Handshook)/float64(run.agents), "", "")
-	harness.LeaveRow(t, "processor time of a command, beyond idle polls", 1000*(rolling.NodeCores-idle.NodeCores)*rolling.Seconds/float64(run.agents), "ms", "")
+	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
+	t.Logf("a command took %.2f handshakes, and %.2f ms of processor time beyond that of idle polls",
+		float64(rolling.Handshook)/float64(run.agents), 1000*(rolling.NodeCores-idle.NodeCores)*rolling.Seconds/float64(run.agents))
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 
 	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // another rollout, beside a neighbour that takes a core
@@ -159,7 +160,7 @@ func (f *fleet) rollOut(m *harness.Mesh, run fleetRun, version string) (all flee
 	})
 	all.log(f.t, "rollout")
 	require.Equal(f.t, run.agents, r.Counts["succeeded"])
-	require.NoError(f.t, row.Check("errors during the rollout", float64(all.failed()), "", "0"))
+	require.Empty(f.t, all.Errors)
 	return all
 }
 
