@@ -125,7 +125,7 @@ var suites = []suite{
 		id: "fleet", title: "A rollout to 100,000 agents on one node",
 		about: "Each agent has a key and a TLS session of its own, and polls every 60 s on average, so the last\n" +
 			"one hears of a rollout after 90 s. Node and agents share one machine. Response times start when a\n" +
-			"poll is due. The rollout takes all of two cores, nearly half of that for the simulated agents.",
+			"poll is due. The simulated agents download nothing and send no log lines.",
 		command: "REDFLAG_FLEET=100000 " + goTest("./e2e/scale", "TestFleet"),
 		rows:    fleetRows,
 	},
@@ -197,7 +197,7 @@ func siteRows(sites, machines int) []string {
 var fleetRows = []string{
 	"enrolments per second", "idle polls in a minute", "errors and refusals", "polls that took over 250 ms",
 	"poll, worst second, p99", "processor time of an idle poll", "rollout to all of them", "errors during the rollout", "polls during the rollout that took over 250 ms",
-	"processor time of a poll during the rollout", "node, most memory",
+	"slowest poll during the rollout", "handshakes for a command", "processor time of the rollout for each agent, with all polls", "node, most memory",
 }
 
 // herdRows returns the rows that make fleet writes for one herd.

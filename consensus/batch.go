@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// batchDelay is how long a record waits for other records to fill its batch, if more
-	// are expected. Otherwise the record is sent immediately.
-	batchDelay = 5 * time.Millisecond
+	// If more records are expected, a batch stays open until a batchGap has passed without one, or batchDelay in all.
+	// Each log entry costs a sync of the disk, and wakes all that follows the state.
+	batchGap   = 10 * time.Millisecond
+	batchDelay = 50 * time.Millisecond
 	// batchesInFlight hides the round trip to the majority. More of them would only
 	// add to the uncommitted part of the log.
 	batchesInFlight = 4
@@ -180,36 +181,42 @@ func (b *batcher) take(p *pending) bool {
 	return p.phase.CompareAndSwap(recordWaiting, recordTaken)
 }
 
-// fill adds queued records to the batch. It also waits batchDelay for more while other
+// fill adds queued records to the batch. It also waits for more while other
 // batches are in flight, or if the previous batch had several records: with a fast disk, nearly every
 // record of a rollout would otherwise cost a log entry and an fsync of its own.
 func (b *batcher) fill(ctx context.Context, f *growingBatch, shared bool) {
-	var patience <-chan time.Time
+	b.drain(f)
+	if len(b.slots) == 0 && !shared {
+		return
+	}
+	gap := time.NewTicker(batchGap)
+	defer gap.Stop()
+	for closes, had := time.Now().Add(batchDelay), len(f.batch); !f.full(); {
+		select {
+		case p := <-b.queue:
+			if b.take(p) {
+				f.add(p)
+			}
+		case now := <-gap.C:
+			if len(f.batch) == had || !now.Before(closes) {
+				return
+			}
+			had = len(f.batch)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// drain adds the records that are queued now.
+func (b *batcher) drain(f *growingBatch) {
 	for !f.full() {
 		select {
 		case p := <-b.queue:
 			if b.take(p) {
 				f.add(p)
 			}
-			continue
 		default:
-		}
-		if len(b.slots) == 0 && !shared {
-			return
-		}
-		if patience == nil {
-			timer := time.NewTimer(batchDelay)
-			defer timer.Stop()
-			patience = timer.C
-		}
-		select {
-		case p := <-b.queue:
-			if b.take(p) {
-				f.add(p)
-			}
-		case <-patience:
-			return
-		case <-ctx.Done():
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"time"
 
@@ -47,6 +48,9 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 			} else {
 				unused.Delete(c)
 			}
+			if s == http.StateActive { // in the connection's own goroutine
+				growStack()
+			}
 			if watch != nil {
 				watch(c, s)
 			}
@@ -76,4 +80,13 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 		return err
 	}
 	return nil
+}
+
+// growStack gives a goroutine the stack that a poll needs. The runtime would double it twice deep inside the request,
+// where there are many frames to move.
+//
+//go:noinline
+func growStack() {
+	var frame [8 << 10]byte
+	runtime.KeepAlive(&frame)
 }

@@ -205,10 +205,14 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	x := m.index.settings
-	layers, version := x.covering(t), x.version()
+	version := x.version()
 	if ordinal, ok := m.index.ordinals[t.Agent]; ok {
 		version = max(version, m.index.rows[ordinal].Settings)
 	}
+	if cluster, ok := x.rows[string(api.LayerCluster)]; ok && len(x.rows) == 1 { // a poll asks four times
+		return api.Settings{Version: version, Values: cluster.row.Values}
+	}
+	layers := x.covering(t)
 	if len(layers) == 1 { // only the cluster layer, as for nearly every agent
 		return api.Settings{Version: version, Values: layers[0].row.Values}
 	}

@@ -76,9 +76,9 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "rollout to all of them", rolling.Seconds, "s", "≤ 300")
 	harness.LeaveRow(t, "errors during the rollout", float64(rolling.failed()), "", "0")
 	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 2")
-	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
-	t.Logf("a command took %.2f handshakes, and %.2f ms of processor time beyond that of idle polls",
-		float64(rolling.Handshook)/float64(run.agents), 1000*(rolling.NodeCores-idle.NodeCores)*rolling.Seconds/float64(run.agents))
+	harness.LeaveRow(t, "slowest poll during the rollout", rolling.Max, "ms", "")
+	harness.LeaveRow(t, "handshakes for a command", float64(rolling.Handshook)/float64(run.agents), "", "")
+	harness.LeaveRow(t, "processor time of the rollout for each agent, with all polls", 1000*rolling.NodeCores*rolling.Seconds/float64(run.agents), "ms", "")
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 
 	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // another rollout, beside a neighbour that takes a core

@@ -54,8 +54,9 @@ func HasNews(resp *api.PollResponse) bool {
 	rest := *resp
 	rest.Nodes, rest.StartSpread, rest.CutOff, rest.Waiting, rest.Soak = nil, 0, false, nil, nil
 	rest.Index, rest.Repeat, rest.NextPoll, rest.Now, rest.Allowance, rest.Protocol = 0, "", 0, time.Time{}, nil, 0
-	for _, field := range reflect.ValueOf(&rest).Elem().Fields() { // so that a new field cannot be forgotten
-		if !field.IsZero() && (field.Kind() != reflect.Slice || field.Len() > 0) {
+	fields := reflect.ValueOf(&rest).Elem() // so that a new field cannot be forgotten
+	for i := range fields.NumField() {      //nolint:modernize // Fields describes each of them, which takes most of the time
+		if field := fields.Field(i); !field.IsZero() && (field.Kind() != reflect.Slice || field.Len() > 0) {
 			return true
 		}
 	}

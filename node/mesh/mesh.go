@@ -130,7 +130,9 @@ func (m *Port) Run(ctx context.Context) error {
 	}
 	small.serve(conf)
 	rootoffer.Serve(conf, m.offeredRoot)
+	var gather gathering
 	for {
+		began := time.Now()
 		raw, err := m.ln.Accept()
 		if err != nil {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
@@ -143,6 +145,7 @@ func (m *Port) Run(ctx context.Context) error {
 			}
 			continue
 		}
+		time.Sleep(gather.pause(time.Since(began), time.Now()))
 		if !m.mayConnect(raw.RemoteAddr()) {
 			_ = raw.Close()
 			continue

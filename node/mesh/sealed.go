@@ -35,5 +35,6 @@ func (m *Port) serveSealed(ctx context.Context, conn *liveConn, first []byte) {
 			m.limiter.AllowN(time.Now(), -1) // the limit is for handshakes, and this connection has needed none
 		}
 	}
+	conn.cork()
 	_ = shortpoll.WriteFrame(conn, answer) // without an answer the agent uses TLS
 }

@@ -273,6 +273,9 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 // leader for the end of the log. If that fails too it returns an error, with which the agent tries
 // another node.
 func (pl *Polls) catchUp(ctx context.Context, index uint64) error {
+	if pl.replica.State().Applied() >= index {
+		return nil
+	}
 	wait, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	if pl.replica.Cluster.WaitApplied(wait, index) == nil {
@@ -338,24 +341,28 @@ func (pl *Polls) trim(r *api.Report) {
 	}
 }
 
-// logReport writes a line for each finished command and each refused report. Lines for all steps
-// would cost the node a sixth of a rollout, and the command has their times.
+// logReport writes a line for each finished command and each refused report, but not for the successes of a large rollout.
+// Lines for all steps would cost the node a sixth of a rollout, and the command has their times.
 func (pl *Polls) logReport(ctx context.Context, agentID string, rep *api.Report, index uint64, refused *api.Error) {
 	level, message := hclog.Debug, "report committed"
-	fields := []any{telemetry.KeyAgent, agentID, telemetry.KeyCommand, rep.CommandID, "state", string(rep.State), "index", index}
-	if rep.State.Terminal() {
+	rollout, _, _ := api.SplitCommandID(rep.CommandID)
+	switch {
+	case refused != nil:
+		level, message = hclog.Warn, "report refused"
+	case rep.State.Terminal() && (rep.State != api.StateSucceeded || pl.isSmall(rollout)):
 		level = hclog.Info
 	}
+	if pl.log.GetLevel() > level {
+		return
+	}
+	fields := []any{telemetry.KeyAgent, agentID, telemetry.KeyCommand, rep.CommandID, "state", string(rep.State), "index", index}
 	if rep.Failure != nil {
 		fields = append(fields, "failure", rep.Failure.String())
 	}
 	if refused != nil {
-		level, message = hclog.Warn, "report refused"
 		fields = append(fields, telemetry.KeyError, refused.Message)
 	}
-	if pl.log.GetLevel() <= level {
-		telemetry.For(pl.replica.CommandContext(ctx, rep.CommandID), pl.log).Log(level, message, fields...)
-	}
+	telemetry.For(pl.replica.CommandContext(ctx, rep.CommandID), pl.log).Log(level, message, fields...)
 }
 
 // lease leases commands to the agent and adds them to the response. It omits a command if its

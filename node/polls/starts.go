@@ -85,5 +85,9 @@ func (pl *Polls) pressure() float64 {
 
 // overtakes reports whether a command passes those of large rollouts.
 func (pl *Polls) overtakes(c *api.Command) bool {
-	return c.Kind == api.KindRollback || pl.replica.State().RolloutSize(c.RolloutID) <= smallRollout
+	return c.Kind == api.KindRollback || pl.isSmall(c.RolloutID)
+}
+
+func (pl *Polls) isSmall(rollout string) bool {
+	return pl.replica.State().RolloutSize(rollout) <= smallRollout
 }

@@ -129,8 +129,11 @@ func (c *copies) sweep(now time.Time) {
 // Copied returns the agents of which several processes poll this node, in order.
 func (g *Registry) Copied() []api.Presence {
 	var out []api.Presence
-	g.last.mu.RLock() // the health check calls this every second, so avoid copying the map
+	g.last.mu.RLock()
 	defer g.last.mu.RUnlock()
+	if time.Since(g.last.copied) >= copyMemory { // the health check calls this every second
+		return nil
+	}
 	for _, p := range g.last.byID {
 		if len(p.Copies) > 0 && time.Since(p.LastPoll) < copyMemory {
 			out = append(out, *p)

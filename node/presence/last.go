@@ -16,6 +16,8 @@ const presenceExpiry = 7 * 24 * time.Hour
 type lastPolls struct {
 	mu   sync.RWMutex
 	byID map[string]*api.Presence // the values must not be changed, only replaced
+	// copied is the time of the last poll that had Copies.
+	copied time.Time
 }
 
 func newLastPolls() *lastPolls { return &lastPolls{byID: map[string]*api.Presence{}} }
@@ -23,7 +25,9 @@ func newLastPolls() *lastPolls { return &lastPolls{byID: map[string]*api.Presenc
 func (p *lastPolls) put(v *api.Presence) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.byID[v.AgentID] = v
+	if p.byID[v.AgentID] = v; len(v.Copies) > 0 && v.LastPoll.After(p.copied) {
+		p.copied = v.LastPoll
+	}
 }
 
 // one returns the last poll of an agent, or nil.
@@ -51,6 +55,18 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 }
 
 // where returns the last polls that match, without a copy of all the others.
+func (p *lastPolls) ids(match func(*api.Presence) bool) []string {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	out := make([]string, 0, len(p.byID))
+	for id, v := range p.byID {
+		if match(v) {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
 func (p *lastPolls) where(match func(*api.Presence) bool) map[string]*api.Presence {
 	p.mu.RLock()
 	defer p.mu.RUnlock()

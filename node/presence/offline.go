@@ -39,14 +39,10 @@ func (g *Registry) onlineSet() (OnlineSet, error) {
 	st, now := g.replica.State(), time.Now()
 	settings := st.Settings()
 	after, idle := settings.Duration(api.SettingOfflineAfter), settings.Duration(api.SettingPollIdle)
-	var ids []string
 	current := g.replica.Cluster.Stale() <= replica.MaxStale
-	for id, p := range g.last.get(nil) {
-		if current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))) {
-			ids = append(ids, id)
-		}
-	}
-	agents, err := st.AgentSet(ids)
+	agents, err := st.AgentSet(g.last.ids(func(p *api.Presence) bool {
+		return current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle))))
+	}))
 	return OnlineSet{Agents: agents, StartedAt: g.startedAt}, err
 }
 

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 	"net/netip"
@@ -17,52 +18,30 @@ import (
 // longest. The zero value is ready, and safe for concurrent use.
 type Sources struct {
 	mu sync.Mutex
-	by map[string]*source
+	// When recent has half of maxSources, it replaces earlier. A source moves to recent when it is used.
+	recent, earlier map[string]*rate.Limiter
 }
 
-type source struct {
-	limit *rate.Limiter
-	last  time.Time
-}
-
-const maxSources = 10_000
+const maxSources = 20_000
 
 // of returns the limiter of a source; the caller holds mu.
 func (h *Sources) of(name string, now time.Time, perMinute, burst int) *rate.Limiter {
-	if h.by == nil {
-		h.by = map[string]*source{}
-	}
 	limit := rate.Limit(float64(perMinute) / 60)
-	s := h.by[name]
-	if s == nil {
-		h.makeRoom()
-		s = &source{limit: rate.NewLimiter(limit, burst)}
-		h.by[name] = s
-	}
-	if s.limit.Limit() != limit || s.limit.Burst() != burst { // a setting has changed
-		s.limit.SetLimitAt(now, limit)
-		s.limit.SetBurstAt(now, burst)
-	}
-	s.last = now
-	return s.limit
-}
-
-// makeRoom forgets one source if there are too many: the one of a few random ones
-// that was idle for longest, because a search through all of them would be slow.
-func (h *Sources) makeRoom() {
-	if len(h.by) < maxSources {
-		return
-	}
-	oldest, seen := "", 0
-	for name, s := range h.by {
-		if seen == 0 || s.last.Before(h.by[oldest].last) {
-			oldest = name
+	l := h.recent[name]
+	if l == nil {
+		if l = h.earlier[name]; l == nil {
+			l = rate.NewLimiter(limit, burst)
 		}
-		if seen++; seen == 8 {
-			break
+		if h.recent == nil || len(h.recent) >= maxSources/2 {
+			h.recent, h.earlier = make(map[string]*rate.Limiter, len(h.recent)), h.recent
 		}
+		h.recent[name] = l
 	}
-	delete(h.by, oldest)
+	if l.Limit() != limit || l.Burst() != burst { // a setting has changed
+		l.SetLimitAt(now, limit)
+		l.SetBurstAt(now, burst)
+	}
+	return l
 }
 
 // Allow takes one from a source's rate.
@@ -114,8 +93,9 @@ const (
 func (g *Guesses) Spent(r *http.Request) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.by[SourceOf(r.RemoteAddr)]
-	return s != nil && s.limit.TokensAt(time.Now()) < 1
+	name := SourceOf(r.RemoteAddr)
+	l := cmp.Or(g.recent[name], g.earlier[name])
+	return l != nil && l.TokensAt(time.Now()) < 1
 }
 
 // Failed counts a failure. It returns nil, or the error with which to answer once
