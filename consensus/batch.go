@@ -3,6 +3,7 @@ package consensus
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,7 +56,7 @@ func finishAll(batch []*pending, err error) {
 
 // batcher collects records that arrive at about the same time into batches. While
 // earlier batches are being written, records accumulate, so batches grow with the
-// load. A single record is sent immediately.
+// load. At a low load, a record is sent immediately.
 type batcher struct {
 	queue chan *pending
 	bytes atomic.Int64
@@ -198,7 +199,8 @@ func (b *batcher) fill(ctx context.Context, f *growingBatch, shared bool) {
 				f.add(p)
 			}
 		case now := <-gap.C:
-			if len(f.batch) == had || !now.Before(closes) {
+			waitedElsewhere := slices.ContainsFunc(f.batch, func(p *pending) bool { return p.forwarded })
+			if len(f.batch) == had || !now.Before(closes) || waitedElsewhere {
 				return
 			}
 			had = len(f.batch)

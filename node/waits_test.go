@@ -42,3 +42,22 @@ func TestEveryWaitOfAnAgentShowsWithItsCommand(t *testing.T) {
 		require.Contains(t, rollout.Waiting, want.Reason)
 	}
 }
+
+func TestRolloutSaysWhenANodeSetsThePace(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	agents := []string{"a1", "a2", "a3"}
+	for _, id := range agents {
+		r.member(id).poll(api.PollRequest{})
+	}
+	r.order("r1", api.Plan{}, agents...)
+	afterHoldingBack := func(id string) (rollout api.Rollout) {
+		seen := *r.node.presence.Last(id)
+		seen.LastPoll, seen.Waiting = time.Now(), []api.Waiting{waits.Of("r1:"+id, waits.For(waits.Busy))}
+		r.node.presence.Put(&seen)
+		require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/rollouts/r1", nil, &rollout))
+		return rollout
+	}
+	require.Contains(t, afterHoldingBack("a1").Waiting, "for some, a node is busy and sets the pace")
+	require.Equal(t, waits.Busy, afterHoldingBack("a2").Wait.Code)
+}

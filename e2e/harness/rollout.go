@@ -21,6 +21,7 @@ type Rollout struct {
 	ID            string         `json:"id"`
 	State         string         `json:"state"`
 	Counts        map[string]int `json:"counts"`
+	Waiting       string         `json:"waiting"`
 	CorrelationID string         `json:"correlation_id"`
 }
 

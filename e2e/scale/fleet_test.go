@@ -150,10 +150,9 @@ func (f *fleet) rollOut(m *harness.Mesh, run fleetRun, version string) (all flee
 	m.Within(20*time.Minute, "the rollout ends", func() bool {
 		w := f.until(time.Now())
 		all.add(w)
-		r.Counts = nil
 		m.RunJSON(&r, "rollout", "show", r.ID)
 		if lately.add(w); lately.Seconds >= 5 {
-			lately.log(f.t, fmt.Sprintf("%.0f s, %d done", all.Seconds, r.Counts["succeeded"]))
+			lately.log(f.t, fmt.Sprintf("%.0f s, %d done, waiting for %s", all.Seconds, r.Counts["succeeded"], r.Waiting))
 			lately = fleetWindow{}
 		}
 		return r.State == "done"

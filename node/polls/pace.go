@@ -107,11 +107,22 @@ func (p *pace) knows(agentID string) bool {
 	return ok
 }
 
-// usual returns the unstretched interval that preceded the agent's current poll.
-func (p *pace) usual(agentID string, idle time.Duration) time.Duration {
+// usual returns the average interval that preceded the agent's current poll.
+func (p *pace) usual(agentID string, idle time.Duration, budget int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cmp.Or(p.agents[agentID].base, idle)
+	base := cmp.Or(p.agents[agentID].base, idle)
+	return time.Duration(float64(base) * p.stretchLocked(agentID, base, budget))
+}
+
+// sendAway notes that an agent was told to come back at another time than next has chosen.
+func (p *pace) sendAway(agentID string, away time.Duration, now time.Time) api.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a := p.agents[agentID]
+	a.until = now.Add(max(a.until.Sub(now), 2*away))
+	p.agents[agentID] = a
+	return api.Duration(away)
 }
 
 // next returns the time until the agent's next poll. sent is true if the agent got a command, and

@@ -180,8 +180,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		waiting = append(waiting, noTurn...)
 	}
 	var heldBack []api.Waiting
+	var inLine bool
 	if !req.admitted {
-		due, heldBack = pl.holdBack(due, time.Now()) // the monotonic clock
+		due, heldBack, inLine = pl.holdBack(due, time.Now()) // the monotonic clock
 	}
 	if req.sealed && len(due) > 0 {
 		return nil, errNeedsTLS
@@ -196,7 +197,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	resp.Settings = newSettings(seen, settings, req.SettingsVersion)
-	pl.schedule(seen, settings, delays{heldBack: len(heldBack), waiting: waiting, timed: g.timed, turnSoon: turnSoon}, &resp)
+	pl.schedule(seen, settings, delays{inLine: inLine, waiting: waiting, timed: g.timed, turnSoon: turnSoon}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
 	}

@@ -17,12 +17,13 @@ const (
 	longestLine = 2
 )
 
-// holdBack removes the commands that must wait because the node is busy, and returns why they wait.
+// holdBack removes the commands that must wait because the node is busy, and returns why they wait. An agent with an
+// urgent one does not join the line, but tries again with its next poll.
 // A command causes a handshake, more polls and three records in the log, so starting a command is the only piece of
 // work that a node can put off without refusing a poll.
-func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []api.Waiting) {
+func (pl *Polls) holdBack(due []api.Command, now time.Time) (sent []api.Command, waiting []api.Waiting, inLine bool) {
 	if len(due) == 0 {
-		return nil, nil
+		return nil, nil, false
 	}
 	// An urgent command overtakes those of other agents. This agent's earlier commands are sent with it, because
 	// their order matters.
@@ -35,18 +36,17 @@ func (pl *Polls) holdBack(due []api.Command, now time.Time) ([]api.Command, []ap
 		}
 	}
 	if started == len(due) || pl.starts.admit(pl.pressure(), urgent > started, now) {
-		return due, nil
+		return due, nil, false
 	}
-	var waiting []api.Waiting
 	for _, c := range due[started:] {
 		waiting = append(waiting, waits.Of(c.ID, waits.For(waits.Busy)))
 	}
-	return due[:started], waiting
+	return due[:started], waiting, urgent <= started
 }
 
 // delays says why the commands of an agent wait.
 type delays struct {
-	heldBack int // how many wait only because the node is busy
+	inLine   bool // they wait because the node is busy, and none is urgent
 	waiting  []api.Waiting
 	timed    openings
 	turnSoon bool // one waits for a machine of its site to finish
@@ -60,18 +60,21 @@ func (w delays) anyTime() bool {
 // schedule tells the agent when to poll next.
 func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w delays, resp *api.PollResponse) {
 	idle, sent := settings.Duration(api.SettingPollIdle), len(resp.Commands) > 0
-	usual, budget := pl.pace.usual(seen.AgentID, idle), pl.budget()
+	budget := pl.budget()
+	usual := pl.pace.usual(seen.AgentID, idle, budget)
 	seen.NextPoll = pl.pace.next(seen.AgentID, settings, budget, seen.Activity, sent, w.anyTime(), seen.LastPoll)
 	for _, open := range w.timed {
 		next := time.Duration(seen.NextPoll)
 		seen.NextPoll = api.Duration(min(next, backoff.Until(seen.LastPoll, next, open)+pl.pace.spread(settings, budget)))
 	}
-	switch {
+	switch now := time.Now(); {
 	case sent:
-	case w.heldBack > 0:
-		seen.NextPoll = api.Duration(pl.starts.book(usual, time.Now()))
-	case seen.Activity == api.ActivityIdle && len(seen.Waiting) == 0:
-		seen.NextPoll += api.Duration(min(pl.starts.yield(pl.pace.rate(), time.Now()), longestLine*idle))
+	case w.inLine:
+		seen.NextPoll = pl.pace.sendAway(seen.AgentID, pl.starts.book(usual, now), now)
+	case seen.Activity == api.ActivityIdle && len(seen.Waiting) == 0 && len(seen.Progress) == 0:
+		if longer := min(pl.starts.yield(pl.pace.rate(), now), longestLine*idle); longer > 0 {
+			seen.NextPoll = pl.pace.sendAway(seen.AgentID, time.Duration(seen.NextPoll)+longer, now)
+		}
 	}
 	resp.NextPoll, resp.StartSpread = seen.NextPoll, pl.pace.startSpread(idle)
 }

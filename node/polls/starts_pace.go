@@ -21,7 +21,7 @@ const (
 	startMemory = 2 * time.Second
 	// startBurst is how far starts may be ahead of the pace.
 	startBurst = 50 * time.Millisecond
-	// freeStarts is the number of agents that a node never holds back in a rush, so that small fleets notice nothing.
+	// freeStarts is the number of starts that a node never holds back in a rush, so that small fleets notice nothing.
 	// Urgent starts may be as many ahead of the pace, which the others then wait for.
 	freeStarts = 100
 	// rushGap is the pause after which a rush is over.
@@ -38,9 +38,10 @@ type starts struct {
 	// A rush is a period in which commands are due without a pause, or agents wait for theirs.
 	began, last time.Time
 	admitted    int
-	recent      float64 // starts per second, as of last
-	paced       bool    // the node has been busy in this rush
-	credit      float64 // starts that the pace allows now
+	recent      float64   // starts per second, as of last
+	busy        time.Time // when the pressure was last at steadyPressure; the pace holds for startMemory after that
+	refused     time.Time // when an agent was last held back
+	credit      float64   // starts that the pace allows now
 
 	booked map[int64]int // agents that come back, by seconds since began
 	end    time.Time     // when the last of them does
@@ -52,16 +53,20 @@ func (s *starts) admit(pressure float64, urgent bool, now time.Time) bool {
 	defer s.mu.Unlock()
 	passed := max(0, now.Sub(s.last))
 	if passed > rushGap && now.After(s.end) {
-		s.began, s.admitted, s.recent, s.paced, s.booked = now, 0, 0, false, map[int64]int{}
+		s.began, s.admitted, s.recent, s.booked = now, 0, 0, map[int64]int{}
 	}
 	s.last, s.recent = now, s.recent*math.Exp(-passed.Seconds()/startMemory.Seconds())
-	if !s.paced && pressure >= steadyPressure && s.admitted >= freeStarts {
-		s.paced, s.credit = true, 0
+	if pressure >= steadyPressure && s.admitted >= freeStarts {
+		if !s.pacedLocked(now) {
+			s.credit = 0
+		}
+		s.busy = now
 	}
-	if s.paced {
+	if s.pacedLocked(now) {
 		perSecond := leastStarts + s.recent*min(max(0, 1-pressure)/(1-steadyPressure), startGrowth)
 		s.credit = min(s.credit+perSecond*passed.Seconds(), max(leastStarts, perSecond*startBurst.Seconds()))
 		if s.credit < 1 && (!urgent || s.credit < 1-freeStarts) {
+			s.refused = now
 			return false
 		}
 		s.credit--
@@ -70,6 +75,8 @@ func (s *starts) admit(pressure float64, urgent bool, now time.Time) bool {
 	s.recent += 1 / startMemory.Seconds()
 	return true
 }
+
+func (s *starts) pacedLocked(now time.Time) bool { return now.Sub(s.busy) < startMemory }
 
 // book returns when an agent that was not admitted should poll again. interval is its usual one. At first the node has
 // enough agents that poll anyway. After that, the agent gets the first second that has room.
@@ -95,12 +102,12 @@ func (s *starts) book(interval time.Duration, now time.Time) time.Duration {
 	return at.Sub(now)
 }
 
-// yield returns how long an idle agent should stay away for those that wait. That is only worth it if the fleet's
-// polls per second outnumber the starts.
+// yield returns how long an idle agent should stay away for those that wait. That is only worth it while agents
+// are held back, and if the fleet's polls per second outnumber the starts.
 func (s *starts) yield(polls float64, now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if polls <= s.recent {
+	if polls <= s.recent || now.Sub(s.refused) > startMemory {
 		return 0
 	}
 	return max(0, s.end.Sub(now))

@@ -70,10 +70,20 @@ func TestPaceFollowsWhatTheNodeCanDo(t *testing.T) {
 	}
 }
 
-func TestNobodyIsSentAwayForLong(t *testing.T) {
+// saturated returns the pace of a node that has just held an agent back.
+func saturated(t *testing.T, now time.Time) *starts {
+	t.Helper()
 	var s starts
+	for range freeStarts {
+		s.admit(0, false, now)
+	}
+	require.False(t, s.admit(1, false, now))
+	return &s
+}
+
+func TestNobodyIsSentAwayForLong(t *testing.T) {
 	now := time.Now()
-	s.admit(0, false, now)
+	s := saturated(t, now)
 	require.Zero(t, s.yield(1000, now))
 	for range 10_000 {
 		require.LessOrEqual(t, s.book(10*time.Second, now), longestLine*10*time.Second)
@@ -81,6 +91,30 @@ func TestNobodyIsSentAwayForLong(t *testing.T) {
 	require.Positive(t, s.yield(1000, now))
 	require.Zero(t, s.yield(0.1, now), "so few polls are no burden")
 	require.True(t, s.admit(10, false, now.Add(time.Minute)), "the pace ends with the rush")
+}
+
+// After an abort, the line of the rollout must slow neither its rollback nor the polls that fetch it.
+func TestPaceEndsWithThePressure(t *testing.T) {
+	now := time.Now()
+	s := saturated(t, now)
+	s.book(15*time.Minute, now)
+	now = now.Add(3 * time.Second)
+	require.Zero(t, s.yield(1000, now))
+	for range 1000 {
+		require.True(t, s.admit(0, false, now))
+	}
+}
+
+func TestLineKeepsToTheBudget(t *testing.T) {
+	p, now := newPace(), time.Now()
+	for i := range 6000 {
+		p.next(fmt.Sprint(i), api.Settings{}, 10, api.ActivityIdle, false, false, now)
+	}
+	require.InDelta(t, 600, p.usual("0", time.Minute, 10).Seconds(), 1)
+	p.sendAway("0", time.Hour, now)
+	p.sweep(now.Add(time.Hour + time.Minute))
+	require.True(t, p.knows("0"), "it keeps its pass until it is back")
+	require.False(t, p.knows("1"))
 }
 
 func TestCapacityIsMeasured(t *testing.T) {
@@ -148,7 +182,8 @@ func TestUrgentCommandsOvertake(t *testing.T) {
 	}
 	sent := func(wait time.Duration, due ...api.Command) int {
 		pl.gauge.delay = wait
-		starting, waiting := pl.holdBack(due, now)
+		starting, waiting, inLine := pl.holdBack(due, now)
+		require.Equal(t, len(waiting) > 0 && due[len(due)-1].RolloutID == "all", inLine)
 		require.Len(t, waiting, len(due)-len(starting))
 		return len(starting)
 	}

@@ -54,7 +54,7 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 	return out
 }
 
-// where returns the last polls that match, without a copy of all the others.
+// ids returns the agents whose last polls match.
 func (p *lastPolls) ids(match func(*api.Presence) bool) []string {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -67,6 +67,7 @@ func (p *lastPolls) ids(match func(*api.Presence) bool) []string {
 	return out
 }
 
+// where returns the last polls that match, without a copy of all the others.
 func (p *lastPolls) where(match func(*api.Presence) bool) map[string]*api.Presence {
 	p.mu.RLock()
 	defer p.mu.RUnlock()

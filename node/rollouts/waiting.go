@@ -128,7 +128,10 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 	ro.addProgress(ctx, sample)
 	text, wait, all := commonest(sample)
 	r.Wait = wait
-	if !all {
+	paced := func(w *api.Wait) bool { return w != nil && w.Code == waits.Busy }
+	if !paced(wait) && slices.ContainsFunc(sample, func(c api.Command) bool { return paced(c.Wait) }) {
+		text += "; for some, a node is busy and sets the pace"
+	} else if !all {
 		text += "; not the same for all"
 	}
 	if text != "" {
