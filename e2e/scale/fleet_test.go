@@ -279,7 +279,9 @@ func (f *fleet) enrolled() float64 {
 func (f *fleet) settle() {
 	f.t.Helper()
 	first := f.allPoll(f.line().End)
-	f.allPoll(first.End)
+	first.log(f.t, "first round")
+	second := f.allPoll(first.End)
+	second.log(f.t, "second round")
 }
 
 // line waits for the next figures.

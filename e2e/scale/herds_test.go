@@ -58,8 +58,11 @@ func TestHerds(t *testing.T) {
 // allPoll adds up the figures until every agent has polled since a moment.
 func (f *fleet) allPoll(since time.Time) (all fleetWindow) {
 	f.t.Helper()
+	// The handshakes of their first polls saturate the node, which may then plan for only 500 polls a second. That
+	// sends 100,000 agents away for 200 s on average, and some for half as long again.
+	const longestInterval = 300 * time.Second
 	for all.OldestPoll.Before(since) {
-		require.Less(f.t, time.Since(since), 2*harness.Patience, "all agents poll")
+		require.Less(f.t, time.Since(since), longestInterval+time.Minute, "all agents poll")
 		all.add(f.line())
 	}
 	return all
