@@ -15,8 +15,8 @@ import (
 const (
 	// If more records are expected, a batch stays open until a batchGap has passed without one, or batchDelay in all.
 	// Each log entry costs a sync of the disk, and wakes all that follows the state.
-	batchGap   = 10 * time.Millisecond
-	batchDelay = 50 * time.Millisecond
+	batchGap   = 8 * time.Millisecond
+	batchDelay = 24 * time.Millisecond
 	// batchesInFlight hides the round trip to the majority. More of them would only
 	// add to the uncommitted part of the log.
 	batchesInFlight = 4

@@ -75,10 +75,11 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 		if len(due) == limit {
 			break
 		}
-		c, wait, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
+		found, wait, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
 		if !ok {
 			continue
 		}
+		c := found // the gate moves it to the heap, which an idle poll need not pay for
 		switch {
 		case gate == nil:
 		case wait.Code == "":
@@ -157,8 +158,11 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 }
 
 func (m *Machine) displacedLocked(r *activeRollout, ordinal uint32) bool {
+	if !r.offline.Contains(ordinal) || m.Level() < LevelEvidence {
+		return false
+	}
 	var p progressRow
-	return r.offline.Contains(ordinal) && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, r.row.ID), &p) && r.displaced(ordinal, &p)
+	return m.readLocked(idKey(keyProgress, r.row.ID), &p) && r.displaced(ordinal, &p)
 }
 
 // Cancels returns the commands that the agent should be asked to cancel.
@@ -175,8 +179,11 @@ func (m *Machine) Cancels(agentID string, limit int) []string {
 		if len(ids) == limit {
 			break
 		}
+		if !r.cancelRequested(ordinal) {
+			continue
+		}
 		var row executionRow
-		if r.cancelRequested(ordinal) && m.readLocked(executionKey(r.row.ID, ordinal), &row) {
+		if m.readLocked(executionKey(r.row.ID, ordinal), &row) {
 			ids = append(ids, api.TryID(r.row.ID, agentID, row.try()))
 		}
 	}

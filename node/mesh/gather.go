@@ -5,7 +5,7 @@ import "time"
 const (
 	// gatherAbove is the number of new connections in a second from which the port gathers them, for gatherFor at a time.
 	gatherAbove = 200
-	gatherFor   = 20 * time.Millisecond
+	gatherFor   = 10 * time.Millisecond
 	// drained is the least time of an Accept that has found no connection waiting.
 	drained = 200 * time.Microsecond
 )

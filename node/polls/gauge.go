@@ -9,7 +9,7 @@ import (
 const (
 	// busyDelay is the wait for a processor at which a node counts as busy. A poll waits for a processor about
 	// five times.
-	busyDelay = 15 * time.Millisecond
+	busyDelay = 12 * time.Millisecond
 	// sampleEvery is the time between two measurements of the wait for a processor. A new measurement has
 	// the weight 1/sampleWeight in the moving average.
 	sampleEvery  = 10 * time.Millisecond

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
@@ -21,6 +22,9 @@ const (
 	// the replicated state for at least some minutes.
 	archiveEvery = 10 * time.Second
 	archiveBatch = 256
+	// archiveRush replaces archiveEvery while more than a batch finishes in between. What ten seconds of a large rollout
+	// leave would keep a processor from the polls for half a second.
+	archiveRush = time.Second
 	// archivePrefix marks a cursor in the archives, not in the replicated state.
 	archivePrefix = "~"
 )
@@ -29,10 +33,11 @@ const (
 func (ro *Rollouts) KeepHistory(ctx context.Context) error {
 	cursor := ro.archive.Cursor()
 	for round := range ro.replica.Rounds(ctx, archiveEvery) {
-		next, err := ro.archiveFrom(ctx, cursor)
-		for err == nil && next != cursor {
-			cursor = next
-			next, err = ro.archiveFrom(ctx, cursor)
+		var err error
+		for rush := true; rush && err == nil; {
+			var batches int
+			cursor, batches, err = ro.archiveAll(ctx, cursor)
+			rush = batches > 1 && backoff.Sleep(ctx, archiveRush)
 		}
 		if err != nil && ctx.Err() == nil {
 			ro.log.Error("finished commands not archived", telemetry.KeyError, err)
@@ -40,6 +45,17 @@ func (ro *Rollouts) KeepHistory(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// archiveAll archives all commands after cursor, and returns the next cursor.
+func (ro *Rollouts) archiveAll(ctx context.Context, cursor string) (_ string, batches int, _ error) {
+	for ; ; batches++ {
+		next, err := ro.archiveFrom(ctx, cursor)
+		if err != nil || next == cursor {
+			return cursor, batches, err
+		}
+		cursor = next
+	}
 }
 
 // archiveFrom archives one batch of commands after cursor, and returns the next cursor.
