@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 	"fmt"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -180,15 +181,18 @@ func (t *tx) putOffline(a *activeRollout) {
 
 // AgentSet returns agents as a bitmap for Missing. Unknown IDs are ignored.
 func (m *Machine) AgentSet(ids []string) ([]byte, error) {
-	set := roaring.New()
-	m.mu.RLock()
-	for _, id := range ids {
-		if ordinal, ok := m.index.ordinals[id]; ok {
-			set.Add(ordinal)
+	ordinals := make([]uint32, 0, len(ids))
+	for some := range slices.Chunk(ids, 1000) { // a whole fleet would stall the log, and with it all polls
+		m.mu.RLock()
+		for _, id := range some {
+			if ordinal, ok := m.index.ordinals[id]; ok {
+				ordinals = append(ordinals, ordinal)
+			}
 		}
+		m.mu.RUnlock()
 	}
-	m.mu.RUnlock()
-	return encodeBitmap(set)
+	slices.Sort(ordinals)
+	return encodeBitmap(roaring.BitmapOf(ordinals...))
 }
 
 // Missing returns the entries that tell running rollouts which of their agents are offline,

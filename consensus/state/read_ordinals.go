@@ -63,6 +63,9 @@ func (m *Machine) rowOf(ordinal uint32) *agentRow {
 func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn, returning bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	if !slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return len(a.row.Without) > 0 }) {
+		return false, false // without a look at the agent: the caller goes through all of them
+	}
 	ordinal, ok := m.index.ordinals[agentID]
 	if !ok {
 		return false, false

@@ -251,6 +251,9 @@ func startFleet(m *harness.Mesh, run fleetRun, node *harness.Proc, extra ...stri
 	// The processor is for the node beside it. With more, the fleet would take
 	// pages that it never used before all through the run.
 	cmd.Env = append(os.Environ(), "REDFLAG_TOKEN="+token, "GOGC=800", "GOMEMLIMIT=off")
+	if run.agents >= 100_000 { // each of its own collections counts as a second of slow polls
+		cmd.Env = append(cmd.Env, "GOGC=off", "GOMEMLIMIT=12GiB")
+	}
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	require.NoError(m.T, err)

@@ -3,6 +3,7 @@ package events
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"testing"
@@ -72,7 +73,7 @@ func (f *fleet) round(d time.Duration) []string {
 		p.LastPoll = f.now
 	}
 	st, ctx := f.State(), f.t.Context()
-	seen := observations{f.ID: observe(st, f.polls, f.now)}
+	seen := observations{f.ID: observe(st, slices.Collect(maps.Values(f.polls)), f.now)}
 	f.rec.record(ctx, f.now, AgentKinds, f.agents.find(st, seen, roaring.New(), f.now))
 	f.rollouts.noteActivity(st, seen, f.now)
 	found, err := f.rollouts.find(st, f.now)
@@ -137,9 +138,9 @@ func ship(t *testing.T, agents int) (f *fleet, round func(d time.Duration, aboar
 			p.LastPoll = f.now
 		}
 		st := f.State()
-		seen := observations{"shore": observe(st, ashore, f.now)}
+		seen := observations{"shore": observe(st, slices.Collect(maps.Values(ashore)), f.now)}
 		if aboard != nil {
-			seen[f.ID] = observe(st, aboard, f.now)
+			seen[f.ID] = observe(st, slices.Collect(maps.Values(aboard)), f.now)
 		}
 		f.rec.record(t.Context(), f.now, AgentKinds, f.agents.find(st, seen, roaring.New(), f.now))
 		nodes := []api.Node{{ID: f.ID, Region: f.Region, Alive: aboard != nil}}

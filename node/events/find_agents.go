@@ -147,14 +147,14 @@ func findBlind(st *state.Machine, now time.Time) (all []state.Finding) {
 	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) { causes[id] = inv.BlindAt(now).Cause })
 	var unscanned []*api.Agent
 	ids := map[api.CaveatCause][]string{}
-	st.EachAgent(func(a *api.Agent) {
+	for _, a := range st.AgentsOf(st.Selected(api.Selector{All: true})) {
 		switch cause, scanned := causes[a.ID]; {
 		case cause == api.CaveatNoScan || (!scanned && now.Sub(a.EnrolledAt) > api.EvidenceLife):
-			unscanned = append(unscanned, new(*a))
+			unscanned = append(unscanned, a)
 		case cause != "":
 			ids[cause] = append(ids[cause], a.ID)
 		}
-	})
+	}
 	for _, a := range unscanned {
 		if every := st.SettingsFor(a.Target()).Duration(api.SettingAgentScan); every > 0 && every < api.EvidenceLife {
 			ids[api.CaveatNoScan] = append(ids[api.CaveatNoScan], a.ID)

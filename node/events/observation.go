@@ -55,18 +55,19 @@ func (ev *Events) fleetRound() time.Duration {
 func (ev *Events) lookPause() time.Duration { return ev.fleetRound() / 2 }
 
 func (ev *Events) observation() Observation {
-	o := observe(ev.cfg.Replica.State(), ev.cfg.Presence.Here(), time.Now())
+	o := observe(ev.cfg.Replica.State(), ev.cfg.Presence.Polls(), time.Now())
 	o.Own = ev.Own()
 	return o
 }
 
 // observe summarizes the last polls of agents.
-func observe(st *state.Machine, polls map[string]*api.Presence, now time.Time) Observation {
+func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observation {
 	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}, Scheduled: map[string]bool{}}
 	idle := st.Settings().Duration(api.SettingPollIdle)
-	var punctual, returning []string
+	punctual, returning := make([]string, 0, len(polls)), []string(nil)
 	problems := map[api.EventKind][]string{}
-	for id, p := range polls {
+	for _, p := range polls {
+		id := p.AgentID
 		kinds, returns := problemsOf(st, p)
 		for _, kind := range kinds {
 			problems[kind] = append(problems[kind], id)

@@ -199,7 +199,7 @@ func (c stateCollector) collectAgents(g gauges) {
 		g.set(descPolling, float64(count), k.region, k.activity)
 	}
 	ready := map[string]int{"ready": 0, "blocked": 0, "degraded": 0}
-	for _, p := range c.Presence.Here() {
+	for _, p := range c.Presence.Polls() {
 		ready[readinessOf(p.Readiness)]++
 	}
 	for readiness, count := range ready {

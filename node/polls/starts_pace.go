@@ -14,7 +14,7 @@ const (
 	steadyPressure = 1.0 / 3
 	// startGrowth is the largest factor. With a larger one the node is saturated most of the time, and has no room for
 	// a garbage collection.
-	startGrowth = 1.08
+	startGrowth = 1.1
 	// leastStarts per second let every rollout end. Any node bears them.
 	leastStarts = 5
 	// startMemory is the time over which the recent rate is averaged. Most of the work for a command comes within it.

@@ -2,6 +2,7 @@ package presence
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,10 +43,6 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	out := make(map[string]*api.Presence, len(ids))
-	if ids == nil {
-		maps.Copy(out, p.byID)
-		return out
-	}
 	for _, id := range ids {
 		if v, ok := p.byID[id]; ok {
 			out[id] = v
@@ -54,28 +51,17 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 	return out
 }
 
-// ids returns the agents whose last polls match.
-func (p *lastPolls) ids(match func(*api.Presence) bool) []string {
+// all returns the last polls in any order. It does not look at them, because every poll waits for the lock.
+func (p *lastPolls) all() []*api.Presence {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	out := make([]string, 0, len(p.byID))
-	for id, v := range p.byID {
-		if match(v) {
-			out = append(out, id)
-		}
-	}
-	return out
+	return slices.AppendSeq(make([]*api.Presence, 0, len(p.byID)), maps.Values(p.byID))
 }
 
-// where returns the last polls that match, without a copy of all the others.
-func (p *lastPolls) where(match func(*api.Presence) bool) map[string]*api.Presence {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	out := map[string]*api.Presence{}
-	for id, v := range p.byID {
-		if match(v) {
-			out[id] = v
-		}
+func byAgent(polls []*api.Presence) map[string]*api.Presence {
+	out := make(map[string]*api.Presence, len(polls))
+	for _, v := range polls {
+		out[v.AgentID] = v
 	}
 	return out
 }

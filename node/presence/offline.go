@@ -40,9 +40,14 @@ func (g *Registry) onlineSet() (OnlineSet, error) {
 	settings := st.Settings()
 	after, idle := settings.Duration(api.SettingOfflineAfter), settings.Duration(api.SettingPollIdle)
 	current := g.replica.Cluster.Stale() <= replica.MaxStale
-	agents, err := st.AgentSet(g.last.ids(func(p *api.Presence) bool {
-		return current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle))))
-	}))
+	polls := g.last.all()
+	ids := make([]string, 0, len(polls))
+	for _, p := range polls {
+		if current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))) {
+			ids = append(ids, p.AgentID)
+		}
+	}
+	agents, err := st.AgentSet(ids)
 	return OnlineSet{Agents: agents, StartedAt: g.startedAt}, err
 }
 

@@ -58,7 +58,7 @@ func (g *Registry) CountHere(selector api.Selector) Counts {
 // EachOnline calls f for each online agent of this node that matches a selector.
 func (g *Registry) EachOnline(selector api.Selector, f func(*api.Agent, *api.Presence)) {
 	idle := g.pollIdle()
-	polled := g.last.get(nil)
+	polled := g.Here()
 	if len(polled) == 0 {
 		return
 	}

@@ -44,7 +44,10 @@ func (g *Registry) Last(agentID string) *api.Presence { return g.last.one(agentI
 
 // Here returns the last poll of every agent that polls this node, by agent ID. The caller must
 // not change the values.
-func (g *Registry) Here() map[string]*api.Presence { return g.last.get(nil) }
+func (g *Registry) Here() map[string]*api.Presence { return byAgent(g.last.all()) }
+
+// Polls is Here for a caller that needs no lookups.
+func (g *Registry) Polls() []*api.Presence { return g.last.all() }
 
 // Query selects agents by their IDs, or those that are working on a rollout.
 type Query struct {
@@ -55,14 +58,14 @@ type Query struct {
 // find returns the last polls that this node has received, by agent ID.
 func (g *Registry) find(q Query) map[string]*api.Presence {
 	if q.Rollout == "" {
-		return g.last.get(append([]string{}, q.Agents...)) // nil would mean all agents
+		return g.last.get(q.Agents)
 	}
-	return g.last.where(func(p *api.Presence) bool {
-		return slices.ContainsFunc(p.Progress, func(pr api.Progress) bool {
+	return byAgent(slices.DeleteFunc(g.last.all(), func(p *api.Presence) bool {
+		return !slices.ContainsFunc(p.Progress, func(pr api.Progress) bool {
 			rollout, _, _ := api.SplitCommandID(pr.CommandID)
 			return rollout == q.Rollout
 		})
-	})
+	}))
 }
 
 // MeshFind returns the result of find to another node.

@@ -209,11 +209,9 @@ func (rp *Replica) Settings() api.Settings {
 // CountAgents returns the number of enrolled agents that match the selector, by region.
 func (rp *Replica) CountAgents(selector api.Selector) map[string]int {
 	counts := map[string]int{}
-	rp.State().EachAgent(func(a *api.Agent) {
-		if selector.Matches(a) {
-			counts[a.Region]++
-		}
-	})
+	for _, a := range rp.State().AgentsOf(rp.State().Selected(selector)) {
+		counts[a.Region]++
+	}
 	return counts
 }
 
