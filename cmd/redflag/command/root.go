@@ -77,6 +77,7 @@ func New(version string) *cobra.Command {
 	cli.NameArguments(root)
 	cli.NoteRepeated(root)
 	cli.ReadValues(root)
+	cli.ArrangeHelp(root)
 	root.AddCommand(cli.NewValuesHelp(), newManualCommand())
 	return root
 }

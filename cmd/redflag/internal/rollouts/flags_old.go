@@ -1,6 +1,8 @@
 package rollouts
 
 import (
+	"slices"
+
 	"github.com/spf13/pflag"
 
 	"redflag/api"
@@ -12,6 +14,11 @@ import (
 func (p *planFlags) addOld(f *pflag.FlagSet) {
 	f.BoolVar(&p.dynamic, "dynamic", false, "include agents that match later, until the rollout expires")
 	cli.HideFlag(f, "dynamic")
+}
+
+// taughtKinds returns the kinds that the help of --kind lists. "--kind rollback" is the same as --rollback.
+func taughtKinds() []api.Kind {
+	return slices.DeleteFunc(slices.Clone(api.Kinds), func(k api.Kind) bool { return k == api.KindRollback })
 }
 
 // refuseOldKind returns an error that names the replacement if kind is obsolete, and nil otherwise.

@@ -100,7 +100,7 @@ func newRolloutCreate() *cobra.Command {
 	f := cmd.Flags()
 	f.StringArrayVar(&to, "to", nil, cli.ToHelp)
 	f.StringVar(&req.Version, "version", "", "version to install")
-	f.StringVar(&kind, "kind", kind, fmt.Sprintf("kind of command, one of %v", api.Kinds))
+	f.StringVar(&kind, "kind", kind, fmt.Sprintf("kind of command, one of %v", taughtKinds()))
 	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
 	f.BoolVar(&rollback, "rollback", false, "return to the previously installed version")
 	f.BoolVar(&watch, "watch", false, watchHelp)
