@@ -141,6 +141,11 @@ vulncheck: ## Look for known vulnerabilities in what the binary uses
 fmt: $(GOBIN)/golangci-lint ## Format every file
 	$(GOBIN)/golangci-lint fmt ./...
 
+# The tests that compare these pages with the code write them instead. See internal/referencetest.
+.PHONY: reference
+reference: ## Write docs/reference from the code: commands, settings, metrics and events
+	REDFLAG_REFERENCE=write go test -vet=off -count=1 ./cmd/redflag ./api ./node ./node/events -run 'Documented$$|^TestMetrics$$/^documented$$'
+
 bench: ## Run every benchmark on a clean commit and write docs/benchmarks.md (root; 90 minutes; ARGS="-only polls,fleet")
 	go run ./bench $(ARGS)
 

@@ -104,34 +104,86 @@ func (s Severity) Validate() error {
 // EventKind says what has happened. Later versions may add kinds.
 type EventKind string
 
-// The kinds of event. docs/operations/events.md says when each kind is opened and resolved.
+// The kinds of event. make reference writes docs/reference/events.md from their comments, which all have one form.
 const (
-	EventRolloutHalted   EventKind = "rollout_halted"
-	EventRolloutFailing  EventKind = "rollout_failing"
-	EventRolloutWaiting  EventKind = "rollout_waiting"
-	EventRolloutFailed   EventKind = "rollout_failed"
+	// EventRolloutHalted (critical) opens when a wave or the late machines have failed beyond the rollout's limits, or
+	// no canary has run the change. It is resolved when the rollout is resumed, aborted or rolled back.
+	EventRolloutHalted EventKind = "rollout_halted"
+	// EventRolloutFailing (warning) opens when a rollout still runs after five minutes, with more failures than
+	// health.queue.max_failing_percent. It is resolved when the rollout ends or recovers.
+	EventRolloutFailing EventKind = "rollout_failing"
+	// EventRolloutWaiting (warning) opens when nothing has started, finished or been downloaded for
+	// health.queue.max_pending, and no agent waits for a window, a freeze or a hold; or when a rollout is paused and
+	// has no command left. It is resolved when the rollout makes progress, or is aborted.
+	EventRolloutWaiting EventKind = "rollout_waiting"
+	// EventRolloutFailed (critical if a change succeeded nowhere, else warning) opens when a rollout has finished with
+	// failures on the agents that are online; its retries and follow-ups count as part of it. It is resolved when a
+	// later rollout has succeeded on these agents, when the rollout is rolled back, or by "redflag events resolve".
+	EventRolloutFailed EventKind = "rollout_failed"
+	// EventRolloutFinished (info) opens when a change has succeeded on all agents that are online. It is resolved at
+	// once.
 	EventRolloutFinished EventKind = "rollout_finished"
-	EventRolloutHarmed   EventKind = "rollout_harmed"
+	// EventRolloutHarmed (critical) opens when agents are lost or unwell after their change. It is resolved when the
+	// agents are back or the rollout is aborted; after its end, by "redflag events resolve".
+	EventRolloutHarmed EventKind = "rollout_harmed"
 
-	EventRegionSilent     EventKind = "region_silent"
-	EventAgentsSilent     EventKind = "agents_silent"
-	EventAgentsDegraded   EventKind = "agents_degraded"
-	EventAgentsDamaged    EventKind = "agents_damaged"
+	// EventRegionSilent (critical) opens when more than half of a region's agents are silent, and at least five; or
+	// when the region is cut off: for three polls and events.node_after, none of its nodes has answered and most of
+	// its agents have polled no other. It is resolved when at most a quarter are silent; if the region was cut off,
+	// when a node or half of the agents answer.
+	EventRegionSilent EventKind = "region_silent"
+	// EventAgentsSilent (warning) opens when agents have missed three polls, and events.silent_after is over; a reboot
+	// by a command gets 15 minutes more. It is resolved when the agents poll, or are revoked.
+	EventAgentsSilent EventKind = "agents_silent"
+	// EventAgentsDegraded (warning) opens when machines report that they cannot work: a disk is full or read-only. It
+	// is resolved when they can work again.
+	EventAgentsDegraded EventKind = "agents_degraded"
+	// EventAgentsDamaged (warning) opens when a stored payload has gone bad on a machine's disk. It is resolved when a
+	// day has passed without more damage, or the agent has restarted.
+	EventAgentsDamaged EventKind = "agents_damaged"
+	// EventAgentsRestarting (warning) opens when an agent has restarted four times, each within ten minutes of the
+	// last. It is resolved when the agent has run for ten minutes.
 	EventAgentsRestarting EventKind = "agents_restarting"
-	EventAgentsCloned     EventKind = "agents_cloned"
-	EventAgentsWithdrawn  EventKind = "agents_withdrawn"
-	EventAgentsHeld       EventKind = "agents_held"
-	EventSecurityOverdue  EventKind = "security_overdue"
-	EventSecurityUnknown  EventKind = "security_unknown"
+	// EventAgentsCloned (warning) opens when two processes poll with one identity. It is resolved when one of them has
+	// been gone for ten minutes.
+	EventAgentsCloned EventKind = "agents_cloned"
+	// EventAgentsWithdrawn (warning) opens when machines have a version that was rolled back, because they are off or
+	// their rollback failed. It is resolved when they have another version.
+	EventAgentsWithdrawn EventKind = "agents_withdrawn"
+	// EventAgentsHeld (warning) opens when a hold has kept a change waiting for health.queue.max_pending. It is
+	// resolved when the change goes on or ends, or waits for something else.
+	EventAgentsHeld EventKind = "agents_held"
+	// EventSecurityOverdue (warning) opens when machines have lacked a security update for events.security_after, as
+	// "redflag compliance" counts it. It is resolved when a scan finds the update installed and running, or its lack
+	// is accepted.
+	EventSecurityOverdue EventKind = "security_overdue"
+	// EventSecurityUnknown (warning) opens when a scan fails, is over 8 days old, or shows that machines cannot see
+	// all security updates because of their sources, their release or their allowance; there is one event for each
+	// region and cause. It is resolved when a scan shows that they can see them.
+	EventSecurityUnknown EventKind = "security_unknown"
 
-	EventAllowanceLow     EventKind = "allowance_low"
+	// EventAllowanceLow (warning) opens when a site has used 80 % of its allowance. It is resolved when the next
+	// period begins, or the limit is raised.
+	EventAllowanceLow EventKind = "allowance_low"
+	// EventAllowanceWaiting (warning) opens when a download waits for the allowance of its site. It is resolved when
+	// no download waits.
 	EventAllowanceWaiting EventKind = "allowance_waiting"
 
-	EventNodeLost      EventKind = "node_lost"
+	// EventNodeLost (critical) opens when a node has been unreachable for events.node_after, and its region is not cut
+	// off. It is resolved when the node is back, or removed.
+	EventNodeLost EventKind = "node_lost"
+	// EventNodeUnhealthy (critical) opens when a health check of a node has been critical for events.node_after. It is
+	// resolved when the check is no longer critical.
 	EventNodeUnhealthy EventKind = "node_unhealthy"
-	EventExpiryNear    EventKind = "expiry_near"
-	EventExpiryDue     EventKind = "expiry_due"
+	// EventExpiryNear (warning) opens when the CA, signed metadata, a key or a node's certificate is near its end. It
+	// is resolved when that is renewed.
+	EventExpiryNear EventKind = "expiry_near"
+	// EventExpiryDue (critical) opens when the CA, signed metadata, a key or a node's certificate has expired, or the
+	// cluster depends on it and less than a day is left. It is resolved when that is renewed.
+	EventExpiryDue EventKind = "expiry_due"
 
+	// EventClusterRestored (warning) opens when a backup or a snapshot was restored. It is resolved by "redflag events
+	// resolve"; until then no follow-up replaces an installed version.
 	EventClusterRestored EventKind = "cluster_restored"
 )
 

@@ -16,7 +16,7 @@ const (
 )
 
 var otlpSpecs = []SettingSpec{
-	{Key: SettingOTLPEndpoint, Type: SettingText, Scope: ScopeNode, Unit: "a base URL, such as https://collector.example.org:4318", Check: checkOTLPEndpoint, Description: "OpenTelemetry collector that nodes export to by OTLP/HTTP; empty for none. Pass credentials to each node with --otlp-headers"},
+	{Key: SettingOTLPEndpoint, Type: SettingText, Scope: ScopeNode, Unit: "a base URL, such as https://collector.example.org:4318", Check: checkOTLPEndpoint, Description: "OpenTelemetry collector that nodes export to by OTLP/HTTP, at /v1/logs, /v1/metrics and /v1/traces below this address; plain HTTP only on the node's own host; empty for none. Pass credentials to each node with --otlp-headers"},
 	{Key: SettingOTLPSignals, Type: SettingText, Default: strings.Join(otlpSignals, ","), Scope: ScopeNode, Unit: "a comma-separated list of logs, metrics and traces", Check: checkOTLPSignals, Description: "what nodes export; logs are their own lines and those of the agents that poll them"},
 	{Key: SettingOTLPInterval, Type: SettingDuration, Default: "60s", Min: "1s", Max: "1h", Scope: ScopeNode, Description: "time between two exports of a node's metrics"},
 }

@@ -1,9 +1,13 @@
 package api
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/referencetest"
 )
 
 func TestEverySettingHasAGoodDefault(t *testing.T) {
@@ -29,4 +33,34 @@ func FuzzParseSettingsLayer(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, l.String(), again.String())
 	})
+}
+
+const settingsIntro = `# All settings
+
+[Settings](../operations/settings.md) says how to change a setting, and which ones most fleets need. Every
+setting can have a value for the whole cluster. The scope says which other layers it has.
+
+`
+
+func TestSettingsAreDocumented(t *testing.T) {
+	layers := map[SettingScope]string{
+		ScopeCluster: "cluster only", ScopeRegion: "region", ScopeNode: "region, node", ScopeAgent: "region, label, agent",
+		ScopeEvery: "region, label, agent, node",
+	}
+	var page strings.Builder
+	page.WriteString(settingsIntro + referencetest.Header("setting", "default", "scope", "meaning", "values"))
+	for _, s := range slices.SortedFunc(slices.Values(SettingSpecs), func(a, b SettingSpec) int { return strings.Compare(string(a.Key), string(b.Key)) }) {
+		require.Contains(t, layers, s.Scope, s.Key)
+		values := s.Unit
+		switch {
+		case s.Min != "" && s.Max != "":
+			values += "; " + s.Min + " to " + s.Max
+		case s.Min != "":
+			values += "; at least " + s.Min
+		case s.Max != "":
+			values += "; at most " + s.Max
+		}
+		page.WriteString(referencetest.Row(referencetest.Code(string(s.Key)), referencetest.Code(s.Default), layers[s.Scope], s.Description, values))
+	}
+	referencetest.Check(t, "../docs/reference/settings.md", page.String())
 }

@@ -15,10 +15,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/referencetest"
 	"redflag/internal/tier"
 )
 
@@ -132,21 +134,34 @@ func (r *running) testMetricsPage(t *testing.T) {
 	require.LessOrEqual(t, grown, series+4, "the number of series must not grow with the number of agents")
 }
 
-// docs/metrics.md lists exactly the metrics of the page.
+const metricsIntro = `# All metrics
+
+[Metrics and OpenTelemetry](../metrics.md) says how to collect these metrics. Nodes also serve the standard
+metrics of the Go runtime and of the process.
+
+`
+
 func (r *running) testMetricsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../docs/metrics.md")
-	require.NoError(t, err)
-	var documented []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `(redflag_[a-z_]+)").FindAllStringSubmatch(string(doc), -1) {
-		documented = append(documented, m[1])
+	var families []*dto.MetricFamily
+	require.True(t, eventually(func() bool {
+		var err error
+		families, err = r.node.metrics.Gather()
+		require.NoError(t, err)
+		return slices.ContainsFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "redflag_log_store_bytes" })
+	}), "the size of the log store is only left out while its query is slow")
+	var page strings.Builder
+	page.WriteString(metricsIntro + referencetest.Header("metric", "type", "labels", "meaning"))
+	for _, f := range families {
+		if !strings.HasPrefix(f.GetName(), "redflag_") {
+			continue
+		}
+		var labels []string
+		for _, l := range f.GetMetric()[0].GetLabel() {
+			labels = append(labels, l.GetName())
+		}
+		page.WriteString(referencetest.Row(referencetest.Code(f.GetName()), strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp()))
 	}
-	all, _ := names(r.scrape())
-	all = slices.DeleteFunc(all, func(name string) bool {
-		return strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_")
-	})
-	slices.Sort(documented)
-	slices.Sort(all)
-	require.Equal(t, documented, all)
+	referencetest.Check(t, "../docs/reference/metrics.md", page.String())
 }
 
 // promtool accepts the page and the files in examples/monitoring.

@@ -18,7 +18,8 @@ import (
 
 const repository = "../.."
 
-// pages returns every document of the repository by its path.
+// pages returns every document of the repository by its path. It leaves out the blocks of the reference
+// of commands: they are prose, except for the examples, which TestExamplesAreCommands checks.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -37,6 +38,7 @@ func pages(t *testing.T) map[string]string {
 		require.NoError(t, err)
 		out[filepath.Join(repository, name)] = string(text)
 	}
+	out[commandsReference] = regexp.MustCompile("(?s)```text\n.*?\n```\n").ReplaceAllString(out[commandsReference], "")
 	require.Greater(t, len(out), 10)
 	return out
 }

@@ -36,7 +36,8 @@ var (
 	inSentence   = regexp.MustCompile("`(?:sudo )?(redflag\\s[^`]+)`")
 )
 
-// loadPages returns all documents but the changelog, by their path in the repository.
+// loadPages returns all documents by their path in the repository, except for the changelog and the
+// generated reference, which has no steps to follow.
 func loadPages(t *testing.T) map[string]*page {
 	t.Helper()
 	pages := map[string]*page{}
@@ -45,6 +46,9 @@ func loadPages(t *testing.T) map[string]*page {
 		require.NoError(t, err)
 		require.NotEmpty(t, paths, pattern)
 		for _, path := range paths {
+			if strings.HasPrefix(path, "docs/reference/") {
+				continue
+			}
 			text, err := os.ReadFile(filepath.Join(repository, path))
 			require.NoError(t, err)
 			pages[path] = parsePage(t, string(text))

@@ -3,8 +3,12 @@ package events
 import (
 	"crypto/sha256"
 	"fmt"
-	"os"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +19,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/referencetest"
 	"redflag/node/replica/replicatest"
 	"redflag/trust/pki"
 )
@@ -235,13 +240,42 @@ func TestNodeSpeaksOnlyOfItself(t *testing.T) {
 	require.Equal(t, own[2:], findOwn(f.State(), observations{"other": {}}), "a node that does not answer is not healthy")
 }
 
-func TestEveryKindHasWordsAndIsDocumented(t *testing.T) {
-	f := newFleet(t, 1)
-	page, err := os.ReadFile("../../docs/operations/events.md")
+const eventsIntro = `# Kinds of event
+
+[Events](../operations/events.md) says how to be told of these events, and names the two that the notifier
+itself sends. Names with a dot are [settings](settings.md).
+
+`
+
+// kindComment is the form of the comment of a kind.
+var kindComment = regexp.MustCompile(`^\w+ \((.+?)\) opens (when .+)\. It is resolved (.+)\.$`)
+
+// kindComments returns the comments of the constants in api/event.go that are kinds.
+func kindComments(t *testing.T) map[api.EventKind]string {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), "../../api/event.go", nil, parser.ParseComments|parser.SkipObjectResolution)
 	require.NoError(t, err)
-	for _, kind := range api.EventKinds {
+	comments := map[api.EventKind]string{}
+	for n := range ast.Preorder(file) {
+		if spec, ok := n.(*ast.ValueSpec); ok && fmt.Sprint(spec.Type) == "EventKind" {
+			value := strings.Trim(spec.Values[0].(*ast.BasicLit).Value, `"`)
+			comments[api.EventKind(value)] = strings.Join(strings.Fields(spec.Doc.Text()), " ")
+		}
+	}
+	return comments
+}
+
+func TestEveryKindHasWordsAndIsDocumented(t *testing.T) {
+	f, comments := newFleet(t, 1), kindComments(t)
+	require.Len(t, comments, len(api.EventKinds))
+	var page strings.Builder
+	page.WriteString(eventsIntro + referencetest.Header("kind", "severity", "opens", "is resolved"))
+	for _, kind := range slices.Sorted(slices.Values(api.EventKinds)) {
 		e := describe(f.State(), &state.Event{Finding: about(finding(kind, "ca/x\n\x1b", api.SeverityWarning), roaring.BitmapOf(0, 7))}, listedAgents)
 		require.NotRegexp(t, `[{}_\n\x1b]`, e.Summary+e.Advice)
-		require.Contains(t, string(page), "`"+string(kind)+"`")
+		require.Regexp(t, kindComment, comments[kind], kind)
+		m := kindComment.FindStringSubmatch(comments[kind])
+		page.WriteString(referencetest.Row(referencetest.Code(string(kind)), m[1], m[2], m[3]))
 	}
+	referencetest.Check(t, "../../docs/reference/events.md", page.String())
 }

@@ -2,7 +2,7 @@ package metrics
 
 import "context"
 
-var descCompliance = desc("compliance_machines", "Machines by whether they are compliant, and why not.", "status", "cause")
+var descCompliance = desc("compliance_machines", "Machines by status (compliant, lacking, overdue or unknown) and its cause. The same on every node.", "status", "cause")
 
 func (c stateCollector) collectCompliance(g gauges) {
 	for _, n := range c.Compliance.Counts(context.Background()) {

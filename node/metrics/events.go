@@ -3,7 +3,7 @@ package metrics
 import "redflag/api"
 
 var (
-	descEvents      = desc("events", "Unresolved events, by kind and state.", "kind", "state")
+	descEvents      = desc("events", "Unresolved events, by kind and state: open or acknowledged. The same on every node.", "kind", "state")
 	descEventAgents = desc("event_agents", "Agents that unresolved events affect, by kind and state of the event.", "kind", "state")
 )
 

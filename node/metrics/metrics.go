@@ -3,6 +3,7 @@ package metrics
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -27,8 +28,8 @@ const (
 	maxSites     = 50
 )
 
-// Metrics contains all metrics of this node. docs/metrics.md describes them. It is safe for
-// concurrent use.
+// Metrics contains all metrics of this node. make reference writes docs/reference/metrics.md from
+// their help texts. It is safe for concurrent use.
 type Metrics struct {
 	registry *prometheus.Registry
 
@@ -53,7 +54,9 @@ func New() *Metrics {
 		registry: prometheus.NewRegistry(), outcomes: make(chan []state.Outcome, 4096), regions: map[string]bool{},
 		updates: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "redflag_updates_total",
-			Help: "Commands that finished while this node was the leader, by artifact and version, region, result and error class.",
+			Help: fmt.Sprintf("Commands that finished while this node was the leader. The artifact is the name and version for the %d newest versions, "+
+				"the kind for commands without an artifact, or other. Regions after the first %d are other. "+
+				"The result is the terminal state, and the class is the error class that the agent reported, or other.", maxArtifacts, maxRegions),
 		}, []string{"artifact", "region", "result", "class"}),
 		updateDuration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "redflag_update_duration_seconds",

@@ -73,7 +73,7 @@ func newNotifyCommand() *cobra.Command {
 	f.StringSliceVar(&to.mail, "mail", nil, "address that gets one mail with the events of each poll; may be repeated")
 	f.StringVar(&to.from, "mail-from", "", "sender of the mails (default: chosen by the sendmail program)")
 	f.StringVar(&to.sendmail, "sendmail", "/usr/sbin/sendmail", "program that sends the mails, with its options")
-	f.StringSliceVar(&to.alertmanagers, "alertmanager", nil, "URL of an Alertmanager; repeat it for each member of its cluster")
+	f.StringSliceVar(&to.alertmanagers, "alertmanager", nil, "URL of an Alertmanager, which may contain a user and a password; repeat it for each member of its cluster")
 	f.StringArrayVar(&to.commands, "exec", nil, "shell command to run for each event; may be repeated")
 	fleet.AddSeverityFlag(cmd, &cfg.Severity)
 	f.DurationVar(&cfg.Interval, "interval", 30*time.Second, "time between two polls")

@@ -52,7 +52,7 @@ func newMetricsUpdates() *cobra.Command {
 	f.StringVar(&from, "from", "24h", "start: 2026-03-01T12:00:00Z, or 24h for 24 hours ago")
 	f.StringVar(&to, "to", "", "end, in the same format (default: now)")
 	f.DurationVar(&step, "step", api.UpdatesLongStep, "interval of the counts: 1h or 5m")
-	f.StringVar(&by, "by", "", "group by artifact, region, result or class")
+	f.StringVar(&by, "by", "", "group by artifact, region, result or class; beyond 64 combinations in an interval, the rest is added up as other")
 	return cmd
 }
 
