@@ -21,7 +21,7 @@ export function TimingFields({ draft, set }: Fields) {
           />
         )}
         <Checkbox
-          label="Urgent" description="Pauses other downloads, and passes a freeze. Windows and holds still apply."
+          label="Urgent" description="Pauses other downloads, and passes a freeze and the allowance. Windows and holds still apply."
           checked={draft.urgent} onChange={() => set({ urgent: !draft.urgent })}
         />
         {draft.kind === 'install' && (
