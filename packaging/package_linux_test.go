@@ -24,6 +24,7 @@ var brought = []string{
 	"/usr/share/man/man1/redflag.1.gz", "/usr/share/bash-completion/completions/redflag",
 	"/etc/redflag/agent.yaml.example", "/etc/redflag/node.yaml.example",
 	"/usr/share/doc/redflag/modules.md", "/usr/share/doc/redflag/operations/patching.md",
+	"/usr/share/doc/redflag/reference/commands.md",
 }
 
 // built returns the package of a format for this machine, which make package and make release

@@ -91,6 +91,18 @@ func sharesKeys(r *reader) {
 		you.awaitAgent(id)
 	}
 	you.run("export PIN=1234; softhsm2-util --init-token --free --label example --pin $PIN --so-pin 5678")
+	p.before("ca rotate", you)
+	// The page has a table of the other changes of keys, which end like its example.
+	for _, change := range []string{
+		`gone=$(redflag keys status --keys ./carol | awk '$1 == "targets" && $6 == "here" { print $5 }')
+redflag keys revoke $gone --keys ./alice`,
+		"redflag keys rotate targets --keys ./alice",
+		"redflag keys renew root --keys ./alice",
+		"redflag keys renew targets --keys ./alice || true",
+	} {
+		you.run(change)
+		r.open("keys.md").skipTo("keys add targets").skipTo("keys status").through("keys push", you)
+	}
 	p.rest(you)
 
 	// A machine that no longer exists blocks a rotation.
