@@ -3,6 +3,7 @@ package consensus
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,9 +13,10 @@ import (
 )
 
 const (
-	// batchDelay is how long a record waits for other records to fill its batch, if more
-	// are expected. Otherwise the record is sent immediately.
-	batchDelay = 5 * time.Millisecond
+	// If more records are expected, a batch stays open until a batchGap has passed without one, or batchDelay in all.
+	// Each log entry costs a sync of the disk, and wakes all that follows the state.
+	batchGap   = 8 * time.Millisecond
+	batchDelay = 24 * time.Millisecond
 	// batchesInFlight hides the round trip to the majority. More of them would only
 	// add to the uncommitted part of the log.
 	batchesInFlight = 4
@@ -54,7 +56,7 @@ func finishAll(batch []*pending, err error) {
 
 // batcher collects records that arrive at about the same time into batches. While
 // earlier batches are being written, records accumulate, so batches grow with the
-// load. A single record is sent immediately.
+// load. At a low load, a record is sent immediately.
 type batcher struct {
 	queue chan *pending
 	bytes atomic.Int64
@@ -180,36 +182,43 @@ func (b *batcher) take(p *pending) bool {
 	return p.phase.CompareAndSwap(recordWaiting, recordTaken)
 }
 
-// fill adds queued records to the batch. It also waits batchDelay for more while other
+// fill adds queued records to the batch. It also waits for more while other
 // batches are in flight, or if the previous batch had several records: with a fast disk, nearly every
 // record of a rollout would otherwise cost a log entry and an fsync of its own.
 func (b *batcher) fill(ctx context.Context, f *growingBatch, shared bool) {
-	var patience <-chan time.Time
+	b.drain(f)
+	if len(b.slots) == 0 && !shared {
+		return
+	}
+	gap := time.NewTicker(batchGap)
+	defer gap.Stop()
+	for closes, had := time.Now().Add(batchDelay), len(f.batch); !f.full(); {
+		select {
+		case p := <-b.queue:
+			if b.take(p) {
+				f.add(p)
+			}
+		case now := <-gap.C:
+			waitedElsewhere := slices.ContainsFunc(f.batch, func(p *pending) bool { return p.forwarded })
+			if len(f.batch) == had || !now.Before(closes) || waitedElsewhere {
+				return
+			}
+			had = len(f.batch)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// drain adds the records that are queued now.
+func (b *batcher) drain(f *growingBatch) {
 	for !f.full() {
 		select {
 		case p := <-b.queue:
 			if b.take(p) {
 				f.add(p)
 			}
-			continue
 		default:
-		}
-		if len(b.slots) == 0 && !shared {
-			return
-		}
-		if patience == nil {
-			timer := time.NewTimer(batchDelay)
-			defer timer.Stop()
-			patience = timer.C
-		}
-		select {
-		case p := <-b.queue:
-			if b.take(p) {
-				f.add(p)
-			}
-		case <-patience:
-			return
-		case <-ctx.Done():
 			return
 		}
 	}

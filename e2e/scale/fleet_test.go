@@ -76,9 +76,9 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "rollout to all of them", rolling.Seconds, "s", "≤ 300")
 	harness.LeaveRow(t, "errors during the rollout", float64(rolling.failed()), "", "0")
 	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 2")
-	harness.LeaveRow(t, "processor time of a poll during the rollout", rolling.NodeCPU, "µs", "")
-	t.Logf("a command took %.2f handshakes, and %.2f ms of processor time beyond that of idle polls",
-		float64(rolling.Handshook)/float64(run.agents), 1000*(rolling.NodeCores-idle.NodeCores)*rolling.Seconds/float64(run.agents))
+	harness.LeaveRow(t, "slowest poll during the rollout", rolling.Max, "ms", "")
+	harness.LeaveRow(t, "handshakes for a command", float64(rolling.Handshook)/float64(run.agents), "", "")
+	harness.LeaveRow(t, "processor time of the rollout for each agent, with all polls", 1000*rolling.NodeCores*rolling.Seconds/float64(run.agents), "ms", "")
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 
 	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // another rollout, beside a neighbour that takes a core
@@ -150,10 +150,9 @@ func (f *fleet) rollOut(m *harness.Mesh, run fleetRun, version string) (all flee
 	m.Within(20*time.Minute, "the rollout ends", func() bool {
 		w := f.until(time.Now())
 		all.add(w)
-		r.Counts = nil
 		m.RunJSON(&r, "rollout", "show", r.ID)
 		if lately.add(w); lately.Seconds >= 5 {
-			lately.log(f.t, fmt.Sprintf("%.0f s, %d done", all.Seconds, r.Counts["succeeded"]))
+			lately.log(f.t, fmt.Sprintf("%.0f s, %d done, waiting for %s", all.Seconds, r.Counts["succeeded"], r.Waiting))
 			lately = fleetWindow{}
 		}
 		return r.State == "done"
@@ -252,6 +251,9 @@ func startFleet(m *harness.Mesh, run fleetRun, node *harness.Proc, extra ...stri
 	// The processor is for the node beside it. With more, the fleet would take
 	// pages that it never used before all through the run.
 	cmd.Env = append(os.Environ(), "REDFLAG_TOKEN="+token, "GOGC=800", "GOMEMLIMIT=off")
+	if run.agents >= 100_000 { // each of its own collections counts as a second of slow polls
+		cmd.Env = append(cmd.Env, "GOGC=off", "GOMEMLIMIT=12GiB")
+	}
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	require.NoError(m.T, err)
@@ -280,7 +282,9 @@ func (f *fleet) enrolled() float64 {
 func (f *fleet) settle() {
 	f.t.Helper()
 	first := f.allPoll(f.line().End)
-	f.allPoll(first.End)
+	first.log(f.t, "first round")
+	second := f.allPoll(first.End)
+	second.log(f.t, "second round")
 }
 
 // line waits for the next figures.

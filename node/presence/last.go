@@ -2,6 +2,7 @@ package presence
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,8 @@ const presenceExpiry = 7 * 24 * time.Hour
 type lastPolls struct {
 	mu   sync.RWMutex
 	byID map[string]*api.Presence // the values must not be changed, only replaced
+	// copied is the time of the last poll that had Copies.
+	copied time.Time
 }
 
 func newLastPolls() *lastPolls { return &lastPolls{byID: map[string]*api.Presence{}} }
@@ -23,7 +26,9 @@ func newLastPolls() *lastPolls { return &lastPolls{byID: map[string]*api.Presenc
 func (p *lastPolls) put(v *api.Presence) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.byID[v.AgentID] = v
+	if p.byID[v.AgentID] = v; len(v.Copies) > 0 && v.LastPoll.After(p.copied) {
+		p.copied = v.LastPoll
+	}
 }
 
 // one returns the last poll of an agent, or nil.
@@ -38,10 +43,6 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	out := make(map[string]*api.Presence, len(ids))
-	if ids == nil {
-		maps.Copy(out, p.byID)
-		return out
-	}
 	for _, id := range ids {
 		if v, ok := p.byID[id]; ok {
 			out[id] = v
@@ -50,15 +51,17 @@ func (p *lastPolls) get(ids []string) map[string]*api.Presence {
 	return out
 }
 
-// where returns the last polls that match, without a copy of all the others.
-func (p *lastPolls) where(match func(*api.Presence) bool) map[string]*api.Presence {
+// all returns the last polls in any order. It does not look at them, because every poll waits for the lock.
+func (p *lastPolls) all() []*api.Presence {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	out := map[string]*api.Presence{}
-	for id, v := range p.byID {
-		if match(v) {
-			out[id] = v
-		}
+	return slices.AppendSeq(make([]*api.Presence, 0, len(p.byID)), maps.Values(p.byID))
+}
+
+func byAgent(polls []*api.Presence) map[string]*api.Presence {
+	out := make(map[string]*api.Presence, len(polls))
+	for _, v := range polls {
+		out[v.AgentID] = v
 	}
 	return out
 }

@@ -39,11 +39,12 @@ func (g *Registry) onlineSet() (OnlineSet, error) {
 	st, now := g.replica.State(), time.Now()
 	settings := st.Settings()
 	after, idle := settings.Duration(api.SettingOfflineAfter), settings.Duration(api.SettingPollIdle)
-	var ids []string
 	current := g.replica.Cluster.Stale() <= replica.MaxStale
-	for id, p := range g.last.get(nil) {
+	polls := g.last.all()
+	ids := make([]string, 0, len(polls))
+	for _, p := range polls {
 		if current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))) {
-			ids = append(ids, id)
+			ids = append(ids, p.AgentID)
 		}
 	}
 	agents, err := st.AgentSet(ids)
