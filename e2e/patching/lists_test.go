@@ -13,11 +13,13 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // TestListsCrossToASiteOnce scans three machines of one site that have no lists, one after another as
 // their schedules do. Then the list changes, at last beyond the site's allowance.
 func TestListsCrossToASiteOnce(t *testing.T) {
+	tier.Release(t, "scans three machines again and again")
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
 	m := harness.NewMesh(t) // the counters of a shared node would include other tests

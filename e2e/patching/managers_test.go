@@ -161,6 +161,9 @@ func TestPackageManagers(t *testing.T) {
 	for name := range managers {
 		onEachSystem(t, name, func(t *testing.T, system, set string) {
 			t.Helper()
+			if name == "apt" && system == "" {
+				tier.Release(t, "repeats another with the apt that most other tests use")
+			}
 			m := managers[name](t, system)
 			m.ownLists = name == "zypper" && system != "" || name == "dnf" && strings.HasSuffix(system, "testing")
 			versions := func() string { return m.Must("{ " + m.installed + "; } | grep -v ^redflag | sort | xargs") }

@@ -35,6 +35,7 @@ func suseMachine(t *testing.T, paidURL string, paid, open *harness.RPMSource) *h
 // TestPatchDayOnSUSE has the real zypper, and repositories with susedata, deltainfo and SHA-512. One of
 // them answers only requests with the subscription's token.
 func TestPatchDayOnSUSE(t *testing.T) {
+	tier.Release(t, "adds a subscription to what TestPackageManagers does with zypper")
 	t.Parallel()
 	tier.Programs(t, "zypper")
 	const token = "Zk3subscription_7Qx-token"
