@@ -18,7 +18,8 @@ import (
 
 const repository = "../.."
 
-// pages returns every document of the repository by its path.
+// pages returns every document of the repository by its path. It leaves out the blocks of the reference
+// of commands: they are prose, except for the examples, which TestExamplesAreCommands checks.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -37,6 +38,7 @@ func pages(t *testing.T) map[string]string {
 		require.NoError(t, err)
 		out[filepath.Join(repository, name)] = string(text)
 	}
+	out[commandsReference] = regexp.MustCompile("(?s)```text\n.*?\n```\n").ReplaceAllString(out[commandsReference], "")
 	require.Greater(t, len(out), 10)
 	return out
 }
@@ -215,6 +217,25 @@ func TestDocumentsLinkToWhatThereIs(t *testing.T) {
 			require.True(t, linked[path], "%s does not lead to %s", index, path)
 		}
 	}
+}
+
+// maxManualWords is the length of a manual that is still read to its end.
+const maxManualWords = 35_000
+
+// TestManualIsShort limits the sum of the operator's pages. The generated reference, the pages for
+// developers and the benchmarks do not count.
+func TestManualIsShort(t *testing.T) {
+	apart := []string{"architecture.md", "soak.md", "release.md", "benchmarks.md"}
+	sum, counts := 0, map[string]int{}
+	for path, text := range pages(t) {
+		name, inDocs := strings.CutPrefix(filepath.ToSlash(path), repository+"/docs/")
+		if inDocs && !strings.HasPrefix(name, "reference/") && !slices.Contains(apart, name) {
+			counts[name] = len(strings.Fields(text))
+			sum += counts[name]
+		}
+	}
+	require.Greater(t, len(counts), 20, "the test finds the pages")
+	require.LessOrEqual(t, sum, maxManualWords, "say each thing once, and leave flags and settings to the reference: %v", counts)
 }
 
 // TestContributingNamesWhatThereIs: every path in the table of CONTRIBUTING.md exists,
