@@ -91,8 +91,8 @@ func TestFleet(t *testing.T) {
 	}
 }
 
-// TestConfinedNode is the rollout of TestFleet in a few minutes: half its polls, and a node with half a core. Set
-// REDFLAG_BINARY to compare versions.
+// TestConfinedNode is the rollout of TestFleet in a few minutes: half its polls, and a node with 0.4 cores. With
+// half a core, b90709c tips over only while the machine is slow. Set REDFLAG_BINARY to compare versions.
 func TestConfinedNode(t *testing.T) {
 	if os.Getenv("REDFLAG_FLEET") != confined {
 		t.Skip("needs REDFLAG_FLEET=confined, and root")
@@ -101,7 +101,7 @@ func TestConfinedNode(t *testing.T) {
 	m, node, f := smallNode(t, run)
 	f.enrolled()
 	f.settle()
-	confine(t, node.Cmd.Process.Pid, 0.5)
+	confine(t, node.Cmd.Process.Pid, 0.4)
 	idle := f.windows(run.steady)
 	idle.log(t, "idle")
 	rolling := f.rollOut(m, run, "1.0.0")
