@@ -2,8 +2,8 @@ package state
 
 import (
 	"cmp"
-	"slices"
 	"fmt"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
