@@ -133,7 +133,10 @@ func (n *Node) Run(ctx context.Context) error {
 		return fmt.Errorf("create data directory: %w", err)
 	}
 	lock := flock.New(replica.Self{DataDir: n.cfg.DataDir}.Path("lock"))
-	if ok, err := lock.TryLock(); err != nil || !ok {
+	if ok, err := lock.TryLock(); errors.Is(err, os.ErrPermission) {
+		return api.Errorf(api.CodeConflict, "this user may not use the data directory: %v", err).
+			WithHint("run the node as the directory's owner (in a container: with --user), or run as root: chown -R %d:%d %s", os.Getuid(), os.Getgid(), n.cfg.DataDir)
+	} else if err != nil || !ok {
 		return errors.Join(api.Errorf(api.CodeConflict, "another node is running with the data directory %s", n.cfg.DataDir).
 			WithHint("stop it, or choose another directory with --data-dir"), err)
 	}
