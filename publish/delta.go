@@ -147,7 +147,7 @@ func (p *Publisher) allCanRebuild(ctx context.Context, old trust.Target) bool {
 			!slices.ContainsFunc(a.Presence.Installed, func(in api.Installed) bool { return in.Name == name && in.Version == version })
 	})
 	if len(agents) > 0 {
-		p.warn(fmt.Sprintf("a short delta from %s is left out: agents of 1fa3513 or earlier have that version and cannot apply it (%d, such as %s)", version, len(agents), agents[0].ID),
+		p.warn(fmt.Sprintf("a short delta from %s is left out: agents of 0.3.0 or earlier have that version and cannot apply it (%d, such as %s)", version, len(agents), agents[0].ID),
 			"upgrade these agents and publish again, or add --delta-from "+version+": they then download the delta and the whole payload")
 	}
 	return len(agents) == 0
@@ -164,7 +164,7 @@ func (p *Publisher) allOpenZips(ctx context.Context, old trust.Target) bool {
 	if err != nil {
 		p.warn(what+"the agents could not be listed: "+err.Error(), "publish as an operator who may list them")
 	} else if len(agents) > 0 {
-		p.warn(fmt.Sprintf("%sagents of b90709c or earlier cannot apply it, and some are that old or have not polled lately (%d, such as %s)", what, len(agents), agents[0].ID),
+		p.warn(fmt.Sprintf("%sagents of 0.4.0 or earlier cannot apply it, and some are that old or have not polled lately (%d, such as %s)", what, len(agents), agents[0].ID),
 			"upgrade or revoke these agents before you publish the next version")
 	}
 	return err == nil && len(agents) == 0

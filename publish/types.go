@@ -10,7 +10,7 @@ import (
 	"redflag/trust"
 )
 
-// The CLIs up to 1fa3513 refuse all of a role's metadata if it has one target of a type that they do
+// The CLIs up to 0.3.0 refuse all of a role's metadata if it has one target of a type that they do
 // not know. Later ones keep such a target as it is.
 
 // firstTypes are the install types that every released CLI knows.
@@ -22,17 +22,17 @@ func lastWithout(kind api.InstallType) string {
 	case slices.Contains(firstTypes, kind):
 		return ""
 	case kind == api.InstallPatches:
-		return "d6536bc"
+		return "0.1.0"
 	case slices.Contains([]api.InstallType{api.InstallMSI, api.InstallEXE, api.InstallRAUC, api.InstallSWUpdate}, kind):
-		return "993e4e2"
+		return "0.2.0"
 	}
-	return "1fa3513"
+	return "0.3.0"
 }
 
 // formOf names what a CLI must know to read an install, and returns the last released version that does not.
 func formOf(how *api.Install) (form, last string) {
 	if how.Kind() == api.InstallMSI && how.Product != "" {
-		return "msi with --product", "1fa3513"
+		return "msi with --product", "0.3.0"
 	}
 	return string(how.Kind()), lastWithout(how.Kind())
 }

@@ -25,8 +25,8 @@ func TestFirstPayloadOfANewTypeWarns(t *testing.T) {
 		repo.PublishTarget(target)
 	}
 	require.Len(t, warnings, 3)
-	require.Contains(t, warnings[0], "type rauc: from now on a CLI of 993e4e2 or earlier")
-	require.Contains(t, warnings[2], "type msi with --product: from now on a CLI of 1fa3513 or earlier")
+	require.Contains(t, warnings[0], "type rauc: from now on a CLI of 0.2.0 or earlier")
+	require.Contains(t, warnings[2], "type msi with --product: from now on a CLI of 0.3.0 or earlier")
 }
 
 // The warning and the manual name each type that a released CLI does not know.
@@ -35,11 +35,11 @@ func TestTypesOfReleasedVersions(t *testing.T) {
 	require.NoError(t, err)
 	for _, kind := range api.InstallTypes {
 		last := ""
-		for _, version := range []string{"d6536bc", "993e4e2", "1fa3513"} {
-			exports, err := os.ReadFile("../e2e/compat/versions/" + version + "/exports.txt")
+		for _, release := range []struct{ version, commit string }{{"0.1.0", "d6536bc"}, {"0.2.0", "993e4e2"}, {"0.3.0", "1fa3513"}} {
+			exports, err := os.ReadFile("../e2e/compat/versions/" + release.commit + "/exports.txt")
 			require.NoError(t, err)
 			if !strings.Contains(string(exports), `InstallType = "`+string(kind)+`"`) {
-				last = version
+				last = release.version
 			}
 		}
 		require.Equal(t, last, lastWithout(kind), kind)
