@@ -1,4 +1,4 @@
-# `make demo` and `make test` need only Go and make.
+# `make demo`, `make test` and `make install` need only Go and make.
 
 # All targets build in the same way and so share the build cache, tools included. Without file
 # paths in the results, every checkout on a machine shares it too. The linker drops the data for
@@ -13,9 +13,11 @@ GOTESTSUM  := v1.13.0
 VULNCHECK  := v1.11.0
 # Later versions need modules that the public Go proxy does not have.
 NFPM       := v2.43.0
-VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION    ?= $(or $(shell sh packaging/version.sh),$(error This source has no version))
 LDFLAGS    := -s -w -X main.version=$(VERSION)
 ARGS       ?=
+PREFIX     ?= /usr/local
+PLATFORMS  := linux/amd64 linux/arm64 linux/arm linux/riscv64 darwin/arm64 windows/amd64
 comma      := ,
 
 DASHBOARD  := node/dashboard
@@ -32,6 +34,11 @@ help: ## Show this list
 build: pages ## Build bin/redflag, static; with the dashboard if Node.js is installed
 	@test -e bin/redflag || echo "Building bin/redflag. The first time, this takes several minutes."
 	go build $(if $(wildcard bin/redflag),,-v) -ldflags '$(LDFLAGS)' -o bin/redflag ./cmd/redflag
+
+# Behind sudo it installs what make build has left: root may have no Go, and must not own files of the checkout.
+.PHONY: install
+install: $(if $(and $(SUDO_USER),$(wildcard bin/redflag)),,build) ## Install the binary, its units and its man page (PREFIX=/usr/local DESTDIR=)
+	@sh packaging/install.sh '$(PREFIX)' '$(DESTDIR)'
 
 dashboard: $(PAGES) ## Build the dashboard that the binary embeds (needs Node.js 20)
 
@@ -112,7 +119,7 @@ test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and
 
 # One package at a time, because the long forms also require rates.
 test-release: export REDFLAG_TESTS := release
-test-release: old-binaries ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
+test-release: old-binaries bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
 	.ci/root trixie && .ci/root testing
 	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak simulate ARGS='-p 1 -timeout 45m'
 	$(MAKE) test-booted
@@ -219,10 +226,17 @@ fuzz-ci: ## Fuzz all decoders of untrusted bytes, two at a time
 package: pages $(GOBIN)/nfpm ## Build what a release has for this machine's architecture, in dist/
 	NFPM=$(GOBIN)/nfpm packaging/release.sh "$$(echo '$(VERSION)' | sed -E 's/^v//; /^[0-9]+\.[0-9]+/!s/^/0.0.0+/')" linux/$$(go env GOARCH)
 
-release: $(PAGES) $(GOBIN)/nfpm ## Build a release for all platforms in dist/ (VERSION=1.2.3)
-	@echo '$(VERSION)' | grep -qE '^[0-9]+\.[0-9]+\.[0-9]+$$' || { echo "Name the version: make release VERSION=1.2.3"; exit 2; }
+release: ## Build and sign a release in dist/, with its repositories and images (KEY=… URL=…; see docs/release.md)
+	@packaging/sign.sh '$(KEY)' '$(URL)'
+	@for program in podman $(if $(filter windows/%,$(PLATFORMS)),wixl); do \
+	  command -v $$program >/dev/null || { echo "A release needs $$program. On Debian, run: apt install $$program"; exit 2; }; done
 	@test -z "$$(git status --porcelain)" || { echo "A release is built from a commit: commit or stash your changes first."; exit 1; }
-	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) linux/amd64 linux/arm64 linux/arm linux/riscv64 darwin/arm64 windows/amd64
+	@test '$(VERSION)' = "$$(cat VERSION)" && test '$(VERSION)' = "$$(sh packaging/version.sh)" || \
+	  { echo "This commit is no release $(VERSION). Write the number of the release into the file VERSION and into the first heading of CHANGELOG.md, and commit."; exit 2; }
+	$(MAKE) $(PAGES) $(GOBIN)/nfpm
+	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) $(PLATFORMS)
+	packaging/image.sh dist
+	packaging/sign.sh '$(KEY)' '$(URL)' dist
 
 # Directories of released versions have the name of their commit or tag. in-source starts a recipe in a
 # temporary copy of such a version's source.
@@ -245,6 +259,11 @@ record-release: ## Record what a version offers and stores, for later ones to ke
 
 bin/releases/redflag-%:
 	@$(call in-source,$*); go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag
+
+# The packages of a released version, as its own Makefile builds them, without the dashboard.
+bin/releases/packages-%: | $(GOBIN)/nfpm
+	@mkdir -p $(@D); $(call in-source,$*); SOURCE_DATE_EPOCH=$$(git -C $(CURDIR) log -1 --format=%ct "$$commit") \
+	  make package VERSION=$* NPM= GOBIN=$(GOBIN); mv dist $(CURDIR)/$@
 
 old-binaries: $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Build the binaries of all released versions from their commits
 

@@ -1,4 +1,19 @@
-# docker build -f packaging/Dockerfile . (after make build)
+# After make build: docker build -f packaging/Dockerfile --target node .
+# The binary has Mozilla's root certificates, and uses them unless you mount others in /etc/ssl/certs.
+FROM scratch AS directories
+WORKDIR /empty
+
+# The image of a release.
+FROM scratch AS node
+COPY --from=directories --chown=65532:65532 /empty /data
+COPY --from=directories --chown=65532:65532 /empty /tmp
+COPY bin/redflag /redflag
+USER 65532:65532
+VOLUME /data
+EXPOSE 7420 7421
+ENTRYPOINT ["/redflag"]
+
+# Without --target the image runs as root, who owns the volumes that versions before 1.0.0 have filled.
 FROM scratch
 COPY bin/redflag /redflag
 VOLUME /data

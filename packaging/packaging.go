@@ -1,5 +1,5 @@
 // Package packaging contains the systemd units and init scripts, and the configuration of the Debian,
-// RPM and MSI packages.
+// RPM and MSI packages, and the scripts that build, sign and install a release.
 //
 // It owns the hardening of the units. It must never contain a path that exists on one
 // machine only.

@@ -8,7 +8,7 @@ version=$1
 shift
 
 umask 022
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date -r VERSION +%s)}
 export SOURCE_DATE_EPOCH CGO_ENABLED=0 GOARM=7 LC_ALL=C
 repo=$PWD
 out=$repo/dist
@@ -44,8 +44,8 @@ for platform in "$@"; do
   tar --create --directory "$stage" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
     --owner=0 --group=0 --numeric-owner "redflag-$version" |
     gzip --no-name >"$out/redflag_${version}_${os}_$arch.tar.gz"
-  if [ "$os" = windows ]; then # the version of an MSI has numbers only
-    (cd "$root" && wixl --arch x64 -D "Version=${version%%[-+]*}" -D Files=. \
+  if [ "$os" = windows ]; then # the version of an MSI has three numbers only
+    (cd "$root" && wixl --arch x64 -D "Version=$(cut -d. -f1-3 <<<"${version%%[-+]*}")" -D Files=. \
       --output "$out/redflag_${version}_$arch.msi" "$repo/packaging/redflag.wxs")
   fi
   [ "$os" = linux ] || continue

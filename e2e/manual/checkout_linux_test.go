@@ -71,13 +71,21 @@ func buildsInACheckout(r *reader) {
 	// Compiling for the other platforms of a release takes many minutes.
 	if tier.Long() {
 		you.patience = 30 * time.Minute
-		r.open("docs/release.md").skipTo("make release").rest(you)
+		// The checkout may be between two releases.
+		you.run(`echo 1.0.0 >VERSION; sed -i '0,/^## .*/s//## 1.0.0/' CHANGELOG.md
+git -c user.name=reader -c user.email=reader@example.invalid commit -qam 'Release 1.0.0' --allow-empty`)
+		r.open("docs/release.md").with("gpg --quick", "gpg --batch --passphrase '' --quick").skipTo("--quick-generate-key").rest(you)
+		you.run("cd dist")
+		r.open("docs/release.md").through("gpgv", you)
+		you.run("cd ..")
 		you.run("git add e2e/compat/versions/1.0.0 && git -c user.name=reader -c user.email=reader@example.invalid commit -qm 'Record 1.0.0'")
 	} else {
 		you.run("make package VERSION=1.0.0")
 	}
 	you.run("cd dist")
-	r.open("docs/release.md").with("amd64", "$(go env GOARCH)").through("tar xf", you)
+	p = r.open("docs/release.md").with("amd64", "$(go env GOARCH)")
+	p.skipTo("sha256sum").through("sha256sum", you)
+	p.skipTo("tar xf").through("tar xf", you)
 	you.run("redflag-1.0.0/bin/redflag --version | grep 1.0.0; cd ..")
 	r.open("docs/release.md").skipTo("make module-path").through("make module-path", you)
 	you.run("go list example.org/owner/redflag/api")
