@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
 )
 
@@ -16,7 +17,7 @@ type fleet struct {
 	rollout     string // of the patch set
 }
 
-// patchesAFleet follows the page with machines that have never fetched their package lists.
+// patchesAFleet follows the page with machines that have no package lists.
 func patchesAFleet(r *reader) {
 	r.needs("apt-ftparchive", "gpg", "busybox")
 	source, canary, other := r.bareMachine("deb"), r.bareMachine("till-1"), r.bareMachine("till-2")
@@ -24,11 +25,13 @@ func patchesAFleet(r *reader) {
 	source.run("sh distribution.sh openssl=3.0.15-1; busybox httpd -h www")
 	for _, till := range []*machine{canary, other} {
 		till.installFromSource("openssl")
-		till.run("rm -r /var/lib/apt/lists/*")
 	}
 	source.run("sh distribution.sh openssl=3.0.22-1")
 
 	f := newFleet(r, r.bareMachine("eu1"), canary, other)
+	for _, till := range f.tills {
+		till.run("rm -r /var/lib/apt/lists/*")
+	}
 	f.you.run(hurry)
 	f.enrol()
 	f.scan(source)
@@ -57,14 +60,15 @@ func patchesAFleet(r *reader) {
 	other.await("dpkg-query --show openssl", "3.0.23-1")
 }
 
-// newFleet installs the package, starts the node, and creates the keys.
+// newFleet installs the package from a repository on the reader's computer, starts the node, and creates the keys.
 func newFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	f := &fleet{bookmark: r.open("first-patch-day.md"), you: r.bareMachine("you"), server: server, tills: tills}
-	all := append([]*machine{f.you, server}, tills...)
-	for _, m := range all {
-		m.fetch(".", r.deb)
-	}
-	f.onEach("apt install", all)
+	r.needs("busybox")
+	const address = "http://packages.example.org"
+	f.you.fetch(".", harness.SignedRelease(r.t, address))
+	f.you.run("busybox httpd -h dist")
+	r.resolve(f.you, "packages.example.org")
+	f.with("https://packages.example.org", address).onEach("apt install", append([]*machine{f.you, server}, tills...))
 	f.through("enable --now", server)
 
 	server.await("redflag nodes --credential "+firstCredential, "leader")
@@ -84,10 +88,10 @@ func (f *fleet) enrol() {
 	f.onEach("99no-unattended", f.tills)
 }
 
-// scan allows a package source, which is in a private network, and scans.
+// scan allows a package source and RedFlag's repository, which are in a private network, and scans.
 func (f *fleet) scan(source *machine) {
 	hosts := strings.Fields(f.through("indextargets", f.tills[0]))
-	f.with("deb.example.org", strings.Join(append(hosts, source.ip), ","))
+	f.with("deb.example.org", strings.Join(append(hosts, source.ip, f.you.ip), ","))
 	require.NotContains(f.t, f.through("redflag patches", f.you), "warning")
 }
 
