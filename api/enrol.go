@@ -116,8 +116,10 @@ type CreateTokenResponse struct {
 	// server.
 	Authority []byte `json:"authority"`
 	RootHash  []byte `json:"root_hash,omitempty"`
-	// Contact says where machines enrol, and Lines are the commands that enrol an agent there.
+	// Contact says where machines enrol. Paste has the commands with which people enrol an agent there.
+	// Lines do the same for scripts: each is one line that any shell runs.
 	Contact EnrolContact `json:"contact,omitzero"`
+	Paste   EnrolLines   `json:"paste,omitzero"`
 	Lines   EnrolLines   `json:"lines,omitzero"`
 }
 
@@ -129,7 +131,7 @@ type EnrolContact struct {
 }
 
 // EnrolLines are shell commands that enrol a Linux machine and start its agent. They contain the
-// token. Further flags of "redflag agent enrol" can be appended to them.
+// token. Further flags of "redflag agent enrol" can be appended to the first line of each.
 type EnrolLines struct {
 	Package string `json:"package"` // for a machine that has the binary
 	Curl    string `json:"curl"`    // fetches the binary from a node first

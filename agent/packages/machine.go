@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/packages/apt"
 	"redflag/agent/packages/lists"
 	"redflag/agent/system"
 	"redflag/api"
@@ -25,6 +26,12 @@ type Machine struct {
 
 // Of returns the machine with its package managers.
 func Of(s *system.System) *Machine { return With(s, managers(s)...) }
+
+// Guest returns this machine for an agent that only looks at it, even as root. apt writes its cache and its
+// log to dir, and the other package managers to the directory for temporary files.
+func Guest(dir string) *Machine {
+	return Of(&system.System{Untouched: true, Apt: apt.WritingTo(dir)})
+}
 
 // With returns the machine with the given package managers.
 func With(s *system.System, managers ...Manager) *Machine {

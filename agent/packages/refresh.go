@@ -146,7 +146,7 @@ func (m *Machine) lastRefresh() time.Time {
 	return info.ModTime()
 }
 
-func (m *Machine) mayChange() bool { return patchset.Writable(m.Path("usr")) == nil }
+func (m *Machine) mayChange() bool { return !m.Untouched && patchset.Writable(m.Path("usr")) == nil }
 
 func allowed(s lists.Source, origins api.Origins) bool {
 	return slices.ContainsFunc(s.URLs, func(address string) bool {

@@ -54,7 +54,7 @@ func TestRefusedOptions(t *testing.T) {
 func runFrom(t *testing.T, binary string) {
 	t.Helper()
 	executable = func() (string, error) { return binary, nil }
-	t.Cleanup(func() { executable = os.Executable })
+	t.Cleanup(func() { executable = ownPath })
 }
 
 func TestPathsThatTheUnitHides(t *testing.T) {

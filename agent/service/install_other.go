@@ -44,7 +44,14 @@ var plainPath = regexp.MustCompile(`^/[\pL\pN_./+@:,=~-]+$`)
 var hiddenPath = regexp.MustCompile(`^/(tmp|var/tmp|root|home|run/user)(/|$)`)
 
 // executable returns the path of this binary. Tests replace it, because theirs is in a hidden directory.
-var executable = os.Executable
+var executable = ownPath
+
+func ownPath() (string, error) {
+	if path, err := os.Executable(); err == nil {
+		return path, nil
+	}
+	return exec.LookPath(os.Args[0]) // a chroot may lack /proc
+}
 
 // Install makes this binary a service, and starts it.
 func Install(ctx context.Context, o Options) (Result, error) {
@@ -66,6 +73,9 @@ func Install(ctx context.Context, o Options) (Result, error) {
 	}
 	if o.NoStart {
 		return Result{kept + "wrote " + p.path, shellLine(append(p.enable, p.start)...)}, nil
+	}
+	if o.Offline {
+		return Result{kept + "the agent is enabled as " + filepath.Base(p.path), "boot this system"}, run(ctx, []string{"systemctl", "--root=/", "enable", Name})
 	}
 	if o.System || o.Restart || len(o.Config) > 0 { // a running agent does not have the new settings yet
 		p.start[slices.Index(p.start, "start")] = "restart"
@@ -143,7 +153,7 @@ func (p plan) write(ctx context.Context, o Options) (kept string, _ error) {
 		}
 	}
 	files := map[string]string{p.path: p.source}
-	if o.KeepUnit && run(ctx, []string{"systemctl", "cat", Name}) == nil {
+	if o.KeepUnit && hasUnit(ctx, o.Offline) {
 		delete(files, p.path)
 	} else if err := p.checkVisible(binary, o); err != nil {
 		return "", err
@@ -171,6 +181,16 @@ func (p plan) write(ctx context.Context, o Options) (kept string, _ error) {
 		}
 	}
 	return kept, nil
+}
+
+// hasUnit reports whether systemd has a unit for the agent.
+func hasUnit(ctx context.Context, offline bool) bool {
+	if !offline {
+		return run(ctx, []string{"systemctl", "cat", Name}) == nil
+	}
+	return slices.ContainsFunc([]string{"/etc", "/usr/lib", "/lib"}, func(dir string) bool {
+		return exists(filepath.Join(dir, "systemd/system", packaging.AgentUnit))
+	})
 }
 
 // dropIn returns the path of the file that lifts the sandbox of a unit.

@@ -5,7 +5,10 @@
 package service
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"redflag/internal/configfile"
@@ -30,6 +33,8 @@ type Options struct {
 	KeepUnit bool
 	// NoStart writes the service's files without starting the service.
 	NoStart bool
+	// Offline enables the unit without a running systemd, for the next boot.
+	Offline bool
 	// Config has flags of the agent to set in its configuration file.
 	Config map[string]any
 	// Restart makes a running agent read its configuration again.
@@ -38,6 +43,17 @@ type Options struct {
 
 // Result says what Install has done, and which command a user runs next.
 type Result struct{ Done, Next string }
+
+// InChroot reports whether this process has another root directory than the first process of the machine, or
+// lacks /proc to tell. Only root gets a true answer.
+func InChroot() bool {
+	first, err := os.Stat("/proc/1/root")
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	own, err := os.Stat("/")
+	return err == nil && !os.SameFile(first, own)
+}
 
 // configure sets flags in the configuration file, and keeps its other flags.
 func configure(flags map[string]any) error {

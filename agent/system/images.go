@@ -19,13 +19,14 @@ import (
 const engineTime = 20 * time.Second
 
 // engines returns the paths of the engines that can be asked, and whether these are all. A Docker that is switched
-// off is left out: its socket would start it, and it would then rewrite the firewall.
+// off is left out: its socket would start it, and it would then rewrite the firewall. Podman creates its
+// storage at the first question.
 func (s *System) engines(ctx context.Context) (programs []string, all bool) {
 	all = true
 	for _, engine := range []string{"docker", "podman"} { // they have the same options
 		switch program := s.Program(engine); {
 		case program == "":
-		case engine == "docker" && s.startsOnUse(ctx, engine):
+		case s.Untouched, engine == "docker" && s.startsOnUse(ctx, engine):
 			all = false
 		default:
 			programs = append(programs, program)

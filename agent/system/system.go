@@ -30,6 +30,9 @@ type System struct {
 	AgentLists string
 	// Metered overrides what NetworkManager says of the machine's link; nil asks it.
 	Metered *bool
+	// Untouched forbids changes to the packages of the machine, and makes a scan do without what would write to
+	// it: container engines, and the caches, locks and logs of dnf and zypper. Apt has to redirect those of apt.
+	Untouched bool
 
 	metered metering
 }

@@ -163,6 +163,7 @@ func (b *browser) makesToken(m *harness.Mesh, via *harness.Proc) {
 	token := b.eval(`document.querySelector('[role="dialog"] pre').innerText`)
 	b.see("On a machine that has only curl")
 	require.Equal(b.t, 3, strings.Count(b.eval("document.body.innerText"), token), "both lines have the token")
+	b.see("--token - <<< " + token)
 	b.shoot("new-token-lines")
 	m.Start("fresh", "agent", "--id", "fresh", "--region", "eu", "--data-dir", m.Path("fresh"),
 		"--node", via.Runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token)

@@ -13,6 +13,8 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -30,31 +32,46 @@ func enrolLines(m *harness.Mesh, flags ...string) api.EnrolLines {
 	token, text, err := m.Try(append([]string{"token", "create"}, flags...)...)
 	require.NoError(m.T, err, text)
 	require.Regexp(m.T, `^rf1\.\S+\n$`, token, "scripts read the bare token")
-	lines := regexp.MustCompile(`sh -c .*REDFLAG_TOKEN=.*`).FindAllString(text, -1)
-	require.Len(m.T, lines, 2, text)
-	return api.EnrolLines{Package: lines[0], Curl: lines[1]}
+	lines := api.EnrolLines{
+		Package: regexp.MustCompile(`(?m)^redflag agent enrol .*`).FindString(text),
+		Curl:    regexp.MustCompile(`(?ms)^sh -es .*^END$`).FindString(text),
+	}
+	require.NotEmpty(m.T, lines.Package, text)
+	require.NotEmpty(m.T, lines.Curl, text)
+	return lines
 }
+
+// withFlags appends flags to the first line of a command.
+func withFlags(command, flags string) string {
+	return strings.Replace(command+"\n", "\n", " "+flags+"\n", 1)
+}
+
+// inBash returns a script for sh that types a command into bash.
+func inBash(command string) string { return "bash <<'TYPED'\n" + command + "\nTYPED" }
 
 // A machine with the real systemd is enrolled by each of the two lines. At the end it is cleaned
 // with the commands of uninstall.md.
 func TestOneLineEnrols(t *testing.T) {
 	t.Parallel()
-	tier.Programs(t, "curl", "systemctl", "dpkg-deb")
+	tier.Programs(t, "curl", "systemctl", "dpkg-deb", "sudo", "gzip")
 	bin := harness.Binary(t)
 	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, bin, "1.0"))
+	r.Must("echo 127.0.1.1 " + r.Agent + " >>/etc/hosts") // sudo looks the name up
 	lines := enrolLines(r.Mesh, "--seats", "2")
 	paste := func(line, id, unit string) {
-		require.Contains(t, r.Must(line+" --system --id "+id), "enrolled as "+id)
+		require.Contains(t, r.Must(inBash("sudo "+withFlags(line, "--system --id "+id))), "enrolled as "+id)
 		r.Eventually(id+" polls", func() bool { return strings.Contains(r.Run("agents", "--select", "agent:"+id), " idle ") })
 		require.Contains(t, r.Must("systemctl show --property=FragmentPath redflag-agent"), unit)
 		require.NotContains(t, r.Must("cat /etc/redflag/*"), "rf1.")
 	}
 	refused := func(line, why string) {
-		out, err := r.Sh(line)
+		out, err := r.Sh(inBash(line))
 		require.Error(t, err, out)
 		require.Contains(t, out, why)
 	}
 	refused(lines.Package+" --id other", "agent.yaml has "+r.Agent)
+	refused("redflag agent enrol --token - </dev/null", "standard input has no token")
+	refused("redflag agent enrol --token - </dev/zero", "is longer than")
 	r.Must("systemctl stop redflag-agent && rm -r /etc/redflag /var/lib/redflag-agent")
 	paste(lines.Package, r.Agent+"-package", "/lib/systemd/system/")
 
@@ -64,9 +81,16 @@ func TestOneLineEnrols(t *testing.T) {
 	binary, err := os.ReadFile(bin)
 	require.NoError(t, err)
 	sum := fmt.Sprintf("%x", sha256.Sum256(binary))
-	r.Write("/usr/local/bin/redflag."+sum+".part", "another beginning", 0o644)
+	part := "/usr/local/bin/redflag." + sum + ".gz.part"
+	r.Write(part, "another beginning", 0o644)
 	refused(lines.Curl, "the download is damaged")
-	r.Write("/usr/local/bin/redflag."+sum+".part", string(binary[:1<<20]), 0o644) // left by an interrupted download
+	require.Empty(t, r.Must("find /usr/local/bin -name 'redflag*'"))
+	size := r.Must(fmt.Sprintf(`curl -fsSk -H 'Authorization: Bearer %s' -o %s -w '%%{size_download}' https://%s/v1/enrol/binaries/linux-%s/gzip`,
+		regexp.MustCompile(`rf1\.\S+`).FindString(lines.Package), part, r.First.Runtime.Mesh, runtime.GOARCH))
+	compressed, err := strconv.Atoi(size)
+	require.NoError(t, err)
+	require.Less(t, compressed, len(binary)*3/5)
+	r.Must("truncate --size 1M " + part) // left by an interrupted download
 	paste(lines.Curl, r.Agent+"-curl", "/etc/systemd/system/")
 	require.Equal(t, sum+"  /usr/local/bin/redflag", r.Must("sha256sum /usr/local/bin/redflag*"))
 	require.Contains(t, r.Must(lines.Curl), "enrolled already as "+r.Agent+"-curl")

@@ -22,7 +22,9 @@ func deploysServices(r *reader) {
 	us1.write("/etc/redflag/node.yaml", p.file("id: us1"))
 	p.with("rf1.…", tokenIn(p.through("--kind node", you))).through("enable --now", us1)
 	you.awaitNode("us1", "voter")
-	kiosk.run("sudo " + packageLineIn(p.through("--seats 500", you)) + " --system")
+	printed := p.through("--seats 500", you)
+	p.with("rf1.…", tokenIn(printed)).through("agent enrol", kiosk)
+	kiosk.run("sudo " + packageLineIn(printed) + " --system")
 	you.awaitAgent("kiosk-17")
 
 	spare.write("/etc/redflag/agent.yaml", p.file("site: berlin"))

@@ -7,23 +7,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// followsTheREADME sets up three hosts and a machine that has only curl.
-func followsTheREADME(r *reader) {
+// runsWithoutPackages starts three nodes by hand, and enrols a machine that has only curl.
+func runsWithoutPackages(r *reader) {
 	you, eu1, us1, ap1, kiosk := r.machine("you"), r.machine("eu1"), r.machine("us1"), r.machine("ap1"), r.bareMachine("kiosk-17")
-	p := r.open("README.md").skipTo("--id eu1")
-	p.start("--id eu1", eu1)
+	node := func(id, region string) string {
+		return "redflag node --id " + id + " --region " + region + " --data-dir /var/lib/redflag-node --mesh-listen " + id + ".example.org:7420 --api-listen 0.0.0.0:7421"
+	}
+	eu1.start(node("eu1", "eu-west"))
 	you.operate(eu1)
-	p.with("rf1.…", tokenIn(p.through("--kind node", you)))
-	p.start("--id us1", us1)
-	p.start("--id ap1", ap1)
+	you.run("redflag keys init")
+	token := tokenIn(you.run("redflag token create --kind node --seats 2"))
+	us1.start("REDFLAG_TOKEN=" + token + " " + node("us1", "us-east") + " --join eu1.example.org:7420")
+	ap1.start("REDFLAG_TOKEN=" + token + " " + node("ap1", "ap-south") + " --join eu1.example.org:7420")
 	you.awaitNode("us1", "voter")
 	you.awaitNode("ap1", "voter")
-	kiosk.run(curlLineIn(p.through("--seats 500", you)))
+	kiosk.run("sudo " + curlLineIn(you.run("redflag token create --seats 500 --ttl 3d --region eu-west --label site=berlin")))
 	you.awaitAgent("kiosk-17")
-	you.run("echo payload >app-1.4.0.bin")
-	p.through("--watch", you)
+	you.run(`echo payload >app-1.4.0.bin
+redflag publish ./app-1.4.0.bin --name app --version 1.4.0
+redflag settings set debug=true --agent kiosk-17 --for 1h
+redflag rollout create app --version 1.4.0 --to label:site=berlin --watch
+redflag swarm`)
 	kiosk.run("grep payload /var/lib/redflag-agent/artifacts/app/current/app-1.4.0.bin")
-	p.start("redflag dashboard", you)
+	you.start("redflag dashboard")
 	you.await("curl -sS $(grep -om1 'http://[^ ]*' /var/log/services.log)", "RedFlag")
 	you.run("redflag --help; redflag values --help; redflag notify --help")
 
@@ -43,7 +49,7 @@ func followsTheREADME(r *reader) {
 	require.Empty(r.t, kiosk.run("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 }
 
-// followsTheQuickStart types the quick start into one shell. Before the end, it types the pages that use its cluster.
+// followsTheQuickStart types the page of the practice cluster into one shell. Before the end, it types the pages that use its cluster.
 func followsTheQuickStart(r *reader) {
 	you := r.machine("you")
 	quick := r.open("quickstart.md").skipTo("mkdir")

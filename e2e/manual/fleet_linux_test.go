@@ -81,10 +81,9 @@ func newFleet(r *reader, server *machine, tills ...*machine) *fleet {
 }
 
 func (f *fleet) enrol() {
-	line := packageLineIn(f.through("token create", f.you))
-	for _, till := range f.tills {
-		till.run("sudo " + line)
-	}
+	printed := f.through("token create", f.you)
+	require.Contains(f.t, f.text, "sudo "+strings.Replace(packageLineIn(printed), tokenIn(printed), "rf1.…", 1)+"\n", "the page shows the printed line")
+	f.with("rf1.…", tokenIn(printed)).onEach("agent enrol", f.tills)
 	f.onEach("99no-unattended", f.tills)
 }
 

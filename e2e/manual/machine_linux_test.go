@@ -155,6 +155,6 @@ var (
 	tokenIn       = regexp.MustCompile(`rf1\.[\w.-]+`).FindString
 	rolloutIn     = regexp.MustCompile(`(?m)^r-[0-9A-Z]+`).FindString
 	correlationIn = regexp.MustCompile(`\b[0-9a-f]{32}\b`).FindString
-	packageLineIn = regexp.MustCompile(`sh -c .*REDFLAG_TOKEN=.* redflag agent enrol .*`).FindString
-	curlLineIn    = regexp.MustCompile(`sh -c .*REDFLAG_TOKEN=.*curl.*`).FindString
+	packageLineIn = regexp.MustCompile(`(?m)^redflag agent enrol .*`).FindString
+	curlLineIn    = regexp.MustCompile(`(?ms)^sh -es .*^END$`).FindString
 )

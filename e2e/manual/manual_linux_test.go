@@ -32,7 +32,7 @@ var readers = []struct {
 	{"patches", patchesMachines},
 	{"containers", runsContainers},
 	{"first patch day", patchesAFleet},
-	{"readme", followsTheREADME},
+	{"without packages", runsWithoutPackages},
 	{"keys", sharesKeys},
 	{"sign-in", letsPeopleIn},
 	{"sites", feedsAShipFromAStick},

@@ -47,6 +47,7 @@ func TestDemo(t *testing.T) {
 	require.True(t, s.LeaderCaughtUp, progress)
 	require.True(t, s.AgentKilled, progress)
 	require.Len(t, s.WAN, 3)
+	require.Contains(t, progress, "pending updates", "found, or why not")
 
 	require.Equal(t, 4, s.Update.Installed)
 	require.Less(t, s.Update.Fetched, s.Payload/10, "the second version travels as a delta")

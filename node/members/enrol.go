@@ -35,6 +35,7 @@ type Members struct {
 	log     hclog.Logger
 
 	binaries    Binaries
+	gzipped     gzipped
 	enrolments  web.LiveRate // of all
 	shares      web.Sources  // by token, or by agent for renewals
 	confirmed   confirmations

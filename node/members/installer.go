@@ -1,6 +1,7 @@
 package members
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -48,7 +49,8 @@ func (m *Members) addLines(resp *api.CreateTokenResponse) {
 	}
 	token := pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority, RootHash: hex.EncodeToString(resp.RootHash)}
 	resp.Contact = at
-	resp.Lines, _ = enrol.Lines(token.Encode(), at) // there are no lines until the cluster has a root
+	resp.Paste, _ = enrol.Paste(token.Encode(), at) // there are no lines until the cluster has a root
+	resp.Lines, _ = enrol.Lines(token.Encode(), at)
 }
 
 // authority returns the certificate of the signing CA, in PEM.
@@ -87,7 +89,7 @@ func (m *Members) serveBinaryHash(r *http.Request) (any, error) {
 	return web.Raw{ContentType: "text/plain", Body: hex.AppendEncode(nil, sum.Sum(nil))}, err
 }
 
-// serveBinary serves a binary, or the rest of it if the request has the header "Range: bytes=FROM-".
+// serveBinary serves a binary to a machine without gzip.
 func (m *Members) serveBinary(r *http.Request) (any, error) {
 	f, err := m.openBinary(r.PathValue("platform"))
 	if err != nil {
@@ -97,15 +99,34 @@ func (m *Members) serveBinary(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	out := web.Stream{Name: "redflag", Size: size, Close: f.Close}
+	return m.resumable(r, web.Stream{Name: "redflag", Size: size, Close: f.Close}, f), nil
+}
+
+// serveGzip serves a binary as a gzip file. A content encoding would not do: curl cannot resume one.
+func (m *Members) serveGzip(r *http.Request) (any, error) {
+	f, err := m.openBinary(r.PathValue("platform"))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := m.gzipped.of(f)
+	if err != nil {
+		return nil, err
+	}
+	return m.resumable(r, web.Stream{Name: "redflag.gz", Size: int64(len(b)), Close: func() error { return nil }}, bytes.NewReader(b)), nil
+}
+
+// resumable makes a stream send content, or the rest of it if the request has the header "Range: bytes=FROM-".
+func (m *Members) resumable(r *http.Request, out web.Stream, content io.ReaderAt) web.Stream {
+	size := out.Size
 	from, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimPrefix(r.Header.Get("Range"), "bytes="), "-"), 10, 64)
 	if from > 0 && from < size { // a server may ignore any range (RFC 9110)
 		out.Size, out.Part = size-from, fmt.Sprintf("bytes %d-%d/%d", from, size-1, size)
 	}
-	rest := io.NewSectionReader(f, size-out.Size, out.Size)
+	rest := io.NewSectionReader(content, size-out.Size, out.Size)
 	out.Write = func(w io.Writer) error { _, err := io.Copy(w, rest); return err }
 	web.Limit(r.Context(), m.binaries.Caps)
-	return out, nil
+	return out
 }
 
 func (m *Members) openBinary(platform string) (*os.File, error) {

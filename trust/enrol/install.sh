@@ -2,6 +2,7 @@
 # Installs the binary of a node on this machine, and enrols the machine:
 # install.sh NODE FLAG..., with the flags of `redflag agent enrol` and REDFLAG_TOKEN.
 # It runs in a temporary directory with the file ca, whose hash the caller has checked.
+# The lines of all released versions call it in this way.
 set -eu
 node=$1
 shift
@@ -37,7 +38,7 @@ architecture() {
   esac
 }
 
-complete() { echo "$sum  $part" | sha256sum -c >/dev/null 2>&1; }
+complete() { test -f "$part" && $unpack <"$part" 2>/dev/null | sha256sum | grep -q "^$sum "; }
 
 # download continues where an earlier attempt has stopped: on a thin link it can take an hour.
 download() {
@@ -45,7 +46,11 @@ download() {
   status=$(get "$from/sha256" --silent --show-error --output answer --write-out '%{http_code}')
   test "$status" = 200 || fail "$(field message)" "$(field hint)"
   sum=$(cat answer)
-  part=$binary.$sum.part
+  new=$binary.$sum.part
+  part=$new unpack=cat
+  if command -v gzip >/dev/null; then
+    from=$from/gzip part=$binary.$sum.gz.part unpack='gzip -dc'
+  fi
   (umask 022 && mkdir -p "${binary%/*}")
   echo "Fetching $binary from $node." >&2
   tries=0
@@ -55,9 +60,13 @@ download() {
     sleep $tries
   done
   complete || { rm -f "$part"; fail "the download is damaged" "paste the line again"; }
-  chmod 755 "$part"
-  sync "$part" 2>/dev/null || sync
-  mv "$part" "$binary"
+  if test "$part" != "$new" && ! $unpack <"$part" >"$new"; then
+    rm -f "$new"
+    fail "the download cannot be unpacked" "make room in ${binary%/*}, and paste the line again"
+  fi
+  chmod 755 "$new"
+  sync "$new" 2>/dev/null || sync
+  mv "$new" "$binary"
   rm -f "$binary".*.part
 }
 

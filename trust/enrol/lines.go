@@ -20,39 +20,47 @@ import (
 //go:embed install.sh
 var Script string
 
-// fetch gets the CA's certificate from the first node that answers, compares its hash, and trusts
-// nothing else from then on: --capath replaces the system's CAs. The token is sent only after this check.
-const fetch = `cd "$(mktemp -d)"; ` +
-	`for n in %s; do curl -fsSk -m 30 -o ca https://$n/v1/enrol/ca && break; done; ` +
-	`echo "%x  ca" | sha256sum -c; ` +
-	`curl -fsSO --cacert ca --capath . --connect-to ::$n https://` + pki.NodeServerName + `/v1/enrol/install.sh; ` +
-	`sh install.sh $n "$@"`
+// installed needs a shell with here-strings, such as bash. An echo and a pipe would be two commands, and
+// sudo or ssh in front of the line would apply to the echo.
+const installed = `redflag agent enrol %s --token - <<< %s`
 
-// withToken runs a script with the token in its environment, and never among the arguments of sudo, which ps and the
-// system log show. Whatever is put in front of the line applies only to the first shell. That one reports its user and
-// its variables, and the second runs the script with both. It is one pipeline, so that "A && LINE" guards all of it.
-// A here-string would be shorter, but dash and BusyBox have none.
-const withToken = `sh -c 'id -u; export -p' | REDFLAG_TOKEN=%s sh -ec '` +
-	`read u; e=$(cat); test $u = $(id -u) && s= || s=sudo; ` +
-	`printf %%s "$e; export REDFLAG_TOKEN=$REDFLAG_TOKEN; $0" | $s sh -es -- "$@"' '%s' %s`
+// download gets the CA's certificate from the first node that answers, compares its hash, and trusts
+// nothing else from then on: --capath replaces the system's CAs. The token is sent only after this check.
+// The node may run an earlier version, so the last line must call Script as all versions expect.
+const download = `sh -es -- %s <<'END'
+export REDFLAG_TOKEN=%s
+cd "$(mktemp -d)"
+for node in %s; do curl -fsSk -m 30 -o ca https://$node/v1/enrol/ca && break; done
+echo "%x  ca" | sha256sum -c
+curl -fsSO --cacert ca --capath . --connect-to ::$node https://` + pki.NodeServerName + `/v1/enrol/install.sh
+sh install.sh $node "$@"
+END`
 
 var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
 
-// Lines returns the commands that enrol an agent with a token.
-func Lines(token string, at api.EnrolContact) (api.EnrolLines, error) {
+// Paste returns the commands that people paste to enrol an agent with a token. more are further flags of
+// "redflag agent enrol", which the caller vouches for.
+//
+// Each is one simple command with the token on its standard input. So it means the same after sudo, ssh HOST and
+// chroot DIR, and neither ps nor the log of sudo shows the token.
+func Paste(token string, at api.EnrolContact, more ...string) (api.EnrolLines, error) {
 	if err := check(token, at); err != nil {
 		return api.EnrolLines{}, err
 	}
+	flags := strings.Join(append([]string{flagsOf(at)}, more...), " ")
+	return api.EnrolLines{
+		Package: fmt.Sprintf(installed, flags, token),
+		Curl:    fmt.Sprintf(download, flags, token, strings.Join(at.Nodes, " "), sha256.Sum256([]byte(at.Certificate))),
+	}, nil
+}
+
+// flagsOf returns the flags of "redflag agent enrol" that say where to enrol.
+func flagsOf(at api.EnrolContact) string {
 	nodes := strings.Join(at.Nodes, ",")
 	if strings.Contains(nodes, "[") {
 		nodes = "'" + nodes + "'"
 	}
-	flags := fmt.Sprintf("--node %s --region %s", nodes, at.Region)
-	script := fmt.Sprintf(fetch, strings.Join(at.Nodes, " "), sha256.Sum256([]byte(at.Certificate)))
-	return api.EnrolLines{
-		Package: fmt.Sprintf(withToken, token, `"$@"`, "redflag agent enrol "+flags),
-		Curl:    fmt.Sprintf(withToken, token, script, flags),
-	}, nil
+	return fmt.Sprintf("--node %s --region %s", nodes, at.Region)
 }
 
 // check refuses parts that a shell would interpret, and a certificate that does not belong to the token's CA.

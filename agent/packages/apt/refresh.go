@@ -25,6 +25,11 @@ func (m *Manager) options() []string {
 	}, m.more)
 }
 
+// WritingTo returns the arguments that redirect all that apt writes during a scan to dir.
+func WritingTo(dir string) []string {
+	return []string{"-o", "Dir::Cache::pkgcache=" + filepath.Join(dir, fileCache), "-o", "Dir::Cache::srcpkgcache=", "-o", "Dir::Log=" + dir}
+}
+
 // TimerOff reports whether an administrator has switched apt's daily refresh off.
 func (m *Manager) TimerOff(ctx context.Context) bool {
 	text, _ := process.Ask(ctx, process.Question{ // after an error the timer counts as on

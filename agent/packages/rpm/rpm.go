@@ -66,8 +66,8 @@ func Older(a, b string) bool { return version.NewVersion(a).LessThan(version.New
 // Spec returns how package managers name a version of a package.
 func Spec(c api.PackageChange) string { return repomd.Spec(c.Name, c.Version, c.Arch) }
 
-// Confined reports whether the agent cannot write where package managers keep their locks, logs and caches. That is so
+// Confined reports whether the agent cannot or must not write where package managers keep their locks, logs and caches. That is so
 // under the agent's unit without the drop-in.
 func Confined(s *system.System) bool {
-	return s.Exists("var/cache") && patchset.Writable(s.Path("var/cache")) != nil
+	return s.Untouched || s.Exists("var/cache") && patchset.Writable(s.Path("var/cache")) != nil
 }

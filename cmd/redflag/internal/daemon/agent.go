@@ -11,6 +11,7 @@ import (
 
 	"redflag/agent"
 	"redflag/agent/install"
+	"redflag/agent/packages"
 	"redflag/agent/packages/transaction"
 	"redflag/agent/service"
 	"redflag/api"
@@ -22,7 +23,7 @@ import (
 
 func newAgentCommand() *cobra.Command {
 	var cfg agent.Config
-	var down, up, budget, metered, reboot string
+	var down, up, budget, metered, reboot, demoDir string
 	var windows, secretPaths []string
 	cmd := &cobra.Command{
 		Use:     "agent",
@@ -71,6 +72,9 @@ It listens on one port, for swarm peers only.`,
 			if cfg.Windows, err = cli.WindowsFlag(windows); err != nil {
 				return err
 			}
+			if demoDir != "" {
+				cfg.Machine = packages.Guest(demoDir)
+			}
 			cfg.RebootCommand = strings.Fields(reboot)
 			cfg.Version = cmd.Root().Version
 			if err := agent.RunSuccessor(cfg.DataDir); err != nil {
@@ -113,6 +117,8 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
 	f.StringVar(&cfg.BootIDFile, "boot-id-file", "", "file whose content changes with each boot (default: the kernel's boot_id)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
+	f.StringVar(&demoDir, "demo-dir", "", "for redflag demo: leave this machine's packages alone, and let scans write only to this directory")
+	_ = f.MarkHidden("demo-dir") // the flag exists
 	cmd.AddCommand(newAgentEnrol(), newAgentRunService())
 	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd

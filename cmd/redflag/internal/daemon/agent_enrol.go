@@ -1,18 +1,23 @@
 package daemon
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"redflag/agent"
 	"redflag/agent/service"
@@ -37,13 +42,22 @@ func newAgentEnrol() *cobra.Command {
 redflag token create prints this command, ready to paste. It needs root on Linux. It writes
 /etc/redflag/agent.yaml unless that exists, and does not store the token. On a machine that is
 already enrolled, it only starts the service, and applies --system, --allow-reboot and
---no-override-holds.`,
-		Example: "  REDFLAG_TOKEN=rf1.… redflag agent enrol --node eu1.example.org:7420 --region eu-west --system",
+--no-override-holds.
+
+After chroot DIR, it enrols the system in DIR under the name in its /etc/hostname. The service
+then starts when that system boots.`,
+		Example: "  redflag agent enrol --node eu1.example.org:7420 --region eu-west --system --token - <<< rf1.…",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 				return api.Errorf(api.CodeDenied, "this command needs root on Linux").
 					WithHint("put sudo in front of the line, or run redflag agent with the same token, node and region")
+			}
+			if cfg.Token == "-" {
+				var err error
+				if cfg.Token, err = readToken(cmd); err != nil {
+					return err
+				}
 			}
 			cfg.Version = cmd.Root().Version
 			if err := enrolMachine(cmd, cfg, timeout); err != nil {
@@ -53,7 +67,7 @@ already enrolled, it only starts the service, and applies --system, --allow-rebo
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.Token, "token", "", "registration token; pass it in REDFLAG_TOKEN to hide it from other users")
+	f.StringVar(&cfg.Token, "token", "", "registration token, or - to read it from standard input, which other users cannot see")
 	f.StringSliceVar(&cfg.Nodes, "node", nil, "mesh host:port of a node; may be repeated")
 	f.StringVar(&cfg.Region, "region", "", "region of this machine")
 	f.StringVar(&cfg.ID, "id", "", "ID of this agent in the cluster (default: the host name)")
@@ -65,10 +79,40 @@ already enrolled, it only starts the service, and applies --system, --allow-rebo
 	return cmd
 }
 
+// maxTokenLine is the most that readToken reads, in bytes. The parser of tokens has a lower limit.
+const maxTokenLine = 4 << 10
+
+// readToken returns the first line of standard input.
+func readToken(cmd *cobra.Command) (string, error) {
+	if f, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		fmt.Fprint(cmd.ErrOrStderr(), "Registration token: ")
+	}
+	read := make(chan string, 1)
+	go func() { // Ctrl-C does not interrupt a read
+		line, _ := bufio.NewReader(io.LimitReader(cmd.InOrStdin(), maxTokenLine)).ReadString('\n') // the last line may lack its end
+		read <- strings.TrimSpace(line)
+	}()
+	select {
+	case <-cmd.Context().Done():
+		return "", cmd.Context().Err()
+	case token := <-read:
+		if token == "" {
+			return "", api.Errorf(api.CodeInvalid, "standard input has no token").
+				WithHint("end the command with <<< TOKEN; docker exec passes that on only with -i, and ssh only without -n")
+		}
+		return token, nil
+	}
+}
+
 func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) error {
 	configured, err := adoptAgentConfig(&cfg)
 	if err != nil {
 		return err
+	}
+	if cfg.ID == "" && service.InChroot() { // the kernel has the name of the machine outside
+		if cfg.ID, err = configuredHostName("/etc/hostname"); err != nil {
+			return err
+		}
 	}
 	cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: cmd.ErrOrStderr(), Level: hclog.Warn, DisableTime: true})
 	a, err := agent.New(cfg)
@@ -101,6 +145,23 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 		err = switchOn(service.ConfigFile(), "no-override-holds")
 	}
 	return err
+}
+
+// configuredHostName returns the name that a system takes from a file when it boots, or "" if there is none.
+func configuredHostName(path string) (string, error) {
+	text, err := textfile.Read(path, textfile.MaxSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	for line := range strings.Lines(string(text)) {
+		if name := strings.TrimSpace(line); name != "" && name[0] != '#' {
+			if !api.ValidID(name) {
+				return "", api.Errorf(api.CodeInvalid, "the name in %s is not a valid agent id", path).WithHint("pass --id")
+			}
+			return name, nil
+		}
+	}
+	return "", err
 }
 
 func writeAgentConfig(region string, nodes []string) error {
@@ -154,7 +215,9 @@ func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 
 // startEnrolled starts the agent's service. If the package installed a unit, that unit is kept.
 func startEnrolled(cmd *cobra.Command, o service.Options) error {
-	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
+	if _, err := exec.LookPath("systemctl"); err == nil && service.InChroot() {
+		o.Init, o.Offline = "systemd", true
+	} else if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent install-service, or in a container: redflag agent --config %s --data-dir %s\n", service.ConfigFile(), service.DefaultDataDir)
 		return nil
 	}

@@ -35,6 +35,9 @@ in a temporary directory. The payload (this binary, or --payload) is signed,
 published and rolled out under a bandwidth cap. The summary counts an agent as
 installed only if the file on its disk is the published one.
 
+One agent then lists the updates that this machine lacks, if it has apt, dnf or
+zypper. The scan reads the package lists as they are, and changes nothing.
+
 The four agents of a region are a site. One site then gets a second version as a
 delta, and an allowance that it has nearly used. The summary has each site's bill.
 
@@ -99,7 +102,9 @@ func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
 	}
 	s, err := mesh.RollOut(ctx)
 	if err == nil && s.OK(o.Chaos) {
-		err = mesh.ShowSites(ctx, &s)
+		if err = mesh.ScanHost(ctx); err == nil {
+			err = mesh.ShowSites(ctx, &s)
+		}
 	}
 	if err != nil {
 		return err
@@ -134,6 +139,7 @@ Dashboard: %[1]s
 In another terminal:
   export REDFLAG_CREDENTIAL=%[2]s REDFLAG_KEYS=%[3]s
   %[4]s agents
+  %[4]s patches
   %[4]s sites
   %[4]s sites show %[7]s
   %[4]s swarm show demo

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -135,6 +136,10 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 	if err := m.set(ctx, api.SettingsLayer{}, polls); err != nil {
 		return err
 	}
+	scratch := filepath.Join(m.Dir, "tmp") // for scans: every agent has one a day, also without a command
+	if err := os.Mkdir(scratch, 0o700); err != nil {
+		return err
+	}
 	for i, region := range regions {
 		for k := 1; k <= agentsPerRegion; k++ {
 			id := region + "-agent-" + strconv.Itoa(k)
@@ -143,8 +148,8 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 				return err
 			}
 			p := m.newProcess(id, region, on, "agent", "--id", id, "--region", region, "--node", m.nodes[i].runtime.Mesh,
-				"--swarm-listen", on.ip+":0", "--label", "site="+siteOf[region])
-			p.env = tokenEnv(token)
+				"--swarm-listen", on.ip+":0", "--label", "site="+siteOf[region], "--demo-dir", scratch)
+			p.env = append(tokenEnv(token), "TMPDIR="+scratch)
 			if err := p.start(); err != nil {
 				return err
 			}

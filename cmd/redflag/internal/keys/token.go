@@ -52,8 +52,9 @@ func newTokenCreate() *cobra.Command {
 		Short: "Create a token that agents or nodes enrol with; it is shown only once",
 		Long: `Create a token that agents or nodes enrol with; it is shown only once.
 
-The token goes to standard output. For agents, standard error has two lines that enrol a
+The token goes to standard output. For agents, standard error has two commands that enrol a
 machine: one for machines with the package, and one that fetches the binary from a node.
+For scripts, --json has both as "lines" that any shell runs, also one without <<<.
 
 The token contains the public key of the cluster's CA and, for agents, the hash of the
 operator's root metadata. With these an agent or node verifies the cluster when it
@@ -97,19 +98,22 @@ names, machines can enrol.`,
 // printToken prints a new token. It builds the enrolment lines itself, so that no text from a
 // node is pasted into a root shell.
 func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet, allowReboot bool) error {
-	lines, noLines := enrol.Lines(token, resp.Contact)
+	var flags []string
 	more := "--system to allow patches and scripts, --allow-reboot to allow restarts too,\nor "
 	if allowReboot {
-		const flags = " --system --allow-reboot"
-		lines.Package, lines.Curl, more = lines.Package+flags, lines.Curl+flags, ""
+		flags, more = []string{"--system", "--allow-reboot"}, ""
 	}
 	if cli.WantsJSON(cmd) {
 		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
-		if noLines == nil {
+		if lines, err := enrol.Lines(token, resp.Contact); err == nil {
+			for _, flag := range flags {
+				lines.Package, lines.Curl = lines.Package+" "+flag, lines.Curl+" "+flag
+			}
 			out["lines"] = lines
 		}
 		return cli.PrintJSON(cmd.OutOrStdout(), out)
 	}
+	lines, noLines := enrol.Paste(token, resp.Contact, flags...)
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)
 	switch out := cmd.ErrOrStderr(); {
 	case quiet || resp.Token.Kind != api.TokenAgent:
@@ -124,17 +128,18 @@ func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, 
 	return err
 }
 
+// enrolmentHelp does not indent the commands: a shell would not find the end of the here-document.
 const enrolmentHelp = `
-To enrol a machine in region %s, paste one line there, as root or after sudo.
+To enrol a machine in region %s, paste one of these commands as root, or after sudo, ssh HOST or chroot DIR.
 If it has the package:
 
-  %s
+%s
 
-If it has only curl:
+If it has only curl, or an older package, or no bash:
 
-  %s
+%s
 
-Append %s--id NAME for a name other than the host name.
+To the first line, append %s--id NAME for a name other than the host name.
 Seats: %d. Valid until %s.
 `
 

@@ -101,13 +101,13 @@ function NewToken() {
           <Stack gap="sm">
             <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {plural(Number(seats), kind)}. Treat it like a password.</Text></Alert>
             <Command>{encodeToken(create.data)}</Command>
-            {create.data.lines && (
+            {create.data.paste && (
               <>
-                <Text size="sm" fw={600}>On a machine that has the package, as root:</Text>
-                <Command>{create.data.lines.package}</Command>
-                <Text size="sm" fw={600}>On a machine that has only curl, as root:</Text>
-                <Command>{create.data.lines.curl}</Command>
-                <Text size="sm">Append <span className="rf-mono">--system</span> if the agent is to install patches, packages or scripts.</Text>
+                <Text size="sm" fw={600}>On a machine that has the package, as root or after sudo:</Text>
+                <Command>{create.data.paste.package}</Command>
+                <Text size="sm" fw={600}>On a machine that has only curl, or an older package, or no bash:</Text>
+                <Command>{create.data.paste.curl}</Command>
+                <Text size="sm">Append <span className="rf-mono">--system</span> to the first line if the agent is to install patches, packages or scripts.</Text>
               </>
             )}
             <Text size="sm" c="dimmed">All of this comes from the node, including the certificate authority and the signing root that the token pins. <span className="rf-mono">redflag token create</span> pins the root of your own keys instead.</Text>

@@ -1,0 +1,38 @@
+//go:build linux
+
+package patching
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+	"redflag/internal/tier"
+)
+
+// The demo finds the update that its machine lacks, and writes nothing outside its own directory, even as root.
+func TestDemoScansItsMachine(t *testing.T) {
+	t.Parallel()
+	tier.Release(t, "runs the demo three times")
+	r := harness.NewPrivateRoot(t)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "web"})
+	s.Use(r)
+	r.Must("rm -f /etc/apt/apt.conf.d/docker-clean && apt-get -q update && apt-get -qy install web") // that file switches apt's cache off
+	s.Release("2.0", harness.Deb{Name: "web"})
+	r.Must("apt-get -q update && rm /var/cache/apt/*.bin && echo payload >/tmp/app && touch /run/agent.off && kill $(cat /run/agent.pid)")
+	r.Eventually("the machine's own agent has stopped", func() bool {
+		_, err := r.Sh("kill -0 $(cat /run/agent.pid)")
+		return err != nil
+	})
+	const demo = "redflag demo --once --payload /tmp/app"
+
+	r.Must("touch /run/before")
+	require.Contains(t, r.Must(demo), "with apt, and changed nothing; pending updates: 1,")
+	require.Empty(t, r.Must("find /etc /root /var /usr/local -xdev -newer /run/before; find /tmp -mindepth 1 -newer /run/before"))
+	require.Contains(t, r.Must("setpriv --reuid 65534 --regid 65534 --clear-groups "+demo), "pending updates: 1,")
+
+	r.Must("rm -f /usr/bin/apt-get /usr/bin/dnf /usr/bin/zypper")
+	require.Contains(t, r.Must(demo), "no pending updates are shown: this machine has none of apt, dnf, zypper")
+}
