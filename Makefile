@@ -118,11 +118,12 @@ test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and
 	@$(call RUN_TESTS,REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms,./e2e/platforms)
 
 # One package at a time, because the long forms also require rates.
+PARTS := test-race test-full test-dashboard test-platforms test-manual soak simulate test-booted
 test-release: export REDFLAG_TESTS := release
-test-release: old-binaries bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first)
+test-release: old-binaries bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
-	$(MAKE) -j1 test-race test-full test-dashboard test-platforms test-manual soak simulate ARGS='-p 1 -timeout 45m'
-	$(MAKE) test-booted
+	@set -e; for part in $(PARTS); do \
+	  $(MAKE) $$part ARGS="$$(test $$part = test-booted || echo '-p 1 -timeout 45m') "'$(ARGS)'; done
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint
@@ -226,17 +227,19 @@ fuzz-ci: ## Fuzz all decoders of untrusted bytes, two at a time
 package: pages $(GOBIN)/nfpm ## Build what a release has for this machine's architecture, in dist/
 	NFPM=$(GOBIN)/nfpm packaging/release.sh "$$(echo '$(VERSION)' | sed -E 's/^v//; /^[0-9]+\.[0-9]+/!s/^/0.0.0+/')" linux/$$(go env GOARCH)
 
-release: ## Build and sign a release in dist/, with its repositories and images (KEY=… URL=…; see docs/release.md)
-	@packaging/sign.sh '$(KEY)' '$(URL)'
-	@for program in podman $(if $(filter windows/%,$(PLATFORMS)),wixl); do \
+# Without KEY and URL nothing is signed, and VERSION may be any three numbers.
+SIGNED = $(KEY)$(URL)
+release: ## Build a release in dist/; with KEY=… URL=…, sign it and add its repositories (see docs/release.md)
+	@$(if $(SIGNED),packaging/sign.sh '$(KEY)' '$(URL)')
+	@for program in $(if $(SIGNED),podman) $(if $(filter windows/%,$(PLATFORMS)),wixl); do \
 	  command -v $$program >/dev/null || { echo "A release needs $$program. On Debian, run: apt install $$program"; exit 2; }; done
 	@test -z "$$(git status --porcelain)" || { echo "A release is built from a commit: commit or stash your changes first."; exit 1; }
-	@test '$(VERSION)' = "$$(cat VERSION)" && test '$(VERSION)' = "$$(sh packaging/version.sh)" || \
+	@echo '$(VERSION)' | grep -qxE '[0-9]+\.[0-9]+\.[0-9]+' $(if $(SIGNED),&& test '$(VERSION)' = "$$(sh packaging/version.sh)") || \
 	  { echo "This commit is no release $(VERSION). Write the number of the release into the file VERSION and into the first heading of CHANGELOG.md, and commit."; exit 2; }
 	$(MAKE) $(PAGES) $(GOBIN)/nfpm
 	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) $(PLATFORMS)
-	packaging/image.sh dist
-	packaging/sign.sh '$(KEY)' '$(URL)' dist
+	@if command -v podman >/dev/null; then packaging/image.sh dist; else echo "There are no images: they need podman."; fi
+	@$(if $(SIGNED),packaging/sign.sh '$(KEY)' '$(URL)' dist,echo "Nothing is signed$(comma) and there are no repositories: these need KEY= and URL=.")
 
 # Directories of released versions have the name of their commit or tag. in-source starts a recipe in a
 # temporary copy of such a version's source.

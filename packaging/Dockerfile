@@ -2,6 +2,8 @@
 # The binary has Mozilla's root certificates, and uses them unless you mount others in /etc/ssl/certs.
 FROM scratch AS directories
 WORKDIR /empty
+# podman 4 creates that directory only when it copies something.
+COPY bin/redflag /
 
 # The image of a release.
 FROM scratch AS node

@@ -16,12 +16,15 @@ if ! mkdir -p "$to/bin" "$to/lib/systemd/system" "$to/share/man/man1" 2>/dev/nul
   exit 1
 fi
 
+built=$(bin/redflag --version | awk '{ print $2 }')
+source=$(sh packaging/version.sh)
+[ "$built" = "$source" ] || echo "warning: bin/redflag is $built, and this source is $source. To install the source, run make build first." >&2
 install -m 755 bin/redflag "$to/bin/redflag"
 bin/redflag manual >"$to/share/man/man1/redflag.1"
 for unit in packaging/*.service packaging/*.timer; do
   sed "s|/usr/bin/redflag|$prefix/bin/redflag|" "$unit" >"$to/lib/systemd/system/${unit##*/}"
 done
-echo "Installed $to/bin/redflag."
+echo "Installed $to/bin/redflag, version $built."
 
 # The units read /etc/redflag whatever the prefix is.
 if [ -n "$root" ] || [ "$(id -u)" = 0 ]; then
@@ -32,5 +35,6 @@ case $prefix in
 /usr | /usr/local)
   if [ -z "$root" ] && [ "$(id -u)" = 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
   ;;
+/home/* | /root | /root/* | /tmp/*) echo "The units may not read $prefix. To run a node or an agent as a service, run: sudo make install" ;;
 *) echo "systemd does not look for units below $prefix/. To use them, run: systemctl link $prefix/lib/systemd/system/redflag-*" ;;
 esac

@@ -11,7 +11,7 @@ fail() {
 }
 usage="make release KEY=releases@example.org URL=https://packages.example.org"
 [ -n "$key" ] && [ -n "$url" ] || fail "Name the key that signs, and the address of the web server: $usage
-For packages without signatures, run: make package"
+With neither, nothing is signed."
 [[ $url =~ ^https?://[][A-Za-z0-9.:-]+(/[A-Za-z0-9._~/%+-]*)?$ ]] || fail "URL must be an http or https address without a password or a query: $usage"
 url=${url%/}
 for program in gpg:gpg apt-ftparchive:apt-utils createrepo_c:createrepo-c rpmsign:rpm; do

@@ -149,7 +149,7 @@ func TestReleaseNeedsAKeyAndAnAddress(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "make", "gpg", "apt-ftparchive", "createrepo_c", "rpmsign")
 	for arguments, want := range map[string]string{
-		"KEY= URL=":                              "make release KEY=",
+		"KEY=a URL=":                             "make release KEY=",
 		"KEY=nobody URL=packages.example.org":    "URL must be",
 		"KEY=nobody URL=https://a:b@example.org": "without a password",
 		"KEY=nobody URL=https://example.org":     "gpg has no secret key nobody",

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +20,7 @@ const history = `
 export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=test GIT_COMMITTER_NAME=test EMAIL=test@example.invalid TZ=Asia/Tokyo
 commit() { git add . && GIT_COMMITTER_DATE=$1 git commit --quiet --allow-empty --message test; }
 release() { echo $1 >VERSION; printf '# Changelog\n\n## %s (2027-01-01)\n' $1 >CHANGELOG.md; commit $2; }
-copy() { mkdir "$1" && tar -x -C "$1"; }
+copy() { mkdir "$1" && tar -m -x -C "$1"; }
 # show also requires the same version of a shallow clone and of an archive.
 show() {
   git clone --quiet --depth 1 "file://$PWD" ../shallow
@@ -86,11 +85,11 @@ func TestBuildsSortBetweenReleases(t *testing.T) {
 func TestChangelogNamesTheVersion(t *testing.T) {
 	t.Parallel()
 	version := strings.TrimSpace(string(harness.Must(os.ReadFile(filepath.Join(checkout, "VERSION")))))
-	headings := regexp.MustCompile(`(?m)^## (\S+)`).FindAllSubmatch(harness.Must(os.ReadFile(filepath.Join(checkout, "CHANGELOG.md"))), 2)
+	headings := regexp.MustCompile(`(?m)^## (\S+)`).FindAllSubmatch(harness.Must(os.ReadFile(filepath.Join(checkout, "CHANGELOG.md"))), -1)
 	if string(headings[0][1]) == "Unreleased" {
 		headings = headings[1:]
 	} else {
-		require.False(t, slices.Contains(compat.Versions(), version), "%s is released: begin CHANGELOG.md with ## Unreleased", version)
+		require.Less(t, len(compat.Versions()), len(headings), "%s is released: begin CHANGELOG.md with ## Unreleased", version)
 	}
 	require.Equal(t, version, string(headings[0][1]))
 }
