@@ -99,6 +99,13 @@ func (h *Host) GoesDownWithin() time.Duration {
 	return rebootWait
 }
 
+func (h *Host) mayChangePackages() error {
+	if h.Machine != nil && h.Machine.Untouched {
+		return api.Failf(api.ErrorRefused, "an agent of the demo does not change the packages of its machine")
+	}
+	return nil
+}
+
 func (h *Host) labels() (map[string]string, error) {
 	if h.Labels == nil {
 		return nil, nil

@@ -41,8 +41,8 @@ type patchInstaller struct {
 
 // manager returns the package manager of the machine.
 func (p *patchInstaller) manager() (packages.Manager, error) {
-	if p.host.Machine.Untouched {
-		return nil, api.Failf(api.ErrorRefused, "an agent of the demo does not change the packages of its machine")
+	if err := p.host.mayChangePackages(); err != nil {
+		return nil, err
 	}
 	if m := p.host.Machine.Manager(); m != nil {
 		return m, nil

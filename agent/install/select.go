@@ -11,7 +11,7 @@ func (e *Engine) installer(job *Job) (installer, error) {
 	case api.InstallArchive:
 		return &archiveInstaller{file}, nil
 	case api.InstallDeb:
-		return &debInstaller{file, &e.Host}, nil
+		return &debInstaller{file, &e.Host}, e.Host.mayChangePackages()
 	case api.InstallPatches:
 		return &patchInstaller{file, &e.Host}, nil
 	case api.InstallExec:

@@ -40,7 +40,7 @@ func images(t *testing.T) (*harness.PrivateRoot, func(suffix string) string) {
 func TestEnrolmentElsewhere(t *testing.T) {
 	t.Parallel()
 	r, image := images(t)
-	lines := enrolLines(r.Mesh, "--seats", "4", "--allow-reboot")
+	lines := enrolLines(r.Mesh, "--seats", "5", "--allow-reboot")
 	// Like ssh, this joins its arguments for a shell on the other side, and passes on its standard input.
 	const ssh = `ssh() { host=$1; shift; chroot /srv/$host sh -c "$*"; }; ssh `
 	for how, front := range map[string]string{"chroot": "chroot /srv/", "ssh": ssh} {
@@ -54,6 +54,9 @@ func TestEnrolmentElsewhere(t *testing.T) {
 test -L multi-user.target.wants/redflag-agent.service && test -f redflag-agent.service.d/system.conf`)
 		}
 	}
+	nameless := image("nameless")
+	r.Must("cp /usr/local/bin/redflag /srv/" + nameless + "/usr/local/bin; : >/srv/" + nameless + "/etc/hostname")
+	require.Contains(t, r.Must(inBash("chroot /srv/"+nameless+" "+lines.Package)), "no name of its own")
 	r.Must("test ! -e /etc/redflag/agent.yaml")
 }
 

@@ -38,7 +38,8 @@ architecture() {
   esac
 }
 
-complete() { test -f "$part" && $unpack <"$part" 2>/dev/null | sha256sum | grep -q "^$sum "; }
+# A gzip file that lacks its last bytes unpacks to the whole binary, but with an error.
+complete() { test -f "$part" && { $unpack <"$part" 2>/dev/null || echo cut; } | sha256sum | grep -q "^$sum "; }
 
 # download continues where an earlier attempt has stopped: on a thin link it can take an hour.
 download() {

@@ -44,8 +44,8 @@ redflag token create prints this command, ready to paste. It needs root on Linux
 already enrolled, it only starts the service, and applies --system, --allow-reboot and
 --no-override-holds.
 
-After chroot DIR, it enrols the system in DIR under the name in its /etc/hostname. The service
-then starts when that system boots.`,
+After chroot DIR, it enrols the system in DIR under the name in its /etc/hostname. With
+systemd, the service then starts when that system boots.`,
 		Example: "  redflag agent enrol --node eu1.example.org:7420 --region eu-west --system --token - <<< rf1.…",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -112,6 +112,11 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 	if cfg.ID == "" && service.InChroot() { // the kernel has the name of the machine outside
 		if cfg.ID, err = configuredHostName("/etc/hostname"); err != nil {
 			return err
+		}
+		// An installer gives both the same name on purpose, and debootstrap by accident.
+		if outside, _ := os.Hostname(); cfg.ID == "" || cfg.ID == outside {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: this system has no name of its own in /etc/hostname, and gets that of the machine outside, %s\n"+
+				"  next: if that is wrong, run redflag agent reset, and enrol with --id\n", outside)
 		}
 	}
 	cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: cmd.ErrOrStderr(), Level: hclog.Warn, DisableTime: true})

@@ -184,7 +184,7 @@ export interface Token {
   created_at: string; expires_at: string; revoked?: boolean; allow_labels?: string[]; region?: string; id_prefix?: string;
 }
 export interface EnrolLines { package: string; curl: string }
-export interface CreatedToken { token: Token; secret: string; authority: string; root_hash?: string; paste?: EnrolLines }
+export interface CreatedToken { token: Token; secret: string; authority: string; root_hash?: string; paste?: EnrolLines; lines?: EnrolLines }
 export interface TrustStatus { cluster_id: string; online_key: string; versions: Record<string, number> | null }
 
 export interface MirrorContent { sha256: string; name?: string; bytes: number; last_use: string }

@@ -93,6 +93,7 @@ function NewToken() {
     }, undefined, key),
     onSuccess: () => client.invalidateQueries({ queryKey: ['tokens'] }),
   });
+  const commands = create.data?.paste ?? create.data?.lines; // a node before 1.0.0 has only lines
   return (
     <>
       <Button size="compact-xs" data-changes leftSection={<IconPlus size={13} aria-hidden />} onClick={() => { create.reset(); setKey(crypto.randomUUID()); open(); }}>New token</Button>
@@ -101,12 +102,12 @@ function NewToken() {
           <Stack gap="sm">
             <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {plural(Number(seats), kind)}. Treat it like a password.</Text></Alert>
             <Command>{encodeToken(create.data)}</Command>
-            {create.data.paste && (
+            {commands && (
               <>
                 <Text size="sm" fw={600}>On a machine that has the package, as root or after sudo:</Text>
-                <Command>{create.data.paste.package}</Command>
+                <Command>{commands.package}</Command>
                 <Text size="sm" fw={600}>On a machine that has only curl, or an older package, or no bash:</Text>
-                <Command>{create.data.paste.curl}</Command>
+                <Command>{commands.curl}</Command>
                 <Text size="sm">Append <span className="rf-mono">--system</span> to the first line if the agent is to install patches, packages or scripts.</Text>
               </>
             )}
