@@ -42,10 +42,11 @@ func patchesMachines(r *reader) {
 	require.Equal(r.t, "3.0.22-1", version("libssl3"))
 
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
-	p = r.open("patching.md").skipTo("--kind scan").with(`"sat`, `"`+closedDay()).with("mon-fri", closedDay())
+	p = r.open("patching.md").skipTo("--kind scan").with(`"sat`, `"`+closedDay())
 	p.with("ID", rolloutIn(p.through("ring=canary --watch", you)))
 	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
-	p.through("patches prefetch", you)
+	p.through("--success-threshold", you)
+	you.run("redflag patches prefetch 2026-12 --to all --window '" + closedDay() + " 20:00-22:00'")
 	you.awaitRollout(p.skipTo("rollout rollback").rest(you))
 	require.Equal(r.t, "5.6.1-1", version("xz-utils"))
 

@@ -65,7 +65,7 @@ redflag artifacts show app 1.4.0`)
 	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "redflag rollout abort "+tonight)
 	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"
 	require.Equal(you.t, "1.3.0", kiosk.run(installed))
-	you.awaitRollout(p.rest(you))
+	you.run("redflag rollout create app --rollback --to agent:kiosk-17 --watch")
 	require.Equal(you.t, "1.2.0", kiosk.run(installed))
 }
 

@@ -54,11 +54,10 @@ func newRolloutCreate() *cobra.Command {
 		Example: `  redflag rollout create app --version 1.4.0 --to all --watch
   redflag rollout create app@1.4.0 --to all --dry-run
   redflag rollout create app@1.4.0 --to region:eu-west --to label:role=kiosk
-  redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 --max-failure-ratio 5 \
+  redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 \
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
   redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --soak 24h --window "sat 02:00-05:00 Europe/Berlin"
   redflag rollout create app@1.4.0 --to label:role=till --fetch-ahead --window "sun 02:00-05:00" --per-site 1
-  redflag rollout create app --rollback --to agent:kiosk-17
   redflag rollout create --kind scan --to label:role=kiosk`,
 		Args: cli.AtMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -102,7 +101,7 @@ func newRolloutCreate() *cobra.Command {
 	f.StringVar(&req.Version, "version", "", "version to install")
 	f.StringVar(&kind, "kind", kind, fmt.Sprintf("kind of command, one of %v", taughtKinds()))
 	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
-	f.BoolVar(&rollback, "rollback", false, "return to the previously installed version")
+	f.BoolVar(&rollback, "rollback", false, "return the selected machines to the version that each had before; to undo a rollout, use redflag rollout rollback")
 	f.BoolVar(&watch, "watch", false, watchHelp)
 	f.BoolVar(&dry, "dry-run", false, "show what it would cost each site, how long it would take, which sites cannot afford it and what cannot work, and create nothing")
 	f.BoolVar(&yes, "yes", false, yesRebootHelp)

@@ -27,7 +27,7 @@ func newRolloutSteer() []*cobra.Command {
 	back := api.RollbackRequest{}
 	var plan planFlags
 	rollback := rolloutAction("rollback ID", "Abort a rollout, and return all agents that have its version to the previous version",
-		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --wave 10% --max-failure-ratio 5", "rollback",
+		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --wave 10% --success-threshold 95", "rollback",
 		func(string) any { return &back })
 	plan.add(rollback)
 	rollback.Long = `Abort a rollout, and return all agents that have its version to the previous version.
