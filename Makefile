@@ -68,7 +68,7 @@ TESTERS  := build $(GOBIN)/gotestsum
 # starts them in the order of its arguments: those that wait longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack
+LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack ./internal/deltas/rebuild
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own.
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak

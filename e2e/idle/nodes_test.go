@@ -49,6 +49,7 @@ func forAWholeDay(t *testing.T) {
 
 // If this test fails, some part of a node talks to other nodes by a timer. Let it use nodes.Watch instead.
 func TestIdleDayOfNodeWithoutVote(t *testing.T) {
+	tier.Release(t, "simulates every message of a cluster for a day")
 	forAWholeDay(t)
 	simulate(t, node.NetworkWAN, 1, func(s *simtest.Cluster) {
 		t := s.T

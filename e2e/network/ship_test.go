@@ -17,10 +17,12 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
+	"redflag/internal/tier"
 )
 
 func TestNodeOnBoardCostsLittleMore(t *testing.T) {
 	t.Parallel()
+	tier.Release(t, "compares the traffic of two ships for minutes")
 	s := newShips(t)
 	s.addShip("ship", 2, true)
 	s.addShip("boat", 2, false)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/deltas/rebuild"
+	"redflag/internal/tier"
 )
 
 func zipped(tb testing.TB, method uint16, files ...[]byte) []byte {
@@ -104,6 +105,9 @@ func TestJarInAPackage(t *testing.T) {
 
 // Such a jar does not fit into the memory that an archive's files may take.
 func TestLargeJar(t *testing.T) {
+	if tier.Race {
+		tier.Release(t, "takes a minute with the race detector")
+	}
 	old, fresh := versions(t, 200_000)
 	pack := func(program []byte) []byte {
 		return tarred(t, slices.Concat(zipped(t, zip.Deflate, program), make([]byte, 16<<20)))

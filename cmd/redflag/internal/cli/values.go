@@ -93,6 +93,8 @@ func ReadValues(c *cobra.Command) {
 			if f.DefValue == "0s" {
 				f.DefValue = "0" // or the help would add "(default 0s)" to what 0 stands for
 			}
+		case strings.HasPrefix(kind, "stringTo") && f.DefValue == "[]":
+			f.DefValue = "" // or the help of an empty map would end in "(default [])"
 		case kind == "bool":
 			f.Value = boolFlag{typedFlag[bool]{f.Value, api.ParseBool}}
 		case kind == "string" && slices.Contains([]string{"since", "until", "from", "to"}, f.Name):
