@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // TestPatchSetForDnfNeedsBothSignatures approves packages that the machine's own keys do not
@@ -61,6 +62,34 @@ func TestDnfKeepsAnUnsignedUpdateBack(t *testing.T) {
 		require.Equal(t, "added-2.0 forged-1.0 shop-2.0", rpms(r))
 		require.Len(t, done.Log.Patches.Kept, 1)
 		require.Contains(t, done.Log.Patches.Kept[0].Reason, "not signed")
+	})
+}
+
+// TestDnfWithAToken has a repository that answers only requests with a token in their query.
+func TestDnfWithAToken(t *testing.T) {
+	tier.Release(t, "repeats a part of TestPatchDayOnSUSE with dnf")
+	t.Parallel()
+	onEachSystem(t, "dnf", func(t *testing.T, system, set string) {
+		t.Helper()
+		const token = "auth=Zk3subscription_7Qx"
+		r, s := newDnfSystem(t, system, "paid")
+		s.RequireToken(token)
+		s.Publish("2.0", map[string]int{"paid": 100_000})
+		url := "http://" + s.Host + "/?" + token
+		r.Must("sed -i 's|^mirrorlist=.*|baseurl=" + url + "|' /etc/yum.repos.d/test.repo && dnf -qy makecache")
+		r.Scan()
+		_, refused, err := r.Try("patches", "approve", set, "--to", "agent:"+r.Agent, "--dry-run")
+		require.Error(t, err)
+		require.Regexp(t, "403.*--source-urls", refused)
+		approved := r.Approve(set, "--to", "agent:"+r.Agent, "--source-urls", r.Payload(url), "--confirmed-only")
+		require.NotContains(t, approved, "left out:")
+
+		s.Publish("3.0", map[string]int{"paid": 1})
+		r.Succeeds("patches", set)
+		require.Equal(t, "paid-2.0", rpms(r), "the approved version, although the repository has moved on")
+		for _, text := range []string{refused, approved, r.Read("/var/log/agent.log"), r.Log("n1"), r.Run("agents", "show", r.Agent, "--json")} {
+			require.NotContains(t, text, token)
+		}
 	})
 }
 

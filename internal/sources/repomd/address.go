@@ -3,6 +3,7 @@ package repomd
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,9 +12,12 @@ import (
 
 // zypperOptions are the parameters of a baseurl that configure zypper. They are not for the server.
 var zypperOptions = []string{
-	"auth", "cookies", "credentials", "head_requests", "mediahandler", "proxy", "proxypass", "proxyport", "proxyuser",
+	"cookies", "credentials", "head_requests", "mediahandler", "proxy", "proxypass", "proxyport", "proxyuser",
 	"ssl_capath", "ssl_clientcert", "ssl_clientkey", "ssl_verify", "timeout",
 }
+
+// zypperAuth matches zypper's option auth, which lists methods. Other servers take their token under that name.
+var zypperAuth = regexp.MustCompile(`(?i)^auth=((basic|digest|ntlm|negotiate|spnego|gssnego|none|any|anysafe|bearer)?(,|%2c|$))+$`)
 
 // Address is the baseurl of a repository on a web server. It may have a password, or a token as its query.
 type Address struct{ secreturl.URL }
@@ -27,7 +31,7 @@ func ParseAddress(baseurl string) (Address, bool) {
 	u := parsed.Reveal() // url.Values would reorder and escape the token
 	u.RawQuery = strings.Join(slices.DeleteFunc(strings.Split(u.RawQuery, "&"), func(parameter string) bool {
 		name, _, _ := strings.Cut(parameter, "=")
-		return slices.Contains(zypperOptions, name)
+		return slices.Contains(zypperOptions, name) || zypperAuth.MatchString(parameter)
 	}), "&")
 	return Address{secreturl.From(u)}, true
 }

@@ -177,6 +177,10 @@ func TestSecretsGoOnlyToTheRepository(t *testing.T) {
 	}
 	leap, _ := ParseAddress("http://cdn.example.org/update/leap/15.6/oss?mediahandler=curl2")
 	require.False(t, leap.HasSecret())
+	for query, secret := range map[string]bool{"auth=basic": false, "auth=digest,NTLM": false, "auth=Zk3token": true, "auth=basic7": true} {
+		a, _ := ParseAddress("http://updates.example.org/?" + query)
+		require.Equal(t, secret, a.HasSecret(), query)
+	}
 }
 
 // The SHA-256 of such a file is only what a node says.
