@@ -80,7 +80,7 @@ CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
 # make test runs all tests of the packages that are not among these.
 TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
 
-.PHONY: test test-race test-full test-dashboard test-manual test-booted test-platforms test-upgrade test-release platforms
+.PHONY: test test-race test-full test-dashboard test-manual test-booted test-platforms test-upgrade test-release platforms other-xz
 test: SUMMARY := --hide-summary=skipped
 test: $(TESTERS) ## Test all packages, and the main job with real processes; needs no root
 	@$(call RUN_TESTS,,-short -p 6 $(call in-order,$(filter-out $(APART),$(ALL_TESTED))))
@@ -117,10 +117,15 @@ platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
 test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
 	@$(call RUN_TESTS,REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms,./e2e/platforms)
 
+other-xz: $(addprefix bin/xz/,5.2 5.6 5.8) ## Install the versions of xz that deltas are tested with (needs micromamba)
+
+bin/xz/%:
+	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --channel conda-forge xz=$*
+
 # One package at a time, because the long forms also require rates.
 PARTS := test-race test-full test-dashboard test-platforms test-manual soak simulate test-booted
 test-release: export REDFLAG_TESTS := release
-test-release: old-binaries bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
+test-release: old-binaries other-xz bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
 	@set -e; for part in $(PARTS); do \
 	  $(MAKE) $$part ARGS="$$(test $$part = test-booted || echo '-p 1 -timeout 45m') "'$(ARGS)'; done

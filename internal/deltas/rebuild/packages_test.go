@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -93,6 +94,35 @@ func TestPackagesGetSmallDeltas(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(result, got))
 		})
+	}
+}
+
+// TestOtherVersionsOfXz backs the range in docs/operations/deltas.md: each version rebuilds what this machine's xz has
+// written, which is 5.4 on Debian 12. With threads, the file has two blocks.
+func TestOtherVersionsOfXz(t *testing.T) {
+	tier.Release(t, "needs other versions of xz")
+	old, fresh := versions(t, 600_000)
+	noise := make([]byte, 1300_000) // a file that shrinks to less than a twentieth is not unpacked
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	fresh = slices.Concat(fresh, noise, make([]byte, 23<<20), old)
+	for _, threads := range []string{"-T1", "-T2"} {
+		base, result := piped(t, old, "xz", "-6", threads), piped(t, fresh, "xz", "-6", threads)
+		how, d := madeFrom(t, rebuild.File(section(base)), result, today)
+		require.Equal(t, []string{"xz"}, how.Needs.Programs)
+		require.NotEmpty(t, how.Probes)
+		for _, version := range []string{"5.2", "5.6", "5.8"} {
+			t.Run(version+threads, func(t *testing.T) {
+				dir, err := filepath.Abs("../../../bin/xz/" + version + "/bin")
+				require.NoError(t, err)
+				require.DirExists(t, dir, "run: make other-xz")
+				t.Setenv("PATH", dir)
+				require.Contains(t, string(piped(t, nil, "xz", "--version")), "liblzma "+version+".")
+				require.NoError(t, rebuild.Check(t.Context(), how.Probes))
+				got, err := applied(t.Context(), t, filepath.Join(t.TempDir(), "scratch"), base, len(result), d)
+				require.NoError(t, err)
+				require.True(t, bytes.Equal(result, got))
+			})
+		}
 	}
 }
 
