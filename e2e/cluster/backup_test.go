@@ -1,13 +1,16 @@
 package cluster
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // TestFirstNodeKeepsNoKey follows the guides: the operator copies the credential, creates keys and backs up.
@@ -45,4 +48,73 @@ func TestFirstNodeKeepsNoKey(t *testing.T) {
 	node.Start()
 	m.Retry("the node is back", "nodes")
 	refused()
+}
+
+// TestRestoreWithoutPayloads has one version that a machine still has, and one that must be published again.
+func TestRestoreWithoutPayloads(t *testing.T) {
+	tier.Release(t, "restores a cluster, and waits for a payload to return from a machine")
+	t.Parallel()
+	m := harness.NewMesh(t)
+	m.Agent("a1", "eu", m.Found())
+	m.Publish("1", []byte("one"))
+	m.RollOut("--version", "1", "--to", "agent:a1")
+	large := make([]byte, 1<<20)
+	_, _ = rand.Read(large)
+	m.Publish("2", large)
+	m.Env = []string{"REDFLAG_PASSPHRASE=a backup is kept away from the nodes"}
+	m.Run("backup", m.Path("b"), "--data-dir", m.Path("n1"), "--no-payloads")
+	require.Less(t, harness.Must(os.Stat(m.Path("b"))).Size(), int64(len(large)/2))
+	require.Contains(t, m.Run("backup", "verify", m.Path("b")), "it can be restored, with 0 payloads; it lacks 2")
+
+	m.First.Kill()
+	require.NoError(t, os.RemoveAll(m.Path("n1")))
+	m.Run("restore", m.Path("b"), "--data-dir", m.Path("n1"), "--yes")
+	m.First.Start()
+	m.Retry("the node is back", "artifacts", "show", "app", "2")
+	m.Agent("a2", "eu", m.First)
+	m.RollOut("--version", "1", "--to", "agent:a2")
+	require.Equal(t, "one", m.Installed("a2"))
+	m.Publish("2", large)
+	m.RollOut("--version", "2", "--to", "agent:a2")
+	require.True(t, m.Has("a2", string(large)))
+}
+
+// TestRestoreAfterCertificatesHaveExpired has a machine that the backup knows, and one that has enrolled since.
+func TestRestoreAfterCertificatesHaveExpired(t *testing.T) {
+	tier.Release(t, "waits for certificates to expire")
+	t.Parallel()
+	m := harness.NewMesh(t)
+	m.Found()
+	const life = 20 * time.Second
+	m.Run("settings", "set", "trust.certificate_life="+life.String())
+	left := func(id string) time.Duration { return time.Until(certificate(m, id).NotAfter) }
+	m.Run("ca", "rotate") // makes the node replace its first certificate, which is valid for a week
+	m.Eventually("the node has a short certificate", func() bool {
+		var ca caStatus
+		m.RunJSON(&ca, "ca", "status")
+		return ca.Stage == "" && left("n1") <= life
+	})
+	known := m.Agent("known", "eu", m.First)
+	m.Publish("1", []byte("one"))
+	m.Env = []string{"REDFLAG_PASSPHRASE=a backup is kept away from the nodes"}
+	m.Run("backup", m.Path("b"), "--data-dir", m.Path("n1"))
+	late := m.Agent("late", "eu", m.First)
+	m.AwaitIdle(2)
+	m.First.Kill()
+	known.Kill()
+	late.Kill()
+	m.Eventually("all certificates have expired", func() bool { return max(left("n1"), left("known"), left("late")) < 0 })
+
+	require.NoError(t, os.RemoveAll(m.Path("n1")))
+	require.Contains(t, m.Run("backup", "verify", m.Path("b")), "it can be restored")
+	m.Run("restore", m.Path("b"), "--data-dir", m.Path("n1"), "--yes")
+	m.First.Start()
+	m.Retry("the node is back", "artifacts", "show", "app", "1")
+	known.Start()
+	m.Agent("late", "eu", m.First) // with a new token
+	m.AwaitIdle(2)
+	require.Equal(t, map[string]int{"succeeded": 2}, m.RollOut("--version", "1", "--to", "all").Counts)
+	for _, id := range []string{"n1", "known", "late"} {
+		require.Positive(t, left(id), id)
+	}
 }

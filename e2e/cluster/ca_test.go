@@ -25,13 +25,19 @@ type caStatus struct {
 // issuer returns the authority that signed a member's certificate.
 func issuer(m *harness.Mesh, id string) string {
 	m.T.Helper()
+	return hex.EncodeToString(certificate(m, id).AuthorityKeyId)
+}
+
+// certificate returns the certificate of a member.
+func certificate(m *harness.Mesh, id string) *x509.Certificate {
+	m.T.Helper()
 	b, err := os.ReadFile(m.Path(id, "identity", "cert.pem"))
 	require.NoError(m.T, err)
 	block, _ := pem.Decode(b)
 	require.NotNil(m.T, block)
 	cert, err := x509.ParseCertificate(block.Bytes)
 	require.NoError(m.T, err)
-	return hex.EncodeToString(cert.AuthorityKeyId)
+	return cert
 }
 
 // refusal is how a poll fails for want of trust, and not because a machine that
