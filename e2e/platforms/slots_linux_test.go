@@ -3,6 +3,7 @@ package platforms
 import (
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -115,6 +116,23 @@ func TestPlatformRAUC(t *testing.T) {
 
 	d.First.Kill()
 	d.staysThroughReboots("B", "one")
+}
+
+// TestPlatformRAUCUnderAnotherUpdater sets no-mark-good, so that each boot uses up an attempt.
+func TestPlatformRAUCUnderAnotherUpdater(t *testing.T) {
+	tier.Release(t, "restarts a device until its slot has no attempts")
+	d := newSlotDevice(t, "rauc", ".raucb")
+	const marked = "booted slot marked good"
+	d.AwaitLog("a1", marked)
+	d.process.Args = append(d.process.Args, "--no-mark-good")
+	for left := bootAttempts - 1; left >= 0; left-- {
+		d.powerCycle()
+		d.Eventually("RAUC answers", func() bool { _, err := d.attempt("rauc", "status"); return err == nil })
+		d.Publish(strconv.Itoa(bootAttempts-left), []byte("app"))
+		d.RollOut("--version", strconv.Itoa(bootAttempts-left), "--to", "all") // takes longer than a mark would
+		require.Equal(t, strconv.Itoa(left), d.shell("fw_printenv -n BOOT_A_LEFT"))
+	}
+	require.Equal(t, 1, strings.Count(d.Log("a1"), marked))
 }
 
 // bootAttempts is how often the bootloader starts a slot that nobody marks as good.
