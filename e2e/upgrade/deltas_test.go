@@ -1,0 +1,127 @@
+//go:build linux
+
+package upgrade
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+	"redflag/internal/tier"
+)
+
+// jar returns a zip file in which two versions differ in nearly every byte, so that only a delta that looks into it is short.
+func jar(t *testing.T, version string) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	w := zip.NewWriter(&b)
+	_, err := harness.Must(w.Create("program")).Write(harness.Edition(t, version, 500_000))
+	require.NoError(t, errors.Join(err, w.Close()))
+	return b.Bytes()
+}
+
+// deltaMesh returns a cluster of today's version whose machines always use deltas.
+func deltaMesh(t *testing.T) *harness.Mesh {
+	t.Helper()
+	tier.Release(t, "runs released agents")
+	t.Parallel()
+	m := harness.NewMesh(t)
+	m.Found()
+	m.Run("settings", "set", "agent.deltas=always")
+	return m
+}
+
+// releasedAgent starts an agent of a released version, and waits until it polls.
+func releasedAgent(m *harness.Mesh, id, version string) *harness.Proc {
+	m.T.Helper()
+	old := *m
+	old.Bin = harness.ReleasedBinary(m.T, version)
+	agent := old.Start(id, "agent", "--id", id, "--region", "eu", "--data-dir", m.Path(id),
+		"--node", m.First.Runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", m.Run("token", "create"))
+	m.Eventually(id+" polls", func() bool {
+		out, _, _ := m.Try("agents", "show", id, "--json")
+		return strings.Contains(out, `"presence"`)
+	})
+	return agent
+}
+
+// TestReleasedAgentAndDeltasOfJars publishes before and after the upgrade of the only agent.
+func TestReleasedAgentAndDeltasOfJars(t *testing.T) {
+	for _, version := range []string{"1fa3513", newestRelease} {
+		t.Run(version, func(t *testing.T) {
+			m := deltaMesh(t)
+			agent := releasedAgent(m, "a1", version)
+			file := m.Path("app.bin")
+			update := func(version string) (harness.Artifact, int64) {
+				require.NoError(t, os.WriteFile(file, jar(t, version), 0o600))
+				a, x := m.Update("app", version, file)
+				require.True(t, m.Has("a1", string(jar(t, version))))
+				return a, x.Fetched()
+			}
+			update("1")
+			a, fetched := update("2.0")
+			require.Len(t, a.Deltas, 1)
+			require.Greater(t, fetched, a.Length/2, "the delta does not look into the jar")
+			require.Equal(t, a.Deltas[0].Length, fetched, "the agent has applied it")
+
+			agent.Stop()
+			agent.Bin = m.Bin
+			agent.Start()
+			m.Eventually("the upgraded agent polls", func() bool {
+				var a harness.AgentView
+				m.RunJSON(&a, "agents", "show", "a1")
+				return a.Presence != nil && a.Presence.Version != version
+			})
+			a, fetched = update("3.0.0")
+			require.Less(t, fetched, a.Length/10, "the upgraded agent gets the delta")
+
+			t.Log("a released agent enrols after a delta was published")
+			var made []harness.Rollout
+			m.RunJSON(&made, "rollout", "list")
+			m.Run("desired", "remove", made[0].ID) // or the agent would begin with the newest version
+			releasedAgent(m, "a2", version)
+			m.RollOut("--version", "2.0", "--to", "agent:a2")
+			var x harness.Transfer
+			m.RunJSON(&x, "commands", m.RollOut("--version", "3.0.0", "--to", "agent:a2").ID+":a2")
+			require.True(t, m.Has("a2", string(jar(t, "3.0.0"))))
+			require.Equal(t, a.Deltas[0].Length+a.Length, x.Fetched(), "the delta, and then the whole payload")
+		})
+	}
+}
+
+// TestNodeMakesAnotherDeltaForAReleasedAgent has a package with a program and a jar. An agent of today asks first.
+func TestNodeMakesAnotherDeltaForAReleasedAgent(t *testing.T) {
+	tier.Root(t)
+	tier.Programs(t, "xz")
+	m := deltaMesh(t)
+	s := harness.NewAptSource(t, harness.Must(net.Listen("tcp", "127.0.0.1:0")))
+	m.Run("mirror", "origins", "--allow", s.Host)
+	releasedAgent(m, "a1", newestRelease)
+	m.Agent("a2", "eu", m.First, "--label", "site=other") // a neighbour would pass on the rebuilt file
+	m.AwaitLog("a1", "settings applied")
+	m.AwaitLog("a2", "settings applied")
+	machine := func(bin, id string) harness.AptRoot {
+		return harness.NewAptRoot(t, nil, s, bin+" apt-method --socket "+m.Path(id, "mirror", "socket")+" http", nil)
+	}
+	machines := []harness.AptRoot{machine(m.Bin, "a2"), machine(harness.ReleasedBinary(t, newestRelease), "a1")}
+	for _, version := range []string{"1", "2.0"} {
+		s.Replace("app", version, map[string][]byte{"opt/app.jar": jar(t, version), "opt/app": harness.Edition(t, version, 1500_000)})
+		for _, root := range machines {
+			require.NoError(t, root.Apt(t.Context(), "update"))
+			require.NoError(t, root.Apt(t.Context(), "install", "app"))
+			require.True(t, bytes.Equal(jar(t, version), harness.Must(os.ReadFile(filepath.Join(root.Dir, "opt/app.jar")))))
+		}
+	}
+	for _, id := range []string{"a1", "a2"} {
+		require.Contains(t, m.Log(id), "content rebuilt from a delta", id)
+	}
+	require.Equal(t, 2, strings.Count(m.Log("n1"), `"delta made"`))
+}
