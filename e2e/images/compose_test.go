@@ -13,9 +13,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
@@ -54,6 +56,16 @@ func pushServer(r *harness.ImageRegistry, ref, busybox, addr, text string) {
 	r.Write(ref, img)
 }
 
+// served returns the text of the server at an address, or why there is none.
+func served(addr string) string {
+	resp, err := http.Get("http://" + addr)
+	if err != nil {
+		return err.Error()
+	}
+	defer resp.Body.Close()
+	return string(harness.Must(io.ReadAll(resp.Body)))
+}
+
 // TestComposeReturnsToThePreviousImages rolls out a Compose file, and then one whose service does
 // not become healthy. Both name the same tag.
 func TestComposeReturnsToThePreviousImages(t *testing.T) {
@@ -79,24 +91,53 @@ func TestComposeReturnsToThePreviousImages(t *testing.T) {
 		t.Logf("%s: %+v", version, c)
 		return c.State
 	}
-	served := func() string {
-		resp, err := http.Get("http://" + addr)
-		if err != nil {
-			return err.Error()
-		}
-		defer resp.Body.Close()
-		return string(harness.Must(io.ReadAll(resp.Body)))
-	}
 	m.Run("settings", "set", "site.monthly_limit=1MB", "mirror.origins="+r.Host)
 	publish("1")
-	require.Equal(t, "succeeded", m.FinishOnceAffordable("a1", func() { require.NotEqual(t, "one", served()) }, "rollout", "create", "shop@1").State)
-	require.Equal(t, "one", served())
+	require.Equal(t, "succeeded", m.FinishOnceAffordable("a1", func() { require.NotEqual(t, "one", served(addr)) }, "rollout", "create", "shop@1").State)
+	require.Equal(t, "one", served(addr))
 	pushServer(r, "web:latest", busybox, addr, "")
 	require.Equal(t, "rolled_back", rollOut("2"))
-	m.Eventually("the previous image runs", func() bool { return served() == "one" })
+	m.Eventually("the previous image runs", func() bool { return served(addr) == "one" })
 	pushServer(r, "web:latest", busybox, addr, "three")
 	require.Equal(t, "succeeded", rollOut("3"))
-	require.Equal(t, "three", served())
+	require.Equal(t, "three", served(addr))
+}
+
+// TestComposeWithoutALink fetches ahead, and then installs and rolls back while the node is down and the registry has
+// lost the images.
+func TestComposeWithoutALink(t *testing.T) {
+	tier.Release(t, "installs two projects, and restarts the node for each")
+	tier.Programs(t, "busybox")
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
+	m := harness.NewMesh(t)
+	addr := testport.Addr(t)
+	engine := composetest.Start(t, harness.PlainHTTP(t, r.Host))
+	m.Agent("a1", "eu", m.Found())
+	require.NoError(t, os.WriteFile(m.Path("compose.yaml"), []byte("services: {web: {image: "+r.Host+"/web, network_mode: host, stop_signal: SIGKILL}}"), 0o600))
+	for _, step := range []struct{ version, text, logged, state string }{
+		{"1", "one", "command succeeded", "succeeded"},
+		{"2", "", "command failed", "rolled_back"},
+	} {
+		pushServer(r, "web:latest", harness.Must(exec.LookPath("busybox")), addr, step.text)
+		digest := harness.Must(remote.Head(harness.Must(name.ParseReference(r.Host + "/web")))).Digest.String()
+		m.Run("publish", m.Path("compose.yaml"), "--name", "shop", "--version", step.version, "--type", "compose", "--check", "http:http://"+addr, "--check-within", "10s", "--param", "wait=10")
+		m.Run("agent", "hold", "--data-dir", m.Path("a1"), "--for", "1h")
+		var made harness.Rollout
+		m.RunJSON(&made, "rollout", "create", "shop@"+step.version, "--to", "all", "--fetch-ahead", "--no-retry")
+		m.Eventually("the machine is ready", func() bool {
+			return strings.Contains(engine.Podman("images", "--digests"), digest) && strings.Contains(m.Run("commands", made.ID+":a1"), "held by an administrator")
+		})
+		m.First.Kill()
+		deleteFrom(r, "web", "manifests", digest)
+		require.NotContains(t, m.Log("a1"), step.logged)
+		m.Run("agent", "hold", "--data-dir", m.Path("a1"), "--release")
+		m.AwaitLog("a1", step.logged)
+		m.Eventually("the first version runs", func() bool { return served(addr) == "one" })
+
+		m.First.Start()
+		m.Retry("the node is back", "rollout", "show", made.ID)
+		require.Equal(t, step.state, m.CommandOf(m.AwaitRollout(made.ID), "a1").State)
+	}
 }
 
 // TestContainerThatKeepsCrashingFailsTheSoak installs a service that is well during its install, and then

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -145,4 +146,45 @@ func TestEachLayerIsPaidOnce(t *testing.T) {
 		require.NoError(t, w.Close())
 		require.Contains(t, prefetch("app", layer.Bytes()), "the compression cannot be reproduced (1)")
 	}
+}
+
+// The layer of app is the oldest file of a full mirror. The mirror evicts the third last image of another repository instead.
+func TestFullMirrorKeepsTheLastImages(t *testing.T) {
+	tier.Release(t, "fetches images until the mirror is full")
+	t.Parallel()
+	r := harness.NewImageRegistry(t, nil, testport.Addr(t), "")
+	m := harness.NewMesh(t)
+	m.Found()
+	m.Run("settings", "set", "agent.deltas=always", "agent.mirror_quota=4MiB", "mirror.origins="+r.Host)
+	agent := m.Agent("a1", "eu", m.First)
+	m.AwaitLog("a1", "settings applied")
+	prefetch := func(image string) {
+		require.Equal(t, 1, m.Finish("images", "prefetch", r.Host+"/"+image, "--to", "agent:a1").Counts["succeeded"])
+	}
+	app := func(version string) {
+		r.PushLayers("app:"+version, harness.Gzip(t, harness.Tar(t, harness.Edition(t, version, 500_000))))
+		prefetch("app:" + version)
+	}
+	other := func(version string) string {
+		_, layers := r.Push("other:"+version, 1100_000)
+		prefetch("other:" + version)
+		return strings.TrimPrefix(layers[0], "sha256:")
+	}
+	app("1")
+	first := other("1")
+	other("2")
+	other("3")
+	require.NotContains(t, m.Log("a1"), "content evicted")
+
+	agent.Stop()
+	for _, file := range harness.Must(filepath.Glob(m.Path("a1", "mirror", "*"))) {
+		weekBefore := harness.Must(os.Stat(file)).ModTime().AddDate(0, 0, -7)
+		require.NoError(t, os.Chtimes(file, weekBefore, weekBefore))
+	}
+	agent.Start()
+	other("4")
+	require.Regexp(t, "content evicted.*"+first, m.Log("a1"))
+	before := len(m.Log("a1"))
+	app("2.0")
+	require.Contains(t, m.Log("a1")[before:], rebuilt)
 }

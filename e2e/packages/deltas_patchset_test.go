@@ -3,14 +3,17 @@
 package packages
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // outdatedMachine returns a machine that lacks a new kernel and an update of a package that it got without the mesh,
@@ -101,4 +104,23 @@ func TestAllowanceCountsTheRealDeltas(t *testing.T) {
 
 	m.Finish(append(set("2", 1, "7MB"), "--to", "all")...) // only their deltas fit
 	require.Equal(t, 2, strings.Count(r.Read("/var/log/agent.log"), "content rebuilt from a delta"))
+}
+
+// The source drops the installed version, so the node's copy is the only base. It is also the oldest file of a full mirror.
+func TestFullMirrorKeepsTheInstalledVersion(t *testing.T) {
+	tier.Release(t, "adds a full mirror to TestPatchSetAsDeltas")
+	t.Parallel()
+	m, r, earlier := outdatedMachine(t)
+	m.Run("settings", "set", "node.mirror_quota=4MiB")
+	pool := r.Must("apt-get download --print-uris shop | cut -d\\' -f2 | xargs dirname") + "/"
+	m.Run("mirror", "fetch", pool+filepath.Base(earlier))
+	require.NoError(t, os.Remove(earlier))
+	for i := range 6 {
+		name, data := fmt.Sprint("other", i), make([]byte, 900_000)
+		_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(data)
+		require.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(earlier), name), data, 0o644))
+		m.Run("mirror", "fetch", pool+name)
+	}
+	m.AwaitLog("n1", "content evicted")
+	require.Contains(t, r.Approve("2026-12"), "region eu has deltas for 2 of 3 packages")
 }
