@@ -43,7 +43,7 @@ redflag swarm`)
 	eu1.stop()
 	you.awaitNode("(us1|ap1)", "leader")
 
-	p = r.open("uninstall.md")
+	p := r.open("uninstall.md")
 	p.through("agents revoke", you)
 	p.skipTo("packages disable").through("daemon-reload", kiosk)
 	require.Empty(r.t, kiosk.run("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
