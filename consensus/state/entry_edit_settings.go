@@ -14,7 +14,7 @@ const (
 	maxLabelLayers = 256
 	maxEditKeys    = 256
 	maxBy          = 256
-	// byExpiry is the author of changes that remove an expired value.
+	// byExpiry is the author of changes that end an expired value.
 	byExpiry = "expiry"
 )
 
@@ -51,15 +51,15 @@ func (e EditSettings) edit(t *tx) *api.Error {
 	if err != nil {
 		return err
 	}
-	var expires time.Time
-	if e.For > 0 {
-		expires = t.now.Add(e.For)
-	}
-	edits := make([]api.SettingEdit, 0, len(e.Values))
+	row := t.machine.index.settings.rows[layer.String()].row
+	edits := make([]settingEdit, 0, len(e.Values))
 	for k, v := range e.Values {
-		edit := api.SettingEdit{Key: k, New: v}
-		if v != "" {
-			edit.Expires = expires
+		edit := settingEdit{key: k, value: v}
+		if v != "" && e.For > 0 {
+			edit.expires = t.now.Add(e.For)
+			if t.uses(levelLasting) {
+				edit.lasting = row.lasting(k)
+			}
 		}
 		edits = append(edits, edit)
 	}
@@ -114,27 +114,29 @@ func (t *tx) checkLayer(layer api.SettingsLayer) *api.Error {
 
 // undo restores the values that a change replaced.
 func (e EditSettings) undo(t *tx) *api.Error {
-	var done api.SettingsRecord
+	var done historyRow
 	if !t.get(historyKey(e.Undoes), &done) {
 		return api.Errorf(api.CodeNotFound, "there is no change %d of the settings", e.Undoes).WithHint("redflag settings history")
 	}
 	if done.UndoneBy != 0 {
 		return api.Errorf(api.CodeConflict, "change %d was undone by change %d", e.Undoes, done.UndoneBy)
 	}
+	if done.expiry() && t.uses(levelLasting) {
+		return api.Errorf(api.CodeConflict, "change %d is the end of a temporary value", e.Undoes).WithHint("set that value again")
+	}
 	layer, err := api.ParseSettingsLayer(done.Layer)
 	if err != nil {
 		return refusal(err)
 	}
 	row := t.machine.index.settings.rows[layer.String()].row
-	back := make([]api.SettingEdit, 0, len(done.Edits))
+	back := make([]settingEdit, 0, len(done.Edits))
 	for _, edit := range done.Edits {
 		if row.Values[edit.Key] != edit.New {
-			return api.Errorf(api.CodeConflict, "setting %s has changed since, to %q by change %d", edit.Key, row.Values[edit.Key], row.Details[edit.Key].Change).
-				WithHint("undo that one first, or set the value that you want")
+			return t.changedSince(edit, row)
 		}
-		old := api.SettingEdit{Key: edit.Key, New: edit.Old, Expires: edit.OldExpires}
-		if !old.Expires.IsZero() && !t.now.Before(old.Expires) {
-			old.New, old.Expires = "", time.Time{} // that value has expired in the meantime
+		old := settingEdit{key: edit.Key, value: edit.Old, expires: edit.OldExpires, lasting: done.Lasting[edit.Key]}
+		if t.expired(old.expires) {
+			old = uncover(old.key, old.lasting)
 		}
 		back = append(back, old)
 	}
@@ -144,7 +146,28 @@ func (e EditSettings) undo(t *tx) *api.Error {
 	return nil
 }
 
-// expireSettings removes the values that have expired.
+// changedSince says why an edit cannot be undone.
+func (t *tx) changedSince(edit api.SettingEdit, row settingsRow) *api.Error {
+	switch now := row.Values[edit.Key]; {
+	case t.expired(edit.Expires):
+		return api.Errorf(api.CodeConflict, "that value of %s has already expired", edit.Key).WithHint("redflag settings --layers shows today's values")
+	case now == "":
+		return api.Errorf(api.CodeConflict, "setting %s has been unset since", edit.Key).WithHint("set the value that you want")
+	default:
+		return api.Errorf(api.CodeConflict, "setting %s has changed since, to %q by change %d", edit.Key, now, row.Details[edit.Key].Change).
+			WithHint("undo that one first, or set the value that you want")
+	}
+}
+
+// expired reports whether the end of a value has come. Zero is no end.
+func (t *tx) expired(end time.Time) bool { return !end.IsZero() && !t.now.Before(end) }
+
+// expiry reports whether the cluster has made the change. An operator may have the name byExpiry too.
+func (h historyRow) expiry() bool {
+	return h.By == byExpiry && h.CorrelationID == ""
+}
+
+// expireSettings ends the values that have expired.
 func (t *tx) expireSettings() {
 	x := t.machine.index.settings
 	if x.nextExpiry.IsZero() || t.now.Before(x.nextExpiry) {
@@ -153,10 +176,10 @@ func (t *tx) expireSettings() {
 	x.nextExpiry = time.Time{}
 	for _, name := range x.names() {
 		l := x.rows[name]
-		var edits []api.SettingEdit
+		var edits []settingEdit
 		for k, d := range l.row.Details {
-			if !d.Expires.IsZero() && !t.now.Before(d.Expires) {
-				edits = append(edits, api.SettingEdit{Key: k})
+			if t.expired(d.Expires) {
+				edits = append(edits, uncover(k, d.Lasting))
 			}
 		}
 		if len(edits) > 0 {

@@ -43,6 +43,7 @@ const (
 	levelRestores    = 10 // a restored cluster catches up with what signers and agents have seen
 
 	levelFounder    = 11 // the founder's key can be renewed
+	levelLasting    = 11 // a setting that expires gives way to the value that it has covered
 	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
 
 	// LevelAccess is the level from which people sign in at providers, operators with a scope steer their rollouts,

@@ -62,6 +62,21 @@ type settingDetail struct {
 	At      time.Time `cbor:"2,keyasint"`
 	Expires time.Time `cbor:"3,keyasint,omitzero"`
 	Change  uint64    `cbor:"4,keyasint"`
+	// Lasting returns when the value expires. It is nil if the layer has had no value without an end.
+	Lasting *lastingValue `cbor:"5,keyasint,omitempty"`
+}
+
+// lastingValue is a value without an end that a temporary one covers.
+type lastingValue struct {
+	Value  string        `cbor:"1,keyasint"`
+	Detail settingDetail `cbor:"2,keyasint"`
+}
+
+// historyRow is a change of the settings.
+type historyRow struct {
+	api.SettingsRecord
+	// Lasting has what the temporary ones among the old values have covered.
+	Lasting map[api.SettingKey]*lastingValue `cbor:"32,keyasint,omitempty"`
 }
 
 // rolloutRow is a rollout as it was created. The bitmap of its members is a row of

@@ -138,9 +138,37 @@ func (t *tx) putLayer(layer api.SettingsLayer, row settingsRow) {
 	t.machine.index.settings.set(layer, row)
 }
 
+// lasting returns the value that a key has when nothing temporary covers it, or nil.
+func (r settingsRow) lasting(key api.SettingKey) *lastingValue {
+	if d := r.Details[key]; r.Values[key] == "" || !d.Expires.IsZero() {
+		return d.Lasting
+	}
+	return &lastingValue{r.Values[key], r.Details[key]}
+}
+
+// settingEdit gives a key a value; an empty one removes the key.
+type settingEdit struct {
+	key     api.SettingKey
+	value   string
+	expires time.Time
+	lasting *lastingValue // returns when value expires
+	// origin replaces the author and the number of this change, which decides between label layers.
+	origin *settingDetail
+}
+
+// uncover returns the edit that ends a temporary value.
+func uncover(key api.SettingKey, lasting *lastingValue) settingEdit {
+	if lasting == nil {
+		return settingEdit{key: key}
+	}
+	return settingEdit{key: key, value: lasting.Value, origin: &lasting.Detail}
+}
+
 // editSettings applies edits to one layer, adds them to the history as one change,
-// and returns its number. It fills in the old values of the edits.
-func (t *tx) editSettings(layer api.SettingsLayer, edits []api.SettingEdit, record api.SettingsRecord) uint64 {
+// and returns its number.
+func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change api.SettingsRecord) uint64 {
+	record := historyRow{change, map[api.SettingKey]*lastingValue{}}
+	record.Edits = make([]api.SettingEdit, 0, len(edits))
 	x := t.machine.index.settings
 	cluster := x.rows[string(api.LayerCluster)].row
 	cluster.Changes++
@@ -154,18 +182,21 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []api.SettingEdit, reco
 	}
 	row.Version, row.By = t.index, record.By
 	row.Values, row.Details = cloneMap(row.Values), cloneMap(row.Details)
-	slices.SortFunc(edits, func(a, b api.SettingEdit) int { return cmp.Compare(a.Key, b.Key) })
-	for i, e := range edits {
-		edits[i].Old, edits[i].OldExpires = row.Values[e.Key], row.Details[e.Key].Expires
-		if e.New == "" {
-			delete(row.Values, e.Key)
-			delete(row.Details, e.Key)
+	slices.SortFunc(edits, func(a, b settingEdit) int { return cmp.Compare(a.key, b.key) })
+	for _, e := range edits {
+		old := row.Details[e.key]
+		record.Edits = append(record.Edits, api.SettingEdit{Key: e.key, Old: row.Values[e.key], New: e.value, OldExpires: old.Expires, Expires: e.expires})
+		if old.Lasting != nil {
+			record.Lasting[e.key] = old.Lasting
+		}
+		if e.value == "" {
+			delete(row.Values, e.key)
+			delete(row.Details, e.key)
 			continue
 		}
-		row.Values[e.Key] = e.New
-		row.Details[e.Key] = settingDetail{By: record.By, At: t.now, Expires: e.Expires, Change: record.Change}
+		row.Values[e.key] = e.value
+		row.Details[e.key] = *cmp.Or(e.origin, &settingDetail{By: record.By, At: t.now, Expires: e.expires, Change: record.Change, Lasting: e.lasting})
 	}
-	record.Edits = edits
 	if record.Layer != string(api.LayerCluster) {
 		t.putLayer(api.SettingsLayer{}, cluster)
 	}
@@ -297,12 +328,12 @@ func (m *Machine) SettingsHistory(before uint64, limit int) []api.SettingsRecord
 	}
 	out := []api.SettingsRecord{}
 	for ok := it.Last(); ok && len(out) < limit; ok = it.Prev() {
-		var record api.SettingsRecord
+		var record historyRow
 		if err := unmarshal(it.Value(), &record); err != nil {
 			m.fail(err)
 			break
 		}
-		out = append(out, record)
+		out = append(out, record.SettingsRecord)
 	}
 	m.fail(it.Close())
 	return out
@@ -310,7 +341,7 @@ func (m *Machine) SettingsHistory(before uint64, limit int) []api.SettingsRecord
 
 // SettingsRecordAt returns the change with this number.
 func (m *Machine) SettingsRecordAt(change uint64) (api.SettingsRecord, bool) {
-	var record api.SettingsRecord
+	var record historyRow
 	ok := m.read(historyKey(change), &record)
-	return record, ok
+	return record.SettingsRecord, ok
 }

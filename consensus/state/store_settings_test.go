@@ -120,6 +120,43 @@ func TestSettingsExpire(t *testing.T) {
 	require.Equal(t, rows, again, "it goes once")
 }
 
+// Whatever has happened to a temporary value, the last one without an end returns, with its rank among the label layers.
+func TestTemporaryValueGivesWayToTheLastingOne(t *testing.T) {
+	const layer = "label:role=kiosk"
+	temporary := func(value string, seconds time.Duration) EditSettings {
+		e := set(layer, value)
+		e.For = seconds * time.Second
+		return e
+	}
+	for name, edits := range map[string][]EditSettings{ // these begin with change 3
+		"alone":                        {temporary("9s", 20)},
+		"replaced by a longer one":     {temporary("8s", 10), temporary("9s", 20)},
+		"replaced by a shorter one":    {temporary("8s", 99), temporary("9s", 20)},
+		"a longer one is undone":       {temporary("9s", 20), temporary("8s", 99), {Undoes: 4}},
+		"a lasting one is undone":      {temporary("9s", 20), set(layer, "8s"), {Undoes: 4}},
+		"its removal is undone":        {temporary("9s", 20), set(layer, ""), {Undoes: 4}},
+		"undone, and that undone, too": {temporary("9s", 20), {Undoes: 3}, {Undoes: 4}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := fleet(t)
+			r.must(enrol("a5", "us", "t1", map[string]string{"role": "kiosk", "floor": "1"}))
+			r.must(firstNode, announce("n1", Level))
+			r.must(set(layer, "2s"), set("label:floor=1", "3s"))
+			for _, e := range edits {
+				r.must(e)
+			}
+			require.Equal(t, []string{"9s", "9s"}, []string{r.idleOf("a1"), r.idleOf("a5")})
+			for range 20 {
+				r.must(Tick{})
+			}
+			require.Equal(t, []string{"2s", "3s"}, []string{r.idleOf("a1"), r.idleOf("a5")})
+			end := r.SettingsHistory(0, 1)[0]
+			require.Equal(t, "poll.idle: 9s → 2s", end.String())
+			r.refuses(api.CodeConflict, EditSettings{Undoes: end.Change})
+		})
+	}
+}
+
 func TestSettingsHistoryAndUndo(t *testing.T) {
 	r := fleet(t)
 	r.must(set("region:eu", "1s"), set("region:eu", "2s"), set("", "3s"))

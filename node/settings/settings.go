@@ -2,6 +2,7 @@ package settings
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -130,7 +131,13 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 // checkForms refuses values that some nodes of a cluster at this level cannot read, and warns
 // about misleading ones.
 func checkForms(c api.SettingsChange, level int) (warnings []string, err error) {
+	if c.For > 0 && level < state.LevelStops {
+		warnings = append(warnings, "until all nodes are upgraded, a temporary value is unset at its end, and the one before does not return")
+	}
 	for key, value := range c.Values {
+		if c.For > 0 && value == "" {
+			warnings = append(warnings, fmt.Sprintf("%s is unset for good: only a value can be temporary", key))
+		}
 		spec, _ := api.Spec(key)
 		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
 			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version may not read %q", key, value).WithHint("write %s", portable)

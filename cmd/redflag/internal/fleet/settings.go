@@ -141,7 +141,7 @@ func newSettingsSet() *cobra.Command {
 		},
 	}
 	on.add(cmd)
-	cmd.Flags().DurationVar(&lasts, "for", 0, "restore the previous value after this time (default: keep the new value)")
+	cmd.Flags().DurationVar(&lasts, "for", 0, "after this time, return to the value that was last set here without --for (default: keep the new value)")
 	return cmd
 }
 
