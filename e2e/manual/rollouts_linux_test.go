@@ -21,7 +21,9 @@ redflag rollout create feature --version 4 --to all --watch
 redflag rollout create feature --rollback --to all --watch`)
 	r.open("docs/modules.md").rest(you)
 	r.open("windows.md").rest(you)
+	you.run("cp /usr/bin/true till")
 	r.open("docs/payloads.md").with("n3", "eu1").rest(you)
+	you.run("redflag rollout create till@1 --to all --watch")
 
 	p := r.open("machines.md")
 	p.before("sudo", you)

@@ -39,7 +39,7 @@ func (i *InstallFlags) add(f *pflag.FlagSet) {
 	f.StringToStringVar(&i.params, "param", nil, "parameter for scripts and modules, KEY=VALUE; may be repeated")
 	f.StringVar(&i.metaData, "meta-data", "", "file with a JSON object that replaces the parameters in the meta-data of the module, for --type module")
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
-	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT or unit:NAME; may be repeated")
+	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT or unit:NAME; a command runs in /, and a file or an archive is in /var/lib/redflag-agent/artifacts/NAME/current by then; may be repeated")
 	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager; dpkg may take twelve times as long while it makes progress (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
