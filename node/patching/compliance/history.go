@@ -64,7 +64,11 @@ func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error
 
 func (h *history) eachGap(f func(*gap)) {
 	for agent, s := range h.standings {
-		for _, gaps := range [][]gap{s.Open, h.closed[agent]} {
+		all := [][]gap{s.Open, h.closed[agent]}
+		for _, former := range s.Former {
+			all = append(all, former.Open)
+		}
+		for _, gaps := range all {
 			for i := range gaps {
 				f(&gaps[i])
 			}
@@ -106,12 +110,19 @@ func (h *history) share(gaps []gap) {
 	}
 }
 
-// catchUp adds the scans of the replicated state that the history lacks, and returns their agents.
+// catchUp adds the revocations, enrolments and scans of the replicated state that the history lacks, and returns their agents.
 func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (changed []string) {
 	st := c.Replica.State()
 	read := c.Advisories.Changes() + 1
 	news := read != h.read
 	h.read = read
+	for agent, s := range h.standings {
+		if a, _, ok := st.Member(agent); ok {
+			if next, differs := s.following(&a); differs {
+				h.standings[agent], changed = next, append(changed, agent)
+			}
+		}
+	}
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
 		before := h.standings[agent]
 		if before.Scan == stampOf(inv) && !before.Doubt && (!news || before.spellAt(now.Unix()).Cause == "") { // other causes hide an unread changelog
@@ -125,7 +136,8 @@ func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (ch
 			changed = append(changed, agent)
 		}
 	})
-	return changed
+	slices.Sort(changed)
+	return slices.Compact(changed)
 }
 
 func countFixes(gaps []gap) (n int) {
@@ -148,7 +160,7 @@ func (c *Compliance) scanOf(ctx context.Context, a *api.Agent, inv *api.Inventor
 	sc := &scan{
 		stamp: stampOf(inv), at: max(inv.At.Unix(), inv.Failed.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), older: sources.OfManager(inv.Manager).Older,
 		caveat: c.Advisories.Caveat(ctx, inv, patches), restart: inv.Restart() != "", strict: c.Replica.State().Level() >= state.LevelCaveats,
-		newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
+		enrolled: a.EnrolledAt.UnixMicro(), newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
 	}
 	sc.caveat.Reason = text.Head(sc.caveat.Reason, maxSpellReason)
 	for _, p := range patches {

@@ -98,6 +98,11 @@ type standing struct {
 	Strict int64 `cbor:"7,keyasint,omitempty"`
 	// Restart is since when the machine has lacked the updates that now wait for a restart; 0 if none wait.
 	Restart int64 `cbor:"8,keyasint,omitempty"`
+	// Enrolled tells the machine from others with the same ID, in Unix microseconds. Earlier versions left it 0.
+	Enrolled int64 `cbor:"9,keyasint,omitempty"`
+	Revoked  int64 `cbor:"10,keyasint,omitempty"`
+	// Former has the last standings of the machines that had the ID before, oldest first.
+	Former []standing `cbor:"11,keyasint,omitempty"`
 }
 
 // spellAt returns the spell at a time, which has no cause if there is none.
@@ -133,6 +138,7 @@ func (s *standing) outdatedBy(sc *scan, now int64) bool {
 // scan holds the relevant parts of a machine's last scan.
 type scan struct {
 	stamp    int64
+	enrolled int64 // see standing.Enrolled
 	at       int64 // by the machine's clock
 	answered bool  // a package manager has answered
 	caveat   api.Caveat
@@ -154,6 +160,7 @@ type offer struct {
 // advance returns the standing after a scan, and the gaps that the scan ends.
 func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 	next = standing{Scan: sc.stamp, Seen: s.Seen, Known: s.Known, Spells: s.Spells, Strict: s.Strict, Restart: s.Restart}
+	next.Enrolled, next.Former = cmp.Or(sc.enrolled, s.Enrolled), s.formerAt(now)
 	offers := map[[2]string]offer{}
 	for _, o := range sc.offers {
 		offers[[2]string{o.Name, o.Arch}] = o

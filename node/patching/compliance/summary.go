@@ -21,8 +21,8 @@ const (
 	maxGroupDays = 25_000 // total over all groups
 )
 
-// machines returns the selected machines, sorted by agent. It includes the scans that the leader has
-// not recorded yet.
+// machines returns the selected machines, also replaced ones, sorted by agent. It includes the scans that
+// the leader has not recorded yet.
 func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err error) {
 	c.warnUnlessCurrent(ctx)
 	if n := c.unexamined(q.selector); n > 0 {
@@ -36,7 +36,7 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 	acceptances := c.acceptances(ctx)
 	for a := range c.Replica.AgentsAfter("") {
 		if q.selector.Matches(a) {
-			all = append(all, h.machine(a, acceptances))
+			all = append(all, h.machines(a, acceptances)...)
 		}
 	}
 	return all, nil

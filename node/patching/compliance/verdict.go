@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/text"
@@ -31,9 +32,39 @@ type machine struct {
 	acceptances []*api.Acceptance
 }
 
+// machine returns the machine that has an agent's ID now.
 func (h *history) machine(a *api.Agent, acceptances []api.Acceptance) machine {
-	s := h.standings[a.ID]
-	m := machine{Agent: a, standing: s, gaps: slices.Concat(h.closed[a.ID], s.Open)}
+	all := h.machines(a, acceptances)
+	return all[len(all)-1]
+}
+
+// machines returns all machines that have had an agent's ID, oldest first.
+func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []machine) {
+	s, _ := h.standings[a.ID].following(a)
+	closed := h.closed[a.ID]
+	for _, former := range s.Former {
+		was := *a
+		was.EnrolledAt, was.RevokedAt = time.UnixMicro(former.Enrolled), utc(former.Revoked)
+		var own, later []gap
+		for _, g := range closed {
+			if g.Since < former.Revoked {
+				own = append(own, g)
+			} else {
+				later = append(later, g)
+			}
+		}
+		all, closed = append(all, newMachine(&was, former, own, acceptances)), later
+	}
+	return append(all, newMachine(a, s, closed, acceptances))
+}
+
+func newMachine(a *api.Agent, s standing, closed []gap, acceptances []api.Acceptance) machine {
+	m := machine{Agent: a, standing: s, gaps: slices.Concat(closed, s.Open)}
+	for i := range m.gaps { // earlier versions let a machine inherit the gaps of the one that it replaced
+		if g := &m.gaps[i]; g.covers(a.EnrolledAt.Unix()) {
+			g.Since = a.EnrolledAt.Unix()
+		}
+	}
 	for i := range acceptances {
 		if acceptances[i].Selector.Matches(a) {
 			m.acceptances = append(m.acceptances, &acceptances[i])

@@ -103,8 +103,13 @@ func (inv *Inventory) Changes(ctx context.Context, agent string) (all []Change, 
 		return nil, before != nil, err
 	}
 	dictionaries := map[string][]api.Package{}
+	a, _, _ := inv.replica.State().Member(agent)
 	var last uint32
-	for i, r := range records {
+	// breaks reports whether a change is missing before a list. A new machine does not continue the one that it replaced.
+	breaks := func(list uint32, at time.Time) bool {
+		return len(all) > 0 && list != last && all[len(all)-1].At.Before(a.EnrolledAt) == at.Before(a.EnrolledAt)
+	}
+	for _, r := range records {
 		var c change
 		if !r.Decode(&c) {
 			all = append(all, Change{At: r.Time(), Incomplete: true})
@@ -120,14 +125,14 @@ func (inv *Inventory) Changes(ctx context.Context, agent string) (all []Change, 
 		}
 		removed, allRemoved := lookUp(c.Removed, dictionaries[oldDictionary])
 		added, allAdded := lookUp(c.Added, dictionaries[c.Dictionary])
-		one := Change{Since: time.Unix(c.Since, 0).UTC(), At: r.Time(), Incomplete: !allRemoved || !allAdded || (i > 0 && c.From != last)}
+		one := Change{Since: time.Unix(c.Since, 0).UTC(), At: r.Time(), Incomplete: !allRemoved || !allAdded || breaks(c.From, r.Time())}
 		if allRemoved && allAdded { // half of an upgrade would look like a removal or a new package
 			one.Packages = pair(removed, added)
 		}
 		all, last = append(all, one), c.To
 	}
 	// A node of an earlier version stores lists without their changes.
-	if n := len(all); n > 0 && before != nil && mark(before.Digest) != last && before.changed.After(all[n-1].At) {
+	if before != nil && breaks(mark(before.Digest), before.changed) && before.changed.After(all[len(all)-1].At) {
 		all = append(all, Change{At: before.changed, Incomplete: true})
 	}
 	return all, before != nil, nil

@@ -7,8 +7,11 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,6 +54,8 @@ type list struct {
 	Dictionary string  `cbor:"1,keyasint"`
 	Packages   numbers `cbor:"2,keyasint"`
 	Digest     string  `cbor:"3,keyasint"`
+	// Enrolled tells the machine from others with the same ID, in Unix microseconds. Earlier versions left it 0.
+	Enrolled int64 `cbor:"4,keyasint,omitempty"`
 
 	changed time.Time
 	seq     int64 // Seq of the list's record
@@ -110,9 +115,15 @@ func (inv *Inventory) forget(agent string) {
 
 // listOf returns the list of an agent with its dictionary, or nil.
 func (inv *Inventory) listOf(agent string) (*list, []api.Package) {
+	a, _, _ := inv.replica.State().Member(agent)
+	return inv.listSince(agent, a.EnrolledAt)
+}
+
+// listSince is listOf for a caller that knows the agent's enrolment. The list of a replaced machine does not count.
+func (inv *Inventory) listSince(agent string, enrolled time.Time) (*list, []api.Package) {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
-	if l := inv.lists[agent]; l != nil {
+	if l := inv.lists[agent]; l != nil && cmp.Or(l.Enrolled, l.changed.UnixMicro()) >= enrolled.UnixMicro() {
 		return l, inv.dictionaries[l.Dictionary]
 	}
 	return nil, nil
@@ -175,14 +186,15 @@ func (inv *Inventory) usedDictionaries() map[string]bool {
 // Each calls each with the packages of the selected machines. It reads equal lists once.
 func (inv *Inventory) Each(selected func(agent string) bool, each func(*api.Package)) {
 	inv.mu.RLock()
-	defer inv.mu.RUnlock()
+	agents := slices.Collect(maps.Keys(inv.lists))
+	inv.mu.RUnlock()
 	read := map[string]bool{}
-	for agent, l := range inv.lists {
-		if read[l.Digest] || !selected(agent) {
+	for _, agent := range agents {
+		l, dictionary := inv.listOf(agent)
+		if l == nil || read[l.Digest] || !selected(agent) {
 			continue
 		}
 		read[l.Digest] = true
-		dictionary := inv.dictionaries[l.Dictionary]
 		for i := range l.Packages.below(len(dictionary)) {
 			each(&dictionary[i])
 		}

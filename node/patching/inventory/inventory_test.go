@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 )
@@ -73,6 +74,31 @@ func TestInventory(t *testing.T) {
 	require.Len(t, inv.dictionaries, 1)
 	require.Len(t, inv.lists, 3)
 	require.Equal(t, "5.6.10-1", inv.Newest("a1", "xz-utils", "amd64"))
+}
+
+func TestNewMachineDoesNotInheritTheList(t *testing.T) {
+	t.Parallel()
+	r := replicatest.New(t)
+	r.Enrol("a1")
+	inv := New(r.Replica, r.Observed(), func(int64) bool { return false })
+	report := func(version string) {
+		_, err := inv.receive(t.Context(), "a1", api.PackageLines{"curl " + version + " amd64  deb"}.Report(nil))
+		require.NoError(t, err)
+	}
+	report("1")
+	report("2")
+	stored := time.Now()
+	require.Eventually(t, func() bool { return time.Since(stored) > time.Millisecond }, time.Second, time.Millisecond)
+	r.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "a1"})
+	r.EnrolAgain("a1")
+	require.Empty(t, inv.Newest("a1", "curl", "amd64"))
+	report("7")
+	require.Equal(t, "7", inv.Newest("a1", "curl", "amd64"))
+	report("8")
+	changes, _, err := inv.Changes(t.Context(), "a1")
+	require.NoError(t, err)
+	require.Len(t, changes, 2, "nobody has updated 2 to 7")
+	require.False(t, changes[1].Incomplete)
 }
 
 func FuzzNumbers(f *testing.F) {

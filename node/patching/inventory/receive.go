@@ -119,7 +119,8 @@ func (inv *Inventory) put(ctx context.Context, agent string, lines api.PackageLi
 		first := len(w.positions) + len(entries)*pageSize
 		entries = append(entries, observed.Entry{Key: fmt.Sprintf("%s%s/%06d", keyPage, w.id, first), Value: page{w.id, first, part}})
 	}
-	l := list{Dictionary: w.id, Packages: newNumbers(slices.Clone(positions)), Digest: lines.Digest()}
+	a, _, _ := inv.replica.State().Member(agent)
+	l := list{Dictionary: w.id, Packages: newNumbers(slices.Clone(positions)), Digest: lines.Digest(), Enrolled: max(0, a.EnrolledAt.UnixMicro())}
 	entries = append(entries, inv.changeTo(agent, l, lines, positions, now)...)
 	if err := inv.store.Put(ctx, append(entries, observed.Entry{Key: keyList + agent, Value: l})...); err != nil {
 		return err

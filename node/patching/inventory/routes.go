@@ -76,7 +76,7 @@ func (inv *Inventory) count(q *query) api.PackageList {
 		}
 		out.Agents++
 		var d doubts
-		if l, dictionary := inv.listOf(a.ID); l != nil {
+		if l, dictionary := inv.listSince(a.ID, a.EnrolledAt); l != nil {
 			has := false
 			d = q.each(l, dictionary, func(use *api.PackageUse, sourceVersion string) {
 				has, use.SourceVersion = true, cmp.Or(use.SourceVersion, sourceVersion)
@@ -124,7 +124,7 @@ func (inv *Inventory) ListAgents(r *http.Request) (any, error) {
 	}
 	out, packages := web.Page[api.PackageAgent]{Items: []api.PackageAgent{}}, 0
 	for a := range inv.replica.AgentsAfter(q.after) {
-		l, dictionary := inv.listOf(a.ID)
+		l, dictionary := inv.listSince(a.ID, a.EnrolledAt)
 		if l == nil || !a.RevokedAt.IsZero() || !q.selector.Matches(a) {
 			continue
 		}

@@ -89,12 +89,23 @@ func (r *Replica) Must(typ state.EntryType, entry any) {
 // Enrol adds an agent to the replicated state. The agent has no certificate.
 func (r *Replica) Enrol(id string) {
 	r.t.Helper()
-	token, secret := "t-"+id, pki.HashSecret(id)
+	r.enrol(id, id)
+}
+
+// EnrolAgain gives the ID of a revoked agent to a new machine.
+func (r *Replica) EnrolAgain(id string) {
+	r.t.Helper()
+	r.enrol(id, id+"-again")
+}
+
+func (r *Replica) enrol(id, key string) {
+	r.t.Helper()
+	token, secret := "t-"+key, pki.HashSecret(key)
 	r.Must(state.TypeCreateToken, state.CreateToken{
 		Token: api.Token{ID: token, Kind: api.TokenAgent, Seats: 1}, SecretHash: secret, TTL: time.Hour,
 	})
 	r.Must(state.TypeEnrolAgent, state.EnrolAgent{
-		Agent: api.Agent{ID: id, Region: Region, KeyID: keyID(id)}, TokenID: token, TokenSecretHash: secret,
+		Agent: api.Agent{ID: id, Region: Region, KeyID: keyID(key)}, TokenID: token, TokenSecretHash: secret,
 	})
 }
 

@@ -1,0 +1,64 @@
+package compliance
+
+import (
+	"cmp"
+	"slices"
+
+	"redflag/api"
+	"redflag/node/observed"
+)
+
+// maxFormer is the number of replaced machines that are kept for one agent, so that they fit into one record.
+const maxFormer = 10
+
+// following returns the standing after what has happened to its agent, and whether that has changed it. The state
+// forgets a revoked machine when another enrols under its ID, so the history has to keep when it came and went.
+func (s standing) following(a *api.Agent) (_ standing, changed bool) {
+	if s.predates(a) {
+		former := s
+		former.Former, former.Revoked = nil, cmp.Or(s.Revoked, a.EnrolledAt.Unix())
+		former.Enrolled = cmp.Or(s.Enrolled, utc(s.firstNoted()).UnixMicro())
+		kept := s.Former[max(0, len(s.Former)-maxFormer+1):]
+		s, changed = standing{Enrolled: a.EnrolledAt.UnixMicro(), Former: append(slices.Clone(kept), former)}, true
+	}
+	if revoked := max(0, a.RevokedAt.Unix()); revoked != s.Revoked {
+		s.Enrolled, s.Revoked, changed = a.EnrolledAt.UnixMicro(), revoked, true
+	}
+	return s, changed
+}
+
+// predates reports whether the standing is that of an earlier machine with the agent's ID.
+func (s *standing) predates(a *api.Agent) bool {
+	if s.Enrolled != 0 {
+		return s.Enrolled < a.EnrolledAt.UnixMicro()
+	}
+	var until int64 // of the last scan
+	for _, k := range s.Known {
+		until = max(until, k[1])
+	}
+	for _, sp := range s.Spells {
+		until = max(until, sp.Until)
+	}
+	return s.Scan != 0 && until-scanLife < a.EnrolledAt.Unix()
+}
+
+// firstNoted returns the earliest time about which the standing says something.
+func (s *standing) firstNoted() int64 {
+	first := s.Seen
+	note := func(at int64) { first = min(cmp.Or(first, at), at) }
+	for _, k := range s.Known {
+		note(k[0])
+	}
+	for _, sp := range s.Spells {
+		note(sp.Since)
+	}
+	for _, g := range s.Open {
+		note(g.Since)
+	}
+	return first
+}
+
+// formerAt returns the replaced machines that the history still keeps at a time.
+func (s *standing) formerAt(now int64) []standing {
+	return slices.DeleteFunc(slices.Clone(s.Former), func(f standing) bool { return f.Revoked < now-int64(observed.Retention.Seconds()) })
+}

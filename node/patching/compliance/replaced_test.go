@@ -1,0 +1,75 @@
+package compliance
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/patching/advisories"
+	"redflag/node/replica/replicatest"
+)
+
+func TestNewMachineDoesNotInheritTheStanding(t *testing.T) {
+	t.Parallel()
+	for name, stamped := range map[string]bool{"of this version": true, "of an earlier version": false} {
+		r := replicatest.New(t)
+		c := &Compliance{Replica: r.Replica, Store: r.Observed(), Current: func() bool { return true }}
+		c.Advisories = advisories.New(r.Replica, c.Store)
+		r.Enrol("till")
+		first, _, _ := r.State().Member("till")
+		h, err := c.load(t.Context(), time.Time{})
+		require.NoError(t, err)
+		sc, yesterday := found(1, "1", "2"), time.Now().Unix()-day
+		if sc.at, sc.offers[0].since = yesterday, yesterday; stamped {
+			sc.enrolled = first.EnrolledAt.UnixMicro()
+		}
+		s, _ := standing{}.advance(sc, yesterday)
+		h.put("till", s, nil)
+		require.NoError(t, c.save(t.Context(), h, []string{"till"}))
+		r.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "till"})
+		require.Eventually(t, func() bool { return time.Since(first.EnrolledAt) > time.Millisecond }, time.Second, time.Millisecond)
+		r.EnrolAgain("till")
+
+		require.Contains(t, c.Counts(t.Context()), Count{Status: string(unknown), Cause: api.CaveatNoScan, Machines: 1}, name)
+		require.NoError(t, c.save(t.Context(), h, c.catchUp(t.Context(), h, time.Now())))
+		h, err = c.load(t.Context(), time.Time{})
+		require.NoError(t, err)
+		require.Empty(t, h.standings["till"].Open, name)
+		require.Len(t, h.standings["till"].Former[0].Open[0].fixes, 1, name)
+	}
+}
+
+func TestReplacedMachineKeepsItsHistory(t *testing.T) {
+	t.Parallel()
+	h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
+	a := &api.Agent{ID: "till", Region: "eu", EnrolledAt: utc(on(1))}
+	record := func(scans ...*scan) {
+		h.standings[a.ID], _ = h.standings[a.ID].following(a)
+		for _, sc := range scans {
+			next, closed := h.standings[a.ID].advance(sc, sc.at)
+			h.put(a.ID, next, closed)
+		}
+	}
+	record(found(2, "1", "2"), found(4, "2", ""), found(6, "2", "3"))
+	a.RevokedAt = utc(on(10))
+	record()
+	a.EnrolledAt, a.RevokedAt = utc(on(12)), time.Time{}
+	record(found(15, "3", ""))
+
+	for date, want := range map[int]api.ComplianceCounts{
+		1: {Agents: 1, Unknown: 1}, 5: {Agents: 1, Compliant: 1}, 7: {Agents: 1, Lacking: 1},
+		11: {}, 13: {Agents: 1, Unknown: 1}, 16: {Agents: 1, Compliant: 1},
+	} {
+		rep := &report{query: query{period: period{on(1) / day * day, on(date)}, limitDays: 14}, machines: h.machines(a, nil)}
+		require.Equal(t, want, summarize(rep.query, rep.machines).Total.ComplianceCounts, date)
+		var table strings.Builder
+		require.NoError(t, rep.writeCSV(&table))
+		require.Equal(t, want.Agents, strings.Count(table.String(), "\nmachine,"), date)
+		require.Equal(t, want.Lacking, strings.Count(table.String(), "\nmissing,"), date)
+		require.Equal(t, min(1, date-1), strings.Count(table.String(), "\npatched,"), "only the old machine has installed an update")
+	}
+}
