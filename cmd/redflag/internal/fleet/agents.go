@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"strings"
 
@@ -60,7 +61,11 @@ func newAgentsCommand() *cobra.Command {
 			if differing || silent || search != "" || len(selectors) > 0 {
 				none = "No agents match."
 			}
-			return cli.PrintTable(cmd.OutOrStdout(), none, agentColumns, rows)
+			err = cli.PrintTable(cmd.OutOrStdout(), none, agentColumns, rows)
+			if err == nil && differing && len(agents) > 0 {
+				fmt.Fprintln(cmd.ErrOrStderr(), "  next: redflag desired --agent "+cli.Plain(agents[0].ID))
+			}
+			return err
 		}),
 	}
 	cli.WithLimit(cmd)
@@ -82,12 +87,13 @@ var agentColumns = []string{"AGENT", "REGION", "LABELS", "ACTIVITY", "LAST POLL"
 
 func agentRow(a api.Agent) []string {
 	row := []string{a.ID, a.Region, cli.OrDash(cli.LabelText(a.Labels)), "silent", "never", "-", "-", "-"}
-	p := a.Presence
-	if p == nil {
-		return row
+	if p := a.Presence; p != nil {
+		row[3], row[4], row[5] = string(p.Activity), cli.Ago(p.LastPoll), p.Node
+		row[6], row[7] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p))
 	}
-	row[3], row[4], row[5] = string(p.Activity), cli.Ago(p.LastPoll), p.Node
-	row[6], row[7] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p))
+	if !a.RevokedAt.IsZero() {
+		row[3] = "revoked"
+	}
 	return row
 }
 

@@ -50,10 +50,15 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 	line("enrolled", cli.Stamp(a.EnrolledAt))
 	if !a.RevokedAt.IsZero() {
 		line("revoked", cli.Stamp(a.RevokedAt))
+		if a.Presence != nil {
+			a.Presence.Activity = "revoked"
+		}
 	}
 	showPresence(a.Presence, line)
 	showCommands(a, line)
-	showInventory(a.ID, a.Inventory, line)
+	if a.RevokedAt.IsZero() { // a revocation deletes the scan, and no other can follow
+		showInventory(a.ID, a.Inventory, line)
+	}
 	showHistory(cmd, client, a.ID)
 	return nil
 }

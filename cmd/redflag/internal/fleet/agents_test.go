@@ -1,6 +1,11 @@
 package fleet
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,4 +26,39 @@ func TestAgentRow(t *testing.T) {
 	row := agentRow(polling)
 	require.Len(t, row, len(agentColumns))
 	require.Equal(t, []string{"idle", "5m ago", "eu1", "package locked", "app 1.4.0"}, row[3:])
+}
+
+// runAgents runs "redflag agents" against a node that has one agent, and returns both outputs.
+func runAgents(t *testing.T, agent string, args ...string) (stdout, stderr string) {
+	t.Helper()
+	answers := map[string]string{"/v1/agents": `{"items":[` + agent + `]}`, "/v1/agents/a1": agent, "/v1/agents/a1/history": "[]"}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(answers[r.URL.Path])) }))
+	t.Cleanup(node.Close)
+	credential := filepath.Join(t.TempDir(), "operator.json")
+	require.NoError(t, os.WriteFile(credential, []byte(`{"token":"t","servers":["`+node.URL+`"]}`), 0o600))
+	var out, hints strings.Builder
+	cmd := newAgentsCommand()
+	cmd.SetArgs(append(args, "--credential", credential, "--server", node.URL))
+	cmd.SetOut(&out)
+	cmd.SetErr(&hints)
+	require.NoError(t, cmd.ExecuteContext(t.Context()))
+	return out.String(), hints.String()
+}
+
+func TestRevokedAgentIsNotIdle(t *testing.T) {
+	const agent = `{"id":"a1","revoked_at":"2026-10-13T23:30:00Z","presence":{"activity":"idle"}}`
+	for _, args := range [][]string{nil, {"show", "a1"}} {
+		out, _ := runAgents(t, agent, args...)
+		require.Contains(t, out, "revoked")
+		require.NotRegexp(t, "idle|scan", out)
+		out, _ = runAgents(t, agent, append(args, "--json")...)
+		require.Contains(t, out, `"idle"`)
+	}
+}
+
+func TestDifferingSaysWhereToLook(t *testing.T) {
+	_, hints := runAgents(t, `{"id":"a1"}`, "--differing")
+	require.Contains(t, hints, "  next: redflag desired --agent a1\n")
+	_, hints = runAgents(t, "", "--differing")
+	require.NotContains(t, hints, "desired")
 }
