@@ -64,11 +64,29 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	warnings := []string{
 		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
 	}
+	warnings = append(warnings, ro.emptyWaves(e.Plan, members)...)
 	warnings = append(warnings, waits.Warnings(slices.Concat(e.Plan.Windows, e.Plan.FetchWindows), api.Settings{}, now)...)
 	for _, key := range slices.Sorted(maps.Keys(e.Plan.PerLabel)) {
 		warnings = append(warnings, ro.withoutLabel(key, members))
 	}
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+}
+
+// emptyWaves warns of each wave that the rollout leaves out, because earlier waves have reached its total.
+func (ro *Rollouts) emptyWaves(plan *api.Plan, members *roaring.Bitmap) (warnings []string) {
+	labelled, earlier, all := roaring.New(), 0, int(members.GetCardinality())
+	for _, w := range plan.Waves {
+		total := w.Size(all)
+		if len(w.Labels) > 0 {
+			labelled.Or(ro.replica.State().Selected(api.Selector{Labels: w.Labels}))
+			total = int(labelled.AndCardinality(members))
+		} else if total <= earlier && earlier+1 < all { // a single machine that is left is a wave of its own anyway
+			warnings = append(warnings, fmt.Sprintf("--wave %s adds no machine and is left out: its number is a total, and earlier waves have %s; for one more, use --wave %d",
+				w, counted(earlier, "machine"), earlier+1))
+		}
+		earlier = max(earlier, total)
+	}
+	return warnings
 }
 
 func (ro *Rollouts) neverOpen(s *schedule) string {

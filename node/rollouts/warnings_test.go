@@ -155,3 +155,13 @@ func TestPackagesThatNoCanaryHas(t *testing.T) {
 	installed["m1"] = []string{"openssl", "postgresql", "nginx"}
 	require.Empty(t, s.warnings(patches, canaries, ""))
 }
+
+func TestWaveThatAddsNoMachine(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	require.Equal(t, "--wave 1 adds no machine and is left out: its number is a total, and earlier waves have 1 machine; for one more, use --wave 2",
+		s.warnings(install, `"waves": [{"labels": {"ring": "canary"}}, {"agents": 1}]`, ""))
+	require.Contains(t, s.warnings(install, `"waves": [{"agents": 2}, {"percent": 25}]`, ""), "--wave 25% adds no machine")
+	require.Empty(t, s.warnings(install, `"waves": [{"labels": {"ring": "canary"}}, {"agents": 2}]`, ""))
+	require.Empty(t, s.warnings(install, `"waves": [{"agents": 5}, {"percent": 25}]`, ""), "no machine is left")
+}
