@@ -156,9 +156,10 @@ func TestEveryCalendarMustBeOpen(t *testing.T) {
 		}
 		m.send(inWindow(m.offer(1, "app", "1", 0, api.Terms{}), "01:00-09:00"), m.offer(2, "fix", "1", 0, api.Terms{Urgent: true}))
 		m.runs()
-		require.Equal(t, windowClosed, m.status(1))
-		require.Equal(t, "waiting: the maintenance window of the agent is closed", m.after(time.Hour, 1))
-		require.Equal(t, "waiting: the machine's own maintenance window is closed", m.after(time.Hour, 1))
+		const frozen = ", and changes are frozen through 2000-01-01"
+		require.Equal(t, windowClosed+frozen, m.status(1))
+		require.Equal(t, "waiting: the maintenance window of the agent is closed"+frozen, m.after(time.Hour, 1))
+		require.Equal(t, "waiting: the machine's own maintenance window is closed"+frozen, m.after(time.Hour, 1))
 		require.Equal(t, "waiting: changes are frozen through 2000-01-01", m.after(time.Hour, 1))
 		require.Equal(t, "succeeded", m.status(2), "an urgent command passes the freeze")
 		require.Equal(t, "succeeded", m.after(24*time.Hour, 1))

@@ -94,7 +94,7 @@ func (c *Calendar) Closed(t time.Time) api.Wait {
 		case len(list.all) == 0:
 			return For(Unsupported)
 		case !api.WindowsOpen(list.all, t):
-			return For(list.code)
+			return c.withFreezeAhead(For(list.code), t)
 		}
 	}
 	if reason := c.freezes.Frozen(c.kind, c.urgent, t); reason != "" {
@@ -103,18 +103,35 @@ func (c *Calendar) Closed(t time.Time) api.Wait {
 	return api.Wait{}
 }
 
+// withFreezeAhead adds to the wait for a window the freeze that covers its next opening, which then decides the date.
+func (c *Calendar) withFreezeAhead(w api.Wait, t time.Time) api.Wait {
+	if c.freezes.Values[api.SettingFreeze] == "" {
+		return w
+	}
+	if reason := c.freezes.Frozen(c.kind, c.urgent, c.opening(t)); reason != "" {
+		w.Reason += ", and " + reason
+	}
+	return w
+}
+
+// opening moves t to the next opening of each list in turn. The lists are not open together before that time, and
+// never if it is zero.
+func (c *Calendar) opening(t time.Time) time.Time {
+	for _, list := range c.lists {
+		if list.code != "" && !t.IsZero() {
+			t = NextOpening(list.all, t)
+		}
+	}
+	return t
+}
+
 // Delay says what has put off the result of Calendar.Next.
 type Delay struct{ Windows, Freezes bool }
 
 // Next returns the first time from t on at which the calendar is open, or the zero time if it never is.
 func (c *Calendar) Next(t time.Time) (_ time.Time, by Delay) {
 	for limit := (time.Time{}); limit.IsZero() || t.Before(limit); {
-		opens := t
-		for _, list := range c.lists {
-			if list.code != "" && !opens.IsZero() {
-				opens = NextOpening(list.all, opens)
-			}
-		}
+		opens := c.opening(t)
 		if limit.IsZero() { // a date may be further away
 			limit = opens.Add(Horizon)
 		}

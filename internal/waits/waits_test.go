@@ -92,3 +92,16 @@ func TestEchoAndWarnings(t *testing.T) {
 	require.Contains(t, warnings[0], "America/New_York")
 	require.Contains(t, warnings[1], "is in the past")
 }
+
+func TestClosedWindowNamesTheFreezeThatCoversIt(t *testing.T) {
+	monday := time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
+	for freeze, more := range map[string]string{
+		"2027-01-01..2027-01-09": ", and changes are frozen through 2027-01-09",
+		"2027-01-05":             ", and changes are frozen through 2027-01-05",
+		"2027-01-04":             "",
+		"2027-01-06":             "",
+	} {
+		c := NewCalendar(api.KindInstall, false, nil, settings("02:00-05:00", freeze), api.Machine{})
+		require.Equal(t, Because(Window, For(Window).Reason+more), c.Closed(monday), freeze)
+	}
+}
