@@ -284,16 +284,18 @@ func (p *Publisher) sign(ctx context.Context, ts []trust.Target) (api.Artifact, 
 // signed returns targets metadata that contains ts: the current one if it already does, or
 // a new one.
 func (p *Publisher) signed(current []byte, ts []trust.Target) ([]byte, error) {
+	var published trust.Target
 	if current != nil {
-		in, err := p.Keys.Check(p.role(), current, time.Now())
-		if err == nil && !slices.ContainsFunc(ts, func(t trust.Target) bool { return !t.Equal(in.Targets[t.Path]) }) {
-			return current, nil
+		if in, err := p.Keys.Check(p.role(), current, time.Now()); err == nil {
+			if !slices.ContainsFunc(ts, func(t trust.Target) bool { return !t.Equal(in.Targets[t.Path]) }) {
+				return current, nil
+			}
+			published = in.Targets[ts[0].Path]
 		}
 	}
 	targets, err := p.Keys.AddTargets(p.role(), current, ts, time.Now())
 	if errors.Is(err, signing.ErrTargetExists) {
-		return nil, api.Errorf(api.CodeConflict, "%s %s is already published with different content", ts[0].Custom.Name, ts[0].Custom.Version).
-			WithHint("use a new version; to publish the same file again, use the same file name and flags, such as --zstd")
+		return nil, alreadyPublished(published, ts[0])
 	}
 	return targets, err
 }
