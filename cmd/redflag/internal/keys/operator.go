@@ -132,9 +132,13 @@ a program. The key is created by this command; the cluster only gets its public 
 // or prints it as an API token if out is "".
 func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req api.CreateOperatorRequest, out string) error {
 	made, key, err := registerKey(cmd, client, cluster, req, out)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	if made.Role == api.OperatorRuns && made.Scope != nil && !made.ScopeOnly {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s steers only %s, but reads everything; --scope-only limits reading too\n", made.ID, made.Scope)
+	}
+	switch {
 	case out != "":
 		return cli.Printf(cmd, "wrote the credential of %s to %s%s\n", made.ID, out, validity(&made))
 	case cli.WantsJSON(cmd):
