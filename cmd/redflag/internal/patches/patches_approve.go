@@ -154,7 +154,22 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), published)
 	}
-	return cli.Printf(cmd, "approved %s: %s\n  next: redflag rollout create %s --to all --wave label:ring=canary --wave 25%% --soak 30m\n", version, cli.Counted(len(draft.Set.Packages), "package"), version)
+	return cli.Printf(cmd, "approved %s: %s\n  next: %s\n", version, cli.Counted(len(draft.Set.Packages), "package"), a.rolloutHint(version, of.Machines))
+}
+
+// rolloutHint returns the command that installs a set on the machines for which it was approved.
+func (a *approval) rolloutHint(version string, machines api.Selector) string {
+	hint := "redflag rollout create " + version
+	for _, to := range a.to {
+		if strings.ContainsAny(to, " \t") {
+			to = "'" + to + "'"
+		}
+		hint += " --to " + to
+	}
+	if len(machines.Agents) > 0 { // a wave of canaries is refused unless one of these machines is one
+		return hint
+	}
+	return hint + " --wave label:ring=canary --wave 25% --soak 30m"
 }
 
 // publisher opens the signing keys.
