@@ -5,10 +5,10 @@ package upgrade
 import (
 	"archive/zip"
 	"bytes"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,13 +18,19 @@ import (
 	"redflag/internal/tier"
 )
 
-// jar returns a zip file in which two versions differ in nearly every byte, so that only a delta that looks into it is short.
+// jar returns a zip file in which two versions share only a library, about a third of it. The rest differs in nearly
+// every byte, so that only a delta that looks into the file is short.
 func jar(t *testing.T, version string) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
-	_, err := harness.Must(w.Create("program")).Write(harness.Edition(t, version, 500_000))
-	require.NoError(t, errors.Join(err, w.Close()))
+	code := harness.Edition(t, "", 750_000)
+	program := harness.Must(w.Create("program"))
+	for part := range slices.Chunk(code[:500_000], 20_000) { // an edit in each block of deflate
+		harness.Must(program.Write(slices.Concat([]byte(version), part)))
+	}
+	harness.Must(harness.Must(w.Create("library")).Write(code[500_000:]))
+	require.NoError(t, w.Close())
 	return b.Bytes()
 }
 
@@ -69,7 +75,7 @@ func TestReleasedAgentAndDeltasOfJars(t *testing.T) {
 			update("1")
 			a, fetched := update("2.0")
 			require.Len(t, a.Deltas, 1)
-			require.Greater(t, fetched, a.Length/2, "the delta does not look into the jar")
+			require.Greater(t, fetched, a.Length/4, "the delta does not look into the jar")
 			require.Equal(t, a.Deltas[0].Length, fetched, "the agent has applied it")
 
 			agent.Stop()
