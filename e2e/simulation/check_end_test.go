@@ -158,6 +158,11 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 			other := c.Artifact == d.Artifact && c.Version == d.Version && c.Waiting != "" && !strings.Contains(c.Waiting, placeTaken)
 			return other && j.isTrue(j.machine(c.AgentID), &api.Desired{Assignment: d.Assignment}, c.Waiting)
 		})
+	case strings.Contains(reason, "behind "): // with --keep-earlier
+		return slices.ContainsFunc(j.commands, func(c api.Command) bool {
+			ahead := c.AgentID == m.Name && c.Waiting != "" && !strings.Contains(c.Waiting, "behind ") && strings.HasSuffix(reason, "behind "+c.What())
+			return ahead && j.isTrue(m, &api.Desired{Assignment: api.Assignment{Artifact: c.Artifact, Version: c.Version}}, c.Waiting)
+		})
 	case namesStop.MatchString(reason):
 		return slices.ContainsFunc(j.orders, func(o *order) bool { return o.release.Artifact == d.Artifact && o.stoppedAt(now) != nil })
 	case d.Artifact != api.PatchesArtifact && simtest.Older(d.Version, m.Running[d.Artifact]) && !d.Undo:
