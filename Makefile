@@ -70,8 +70,9 @@ RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
 LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack ./internal/deltas/rebuild
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
-# These directories of e2e have targets of their own; the simulation only in its long form.
-APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(filter release,$(REDFLAG_TESTS)),./e2e/simulation)
+# These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
+SLOW       := simulation network upgrade
+APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(filter release,$(REDFLAG_TESTS)),$(SLOW:%=./e2e/%))
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
 STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
@@ -80,7 +81,7 @@ CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
 # make test runs all tests of the packages that are not among these.
 TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
 
-.PHONY: test test-race test-full test-simulation test-dashboard test-manual test-booted test-platforms test-upgrade test-release platforms other-xz
+.PHONY: test test-race test-full test-dashboard test-manual test-booted test-platforms test-upgrade test-release platforms other-xz
 test: SUMMARY := --hide-summary=skipped
 test: $(TESTERS) ## Test all packages, and the main job with real processes; needs no root
 	@$(call RUN_TESTS,,-short -p 6 $(call in-order,$(filter-out $(APART),$(ALL_TESTED))))
@@ -95,8 +96,8 @@ test-race: $(TESTERS) ## Run all tests of the packages with concurrency, with th
 test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)
 	@$(call RUN_TESTS,,-p 4 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(filter $(TIERED),$(ALL_TESTED)))))
 
-test-simulation: $(TESTERS) ## Run the scenarios of the simulated fleet
-	@$(call RUN_TESTS,,./e2e/simulation)
+test-e2e-%: package $(TESTERS)
+	@$(call RUN_TESTS,,./e2e/$*)
 
 $(GOBIN)/provider: $(wildcard e2e/provider/*)
 	go build -C e2e/provider -o $@ .
@@ -126,7 +127,7 @@ bin/xz/%:
 	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --channel conda-forge xz=$*
 
 # One package at a time, because the long forms also require rates.
-PARTS := test-race test-full test-simulation test-dashboard test-platforms test-manual soak simulate test-booted
+PARTS := test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual soak simulate test-booted
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries other-xz bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
