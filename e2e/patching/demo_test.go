@@ -3,6 +3,7 @@
 package patching
 
 import (
+	"os/exec"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,7 +31,9 @@ func TestDemoScansItsMachine(t *testing.T) {
 
 	r.Must("touch /run/before")
 	require.Contains(t, r.Must(demo), "with apt, and changed nothing; pending updates: 1,")
-	require.Empty(t, r.Must("find /etc /root /var /usr/local -xdev -newer /run/before; find /tmp -mindepth 1 -newer /run/before"))
+	// The upper layer of the overlay has what this system has written, without what other tests write to the one below.
+	written := exec.CommandContext(t.Context(), "find", r.Path("../up"), r.Path("tmp"), "-mindepth", "1", "-newer", r.Path("run/before"))
+	require.Empty(t, string(harness.Must(written.Output())))
 	require.Contains(t, r.Must("setpriv --reuid 65534 --regid 65534 --clear-groups "+demo), "pending updates: 1,")
 
 	r.Must("rm -f /usr/bin/apt-get /usr/bin/dnf /usr/bin/zypper")
