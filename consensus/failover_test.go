@@ -98,10 +98,10 @@ func (w *writers) after(t *testing.T, do func()) time.Duration {
 
 // TestFailover repeatedly kills the leader's process under load. No acknowledged
 // write may be lost, and writes must resume. The time until they resume means little on a busy
-// machine, so only make bench and the release tier measure it.
+// machine, or with the race detector, so make bench measures it.
 func TestFailover(t *testing.T) {
 	tier.CI(t, "kills processes under load")
-	measuring := tier.Long() || row.Recording()
+	measuring := (tier.Long() && !tier.Race) || row.Recording()
 	if !measuring {
 		failOver(t, 3, false)
 		return
