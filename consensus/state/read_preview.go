@@ -80,12 +80,21 @@ type Maintenance struct {
 	Agents   *roaring.Bitmap
 	// Expires is when the first temporary value among those of its layers ends; zero if none is temporary.
 	Expires time.Time
+	// Lasting holds from Settled on, when the last temporary value has ended.
+	Lasting api.Settings
+	Settled time.Time
 }
 
 // maintenance is a Maintenance without its agents.
 type maintenance struct {
-	windows, freezes string
-	expires          time.Time
+	now, lasting     windowsAndFreezes
+	expires, settled time.Time
+}
+
+type windowsAndFreezes struct{ windows, freezes string }
+
+func (v windowsAndFreezes) settings() api.Settings {
+	return api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: v.windows, api.SettingFreeze: v.freezes}}
 }
 
 // ByMaintenance groups agents by their effective windows and freezes. Unlike SettingsFor for each agent, it does not
@@ -103,8 +112,7 @@ func (m *Machine) ByMaintenance(agents *roaring.Bitmap) []Maintenance {
 			known[chains[ordinal]] = values
 		}
 		if groups[values].Agents == nil {
-			settings := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: values.windows, api.SettingFreeze: values.freezes}}
-			groups[values] = Maintenance{settings, roaring.New(), values.expires}
+			groups[values] = Maintenance{values.now.settings(), roaring.New(), values.expires, values.lasting.settings(), values.settled}
 		}
 		groups[values].Agents.Add(ordinal)
 	}
@@ -118,25 +126,41 @@ type layerChain struct {
 }
 
 // maintenance returns the windows and the freezes that follow from the layers.
-func (c *layerChain) maintenance(level int) maintenance {
-	var expires time.Time
-	var layers []layerRow
-	best := map[api.SettingKey]api.SettingValue{}
+func (c *layerChain) maintenance(level int) (out maintenance) {
+	var now, lasting []layerRow
 	for ; c != nil; c = c.rest {
-		layers = append(layers, c.layerRow)
-		for _, v := range c.values() {
+		uncovered := settingsRow{Values: map[api.SettingKey]string{}, Details: map[api.SettingKey]settingDetail{}}
+		for _, key := range []api.SettingKey{api.SettingWindows, api.SettingFreeze} {
+			if l := c.row.lasting(key); l != nil {
+				uncovered.Values[key], uncovered.Details[key] = l.Value, l.Detail
+			}
+			end := c.row.Details[key].Expires
+			if !end.IsZero() && (out.expires.IsZero() || end.Before(out.expires)) {
+				out.expires = end
+			}
+			if end.After(out.settled) {
+				out.settled = end
+			}
+		}
+		now, lasting = append(now, c.layerRow), append(lasting, layerRow{c.layer, uncovered})
+	}
+	out.now, out.lasting = effectiveOf(now, level), effectiveOf(lasting, level)
+	return out
+}
+
+func effectiveOf(layers []layerRow, level int) windowsAndFreezes {
+	best := map[api.SettingKey]api.SettingValue{}
+	for _, l := range layers {
+		for _, v := range l.values() {
 			if have, ok := best[v.Key]; !ok || narrower(have, v) < 0 {
 				best[v.Key] = v
-			}
-			if (v.Key == api.SettingWindows || v.Key == api.SettingFreeze) && !v.Expires.IsZero() && (expires.IsZero() || v.Expires.Before(expires)) {
-				expires = v.Expires
 			}
 		}
 	}
 	if level < LevelStops {
-		return maintenance{best[api.SettingWindows].Value, best[api.SettingFreeze].Value, expires}
+		return windowsAndFreezes{best[api.SettingWindows].Value, best[api.SettingFreeze].Value}
 	}
-	return maintenance{best[api.SettingWindows].Value, allFreezes(layers), expires}
+	return windowsAndFreezes{best[api.SettingWindows].Value, allFreezes(layers)}
 }
 
 // maintenanceLayers returns, by ordinal, the layers that give the agents windows or freezes.

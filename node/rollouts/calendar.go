@@ -17,9 +17,10 @@ const day = 24 * time.Hour
 type calendar struct {
 	*waits.Calendar
 	agents *roaring.Bitmap
-	// expires is when the settings change by themselves, if they do. Then only afterwards is known to hold.
-	expires    time.Time
-	afterwards *waits.Calendar
+	// expires is when the settings change by themselves, if they do. Then only afterwards is known to hold,
+	// and from settled on, lasting.
+	expires, settled    time.Time
+	afterwards, lasting *waits.Calendar
 	// delay records what has put off any answer of next.
 	delay   waits.Delay
 	answers map[int64]time.Time
@@ -31,7 +32,9 @@ func (c *calendar) next(t time.Time) (at time.Time, ok bool) {
 	if !known {
 		var by waits.Delay
 		if at, by = c.Next(t); !c.expires.IsZero() && (at.IsZero() || at.After(c.expires)) {
-			at, _ = c.afterwards.Next(later(t, c.expires))
+			if at, _ = c.afterwards.Next(later(t, c.expires)); c.lasting != nil && !at.Before(c.settled) {
+				at, by = c.lasting.Next(at)
+			}
 		}
 		c.answers[t.UnixNano()], c.delay = at, waits.Delay{Windows: c.delay.Windows || by.Windows, Freezes: c.delay.Freezes || by.Freezes}
 	}
@@ -59,10 +62,11 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal)}
 			if same[k] == nil {
 				machine := api.Machine{Zone: k.zone, Windows: k.windows}
-				c := &calendar{agents: roaring.New(), answers: map[int64]time.Time{}, expires: group.Expires}
+				c := &calendar{agents: roaring.New(), answers: map[int64]time.Time{}, expires: group.Expires, settled: group.Settled}
 				c.afterwards = waits.NewCalendar(kind, plan.Urgent, plan.Windows, api.Settings{}, machine)
 				if c.Calendar, same[k] = c.afterwards, c; !k.uninformed {
 					c.Calendar = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Settings, machine)
+					c.lasting = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Lasting, machine)
 				}
 				out.all = append(out.all, same[k])
 			}

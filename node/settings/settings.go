@@ -132,7 +132,7 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 // about misleading ones.
 func checkForms(c api.SettingsChange, level int) (warnings []string, err error) {
 	if c.For > 0 && level < state.LevelStops {
-		warnings = append(warnings, "until all nodes are upgraded, a temporary value is unset at its end, and the one before does not return")
+		warnings = append(warnings, "not all nodes are upgraded: this value will be unset at its end, and one that it has replaced will not return")
 	}
 	for key, value := range c.Values {
 		if c.For > 0 && value == "" {
