@@ -32,14 +32,11 @@ func (s *standing) predates(a *api.Agent) bool {
 	if s.Enrolled != 0 {
 		return s.Enrolled < a.EnrolledAt.UnixMicro()
 	}
-	var until int64 // of the last scan
-	for _, k := range s.Known {
-		until = max(until, k[1])
-	}
+	last := s.Seen // the time of the last scan, if it is known
 	for _, sp := range s.Spells {
-		until = max(until, sp.Until)
+		last = max(last, sp.Until-scanLife)
 	}
-	return s.Scan != 0 && until-scanLife < a.EnrolledAt.Unix()
+	return last != 0 && last < a.EnrolledAt.Unix()
 }
 
 // firstNoted returns the earliest time about which the standing says something.

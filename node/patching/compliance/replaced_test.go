@@ -72,4 +72,15 @@ func TestReplacedMachineKeepsItsHistory(t *testing.T) {
 		require.Equal(t, want.Lacking, strings.Count(table.String(), "\nmissing,"), date)
 		require.Equal(t, min(1, date-1), strings.Count(table.String(), "\npatched,"), "only the old machine has installed an update")
 	}
+
+	a.EnrolledAt = utc(on(1)) // a snapshot from before the revocation is restored
+	q := query{period: period{on(1) / day * day, on(5)}, limitDays: 14}
+	require.Equal(t, 1, summarize(q, h.machines(a, nil)).Total.Agents)
+}
+
+// 0.3.0 has kept no time for a machine whose scans have all failed.
+func TestStandingWithoutTimesIsTheMachinesOwn(t *testing.T) {
+	t.Parallel()
+	_, changed := standing{Scan: 1}.following(&api.Agent{EnrolledAt: utc(on(1))})
+	require.False(t, changed)
 }

@@ -42,9 +42,15 @@ func (h *history) machine(a *api.Agent, acceptances []api.Acceptance) machine {
 func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []machine) {
 	s, _ := h.standings[a.ID].following(a)
 	closed := h.closed[a.ID]
+	var gone time.Time // when the machine before has left; a restored state may have an earlier enrolment
+	from := func(enrolled time.Time) *api.Agent {
+		one := *a
+		one.EnrolledAt = slices.MaxFunc([]time.Time{enrolled, gone}, time.Time.Compare)
+		return &one
+	}
 	for _, former := range s.Former {
-		was := *a
-		was.EnrolledAt, was.RevokedAt = time.UnixMicro(former.Enrolled), utc(former.Revoked)
+		was := from(time.UnixMicro(former.Enrolled))
+		was.RevokedAt, gone = utc(former.Revoked), utc(former.Revoked)
 		var own, later []gap
 		for _, g := range closed {
 			if g.Since < former.Revoked {
@@ -53,7 +59,10 @@ func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []ma
 				later = append(later, g)
 			}
 		}
-		all, closed = append(all, newMachine(&was, former, own, acceptances)), later
+		all, closed = append(all, newMachine(was, former, own, acceptances)), later
+	}
+	if len(all) > 0 {
+		a = from(a.EnrolledAt)
 	}
 	return append(all, newMachine(a, s, closed, acceptances))
 }

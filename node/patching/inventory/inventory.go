@@ -122,9 +122,20 @@ func (inv *Inventory) listOf(agent string) (*list, []api.Package) {
 // listSince is listOf for a caller that knows the agent's enrolment. The list of a replaced machine does not count.
 func (inv *Inventory) listSince(agent string, enrolled time.Time) (*list, []api.Package) {
 	inv.mu.RLock()
-	defer inv.mu.RUnlock()
-	if l := inv.lists[agent]; l != nil && cmp.Or(l.Enrolled, l.changed.UnixMicro()) >= enrolled.UnixMicro() {
-		return l, inv.dictionaries[l.Dictionary]
+	l := inv.lists[agent]
+	var dictionary []api.Package
+	if l != nil {
+		dictionary = inv.dictionaries[l.Dictionary]
+	}
+	inv.mu.RUnlock()
+	if l == nil || cmp.Or(l.Enrolled, l.changed.UnixMicro()) >= enrolled.UnixMicro() {
+		return l, dictionary
+	}
+	// Earlier versions have not stored a list again if the new machine had the same. A revocation deletes the scan.
+	if l.Enrolled == 0 {
+		if _, scanned := inv.replica.State().Inventory(agent); scanned {
+			return l, dictionary
+		}
 	}
 	return nil, nil
 }
