@@ -88,13 +88,24 @@ func freezesIn(value, zone string) string {
 
 // Closed returns why the calendar is closed at a time, if it is.
 func (c *Calendar) Closed(t time.Time) api.Wait {
+	w := c.closed(t)
+	if w.Code != "" && w.Code != Unsupported && w.Code != Freeze {
+		return c.withFreezeAhead(w, t)
+	}
+	return w
+}
+
+// Open reports whether the calendar is open at a time. It is cheaper than Closed.
+func (c *Calendar) Open(t time.Time) bool { return c.closed(t).Code == "" }
+
+func (c *Calendar) closed(t time.Time) api.Wait {
 	for _, list := range c.lists {
 		switch {
 		case list.code == "":
 		case len(list.all) == 0:
 			return For(Unsupported)
 		case !api.WindowsOpen(list.all, t):
-			return c.withFreezeAhead(For(list.code), t)
+			return For(list.code)
 		}
 	}
 	if reason := c.freezes.Frozen(c.kind, c.urgent, t); reason != "" {

@@ -76,7 +76,7 @@ func (ag *Agents) windowShut(selector api.Selector) func(*api.Agent, *api.Presen
 	return func(a *api.Agent, p *api.Presence) bool {
 		k := key{settings[a.ID], p.Machine.Zone}
 		if _, ok := known[k]; !ok && k.settings != nil {
-			known[k] = waits.NewCalendar(api.KindInstall, false, nil, *k.settings, api.Machine{Zone: k.zone}).Closed(now).Code != ""
+			known[k] = !waits.NewCalendar(api.KindInstall, false, nil, *k.settings, api.Machine{Zone: k.zone}).Open(now)
 		}
 		return known[k]
 	}

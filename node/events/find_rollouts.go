@@ -183,7 +183,7 @@ func Failing(st *state.Machine, r *api.Rollout) bool {
 func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
 	calendar := waits.NewCalendar(r.Kind, r.Plan.Urgent, r.Plan.Windows, api.Settings{}, api.Machine{Zone: waits.AnyZone})
 	return underway(r) && now.Sub(latest(r.CreatedAt, r.MovedAt, r.SoakUntil)) > patience(st) &&
-		calendar.Closed(now).Code == "" && calendar.Closed(now.Add(-windowGrace)).Code == ""
+		calendar.Open(now) && calendar.Open(now.Add(-windowGrace))
 }
 
 // patience returns how long a rollout may go without progress. Without events, a node cannot tell whether

@@ -30,7 +30,7 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	calendar, readiness := g.calendar(c.Kind, plan), g.seen.Readiness
 	why := calendar.Closed(g.seen.LastPoll)
 	if why.Code != "" {
-		g.timed[c.ID] = func(at time.Time) bool { return calendar.Closed(at).Code == "" }
+		g.timed[c.ID] = calendar.Open
 	} else if g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
 		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
