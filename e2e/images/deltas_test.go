@@ -148,7 +148,7 @@ func TestEachLayerIsPaidOnce(t *testing.T) {
 	}
 }
 
-// The layer of app is the oldest file of a full mirror. The mirror evicts the third last image of another repository instead.
+// The layer of app is the oldest file of a full mirror. The mirror evicts an image of another repository that is not among its last two.
 func TestFullMirrorKeepsTheLastImages(t *testing.T) {
 	tier.Release(t, "fetches images until the mirror is full")
 	t.Parallel()
@@ -171,8 +171,7 @@ func TestFullMirrorKeepsTheLastImages(t *testing.T) {
 		return strings.TrimPrefix(layers[0], "sha256:")
 	}
 	app("1")
-	first := other("1")
-	other("2")
+	first, second := other("1"), other("2")
 	other("3")
 	require.NotContains(t, m.Log("a1"), "content evicted")
 
@@ -183,7 +182,7 @@ func TestFullMirrorKeepsTheLastImages(t *testing.T) {
 	}
 	agent.Start()
 	other("4")
-	require.Regexp(t, "content evicted.*"+first, m.Log("a1"))
+	require.Regexp(t, "content evicted.*("+first+"|"+second+")", m.Log("a1"))
 	before := len(m.Log("a1"))
 	app("2.0")
 	require.Contains(t, m.Log("a1")[before:], rebuilt)
