@@ -108,22 +108,24 @@ func TestImage(t *testing.T) {
 	tier.Root(t)
 	dist := harness.Dist(t)
 	e := composetest.Start(t, "")
-	sh(t, dist, `rm -f redflag-image_*; "$checkout/packaging/image.sh" .; grep redflag-image_ SHA256SUMS | sha256sum --check`)
-	loaded := strings.Fields(e.Podman("load", "--quiet", "--input", filepath.Join(dist, sh(t, dist, "ls redflag-image_*_"+runtime.GOARCH+".tar.gz"))))
+	sh(t, dist, `rm -f redflag-image_*; "$checkout/packaging/image.sh" .; grep redflag-image_ SHA256SUMS | sha256sum --check
+zcat redflag-image_*_`+runtime.GOARCH+`.tar.gz >image.tar`) // podman 4.3 loads no compressed file
+	loaded := strings.Fields(e.Podman("load", "--quiet", "--input", filepath.Join(dist, "image.tar")))
 	image := loaded[len(loaded)-1]
 
 	t.Run("fetches over HTTPS without root", func(t *testing.T) {
 		c := newContainer(t, e, "new")
 		c.start(image)
 		require.Regexp(t, `(?m)^Uid:(\s+65532){4}$`, sh(t, "/proc", "cat "+c.inspect(".State.Pid")+"/status"))
-		c.run("mirror", "origins", "--allow", "127.0.0.1")
+		forged, own := source(t, misissued(t)), source(t)
+		c.run("mirror", "origins", "--allow", forged.Listener.Addr().String()+","+own.Listener.Addr().String())
 
 		// No test can have a certificate of a public CA, but the refusal shows that the node has tried that CA's key.
-		out, err := c.try("mirror", "fetch", source(t, misissued(t)).URL+"/pool/a_1_all.deb")
+		out, err := c.try("mirror", "fetch", forged.URL+"/pool/a_1_all.deb")
 		require.Error(t, err, out)
 		require.Regexp(t, `candidate authority certificate \W*ISRG Root X1`, out+e.Podman("logs", c.name))
 
-		own, ca := source(t), filepath.Join(t.TempDir(), "ca.crt")
+		ca := filepath.Join(t.TempDir(), "ca.crt")
 		require.NoError(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate().Raw}), 0o644))
 		c.remove()
 		c.start(image, "--volume", ca+":/etc/ssl/certs/ca-certificates.crt:ro")

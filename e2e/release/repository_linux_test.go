@@ -91,8 +91,10 @@ var managers = []manager{
 		name: "apt", system: "trixie", files: map[string]string{"redflag.asc": "/usr/share/keyrings", "redflag.sources": "/etc/apt/sources.list.d"},
 		forget:  "rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/partial/*",
 		install: "apt update; apt install --yes redflag", upgrade: "apt update; apt upgrade --yes",
-		installOld: "apt install --yes %s/*.deb",
-		refusals:   map[string]string{"InRelease": "is not signed", "Packages": "Hash Sum mismatch", ".deb": "Hash Sum mismatch"},
+		// The machine has xz, but an empty database and no source of Debian's, and apt keeps back what recommends something new.
+		installOld: `printf 'Package: xz-utils\nStatus: install ok installed\nVersion: 5\nArchitecture: all\n\n' >>/var/lib/dpkg/status
+apt install --yes %s/*.deb`,
+		refusals: map[string]string{"InRelease": "is not signed", "Packages": "Hash Sum mismatch", ".deb": "Hash Sum mismatch"},
 	},
 	dnf("dnf 4", "trixie"),
 	dnf("dnf 5", "testing"),
