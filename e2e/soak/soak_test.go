@@ -81,7 +81,7 @@ func TestSoak(t *testing.T) {
 	s.say("warming up")
 	s.load(lasts/6, nil)
 	s.settle()
-	before := s.footprints()
+	before, stored := s.footprints(), s.versions
 
 	s.say("faults begin")
 	s.load(lasts-lasts/6, func(ctx context.Context, g *errgroup.Group) {
@@ -96,6 +96,7 @@ func TestSoak(t *testing.T) {
 	s.checkExecutions()
 	s.checkVersions()
 	s.checkAudit()
+	s.withdrawAllBut(stored)
 	s.checkGrowth(before)
 	s.report()
 }
@@ -272,6 +273,15 @@ func (s *soak) publishNext(ctx context.Context) (version string, err error) {
 		s.say("publish %s through %s: %s", version, region, strings.ReplaceAll(strings.TrimSpace(out), "\n", "; "))
 	}
 	return "", nil
+}
+
+// withdrawAllBut withdraws the oldest versions. A node seeds each that it stores, which takes an open file and memory.
+func (s *soak) withdrawAllBut(kept int) {
+	s.T.Helper()
+	for n := 1; n <= s.versions-max(kept, 2); n++ {
+		out, err := s.cli(s.T.Context(), "eu", "artifacts", "withdraw", "app", fmt.Sprintf("1.0.%d", n))
+		require.NoError(s.T, err, out)
+	}
 }
 
 // cli runs the operator's tool against the node of one region.
