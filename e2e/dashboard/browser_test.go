@@ -296,7 +296,7 @@ func (b *browser) offers() {
 				continue
 			}
 			b.known[command] = true
-			sh := exec.Command("sh", "-c", b.bin+strings.TrimPrefix(command, "redflag")+" --help")
+			sh := exec.Command("bash", "-c", b.bin+strings.TrimPrefix(command, "redflag")+" --help")
 			out, err := sh.CombinedOutput()
 			require.NoError(b.t, err, "a page offers %q\n%s", command, out)
 		}
