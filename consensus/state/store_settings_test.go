@@ -123,9 +123,9 @@ func TestSettingsExpire(t *testing.T) {
 // Whatever has happened to a temporary value, the last one without an end returns, with its rank among the label layers.
 func TestTemporaryValueGivesWayToTheLastingOne(t *testing.T) {
 	const layer = "label:role=kiosk"
-	temporary := func(value string, seconds time.Duration) EditSettings {
+	temporary := func(value string, seconds int) EditSettings {
 		e := set(layer, value)
-		e.For = seconds * time.Second
+		e.For = time.Duration(seconds) * time.Second
 		return e
 	}
 	for name, edits := range map[string][]EditSettings{ // these begin with change 3

@@ -108,7 +108,7 @@ func TestOtherVersionsOfXz(t *testing.T) {
 	for _, threads := range []string{"-T1", "-T2"} {
 		base, result := piped(t, old, "xz", "-6", threads), piped(t, fresh, "xz", "-6", threads)
 		how, d := madeFrom(t, rebuild.File(section(base)), result, today)
-		require.Equal(t, []string{"xz"}, how.Needs.Programs)
+		require.Equal(t, []string{"xz"}, how.Programs)
 		require.NotEmpty(t, how.Probes)
 		for _, version := range []string{"5.2", "5.6", "5.8"} {
 			t.Run(version+threads, func(t *testing.T) {

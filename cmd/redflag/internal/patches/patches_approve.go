@@ -159,13 +159,14 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 
 // rolloutHint returns the command that installs a set on the machines for which it was approved.
 func (a *approval) rolloutHint(version string, machines api.Selector) string {
-	hint := "redflag rollout create " + version
+	words := []string{"redflag rollout create", version}
 	for _, to := range a.to {
 		if strings.ContainsAny(to, " \t") {
 			to = "'" + to + "'"
 		}
-		hint += " --to " + to
+		words = append(words, "--to", to)
 	}
+	hint := strings.Join(words, " ")
 	if len(machines.Agents) > 0 { // a wave of canaries is refused unless one of these machines is one
 		return hint
 	}
