@@ -52,7 +52,7 @@ func buildsInACheckout(r *reader) {
 	p.start("make demo", you)
 	you.await("cat /var/log/services.log", "Ctrl-C")
 	you.stop()
-	you.run("redflag demo --keep --debug --once --payload README.md; make help; go doc ./consensus")
+	you.run("unset ARGS; redflag demo --keep --debug --once --payload README.md; make help; go doc ./consensus")
 	p.start("redflag agent", you)
 	you.awaitAgent("a1")
 
