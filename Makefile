@@ -132,7 +132,7 @@ test-release: export REDFLAG_TESTS := release
 test-release: old-binaries other-xz bin/releases/packages-b90709c ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
 	@set -e; for part in $(PARTS); do \
-	  $(MAKE) $$part ARGS="$$(test $$part = test-booted || echo '-p 1 -timeout 45m') "'$(ARGS)'; done
+	  $(MAKE) $$part ARGS="$$(test $$part = test-booted || echo '-p 1 -timeout 45m') $$ARGS"; done
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint
