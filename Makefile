@@ -76,7 +76,9 @@ APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(fil
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
 STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
-CONCURRENT  = $(filter-out ./e2e/%,$(patsubst %/,%,$(sort $(dir $(shell \
+# These compute so much that only make test-release runs them with it.
+COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild ./trust/attack ./publish/ceremony)
+CONCURRENT  = $(filter-out ./e2e/% $(COMPUTING),$(patsubst %/,%,$(sort $(dir $(shell \
   grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))
 # make test runs all tests of the packages that are not among these.
 TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
@@ -90,7 +92,7 @@ test: $(TESTERS) ## Test all packages, and the main job with real processes; nee
 
 # The race detector needs a C compiler, and would sleep for a second at the end of each process. The
 # tags leave out C libraries that the static binary does not have either.
-test-race: $(TESTERS) ## Run all tests of the packages with concurrency, with the race detector
+test-race: $(TESTERS) ## Run the tests of packages with concurrency, with the race detector
 	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd -p 4 $(call in-order,$(CONCURRENT)))
 
 test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)

@@ -37,7 +37,7 @@ type worstDay struct {
 // TestTheWorldIsNewerThanTheBackup takes a backup, goes on working, loses every node and restores. The drill in
 // docs/operations/backup.md is its short form.
 func TestTheWorldIsNewerThanTheBackup(t *testing.T) {
-	tier.CI(t, "runs three nodes and five agents")
+	tier.Release(t, "is the long form of the drill")
 	harness.NeedPrivateRoots(t)
 	t.Parallel()
 	d := newWorstDay(t)

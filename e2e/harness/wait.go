@@ -8,9 +8,9 @@ import (
 // Patience bounds every wait for something that must happen.
 const Patience = 120 * time.Second
 
-// The pause between two checks of a condition grows from firstPause to longestPause. Most checks
+// The pause between two checks of a condition is a quarter of the wait so far, within these limits. Most checks
 // start a process, so short pauses during a long wait would take CPU time from the code under test.
-const firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
+const shortestPause, longestPause = 50 * time.Millisecond, time.Second
 
 // Eventually waits until ok returns true, and fails the test if it does not within Patience.
 func (m *Mesh) Eventually(what string, ok func() bool) {
@@ -21,12 +21,12 @@ func (m *Mesh) Eventually(what string, ok func() bool) {
 // Within is Eventually with another limit. ok runs in the test's goroutine, so it may fail the test.
 func (m *Mesh) Within(limit time.Duration, what string, ok func() bool) {
 	m.T.Helper()
-	deadline := time.Now().Add(limit)
-	for pause := firstPause; !ok(); pause = min(pause*3/2, longestPause) {
-		if time.Now().After(deadline) {
+	for began := time.Now(); !ok(); {
+		waited := time.Since(began)
+		if waited > limit {
 			m.T.Fatalf("not within %s: %s", limit, what)
 		}
-		time.Sleep(pause)
+		time.Sleep(min(max(waited/4, shortestPause), longestPause))
 	}
 }
 

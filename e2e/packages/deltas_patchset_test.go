@@ -73,6 +73,7 @@ func TestApprovalMakesWhatItsPreviewCouldNot(t *testing.T) {
 
 // A set whose first package would fit, and the second not, must not begin.
 func TestAllowanceCountsTheRealDeltas(t *testing.T) {
+	tier.Release(t, "compresses megabytes with xz several times")
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
 	m := harness.NewMesh(t)

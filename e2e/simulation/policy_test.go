@@ -192,7 +192,7 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 
 // TestPoliciesSideBySide has a daily policy for one package, a monthly one for all, and a file with a mistake.
 func TestPoliciesSideBySide(t *testing.T) {
-	tier.CI(t, "simulates days")
+	tier.Release(t, "simulates days")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.policy("critical", "when: daily 06:00-07:00\nonly: openssl\nwindow: wed 02:00-05:00")
