@@ -249,12 +249,13 @@ func (s *soak) goroutines(region string) (n int) {
 }
 
 // What may come on top of what a process took after the warm-up: connections of
-// agents whose own node was gone, tables and segments of a store that has more in
-// it, and of a node the store's cache of 64 MB.
+// agents whose own node was gone, and tables and segments of a store that has more in it.
+// A node's store fills a cache of 32 MiB and a table of 8, and the node remembers hundreds
+// of rollouts in 8 more. All that is on Go's heap, which grows to twice what is in use.
 const (
 	moreFiles      = 40
 	moreGoroutines = 80
-	moreOfNode     = 48 << 20
+	moreOfNode     = 2 * (32 + 8 + 8) << 20
 	moreOfAgent    = 8 << 20
 )
 
