@@ -71,7 +71,7 @@ ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}
 LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack ./internal/deltas/rebuild
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
-SLOW       := simulation network upgrade patching
+SLOW       := simulation network upgrade patching scale
 APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(filter release,$(REDFLAG_TESTS)),$(SLOW:%=./e2e/%))
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
