@@ -76,7 +76,7 @@ APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(fil
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
 STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
-# These compute so much that only make test-release runs them with it.
+# These compute so much that only make test-release runs them with the race detector.
 COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild ./trust/attack ./publish/ceremony)
 CONCURRENT  = $(filter-out ./e2e/% $(COMPUTING),$(patsubst %/,%,$(sort $(dir $(shell \
   grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))

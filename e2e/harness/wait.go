@@ -8,9 +8,10 @@ import (
 // Patience bounds every wait for something that must happen.
 const Patience = 120 * time.Second
 
-// The pause between two checks of a condition is a quarter of the wait so far, within these limits. Most checks
+// The pause between two checks of a condition grows from firstPause to longestPause. Most checks
 // start a process, so short pauses during a long wait would take CPU time from the code under test.
-const shortestPause, longestPause = 50 * time.Millisecond, time.Second
+// A wait of more than longWait doubles its pauses.
+const firstPause, longestPause, longWait = 20 * time.Millisecond, 500 * time.Millisecond, 10 * time.Second
 
 // Eventually waits until ok returns true, and fails the test if it does not within Patience.
 func (m *Mesh) Eventually(what string, ok func() bool) {
@@ -21,12 +22,15 @@ func (m *Mesh) Eventually(what string, ok func() bool) {
 // Within is Eventually with another limit. ok runs in the test's goroutine, so it may fail the test.
 func (m *Mesh) Within(limit time.Duration, what string, ok func() bool) {
 	m.T.Helper()
-	for began := time.Now(); !ok(); {
-		waited := time.Since(began)
-		if waited > limit {
+	began := time.Now()
+	for pause := firstPause; !ok(); pause = min(pause*3/2, longestPause) {
+		if time.Since(began) > limit {
 			m.T.Fatalf("not within %s: %s", limit, what)
 		}
-		time.Sleep(min(max(waited/4, shortestPause), longestPause))
+		time.Sleep(pause)
+		if time.Since(began) > longWait {
+			time.Sleep(pause)
+		}
 	}
 }
 

@@ -162,7 +162,6 @@ func TestUpdatesOnAStick(t *testing.T) {
 
 // The ship is a cluster of its own, and reaches neither the source of the packages nor the registry.
 func TestBundleCarriesPackagesAndImages(t *testing.T) {
-	tier.Release(t, "runs two clusters with apt and a registry")
 	t.Parallel()
 	shore := newShips(t)
 	shore.addShip("office", 1, false)

@@ -17,15 +17,12 @@ func TestRPMAsDelta(t *testing.T) {
 	t.Parallel()
 	const zypper = "zypper --non-interactive --gpg-auto-import-keys "
 	for name, tc := range map[string]struct{ system, prepare, program, refresh, payload string }{
-		"dnf":    {"", harness.WithDnf, "dnf -qy ", "makecache", "w19.zstdio"},
+		"dnf":    {"", harness.WithDnf, "dnf -qy ", "makecache", tier.Size("", "w3.zstdio", "w19.zstdio")},
 		"zypper": {"", harness.WithZypper, zypper, "refresh", "w5.xzdio"},
 		"dnf 5":  {"testing", harness.WithDnf, "dnf -qy ", "makecache", "w2.xzdio"}, // its zstd is not that of this machine
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if name == "dnf" {
-				tier.Release(t, "repeats another with a slow level of zstd")
-			}
 			harness.NeedPrivateRoots(t)
 			tier.Programs(t, "xz", "zstd", "zypper")
 			system := "/"

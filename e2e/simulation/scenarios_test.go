@@ -28,12 +28,12 @@ func TestMain(m *testing.M) {
 func TestScenarios(t *testing.T) { playFiles(t, "testdata/*.txt") }
 
 func TestSlowScenarios(t *testing.T) {
-	tier.CI(t, "simulates days, or a large download")
+	tier.CI(t, "simulates days")
 	playFiles(t, "testdata/slow/*.txt")
 }
 
 func TestLongScenarios(t *testing.T) {
-	tier.Release(t, "simulates weeks and months")
+	tier.Release(t, "simulates weeks and months, or a large download")
 	playFiles(t, "testdata/long/*.txt")
 }
 
