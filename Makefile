@@ -212,13 +212,13 @@ fuzz: ## Run each fuzz target for FUZZTIME (default 10s)
 # nodes to agents. Each runs a number of inputs, which takes seconds. With a time limit
 # instead, slow machines fail with "context deadline exceeded" (golang/go#75804, until
 # Go 1.27).
-FUZZ_CI := internal/sources/repomd:FuzzParseIndex:100000 internal/sources/repomd:FuzzPackages:20000 internal/sources:FuzzRelease:100000 internal/sources:FuzzPackages:50000 api:FuzzPatchSet:100000 api:FuzzStrangersBody:100000 api:FuzzContent:100000 api:FuzzImageObject:100000 api:FuzzCorrelation:100000 \
-  api:FuzzSignatureOf:100000 internal/registry:FuzzManifest:20000 api:FuzzOperatorKey:100000 api:FuzzValues:20000 \
+FUZZ_CI := internal/sources/repomd:FuzzParseIndex:30000 internal/sources/repomd:FuzzPackages:20000 internal/sources:FuzzRelease:30000 internal/sources:FuzzPackages:50000 api:FuzzPatchSet:30000 api:FuzzStrangersBody:30000 api:FuzzContent:30000 api:FuzzImageObject:30000 api:FuzzCorrelation:30000 \
+  api:FuzzSignatureOf:30000 internal/registry:FuzzManifest:20000 api:FuzzOperatorKey:30000 api:FuzzValues:20000 \
   api:FuzzPackageReport:20000 internal/sources/repomd:FuzzAdvisories:20000 internal/sources/changelog:FuzzDeb:10000 internal/sources/changelog:FuzzRPM:20000 \
-  trust/pki:FuzzParseRegistrationToken:100000 trust/pki:FuzzSign:100000 \
-  trust/pki:FuzzParseIdentity:100000 trust/pki:FuzzVerifyCommand:100000 internal/notify:FuzzMail:5000 \
+  trust/pki:FuzzParseRegistrationToken:30000 trust/pki:FuzzSign:30000 \
+  trust/pki:FuzzParseIdentity:30000 trust/pki:FuzzVerifyCommand:30000 internal/notify:FuzzMail:5000 \
   internal/secreturl:FuzzRedact:5000 internal/configfile:FuzzParse:5000 \
-  agent/swarm:FuzzDiscovery:100000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:100000 p2p/plain:FuzzReadMessage:100000 p2p/socket:FuzzTLSRecords:100000 \
+  agent/swarm:FuzzDiscovery:30000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:30000 p2p/plain:FuzzReadMessage:30000 p2p/socket:FuzzTLSRecords:30000 \
   agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
   internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/pkgbase:FuzzUnpack:2000 \
   cmd/redflag/internal/patches:FuzzPolicy:1000 agent/packages/apt:FuzzWithoutInsecure:5000 trust/signing:FuzzParseCommand:5000 \

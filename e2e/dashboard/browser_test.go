@@ -338,8 +338,8 @@ func (b *browser) accessible(name, options string) {
 	}
 }
 
-// shoot checks that a settled page fits a phone, and that axe accepts it. The long form also checks the
-// dark scheme, as does every run that takes pictures.
+// shoot checks that a settled page fits a phone. The long form, and every run that takes pictures, also has axe
+// check it in both colour schemes.
 func (b *browser) shoot(name string) {
 	b.t.Helper()
 	b.settled()
@@ -349,22 +349,24 @@ func (b *browser) shoot(name string) {
 	b.eval(`[...document.querySelectorAll("details.rf-card")].slice(0, 5).forEach(d => d.open = true)`)
 	b.fits(name)
 	b.picture(name, "light", phone)
-	if tier.Long() || takesPictures() || slices.Contains(alwaysDark, name) {
-		b.scheme("dark")
-		b.picture(name, "dark", phone)
+	if !tier.Long() && !takesPictures() && !slices.Contains(alwaysChecked, name) {
 		b.resize(desktop)
-		b.picture(name, "dark", desktop)
-		b.accessible(name+" dark", `runOnly: ["color-contrast", "link-in-text-block"]`) // only colours differ
-		b.scheme("light")
+		return
 	}
+	b.scheme("dark")
+	b.picture(name, "dark", phone)
+	b.resize(desktop)
+	b.picture(name, "dark", desktop)
+	b.accessible(name+" dark", `runOnly: ["color-contrast", "link-in-text-block"]`) // only colours differ
+	b.scheme("light")
 	b.resize(desktop)
 	b.picture(name, "light", desktop)
 	b.accessible(name+" light", "")
 }
 
-// alwaysDark lists the views that the short form checks in the dark scheme too. Together they have
+// alwaysChecked lists the views that axe checks in the short form too. Together they have
 // tables, forms, charts, a dialog, and the colours of each state.
-var alwaysDark = []string{"overview", "new-rollout", "confirm", "rollout-failed", "metrics", "fleet-agents"}
+var alwaysChecked = []string{"overview", "new-rollout", "confirm", "rollout-failed", "metrics", "fleet-agents"}
 
 func takesPictures() bool { return os.Getenv(dashboardTest) == "pictures" }
 

@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 const keysPassphrase = "a passphrase for the test"
@@ -21,6 +22,7 @@ const keysPassphrase = "a passphrase for the test"
 // TestDashboardWithFailures is a bad morning at "redflag dashboard": a machine is off, the
 // package manager of another one is broken, and an update fails on a third.
 func TestDashboardWithFailures(t *testing.T) {
+	tier.Release(t, "keeps a further browser busy")
 	t.Parallel()
 	chromium := needDashboard(t)
 	harness.NeedPrivateRoots(t)

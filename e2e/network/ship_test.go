@@ -111,6 +111,7 @@ func TestMachineBehindAForwardedPort(t *testing.T) {
 }
 
 func TestUpdatesOnAStick(t *testing.T) {
+	tier.Release(t, "has three machines with apt and images")
 	t.Parallel()
 	s := newShips(t)
 	s.addShip("ship", 3, false)

@@ -23,6 +23,9 @@ func TestRPMAsDelta(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name == "zypper" {
+				tier.Release(t, "repeats another with zypper")
+			}
 			harness.NeedPrivateRoots(t)
 			tier.Programs(t, "xz", "zstd", "zypper")
 			system := "/"

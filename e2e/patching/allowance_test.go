@@ -17,8 +17,8 @@ func TestPatchSetWaitsForTheAllowance(t *testing.T) {
 	t.Parallel()
 	for name, machine := range managers {
 		t.Run(name, func(t *testing.T) {
-			if name == "zypper" {
-				tier.Release(t, "it plans as dnf does")
+			if name != "apt" {
+				tier.Release(t, "repeats another with "+name)
 			}
 			t.Parallel()
 			m := machine(t, "")

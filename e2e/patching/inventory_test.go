@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // fixes waits until the nodes have read which fixes an agent lacks, and returns them by package.
@@ -34,6 +35,7 @@ func fixes(r *harness.PrivateRoot) map[string]api.Fixes {
 // TestInventoryDoc types the commands of the operators' page for the day of a CVE. Then the node that the machine
 // polled, and that has read and recorded everything, is lost for good.
 func TestInventoryDoc(t *testing.T) {
+	tier.Release(t, "has a machine with apt and several nodes")
 	t.Parallel()
 	harness.NeedPrivateRoots(t)
 	thisMonth := func() string { return time.Now().UTC().Format("2006-01") }

@@ -19,7 +19,7 @@ import (
 
 // TestPatchDayRunsItself has the real systemd start the shipped units. Only the timer's first minute is shortened.
 func TestPatchDayRunsItself(t *testing.T) {
-	tier.CI(t, "boots a machine")
+	tier.Release(t, "boots a machine")
 	t.Parallel()
 	r := boot(t, "")
 	s := harness.NewPatchSource(t, r)

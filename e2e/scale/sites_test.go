@@ -14,13 +14,10 @@ import (
 )
 
 // TestManySites lists sites of five machines with an allowance, at the node that they poll and at another one.
-// The long form has 2,000 sites, and allows a second for the answer.
+// It allows a second for the answer.
 func TestManySites(t *testing.T) {
-	tier.CI(t, "runs hundreds of agents")
-	if !tier.Long() {
-		t.Parallel()
-	}
-	count := tier.Size(0, 50, 2000)
+	tier.Release(t, "runs thousands of agents")
+	const count = 2000
 	m := harness.NewMesh(t)
 	nodes := m.Cluster()
 	m.Run("settings", "set", "poll.idle=1m", "poll.budget=5000", "poll.connections=1000", "enrol.budget=5000", "site.monthly_limit=2GB")
@@ -37,14 +34,14 @@ func TestManySites(t *testing.T) {
 			return len(sites) == count && !slices.ContainsFunc(sites, func(s api.Site) bool { return s.Online != 5 || s.Uncounted > 0 || s.Bill.Total == 0 })
 		})
 		var took []time.Duration
-		for range tier.Size(0, 1, 5) {
+		for range 5 {
 			began := time.Now()
 			table := m.Run(list...)
 			took = append(took, time.Since(began).Round(time.Millisecond))
 			require.Equal(t, count, strings.Count(table, "% of 2 GB"))
 		}
 		t.Logf("%s lists %d sites in %v", id, count, took)
-		if tier.Long() && slices.Max(took) >= time.Second {
+		if slices.Max(took) >= time.Second {
 			t.Errorf("%s takes more than a second", id)
 		}
 	}

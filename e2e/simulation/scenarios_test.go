@@ -27,13 +27,8 @@ func TestMain(m *testing.M) {
 // TestScenarios plays the files in testdata. The flag -rewrite writes their output again.
 func TestScenarios(t *testing.T) { playFiles(t, "testdata/*.txt") }
 
-func TestSlowScenarios(t *testing.T) {
-	tier.CI(t, "simulates days")
-	playFiles(t, "testdata/slow/*.txt")
-}
-
 func TestLongScenarios(t *testing.T) {
-	tier.Release(t, "simulates weeks and months, or a large download")
+	tier.Release(t, "simulates days to months")
 	playFiles(t, "testdata/long/*.txt")
 }
 

@@ -118,6 +118,9 @@ func TestReleasedVersions(t *testing.T) {
 	tier.CI(t, "links a binary for each version")
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
+			if version != firstRelease && version != newestRelease {
+				tier.Release(t, "opens the data of a release between the first and the newest")
+			}
 			r := unpackReleased(t, version)
 			shift := r.returnToRecording()
 			r.openNodes()

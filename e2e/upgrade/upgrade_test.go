@@ -20,8 +20,8 @@ import (
 	"redflag/internal/tier"
 )
 
-// newestRelease is the only version from which .ci/run upgrades a cluster.
-const newestRelease = "b90709c"
+// .ci/run opens the data of these versions, and upgrades a cluster only from the newest.
+const firstRelease, newestRelease = "d6536bc", "b90709c"
 
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
 // one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the

@@ -369,6 +369,7 @@ func servicesComeAndGo(m *machine) {
 // TestPodmanCompose installs with podman-compose, which neither replaces containers nor reports
 // failures.
 func TestPodmanCompose(t *testing.T) {
+	tier.Release(t, "repeats others with podman-compose")
 	tier.Programs(t, "podman-compose", "systemctl")
 	e := composetest.Start(t, "")
 	e.WithoutDocker()
