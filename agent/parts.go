@@ -207,6 +207,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn("/"),
 		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
 	})
+	p.onClose(engines.Close)
 	contents.KeepBases(engines.IsBase)
 	installed := inventory.New(inventory.Config{DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log})
 	// The two need each other: installers test a new binary with a poll, and a poll

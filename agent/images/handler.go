@@ -73,7 +73,7 @@ type Handler struct {
 	promises map[string]time.Time
 }
 
-// New returns a Handler.
+// New returns a Handler. The caller must call Close.
 func New(cfg Config) *Handler {
 	log := cfg.Logger.Named("images")
 	registries := registry.New(cfg.Origins, cfg.Plain)
@@ -81,6 +81,9 @@ func New(cfg Config) *Handler {
 	registries.Credentials, registries.SharesPasswords = logins.find, logins.shared
 	return &Handler{cfg: cfg, log: log, registries: registries, memory: openMemory(cfg.DataDir, log), promises: map[string]time.Time{}}
 }
+
+// Close writes what the Handler has learned of images to the disk.
+func (h *Handler) Close() { h.memory.flush() }
 
 // ServeHTTP implements the part of the OCI distribution protocol that pulls images.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

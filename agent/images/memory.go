@@ -27,8 +27,9 @@ type memory struct {
 	path string
 	log  hclog.Logger
 
+	writing sync.Mutex // keeps an older state from overwriting a newer one; taken before mu
 	mu      sync.Mutex
-	pending bool // a write to disk is scheduled
+	pending bool // state has changes that are not on the disk, and a write is scheduled
 	state   memoryState
 }
 
@@ -123,23 +124,31 @@ func put[T any](in map[string]T, key string, value T, most int) {
 	in[key] = value
 }
 
-// save writes the state after saveDelay. The caller holds mu.
+// save has the state written after saveDelay. The caller holds mu.
 func (m *memory) save() {
-	if m.pending {
+	if !m.pending {
+		m.pending = true
+		time.AfterFunc(saveDelay, m.flush)
+	}
+}
+
+// flush returns when all changes so far are on the disk. If that fails, the registries are asked again after a restart.
+func (m *memory) flush() {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	m.mu.Lock()
+	if !m.pending {
+		m.mu.Unlock()
 		return
 	}
-	m.pending = true
-	time.AfterFunc(saveDelay, func() {
-		m.mu.Lock()
-		m.pending = false
-		b, err := json.Marshal(m.state)
-		m.mu.Unlock()
-		if err == nil {
-			_ = os.Mkdir(filepath.Dir(m.path), 0o700) // a prefetch can come before the engines are configured
-			err = durable.WriteFile(m.path, b, 0o600)
-		}
-		if err != nil {
-			m.log.Warn("digests of images not written to the disk", telemetry.KeyError, err)
-		}
-	})
+	m.pending = false
+	b, err := json.Marshal(m.state)
+	m.mu.Unlock()
+	if err == nil {
+		_ = os.Mkdir(filepath.Dir(m.path), 0o700) // a prefetch can come before the engines are configured
+		err = durable.WriteFile(m.path, b, 0o600)
+	}
+	if err != nil {
+		m.log.Warn("digests of images not written to the disk", telemetry.KeyError, err)
+	}
 }

@@ -40,6 +40,7 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 			return api.Failf(api.ErrorDisk, "%s was deleted again, because other content needed the space; raise the setting %s", b.Object.URL(), api.SettingAgentMirror)
 		}
 	}
+	h.memory.flush() // the machine may lose its power as soon as it has reported success
 	return nil
 }
 

@@ -91,8 +91,9 @@ func newSite(t *testing.T) *site {
 	t.Cleanup(origin.Close)
 	s.Handler = New(Config{
 		Mirror: &alone{}, Origins: &http.Transport{}, Logger: hclog.NewNullLogger(), Settings: func() api.Settings { return api.Settings{} },
-		DataDir: t.TempDir() + "/missing", // so that nothing is written while the test cleans up
+		DataDir: t.TempDir(),
 	})
+	t.Cleanup(s.Close)
 	agent := httptest.NewServer(s.Handler)
 	t.Cleanup(agent.Close)
 	s.tag = api.ImageObject{Registry: origin.Listener.Addr().String(), Repository: "app", Kind: api.ImageManifests, Reference: "1"}
@@ -159,6 +160,35 @@ func TestPullSurvivesAnOutage(t *testing.T) {
 	require.Empty(t, s.pull())
 	s.answer(down)
 	require.Empty(t, s.pull(), "a deleted tag does not come back")
+}
+
+func TestImageIsRememberedAfterARestart(t *testing.T) {
+	for name, get := range map[string]func(*site){
+		"a pull, then a stop": func(s *site) {
+			require.NotEmpty(s, s.pull())
+			s.Close()
+		},
+		"a prefetch, then a power cut": func(s *site) {
+			require.NoError(s, s.Prefetch(s.Context(), s.tag, func(api.Transfer) {}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.push(1000)
+			get(s)
+			images, _ := s.memory.images(s.tag)
+			require.Len(t, images, 1)
+
+			restarted := New(s.cfg)
+			defer restarted.Close()
+			for _, layer := range images[0] {
+				require.True(t, restarted.IsBase(layer.SHA256))
+			}
+			s.answer(func(*http.Request) int { return http.StatusServiceUnavailable })
+			_, _, err := restarted.blobs(t.Context(), s.tag)
+			require.NoError(t, err, "the tag is known without the registry")
+		})
+	}
 }
 
 func TestTagMovesBehindASlowLink(t *testing.T) {
