@@ -95,10 +95,12 @@ func TestStolenNodeCannotChangeWhatATagNames(t *testing.T) {
 	good, _ := r.Push("app:1", 1<<20)
 	evil, _ := r.Push("evil:1", 1<<20)
 	want := harness.Must(good.Digest()).String()
-	srv := httptest.NewServer(images.New(images.Config{
+	agent := images.New(images.Config{
 		Mirror: newStolenMesh(t, evil), Origins: http.DefaultTransport, DataDir: t.TempDir(), Logger: hclog.NewNullLogger(),
 		Settings: func() api.Settings { return api.Settings{} },
-	}))
+	})
+	t.Cleanup(agent.Close)
+	srv := httptest.NewServer(agent)
 	t.Cleanup(srv.Close)
 	addr := strings.TrimPrefix(srv.URL, "http://")
 	c := harness.NewImageClient(t, nil, t.TempDir(), addr, r.Host)
