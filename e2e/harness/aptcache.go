@@ -15,7 +15,8 @@ import (
 )
 
 // AptCache starts apt-cacher-ng on a host for the sources at these addresses, and returns its URL.
-func (m *Mesh) AptCache(host *netlab.Host, sources ...string) string {
+// Options have the form of its configuration file, such as Debug=1.
+func (m *Mesh) AptCache(host *netlab.Host, sources []string, options ...string) string {
 	m.T.Helper()
 	tier.Programs(m.T, "apt-cacher-ng")
 	// It looks up even an IP address as a name, and a test network has no name server.
@@ -28,9 +29,10 @@ func (m *Mesh) AptCache(host *netlab.Host, sources ...string) string {
 	SetEtc(m.T, host, "hosts", strings.Join(names, "\n"))
 	SetEtc(m.T, host, "resolv.conf", "nameserver 127.0.0.1")
 	dir := m.T.TempDir()
-	cmd := host.Command(context.Background(), "apt-cacher-ng", "ForeGround=1", "Port=3142", "BindAddress="+host.IP,
-		"CacheDir="+filepath.Join(dir, "cache"), "LogDir="+filepath.Join(dir, "log"), "SocketPath="+filepath.Join(dir, "socket"), "AllowUserPorts=0",
-		"FreshIndexMaxAge=0") // the days of a test follow each other within seconds
+	cmd := host.Command(context.Background(), "apt-cacher-ng", append([]string{
+		"ForeGround=1", "Port=3142", "BindAddress=" + host.IP, "AllowUserPorts=0",
+		"CacheDir=" + filepath.Join(dir, "cache"), "LogDir=" + filepath.Join(dir, "log"), "SocketPath=" + filepath.Join(dir, "socket"),
+	}, options...)...)
 	require.NoError(m.T, cmd.Start())
 	m.T.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	m.Eventually("apt-cacher-ng listens", func() bool {

@@ -35,7 +35,8 @@ func (m *month) plainShop(t *testing.T, caches bool) (w way) {
 	var proxy []string
 	if caches {
 		host := harness.Must(router.Host(netlab.Link{}))
-		proxy = []string{"-o", "Acquire::http::Proxy=" + o.AptCache(host, o.origin.address, vendor.Host)}
+		cache := o.AptCache(host, []string{o.origin.address, vendor.Host}, "FreshIndexMaxAge=0") // the days follow each other within seconds
+		proxy = []string{"-o", "Acquire::http::Proxy=" + cache}
 		registry = harness.NewImageRegistry(t, host, host.IP+":5000", "http://"+registry).Host
 	}
 	var debian, vendors []harness.AptRoot

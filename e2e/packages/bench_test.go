@@ -68,7 +68,7 @@ func TestPackagesBehindOneLink(t *testing.T) {
 	measure("through the mesh", func(id string) (string, []string) {
 		return m.Bin + " apt-method --socket " + m.Path(id, "mirror", "socket") + " http", nil
 	})
-	proxy := m.AptCache(harness.Must(m.Cables["eu"].Host(netlab.Link{Up: 200_000_000, Down: 200_000_000})), s.Host)
+	proxy := m.AptCache(harness.Must(m.Cables["eu"].Host(netlab.Link{Up: 200_000_000, Down: 200_000_000})), []string{s.Host})
 	measure("by apt-cacher-ng", func(string) (string, []string) { return "", []string{"-o", "Acquire::http::Proxy=" + proxy} })
 	measure("each machine by itself", func(string) (string, []string) { return "", nil })
 }
