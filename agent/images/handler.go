@@ -83,7 +83,7 @@ func New(cfg Config) *Handler {
 }
 
 // Close writes what the Handler has learned of images to the disk.
-func (h *Handler) Close() { h.memory.flush() }
+func (h *Handler) Close() { h.memory.close() }
 
 // ServeHTTP implements the part of the OCI distribution protocol that pulls images.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

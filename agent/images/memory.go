@@ -29,7 +29,9 @@ type memory struct {
 
 	writing sync.Mutex // keeps an older state from overwriting a newer one; taken before mu
 	mu      sync.Mutex
-	pending bool // state has changes that are not on the disk, and a write is scheduled
+	dirty   bool        // state has changes that are not on the disk
+	timer   *time.Timer // of the next flush, or nil
+	closed  bool
 	state   memoryState
 }
 
@@ -126,29 +128,50 @@ func put[T any](in map[string]T, key string, value T, most int) {
 
 // save has the state written after saveDelay. The caller holds mu.
 func (m *memory) save() {
-	if !m.pending {
-		m.pending = true
-		time.AfterFunc(saveDelay, m.flush)
+	if m.closed {
+		return // the file may belong to a successor
+	}
+	if m.dirty = true; m.timer == nil {
+		m.timer = time.AfterFunc(saveDelay, m.flush)
 	}
 }
 
-// flush returns when all changes so far are on the disk. If that fails, the registries are asked again after a restart.
+// flush writes all changes so far to the disk. If that fails, the next flush tries again.
 func (m *memory) flush() {
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	m.mu.Lock()
-	if !m.pending {
-		m.mu.Unlock()
-		return
-	}
-	m.pending = false
-	b, err := json.Marshal(m.state)
-	m.mu.Unlock()
-	if err == nil {
+	b, err := m.takeChanged()
+	if b != nil {
 		_ = os.Mkdir(filepath.Dir(m.path), 0o700) // a prefetch can come before the engines are configured
 		err = durable.WriteFile(m.path, b, 0o600)
 	}
 	if err != nil {
 		m.log.Warn("digests of images not written to the disk", telemetry.KeyError, err)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.dirty = true
 	}
+}
+
+// takeChanged returns the content of the file, or nil if nothing has changed since the last call.
+func (m *memory) takeChanged() ([]byte, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.timer != nil {
+		m.timer.Stop()
+		m.timer = nil
+	}
+	if !m.dirty {
+		return nil, nil
+	}
+	m.dirty = false
+	return json.Marshal(m.state)
+}
+
+// close writes the state for the last time.
+func (m *memory) close() {
+	m.mu.Lock()
+	m.closed = true
+	m.mu.Unlock()
+	m.flush()
 }

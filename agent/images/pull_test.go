@@ -8,6 +8,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"runtime"
 	"strings"
 	"sync"
@@ -166,6 +167,12 @@ func TestImageIsRememberedAfterARestart(t *testing.T) {
 	for name, get := range map[string]func(*site){
 		"a pull, then a stop": func(s *site) {
 			require.NotEmpty(s, s.pull())
+			s.Close()
+		},
+		"a prefetch while the disk fails, then a stop": func(s *site) {
+			require.NoError(s, os.MkdirAll(s.memory.path+"/in the way", 0o700))
+			require.NoError(s, s.Prefetch(s.Context(), s.tag, func(api.Transfer) {}))
+			require.NoError(s, os.RemoveAll(s.memory.path))
 			s.Close()
 		},
 		"a prefetch, then a power cut": func(s *site) {
