@@ -65,7 +65,7 @@ func (m *Mirror) priority(purpose meter.Purpose) link.Priority {
 	return p
 }
 
-// inSwarmOfSite reports whether a neighbour seeds large content.
+// inSwarmOfSite reports whether a neighbour has large content, or has charged the allowance for it.
 func (m *Mirror) inSwarmOfSite(ctx context.Context, c api.Content) bool {
 	s := m.survey(ctx, c, nil)
 	return s.holder != "" && s.role == ""

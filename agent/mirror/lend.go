@@ -115,8 +115,8 @@ func (l *lending) holds(c api.Content) (holding, error) {
 	if item, _ := l.store.Get(c.SHA256); inNoSwarm(item) && l.Has(c) {
 		return holding{Role: roleLends, Modified: l.store.Modified(c.SHA256)}, nil
 	}
-	if coming || l.Has(c) {
-		return holding{}, nil
+	if has := l.Has(c); has || coming {
+		return holding{Seeds: has}, nil
 	}
 	if l.cfg.Payloads.HasRebuilt(c.SHA256) {
 		return holding{Role: roleLends}, nil

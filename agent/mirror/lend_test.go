@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
 )
@@ -56,9 +57,10 @@ func TestWhatNeighboursGet(t *testing.T) {
 		handler.ServeHTTP(w, httptest.NewRequest(method, path, bytes.NewReader(body)))
 		return w.Code, w.Body.String()
 	}
-	code, _ := request(http.MethodPost, contentstore.PathContents+"?have=true", here)
+	code, body := request(http.MethodPost, contentstore.PathContents+"?have=true", here)
 	require.Equal(t, http.StatusOK, code)
-	code, body := request(http.MethodGet, contentstore.PathContents+"/"+here.SHA256, here)
+	require.JSONEq(t, `{"seeds": true}`, body)
+	code, body = request(http.MethodGet, contentstore.PathContents+"/"+here.SHA256, here)
 	require.Equal(t, http.StatusOK, code)
 	require.Equal(t, "here", body)
 
@@ -72,6 +74,10 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NotEqual(t, http.StatusOK, code)
 	code, _ = request(http.MethodPost, contentstore.PathContents+"?have=true", away)
 	require.Equal(t, http.StatusNotFound, code, "a fetch counts only while it is with a node")
+	m.fromNodes.Store(large.SHA256, meter.Packages)
+	code, body = request(http.MethodPost, contentstore.PathContents+"?have=true", large)
+	require.Equal(t, http.StatusOK, code)
+	require.JSONEq(t, `{}`, body, "a neighbour must still wait for its turn: the file has not crossed the link")
 
 	layer := content("layer")
 	in := func(repository string, c api.Content) string {

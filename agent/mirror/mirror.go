@@ -192,7 +192,7 @@ func (m *Mirror) purposeOf(infoHash string) meter.Purpose {
 func (m *Mirror) fromNode(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
 	turn := func(ctx context.Context) (func(), error) {
 		rank := func() link.Priority { p, _ := m.rank(h.purpose(c)); return p }
-		return m.queue.wait(ctx, c.Size, rank, func() bool { return !h.secret && m.inSwarmOfSite(ctx, c) })
+		return m.queue.wait(ctx, c.Size, rank, func() bool { return !h.secret && m.seededInSite(ctx, c) })
 	}
 	err = m.errNoNode()
 	for id, addr := range m.usableNodes() {

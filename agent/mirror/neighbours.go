@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"net/http"
 	"slices"
@@ -32,6 +33,8 @@ const (
 // holding is the answer of a machine that has content, or is going to. Without a role it gets the whole file.
 type holding struct {
 	Role role `json:"role,omitempty"`
+	// Seeds says that the whole file has arrived. Agents up to 0.4.0 never say so.
+	Seeds bool `json:"seeds,omitempty"`
 	// Modified is the origin's time of content that it lends.
 	Modified time.Time `json:"modified,omitzero"`
 }
@@ -69,26 +72,54 @@ func (m *Mirror) neighbour(addr string) *api.Client {
 	return api.MemberClient(m.neighbours, "https://"+addr)
 }
 
-// survey asks the neighbours about content, except for those in skip.
-func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) survey {
-	type answer struct {
-		id string
-		holding
-		err error
-	}
-	s := survey{addrs: m.cfg.Swarm.Neighbours(ctx)}
-	maps.DeleteFunc(s.addrs, func(id, addr string) bool { return m.paused(addr) || slices.Contains(skip, id) })
-	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(s.addrs)))
+// reply is what a neighbour has said about content.
+type reply struct {
+	id string
+	holding
+	err error
+}
+
+// askAll asks the neighbours about content, except for those in skip. It returns their addresses by ID, and their
+// replies as they arrive.
+func (m *Mirror) askAll(ctx context.Context, c api.Content, skip []string) (map[string]string, iter.Seq[reply]) {
+	addrs := m.cfg.Swarm.Neighbours(ctx)
+	maps.DeleteFunc(addrs, func(id, addr string) bool { return m.paused(addr) || slices.Contains(skip, id) })
+	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(addrs)))
 	ids = ids[:min(len(ids), maxNeighbours)]
-	answers := make(chan answer, len(ids))
+	replies := make(chan reply, len(ids))
 	for _, id := range ids {
 		go func() {
-			h, err := m.ask(ctx, s.addrs[id], c)
-			answers <- answer{id, h, err}
+			h, err := m.ask(ctx, addrs[id], c)
+			replies <- reply{id, h, err}
 		}()
 	}
-	for range ids {
-		switch a := <-answers; {
+	return addrs, func(yield func(reply) bool) {
+		for range ids {
+			if !yield(<-replies) {
+				return
+			}
+		}
+	}
+}
+
+// seededInSite reports whether a neighbour has all of large content. If neighbours only wait for it too, or are
+// downloading it, it still has to cross the link.
+func (m *Mirror) seededInSite(ctx context.Context, c api.Content) bool {
+	_, replies := m.askAll(ctx, c, nil)
+	for r := range replies {
+		if r.err == nil && r.Seeds {
+			return true
+		}
+	}
+	return false
+}
+
+// survey asks the neighbours about content, except for those in skip.
+func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) survey {
+	addrs, replies := m.askAll(ctx, c, skip)
+	s := survey{addrs: addrs}
+	for a := range replies {
+		switch {
 		case a.err == nil && a.Role == roleOffers:
 			s.offering, s.answering = append(s.offering, a.id), append(s.answering, a.id)
 		case a.err == nil && a.Role == roleAsks:
