@@ -43,6 +43,8 @@ const (
 // each command reaches one terminal state, and no running command is leased again.
 func TestLinearizable(t *testing.T) {
 	t.Parallel()
+	tier.Root(t)
+	tier.Programs(t, "ip")
 	least := cmp.Or(*faultTime, tier.Size(0, 0, time.Minute))
 	seed := *faultSeed
 	if seed == 0 {

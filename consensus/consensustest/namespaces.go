@@ -11,8 +11,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"redflag/internal/tier"
 )
 
 // Namespaces is one network namespace per node, all connected by one bridge. A
@@ -26,8 +24,6 @@ type Namespaces struct {
 // NewNamespaces creates the namespaces. They are removed when the test ends.
 func NewNamespaces(tb testing.TB, nodes int) *Namespaces {
 	tb.Helper()
-	tier.Root(tb)
-	tier.Programs(tb, "ip")
 	b := make([]byte, 2)
 	_, _ = rand.Read(b)
 	n := &Namespaces{tb: tb, tag: hex.EncodeToString(b), nodes: nodes}

@@ -40,7 +40,7 @@ type Options struct {
 	Nodes   int
 	Timeout time.Duration // for heartbeat and election
 	// Namespaces gives each node a network namespace, which Partition needs.
-	// Without root the test is skipped.
+	// It needs root and the program ip.
 	Namespaces bool
 	// NoHint makes a dead leader detectable by the timeout only.
 	NoHint bool
@@ -51,7 +51,7 @@ func StartProcesses(tb testing.TB, o Options) *Processes {
 	tb.Helper()
 	p := &Processes{tb: tb, procs: make([]*exec.Cmd, o.Nodes)}
 	if o.Namespaces {
-		p.net = NewNamespaces(tb, o.Nodes) // may skip the test, so it must run before anything else is created
+		p.net = NewNamespaces(tb, o.Nodes)
 	}
 	dir, err := os.MkdirTemp("", "rfc") //nolint:usetesting // the path of a socket may have about 100 bytes
 	require.NoError(tb, err)
