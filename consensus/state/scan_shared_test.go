@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // scans returns a fleet whose nodes all know level.
@@ -194,6 +195,7 @@ func TestLargestInventoryFits(t *testing.T) {
 
 // A hundred thousand machines must fit into the state: each has few bytes of its own.
 func TestInventoriesAreCompact(t *testing.T) {
+	tier.Computes(t)
 	const agents, pending, packages = 800, 150, 600 // of 10,000 agents each needs less
 	r := newRig(t)
 	r.must(token("t1", api.TokenAgent, agents, nil), Announce{NodeID: "n1", Level: levelShared})

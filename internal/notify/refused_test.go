@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 // picky is a destination together with the cluster whose events it gets. Each poll opens the record anew.
@@ -257,6 +258,7 @@ func TestRefusedEventIsDroppedAWeekAfterItWasResolved(t *testing.T) {
 }
 
 func TestResolutionStuckInTheFeedMakesRoom(t *testing.T) {
+	tier.Computes(t)
 	p := newPicky(t, 1, maxRefused+2)
 	p.refuses = func(n Notice) bool { return n.ID != 0 && n.ID != maxRefused+2 }
 	rec := &record{Cluster: p.cluster, Seq: maxRefused, Unresolved: map[string]api.FleetEvent{}, path: filepath.Join(p.dir, digest(p.Name())+".json")}

@@ -38,6 +38,15 @@ func Release(tb testing.TB, why string) {
 	}
 }
 
+// Computes leaves the race detector's run of a test to make test-release. It is for tests that work
+// through much data, and whose concurrency other tests cover. make test must run them.
+func Computes(tb testing.TB) {
+	tb.Helper()
+	if Race {
+		Release(tb, "computes for long with the race detector")
+	}
+}
+
 // Root keeps a test out of make test, and skips it for users other than root.
 func Root(tb testing.TB) {
 	tb.Helper()

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/tier"
 )
 
 const noLimit = 1 << 40
@@ -133,6 +134,7 @@ func TestSearchesUseAnIndex(t *testing.T) {
 }
 
 func TestTheArchiveIsBounded(t *testing.T) {
+	tier.Computes(t)
 	dir := t.TempDir()
 	a := open(t, dir)
 	const limit = 16 << 20

@@ -21,6 +21,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/referencetest"
+	"redflag/internal/tier"
 	"redflag/node/replica/replicatest"
 	"redflag/trust/pki"
 )
@@ -106,6 +107,7 @@ func (f *fleet) tells(d time.Duration, titles ...string) {
 const threePolls = 3 * time.Minute
 
 func TestSilentRegionIsTwoEvents(t *testing.T) {
+	tier.Computes(t)
 	f := newFleet(t, 10_000)
 	var told []string
 	for i := range 10_000 { // one site after the other

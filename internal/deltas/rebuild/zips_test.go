@@ -105,9 +105,7 @@ func TestJarInAPackage(t *testing.T) {
 
 // Such a jar does not fit into the memory that an archive's files may take.
 func TestLargeJar(t *testing.T) {
-	if tier.Race {
-		tier.Release(t, "takes a minute with the race detector")
-	}
+	tier.Computes(t)
 	old, fresh := versions(t, 200_000)
 	pack := func(program []byte) []byte {
 		return tarred(t, slices.Concat(zipped(t, zip.Deflate, program), make([]byte, 16<<20)))

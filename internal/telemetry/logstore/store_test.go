@@ -16,6 +16,7 @@ import (
 	"redflag/api"
 	"redflag/internal/durable/sqlite"
 	"redflag/internal/telemetry"
+	"redflag/internal/tier"
 )
 
 func open(t *testing.T, path string) (*Store, func()) {
@@ -106,6 +107,7 @@ func TestSearchesUseAnIndex(t *testing.T) {
 }
 
 func TestTrimKeepsWithinAgeAndSize(t *testing.T) {
+	tier.Computes(t)
 	s, stop := open(t, filepath.Join(t.TempDir(), "logs.db"))
 	defer stop()
 	for first := 1; first <= 2700; first += 300 {
@@ -132,6 +134,7 @@ func TestTrimKeepsWithinAgeAndSize(t *testing.T) {
 
 // A machine that fills the store loses its own lines, not those of the others.
 func TestTrimSparesTheOtherSources(t *testing.T) {
+	tier.Computes(t)
 	s, stop := open(t, filepath.Join(t.TempDir(), "logs.db"))
 	defer stop()
 	add := func(source string, first, n int) {
