@@ -59,9 +59,12 @@ func releasedAgent(m *harness.Mesh, id, version string) *harness.Proc {
 	return agent
 }
 
+// lastWithoutJars is the last release whose agents cannot apply a delta that looks into a jar.
+const lastWithoutJars = "b90709c"
+
 // TestReleasedAgentAndDeltasOfJars publishes before and after the upgrade of the only agent.
 func TestReleasedAgentAndDeltasOfJars(t *testing.T) {
-	for _, version := range []string{"1fa3513", newestRelease} {
+	for _, version := range []string{"1fa3513", lastWithoutJars} {
 		t.Run(version, func(t *testing.T) {
 			m := deltaMesh(t)
 			agent := releasedAgent(m, "a1", version)
@@ -110,14 +113,14 @@ func TestNodeMakesAnotherDeltaForAReleasedAgent(t *testing.T) {
 	m := deltaMesh(t)
 	s := harness.NewAptSource(t, harness.Must(net.Listen("tcp", "127.0.0.1:0")))
 	m.Run("mirror", "origins", "--allow", s.Host)
-	releasedAgent(m, "a1", newestRelease)
+	releasedAgent(m, "a1", lastWithoutJars)
 	m.Agent("a2", "eu", m.First, "--label", "site=other") // a neighbour would pass on the rebuilt file
 	m.AwaitLog("a1", "settings applied")
 	m.AwaitLog("a2", "settings applied")
 	machine := func(bin, id string) harness.AptRoot {
 		return harness.NewAptRoot(t, nil, s, bin+" apt-method --socket "+m.Path(id, "mirror", "socket")+" http", nil)
 	}
-	machines := []harness.AptRoot{machine(m.Bin, "a2"), machine(harness.ReleasedBinary(t, newestRelease), "a1")}
+	machines := []harness.AptRoot{machine(m.Bin, "a2"), machine(harness.ReleasedBinary(t, lastWithoutJars), "a1")}
 	for _, version := range []string{"1", "2.0"} {
 		s.Replace("app", version, map[string][]byte{"opt/app.jar": jar(t, version), "opt/app": harness.Edition(t, version, 1500_000)})
 		for _, root := range machines {

@@ -111,7 +111,7 @@ func dropProgress(v any, running bool) {
 	case map[string]any:
 		running = running || v["state"] == "running"
 		for name, field := range v {
-			if slices.Contains([]string{"progress", "waiting", "drift"}, name) ||
+			if slices.Contains([]string{"progress", "wait", "waiting", "drift"}, name) ||
 				running && slices.Contains([]string{"phase", "transfer", "ready", "moved_at"}, name) {
 				delete(v, name)
 			}

@@ -199,10 +199,10 @@ func (r released) checkListings(beforeAgents bool) {
 
 // checkStops requires that the rollouts which had expired under a stop are stopped again, with an event.
 func (r released) checkStops() {
+	if slices.Contains([]string{"d6536bc", "993e4e2", "1fa3513"}, r.version) { // their recordings have no such rollouts
+		return
+	}
 	for id, state := range map[string]api.RolloutState{"r-halted-expired": api.RolloutHalted, "r-paused-expired": api.RolloutPaused} {
-		if _, _, err := r.Try("rollout", "show", id); err != nil && r.version != "b90709c" {
-			continue // only that recording has them
-		}
 		var rollout api.Rollout
 		r.RunJSON(&rollout, "rollout", "show", id)
 		require.Equal(r.T, state, rollout.State)

@@ -21,7 +21,7 @@ import (
 )
 
 // .ci/run opens the data of these versions, and upgrades a cluster only from the newest.
-const firstRelease, newestRelease = "d6536bc", "b90709c"
+const firstRelease, newestRelease = "d6536bc", "df8abc3d"
 
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
 // one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the
