@@ -13,7 +13,7 @@ GOTESTSUM  := v1.13.0
 VULNCHECK  := v1.11.0
 # Later versions need modules that the public Go proxy does not have.
 NFPM       := v2.43.0
-VERSION    ?= $(or $(shell sh packaging/version.sh),$(error This source has no version))
+VERSION    ?= $(or $(shell sh packaging/version.sh $(if $(filter release,$(MAKECMDGOALS)),--release)),$(error This source has no version))
 LDFLAGS    := -s -w -X main.version=$(VERSION)
 ARGS       ?=
 PREFIX     ?= /usr/local
@@ -245,7 +245,7 @@ release: ## Build a release in dist/; with KEY=… URL=…, sign it and add its 
 	@for program in $(if $(SIGNED),podman) $(if $(filter windows/%,$(PLATFORMS)),wixl); do \
 	  command -v $$program >/dev/null || { echo "A release needs $$program. On Debian, run: apt install $$program"; exit 2; }; done
 	@test -z "$$(git status --porcelain)" || { echo "A release is built from a commit: commit or stash your changes first."; exit 1; }
-	@echo '$(VERSION)' | grep -qxE '[0-9]+\.[0-9]+\.[0-9]+' $(if $(SIGNED),&& test '$(VERSION)' = "$$(sh packaging/version.sh)") || \
+	@echo '$(VERSION)' | grep -qxE '[0-9]+\.[0-9]+\.[0-9]+' $(if $(SIGNED),&& test '$(VERSION)' = "$$(sh packaging/version.sh --release)") || \
 	  { echo "This commit is no release $(VERSION). Write the number of the release into the file VERSION and into the first heading of CHANGELOG.md, and commit."; exit 2; }
 	$(MAKE) $(PAGES) $(GOBIN)/nfpm
 	NFPM=$(GOBIN)/nfpm packaging/release.sh $(VERSION) $(PLATFORMS)

@@ -1,10 +1,11 @@
 #!/bin/sh
 # Prints the version of this source. It needs no tag and no history.
 #
-#   1.0.0                                  a release: the file VERSION, and the first section of CHANGELOG.md
-#   1.0.0.20270105093000+g1a2b3c4d         a later commit, with its time in UTC: the changelog begins with "Unreleased"
+#   1.0.0                                  with --release, which only make release passes, if the file VERSION and
+#                                          the first section of CHANGELOG.md both have that number
+#   1.0.0.20270105093000+g1a2b3c4d         a commit, with its time in UTC
 #   1.0.0.20270105093000.1+g1a2b3c4d.dirty a commit with changes
-#   1.0.0.1+unknown                        a later source without git, unless git archive has made it
+#   1.0.0.1+unknown                        a source without git, unless git archive has made it
 #
 # dpkg, rpm and agents all sort a fourth number between 1.0.0 and 1.0.1. Agents ignore what follows the plus sign.
 set -eu
@@ -24,7 +25,7 @@ if [ -e .git ] && head=$(git log -1 --no-show-signature --format='%ct %h' 2>/dev
   changed=$(git --no-optional-locks status --porcelain --untracked-files=no)
 fi
 
-if [ -z "$changed" ] && [ "$(awk '$1 == "##" { print $2; exit }' CHANGELOG.md)" = "$release" ]; then
+if [ "${1:-}" = --release ] && [ -z "$changed" ] && [ "$(awk '$1 == "##" { print $2; exit }' CHANGELOG.md)" = "$release" ]; then
   echo "$release"
   exit
 fi

@@ -25,27 +25,30 @@ copy() { mkdir "$1" && tar -m -x -C "$1"; }
 show() {
   git clone --quiet --depth 1 "file://$PWD" ../shallow
   git archive HEAD | copy ../archive
-  test "$(sh ../shallow/packaging/version.sh) $(sh ../archive/packaging/version.sh)" = "$(sh packaging/version.sh) $(sh packaging/version.sh)"
+  version=$(sh packaging/version.sh "$@")
+  test "$(sh ../shallow/packaging/version.sh "$@") $(sh ../archive/packaging/version.sh "$@")" = "$version $version"
   rm -rf ../shallow ../archive
-  sh packaging/version.sh
+  echo "$version"
 }
 mkdir -p source/packaging && cd source
 cp "$checkout/.gitattributes" . && cp "$checkout/packaging/version.sh" packaging
 git init --quiet 2>/dev/null
 release 1.0.0 2027-01-01T00:00:00Z
 git tag v7.0.0
-show
-sed -i.old '3s/.*/## Unreleased/' CHANGELOG.md
-commit 2027-01-05T09:30:00Z
+show --release
+commit 2027-01-02T00:00:00Z # the changelog still begins with the release
 tar -c VERSION CHANGELOG.md packaging | copy inside # of another checkout
 sh inside/packaging/version.sh
 show
+sed -i.old '3s/.*/## Unreleased/' CHANGELOG.md
+commit 2027-01-05T09:30:00Z
+show --release
 echo changed >>CHANGELOG.md
 sh packaging/version.sh
 commit 2027-01-05T09:30:01Z
 show
 release 1.0.1 2027-02-01T00:00:00Z
-show
+show --release
 `
 
 func TestBuildsSortBetweenReleases(t *testing.T) {
@@ -53,7 +56,8 @@ func TestBuildsSortBetweenReleases(t *testing.T) {
 	tier.Programs(t, "git")
 	built := sh(t, t.TempDir(), history)
 	require.Equal(t, []string{
-		"1.0.0", "1.0.0.1+unknown", "1.0.0.20270105093000+gCOMMIT", "1.0.0.20270105093000.1+gCOMMIT.dirty", "1.0.0.20270105093001+gCOMMIT", "1.0.1",
+		"1.0.0", "1.0.0.1+unknown", "1.0.0.20270102000000+gCOMMIT",
+		"1.0.0.20270105093000+gCOMMIT", "1.0.0.20270105093000.1+gCOMMIT.dirty", "1.0.0.20270105093001+gCOMMIT", "1.0.1",
 	}, strings.Fields(regexp.MustCompile(`\+g[0-9a-f]+`).ReplaceAllString(built, "+gCOMMIT")))
 
 	ascending := append([]string{"0.0.0+b90709c", "0.4.0"}, strings.Fields(built)...)
@@ -81,7 +85,7 @@ func TestBuildsSortBetweenReleases(t *testing.T) {
 	}
 }
 
-// The changelog decides whether a build is a release, so it has to agree with the file VERSION.
+// The changelog decides whether a commit can be released, so it has to agree with the file VERSION.
 func TestChangelogNamesTheVersion(t *testing.T) {
 	t.Parallel()
 	version := strings.TrimSpace(string(harness.Must(os.ReadFile(filepath.Join(checkout, "VERSION")))))
