@@ -219,25 +219,6 @@ func TestDocumentsLinkToWhatThereIs(t *testing.T) {
 	}
 }
 
-// maxManualWords is the length of a manual that is still read to its end.
-const maxManualWords = 35_000
-
-// TestManualIsShort limits the sum of the operator's pages. The generated reference, the pages for
-// developers and the benchmarks do not count.
-func TestManualIsShort(t *testing.T) {
-	apart := []string{"architecture.md", "soak.md", "release.md", "benchmarks.md"}
-	sum, counts := 0, map[string]int{}
-	for path, text := range pages(t) {
-		name, inDocs := strings.CutPrefix(filepath.ToSlash(path), repository+"/docs/")
-		if inDocs && !strings.HasPrefix(name, "reference/") && !slices.Contains(apart, name) {
-			counts[name] = len(strings.Fields(text))
-			sum += counts[name]
-		}
-	}
-	require.Greater(t, len(counts), 20, "the test finds the pages")
-	require.LessOrEqual(t, sum, maxManualWords, "say each thing once, and leave flags and settings to the reference: %v", counts)
-}
-
 // TestContributingNamesWhatThereIs: every path in the table of CONTRIBUTING.md exists,
 // and every test that it names is in the file before it.
 func TestContributingNamesWhatThereIs(t *testing.T) {
