@@ -146,7 +146,7 @@ func (s *shelf) Retain(keep []string) error {
 // testExecutor returns an executor whose journal and store are in one data directory.
 func testExecutor(j *journal.Journal, store *versions.Store, s *shelf, host install.Host) *Executor {
 	return New(Config{
-		Journal: j, Versions: store, Targets: s, Payloads: s, Host: host, Logger: hclog.NewNullLogger(), System: packages.Of(&system.System{}),
+		Journal: j, Versions: store, Targets: s, Payloads: s, Host: host, Logger: hclog.NewNullLogger(), System: packages.Of(&system.System{Root: filepath.Dir(store.Dir)}),
 		Machine: func() (api.Machine, error) { return identity.Machine(filepath.Dir(store.Dir)) }, Readiness: func() *api.Readiness { return nil },
 		NetworkTimeout: time.Minute, RequestPoll: func() {}, Holds: &holds.Watch{Machine: holds.Of(filepath.Dir(store.Dir))}, OnIncident: func(api.Incident) {},
 	})

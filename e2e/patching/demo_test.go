@@ -15,7 +15,6 @@ import (
 // The demo finds the update that its machine lacks, and writes nothing outside its own directory, even as root.
 func TestDemoScansItsMachine(t *testing.T) {
 	t.Parallel()
-	tier.Release(t, "runs the demo three times")
 	r := harness.NewPrivateRoot(t)
 	s := harness.NewPatchSource(t, r)
 	s.Release("1.0", harness.Deb{Name: "web"})
@@ -34,6 +33,9 @@ func TestDemoScansItsMachine(t *testing.T) {
 	// The upper layer of the overlay has what this system has written, without what other tests write to the one below.
 	written := exec.CommandContext(t.Context(), "find", r.Path("../up"), r.Path("tmp"), "-mindepth", "1", "-newer", r.Path("run/before"))
 	require.Empty(t, string(harness.Must(written.Output())))
+	if !tier.Long() {
+		return
+	}
 	require.Contains(t, r.Must("setpriv --reuid 65534 --regid 65534 --clear-groups "+demo), "pending updates: 1,")
 
 	r.Must("rm -f /usr/bin/apt-get /usr/bin/dnf /usr/bin/zypper")

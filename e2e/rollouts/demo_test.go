@@ -13,7 +13,8 @@ import (
 )
 
 // TestDemo is the main job end to end, with the leader and an agent killed on
-// the way: three regions, twelve agents, every process real.
+// the way: three regions, twelve agents, every process real. The time of a scan depends on the
+// packages of the host, so TestDemoScansItsMachine covers it on a machine with known sources.
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
@@ -33,7 +34,7 @@ func TestDemo(t *testing.T) {
 			Fetched   int64 `json:"fetched_bytes"`
 		}
 	}
-	args := []string{"demo", "--once", "--json", "--chaos"}
+	args := []string{"demo", "--once", "--json", "--chaos", "--no-scan"}
 	if !tier.Long() { // a small payload, under a cap that leaves time for the faults
 		require.NoError(t, os.WriteFile(m.Path("app.bin"), harness.Random(1, 4<<20), 0o600))
 		args = append(args, "--payload", m.Path("app.bin"), "--limit", "4mbit")
@@ -47,7 +48,7 @@ func TestDemo(t *testing.T) {
 	require.True(t, s.LeaderCaughtUp, progress)
 	require.True(t, s.AgentKilled, progress)
 	require.Len(t, s.WAN, 3)
-	require.Contains(t, progress, "pending updates", "found, or why not")
+	require.NotContains(t, progress, "pending updates")
 
 	require.Equal(t, 4, s.Update.Installed)
 	require.Less(t, s.Update.Fetched, s.Payload/10, "the second version travels as a delta")

@@ -19,7 +19,7 @@ import (
 
 type demoFlags struct {
 	demo.Options
-	once, keep bool
+	once, keep, noScan bool
 }
 
 func newDemoCommand() *cobra.Command {
@@ -62,6 +62,7 @@ with --chaos, that the leader and an agent were killed.`,
 	f.BoolVar(&o.Chaos, "chaos", false, "kill the leader and one agent during the rollout")
 	f.BoolVar(&o.once, "once", false, "exit after the summary")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with data and logs")
+	f.BoolVar(&o.noScan, "no-scan", false, "do not list the updates that this machine lacks")
 	f.BoolVar(&o.Debug, "debug", false, "write debug logs in every process")
 	cli.AddJSONFlag(cmd)
 	return cmd
@@ -102,7 +103,10 @@ func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
 	}
 	s, err := mesh.RollOut(ctx)
 	if err == nil && s.OK(o.Chaos) {
-		if err = mesh.ScanHost(ctx); err == nil {
+		if !o.noScan {
+			err = mesh.ScanHost(ctx)
+		}
+		if err == nil {
 			err = mesh.ShowSites(ctx, &s)
 		}
 	}
